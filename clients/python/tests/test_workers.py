@@ -1,4 +1,5 @@
 import asyncio
+import decimal
 import functools
 import math
 import queue
@@ -620,3 +621,40 @@ def test_a_job_can_expire_while_it_waits_for_the_event_loop(sluice, topic, worke
     [job] = until(lambda: jobs)
     assert error_of(job).code == "JOB_FAILED"
     assert (job.status().error, job.status().attempts, started) == ("expired", 0, ["blocking"])
+
+
+def test_a_job_that_is_cancelled_behind_a_blocked_event_loop_does_not_start(sluice, topic, workers):
+    started, proceed = [], threading.Event()
+
+    async def handle(message):
+        started.append(message.text)
+        if message.text == "blocking":
+            proceed.wait(LIMIT)
+            time.sleep(0.3)
+
+    _, cancelled, kept = map(sluice.job, sluice.publish_all(topic, ["blocking", "cancelled", "kept"]))
+    workers.start(handle, concurrency=3, lease=3600)
+    until(lambda: started)
+    cancelled.cancel()
+    proceed.set()
+    until(lambda: (cancelled.status().state, kept.status().state) == ("cancelled", "completed"))
+    assert started == ["blocking", "kept"]
+
+
+def test_a_job_has_the_decimal_settings_of_its_worker(sluice, topic):
+    async def handle_async(message):
+        handle(message)
+
+    def handle(_):
+        seen.append(decimal.getcontext().prec)
+        decimal.getcontext().prec = 3
+        if len(seen) % 2 == 0:
+            stop.set()
+
+    seen = []
+    for handler in (handle, handle_async):
+        stop = threading.Event()
+        sluice.publish_all(topic, ["a", "b"])
+        with decimal.localcontext(decimal.Context(prec=7)):
+            sluice.work(topic, handler, stop=stop)
+    assert seen == [7] * 4

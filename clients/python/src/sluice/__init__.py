@@ -1,7 +1,7 @@
 """The Python client of the Sluice message broker."""
 
 from ._client import Sluice
-from ._errors import PartialPublishError, SluiceError, UnrecoverableError
+from ._errors import HandlerTimeout, PartialPublishError, SluiceError, UnrecoverableError
 from ._filter import FieldFilter, Filter
 from ._job import Job, JobError, JobStatus
 from ._message import Message
@@ -14,6 +14,7 @@ from ._work_options import WorkOptions
 __all__ = [
     "FieldFilter",
     "Filter",
+    "HandlerTimeout",
     "Job",
     "JobError",
     "JobStatus",

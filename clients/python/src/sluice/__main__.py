@@ -1,7 +1,9 @@
 import argparse
 import sys
 
-from ._processes.command import DESCRIPTION, add_options, run
+from ._processes.application import Application, load
+from ._processes.command import run
+from ._processes.options import DESCRIPTION, add_options
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(prog="python -m sluice")
@@ -10,4 +12,4 @@ if __name__ == "__main__":
     worker.add_argument("modules", nargs="+", metavar="module", help="a module to import, such as app.jobs")
     add_options(worker)
     options = parser.parse_args()
-    sys.exit(run(options.modules, vars(options)))
+    sys.exit(run(Application(options.modules), load(options.modules), vars(options)))

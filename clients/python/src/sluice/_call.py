@@ -1,20 +1,26 @@
 from __future__ import annotations
 
+import asyncio
 import concurrent.futures
 import inspect
 import os
+import threading
 import time
 from collections import deque
 from collections.abc import Mapping, Sequence, Set, ValuesView
 from contextlib import AsyncContextDecorator, ContextDecorator
+from typing import Any
 
 from ._delivery import Delivery
 from ._errors import log
 from ._forced_exit import exit_fork
 from ._message import Message, MessageOwner
 from ._settlement import ACK, Result, nack_for
+from ._stacks import stack_of
 from ._work_options import WorkerSettings
 
+#: A job does not start later than this after its cancellation.
+_LATE_SECONDS = 0.25
 _LAZY_TYPES = (map, filter, concurrent.futures.Future, ContextDecorator, AsyncContextDecorator)
 _UNMATCHED = Result.invalid(
     "a batch handler must return a list with one result per message, and not change its list"
@@ -38,6 +44,14 @@ class Call:
         #: Whether a stopping worker no longer waits for the handler.
         self.is_abandoned = False
         self.is_cancelled = False
+        #: The monotonic time at which the cluster last showed that the jobs are not cancelled.
+        self.checked_at = time.monotonic()
+        #: Whether only the age of that check has kept the handler from beginning.
+        self.is_late = False
+        #: Whether it waits for a busy runner, instead of being released.
+        self.may_wait = False
+        self._thread_id = 0
+        self._task: asyncio.Task[Any] | None = None
         self._pid = os.getpid()
         self._messages = list(messages)
         self._stores_results = settings.results
@@ -51,12 +65,19 @@ class Call:
             d.stop_reason or d.state != "open" for d in self.deliveries
         )
 
-    def begin(self) -> bool:
+    @property
+    def stack(self) -> str:
+        """Where the handler is now."""
+        return stack_of(self._thread_id, self._task)
+
+    def begin(self, task: asyncio.Task[Any] | None = None) -> bool:
         """Returns false if it is too late to call the handler, as after a wait for a blocked event loop."""
         now = time.monotonic()
         # After its lease, another worker may have handled the message, and the next ones of its key.
         if not self.should_stop and all(now < min(d.start_by, d.expires_at) for d in self.deliveries):
-            self.started_at = now
+            self.is_late = now - self.checked_at > _LATE_SECONDS
+            if not self.is_late:
+                self.started_at, self._thread_id, self._task = now, threading.get_ident(), task
         return self.started_at is not None
 
     def returned(self, value: object) -> None:

@@ -21,6 +21,7 @@ from ._errors import SluiceError
 from ._hook import AroundHandler, check_hook, with_hook
 from ._interrupt import Interrupt
 from ._job import Job, locate_job
+from ._job_context import JobContexts
 from ._json import to_json
 from ._message import Message
 from ._outbox import Outbox
@@ -29,7 +30,7 @@ from ._publishing import publish
 from ._receipt import Receipt
 from ._registry import Registration, registrations
 from ._requests import Requests
-from ._runners import Handler, in_this_process, is_async
+from ._runners import Handler, PlaceHandler, in_this_process, is_async
 from ._savepoint import write, write_async
 from ._schedules import Schedule, ScheduleEditor, ScheduleOptions
 from ._time import Duration, to_seconds
@@ -327,25 +328,35 @@ class Sluice:
             limit = options.get("concurrency")
             registrations.append(
                 Registration(
-                    name, self._requests, settings, hooked, is_async(hooked), limit, handler, options
+                    name,
+                    self._requests,
+                    settings,
+                    hooked,
+                    is_async(hooked),
+                    limit,
+                    handler,
+                    options,
+                    self._work,
                 )
             )
             return handler
 
         return register
 
-    def _work(self, settings: WorkerSettings, handler: Handler) -> None:
+    def _work(self, settings: WorkerSettings, handler: Handler, place: PlaceHandler | None = None) -> None:
         if is_on_event_loop():
             raise RuntimeError("This would block the running event loop. Use work_async or work_batch_async.")
         handler = with_hook(handler, self._around_handler)
-        self._run(self._add(Worker(self._requests, settings, in_this_process(handler, settings.concurrency))))
+        place = place or functools.partial(in_this_process, contexts=JobContexts())
+        self._run(self._add(Worker(self._requests, settings, place(handler, settings.concurrency))))
 
     async def _work_async(self, settings: WorkerSettings, handler: Handler) -> None:
         if not is_async(handler):
             raise TypeError(f"The handler must be an async def, not {handler!r}")
         handler = with_hook(handler, self._around_handler)
         connections = await AsyncConnections.for_caller()
-        runner = in_this_process(handler, settings.concurrency, asyncio.get_running_loop(), connections)
+        loop = asyncio.get_running_loop()
+        runner = in_this_process(handler, settings.concurrency, JobContexts(), loop, connections)
         worker = self._add(Worker(self._requests, settings, runner))
         await run_in_thread(lambda: self._run(worker), worker.stop)
 

@@ -24,6 +24,7 @@ class Consumer:
         #: The group's lease duration in seconds, and its delivery limit, from the latest response.
         self.lease = 30.0
         self.max_deliveries = 0
+        self.is_time_ordered = False
 
     def register(self, interrupt: Interrupt) -> None:
         """Joins the group. Creates it and the topic if they do not exist."""
@@ -39,6 +40,7 @@ class Consumer:
         self.identity = {"consumer_id": response["consumer_id"], "topic_name": self.settings.topic}
         self.lease = response["settings"]["lease_ms"] / 1000
         self.max_deliveries = response["settings"]["deliveries_max"]
+        self.is_time_ordered = response["settings"].get("order") == "time"
 
     def _send_at_startup(
         self, method: str, path: str, body: bytes | None, interrupt: Interrupt

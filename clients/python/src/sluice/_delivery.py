@@ -6,6 +6,8 @@ import time
 from collections.abc import Mapping
 from typing import Any, Literal
 
+from ._settlement import Settlement
+
 StopReason = Literal["cancelled", "lost", "timeout", "shutdown"]
 
 
@@ -36,6 +38,7 @@ class Delivery:
         "last_from",
         "progress",
         "sent_progress",
+        "settlement",
         "start_by",
         "state",
         "stop_reason",
@@ -55,6 +58,7 @@ class Delivery:
         elif "retry_delay_ms" in fields:
             self.last_from = time.monotonic() + (fields["expires_in_ms"] - fields["retry_delay_ms"]) / 1000
         self.state: Literal["open", "settled", "lost"] = "open"
+        self.settlement: Settlement | None = None
         #: The monotonic time at which the lease may expire.
         self.expires_at = expires_at
         #: The monotonic time from which the job must not start.

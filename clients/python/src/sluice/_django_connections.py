@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import concurrent.futures
+import functools
 import sys
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
+from importlib import import_module
 from typing import Any
 
 from ._errors import log
@@ -16,18 +20,39 @@ from ._job_threads import JobExecutor
 _SHARED_SECONDS_MAX = 60
 _ASGIREF_INTERNALS = ("context_to_thread_executor", "thread_sensitive_context")
 
+_is_job = ContextVar("sluice_is_job", default=False)
+#: Each is called with a connection that a job has opened, and can reject it by raising.
+job_connection_checks: list[Callable[[Any], None]] = []
+
+
+def is_django_used() -> bool:
+    # Another thread may still be importing it.
+    is_imported = hasattr(sys.modules.get("django.db"), "connections")
+    return is_imported and bool(sys.modules["django.conf"].settings.configured)
+
+
+def on_connect(receiver: Callable[..., None]) -> None:
+    """Calls the receiver with each `connection` that Django opens, or takes from its pool."""
+    import_module("django.db.backends.signals").connection_created.connect(receiver, weak=False)
+
 
 def before_job() -> None:
-    _for_each_connection(_close_if_old, _close_if_broken)
+    """Runs in the job's context."""
+    _mark_job()
+    for_each_connection(_close_if_old, _close_if_broken)
 
 
 def after_job() -> None:
-    _for_each_connection(_close_if_old)
+    for_each_connection(_close_if_old)
+
+
+def close_connections() -> None:
+    for_each_connection(lambda connection: connection.close())
 
 
 def is_in_transaction() -> bool:
     found: list[bool] = []
-    _for_each_connection(lambda connection: found.append(connection.in_atomic_block))
+    for_each_connection(lambda connection: found.append(connection.in_atomic_block))
     return any(found)
 
 
@@ -78,8 +103,9 @@ class AsyncConnections:
         def enqueue(*steps: Callable[[Any], None]) -> None:
             # The thread works in order, so the job need not wait for this.
             if thread.executor.was_used:
-                thread.executor.submit(_for_each_connection, *steps)
+                thread.executor.submit(for_each_connection, *steps)
 
+        _mark_job()
         adapter.context_to_thread_executor[thread] = thread.executor
         adapter.thread_sensitive_context.set(thread)
         if not thread.job_count:
@@ -98,12 +124,18 @@ class AsyncConnections:
             if not thread.job_count:
                 enqueue(_close_if_old if thread is self._thread else lambda connection: connection.close())
 
+    def close(self, seconds: float) -> None:
+        if self._thread.executor.was_used:
+            # An exiting interpreter accepts no more work.
+            with suppress(RuntimeError):
+                concurrent.futures.wait([self._thread.executor.submit(close_connections)], seconds)
 
-def _for_each_connection(*steps: Callable[[Any], None]) -> None:
+
+def for_each_connection(*steps: Callable[[Any], None]) -> None:
     """Covers this thread's open connections. A failure does not change the job's outcome."""
-    connections = getattr(sys.modules.get("django.db"), "connections", None)
-    if connections is None or not sys.modules["django.conf"].settings.configured:
+    if not is_django_used():
         return
+    connections = sys.modules["django.db"].connections
     is_lazy = sys.modules["django"].VERSION >= (4, 1)
     for connection in connections.all(initialized_only=True) if is_lazy else connections.all():
         for step in steps:
@@ -112,6 +144,30 @@ def _for_each_connection(*steps: Callable[[Any], None]) -> None:
                     step(connection)
             except Exception as error:
                 log.warning("Django's connection %r could not be closed: %s", connection.alias, error)
+
+
+def _mark_job() -> None:
+    if is_django_used():
+        _is_job.set(True)
+        _watch_job_connections()
+
+
+@functools.cache
+def _watch_job_connections() -> None:
+    on_connect(_check_job_connection)
+
+
+def _check_job_connection(connection: Any, **_: object) -> None:
+    if not _is_job.get():
+        return
+    for check in job_connection_checks:
+        check(connection)
+    pool = getattr(connection, "pool", None) if connection.vendor == "postgresql" else None
+    # By default, Django's pool hands out a connection without checking it.
+    if pool is not None and not connection.settings_dict["CONN_HEALTH_CHECKS"] and not connection.is_usable():
+        connection.close()
+        pool.check()
+        connection.connect()
 
 
 def _close_if_old(connection: Any) -> None:

@@ -51,6 +51,14 @@ class UnrecoverableError(Exception):
     """Raise this in a handler to dead-letter the message without further attempts."""
 
 
+class HandlerTimeout(KeyboardInterrupt):
+    """
+    The worker command raises this in a handler at its time limit, so that it can clean up.
+
+    `except Exception` does not swallow it, and libraries such as psycopg treat it like Ctrl-C.
+    """
+
+
 def extend_error(error: Exception, other: Exception) -> None:
     """Adds the type and the attributes of `other` to `error`, so that a handler for either catches it."""
     bases: tuple[type, type] = type(other), type(error)

@@ -11,9 +11,22 @@ from ._errors import SluiceError, log
 from ._interrupt import Interrupt, Interrupted
 from ._json import to_json
 from ._requests import new_idempotency_key
+from ._work_options import MESSAGES_MAX
 
 _LONG_POLL_SECONDS = 20
 _RECALL_SECONDS = 5
+
+
+@dataclass(frozen=True, slots=True)
+class Claim:
+    """The terms on which a topic may fetch."""
+
+    call_count: int
+    #: Whether the request is a long poll.
+    may_wait: bool
+    #: Whether nothing else runs in the worker, so that it can receive a last attempt.
+    is_alone: bool
+    is_deferring: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,6 +39,10 @@ class Fetched:
     last_attempt_waits: bool
     #: The monotonic time at which the leases began.
     leased_at: float
+    #: Whether it has as many messages as were requested, so that more are probably waiting.
+    is_full: bool
+    #: The deliveries per second to the group or to each key, if they are limited.
+    rate_limit: float | None
 
 
 class Fetcher:
@@ -37,13 +54,19 @@ class Fetcher:
         self._stale_job_id: str | None = None
         self.interrupt = Interrupt()
 
-    def fetch(self, count: int, *, has_others: bool, is_deferring: bool) -> Fetched:
-        """Long-polls. After the interrupt, the caller has to release the messages that it returns."""
+    def fetch(self, claim: Claim) -> Fetched:
+        """After the interrupt, the caller has to release the messages that it returns."""
         # Retries keep the key, so that a lost response costs no attempt.
         key = new_idempotency_key()
-        fields = {"max_messages": count, "has_others": has_others, "defer_last_attempts": is_deferring}
+        count = min(claim.call_count * (self._consumer.settings.batch_size or 1), MESSAGES_MAX)
+        fields = {
+            "max_messages": count,
+            "has_others": not claim.is_alone,
+            "defer_last_attempts": claim.is_deferring,
+        }
+        wait = _LONG_POLL_SECONDS if claim.may_wait else 0
         try:
-            response = self._consume(fields, key, _LONG_POLL_SECONDS, math.inf, self.interrupt)
+            response = self._consume(fields, key, wait, math.inf, self.interrupt)
         except Interrupted:
             response = self._recall(key)
         consumer = self._consumer
@@ -60,8 +83,15 @@ class Fetcher:
         if stale_job_id is not None and stale_job_id == self._stale_job_id:
             stale_job_id, expires_at = None, now + consumer.lease
         self._stale_job_id = stale_job_id
-        last_attempt_waits = response.get("last_attempt_waits", False)
-        return Fetched(messages, expires_at, stale_job_id is not None, last_attempt_waits, leased_at)
+        return Fetched(
+            messages,
+            expires_at,
+            is_stale=stale_job_id is not None,
+            last_attempt_waits=response.get("last_attempt_waits", False),
+            leased_at=leased_at,
+            is_full=len(messages) == count,
+            rate_limit=response.get("rate_limit") or response.get("key_rate_limit"),
+        )
 
     def _recall(self, key: str) -> Mapping[str, Any]:
         """Retries an abandoned request, which makes the cluster requeue what it had leased to it."""

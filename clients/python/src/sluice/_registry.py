@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from ._requests import Requests
-from ._runners import Handler
+from ._runners import Handler, PlaceHandler
 from ._work_options import WorkerSettings, WorkOptions
+
+Work = Callable[[WorkerSettings, Handler, PlaceHandler], None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,6 +24,8 @@ class Registration:
     #: The function and the options as the decorator received them.
     decorated: Handler
     options: WorkOptions
+    #: Runs a worker of the client that has registered it.
+    work: Work
 
     @property
     def signature(self) -> tuple[str, int | None, bool]:

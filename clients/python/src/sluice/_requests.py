@@ -5,7 +5,7 @@ import random
 import secrets
 import time
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import Any, ClassVar
 
 from ._access_key import AccessKey
 from ._encoding import Encoding
@@ -44,6 +44,9 @@ def new_idempotency_key() -> str:
 
 class Requests:
     """Sends requests with retries and failover. Any thread can use it, also after a fork."""
+
+    #: While a test sets this, it receives the requests of every client, without their keys.
+    redirect: ClassVar[Endpoint | None] = None
 
     def __init__(
         self,
@@ -99,10 +102,10 @@ class Requests:
             seconds = max(deadline - time.monotonic(), min(self.timeout, _RESPONSE_SECONDS_MIN))
             seconds = min(seconds, _RESPONSE_SECONDS_MAX) + wait
             try:
-                if authorization := self._key.header():
+                if Requests.redirect is None and (authorization := self._key.header()):
                     headers["Authorization"] = authorization
                 attempt = Attempt(method, path, body, headers, seconds, is_repeatable, interrupt)
-                response = self._endpoints[index].send(attempt)
+                response = (Requests.redirect or self._endpoints[index]).send(attempt)
             except SluiceError as error:
                 is_in_doubt |= error.outcome == "unknown"
                 if is_in_doubt:

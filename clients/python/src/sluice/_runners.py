@@ -17,8 +17,9 @@ from contextvars import Context
 from typing import Any
 
 from ._call import Call
-from ._django_connections import AsyncConnections, after_job, before_job
+from ._django_connections import AsyncConnections, after_job, before_job, close_connections, is_django_used
 from ._forced_exit import exit_if_blocked
+from ._job_context import JobContexts
 from ._job_threads import JobExecutor, JobThreads
 from ._message import MessageOwner
 
@@ -29,12 +30,16 @@ Spawn = Callable[[str, Callable[[], object]], threading.Thread]
 _THREADS_MAX = 1000
 #: How long the worker's own event loop has to finish the tasks that handlers have left behind.
 _LOOP_CLOSE_SECONDS = 1
+#: How long the threads have to close Django's connections.
+_THREADS_CLOSE_SECONDS = 1
 
 
 class Runner(ABC):
     """The worker calls these methods with its lock held, except `open` and `close`."""
 
     can_cancel = False
+    #: Whether it kills an abandoned call, and only then settles it.
+    can_kill = False
     #: The monotonic time since which work has waited for a thread of the event loop, after a timeout.
     starved_at: float | None = None
 
@@ -69,43 +74,49 @@ class Runner(ABC):
 
 #: Takes the function that the runner calls at the end of each call, also of one that never began.
 CreateRunner = Callable[[Callable[[Call], None], MessageOwner], Runner]
+#: Takes a handler and its concurrency, like `in_this_process`.
+PlaceHandler = Callable[[Handler, int], CreateRunner]
 
 
 def in_this_process(
     handler: Handler,
     concurrency: int,
+    contexts: JobContexts,
     loop: asyncio.AbstractEventLoop | None = None,
     connections: AsyncConnections | None = None,
 ) -> CreateRunner:
     if is_async(handler):
-        return lambda on_end, _: LoopRunner(handler, loop, on_end, connections)
-    return lambda on_end, _: ThreadRunner(handler, concurrency, on_end)
+        return lambda on_end, _: LoopRunner(handler, loop, on_end, contexts, connections)
+    return lambda on_end, _: ThreadRunner(handler, concurrency, on_end, contexts)
 
 
-def run_call(handler: Handler, call: Call) -> None:
-    # A copied context would share mutable values between jobs, such as Sentry's scope.
-    context = Context()
+def run_call(handler: Handler, call: Call, context: Context, *, owns_connections: bool = True) -> None:
     try:
         if call.begin():
-            before_job()
+            if owns_connections:
+                context.run(before_job)
             context.run(lambda: call.returned(handler(call.argument)))
     except BaseException as error:
         # Log handlers read the job's context. Without it, Sentry would report the error twice.
         context.run(call.raised, error)
-    after_job()
+    if owns_connections:
+        after_job()
 
 
 class ThreadRunner(Runner):
     """A thread cannot be interrupted. Its handler has to watch `message.stopping`."""
 
-    def __init__(self, handler: Handler, concurrency: int, on_end: Callable[[Call], None]) -> None:
+    def __init__(
+        self, handler: Handler, concurrency: int, on_end: Callable[[Call], None], contexts: JobContexts
+    ) -> None:
         if concurrency > _THREADS_MAX:
             raise ValueError(
                 f"concurrency must be at most {_THREADS_MAX}, unless the handler is an async def"
             )
         self._handler = handler
         self._concurrency = concurrency
-        self._thread_count = 0
+        self._threads: list[threading.Thread] = []
+        self._contexts = contexts
         self._on_end = on_end
         self._calls: queue.SimpleQueue[Call | None] = queue.SimpleQueue()
 
@@ -116,20 +127,24 @@ class ThreadRunner(Runner):
         self._calls.put(call)
 
     def replace_hung(self, count: int, spawn: Spawn) -> None:
-        while self._thread_count < self._concurrency + count:
-            spawn("handler", self._serve)
-            self._thread_count += 1
+        while len(self._threads) < self._concurrency + count:
+            self._threads.append(spawn("handler", self._serve))
 
     def close(self) -> None:
-        for _ in range(self._thread_count):
+        for _ in self._threads:
             self._calls.put(None)
+        if is_django_used():
+            until = time.monotonic() + _THREADS_CLOSE_SECONDS
+            for thread in self._threads:
+                thread.join(max(until - time.monotonic(), 0))
 
     def _serve(self) -> None:
         for call in iter(self._calls.get, None):
             try:
-                run_call(self._handler, call)
+                run_call(self._handler, call, self._contexts.create())
             finally:
                 self._on_end(call)
+        close_connections()
 
 
 class LoopRunner(Runner):
@@ -140,11 +155,13 @@ class LoopRunner(Runner):
         handler: Handler,
         loop: asyncio.AbstractEventLoop | None,
         on_end: Callable[[Call], None],
+        contexts: JobContexts,
         connections: AsyncConnections | None = None,
     ) -> None:
         """Without a `loop`, it runs its own in a thread."""
         self._handler = handler
         self._on_end = on_end
+        self._contexts = contexts
         self._loop: concurrent.futures.Future[asyncio.AbstractEventLoop] = concurrent.futures.Future()
         if loop is not None:
             self._loop.set_result(loop)
@@ -163,7 +180,7 @@ class LoopRunner(Runner):
             self._loop.result()
 
     def start(self, call: Call) -> None:
-        self._loop.result().call_soon_threadsafe(self._create_task, call, context=Context())
+        self._loop.result().call_soon_threadsafe(self._create_task, call, context=self._contexts.create())
 
     def cancel(self, call: Call) -> None:
         # A closed loop has no tasks to cancel.
@@ -185,6 +202,7 @@ class LoopRunner(Runner):
         if self._thread is not None and self._thread.is_alive():
             self._loop.result().call_soon_threadsafe(self._closed.set)
             self._thread.join(_LOOP_CLOSE_SECONDS)
+        self._connections.close(_THREADS_CLOSE_SECONDS)
 
     def count_hung(self, ended_before: float) -> int:
         return self._job_threads.count_hung(ended_before)
@@ -218,7 +236,7 @@ class LoopRunner(Runner):
 
     async def _run(self, call: Call) -> None:
         try:
-            if call.begin():
+            if call.begin(asyncio.current_task()):
                 with self._job_threads.around_job(call), self._connections.around_job():
                     call.returned(await self._handler(call.argument))
         except BaseException as error:

@@ -22,6 +22,11 @@ class Settlement(NamedTuple):
     stack: str | None = None
     dead_letter: bool | None = None
 
+    @property
+    def report(self) -> str:
+        """The error with its stack, for the log."""
+        return f"{self.error}\n{self.stack or ''}".rstrip()
+
 
 ACK = Settlement("ack")
 RELEASE = Settlement("release")
@@ -53,8 +58,10 @@ def nack_for(error: BaseException | str | None, delay_ms: int | None = None) -> 
     return Settlement("nack", delay_ms, _summary(error), stack)
 
 
-def timeout_nack(seconds: float | None) -> Settlement:
-    return nack_for(f"The handler was still running after {seconds} s.")
+def timeout_nack(seconds: float | None, stack: str) -> Settlement:
+    """`stack` shows where the handler was at that time."""
+    error = f"The handler was still running after {seconds} s."
+    return Settlement("nack", None, error, _well_formed(stack)[-_STACK_LENGTH_MAX:] or None)
 
 
 def _summary(error: BaseException | str) -> str:

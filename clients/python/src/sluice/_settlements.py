@@ -49,11 +49,12 @@ class Settlements:
         self._ordinary = _Lane(lock)
         #: A final nack waits for its dead letter, so it must not hold back the others.
         self._final = _Lane(lock)
-        self._added_at = 0.0
         self._is_closed = False
         self._interrupt = Interrupt()
         #: The number of deliveries that are queued or in flight.
         self.count = 0
+        #: The monotonic time at which the newest was queued.
+        self.added_at = 0.0
 
     def add(self, delivery: Delivery, settlement: Settlement, result: Result | None = None) -> None:
         """Does nothing if the delivery is already settled or lost."""
@@ -66,6 +67,7 @@ class Settlements:
                     settlement = SHUTDOWN
                 elif settlement.action == "ack":
                     settlement = _CANCELLED
+            delivery.settlement = settlement
             if settlement.action != "ack":
                 result = None
             elif result is None and delivery.progress is not None:
@@ -75,7 +77,7 @@ class Settlements:
             lane = self._final if is_final else self._ordinary
             lane.queues.setdefault((settlement, result is not None), []).append((delivery, result))
             self.count += 1
-            self._added_at = time.monotonic()
+            self.added_at = time.monotonic()
             lane.queued.notify()
 
     def close(self) -> None:
@@ -152,9 +154,7 @@ class Settlements:
         sent_at = time.monotonic()
         requests = self._consumer.requests
         # During an outage, the timeouts of the queued requests must not add up.
-        timeout = max(
-            self._added_at + requests.timeout - sent_at, min(requests.timeout, _TIMEOUT_SECONDS_MIN)
-        )
+        timeout = max(self.added_at + requests.timeout - sent_at, min(requests.timeout, _TIMEOUT_SECONDS_MIN))
         path = f"/consumer/{action}"
         requests.send("POST", path, join_object(members), timeout=timeout, interrupt=self._interrupt)
         for delivery, result in entries:

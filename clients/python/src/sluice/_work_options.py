@@ -94,6 +94,8 @@ class WorkerSettings:
     handler_timeout: float | None = None
     shutdown_timeout: float | None = None
     stop: threading.Event | None = None
+    #: How many calls may wait for a process. Only the worker command sets it.
+    prefetch: int = 0
 
 
 def check_work_options(topic: object, options: WorkOptions, batch_size: int | None) -> WorkerSettings:

@@ -4,24 +4,26 @@ import math
 import os
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from ._call import Call
 from ._consumer import Consumer
 from ._delivery import Delivery, StopReason
 from ._errors import SluiceError, log
-from ._fetcher import Fetched, Fetcher
+from ._fetcher import Claim, Fetched, Fetcher
 from ._forced_exit import limit_exit_time
 from ._interrupt import Interrupted
-from ._isolation import Isolation
+from ._late_calls import LateCalls
 from ._leases import Leases
 from ._message import Message, MessageOwner
+from ._prefetch import Prefetch
 from ._requests import Requests
 from ._runners import CreateRunner
 from ._settlement import RELEASE, Settlement, timeout_nack
 from ._settlements import SHUTDOWN, Settlements
 from ._signals import on_stop_signals
-from ._work_options import MESSAGES_MAX, WorkerSettings
+from ._slots import Slots
+from ._work_options import WorkerSettings
 
 #: The interval at which the supervisor checks timeouts and requests to stop.
 _TICK_SECONDS = 0.05
@@ -33,6 +35,12 @@ _GATHER_SECONDS = 0.001
 #: After the shutdown timeout: how long handlers have to release their messages, and the requests to complete.
 _RELEASE_SECONDS = 1
 _FLUSH_SECONDS = 5
+#: How long a runner has to kill its calls, and to end their database sessions.
+_KILL_SECONDS = 15
+#: Without a shutdown timeout: how long a stop waits for an unavailable cluster. Kubernetes allows 30 s.
+_OUTAGE_SECONDS = 15
+#: The bounds of the pause between the turns of a rate-limited topic that has received nothing.
+_PERMIT_SECONDS = (0.05, 1)
 #: How long after its timeout a handler counts as hung.
 _HUNG_SECONDS = 10
 #: How many hung handlers a worker tolerates, unless its concurrency is higher.
@@ -47,21 +55,31 @@ class Worker:
     runner has the handlers' threads. One lock guards their shared state, and is never held during a request.
     """
 
-    def __init__(self, requests: Requests, settings: WorkerSettings, create_runner: CreateRunner) -> None:
+    def __init__(
+        self,
+        requests: Requests,
+        settings: WorkerSettings,
+        create_runner: CreateRunner,
+        slots: Slots | None = None,
+    ) -> None:
+        """`slots` are shared with the workers of other topics."""
         self.pid = os.getpid()
         self.threads: set[threading.Thread] = set()
         self.ended = threading.Event()
         self._settings = settings
-        lock = threading.RLock()
-        self._changed = threading.Condition(lock)
+        self._slots = slots or Slots(settings.concurrency)
+        lock, self._changed = self._slots.lock, self._slots.changed
         self._consumer = Consumer(requests, settings)
         self._fetcher = Fetcher(self._consumer)
         self._leases = Leases(self._consumer, lock)
-        self._settlements = Settlements(self._consumer, self._leases, lock, self._changed.notify)
+        self._settlements = Settlements(self._consumer, self._leases, lock, self._changed.notify_all)
         self._owner = MessageOwner(settings.topic, lock, self._leases, self._settlements, requests.encoding)
-        self._isolation = Isolation()
+        self._prefetch = Prefetch(settings.prefetch)
+        self._may_prefetch = False
+        self._late_calls = LateCalls(self._leases, self._on_checked)
+        self._share = self._slots.join(lambda: self._settlements.count > 0)
         self._runner = create_runner(self._on_end, self._owner)
-        self._calls: set[Call] = set()
+        self._calls = self._share.calls
         #: Calls that still run, but no longer count towards the concurrency.
         self._hung: set[Call] = set()
         #: For each request to stop, the monotonic time at which running handlers are interrupted.
@@ -83,6 +101,7 @@ class Worker:
             self._fetcher.interrupt.set()
             self._leases.interrupt.set()
             self._settlements.close()
+            self._late_calls.close()
             self._runner.close()
             self.ended.set()
         if self._has_hung:
@@ -100,6 +119,10 @@ class Worker:
     def is_stopping(self) -> bool:
         return bool(self._deadlines) or (self._settings.stop is not None and self._settings.stop.is_set())
 
+    @property
+    def has_joined(self) -> bool:
+        return bool(self._consumer.identity)
+
     def _on_signal(self) -> None:
         self.stop(0 if self._was_signalled else None)
         self._was_signalled = True
@@ -109,22 +132,33 @@ class Worker:
         self._spawn("leases", self._leases.run)
         self._spawn("settlements", self._settlements.run)
         self._spawn("final-nacks", self._settlements.run_final)
+        self._spawn("late-calls", self._late_calls.run)
         fetching = self._spawn("fetcher", self._fetch_until_stopped)
         self._watch_until(lambda: self.is_stopping)
         self._shut_down(fetching)
 
     def _shut_down(self, fetching: threading.Thread) -> None:
-        def have_handlers_ended() -> bool:
-            return all(call.is_abandoned for call in self._calls)
+        stopped_at = time.monotonic()
 
-        def is_done() -> bool:
-            return have_handlers_ended() and not fetching.is_alive() and not self._settlements.count
+        def have_handlers_ended() -> bool:
+            return all(call.is_abandoned and not self._is_killable(call) for call in self._calls)
+
+        def is_done(patience: float) -> bool:
+            is_flushed = not fetching.is_alive() and not self._settlements.count
+            until = max(stopped_at + patience, self._settlements.added_at + _FLUSH_SECONDS)
+            return have_handlers_ended() and (is_flushed or time.monotonic() >= until)
+
+        def has_waited_enough() -> bool:
+            deadline = min(self._deadlines.copy())
+            return time.monotonic() >= deadline or is_done(
+                _OUTAGE_SECONDS if deadline == math.inf else math.inf
+            )
 
         self.stop()
         self._fetcher.interrupt.set()
         with self._changed:
-            self._changed.notify()
-        self._watch_until(lambda: is_done() or time.monotonic() >= min(self._deadlines.copy()))
+            self._changed.notify_all()
+        self._watch_until(has_waited_enough)
 
         with self._changed:
             for call in self._calls:
@@ -134,10 +168,17 @@ class Worker:
 
         with self._changed:
             for call in self._calls:
-                self._abandon(call, "shutdown", RELEASE if call.started_at is None else SHUTDOWN)
-        self._watch_until(is_done, _FLUSH_SECONDS)
+                if self._is_killable(call):
+                    # A nack before the kill would let the next job of its key start beside it.
+                    call.is_abandoned = True
+                else:
+                    self._abandon(call, "shutdown", RELEASE if call.started_at is None else SHUTDOWN)
+        self._watch_until(lambda: is_done(_FLUSH_SECONDS), _KILL_SECONDS + _FLUSH_SECONDS)
         if count := self._settlements.count:
             log.warning("The worker stopped before it had settled %d messages.", count)
+
+    def _is_killable(self, call: Call) -> bool:
+        return self._runner.can_kill and call.started_at is not None
 
     def _watch_until(self, condition: Callable[[], bool], seconds: float = math.inf) -> None:
         until = time.monotonic() + seconds
@@ -161,8 +202,8 @@ class Worker:
         timeout = self._settings.handler_timeout
         is_overdue = timeout is not None and call.started_at is not None and now - call.started_at > timeout
         if is_overdue and not call.is_abandoned:
-            nack = timeout_nack(timeout)
-            log.error("Job %s has failed. %s", call.deliveries[0].job_id, nack.error)
+            nack = timeout_nack(timeout, call.stack)
+            log.error("Job %s has failed. %s", call.deliveries[0].job_id, nack.report)
             self._abandon(call, "timeout", nack)
         for delivery in call.deliveries:
             # A handler that cannot stop keeps its message, because the cluster may accept a late ack.
@@ -195,7 +236,7 @@ class Worker:
             log.warning("The handler of job %s hangs.", call.deliveries[0].job_id)
             self._calls.remove(call)
             self._hung.add(call)
-            self._changed.notify()
+            self._changed.notify_all()
         count = len(self._hung) + self._runner.count_hung(now - _HUNG_SECONDS)
         if count > max(self._settings.concurrency, _HUNG_COUNT_MAX):
             self._fail_hung(f"{count} handlers have not returned.")
@@ -212,67 +253,99 @@ class Worker:
         if self.is_stopping:
             return
         self._consumer.register(self._fetcher.interrupt)
-        while True:
+        while (claim := self._await_claim()) is not None:
+            fetched = self._fetcher.fetch(claim)
             with self._changed:
-                while not (self.is_stopping or (count := self._wanted_count())):
-                    # The timeout ends a drain.
-                    self._changed.wait(_DEFERRING_SECONDS)
-                if self.is_stopping:
-                    return
-                has_others = not self._is_idle
-                is_deferring = self._isolation.is_deferring(self._calls)
-            fetched = self._fetcher.fetch(count, has_others=has_others, is_deferring=is_deferring)
-            with self._changed:
-                self._start(fetched)
-                if fetched.last_attempt_waits and not is_deferring:
-                    self._isolation.drain(time.monotonic())
-                if len(fetched.messages) == count:
+                self._start(fetched, may_start=self._slots.accept(self._share, claim, fetched))
+                if fetched.is_full:
                     self._changed.wait_for(lambda: not self._calls, _GATHER_SECONDS)
-            if fetched.last_attempt_waits and is_deferring and not fetched.messages:
-                self._fetcher.interrupt.sleep(_DEFERRING_SECONDS)
+                pause = 0 if fetched.messages else self._pause_after(claim, fetched)
+            if pause:
+                self._fetcher.interrupt.sleep(pause)
 
-    @property
-    def _is_idle(self) -> bool:
-        return not self._calls and not self._settlements.count
+    def _await_claim(self) -> Claim | None:
+        with self._changed:
+            while not self.is_stopping:
+                ahead_count = self._prefetch.call_count if self._may_prefetch else 0
+                if claim := self._slots.claim(self._share, self._wanted_count(ahead_count), ahead_count):
+                    return claim
+                # The timeout ends a drain or a reservation.
+                self._changed.wait(_DEFERRING_SECONDS)
+            return self._slots.claim(self._share, 0)
 
-    def _wanted_count(self) -> int:
-        concurrency, batch_size = self._settings.concurrency, self._settings.batch_size or 1
-        free_count = concurrency - len(self._calls)
+    def _wanted_count(self, ahead_count: int) -> int:
+        concurrency, batch_size = self._settings.concurrency + ahead_count, self._settings.batch_size or 1
         # With a single attempt, a crash would dead-letter the finished messages whose acks are not confirmed.
         unsettled_max = 0 if self._consumer.max_deliveries == 1 else concurrency * batch_size
-        if free_count == 0 or self._settlements.count > unsettled_max or self._runner.starved_at is not None:
+        if self._settlements.count > unsettled_max or self._runner.starved_at is not None:
             return 0
-        if not self._isolation.may_fetch(time.monotonic(), self._calls, is_idle=self._is_idle):
-            return 0
-        return min(free_count * batch_size, MESSAGES_MAX)
+        return max(concurrency - len(self._calls), 0)
 
-    def _start(self, fetched: Fetched) -> None:
+    def _pause_after(self, claim: Claim, empty: Fetched) -> float:
+        if empty.last_attempt_waits and claim.is_deferring:
+            return _DEFERRING_SECONDS
+        if empty.rate_limit is None or not self._slots.is_contended:
+            return 0
+        # A long poll would use up each permit while no slot is free.
+        self._share.has_backlog = True
+        low, high = _PERMIT_SECONDS
+        return min(max(1 / empty.rate_limit, low), high)
+
+    def _start(self, fetched: Fetched, *, may_start: bool) -> None:
+        consumer, size = self._consumer, self._settings.batch_size or 1
         deliveries = [
-            Delivery(fields, fetched.expires_at, fetched.leased_at, self._consumer.max_deliveries)
+            Delivery(fields, fetched.expires_at, fetched.leased_at, consumer.max_deliveries)
             for fields in fetched.messages
         ]
-        if self.is_stopping or fetched.is_stale:
-            for delivery in deliveries:
-                self._settlements.add(delivery, RELEASE)
-            return
+        # A crash would dead-letter prefetched jobs, and a release would waste a permit or break the order.
+        self._may_prefetch = consumer.max_deliveries > 1 and not (
+            fetched.rate_limit or consumer.is_time_ordered
+        )
+        count = len(deliveries)
+        if not may_start or self.is_stopping or fetched.is_stale:
+            count = 0
+        elif consumer.max_deliveries == 1 and not consumer.is_time_ordered:
+            # A crash would dead-letter those that wait for a slot.
+            count = min(count, self._slots.free_count() * size)
+        self._release(deliveries[count:])
+        del deliveries[count:]
         self._leases.add(deliveries)
-        if any(fields.get("last_attempt") for fields in fetched.messages):
-            self._isolation.hold()
-        messages = [Message(*pair, self._owner) for pair in zip(fetched.messages, deliveries, strict=True)]
-        size = self._settings.batch_size or 1
-        for at in range(0, len(messages), size):
-            call = Call(messages[at : at + size], deliveries[at : at + size], self._settings, self._owner)
+        for at in range(0, count, size):
+            batch = deliveries[at : at + size]
+            call = Call(
+                [Message(one.fields, one, self._owner) for one in batch], batch, self._settings, self._owner
+            )
+            # A released message would be redelivered as a late one.
+            call.may_wait = consumer.is_time_ordered
             self._calls.add(call)
             self._runner.start(call)
 
+    def _release(self, deliveries: Sequence[Delivery]) -> None:
+        for delivery in deliveries:
+            self._settlements.add(delivery, RELEASE)
+            self._share.has_backlog = True
+
+    def _on_checked(self, call: Call, is_checked: bool) -> None:
+        with self._changed:
+            call.is_late = False
+            if is_checked and not self.is_stopping:
+                call.checked_at = time.monotonic()
+                self._runner.start(call)
+            else:
+                self._on_end(call)
+
     def _on_end(self, call: Call) -> None:
         with self._changed:
+            if call.is_late:
+                self._late_calls.add(call)
+                return
             if call.started_at is None:
-                for delivery in call.deliveries:
-                    self._settlements.add(delivery, RELEASE)
+                self._release(call.deliveries)
+            else:
+                self._prefetch.finished(call.started_at)
             self._calls.discard(call)
             self._hung.discard(call)
-            self._changed.notify()
+            self._changed.notify_all()
 
     def _spawn(self, name: str, target: Callable[[], object]) -> threading.Thread:
         def run() -> None:

@@ -20,7 +20,12 @@ if Path("broken").exists():
 TOPIC = os.environ["TOPIC"] + ("-renamed" if Path("renamed").exists() else "")
 OPTIONS = {"results": True, "lease": 3600, "max_deliveries": 1, **json.loads(os.environ["OPTIONS"])}
 hooked = ContextVar("hooked")
-sleep_with_gil = ctypes.PyDLL(None).sleep
+leaked = []
+
+
+def sleep_with_gil(seconds):
+    # Unlike `sleep`, this continues after a signal.
+    ctypes.PyDLL(None).system(f"sleep {seconds}".encode())
 
 
 @contextmanager
@@ -67,6 +72,13 @@ def handle(message):
             subprocess.Popen(["sleep", seconds])
             Path("holding").touch()
             sleep_with_gil(int(seconds))
+        case ["hang"]:
+            try:
+                time.sleep(3600)
+            finally:
+                Path("cleaned").touch()
+        case ["grow"]:
+            leaked.append(os.urandom(200_000_000))
         case ["wait"]:
             while not Path("proceed").exists():
                 time.sleep(0.02)
@@ -90,6 +102,8 @@ def handle(message):
 
 @sluice.handler(f"{TOPIC}-async", **OPTIONS)
 async def handle_async(message):
+    if message.text == "hang":
+        await asyncio.sleep(3600)
     try:
         while message.text == "watch":
             message.progress(os.getpid())

@@ -1,9 +1,11 @@
 import json
 import os
 import signal
+import socket
 import subprocess
 import sys
 from datetime import datetime, timedelta, timezone
+from http.client import HTTPConnection
 
 import pytest
 
@@ -83,6 +85,7 @@ def test_a_crash_or_a_time_limit_fails_only_the_job_at_fault(start, submit, tmp_
     queued = submit("a", "-async")
     assert error_of(crash) == "The process exited with code 7."
     assert error_of(gil) == error_of(watch) == "The handler was still running after 1 s."
+    assert "sleep_with_gil" in gil.status().stack
     (tmp_path / "proceed").touch()
     assert (bystander.result(LIMIT), queued.result(LIMIT)) == (["wait", 1], ["a", 1])
     command.terminate()
@@ -110,7 +113,6 @@ def test_sigterm_to_all_processes_finishes_running_jobs_and_releases_the_rest(st
     running = submit("wait")
     pid = pid_of(running)
     waiting = submit("a", "-async")
-    status_once(waiting, lambda status: status.state == "active")
     command.terminate()
     os.kill(pid, signal.SIGTERM)
     start()
@@ -168,6 +170,9 @@ def test_mistakes_are_reported_at_the_start(start, tmp_path):
     assert "have no handler" in output_of(start(modules=["json"]), 1)
     assert "Two handlers" in output_of(start(modules=["jobs", "again"]), 1)
     assert "must be from 1" in output_of(start("--processes", "0"), 2)
+    assert "with a unit" in output_of(start("--max-memory-per-process", "500000"), 2)
+    assert "'mail' has no handler" in output_of(start("--topics", "mail"), 1)
+    assert "needs --health-port" in output_of(start("--health-host", "127.0.0.1"), 1)
     assert "Did you mean 'backoff'" in output_of(start(backof=1), 1)
 
 
@@ -194,3 +199,86 @@ def test_a_detached_fork_does_not_hide_a_death_in_mid_message(start, submit, tmp
         assert status_once(large, lambda status: status.state == "completed").attempts == 1
     finally:
         (tmp_path / "proceed").touch()
+
+
+def test_a_time_limit_shows_where_the_handler_hung_and_lets_it_clean_up(start, submit, tmp_path):
+    command = start("--handler-timeout", "1", "--cleanup-timeout", str(LIMIT))
+    for suffix, line in [("", "time.sleep(3600)"), ("-async", "await asyncio.sleep(3600)")]:
+        job = submit("hang", suffix)
+        assert "still running" in error_of(job)
+        assert line in job.status().stack
+    assert (tmp_path / "cleaned").exists()
+    command.terminate()
+    assert output_of(command, 0).count("sleep(3600)") == 2
+
+
+def test_only_the_chosen_topics_are_handled(start, submit, topic):
+    command = start("--topics", f"{topic}, {topic}-batch,{topic}-async", "--exclude-topics", f"{topic}-batch")
+    assert [submit("a", suffix).result(LIMIT) for suffix in ("", "-async")] == [["a", 1]] * 2
+    command.terminate()
+    assert output_of(command, 0).count("Handling") == 2
+
+
+def test_a_worn_process_is_replaced_and_each_attempt_is_logged(start, submit):
+    command = start("--max-jobs-per-process", "3", "--max-memory-per-process", "0.15 GiB", "--log-jobs")
+    pids = []
+    for text in ["a", "raise", "a", "grow", "a", "crash"]:
+        job = submit(text)
+        pids.append(status_once(job, lambda status: status.state in ("completed", "failed")).progress)
+    assert [pids.index(pid) for pid in pids] == [0, 0, 0, 3, 4, 4]
+    command.terminate()
+    output = output_of(command, 0)
+    assert all(
+        text in output for text in ["has run 3 jobs", "has grown to", f"Attempt 1 at job {job.id} took"]
+    )
+    assert [output.count(text) for text in ["and succeeded.", "and failed: '"]] == [4, 2]
+
+
+def test_the_health_checks_follow_the_command(start, submit, tmp_path):
+    def status_of(check):
+        connection = HTTPConnection("127.0.0.1", port, timeout=LIMIT)
+        try:
+            connection.request("GET", f"/health/{check}")
+            return connection.getresponse().status
+        except ConnectionRefusedError:
+            return None
+        finally:
+            connection.close()
+
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        port = taken.getsockname()[1]
+        assert "Cannot serve the health checks" in output_of(start("--health-port", str(port)), 1)
+    command = start("--health-port", str(port))
+    until(lambda: status_of("ready") == 200)
+    pid_of(submit("wait"))
+    command.terminate()
+    until(lambda: status_of("ready") == 503)
+    assert (status_of("live"), status_of("other")) == (200, 404)
+    (tmp_path / "proceed").touch()
+    output_of(command, 0)
+
+
+def test_a_job_in_time_order_waits_for_a_process_but_not_after_its_cancellation(start, submit, tmp_path):
+    start(order="time", window=0.001)
+    assert submit("a", "-async").result(LIMIT) == ["a", 1]
+    pid_of(submit("wait"))
+    waiting = submit("a", "-async")
+    status_once(waiting, lambda status: status.state == "active")
+    waiting.cancel()
+    late_at = datetime.now(timezone.utc) + timedelta(seconds=0.5)
+    until(lambda: datetime.now(timezone.utc) > late_at)
+    (tmp_path / "proceed").touch()
+    with pytest.raises(JobError, match="JOB_CANCELLED"):
+        waiting.result(LIMIT)
+
+
+def test_prefetched_jobs_are_released_behind_a_slow_one(sluice, topic, start, tmp_path):
+    def count(state):
+        return sluice.request("GET", f"/topics/{topic}/job-counts")[state]["count"]
+
+    jobs = [sluice.job(one) for one in sluice.publish_all(topic, ["a"] * 200 + ["wait"] + ["a"] * 50)]
+    start("--prefetch", "50", max_deliveries=2)
+    pid_of(jobs[200])
+    until(lambda: count("active") == 1)
+    (tmp_path / "proceed").touch()
+    assert [job.result(LIMIT)[1] for job in jobs] == [1] * len(jobs)

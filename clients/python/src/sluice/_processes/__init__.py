@@ -4,6 +4,6 @@ process runs one call at a time, so a crash, a kill or a held GIL affects only t
 
 They exchange tuples over a pipe, which begin with these names:
 
-    to the child:       call, stop, cancel, extended, exit
-    to the supervisor:  ready, began, watch, progress, extend, settle, ended
+    to the child:       call, stop, cancel, expire, extended, exit
+    to the supervisor:  ready, sessions, began, watch, progress, extend, settle, stack, ended
 """

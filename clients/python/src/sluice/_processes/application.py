@@ -7,11 +7,19 @@ import logging
 import os
 import sys
 from collections.abc import Sequence
+from dataclasses import dataclass
 from importlib import import_module
 
 from .._django_connections import after_job, is_in_transaction
 from .._errors import log
 from .._registry import Registration, registrations
+from .script import Script
+
+
+@dataclass(frozen=True, slots=True)
+class Application:
+    modules: Sequence[str]
+    script: Script | None = None
 
 
 def load(modules: Sequence[str]) -> dict[str, Registration]:

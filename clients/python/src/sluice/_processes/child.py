@@ -4,20 +4,25 @@ from __future__ import annotations
 
 import math
 import multiprocessing
+import os
 import signal
 import subprocess
 import sys
 import threading
 import time
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, nullcontext, suppress
+from types import ModuleType
 from typing import Any
 
 from . import watchdog
+from .application import Application
 from .child_main import main
+from .sessions import Session
 
 TICK_SECONDS = 0.05
 _REAP_SECONDS = 5
+_DUMP_BYTES_MAX = 64 * 1024
 
 # A fork would inherit the locks of the supervisor's threads, and the application's connections.
 _spawning = multiprocessing.get_context("spawn")
@@ -32,15 +37,21 @@ class ChildEnded(Exception):
 class Child:
     """One thread uses the pipe. Another calls `watch`, so that a blocked pipe cannot delay a kill."""
 
-    def __init__(self, modules: Sequence[str]) -> None:
+    def __init__(self, application: Application, *, reports_memory: bool) -> None:
         self._pipe, theirs = _spawning.Pipe()
-        self._process = _spawning.Process(target=main, args=(modules, theirs), name="sluice-worker")
-        with theirs, _reaping:
+        self._dump, their_dump = _spawning.Pipe(duplex=False)
+        arguments = (application, theirs, their_dump, reports_memory)
+        self._process = _spawning.Process(target=main, args=arguments, name="sluice-worker")
+        with theirs, their_dump, _reaping, nullcontext() if application.script is None else _main_hidden():
             self._process.start()
         assert self._process.pid is not None
         self.pid = self._process.pid
         #: The monotonic time at which `watch` kills the process.
         self.kill_at = math.inf
+        #: Its open database sessions, as last reported.
+        self.sessions: Sequence[Session] = ()
+        #: Its resident memory after the latest call, if it reports that.
+        self.memory_bytes = 0
         self._is_killed = False
         command = [sys.executable, "-I", "-S", watchdog.__file__, str(self.pid)]
         try:
@@ -58,18 +69,31 @@ class Child:
         with suppress(OSError):
             self._pipe.send(event)
 
-    def receive(self) -> Any:
-        """Returns `None` after a tick without an event."""
+    def receive(self, seconds: float = TICK_SECONDS) -> Any:
+        """Returns `None` after this long without an event."""
         # A process that native code has forked can keep the pipe open.
         was_killed = self._is_killed
         try:
-            if self._pipe.poll(TICK_SECONDS):
-                return self._pipe.recv()
+            while self._pipe.poll(seconds):
+                if (event := self._pipe.recv())[0] != "sessions":
+                    return event
+                self.sessions = event[1]
         except (EOFError, OSError):
             raise ChildEnded from None
         if was_killed:
             raise ChildEnded
         return None
+
+    def request_dump(self) -> None:
+        if sys.platform != "win32" and self.is_usable:
+            with suppress(OSError):
+                os.kill(self.pid, signal.SIGXCPU)
+
+    def read_dump(self) -> str:
+        """Returns the stacks of all its threads, if it has written them."""
+        if sys.platform == "win32" or not self._dump.poll():
+            return ""
+        return os.read(self._dump.fileno(), _DUMP_BYTES_MAX).decode(errors="replace")
 
     def watch(self) -> None:
         if time.monotonic() >= self.kill_at or not self.is_usable:
@@ -88,6 +112,7 @@ class Child:
         with self._watchdog:
             self._watchdog.kill()
         self._pipe.close()
+        self._dump.close()
         if code is None:
             return "does not respond to SIGKILL"
         if code < 0:
@@ -103,3 +128,14 @@ class Child:
     def _exit_code(self) -> int | None:
         with _reaping:
             return self._process.exitcode
+
+
+@contextmanager
+def _main_hidden() -> Iterator[None]:
+    """Otherwise multiprocessing would import the script in the child, and so run its top level twice."""
+    original = sys.modules["__main__"]
+    sys.modules["__main__"] = ModuleType("__main__")
+    try:
+        yield
+    finally:
+        sys.modules["__main__"] = original

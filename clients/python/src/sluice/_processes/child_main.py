@@ -9,33 +9,56 @@ import queue
 import sys
 import threading
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import nullcontext
+from functools import partial
 from multiprocessing.connection import Connection
 from typing import Any
 
 from .._call import Call
 from .._delivery import Delivery
 from .._errors import SluiceError, log
+from .._job_context import JobContexts
 from .._message import Message, MessageOwner
 from .._registry import Registration
 from .._runners import LoopRunner, run_call
 from .._settlement import RELEASE, Result, Settlement
 from .._signals import on_stop_signals
-from .application import load
+from .application import Application, load
+from .memory import resident_bytes
+from .sessions import OpenSessions, Session
+from .time_limit import TimeLimit
+
+#: Set in a child. The application's script lies between `main` and `serve`.
+_create_server: Callable[[Mapping[str, Registration]], _Server] | None = None
 
 
-def main(modules: Sequence[str], pipe: Connection) -> None:
+def main(application: Application, pipe: Connection, dump: Connection, reports_memory: bool) -> None:
+    global _create_server
     if sys.platform != "win32":
         # Ctrl-C does not reach the new process group, and a kill includes the handler's subprocesses.
         os.setsid()
-        os.set_inheritable(pipe.fileno(), False)
+        for one in (pipe, dump):
+            os.set_inheritable(one.fileno(), False)
         # A fork that leaves the group would keep the supervisor waiting on the pipe of a dead child.
         os.register_at_fork(after_in_child=pipe.close)
     # A handler's own use of multiprocessing gets the platform's default again.
     multiprocessing.set_start_method(None, force=True)
-    handlers = load(modules)
+    _create_server = partial(_Server, pipe=pipe, dump=dump, reports_memory=reports_memory)
+    if application.script is None:
+        serve(load(application.modules))
+    else:
+        application.script.run()
+
+
+def is_child() -> bool:
+    return _create_server is not None
+
+
+def serve(handlers: Mapping[str, Registration]) -> None:
+    assert _create_server is not None
     # systemd signals every process of a service, but the supervisor decides when this one stops.
     with on_stop_signals(lambda: None):
-        _Server(handlers, pipe).run()
+        _create_server(handlers).run()
 
 
 class _Uplink:
@@ -53,6 +76,10 @@ class _Uplink:
             raise RuntimeError("A process that a handler has forked cannot use its message.")
         with self.lock:
             self._pipe.send(event)
+
+    def send_sessions(self, sessions: list[Session]) -> None:
+        if os.getpid() == self._pid:
+            self.send("sessions", sessions)
 
     def send_if_open(self, kind: str, delivery: Delivery, *arguments: object) -> bool:
         with self.lock:
@@ -95,12 +122,20 @@ class _RemoteDelivery(Delivery):
 class _Server:
     """Plain handlers run in the main thread, where they can use signals. Async ones share an event loop."""
 
-    def __init__(self, handlers: Mapping[str, Registration], pipe: Connection) -> None:
+    def __init__(
+        self, handlers: Mapping[str, Registration], pipe: Connection, dump: Connection, reports_memory: bool
+    ) -> None:
         self._handlers = handlers
         self._pipe = pipe
         self._uplink = _Uplink(pipe)
         self._plain_calls: queue.SimpleQueue[Call | None] = queue.SimpleQueue()
-        self._loop = LoopRunner(lambda argument: self._current.handler(argument), None, self._on_end)
+        self._reports_memory = reports_memory
+        self._contexts = JobContexts()
+        self._time_limit = TimeLimit(dump.fileno())
+        self._sessions = OpenSessions(self._uplink.send_sessions)
+        self._loop = LoopRunner(
+            lambda argument: self._current.handler(argument), None, self._on_end, self._contexts
+        )
         self._current: Registration
         self._call: Call
         self._deliveries: dict[str, Delivery] = {}
@@ -109,7 +144,7 @@ class _Server:
         _spawn("pipe", self._read)
         self._uplink.send("ready", {handler.signature for handler in self._handlers.values()})
         for call in iter(self._plain_calls.get, None):
-            run_call(self._current.handler, call)
+            run_call(partial(self._time_limit.call, self._current.handler), call, self._contexts.create())
             self._on_end(call)
         self._loop.close()
 
@@ -122,6 +157,10 @@ class _Server:
                     with self._uplink.lock:
                         for ack_id, reason in reasons.items():
                             self._deliveries[ack_id].stop(reason)
+                    if "shutdown" in reasons.values():
+                        self._sessions.find_all()
+                case ("expire",):
+                    self._expire()
                 case ("cancel",):
                     for delivery in self._call.deliveries:
                         delivery.is_watched = True
@@ -147,11 +186,24 @@ class _Server:
         else:
             self._plain_calls.put(self._call)
 
+    def _expire(self) -> None:
+        """Lets the handler clean up. One that watches `message.stopping` needs no exception for that."""
+        deliveries = self._call.deliveries
+        self._uplink.send("stack", self._call.stack)
+        self._sessions.find_all()
+        is_watching = any(delivery.is_watched for delivery in deliveries)
+        with nullcontext() if is_watching or self._current.is_async else self._time_limit.interrupting():
+            self._sessions.cancel_statements()
+            # The paused handler may hold the uplink's lock.
+            for delivery in deliveries:
+                delivery.is_watched = True
+                delivery.stop("timeout")
+
     def _on_end(self, call: Call) -> None:
         if call.started_at is None:
             for delivery in call.deliveries:
                 self._uplink.add(delivery, RELEASE)
-        self._uplink.send("ended")
+        self._uplink.send("ended", resident_bytes() if self._reports_memory else 0)
 
 
 def _spawn(name: str, target: Callable[[], object]) -> threading.Thread:

@@ -1,71 +1,67 @@
 from __future__ import annotations
 
-import os
+import logging
+import sys
 import threading
 import time
-from argparse import ArgumentParser, ArgumentTypeError
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 from typing import Any
 
 from .._errors import log
 from .._forced_exit import limit_exit_time
-from .._registry import Registration
+from .._registry import Registration, registrations
 from .._signals import on_stop_signals
-from .._time import DAY
 from .._worker import Worker
-from .application import load
+from .application import Application
 from .child import TICK_SECONDS
+from .child_main import is_child, serve
+from .health import serving_health
+from .job_log import LOGGER_NAME
+from .options import Options
 from .pool import Pool, PoolRunner
 
-DESCRIPTION = "Runs the registered handlers in a pool of processes."
-_PROCESSES_MAX = 256
+#: The supervisor is not live if its loop has stalled for as long as a default lease.
+_STALL_SECONDS = 30
 
 
-def add_options(parser: ArgumentParser) -> None:
-    parser.add_argument(
-        "--processes",
-        type=_within(int, 1, _PROCESSES_MAX),
-        default=min(os.cpu_count() or 1, 8),
-        metavar="COUNT",
-        help="how many jobs run at once (default: the number of CPUs, up to 8)",
-    )
-    parser.add_argument(
-        "--handler-timeout",
-        type=_within(float, 0.001, 366 * DAY),
-        metavar="SECONDS",
-        help="the hard time limit of handlers without a handler_timeout (default: none)",
-    )
-    parser.add_argument(
-        "--shutdown-timeout",
-        type=_within(float, 0, 366 * DAY),
-        metavar="SECONDS",
-        help="the longest wait for running jobs after SIGTERM or SIGINT (default: none)",
-    )
-
-
-def run(modules: Sequence[str], options: Mapping[str, Any]) -> int:
+def run(application: Application, loaded: Mapping[str, Registration], parsed: Mapping[str, Any]) -> int:
     """Returns the exit code."""
-    handlers = list(load(modules).values())
-    pool = Pool(modules, handlers, options["processes"])
-    workers = [_create_worker(one, pool, options["handler_timeout"]) for one in handlers]
-    if code := _Supervisor(pool, workers, options["shutdown_timeout"]).run():
+    if is_child():
+        serve(loaded)
+        sys.exit(0)
+    options = Options.of(parsed)
+    handlers = options.select(list(loaded.values()))
+    for name in {one.name for one in registrations}.difference(loaded):
+        log.info("Skipping %s, whose module the command does not name.", name)
+    if options.log_jobs:
+        logging.getLogger(LOGGER_NAME).setLevel(logging.INFO)
+    pool = Pool(application, handlers, options)
+    supervisor = _Supervisor(pool, [_create_worker(one, pool) for one in handlers], options.shutdown_timeout)
+    checks = {"/health/live": supervisor.check_live, "/health/ready": supervisor.check_ready}
+    host, port = options.health_host or "127.0.0.1", options.health_port
+    with nullcontext() if port is None else serving_health(host, port, checks):
+        code = supervisor.run()
+    if code:
         # The application may have started threads when it was imported.
         limit_exit_time()
     return code
 
 
-def _create_worker(handler: Registration, pool: Pool, default_timeout: float | None) -> Worker:
-    wanted = handler.processes_max or pool.size
-    concurrency = min(wanted, pool.size)
-    if wanted > pool.size:
-        log.warning("%s has concurrency=%d, but --processes is %d.", handler.name, wanted, pool.size)
+def _create_worker(handler: Registration, pool: Pool) -> Worker:
+    size = pool.options.processes
+    wanted = handler.processes_max or size
+    concurrency = min(wanted, size)
+    if wanted > size:
+        log.warning("%s has concurrency=%d, but --processes is %d.", handler.name, wanted, size)
     log.info("Handling %s, up to %d at once.", handler.name, concurrency)
+    # Any free process would start a prefetched job, and so exceed a lower concurrency.
+    prefetch = pool.options.prefetch if concurrency == size else 0
     # The pool enforces the timeout, because it has to kill the handler before the nack frees its key.
-    settings = replace(handler.settings, concurrency=concurrency, handler_timeout=None)
-    timeout = handler.settings.handler_timeout or default_timeout
-    return Worker(handler.requests, settings, partial(PoolRunner, pool, handler, timeout))
+    settings = replace(handler.settings, concurrency=concurrency, handler_timeout=None, prefetch=prefetch)
+    return Worker(handler.requests, settings, partial(PoolRunner, pool, handler), pool.slots)
 
 
 class _Supervisor:
@@ -77,6 +73,7 @@ class _Supervisor:
         self._shutdown_timeout = shutdown_timeout
         self._was_signalled = False
         self._has_failed = False
+        self._watched_at = time.monotonic()
 
     def run(self) -> int:
         threads = [threading.Thread(target=self._work, args=[one], daemon=True) for one in self._workers]
@@ -95,6 +92,23 @@ class _Supervisor:
             finally:
                 self._pool.close()
         return int(self._has_failed or self._pool.has_failed)
+
+    def check_live(self) -> str | None:
+        """An unavailable cluster does not count, because a restart would not help."""
+        lock = self._pool.slots.lock
+        if time.monotonic() - self._watched_at > _STALL_SECONDS or not lock.acquire(timeout=_STALL_SECONDS):
+            return "The supervisor has stalled."
+        lock.release()
+        return None
+
+    def check_ready(self) -> str | None:
+        if self._should_stop():
+            return "The command is stopping."
+        if self._pool.slots.size == 0:
+            return "No process has started."
+        if not all(worker.has_joined for worker in self._workers):
+            return "The command has not joined all its groups."
+        return self.check_live()
 
     def _work(self, worker: Worker) -> None:
         try:
@@ -117,13 +131,5 @@ class _Supervisor:
     def _watch_until(self, condition: Callable[[], bool]) -> None:
         while not condition():
             self._pool.watch()
+            self._watched_at = time.monotonic()
             time.sleep(TICK_SECONDS)
-
-
-def _within(parse: Callable[[str], float], low: float, high: float) -> Callable[[str], float]:
-    def number(text: str) -> float:
-        if not low <= (value := parse(text)) <= high:
-            raise ArgumentTypeError(f"must be from {low} to {high}, not {text}")
-        return value
-
-    return number

@@ -8,12 +8,16 @@ from typing import Any
 from .._call import Call
 from .._errors import SluiceError, log
 from .._message import MessageOwner
+from .._registry import Registration
 from .._settlement import RELEASE, nack_for, timeout_nack
 from .._settlements import SHUTDOWN
 from .child import TICK_SECONDS, Child, ChildEnded
+from .job_log import log_attempt
+from .options import Options
+from .sessions import end_sessions
 
-#: How long a handler has to clean up after its timeout.
-_GRACE_SECONDS = 1
+#: How long a child has to report its stack, before it is assumed that its handler holds the GIL.
+_STACK_SECONDS = 0.25
 
 
 class RemoteCall:
@@ -21,30 +25,35 @@ class RemoteCall:
 
     def __init__(
         self,
-        name: str,
+        handler: Registration,
         call: Call,
-        timeout: float | None,
+        options: Options,
         owner: MessageOwner,
         on_end: Callable[[Call], None],
     ) -> None:
         self.has_begun = False
-        self._name = name
-        self._call = call
-        self._timeout = timeout
+        self.call = call
+        self._name = handler.name
+        self._options = options
+        self._timeout = handler.settings.handler_timeout or options.handler_timeout
         self._owner = owner
         self._on_end = on_end
         self._deliveries = {delivery.ack_id: delivery for delivery in call.deliveries}
         self._stopped: set[str] = set()
         self._is_cancelled = False
         self._deadline = math.inf
+        #: Set when the child is told that the time limit has passed.
+        self._dump_at: float | None = None
+        self._stack = ""
 
-    def release(self) -> None:
-        self._on_end(self._call)
+    def end(self) -> None:
+        """Frees the call's slot, and releases its messages if it has not run."""
+        self._on_end(self.call)
 
     def run(self, child: Child) -> None:
         is_clean = True
         try:
-            if self._call.begin():
+            if self.call.begin():
                 is_clean = False
                 is_clean = self._exchange(child)
         except ChildEnded:
@@ -52,7 +61,9 @@ class RemoteCall:
         finally:
             if not is_clean:
                 self._fail(child)
-            self._on_end(self._call)
+        if self._options.log_jobs and self.has_begun and self.call.started_at is not None:
+            for delivery in self.call.deliveries:
+                log_attempt(delivery, child.pid, time.monotonic() - self.call.started_at)
 
     @property
     def _is_overdue(self) -> bool:
@@ -61,18 +72,24 @@ class RemoteCall:
     def _exchange(self, child: Child) -> bool:
         """Returns whether the handler has ended in time."""
         self._deadline = time.monotonic() + (self._timeout or math.inf)
-        child.kill_at = self._deadline + _GRACE_SECONDS
-        child.send("call", self._name, [(one.fields, one.last_from) for one in self._call.deliveries])
+        child.kill_at = self._deadline + self._options.cleanup_timeout
+        child.send("call", self._name, [(one.fields, one.last_from) for one in self.call.deliveries])
         forward_at = 0.0
-        while not self._call.is_abandoned:
+        while not self.call.is_abandoned:
             match child.receive():
                 case None:
                     pass
                 case ("began",):
                     self.has_begun = True
-                case ("ended",):
-                    child.kill_at = math.inf
-                    return not self._is_overdue
+                case ("stack", stack):
+                    self._stack, self._dump_at = stack, math.inf
+                case ("ended", memory_bytes):
+                    if not self._is_overdue:
+                        child.kill_at, child.memory_bytes = math.inf, memory_bytes
+                        return True
+                    # Its exit handlers can use the rest of the time.
+                    child.send("exit")
+                    self._dump_at = math.inf
                 case (kind, ack_id, *arguments):
                     self._apply(child, kind, ack_id, arguments)
             # After every event, this would take quadratic time for a batch.
@@ -104,7 +121,13 @@ class RemoteCall:
                 self._owner.settlements.add(delivery, settlement, result)
 
     def _forward_stops(self, child: Child) -> None:
-        is_overdue, is_cancelled = self._is_overdue, self._call.is_cancelled
+        is_overdue, is_cancelled = self._is_overdue, self.call.is_cancelled
+        if is_overdue and self._dump_at is None:
+            self._dump_at = time.monotonic() + _STACK_SECONDS
+            child.send("expire")
+        elif self._dump_at is not None and time.monotonic() >= self._dump_at:
+            self._dump_at = math.inf
+            child.request_dump()
         reasons = {}
         for ack_id, delivery in self._deliveries.items():
             if is_overdue:
@@ -122,15 +145,19 @@ class RemoteCall:
 
     def _fail(self, child: Child) -> None:
         is_overdue = self._is_overdue
+        stack = self._stack or child.read_dump()
         ending = child.end()
+        end_sessions(child.sessions)
         if not self.has_begun:
             settlement = RELEASE
-        elif self._call.is_abandoned:
+        elif self.call.is_abandoned:
             settlement = SHUTDOWN
         else:
-            settlement = timeout_nack(self._timeout) if is_overdue else nack_for(f"The process {ending}.")
+            settlement = (
+                timeout_nack(self._timeout, stack) if is_overdue else nack_for(f"The process {ending}.")
+            )
         if settlement.error:
-            job_id = self._call.deliveries[0].job_id
-            log.error("Process %d has ended during job %s. %s", child.pid, job_id, settlement.error)
-        for delivery in self._call.deliveries:
+            job_id = self.call.deliveries[0].job_id
+            log.error("Process %d has ended during job %s. %s", child.pid, job_id, settlement.report)
+        for delivery in self.call.deliveries:
             self._owner.settlements.add(delivery, settlement)

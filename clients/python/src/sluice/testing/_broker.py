@@ -5,8 +5,7 @@ import os
 import shutil
 import subprocess
 import threading
-from collections.abc import Callable, Mapping
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -16,9 +15,13 @@ from .._client import Sluice
 from .._errors import SluiceError
 from .._json import to_json
 from .._message import Message
-from .._registry import Registration, registrations
+from .._registry import Registration, Work, registrations
+from .._runners import Handler
 from .._time import DAY, Duration, to_ms
-from .._work_options import DEFAULT_GROUP, WorkOptions, check_work_options
+from .._work_options import DEFAULT_GROUP, WorkerSettings, WorkOptions
+from ._django import is_test_database, open_transactions
+from ._draining import settings_of, work_until
+from ._outbox_rows import take_rows
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -77,26 +80,16 @@ class TestBroker:
         timeout: Duration = 30,
         **options: Unpack[WorkOptions],
     ) -> None:
-        """Runs a worker until the topic is drained. `options` override those of the handler's decorator."""
-        work: Callable[..., None] = sluice.work
-        if registered := _find_registration(handler, topic, options.get("group")):
-            defaults = registered.options.copy()
-            # These two exclude each other, so either overrides both.
-            if "backoff" in options or "retry_delay" in options:
-                defaults["backoff"] = defaults["retry_delay"] = None
-            options = {**defaults, **options}
-            if registered.settings.batch_size is not None:
-                work = partial(sluice.work_batch, batch_size=registered.settings.batch_size)
-        check_work_options(topic, options, None)
-        stop = options["stop"] = options.get("stop") or threading.Event()
-        options.setdefault("shutdown_timeout", 1)
-        with ThreadPoolExecutor(1) as executor:
-            worker = executor.submit(work, topic, handler, **options)
-            try:
-                self.drained(topic, options.get("group") or DEFAULT_GROUP, timeout=timeout)
-            finally:
-                stop.set()
-                worker.result()
+        """
+        Runs a worker until the topic is drained. `options` override those of the handler's decorator.
+
+        In the transaction of a Django test, it first relays the outbox, and runs the jobs in this thread.
+        """
+        registered = _find_registration(handler, topic, options.get("group"))
+        settings = settings_of(topic, registered, options)
+        # Outside a transaction, the test may be running a relay of its own.
+        self._relay([one for one in open_transactions() if one.vendor == "postgresql"])
+        self._drain(sluice._work, settings, handler, timeout)
 
     def stop(self) -> None:
         """Stops the broker, and deletes its files. It can be called more than once."""
@@ -105,6 +98,17 @@ class TestBroker:
                 self._request("stop")
             finally:
                 self._end_process()
+
+    def _drain(self, work: Work, settings: WorkerSettings, handler: Handler, timeout: Duration) -> None:
+        work_until(
+            partial(self.drained, settings.topic, settings.group, timeout=timeout), work, settings, handler
+        )
+
+    def _relay(self, connections: Sequence[Any]) -> None:
+        # Relaying deletes the rows, which in any other database are real jobs.
+        for connection in filter(is_test_database, connections):
+            if (rows := take_rows(connection)) is not None:
+                self._request("relay", rows=rows)
 
     def _request(self, action: str, **options: object) -> Any:
         requests, responses = self._process.stdin, self._process.stdout

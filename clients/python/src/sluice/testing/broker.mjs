@@ -4,18 +4,26 @@ import { createInterface } from 'node:readline'
 const respond = (id, fields) => process.stdout.write(`${JSON.stringify({ id, ...fields })}\n`)
 const { startTestBroker } = await import(process.argv[2])
 let broker
+function outbox() {
+  const found = broker[Symbol.for('sluice.testOutbox')]
+  if (found !== undefined) return found
+  const message = "The outbox in tests needs version 0.8.0 of Sluice's Node package. Upgrade it."
+  throw Object.assign(new Error(message), { code: 'UNSUPPORTED_VERSION' })
+}
 const actions = {
   async start(options) {
     broker = await startTestBroker(options)
     return broker.url
   },
   drained: ({ topic, group, timeoutMs }) => broker.drained(topic, group, { timeoutMs }),
+  relay: ({ rows }) => outbox().relay(rows),
+  schema: () => outbox().schema(),
   stop: () => broker?.stop(),
 }
 
 for await (const line of createInterface({ input: process.stdin })) {
   const { id, action, ...options } = JSON.parse(line)
-  Promise.resolve(actions[action](options)).then(
+  new Promise((resolve) => resolve(actions[action](options))).then(
     (result) => respond(id, { result }),
     ({ code = 'CRASHED', message }) => respond(id, { code, message }),
   )

@@ -1,0 +1,83 @@
+"""Lets jobs use the database of a Django test."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from importlib import import_module
+from typing import Any
+
+from .._django_connections import for_each_connection, is_django_used, job_connection_checks
+
+_ESCAPED = (
+    "A job has opened its own database connection, which does not see the test's transaction. Run it with "
+    "sluice_jobs.run() or work_until_drained(), or mark the test with django_db(transaction=True)."
+)
+
+
+def open_transactions() -> list[Any]:
+    """Returns this thread's connections that are in an atomic block."""
+    connections: list[Any] = []
+    for_each_connection(connections.append)
+    return [connection for connection in connections if connection.in_atomic_block]
+
+
+@contextmanager
+def like_autocommit(transactions: Sequence[Any]) -> Iterator[None]:
+    """Runs a job's `on_commit` callbacks, and keeps its failed query from breaking the test's transaction."""
+    test_case = import_module("django.test").TestCase
+    with ExitStack() as stack:
+        for connection in transactions:
+            stack.enter_context(test_case.captureOnCommitCallbacks(using=connection.alias, execute=True))
+            stack.callback(_end_savepoint, connection, connection.savepoint())
+        yield
+
+
+def _end_savepoint(connection: Any, savepoint: str) -> None:
+    try:
+        connection.savepoint_commit(savepoint)
+    except sys.modules["django.db"].Error:
+        connection.set_rollback(False)
+        connection.savepoint_rollback(savepoint)
+
+
+@contextmanager
+def rejecting_escapes() -> Iterator[list[str]]:
+    """Keeps jobs in other threads from bypassing a test's transaction. Yields the errors that it raises."""
+    own = {one.alias: one for one in sys.modules["django.db"].connections.all()} if is_django_used() else {}
+    errors: list[str] = []
+
+    def check(connection: Any) -> None:
+        of_test = own.get(connection.alias, connection)
+        blocks = getattr(of_test, "atomic_blocks", ())
+        if of_test is not connection and any(block._from_testcase for block in blocks):
+            connection.close()
+            errors.append(_ESCAPED)
+            raise RuntimeError(_ESCAPED)
+
+    job_connection_checks.append(check)
+    try:
+        yield errors
+    finally:
+        job_connection_checks.remove(check)
+
+
+def reachable_postgresql() -> list[Any]:
+    """Returns the connections to PostgreSQL that the test may use."""
+    found = []
+    for connection in sys.modules["django.db"].connections.all() if is_django_used() else ():
+        if connection.vendor == "postgresql":
+            try:
+                connection.cursor().close()
+            except (RuntimeError, AssertionError):
+                # pytest-django and Django's test cases raise these for a database that is not enabled.
+                continue
+            found.append(connection)
+    return found
+
+
+def is_test_database(connection: Any) -> bool:
+    name = connection.settings_dict["NAME"] or ""
+    test_name = connection.settings_dict["TEST"]["NAME"]
+    return bool(name.startswith(test_name or "test_"))

@@ -1,0 +1,131 @@
+"""The fixtures under pytest-django, in a project of its own."""
+
+import os
+import subprocess
+import sys
+
+FILES = {
+    "settings.py": """
+import os
+from psycopg.conninfo import conninfo_to_dict
+options = conninfo_to_dict(os.environ["SLUICE_TEST_DATABASE_URL"])
+database = {"NAME": options.pop("dbname"), "OPTIONS": options, "CONN_MAX_AGE": 600}
+DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", **database}}
+SECRET_KEY, INSTALLED_APPS, DEFAULT_AUTO_FIELD = "x", ["shop"], "django.db.models.AutoField"
+""",
+    "shop/__init__.py": "",
+    "shop/models.py": """
+from django.db import models
+class Note(models.Model):
+    text = models.TextField(unique=True)
+""",
+    "shop/jobs.py": """
+import os
+from django.db import connection, transaction
+from sluice import Sluice
+from .models import Note
+
+sluice = Sluice(os.environ["CLOSED_URL"], key=lambda: 1 / 0, outbox="shop")
+
+@sluice.handler("notes", backoff=3600, max_deliveries=2, results=True, start="latest")
+def note(message):
+    with transaction.atomic(durable=True):
+        sluice.publish("copies", message.text, transaction=connection)
+        transaction.on_commit(lambda: Note.objects.create(text=f"after {message.text}"))
+    return Note.objects.earliest("id").text
+
+@sluice.handler("copies", backoff=3600, max_deliveries=2)
+async def copy(message):
+    await Note.objects.acreate(text=message.text)
+""",
+    "test_shop.py": """
+import threading
+import pytest
+from django.db import IntegrityError, connection, transaction
+from sluice import SluiceError
+from shop.jobs import sluice
+from shop.models import Note
+
+def texts():
+    return list(Note.objects.order_by("id").values_list("text", flat=True))
+
+@pytest.mark.parametrize("round", [1, 2])
+@pytest.mark.parametrize(
+    "commits", [pytest.param(one, marks=pytest.mark.django_db(transaction=one)) for one in (False, True)]
+)
+def test_jobs_and_their_jobs_run(sluice_jobs, commits, round):
+    assert connection.in_atomic_block != commits
+    Note.objects.create(text="test")
+    with transaction.atomic():
+        sluice.publish("notes", "rolled back", transaction=connection)
+        transaction.set_rollback(True)
+    with transaction.atomic():
+        receipt = sluice.publish("notes", b"a", transaction=connection, dedup_key="a")
+        sluice.publish("notes", "duplicate", transaction=connection, dedup_key="a")
+        sluice.publish("notes", "later", transaction=connection, delay=3600)
+    sluice_jobs.run()
+    assert texts() == ["test", "after a", "a"]
+    assert sluice.job(receipt).result(timeout=60) == "test"
+    with transaction.atomic():
+        sluice.publish("notes", "left for the next test", transaction=connection)
+
+def test_a_failed_job_fails_the_test(sluice_jobs, db):
+    Note.objects.create(text="a")
+    sluice.publish("copies", "a")
+    with pytest.raises(SluiceError, match="JOB_FAILED") as caught:
+        sluice_jobs.run()
+    assert isinstance(caught.value.__cause__, IntegrityError)
+    sluice.publish_all("copies", ["a", "b"])
+    sluice.publish("notes", "c")
+    sluice_jobs.run("copies", raise_errors=False)
+    assert texts() == ["a", "b"]
+    with pytest.raises(ValueError, match="'copy' has no registered handler"):
+        sluice_jobs.run("copy")
+
+def test_without_a_database(sluice_jobs):
+    sluice.publish("unhandled", "a")
+    sluice_jobs.run()
+
+@pytest.mark.django_db
+def test_work_until_drained_shares_the_transaction(sluice_jobs, sluice_broker, sluice_client):
+    Note.objects.create(text="test")
+    sluice_client.publish("own", "a", transaction=connection)
+    handle = lambda _: Note.objects.create(text=str(texts()))
+    sluice_broker.work_until_drained(sluice_client, "own", handle, concurrency=4)
+    assert texts() == ["test", "['test']"]
+
+@pytest.mark.django_db
+def test_escaping(sluice_broker, sluice_client):
+    sluice_client.publish("own", "a")
+    handle = lambda _: Note.objects.create(text="leaked")
+    threading.Thread(target=sluice_client.work, args=["own", handle]).start()
+    sluice_broker.drained("own")
+
+@pytest.mark.django_db
+def test_nothing_has_leaked():
+    assert texts() == []
+
+@pytest.mark.django_db
+def test_another_database_is_not_relayed(sluice_jobs, monkeypatch):
+    sluice.publish("notes", "real", transaction=connection)
+    monkeypatch.setitem(connection.settings_dict, "NAME", "shop")
+    with pytest.raises(SluiceError, match="may have real jobs"):
+        sluice_jobs.run()
+""",
+}
+
+
+def test_views_and_jobs_are_tested_together(tmp_path, closed_url):
+    (tmp_path / "shop").mkdir()
+    for name, text in FILES.items():
+        (tmp_path / name).write_text(text)
+    options = ["--ds", "settings", "-W", "error", "-p", "sluice.testing.fixtures", "--tb", "short"]
+    package = os.environ.get("SLUICE_TEST_PACKAGE", os.path.abspath("../.."))
+    env = {**os.environ, "CLOSED_URL": closed_url, "SLUICE_TEST_PACKAGE": package}
+    ended = subprocess.run(
+        [sys.executable, "-m", "pytest", *options], cwd=tmp_path, env=env, capture_output=True, text=True
+    )
+    assert "10 passed, 1 error in" in ended.stdout, ended.stdout + ended.stderr
+    assert "ERROR at teardown of test_escaping" in ended.stdout
+    assert "django_db(transaction=True)" in ended.stdout
+    assert "being accessed by other users" not in ended.stdout + ended.stderr

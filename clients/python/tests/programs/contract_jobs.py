@@ -1,0 +1,35 @@
+"""The adapters of e2e/test/python/worker-contract: a program for threads, and a module for processes."""
+
+import json
+import os
+import select
+from contextlib import closing
+from http.client import HTTPConnection
+from urllib.parse import urlsplit
+
+from sluice import Sluice
+
+PLAN = json.loads(os.environ["PLAN"])
+OPTIONS = {"handler_timeout": PLAN["timeLimitMs"] / 1000} if "timeLimitMs" in PLAN else {}
+sluice = Sluice(PLAN["url"])
+
+
+def handle(message):
+    job = {
+        "message": message.text,
+        "delivery_count": message.delivery_count,
+        "is_last_attempt": message.is_last_attempt,
+    }
+    with closing(HTTPConnection(urlsplit(PLAN["endpoint"]).netloc)) as connection:
+        connection.request("POST", "/", json.dumps(job).encode(), {"Content-Type": "application/json"})
+        while not select.select([connection.sock], [], [], 0.05)[0]:
+            if message.stopping:
+                return
+        assert connection.getresponse().status == 204
+
+
+if __name__ == "__main__":
+    sluice.work(PLAN["topics"][0], handle, concurrency=PLAN["concurrency"], **OPTIONS)
+else:
+    for topic in PLAN["topics"]:
+        sluice.handler(topic, **OPTIONS)(handle)

@@ -14,15 +14,14 @@ import { LIMIT_MS, Programs, PYTHON } from './python.js'
 
 type Program = ReturnType<Programs['start']>
 
-/** Blocks the confirmation of the items in `blocked`. The query of a killed process then has no effect. */
+/** Blocks the confirmation of the items in `blocked`. */
 const BLOCKING = `
   CREATE TABLE blocked (item text);
   CREATE FUNCTION block() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
     WHILE EXISTS (SELECT FROM blocked WHERE item = NEW.item) LOOP PERFORM pg_sleep(0.05); END LOOP;
     RETURN NEW;
   END $$;
-  CREATE TRIGGER block BEFORE UPDATE ON shop_order FOR EACH ROW EXECUTE FUNCTION block();
-  ALTER DATABASE shop SET client_connection_check_interval = 10`
+  CREATE TRIGGER block BEFORE UPDATE ON shop_order FOR EACH ROW EXECUTE FUNCTION block()`
 
 const closers = new Closers()
 const services = new Programs()
@@ -101,10 +100,27 @@ async function finish(worker: Program): Promise<number[]> {
 }
 
 test("the guide shows the example's files", () => {
-  const shown = examplesOf('docs/guides/python.md').filter(({ text }) => text.startsWith('# shop/'))
+  const shown = examplesOf('docs/guides/django.md').filter(({ text }) => text.startsWith('# shop/'))
   expect(shown.map(({ text }) => text)).toEqual(
-    ['shop/jobs.py', 'shop/views.py'].map((file) => `# ${file}\n${textOf(`examples/django/${file}`)}`),
+    ['shop/jobs.py', 'shop/views.py', 'shop/test_orders.py'].map(
+      (file) => `# ${file}\n${textOf(`examples/django/${file}`)}`,
+    ),
   )
+})
+
+test("the example's test runs a view with its job", async () => {
+  const pytest = [
+    PYTHON,
+    '-m',
+    'pytest',
+    '-W',
+    'error',
+    '-p',
+    'no:cacheprovider',
+    '-p',
+    'sluice.testing.fixtures',
+  ]
+  expect(await workers.run(pytest, options)).toContain('1 passed')
 })
 
 test('a restart of the database costs only the running job an attempt', async () => {

@@ -1,0 +1,63 @@
+/** Starts each kind of worker as the manual shows it. Its handler posts the job to an endpoint, and ends with the response. */
+import path from 'node:path'
+import type { WORKER_KINDS } from '../../../src/checks/worker-promises.js'
+import { CLI } from '../../../src/harness/cli-program.js'
+import { CLIENT, PYTHON } from '../python.js'
+
+export interface WorkerPlan {
+  readonly url: string
+  readonly endpoint: string
+  /** In the order of their priority. */
+  readonly topics: readonly string[]
+  readonly concurrency: number
+  readonly isStrict?: true
+  readonly timeLimitMs?: number
+}
+
+export type Adapter = (plan: WorkerPlan) => {
+  readonly command: readonly string[]
+  readonly env?: NodeJS.ProcessEnv
+}
+
+const PROGRAMS = path.join(CLIENT, 'tests/programs')
+
+const NODE_WORKER = `
+  import { Sluice } from '@sluice/client'
+  const { url, endpoint, topics, concurrency, isStrict, timeLimitMs } = JSON.parse(process.env.PLAN)
+  const sluice = new Sluice(url)
+  process.once('SIGTERM', () => void sluice.close({ timeoutMs: 15_000 }))
+  const weights = Object.fromEntries(topics.map((topic, index) => [topic, isStrict ? topics.length - index : 1]))
+  await sluice.work(weights, { concurrency, strict: isStrict, handlerTimeoutMs: timeLimitMs }, async (message) => {
+    const job = { message: message.text, delivery_count: message.deliveryCount, is_last_attempt: message.isLastAttempt }
+    const headers = { 'content-type': 'application/json', connection: 'close' }
+    const response = await fetch(endpoint, { method: 'POST', headers, body: JSON.stringify(job), signal: message.signal })
+    if (!response.ok) throw new Error('failed')
+  })`
+
+/** @param client the folder of a Python client */
+export function workerCommandOf(client: string): Adapter {
+  return (plan) => ({
+    command: [PYTHON, '-m', 'sluice', 'worker', 'contract_jobs', '--processes', String(plan.concurrency)],
+    env: {
+      PLAN: JSON.stringify(plan),
+      PYTHONPATH: [path.join(client, 'src'), PROGRAMS].join(path.delimiter),
+    },
+  })
+}
+
+export const ADAPTERS: Readonly<Record<keyof typeof WORKER_KINDS, Adapter>> = {
+  node: (plan) => ({
+    command: [process.execPath, '--input-type=module', '--eval', NODE_WORKER],
+    env: { PLAN: JSON.stringify(plan) },
+  }),
+  threads: (plan) => ({
+    command: [PYTHON, path.join(PROGRAMS, 'contract_jobs.py')],
+    env: { PLAN: JSON.stringify(plan) },
+  }),
+  processes: workerCommandOf(CLIENT),
+  forward: ({ url, endpoint, topics, concurrency, timeLimitMs = 3_600_000 }) => {
+    const flags = { url, to: endpoint, group: 'workers', concurrency, timeout: `${timeLimitMs}ms` }
+    const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`)
+    return { command: [process.execPath, CLI, 'forward', topics[0]!, ...args] }
+  },
+}

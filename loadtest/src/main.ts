@@ -366,8 +366,11 @@ program
 program
   .command('python')
   .summary('the Python worker, against Celery and the Node library')
-  .description('Uses a single process. Needs redis-server. Exits with 1 if Celery is faster.')
+  .description(
+    'Uses a single process. Needs redis-server. Exits with 1 if Celery is faster, or the worker command is not twice as fast as its prefork pool.',
+  )
   .option('--python <program>', 'a Python with the packages celery and redis', 'python3')
+  .option('--concurrency <number>', 'number of handlers or processes', parseWhole(1, 256), 16)
   .option('--rounds <number>', 'number of rounds; the median is reported', parseWhole(1), 3)
   .action(runs(() => import('./benchmarks/python.js')))
 

@@ -13,9 +13,10 @@ import type { RunContext } from '../runner.js'
 
 const CLIENT = path.join(THIS_CHECKOUT, 'clients/python')
 const JOB_BYTES = 1000
-const CONCURRENCY = 16
+/** The throughput that the worker command should have, as a multiple of Celery's prefork pool. */
+const COMMAND_RATIO_MIN = 2
 /** Each takes a few seconds. */
-const JOBS = { sluice: 8000, celery: 1500 }
+const JOBS = { sluice: 8000, command: 4000, celery: 1500 }
 
 /** The time and the CPU time of this process, the servers and the workers together, in milliseconds. */
 interface Mark {
@@ -33,17 +34,24 @@ interface Contender {
 interface Flags {
   readonly rounds: number
   readonly python: string
+  readonly concurrency: number
 }
 
-export async function run({ rounds, python }: Flags, context: RunContext): Promise<boolean> {
+export async function run({ rounds, python, concurrency }: Flags, context: RunContext): Promise<boolean> {
   const { closers, signal } = context
   const redis = (await bullmq.start(closers, signal)).address
   const cluster = (await single.start(closers, signal)).address
   const inPython = (system: string, url: string) => (queue: string, jobs: number) =>
-    drainInPython(python, [system, url, queue, String(jobs)], context)
+    drainInPython(python, [system, url, queue, String(jobs), String(concurrency)], context)
   const contenders: readonly Contender[] = [
     { name: 'Python', jobs: JOBS.sluice, drain: inPython('sluice', cluster) },
-    { name: 'Node', jobs: JOBS.sluice, drain: (queue, jobs) => drainInNode(cluster, queue, jobs) },
+    {
+      name: 'Node',
+      jobs: JOBS.sluice,
+      drain: (queue, jobs) => drainInNode(cluster, queue, { jobs, concurrency }),
+    },
+    { name: 'worker command', jobs: JOBS.command, drain: inPython('command', cluster) },
+    { name: 'worker command, prefetch', jobs: JOBS.sluice, drain: inPython('prefetch', cluster) },
     { name: 'Celery, prefork', jobs: JOBS.celery, drain: inPython('prefork', redis) },
     { name: 'Celery, threads', jobs: JOBS.celery, drain: inPython('threads', redis) },
   ]
@@ -67,7 +75,13 @@ export async function run({ rounds, python }: Flags, context: RunContext): Promi
     print(`${name}: ${figures}. Python has ${ratio.toFixed(2)} × this throughput.`)
     return ratio
   })
-  return ratios.slice(2).every((ratio) => ratio >= 1)
+  const [plain, prefetching, prefork] = rows.slice(2)
+  const commandRatios = [plain!, prefetching!].map(({ name, rates }) => {
+    const ratio = median(rates.map((rate, round) => rate / prefork!.rates[round]!))
+    print(`${name}: ${ratio.toFixed(2)} × the throughput of Celery's prefork pool`)
+    return ratio
+  })
+  return Math.max(...commandRatios) >= COMMAND_RATIO_MIN && ratios.slice(4).every((ratio) => ratio >= 1)
 }
 
 function mark(): Mark {
@@ -99,7 +113,11 @@ async function drainInPython(
   return marks
 }
 
-async function drainInNode(url: string, topic: string, jobs: number): Promise<readonly Mark[]> {
+async function drainInNode(
+  url: string,
+  topic: string,
+  { jobs, concurrency }: { readonly jobs: number; readonly concurrency: number },
+): Promise<readonly Mark[]> {
   const sluice = new Sluice(url)
   await sluice.publishAll(
     topic,
@@ -107,7 +125,7 @@ async function drainInNode(url: string, topic: string, jobs: number): Promise<re
   )
   const marks: Mark[] = []
   let handled = 0
-  await sluice.work(topic, { concurrency: CONCURRENCY, prefetch: false }, ({ text }) => {
+  await sluice.work(topic, { concurrency, prefetch: false }, ({ text }) => {
     invariant(text.length === JOB_BYTES, 'a job has its size')
     if (++handled === 1 || handled === jobs) marks.push(mark())
     if (handled === jobs) void sluice.close()

@@ -8,7 +8,7 @@ const LONG = [
   /e2e\/test\/.+\/(machines|oversized|http-lists|large-messages)\.test/,
   /e2e\/test\/.+\/(command-line|inbox|online-backup|operator-commands|upgraded-.+)\.test/,
   /e2e\/test\/simulated\/.+\/(broken-link|kill-leader|replay|slow-storage|workers)\.test/,
-  /e2e\/test\/(faults\/lost-database|kafka\/clients|python\/client)\.test/,
+  /e2e\/test\/(faults\/lost-database|kafka\/clients|python\/(client|worker-contract))\.test/,
   /\.browser\.ts$/,
   /(examples\/.+\/(failover|proof)|bench\/bench)\.test/,
   /(postgres-server|sim|simulation|wal\/crash|wal\/decode|client\/test\/publish|log-server\/test\/http)\.test/,

@@ -1,4 +1,4 @@
-/** Generates the table of the workers' promises from the answers that their contract tests. */
+/** Generates the table of the workers' promises from the entries that their contract tests. */
 import { WORKER_KINDS, WORKER_PROMISES } from '../../e2e/dist/checks/worker-promises.js'
 
 const INTRODUCTION = `# What each worker promises

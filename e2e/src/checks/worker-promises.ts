@@ -28,7 +28,7 @@ export interface WorkerKind {
 const ONE_TOPIC = 'run one worker for each topic'
 const BY_CONCURRENCY = 'give the urgent topic a worker of its own'
 
-/** Each worker lists every promise itself, so that a new worker or promise does not compile without an answer. */
+/** Each worker lists every promise itself, so that a new worker or promise with a missing entry does not compile. */
 export const WORKER_KINDS = {
   node: {
     title: '[Node](../guides/workers.md)',

@@ -35,8 +35,11 @@ async function play(promise: WorkerPromise, { keeps }: WorkerKind, adapter: Adap
 // The scenarios spend most of their time waiting.
 describe.each(Object.keys(WORKER_KINDS) as (keyof typeof WORKER_KINDS)[])('the worker "%s"', (name) => {
   const kind: WorkerKind = WORKER_KINDS[name]
-  test.concurrent.each(PROMISES.filter((promise) => kind.keeps[promise] === true))('keeps %s', (promise) =>
-    play(promise, kind, ADAPTERS[name]),
+  test.concurrent.each(PROMISES.filter((promise) => kind.keeps[promise] === true))(
+    'keeps %s',
+    async (promise) => {
+      await expect(play(promise, kind, ADAPTERS[name])).resolves.toBeUndefined()
+    },
   )
 })
 

@@ -5,7 +5,7 @@ import type { Deployment } from '../peers/system.js'
 export const SIDE_LOAD_NAMES = ['bulk', 'compaction', 'compression', 'backup'] as const
 export type SideLoadName = (typeof SIDE_LOAD_NAMES)[number]
 
-export interface SideLoadParts {
+interface SideLoadParts {
   readonly deployment: Deployment
   readonly connect: () => Promise<ClientProcess>
   readonly closers: Closers
@@ -16,7 +16,7 @@ export interface SideLoadParts {
 }
 
 /** Runs during the measurement, and describes the work that was done. @throws Error if none was */
-export type RunSideLoad = () => Promise<string>
+type RunSideLoad = () => Promise<string>
 
 /** Other work that a system does while its jobs are measured. */
 export interface SideLoad {

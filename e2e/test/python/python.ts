@@ -90,7 +90,7 @@ export class Programs {
 
   /** Runs a file in the client's `tests` folder, and returns pytest's summary. */
   async pytest(file: string, env: NodeJS.ProcessEnv): Promise<string> {
-    const options = ['--quiet', '--exitfirst', '--tb=short', '-p', 'no:cacheprovider']
+    const options = ['--quiet', '--exitfirst', '--tb=short', '-p', 'no:cacheprovider', '-p', 'no:django']
     // A test that hangs prints the stack of each thread, and ends the run.
     options.push(
       '-o',

@@ -61,6 +61,7 @@ class _OrmThread:
 
     def __init__(self) -> None:
         self.executor = JobExecutor(max_workers=1, thread_name_prefix="sluice-orm")
+        self.executor.is_serial = True
         self.job_count = 0
         self.idle_at = time.monotonic()
 

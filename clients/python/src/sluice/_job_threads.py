@@ -11,31 +11,40 @@ from typing import Any
 
 from ._call import Call
 
-_unfinished: ContextVar[set[Future[Any]]] = ContextVar("sluice_unfinished")
+#: A job's unfinished work, each with whether its executor is serial.
+_Unfinished = dict[Future[Any], bool]
+_unfinished: ContextVar[_Unfinished] = ContextVar("sluice_unfinished")
 
 
 class JobExecutor(ThreadPoolExecutor):
     """Records its unfinished work with the job that has submitted it."""
 
     was_used = False
+    #: Whether its unfinished work would block later jobs.
+    is_serial = False
 
     def submit(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
         future = super().submit(fn, *args, **kwargs)
         self.was_used = True
         if (unfinished := _unfinished.get(None)) is not None:
-            unfinished.add(future)
-            future.add_done_callback(unfinished.discard)
+            unfinished[future] = self.is_serial
+            future.add_done_callback(unfinished.pop)
         return future
+
+
+def unfinished_work(*, is_serial_only: bool) -> list[Future[Any]]:
+    """Returns what the current job has left in threads."""
+    return [work for work, is_serial in _unfinished.get().copy().items() if is_serial or not is_serial_only]
 
 
 class JobThreads:
     def __init__(self) -> None:
         #: The end time and unfinished work of timed-out jobs. Only the event loop replaces the list.
-        self._left: list[tuple[float, set[Future[Any]]]] = []
+        self._left: list[tuple[float, _Unfinished]] = []
 
     @contextmanager
     def around_job(self, call: Call) -> Iterator[None]:
-        unfinished: set[Future[Any]] = set()
+        unfinished: _Unfinished = {}
         _unfinished.set(unfinished)
         try:
             yield

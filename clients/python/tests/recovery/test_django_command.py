@@ -44,7 +44,7 @@ SECRET_KEY, ROOT_URLCONF, INSTALLED_APPS = "x", "urls", ["sluice.django", "shop"
     "other_jobs.py": "from shop.jobs import sluice\nsluice.handler('other')(print)",
     "shop/__init__.py": "set_up = None",
     "shop/jobs.py": """
-import decimal, os, sys
+import asyncio, decimal, os, sys, time
 import psycopg, psycopg2, shop
 from asgiref.sync import sync_to_async
 from django.db import connection
@@ -84,8 +84,15 @@ def handle(message):
         case ["sleep"]:
             connection.cursor().execute(INSERT, [TOPIC, 1, 3600])
 
+def insert_later():
+    time.sleep(2)
+    connection.cursor().execute(INSERT, [TOPIC, 1, 0])
+
 @sluice.handler(f"{TOPIC}-async", results=True, order="key", max_deliveries=1, handler_timeout=2)
+@sluice.handler(f"{TOPIC}-unlimited", results=True, order="key", max_deliveries=1, lease=6)
 async def handle_async(message):
+    if message.text == "give up":
+        await asyncio.wait_for(sync_to_async(insert_later)(), 0.5)
     return await sync_to_async(handle)(message)
 """,
 }
@@ -194,3 +201,14 @@ def test_the_pool_hands_out_no_broken_connection(start, submit, query, topic):
     until(lambda: len(query(f"SELECT pid {sessions}", topic)) == 4)
     query(f"SELECT pg_terminate_backend(pid, 60000) {sessions}", topic)
     assert [submit("count").result(LIMIT) for _ in range(5)] == [0] * 5
+
+
+def test_an_async_job_holds_its_key_until_its_threads_have_ended(start, submit, query, sleeping, topic):
+    start()
+    with pytest.raises(JobError, match="TimeoutError"):
+        submit("give up", "-unlimited").result(LIMIT)
+    assert query("SELECT cents FROM purchases WHERE customer = %s", topic) == [(1,)]
+    cancelled, following = submit("sleep", "-unlimited"), submit("count", "-unlimited")
+    until(sleeping)
+    cancelled.cancel()
+    assert following.result(LIMIT) == 0

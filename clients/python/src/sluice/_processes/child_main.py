@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import math
 import multiprocessing
 import os
@@ -14,10 +15,12 @@ from functools import partial
 from multiprocessing.connection import Connection
 from typing import Any
 
+from .._background import finish
 from .._call import Call
 from .._delivery import Delivery
 from .._errors import SluiceError, log
 from .._job_context import JobContexts
+from .._job_threads import unfinished_work
 from .._message import Message, MessageOwner
 from .._registry import Registration
 from .._runners import LoopRunner, run_call
@@ -133,9 +136,7 @@ class _Server:
         self._contexts = JobContexts()
         self._time_limit = TimeLimit(dump.fileno())
         self._sessions = OpenSessions(self._uplink.send_sessions)
-        self._loop = LoopRunner(
-            lambda argument: self._current.handler(argument), None, self._on_end, self._contexts
-        )
+        self._loop = LoopRunner(self._handle_async, None, self._on_end, self._contexts)
         self._current: Registration
         self._call: Call
         self._deliveries: dict[str, Delivery] = {}
@@ -185,6 +186,19 @@ class _Server:
             self._loop.start(self._call)
         else:
             self._plain_calls.put(self._call)
+
+    async def _handle_async(self, argument: Any) -> object:
+        """Waits for an interrupted handler's threads, which could write after the next job of its key."""
+        has_returned = False
+        try:
+            result = await self._current.handler(argument)
+            has_returned = not self._call.should_stop
+            return result
+        finally:
+            if work := unfinished_work(is_serial_only=has_returned):
+                if not has_returned:
+                    self._sessions.cancel_statements()
+                await finish(asyncio.gather(*map(asyncio.wrap_future, work), return_exceptions=True))
 
     def _expire(self) -> None:
         """Lets the handler clean up. One that watches `message.stopping` needs no exception for that."""

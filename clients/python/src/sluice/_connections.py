@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any
 
@@ -16,9 +16,14 @@ _IDLE = 0
 #: It runs outside the savepoint, so it is sent only while there is no other work that its timeout could undo.
 _FIRST_STATEMENT = "SELECT 1"
 
+#: Each is called with a synchronous `transaction`, and can reject it by raising. Tests add them.
+transaction_checks: list[Callable[[Any], None]] = []
+
 
 def connection_of(transaction: Any) -> Any:
     """Returns a connection of psycopg 2 or 3."""
+    for check in transaction_checks:
+        check(transaction)
     source = transaction
     if hasattr(source, "get_bind") and not _has_async_commit(source):
         source = source.connection()

@@ -41,7 +41,7 @@ async def copy(message):
     "test_shop.py": """
 import threading
 import pytest
-from django.db import IntegrityError, connection, transaction
+from django.db import IntegrityError, close_old_connections, connection, transaction
 from sluice import SluiceError
 from shop.jobs import sluice
 from shop.models import Note
@@ -49,10 +49,48 @@ from shop.models import Note
 def texts():
     return list(Note.objects.order_by("id").values_list("text", flat=True))
 
-@pytest.mark.parametrize("round", [1, 2])
-@pytest.mark.parametrize(
+both_modes = pytest.mark.parametrize(
     "commits", [pytest.param(one, marks=pytest.mark.django_db(transaction=one)) for one in (False, True)]
 )
+
+@both_modes
+def test_a_job_commits_as_in_production(sluice_jobs, commits, django_capture_on_commit_callbacks):
+    calls = []
+
+    @sluice.handler("edge", max_deliveries=1)
+    def handle(message):
+        close_old_connections()
+        Note.objects.create(text="kept")
+        with pytest.raises(IntegrityError):
+            Note.objects.create(text="kept")
+        with pytest.raises(IntegrityError), transaction.atomic():
+            transaction.on_commit(lambda: calls.append("undone"))
+            Note.objects.create(text="undone")
+            Note.objects.create(text="kept")
+        transaction.on_commit(lambda: calls.append("committed"))
+        with pytest.raises(SluiceError, match="NOT_IN_TRANSACTION"):
+            sluice.publish("notes", "a", transaction=connection)
+        calls.append("ended")
+        Note.objects.create(text="kept")
+
+    with pytest.raises(SluiceError, match="NOT_IN_TRANSACTION"):
+        sluice.publish("edge", "a", transaction=connection)
+    with transaction.atomic():
+        sluice.publish("edge", "a", transaction=connection, delay=3600)
+    sluice.schedule("edge", "nightly", "a", cron="0 3 29 2 *")
+    sluice_jobs.run()
+    with django_capture_on_commit_callbacks(execute=True), pytest.raises(SluiceError, match="IntegrityError"):
+        sluice_jobs.run(delayed=True)
+    assert (texts(), calls) == (["kept"], ["committed", "ended"])
+
+def test_the_failure_of_a_batch_is_named(sluice_jobs):
+    sluice.batch_handler("batch", max_deliveries=1)(lambda messages: [KeyError("sku")])
+    sluice.publish("batch", "a")
+    with pytest.raises(SluiceError, match="failed: KeyError: 'sku'"):
+        sluice_jobs.run()
+
+@pytest.mark.parametrize("round", [1, 2])
+@both_modes
 def test_jobs_and_their_jobs_run(sluice_jobs, commits, round):
     assert connection.in_atomic_block != commits
     Note.objects.create(text="test")
@@ -89,7 +127,8 @@ def test_without_a_database(sluice_jobs):
 @pytest.mark.django_db
 def test_work_until_drained_shares_the_transaction(sluice_jobs, sluice_broker, sluice_client):
     Note.objects.create(text="test")
-    sluice_client.publish("own", "a", transaction=connection)
+    with transaction.atomic():
+        sluice_client.publish("own", "a", transaction=connection)
     handle = lambda _: Note.objects.create(text=str(texts()))
     sluice_broker.work_until_drained(sluice_client, "own", handle, concurrency=4)
     assert texts() == ["test", "['test']"]
@@ -107,7 +146,8 @@ def test_nothing_has_leaked():
 
 @pytest.mark.django_db
 def test_another_database_is_not_relayed(sluice_jobs, monkeypatch):
-    sluice.publish("notes", "real", transaction=connection)
+    with transaction.atomic():
+        sluice.publish("notes", "real", transaction=connection)
     monkeypatch.setitem(connection.settings_dict, "NAME", "shop")
     with pytest.raises(SluiceError, match="may have real jobs"):
         sluice_jobs.run()
@@ -125,7 +165,7 @@ def test_views_and_jobs_are_tested_together(tmp_path, closed_url):
     ended = subprocess.run(
         [sys.executable, "-m", "pytest", *options], cwd=tmp_path, env=env, capture_output=True, text=True
     )
-    assert "10 passed, 1 error in" in ended.stdout, ended.stdout + ended.stderr
+    assert "13 passed, 1 error in" in ended.stdout, ended.stdout + ended.stderr
     assert "ERROR at teardown of test_escaping" in ended.stdout
     assert "django_db(transaction=True)" in ended.stdout
     assert "being accessed by other users" not in ended.stdout + ended.stderr

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager
-from importlib import import_module
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any
 
+from .._connections import not_in_transaction
 from .._django_connections import for_each_connection, is_django_used, job_connection_checks
 
 _ESCAPED = (
@@ -23,23 +23,12 @@ def open_transactions() -> list[Any]:
     return [connection for connection in connections if connection.in_atomic_block]
 
 
-@contextmanager
-def like_autocommit(transactions: Sequence[Any]) -> Iterator[None]:
-    """Runs a job's `on_commit` callbacks, and keeps its failed query from breaking the test's transaction."""
-    test_case = import_module("django.test").TestCase
-    with ExitStack() as stack:
-        for connection in transactions:
-            stack.enter_context(test_case.captureOnCommitCallbacks(using=connection.alias, execute=True))
-            stack.callback(_end_savepoint, connection, connection.savepoint())
-        yield
-
-
-def _end_savepoint(connection: Any, savepoint: str) -> None:
-    try:
-        connection.savepoint_commit(savepoint)
-    except sys.modules["django.db"].Error:
-        connection.set_rollback(False)
-        connection.savepoint_rollback(savepoint)
+def reject_autocommit(transaction: Any) -> None:
+    """Only the test's own transaction would hide a publish outside `atomic`."""
+    connection = getattr(transaction, "db", transaction)
+    blocks = getattr(connection, "atomic_blocks", None)
+    if blocks is not None and (blocks or connection.autocommit) and all(one._from_testcase for one in blocks):
+        raise not_in_transaction()
 
 
 @contextmanager

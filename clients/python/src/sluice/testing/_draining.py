@@ -6,6 +6,7 @@ import queue
 import threading
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from dataclasses import replace
 from functools import partial
 from importlib import import_module
@@ -16,7 +17,8 @@ from .._job_context import JobContexts
 from .._registry import Registration, Work
 from .._runners import CreateRunner, Handler, Runner, in_this_process, is_async, run_call
 from .._work_options import WorkerSettings, WorkOptions, check_work_options
-from ._django import like_autocommit, open_transactions
+from ._autocommit import like_autocommit
+from ._django import open_transactions
 
 
 def settings_of(topic: str, registered: Registration | None, options: WorkOptions) -> WorkerSettings:
@@ -91,7 +93,9 @@ class _TestThread(Runner):
 
     def _handle(self, argument: Any) -> object:
         try:
-            with like_autocommit(self._transactions):
+            with ExitStack() as stack:
+                for connection in self._transactions:
+                    stack.enter_context(like_autocommit(connection))
                 return self._handler(argument)
         except KeyboardInterrupt as interrupt:
             self._interrupt = interrupt

@@ -8,17 +8,20 @@ from importlib import import_module
 from typing import TYPE_CHECKING
 
 from .._client import Sluice
+from .._connections import transaction_checks
+from .._consumer import Consumer
 from .._django_connections import is_django_used
 from .._django_jobs import job_modules
 from .._endpoint import Endpoint
 from .._errors import SluiceError
 from .._hook import with_hook
+from .._interrupt import Interrupt
 from .._registry import Registration, registrations
 from .._requests import Requests
 from .._time import DAY, Duration, to_seconds
 from .._work_options import WorkOptions
 from ._broker import TestBroker
-from ._django import is_test_database, reachable_postgresql
+from ._django import is_test_database, reachable_postgresql, reject_autocommit
 from ._draining import settings_of
 from ._outbox_rows import create_outbox, has_outbox, has_rows
 
@@ -27,6 +30,7 @@ if TYPE_CHECKING:
 
 #: The group may be created after the test has published, and a test should not wait.
 _AT_ONCE: WorkOptions = {"start": "earliest", "retry_delay": 0, "rate_limit": None, "key_rate_limit": None}
+_POLL_SECONDS = 0.02
 
 
 class TestJobs:
@@ -48,15 +52,17 @@ class TestJobs:
             if not has_outbox(connection):
                 create_outbox(connection, self._broker._request("schema"))
         self._outer, Requests.redirect = Requests.redirect, self._endpoint
+        transaction_checks.append(reject_autocommit)
         return self
 
     def __exit__(self, *_: object) -> None:
+        transaction_checks.remove(reject_autocommit)
         Requests.redirect = self._outer
         self._endpoint.close()
         self._client.close()
 
     def relay(self) -> None:
-        """Publishes the messages in Django's outbox, without running their jobs."""
+        """Publishes the messages in Django's outbox, and creates their groups, without running any job."""
         connections = reachable_postgresql()
         for connection in connections:
             if not is_test_database(connection) and has_rows(connection):
@@ -67,31 +73,57 @@ class TestJobs:
                     f"database, set DATABASES[{connection.alias!r}]['TEST']['NAME'] to its name.",
                 )
         self._broker._relay(connections)
+        for handler in self._with_topics(_all_handlers()):
+            if self._lag_of(handler) is None:
+                Consumer(handler.requests, settings_of(handler.settings.topic, handler, _AT_ONCE)).register(
+                    Interrupt()
+                )
 
-    def run(self, *topics: str, timeout: Duration = 30, raise_errors: bool = True) -> None:
+    def run(
+        self, *topics: str, delayed: bool = False, raise_errors: bool = True, timeout: Duration = 30
+    ) -> None:
         """
         Relays the outbox and runs the handlers, by default of all topics, until no job is left.
 
-        Retries have no backoff, and delayed jobs are not awaited. A job that becomes a dead letter raises
-        JOB_FAILED, unless `raise_errors` is false.
+        With `delayed`, the jobs that are delayed now run too. Retries have no backoff. A job that becomes a
+        dead letter raises JOB_FAILED, unless `raise_errors` is false.
         """
         deadline = time.monotonic() + to_seconds(timeout, "timeout", 0.001, DAY)
-        handlers = _handlers_of(topics)
-        while True:
-            self.relay()
-            if (handler := self._find_lagging(handlers)) is None:
-                return
+
+        def seconds_for(handler: Registration) -> float:
             if (seconds := deadline - time.monotonic()) < 0.001:
                 raise SluiceError(
                     "NOT_DRAINED", f"{handler.settings.topic} still has jobs after {timeout} s."
                 )
-            self._drain(handler, seconds, raise_errors=raise_errors)
+            return seconds
 
-    def _find_lagging(self, handlers: Sequence[Registration]) -> Registration | None:
+        handlers = _handlers_of(topics)
+        self.relay()
+        for handler in self._with_topics(handlers) if delayed else ():
+            while self._promote_page(handler):
+                seconds_for(handler)
+        while lagging := next((one for one in self._with_topics(handlers) if self._lag_of(one) != 0), None):
+            self._drain(lagging, seconds_for(lagging), raise_errors=raise_errors)
+            self.relay()
+
+    def _with_topics(self, handlers: Sequence[Registration]) -> list[Registration]:
         topics = self._client.request("GET", "/topics")["topics"]
-        return next(
-            (one for one in handlers if one.settings.topic in topics and self._lag_of(one) != 0), None
-        )
+        return [one for one in handlers if one.settings.topic in topics]
+
+    def _promote_page(self, handler: Registration) -> bool:
+        """Returns whether any job was delayed."""
+        topic, group = handler.settings.topic, handler.settings.group
+        listed = self._client.request("GET", f"/topics/{topic}/jobs?group={group}&state=delayed")["jobs"]
+        for job in (self._client.job(one["job_id"], topic=topic, group=group) for one in listed):
+            try:
+                job.promote()
+            except SluiceError as error:
+                if error.code != "JOB_NOT_DELAYED":
+                    raise
+            # Until the broker has published it, it is not part of the lag.
+            while job.status().state == "delayed":
+                time.sleep(_POLL_SECONDS)
+        return bool(listed)
 
     def _lag_of(self, handler: Registration) -> int | None:
         """Returns `None` until the group has joined the topic."""
@@ -124,23 +156,25 @@ class TestJobs:
         settings = settings_of(topic, handler, _AT_ONCE)
         self._broker._drain(handler.work, settings, with_hook(handler.decorated, record), seconds)
         if raise_errors and (count := self._count_failed(handler) - failed_before) > 0:
+            path = f"/topics/{topic}/jobs?group={settings.group}&state=failed&limit=1"
             cause = errors[0] if errors else None
-            text = f"{count} of the jobs of {topic} failed" + (f", with {cause!r}" if cause else "")
-            raise SluiceError(
-                "JOB_FAILED", f"{text}. If that is expected, pass raise_errors=False."
-            ) from cause
+            error = repr(cause) if cause else self._client.request("GET", path)["jobs"][0].get("error")
+            text = f"{count} of the jobs of {topic} failed: {error}. To accept that, pass raise_errors=False."
+            raise SluiceError("JOB_FAILED", text) from cause
 
 
-def _handlers_of(topics: Sequence[str]) -> list[Registration]:
+def _all_handlers() -> list[Registration]:
     if is_django_used() and sys.modules["django.apps"].apps.ready:
         for module in job_modules():
             import_module(module)
     # A test can register a handler again, and the newest one counts.
-    newest = {(one.settings.topic, one.settings.group): one for one in registrations}
-    known = {topic for topic, _ in newest}
-    if not known or not known.issuperset(topics):
-        subject = (
-            f"The topic {next(one for one in topics if one not in known)!r} has" if topics else "There is"
-        )
+    return list({(one.settings.topic, one.settings.group): one for one in registrations}.values())
+
+
+def _handlers_of(topics: Sequence[str]) -> list[Registration]:
+    handlers = _all_handlers()
+    unknown = set(topics).difference(one.settings.topic for one in handlers)
+    if unknown or not handlers:
+        subject = f"The topic {min(unknown)!r} has" if unknown else "There is"
         raise ValueError(f"{subject} no registered handler. Import the module with its @sluice.handler.")
-    return [one for one in newest.values() if not topics or one.settings.topic in topics]
+    return [one for one in handlers if not topics or one.settings.topic in topics]

@@ -1,0 +1,74 @@
+"""Lets a job in a test's transaction commit and roll back as it does in production."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
+from typing import Any
+from unittest.mock import patch
+
+_SAVEPOINT = "SAVEPOINT sluice_job"
+
+
+@contextmanager
+def like_autocommit(connection: Any) -> Iterator[None]:
+    """
+    Hides the test's atomic blocks from Django. A savepoint marks what the job has committed so far.
+
+    A failed query then undoes only itself, and `on_commit` callbacks run when the job's own block ends.
+    """
+
+    def send(*statements: str) -> None:
+        # Django would count these among the job's queries.
+        with closing(connection.connection.cursor()) as cursor:
+            for statement in statements:
+                cursor.execute(statement)
+
+    def commit() -> None:
+        send(f"RELEASE {_SAVEPOINT}", _SAVEPOINT)
+
+    def roll_back() -> None:
+        send(f"ROLLBACK TO {_SAVEPOINT}")
+
+    def set_autocommit(autocommit: bool, **_: object) -> None:
+        if connection.autocommit:
+            commit()
+        connection.autocommit = autocommit
+        if autocommit and connection.run_commit_hooks_on_set_autocommit_on:
+            connection.run_commit_hooks_on_set_autocommit_on = False
+            connection.run_and_clear_commit_hooks()
+
+    def execute(run: Callable[..., object], *arguments: object) -> object:
+        if not connection.autocommit:
+            return run(*arguments)
+        # This commits the previous statement, whose rows have now been read.
+        commit()
+        try:
+            return run(*arguments)
+        except BaseException:
+            roll_back()
+            raise
+
+    send(_SAVEPOINT)
+    with (
+        patch.multiple(
+            connection,
+            autocommit=True,
+            in_atomic_block=False,
+            commit_on_exit=True,
+            atomic_blocks=[],
+            savepoint_ids=[],
+            run_on_commit=[],
+            set_autocommit=set_autocommit,
+            _commit=commit,
+            _rollback=roll_back,
+            close=lambda: None,
+        ),
+        connection.execute_wrapper(execute),
+    ):
+        try:
+            yield
+        finally:
+            if not connection.autocommit:
+                roll_back()
+            send(f"RELEASE {_SAVEPOINT}")

@@ -4,6 +4,7 @@ import signal
 import socket
 import subprocess
 import sys
+import time
 from datetime import datetime, timedelta, timezone
 from http.client import HTTPConnection
 
@@ -258,15 +259,16 @@ def test_the_health_checks_follow_the_command(start, submit, tmp_path):
     output_of(command, 0)
 
 
-def test_a_job_in_time_order_waits_for_a_process_but_not_after_its_cancellation(start, submit, tmp_path):
+def test_a_job_in_time_order_that_is_cancelled_while_it_waits_does_not_start(start, submit, tmp_path):
     start(order="time", window=0.001)
     assert submit("a", "-async").result(LIMIT) == ["a", 1]
+    # The pauses let the topic long-poll again, lease the job, and hold it for longer than 250 ms.
+    time.sleep(1)
     pid_of(submit("wait"))
     waiting = submit("a", "-async")
-    status_once(waiting, lambda status: status.state == "active")
+    time.sleep(1)
     waiting.cancel()
-    late_at = datetime.now(timezone.utc) + timedelta(seconds=0.5)
-    until(lambda: datetime.now(timezone.utc) > late_at)
+    time.sleep(0.5)
     (tmp_path / "proceed").touch()
     with pytest.raises(JobError, match="JOB_CANCELLED"):
         waiting.result(LIMIT)

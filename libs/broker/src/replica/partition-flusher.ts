@@ -236,9 +236,13 @@ export class PartitionFlusher {
     }
   }
 
-  /** Replicas receive the same entries, so they would flush together. They take turns by the cluster time instead. */
+  /**
+   * Replicas receive the same entries, so they would flush together. They take turns by the cluster time instead, except
+   * in a burst, where a turn would only add a transaction.
+   */
   get #gatherMs(): number {
     if (this.#clock.monotonic() - this.#flushedMs >= GATHER_WHILE_BUSY_MS - GATHER_MS) return GATHER_MS
+    if (this.#isBurst) return GATHER_WHILE_BUSY_MS
     const sinceTurnMs =
       (this.#clock.now() + GATHER_MS + this.#phase * GATHER_WHILE_BUSY_MS) % GATHER_WHILE_BUSY_MS
     return GATHER_MS + GATHER_WHILE_BUSY_MS - sinceTurnMs

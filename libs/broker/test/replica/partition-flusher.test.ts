@@ -40,7 +40,7 @@ let flusher: PartitionFlusher
 let replica: AppliedReplica
 
 beforeEach(() => {
-  jest.useFakeTimers()
+  jest.useFakeTimers({ now: 0 })
   transactions = 0
   faults = new Map()
   flusher = new PartitionFlusher({
@@ -123,15 +123,19 @@ test.each([0, 250, 690])(
   },
 )
 
-test('a burst is flushed every 4 MiB, and its rest as soon as it ends', async () => {
-  for (let ms = 0; ms < 1000; ms += 25) {
-    replica.apply(256 * 1024)
-    await jest.advanceTimersByTimeAsync(25)
-  }
-  expect(transactions).toBeLessThanOrEqual(3)
-  await jest.advanceTimersByTimeAsync(200)
-  expect(flusher.unflushedBytes).toBe(0)
-})
+test.each([0, 100, 200, 300, 400, 500, 600])(
+  'a burst that begins at %i ms is flushed every 4 MiB, and its rest as soon as it ends',
+  async (now) => {
+    jest.setSystemTime(now)
+    for (let ms = 0; ms < 1000; ms += 25) {
+      replica.apply(256 * 1024)
+      await jest.advanceTimersByTimeAsync(25)
+    }
+    expect(transactions).toBeLessThanOrEqual(3)
+    await jest.advanceTimersByTimeAsync(200)
+    expect(flusher.unflushedBytes).toBe(0)
+  },
+)
 
 test('a backlog is flushed without a wait between transactions', async () => {
   for (let groupId = 1; groupId <= 5; groupId++) new AppliedReplica(flusher, groupId).apply(8 * 2 ** 20)

@@ -168,6 +168,8 @@ export const FEATURE_LEVELS = {
   expiryErrors: 9,
   /** The dead letter of an expired job does not keep its original, and a group can limit how long it is kept itself. */
   expiredRetention: 9,
+  /** One search covers a job's value, name, dedup key and error. */
+  jobSearch: 9,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

@@ -91,6 +91,10 @@ test('a header, a dedup key or escaped text finds a job in any state', async () 
       for (const order of ['partition', 'newest'] as const)
         expect(await listed('mail', { ...search, order })).toMatchObject([{ dedupKey, name }])
     expect(await listed('mail', { dedupKey, text: 'Meier' })).toEqual([])
+    const { id } = all.find((job) => job.name === name)!
+    for (const part of ['ype', 'rder', 'üller'])
+      expect(await pagesOf('mail', `search=${part}-${n}`)).toEqual([[id]])
+    expect(await listed('mail', { text: name })).toEqual([])
   }
   for (const order of ['partition', 'oldest', 'newest'])
     expect((await pagesOf('mail', `order=${order}&limit=1`)).flat().sort()).toEqual(
@@ -109,6 +113,33 @@ test('a header, a dedup key or escaped text finds a job in any state', async () 
     ).toMatchObject({
       jobs: [{ state: 'delayed', name: 'type-6', dedup_key: 'order-6' }],
     })
+})
+
+test('a search finds a part of the error of a retrying, failed or expired job, together with other criteria', async () => {
+  await sluice.createTopic('errors', { partitions: 1 })
+  for (const key of ['retrying', 'failed', 'other']) await sluice.publish('errors', 1, { key })
+  await sluice.publish('errors', 1, { key: 'expired', expiresInMs: HOUR_MS / 4 })
+  const { worker, leased } = await leaseAll('errors', 4, { order: 'any' })
+  const [retrying, failed, other, expired] = leased.map(({ job_id }) => job_id)
+  const error = 'connect ECONNREFUSED 127.0.0.1:25'
+  await worker.settle('nack', [leased[0]!], { error })
+  await worker.settle('nack', [leased[1]!], { error, dead_letter: true })
+  await worker.settle('nack', [leased[2]!], { error: 'Mailbox is full', dead_letter: true })
+  await worker.settle('nack', [leased[3]!], { error })
+  await delay(HOUR_MS / 4 + 1000)
+  const found = async (query: string) => (await pagesOf('errors', query)).flat()
+  await eventually(async () => {
+    await worker.take(1)
+    expect(await found('state=failed')).toEqual([failed, other, expired])
+  }, WAIT_MS)
+
+  expect(await found('search=REFUSED')).toEqual([retrying, failed, expired])
+  expect(await found('search=REFUSED&state=failed&order=finished')).toEqual([expired, failed])
+  expect(await found('search=REFUSED&key=failed')).toEqual([failed])
+  expect(await found('search=REFUSED&filter={"headers":{"dead-letter-error":"expired"}}')).toEqual([expired])
+  expect(await found('search=expired')).toEqual([expired])
+  for (const query of ['text=REFUSED', 'search=refused', 'search=REFUSED&text=2'])
+    expect(await found(query)).toEqual([])
 })
 
 test.each([
@@ -131,6 +162,7 @@ test.each([
   'filter=name',
   'filter={}',
   'text=',
+  'search=',
   'dedup_key=',
   'filter=',
   'filter={"headers":{}}',

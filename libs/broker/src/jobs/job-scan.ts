@@ -1,10 +1,10 @@
 import type { JobPage, JobReport, ScanJobsRequest } from '@sluice/contracts'
 import {
   dedupKeyOf,
-  jobNameOf,
   previewOf,
   rankTimeOf,
   type RecordData,
+  recordNameOf,
   searchesContent,
   SearchMatcher,
   wasDelayedBefore,
@@ -150,17 +150,15 @@ export class JobScan {
     if (this.#search === undefined) return true
     const record = this.#messages.recordAt(offset)
     for (const { key, value } of record.headers) this.#searchedBytes += key.length + (value?.length ?? 0)
-    if (this.#filter.text !== undefined) this.#searchedBytes += record.value?.length ?? 0
+    if ((this.#filter.text ?? this.#filter.search) !== undefined)
+      this.#searchedBytes += record.value?.length ?? 0
     return this.#search.needsError || this.#search.matchesRecord(record)
   }
 
   /** Completes `#matches` for a search that depends on the job's status. */
   #matchesWithError({ offset, status }: FoundJob): boolean {
     if (this.#search?.needsError !== true || this.#messages.timestampAt(offset) === undefined) return true
-    const record = this.#messages.recordAt(offset)
-    return status.state === 'failed'
-      ? this.#search.matchesFailed(record, status.error)
-      : this.#search.matchesRecord(record)
+    return this.#search.matchesJob(this.#messages.recordAt(offset), status)
   }
 
   /** Includes the messages that are not the consumer's jobs. */
@@ -256,9 +254,9 @@ export class JobScan {
 }
 
 function summaryOf(record: RecordData): Pick<JobReport, 'name' | 'dedupKey' | 'preview' | 'sizeBytes'> {
-  const { value, headers } = record
+  const { value } = record
   return {
-    name: jobNameOf((name) => headers.findLast(({ key }) => key === name)?.value),
+    name: recordNameOf(record),
     dedupKey: dedupKeyOf(record),
     ...(value && { preview: previewOf(value), sizeBytes: value.length }),
   }

@@ -28,7 +28,7 @@ export const listJobs = defineOperation({
   retry: 'idempotent',
   summary: 'List jobs',
   description:
-    "Returns a group's jobs that match all given fields. `key`, `filter`, `dedup_key` and `text` match only jobs whose message is still stored. Each request examines a limited number of messages and bytes, so a page can be short or empty: continue until there is no `next`.",
+    "Returns a group's jobs that match all given fields. `key`, `filter`, `dedup_key`, `text` and `search` match only jobs whose message is still stored. Each request examines a limited number of messages and bytes, so a page can be short or empty: continue until there is no `next`.",
   request: validated(
     {
       params: topicParams,
@@ -48,6 +48,10 @@ export const listJobs = defineOperation({
           nonEmptyString(1000),
           'Returns only the jobs whose message value contains this string, with or without JSON escapes. It is case-sensitive.',
         ),
+        search: optional(
+          nonEmptyString(1000),
+          'Like `text`, but also returns the jobs whose `name`, `dedup_key`, `error` or `last_error` contains this string. It covers the first 200 characters of an error, and needs feature level 9.',
+        ),
         order: withDefault(
           choice(ORDERS),
           'partition',
@@ -66,6 +70,7 @@ export const listJobs = defineOperation({
       filter,
       dedup_key: dedupKey,
       text,
+      search,
       order,
       after,
       limit,
@@ -79,7 +84,7 @@ export const listJobs = defineOperation({
       )
         throw invalidField('order', `cannot be "finished" for ${state} jobs`)
       checkCursor(after, ...cursorKindsOf({ state, order }))
-      return { topic, group, state, key, filter, dedupKey, text, order, after, countMax: limit }
+      return { topic, group, state, key, filter, dedupKey, text, search, order, after, countMax: limit }
     },
   ),
   response: BareSuccess({

@@ -126,6 +126,8 @@ const scanJobsRequest = json.object({
   offsets: json.optional(json.array(json.natural)),
   /** Returns only the jobs for which `rankTimeOf` has no time. */
   isUnranked: json.optional(json.boolean),
+  /** It needs the feature `jobSearch`. */
+  search: json.optional(json.string),
   /** Divides the limit on work, for a request that scans many partitions. */
   workDivisor: json.optional(json.positive),
   /** Also returns the jobs that cannot be compared with the search, because their message was deleted. */

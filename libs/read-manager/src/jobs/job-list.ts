@@ -78,7 +78,7 @@ async function sectionsOf(parts: JobListParts, request: JobListRequest): Promise
 
 async function storedSections(
   parts: JobListParts,
-  { topic, state, key, filter, dedupKey, text, order }: JobListRequest,
+  { topic, state, key, filter, dedupKey, text, search, order }: JobListRequest,
   owners: readonly JobOwner[],
 ): Promise<readonly Section[]> {
   const partitions = await parts.directory.freshPartitions(topic)
@@ -86,12 +86,12 @@ async function storedSections(
   const isWanted = (one: string): boolean => one === (state ?? one)
   const finalStates = FINAL_STATES.filter(isWanted)
   const states = order === 'finished' ? finalStates : STORED_STATES.filter(isWanted)
-  const search = { consumerId: consumer.id, states, key, filter, dedupKey, text }
+  const selection = { consumerId: consumer.id, states, key, filter, dedupKey, text, search }
   const task = new Task('job list', { owner: topic })
   const read: ReadPage = ({ groupId }, range) =>
     owners.length === 1 && predecessors.length === 0
-      ? readPage(parts, groupId, { ...search, ...range })
-      : inheritedPage(parts, groupId, owners, { ...search, ...range })
+      ? readPage(parts, groupId, { ...selection, ...range })
+      : inheritedPage(parts, groupId, owners, { ...selection, ...range })
   if (order === 'partition')
     return [
       {

@@ -75,6 +75,9 @@ const reads: readonly StallCase[] = [
     SEARCH,
   ),
   http('listJobs: text in a backlog', backlog, { group, text: NEEDLE }, 'jobs', SEARCH),
+  http('listJobs: search in JSON inside JSON', webhooks, { group, search: NEEDLE }, 'jobs', SEARCH),
+  http('listJobs: search in a backlog', backlog, { group, search: NEEDLE }, 'jobs', SEARCH),
+  http('listJobs: search by error', STORED.failed, { group, search: 'ECONNREFUSED' }, 'jobs'),
   http('listJobs: key in a backlog', backlog, { group, key: NEEDLE }, 'jobs', SEARCH),
   http('listJobs: dedup key in a backlog', backlog, { group, dedup_key: NEEDLE }, 'jobs', SEARCH),
   http(
@@ -86,6 +89,7 @@ const reads: readonly StallCase[] = [
   ),
   ...each<Fixture>({ failed: STORED.failed, delayed: STORED.delayed }, (state, data) => [
     http(`listJobs: text in ${state} jobs`, data, { group, state, text: '"index":77,' }, 'jobs', SEARCH),
+    http(`listJobs: search in ${state} jobs`, data, { group, search: '"index":77,' }, 'jobs', SEARCH),
   ]),
 ]
 

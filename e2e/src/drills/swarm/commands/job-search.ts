@@ -21,6 +21,7 @@ export const SEARCH_COMMANDS: Commands = {
         { filter: JSON.stringify({ headers: { type: message.type } }) },
         { dedup_key: message.name === message.id ? message.fields['dedup_key'] : undefined },
         { text: 'tombstone' in message.fields ? undefined : message.id },
+        { search: message.type },
       ]),
       order: pick(
         swarm.random,

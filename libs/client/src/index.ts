@@ -26,6 +26,7 @@ export type {
   InboxHandler,
   SqlTransaction,
 } from './consume/worker.js'
+export type { Worker } from './consume/concurrency.js'
 export type { WeightedTopics } from './consume/worker-pool.js'
 export type { Outbox, OutboxOptions } from './database/outbox.js'
 export { DATABASE_SCHEMA } from './database/schema.js'

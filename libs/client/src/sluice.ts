@@ -10,6 +10,7 @@ import {
 import { ClusterRequests, DEFAULT_TIMEOUT_MS, type RequestOptions } from './requests/cluster-requests.js'
 import { createTopic } from './requests/create-topic.js'
 import { segmentOf } from './requests/path-segment.js'
+import type { Worker } from './consume/concurrency.js'
 import type { Message } from './consume/message.js'
 import { OpenConsumers } from './consume/open-consumers.js'
 import { closeTimeoutOf } from './consume/option-checks.js'
@@ -333,21 +334,21 @@ export class Sluice {
     topic: string | WeightedTopics,
     options: InboxOptions,
     handler: InboxHandler<Transaction>,
-  ): Promise<void>
+  ): Worker
   /**
    * Starts a worker that calls a handler for every message. If the handler throws, the message is redelivered to any
    * worker of the group, and is moved to the dead-letter topic after its last attempt.
    *
    * @param topic a topic, or several that share the worker's handlers by weight, such as `{ urgent: 8, mail: 1 }`
    * @returns a promise that resolves when `signal` or `close` has stopped the worker and its handlers have finished. It
-   * rejects with a `SluiceError` when fetching fails permanently.
+   * rejects with a `SluiceError` when fetching fails permanently. Its `setConcurrency()` changes the running worker.
    * @throws TypeError, RangeError immediately for an invalid option
    */
-  work(topic: string | WeightedTopics, ...given: WorkArguments<WorkOptions, Handler>): Promise<void>
+  work(topic: string | WeightedTopics, ...given: WorkArguments<WorkOptions, Handler>): Worker
   work(
     topic: string | WeightedTopics,
     ...given: WorkArguments<WorkOptions, InboxHandler<never>>
-  ): Promise<void> {
+  ): Worker {
     return work(this.#openConsumers(), topic, ...optionsAndHandler(given))
   }
 
@@ -356,7 +357,7 @@ export class Sluice {
     topic: string | WeightedTopics,
     options: BatchOptions & InboxOptions,
     handler: InboxBatchHandler<Transaction>,
-  ): Promise<void>
+  ): Worker
   /**
    * Starts a worker that calls a handler with batches of up to `batchSize` messages. The handler may return a result
    * for each message. Retries and shutdown are the same as for `work`.
@@ -364,11 +365,11 @@ export class Sluice {
   workBatch(
     topic: string | WeightedTopics,
     ...given: WorkArguments<BatchOptions, BatchHandler>
-  ): Promise<void>
+  ): Worker
   workBatch(
     topic: string | WeightedTopics,
     ...given: WorkArguments<BatchOptions, InboxBatchHandler<never>>
-  ): Promise<void> {
+  ): Worker {
     return workBatch(this.#openConsumers(), topic, ...optionsAndHandler(given))
   }
 

@@ -1,4 +1,5 @@
 import { type Result, resultsOf } from './consume/batch-results.js'
+import type { Worker } from './consume/concurrency.js'
 import { UnrecoverableError } from './consume/failure.js'
 import { RESULT_SCHEMA } from './consume/job-values.js'
 import type { AckOptions, Message, NackOptions, ReleaseOptions } from './consume/message.js'
@@ -133,10 +134,10 @@ export interface Topic<Input, Output = Input, Returned = unknown, JobResult = Re
   work<Transaction = SqlTransaction, Actual extends Eventual<Returned> = Eventual<Returned>>(
     options: InboxOptions,
     handler: InboxHandler<Transaction, TypedMessage<Output, Returned>, Actual>,
-  ): Promise<void>
+  ): Worker
   work<Actual extends Eventual<Returned>>(
     ...given: WorkArguments<WorkOptions, Handler<TypedMessage<Output, Returned>, Actual>>
-  ): Promise<void>
+  ): Worker
   /**
    * Starts a worker that calls a handler with batches of messages. A message that does not match the topic's schema
    * fails, and is left out of the batch.
@@ -144,10 +145,10 @@ export interface Topic<Input, Output = Input, Returned = unknown, JobResult = Re
   workBatch<Transaction = SqlTransaction, Actual extends EventualBatch<Returned> = EventualBatch<Returned>>(
     options: BatchOptions & InboxOptions,
     handler: InboxBatchHandler<Transaction, TypedMessage<Output, Returned>, Actual>,
-  ): Promise<void>
+  ): Worker
   workBatch<Actual extends EventualBatch<Returned>>(
     ...given: WorkArguments<BatchOptions, BatchHandler<TypedMessage<Output, Returned>, Actual>>
-  ): Promise<void>
+  ): Worker
 }
 
 export interface TopicCalls {
@@ -156,8 +157,8 @@ export interface TopicCalls {
   publishAll(topic: string, messages: Messages, options?: InTransaction): Promise<number>
   cancel(topic: string, scheduleId: string, options?: InTransaction): Promise<unknown>
   subscribe(topic: string, options?: SubscribeOptions): AsyncGenerator<Message, void, undefined>
-  work(topic: string, options: WorkOptions, handler: Handler): Promise<void>
-  workBatch(topic: string, options: BatchOptions, handler: BatchHandler): Promise<void>
+  work(topic: string, options: WorkOptions, handler: Handler): Worker
+  workBatch(topic: string, options: BatchOptions, handler: BatchHandler): Worker
 }
 
 type Decode<Output> = TopicCodec<never, Output>['decode']

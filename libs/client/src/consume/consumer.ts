@@ -162,6 +162,13 @@ export class Consumer implements DeliveryOwner {
     this.#fetches.fetchIfWanted(isDry && this.#checks?.isChecking !== true && this.#freeCount() > 0)
   }
 
+  /** Adapts to a change of the concurrency. `Surplus` releases the prefetched messages that no handler reaches any more. */
+  resize(): void {
+    this.#policy.resize()
+    if (this.#parts.capacity.concurrency > 1) this.#isolation.limitDrain()
+    this.#wake()
+  }
+
   /** Tells a pooled consumer that this many handlers are free, and that no topic has a backlog for them. */
   offerSpare(count: number): void {
     this.#policy.stopProbing()
@@ -428,7 +435,8 @@ export class Consumer implements DeliveryOwner {
   #freeCount(offeredCount = this.#offeredCount): number {
     if (this.#settlements.isBacklogged || !this.#isolation.mayStart(this.#workload)) return 0
     const { capacity, throttle } = this.#parts
-    return Math.min(capacity.concurrency - this.runningCount, offeredCount, throttle?.startsMax ?? Infinity)
+    const freeCount = Math.max(capacity.concurrency - this.runningCount, 0)
+    return Math.min(freeCount, offeredCount, throttle?.startsMax ?? Infinity)
   }
 
   #receive(fetched: Fetched, leasedAt: number): void {

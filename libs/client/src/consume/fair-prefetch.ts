@@ -5,17 +5,17 @@ const WEIGHT = 1 / 16
 
 /** Limits the prefetch in fair order, where every prefetched message runs before the message of a key that arrives later. */
 export class FairPrefetch {
-  readonly #runningMax: number
+  /** The number of messages that all handlers process at once. */
+  runningMax: number
   #handlerMs: number | undefined
 
-  /** @param runningMax the number of messages that all handlers process at once */
   constructor(runningMax: number) {
-    this.#runningMax = runningMax
+    this.runningMax = runningMax
   }
 
   get countMax(): number {
     const rounds = Math.floor(DELAY_MS_MAX / (this.#handlerMs ?? Infinity))
-    return rounds === 0 ? 0 : rounds * this.#runningMax
+    return rounds === 0 ? 0 : rounds * this.runningMax
   }
 
   finished(durationMs: number): void {

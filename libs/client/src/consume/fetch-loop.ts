@@ -114,7 +114,7 @@ export class FetchLoop {
         countMax,
         waitMs,
         isAlone ? {} : holding,
-        waitMs > 0 && policy.isExclusive,
+        waitMs > 0 && policy.canBeExclusive,
       )
       const isEmpty = fetched.messages.length === 0
       isolation.endWaitFor(workload)

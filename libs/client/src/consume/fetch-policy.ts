@@ -5,6 +5,7 @@ import { PrefetchWindow } from './prefetch-window.js'
 import type { Registration } from './registration.js'
 
 export interface Capacity {
+  /** It can change, and `aheadMax` with it. */
   readonly concurrency: number
   readonly batchSize: number
   /** The maximum number of messages to prefetch, unless the prefetch has grown. */
@@ -104,12 +105,17 @@ export class FetchPolicy {
     return this.#isRateLimited || this.#keyPermitMs > 0
   }
 
+  /** Whether the consumer is exclusive whenever its concurrency is 1. */
+  get canBeExclusive(): boolean {
+    return this.#isSingleAttempt && this.#capacity.isPooled === true
+  }
+
   /**
    * Whether the consumer must have no message and no fetch in flight while its pool's only handler runs another topic's
    * message, because a crash would dead-letter what it holds.
    */
   get isExclusive(): boolean {
-    return this.#isSingleAttempt && this.#capacity.isPooled === true && this.#capacity.concurrency === 1
+    return this.canBeExclusive && this.#capacity.concurrency === 1
   }
 
   /** How long the messages of the latest fetch may wait for a handler, in milliseconds. */
@@ -204,6 +210,15 @@ export class FetchPolicy {
   finished(count: number, startedAt: number): void {
     this.#window.finished(count, startedAt)
     this.#fair?.finished(performance.now() - startedAt)
+  }
+
+  /** Adapts to a change of the concurrency. */
+  resize(): void {
+    const { concurrency, batchSize, aheadMax } = this.#capacity
+    this.#window.restartAt(aheadMax)
+    if (this.#fair !== undefined) this.#fair.runningMax = concurrency * batchSize
+    // Only an exclusive topic is probed again at each turn.
+    if (!this.isExclusive && this.#probeAt === Infinity) this.stopProbing()
   }
 
   surplusReleased(): void {

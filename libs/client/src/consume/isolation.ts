@@ -86,13 +86,19 @@ export class Isolation {
   drainFor(member: Workload, hasTimeout: boolean): void {
     if (this.#next !== undefined) return
     this.#next = member
-    if (hasTimeout) this.#resumeAfter(this.#drainMs)
+    if (hasTimeout) this.limitDrain()
+  }
+
+  /** Starts the timeout of a drain that has none. */
+  limitDrain(): void {
+    if (this.#next !== undefined && this.#timer === undefined) this.#resumeAfter(this.#drainMs)
   }
 
   /** Stops waiting for a member, because its fetch has ended or it has closed. */
   endWaitFor(member: Workload): void {
     if (this.#next !== member) return
     clearTimeout(this.#timer)
+    this.#timer = undefined
     this.#next = undefined
     this.#isNextFetching = false
   }

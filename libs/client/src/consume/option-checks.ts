@@ -33,6 +33,7 @@ const text = mustBe('a non-empty string', (value) => typeof value === 'string' &
 const callback = ofType('function')
 const delay = integerOrDigits(0, DAY_MS)
 const attempts = integerOrDigits(1, 1000)
+export const checkConcurrency = integer(1, Number.POSITIVE_INFINITY)
 
 /** Ignoring the option would silently drop the guarantee that the user asked for. */
 const onlyInWork: Check = (_value, name) => {
@@ -97,7 +98,7 @@ const CONSUMER = {
 }
 const WORK = {
   ...CONSUMER,
-  concurrency: integer(1, Number.POSITIVE_INFINITY),
+  concurrency: checkConcurrency,
   sharedRateLimit: number(0.0001, 1_000_000),
   aheadMax: integerOrDigits(1, MESSAGES_MAX),
   results: oneOf(true, false),

@@ -19,8 +19,8 @@ export interface PrefetchLimits {
  *   waits at most about four periods, and a worker with slow handlers prefetches nothing.
  */
 export class PrefetchWindow {
-  readonly #min: number
   readonly #max: number
+  #min: number
   #limit: number
   #isPaced: boolean
   #period = 0
@@ -62,6 +62,12 @@ export class PrefetchWindow {
   stalled(): void {
     this.#isPaced = true
     this.#limit = this.#min
+  }
+
+  /** Replaces the minimum, and discards the limit's growth. */
+  restartAt(min: number): void {
+    this.#min = min
+    this.#limit = min
   }
 
   grow(): void {

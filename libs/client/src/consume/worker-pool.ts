@@ -1,3 +1,4 @@
+import type { Concurrency } from './concurrency.js'
 import type { Consumer } from './consumer.js'
 import type { Batch } from './held-deliveries.js'
 import { Isolation } from './isolation.js'
@@ -38,14 +39,14 @@ const VACATE_MS_MAX = 5000
 /** Shares one pool of handlers, and any rate limit, among a worker's topics, by weight or by strict priority. */
 export class WorkerPool {
   readonly #members: Member[] = []
-  readonly #concurrency: number
+  readonly #concurrency: Concurrency
   readonly #isStrict: boolean
   #limit: SharedRateLimit | undefined
   /** Whether no batch could start despite a permit, and no consumer has changed since. */
   #isDry = false
   #wake: (() => void) | undefined
 
-  constructor(concurrency: number, isStrict: boolean) {
+  constructor(concurrency: Concurrency, isStrict: boolean) {
     this.#concurrency = concurrency
     this.#isStrict = isStrict
   }
@@ -72,10 +73,8 @@ export class WorkerPool {
     for (;;) {
       for (const { consumer } of this.#members) if (consumer.mustYield) await consumer.yield()
       if (this.#members.some(({ consumer }) => consumer.hasEnded)) break
-      const freeCount = this.#members.reduce(
-        (rest, { consumer }) => rest - consumer.runningCount,
-        this.#concurrency,
-      )
+      const runningCount = this.#members.reduce((sum, { consumer }) => sum + consumer.runningCount, 0)
+      const freeCount = Math.max(this.#concurrency.limit - runningCount, 0)
       const { turn, waitMs } =
         this.#limit === undefined ? this.#poll(freeCount) : this.#pollWithin(this.#limit, freeCount)
       if (turn !== undefined) return turn
@@ -95,8 +94,10 @@ export class WorkerPool {
    * messages stay in the cluster meanwhile.
    */
   #pollWithin(limit: SharedRateLimit, freeCount: number): Polled {
-    if (limit.batchCount > 0) {
-      const polled = this.#poll(limit.batchCount)
+    // The concurrency may have been lowered since the permits were requested.
+    const permittedCount = Math.min(limit.batchCount, freeCount)
+    if (permittedCount > 0) {
+      const polled = this.#poll(permittedCount)
       if (polled.turn !== undefined) limit.startBatch(polled.turn.batch.length)
       if (polled.turn !== undefined || polled.waitMs !== undefined) return polled
       this.#isDry = true

@@ -2,6 +2,7 @@ import { type Handling, Inbox, type StartTimeout } from '../database/inbox.js'
 import { SqlSession } from '../database/sql-session.js'
 import { SluiceError } from '../sluice-error.js'
 import { resultsOf } from './batch-results.js'
+import { Concurrency, type Worker } from './concurrency.js'
 import type { Consumer } from './consumer.js'
 import type { Batch } from './held-deliveries.js'
 import type { Delivery } from './delivery.js'
@@ -77,7 +78,7 @@ export function work(
   topics: string | WeightedTopics,
   options: WorkOptions | InboxOptions,
   handler: InboxHandler<never>,
-): Promise<void> {
+): Worker {
   const weights = weightsOf(topics)
   for (const topic of weights.keys()) checkWorkOptions(topic, options)
   if ('database' in options)
@@ -100,7 +101,7 @@ export function workBatch(
   topics: string | WeightedTopics,
   options: BatchOptions | (BatchOptions & InboxOptions),
   handler: InboxBatchHandler<never>,
-): Promise<void> {
+): Worker {
   const weights = weightsOf(topics)
   for (const topic of weights.keys()) checkBatchOptions(topic, options)
   const batchSize = options.batchSize ?? BATCH_SIZE
@@ -128,6 +129,10 @@ interface Job {
   readonly inbox?: Inbox | undefined
 }
 
+interface RunningJob extends Job {
+  readonly concurrency: Concurrency
+}
+
 /**
  * Calls the user's handler for a batch, and acks or nacks each message. It never rejects.
  * @param startTimeout for the inbox, which starts the handler's timeout only once it has a transaction
@@ -138,7 +143,7 @@ function startWithInbox(
   consumers: OpenConsumers,
   job: Job & { readonly options: InboxOptions },
   handle: Handling['handle'],
-): Promise<void> {
+): Worker {
   const { database, group = DEFAULT_GROUP, onError = printDatabaseError } = job.options
   const hasSharedLimit = typeof job.options.sharedRateLimit === 'number'
   const inbox = new Inbox({ pool: SqlSession.ofPool(database, 'database'), group, onError, hasSharedLimit })
@@ -152,14 +157,15 @@ function startWithInbox(
   )
 }
 
-function start(consumers: OpenConsumers, job: Job, handle: Handle): Promise<void> {
+function start(consumers: OpenConsumers, job: Job, handle: Handle): Worker {
   const options = { ...job.options, group: job.options.group ?? DEFAULT_GROUP }
   checkStart(options)
-  return run(consumers, { ...job, options }, handle)
+  const concurrency = new Concurrency(options.concurrency ?? 1, job.inbox?.transactionsMax)
+  return concurrency.attachTo(run(consumers, { ...job, options, concurrency }, handle))
 }
 
-async function run(consumers: OpenConsumers, job: Job, handle: Handle): Promise<void> {
-  const { options, inbox } = job
+async function run(consumers: OpenConsumers, job: RunningJob, handle: Handle): Promise<void> {
+  const { options, inbox, concurrency } = job
   const handlerTimeoutMs = options.handlerTimeoutMs ?? undefined
   const opened: Consumer[] = []
   const timers = new Set<NodeJS.Timeout>()
@@ -176,6 +182,10 @@ async function run(consumers: OpenConsumers, job: Job, handle: Handle): Promise<
       timers.delete(timer)
     }
   }
+  concurrency.watch(() => {
+    inbox?.releaseBeyond(concurrency.limit)
+    for (const consumer of opened) consumer.resize()
+  })
   try {
     if (inbox !== undefined) await inbox.open()
     const take = await open(consumers, job, opened)
@@ -189,6 +199,7 @@ async function run(consumers: OpenConsumers, job: Job, handle: Handle): Promise<
       })
     }
   } finally {
+    concurrency.watch(undefined)
     await Promise.all(opened.map((consumer) => consumer.close()))
     for (const timer of timers) clearTimeout(timer)
     if (inbox !== undefined) await inbox.close()
@@ -202,20 +213,22 @@ async function run(consumers: OpenConsumers, job: Job, handle: Handle): Promise<
  */
 async function open(
   consumers: OpenConsumers,
-  { weights, options, batchSize, inbox }: Job,
+  { weights, options, batchSize, concurrency }: RunningJob,
   opened: Consumer[],
 ): Promise<() => Promise<Turn | undefined>> {
-  const concurrency = Math.min(options.concurrency ?? 1, inbox?.transactionsMax ?? Infinity)
-  const aheadMax = Math.min(concurrency * batchSize, options.aheadMax ?? MESSAGES_MAX)
   const grownMax = options.aheadMax ?? GROWN_MAX
   const perSecond = options.sharedRateLimit ?? undefined
   const isLimited = perSecond !== undefined
   const pool =
     weights.size > 1 || isLimited ? new WorkerPool(concurrency, options.strict === true) : undefined
   const capacity = {
-    concurrency,
+    get concurrency() {
+      return concurrency.limit
+    },
     batchSize,
-    aheadMax,
+    get aheadMax() {
+      return Math.min(concurrency.limit * batchSize, options.aheadMax ?? MESSAGES_MAX)
+    },
     grownMax,
     prefetch: options.prefetch === false || isLimited ? 'off' : 'paced',
     followsUntil: Number.POSITIVE_INFINITY,
@@ -236,6 +249,8 @@ async function open(
       })
       if (consumer === undefined) return
       opened.push(consumer)
+      // The concurrency may have changed since the consumer was created.
+      consumer.resize()
       pool?.add(consumer, weight)
     }),
   )

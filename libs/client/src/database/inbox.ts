@@ -46,6 +46,12 @@ export interface Handling {
   readonly fail: (delivery: Delivery, error: unknown) => void
 }
 
+interface Applying {
+  readonly consumer: Consumer
+  /** False while the batch waits for its first transaction. */
+  hasStarted: boolean
+}
+
 interface Attempt {
   /** The deliveries that the handler has received. */
   handled: Batch
@@ -71,6 +77,8 @@ export class Inbox {
   readonly #written = new Set<bigint>()
   /** See `BatchParts`. */
   readonly #rolledBack = new Set<string>()
+  /** The batches that are being applied, oldest first. */
+  readonly #applying = new Map<Batch, Applying>()
   #consumers: readonly Consumer[] = []
   readonly #closed = new AbortController()
   #hasEpochs = false
@@ -116,16 +124,31 @@ export class Inbox {
   }
 
   /** Applies the messages that have not been applied before, and acks or nacks each. It never rejects. */
-  apply(batch: Batch, handling: Handling): Promise<void> {
+  async apply(batch: Batch, handling: Handling): Promise<void> {
     const { consumer, fail } = handling
-    return applyBatch(batch, {
+    const applying = { consumer, hasStarted: false }
+    const handle: Handling['handle'] = (messages, transaction) => {
+      applying.hasStarted = true
+      return handling.handle(messages, transaction)
+    }
+    this.#applying.set(batch, applying)
+    await applyBatch(batch, {
       consumer,
       fail,
       isRateLimited: this.#parts.hasSharedLimit || consumer.hasRateLimit,
       rolledBack: this.#rolledBack,
-      transact: (part) => this.#transact(part, handling),
+      transact: (part) => this.#transact(part, { ...handling, handle }),
       onError: (error) => this.#report(error),
     })
+    this.#applying.delete(batch)
+  }
+
+  /** Releases the batches that wait for a transaction, and whose handlers would exceed a lowered concurrency. */
+  releaseBeyond(concurrency: number): void {
+    const waiting = [...this.#applying].filter(([, { hasStarted }]) => !hasStarted)
+    const freeCount = Math.max(concurrency - (this.#applying.size - waiting.length), 0)
+    for (const [batch, { consumer }] of waiting.filter(([held]) => held.some(isRunning)).slice(freeCount))
+      for (const delivery of batch) consumer.release(delivery)
   }
 
   close(): Promise<void> {

@@ -27,6 +27,7 @@ export type {
   SqlTransaction,
 } from './consume/worker.js'
 export type { Worker } from './consume/concurrency.js'
+export type { AroundHandler } from './consume/handler-hook.js'
 export type { WeightedTopics } from './consume/worker-pool.js'
 export type { Outbox, OutboxOptions } from './database/outbox.js'
 export { DATABASE_SCHEMA } from './database/schema.js'

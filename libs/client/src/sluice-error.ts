@@ -89,6 +89,12 @@ type ClientErrorCode =
   | 'QUEUE_FULL'
   /** A handler ran for longer than `handlerTimeoutMs`. */
   | 'HANDLER_TIMEOUT'
+  /** `aroundHandler` returned without calling `run()`, or threw an error of its own after calling it. */
+  | 'HOOK_FAILED'
+  /** From `run()` in `aroundHandler`: the message was nacked without an error. */
+  | 'NACKED'
+  /** From `run()` in `aroundHandler`: the message was released, which uses no attempt. */
+  | 'RELEASED'
   /** A loop with `follow: false` cannot reach the end, because dead letters block messages. */
   | 'GROUP_BLOCKED'
   /** The `transaction` option is a pool, or its transaction is not open; or a handler tried to end its transaction. */

@@ -1,3 +1,4 @@
+import type { AroundHandler } from './consume/handler-hook.js'
 import { MESSAGES_MAX } from './consume/options.js'
 import { isName } from './database/outbox-table.js'
 import { hasTransaction } from './database/transaction-guard.js'
@@ -47,6 +48,11 @@ export interface SluiceOptions {
   /** Called for every published message, and returns headers to add to it, for example for tracing. */
   readonly headers?: (() => Readonly<Record<string, string>>) | undefined
   /**
+   * Wraps each attempt of every `work()` and `workBatch()` handler, for logs, metrics and tracing. It must call `run()`, which
+   * resolves with the handler's result, or rejects if the attempt does not complete the job. For a batch, it is called once for each message.
+   */
+  readonly aroundHandler?: AroundHandler | undefined
+  /**
    * The correction to add to this machine's clock, as an NTP client reports it: −86,400,000 to 86,400,000 milliseconds.
    * The cluster applies it to messages that have a `timestamp`, for consumers that read in timestamp order. Default 0.
    */
@@ -89,6 +95,7 @@ const CHECKS: Readonly<Record<keyof SluiceOptions, Check>> = {
   queueBytesMax: number(1, Infinity),
   producers: mustBe('an object that maps topics to ids from createProducer()', isProducerMap),
   headers: ofType('function'),
+  aroundHandler: ofType('function'),
   clockOffsetMs: number(-CLOCK_OFFSET_MS_MAX, CLOCK_OFFSET_MS_MAX),
   caFile: ofType('string'),
   proxy: checkProxy,

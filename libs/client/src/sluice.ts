@@ -148,7 +148,7 @@ export class Sluice {
     this.#requests = new ClusterRequests(parseAddresses(addresses, fixedKey), checked)
     this.#jobs = new JobClient(this.#requests, timeoutMs)
     this.#edits = new EditQueue(timeoutMs)
-    this.#consumers = new OpenConsumers(this.#requests, timeoutMs)
+    this.#consumers = new OpenConsumers(this.#requests, timeoutMs, checked.aroundHandler)
     this.#outboxes = new OutboxClient(this.#requests, checked)
     this.#publisher = new Publisher({
       options: checked,
@@ -345,10 +345,7 @@ export class Sluice {
    * @throws TypeError, RangeError immediately for an invalid option
    */
   work(topic: string | WeightedTopics, ...given: WorkArguments<WorkOptions, Handler>): Worker
-  work(
-    topic: string | WeightedTopics,
-    ...given: WorkArguments<WorkOptions, InboxHandler<never>>
-  ): Worker {
+  work(topic: string | WeightedTopics, ...given: WorkArguments<WorkOptions, InboxHandler<never>>): Worker {
     return work(this.#openConsumers(), topic, ...optionsAndHandler(given))
   }
 
@@ -362,10 +359,7 @@ export class Sluice {
    * Starts a worker that calls a handler with batches of up to `batchSize` messages. The handler may return a result
    * for each message. Retries and shutdown are the same as for `work`.
    */
-  workBatch(
-    topic: string | WeightedTopics,
-    ...given: WorkArguments<BatchOptions, BatchHandler>
-  ): Worker
+  workBatch(topic: string | WeightedTopics, ...given: WorkArguments<BatchOptions, BatchHandler>): Worker
   workBatch(
     topic: string | WeightedTopics,
     ...given: WorkArguments<BatchOptions, InboxBatchHandler<never>>

@@ -353,6 +353,7 @@ export class Consumer implements DeliveryOwner {
     for (const delivery of batch) {
       this.fail(delivery, { error: reason.message })
       delivery.abort(reason)
+      delivery.onAbandoned?.()
     }
     this.finish(batch)
   }

@@ -51,12 +51,18 @@ export class Delivery implements MessageDelivery {
   /** Set when the attempt has ended without an ack. */
   isRedelivered: boolean | undefined
   rejectedCall: MessageDelivery['rejectedCall']
-  /** If true, `message.ack()` does nothing, because the ack must wait for the commit of the handler's transaction. */
+  /** If true, `message.ack()` does nothing, because the ack must wait for the handler's start, or for the commit of its transaction. */
   isAckDeferred = false
   /** An earlier message of the same batch and partition failed, so this message must be redelivered after it. */
   followsFailure = false
   /** Stored with the ack. */
   result: JobValue | undefined
+  /** The handler's return value. */
+  returned: unknown
+  /** The first error that the handler threw or nacked the message with, or that aborted its signal. */
+  thrown: { readonly error: unknown } | undefined
+  /** Called when the consumer stops waiting for the handler. */
+  onAbandoned: (() => void) | undefined
   /** Sent again before the ack, nack or release. */
   lastProgress: JobValue | undefined
   /** Set once the timeout of `close()` has expired. User code can then only release the message. */
@@ -130,6 +136,7 @@ export class Delivery implements MessageDelivery {
   }
 
   nack(options: NackOptions): void {
+    if (options.error !== undefined && this.state === 'running') this.thrown ??= { error: options.error }
     this.#owner.nack(this, options)
   }
 
@@ -148,6 +155,7 @@ export class Delivery implements MessageDelivery {
   }
 
   abort(reason: Error): void {
+    if (reason !== this.cancellation) this.thrown ??= { error: reason }
     this.#controller ??= new AbortController()
     this.#controller.abort(reason)
   }

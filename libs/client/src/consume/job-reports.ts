@@ -57,13 +57,15 @@ export class JobReports {
       delivery.result ??= encodeResult(value, this.#parts.options[RESULT_SCHEMA])
   }
 
-  /** Keeps the return value of a handler, if the worker stores results. */
+  /** Keeps the return value of a handler, which is the job's result if the worker stores results. */
   returned(delivery: Delivery, value: unknown): void {
+    delivery.returned = value
     if (this.#parts.options.results === true) this.setResult(delivery, value)
   }
 
   /** Records that the inbox acknowledges a message without calling the handler. */
   skipped(delivery: Delivery): void {
+    delivery.returned = undefined
     if (this.#parts.options.results === true) delivery.result = APPLIED_EARLIER
   }
 

@@ -3,6 +3,7 @@ import type { ClusterRequests } from '../requests/cluster-requests.js'
 import { SluiceError } from '../sluice-error.js'
 import { Consumer, type ConsumerParts } from './consumer.js'
 import { endsWithin } from './ends-within.js'
+import type { AroundHandler } from './handler-hook.js'
 import type { ConsumerOptions } from './options.js'
 import { register } from './registration.js'
 
@@ -29,12 +30,14 @@ const LOOP_WAIT_MS = 4000
 
 /** Tracks the workers and `subscribe()` loops of one client, from their registration until they have closed. */
 export class OpenConsumers {
+  readonly aroundHandler: AroundHandler | undefined
   readonly #requests: ClusterRequests
   readonly #timeoutMs: number
   readonly #entries = new Set<Entry>()
   #isClosing = false
 
-  constructor(requests: ClusterRequests, timeoutMs: number) {
+  constructor(requests: ClusterRequests, timeoutMs: number, aroundHandler?: AroundHandler) {
+    this.aroundHandler = aroundHandler
     this.#requests = requests
     this.#timeoutMs = timeoutMs
   }

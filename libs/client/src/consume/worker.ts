@@ -7,6 +7,7 @@ import type { Consumer } from './consumer.js'
 import type { Batch } from './held-deliveries.js'
 import type { Delivery } from './delivery.js'
 import { failureOf } from './failure.js'
+import { type AroundHandler, handleWithHook } from './handler-hook.js'
 import type { Message } from './message.js'
 import type { OpenConsumers } from './open-consumers.js'
 import { checkBatchOptions, checkWorkOptions, weightsOf } from './option-checks.js'
@@ -161,7 +162,21 @@ function start(consumers: OpenConsumers, job: Job, handle: Handle): Worker {
   const options = { ...job.options, group: job.options.group ?? DEFAULT_GROUP }
   checkStart(options)
   const concurrency = new Concurrency(options.concurrency ?? 1, job.inbox?.transactionsMax)
-  return concurrency.attachTo(run(consumers, { ...job, options, concurrency }, handle))
+  const { aroundHandler } = consumers
+  const hooked = aroundHandler === undefined ? handle : withHook(handle, aroundHandler, job)
+  return concurrency.attachTo(run(consumers, { ...job, options, concurrency }, hooked))
+}
+
+function withHook(handle: Handle, hook: AroundHandler, { options, inbox }: Job): Handle {
+  return (consumer, batch, startTimeout) =>
+    handleWithHook(batch, {
+      hook,
+      handle: (running) => handle(consumer, running, startTimeout),
+      // Without an inbox, the handler's timeout includes the hooks.
+      startTimeout: () => (inbox === undefined ? () => undefined : startTimeout(batch)),
+      fail: (delivery, error) => fail(consumer, delivery, error, options),
+      onError: (error) => consumer.report(() => (options.onError ?? printHookError)(error)),
+    })
 }
 
 async function run(consumers: OpenConsumers, job: RunningJob, handle: Handle): Promise<void> {
@@ -271,6 +286,7 @@ function failTimedOut(consumer: Consumer, batch: Batch, { handlerTimeoutMs, onEr
 }
 
 function fail(consumer: Consumer, delivery: Delivery, error: unknown, { onError }: WorkOptions): void {
+  delivery.thrown ??= { error }
   consumer.fail(delivery, failureOf(error))
   // Throwing is how a handler stops a cancelled job.
   if (delivery.cancellation !== undefined && delivery.isWatched) return
@@ -299,6 +315,10 @@ function printError(error: unknown, message?: Message): void {
   } catch {
     console.error(subject, failureOf(error).error)
   }
+}
+
+function printHookError(error: unknown): void {
+  console.error('Sluice:', error)
 }
 
 function printDatabaseError(error: unknown): void {

@@ -182,13 +182,13 @@ export {
   withDedupEntries,
 } from './dedup-entries.js'
 export { readCommonHeaders } from './first-record.js'
+export { intervalText, isIntervalText, parseInterval } from './interval.js'
 export {
   checkRecurrence,
   hourlyTicksOf,
-  intervalText,
+  isUtc,
   MISSED_TICKS,
   nextTick,
-  parseInterval,
   type Recurrence,
 } from './recurrence.js'
 export { recurrenceWarnings } from './recurrence-warnings.js'

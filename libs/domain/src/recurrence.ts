@@ -20,19 +20,10 @@ export interface Recurrence {
 }
 
 const START_AT_MAX = Date.UTC(3000, 0)
-const UNITS_MS = Object.entries({ h: 3_600_000, m: 60_000, s: 1000, ms: 1 })
 
-/** Describes an interval in place of a cron expression, such as `@every 90s`. */
-export function intervalText(everyMs: number): string {
-  const [unit, unitMs] = UNITS_MS.find(([, ms]) => everyMs % ms === 0)!
-  return `@every ${everyMs / unitMs}${unit}`
-}
-
-/** The inverse of `intervalText`. Returns `undefined` for any other text. */
-export function parseInterval(text: string): number | undefined {
-  const [, count, unit] = /^@every (\d+)([a-z]+)$/.exec(text) ?? []
-  const unitMs = UNITS_MS.find(([name]) => name === unit)?.[1]
-  return unitMs && Number(count) * unitMs
+/** Returns whether a time zone is one of the IANA names of UTC, such as `Etc/UTC` or `GMT`. */
+export function isUtc(timeZone: string): boolean {
+  return /^(?:Etc\/)?(?:UTC|UCT|Universal|Zulu|Greenwich|GMT(?:[+-]?0)?)$/i.test(timeZone)
 }
 
 /** Five or six fields, or a name such as `@daily`. The cron library also accepts a year or a date, which do not recur. */

@@ -163,7 +163,7 @@ test('an end that has passed is no error, and contradictory options store nothin
     { every: 1000, cron: '@every 2s' },
     { cron: '@every 0s' },
     { cron: '@every 9000h' },
-    { cron: '@every 1h30m' },
+    { cron: '@every 1h30' },
     { every: 1000, timeZone: 'Europe/Berlin' },
     { every: 1000, startAt: now + 2 * HOUR, endAt: now + HOUR },
     { every: 1000, endAt: now / 1000 },

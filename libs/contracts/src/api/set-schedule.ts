@@ -1,6 +1,8 @@
 import {
   DELAY_MS_MAX,
   intervalText,
+  isIntervalText,
+  isUtc,
   MISSED_TICKS,
   parseInterval,
   type Recurrence,
@@ -31,7 +33,7 @@ const EVERY_MS = { min: 100, max: DELAY_MS_MAX }
 const timingFields = {
   cron: optional(
     nonEmptyString(200),
-    'A cron expression with five fields, or six with the seconds first, a name such as `@daily`, or an interval such as `@every 90s`. Give `cron` or `every_ms`.',
+    'A cron expression with five fields, or six with the seconds first, a name such as `@daily`, or an interval such as `@every 90s`, `@every 1h30m` or `@every 1d`. Give `cron` or `every_ms`.',
   ),
   time_zone: withDefault(nonEmptyString(64), 'UTC', 'The IANA time zone of `cron`, such as `Europe/Berlin`.'),
   every_ms: optional(
@@ -59,6 +61,11 @@ function recurrenceOf(
   const common = { timeZone: time_zone, missed, startAt: start_at, endAt: end_at, limit }
   // A listed interval has both fields, or only `cron` in an older client, and may be set again.
   const cronMs = parseInterval(cron?.trim() ?? '')
+  if (cronMs === undefined && isIntervalText(cron?.trim() ?? ''))
+    throw invalidField(
+      'cron',
+      `must be an interval in whole milliseconds with the units d, h, m, s or ms, such as "@every 1h30m", not ${JSON.stringify(cron)}`,
+    )
   const everyMs = every_ms ?? cronMs
   if (everyMs === undefined) {
     if (cron === undefined) throw invalidField('cron', 'is missing: give cron or every_ms')
@@ -68,9 +75,9 @@ function recurrenceOf(
     throw invalidField('every_ms', `contradicts cron ${JSON.stringify(cron)}: omit one of them`)
   if (everyMs < EVERY_MS.min || everyMs > EVERY_MS.max)
     throw invalidField('cron', `must be an interval from ${EVERY_MS.min} ms to 366 days`)
-  if (time_zone !== 'UTC')
+  if (!isUtc(time_zone))
     throw invalidField('time_zone', 'needs a cron expression, because an interval follows elapsed time')
-  return { cron: intervalText(everyMs), ...common, everyMs }
+  return { cron: intervalText(everyMs), ...common, timeZone: 'UTC', everyMs }
 }
 
 export const setSchedule = defineOperation({

@@ -15,11 +15,13 @@ const BYTES = {
 }
 
 /**
- * Parses a duration such as `90s`, `12h` or `7d` into milliseconds.
+ * Parses a duration such as `90s`, `1h30m` or `7d` into milliseconds.
  * @throws InvalidArgumentError
  */
 export function parseDuration(text: string): number {
-  return quantity(text, MS, 'a duration with a unit, such as 90s, 12h or 7d')
+  return text
+    .split(/(?<=[a-z])(?=[0-9])/i)
+    .reduce((sum, term) => sum + quantity(term, MS, 'a duration with a unit, such as 90s, 12h or 7d'), 0)
 }
 
 /**

@@ -162,14 +162,13 @@ function addListRoutes(app: FastifyInstance, parts: ScheduleRouteParts): void {
     }
   })
 
-  serve(app, API.listSchedules, async ({ topic, after = '', countMax }, _http, reply) => {
-    const { messages } = await list(
-      parts,
-      topic,
-      { kind: 'recurring', after, countMax },
-      abandonmentOf(reply.raw),
-    )
-    const last = lastOfFullPage(messages, countMax)
+  serve(app, API.listSchedules, async ({ topic, scheduleId, after = '', countMax }, _http, reply) => {
+    const query: ScheduledQuery =
+      scheduleId === undefined
+        ? { kind: 'recurring', after, countMax }
+        : { kind: 'named', name: scheduledName('recurring', scheduleId) }
+    const { messages } = await list(parts, topic, query, abandonmentOf(reply.raw))
+    const last = scheduleId === undefined ? lastOfFullPage(messages, countMax) : undefined
     return {
       schedules: await viewsOf(parts, topic, messages),
       ...(last && { next: scheduleIdOf(last.name!) }),

@@ -108,6 +108,7 @@ const scheduling: readonly StallCase[] = [
   http('listScheduled: by id', STORED.delayed, (index) => ({ schedule_id: `id-${index}` }), 'messages'),
   http('setSchedule', schedules, (index) => ({ ...nightly(index), message: 'changed' }), 'changed'),
   http('listSchedules', schedules, {}, 'schedules'),
+  http('listSchedules: by id', schedules, bySchedule, 'schedules'),
   http('listAllSchedules', schedules, {}, 'schedules'),
   http('pauseSchedule', schedules, bySchedule, 'state=paused'),
   http('resumeSchedule', schedules, bySchedule, 'next_run_at'),

@@ -58,6 +58,6 @@ function setByOf({ set_by }: Waiting): string {
   return status === 'active' ? name : `${name} (${status})`
 }
 
-export function valueOf({ message }: Waiting): string {
-  return shortened(message ?? '(binary)')
+export function valueOf({ message, message_omitted }: Waiting): string {
+  return message_omitted === true ? '(hidden)' : shortened(message ?? '(binary)')
 }

@@ -140,6 +140,8 @@ test('a search finds a part of the error of a retrying, failed or expired job, t
   expect(await found('search=expired')).toEqual([expired])
   for (const query of ['text=REFUSED', 'search=refused', 'search=REFUSED&text=2'])
     expect(await found(query)).toEqual([])
+  const counted = await sluice.request('POST', '/topics/errors/retry-jobs', { all: true, dry_run: true })
+  expect(counted).toMatchObject({ retried: 4, expired: 1 })
 })
 
 test.each([

@@ -216,6 +216,7 @@ export class JobScan {
       startedAt,
       finishedAt,
       isUnmoved,
+      expiresAt: message?.expiresAt,
       key,
       sizeBytes,
       version: '',

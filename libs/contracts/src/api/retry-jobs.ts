@@ -1,3 +1,4 @@
+import Type from 'typebox'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import { BareSuccess, Count } from '../definition/response.js'
@@ -39,6 +40,11 @@ export const retryJobs = defineOperation({
     ),
     skipped: Count(
       'Number of failed jobs whose message was deleted, so that their key is not known and they cannot be retried. Redrive their dead letters. Also counts the jobs that a replacement with a narrower filter has left behind.',
+    ),
+    expired: Type.Optional(
+      Count(
+        'Only in a dry run, and absent if 0: how many of the counted jobs are past their deadline, which a retry ignores. Brokers before version 0.8.0 report none.',
+      ),
     ),
     dry_run: DryRun,
     next: NextStep,

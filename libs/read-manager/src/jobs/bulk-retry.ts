@@ -34,6 +34,7 @@ export async function retryJobs(
   const actsAtOnce = isDryRun || (isKeyOnly && after?.kind !== 'bulk')
   const limit = actsAtOnce && !isDryRun ? JOBS_AT_ONCE : PAGE_JOBS_MAX
   const sums = { retried: 0, skipped: 0 }
+  let expired = 0
   while (walk.range !== undefined && (await walk.pace())) {
     const { page, partition } = walk
     const { jobs, next } = await bulkPage(run, { states, includesDeleted: true, limit }, page?.to)
@@ -46,6 +47,7 @@ export async function retryJobs(
     const unchanged = jobs.filter(({ startedAt = 0 }) => startedAt <= (page?.attemptAt ?? Infinity))
     const counts = await retryListed(run, unchanged)
     walk.advance(next)
+    if (isDryRun) expired += countExpired(unchanged, parts.clock.now())
     sums.skipped += counts.deleted + counts.leftBehind
     if (page?.tally === undefined) sums.retried += counts.retried
     else if (walk.page === undefined)
@@ -54,7 +56,7 @@ export async function retryJobs(
   // Only a finished takeover matters. Until then, the leader rejects the retry of a failed job, and copies have no backoff.
   for (const { consumer, isReplaced } of owners)
     if (!isReplaced) await parts.jobDirectory.pendingSuccessors(consumer)
-  return { ...sums, ...(isDryRun && { dry_run: true }), ...walk.rest }
+  return { ...sums, ...(expired > 0 && { expired }), ...(isDryRun && { dry_run: true }), ...walk.rest }
 }
 
 async function describePage({ parts, walk }: Run, jobs: readonly JobReport[], to: number): Promise<Page> {
@@ -138,6 +140,10 @@ function isStored({ key, sizeBytes }: JobReport): boolean {
 /** Without `retryAt`, a retrying job already waits for a worker. */
 function needsRetry({ state, retryAt }: JobReport): boolean {
   return state === 'failed' || retryAt !== undefined
+}
+
+function countExpired(jobs: readonly JobReport[], now: number): number {
+  return jobs.filter((job) => needsRetry(job) && (job.expiresAt ?? Infinity) <= now).length
 }
 
 function attemptTimeOf({ startedAt, finishedAt }: JobReport): number {

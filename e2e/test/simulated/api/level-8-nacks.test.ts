@@ -37,6 +37,14 @@ test('at feature level 8, a job with a deadline has the ack id and the outcome t
   expect([state, error, lastError, stack]).toEqual(['failed', 'expired', undefined, undefined])
 })
 
+test('at feature level 8, a search by error is rejected, because version 0.7.0 would list every job', async () => {
+  await sluice.publish('searched', 'a')
+  await joinGroup(sluice, 'searched')
+  await expect(sluice.request('GET', '/topics/searched/jobs?search=denied')).rejects.toMatchObject({
+    code: 'UNSUPPORTED_VERSION',
+  })
+})
+
 test('at feature level 8, a retry waits for the dead letter of an expired job, and then runs it', async () => {
   const job = sluice.job(await sluice.publish('links', 'a', { expiresAt: new Date('2001-01-01') }))
   const group = await joinGroup(sluice, 'links')

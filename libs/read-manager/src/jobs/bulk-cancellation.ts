@@ -7,8 +7,7 @@ import type {
 } from '@sluice/contracts'
 import { hasFeature, requireFeature } from '@sluice/domain'
 import { cancelDelayedJobs } from './bulk-delayed.js'
-import { bulkPage, type BulkParts, type BulkRun, commandEach } from './bulk-page.js'
-import { BulkWalk } from './bulk-walk.js'
+import { bulkPage, type BulkParts, type BulkRun, commandEach, openWalk } from './bulk-page.js'
 import type { CheckScope } from './job-commands.js'
 import { checkJobFilter } from './job-filter.js'
 
@@ -23,7 +22,7 @@ export async function cancelJobs(
   const request = await supportedPart(parts, asked)
   const owners = await parts.jobDirectory.owners(request)
   checkJobFilter(parts.metadata.state, request, { includesFailed: false })
-  const walk = await BulkWalk.open(parts, request)
+  const walk = await openWalk(parts, request)
   requireFeature(parts.metadata.state.settings.featureLevel, 'bulkCancel', 'Cancelling the jobs of a key')
   const run = { parts, request, owners, walk, checkScope }
   const counts = { ...(await cancelDelayedJobs(run)), cancelling: 0 }

@@ -1,6 +1,7 @@
 import type { PartitionClient } from '@sluice/broker-client'
 import type { BulkJobsRequest, JobIdRequest, JobPage, JobReport, ScanJobsRequest } from '@sluice/contracts'
-import type { BulkWalk, BulkWalkParts } from './bulk-walk.js'
+import { BulkWalk, type BulkWalkParts } from './bulk-walk.js'
+import { isUnbounded, UnboundedWalk } from './compat/unbounded-walk.js'
 import type { FailedJobs } from './failed-jobs.js'
 import { inheritedPage } from './inherited-page.js'
 import type { CheckScope, JobCommands } from './job-commands.js'
@@ -26,6 +27,15 @@ export interface BulkRun<Request extends BulkJobsRequest = BulkJobsRequest> {
 
 /** Their commands run concurrently, so that they share log entries. */
 export const JOBS_AT_ONCE = 128
+
+/** @throws BrokerError INVALID_REQUEST, UNSUPPORTED_VERSION */
+export async function openWalk(parts: BulkParts, request: BulkJobsRequest): Promise<BulkWalk> {
+  const partitions = await parts.directory.freshPartitions(request.topic)
+  const Walk = isUnbounded(request, parts.metadata.state.settings.featureLevel) ? UnboundedWalk : BulkWalk
+  const walk = new Walk(parts, request, partitions)
+  await walk.start()
+  return walk
+}
 
 /** Lists the next selected jobs of the walk's range, before the offset `to`. */
 export async function bulkPage(

@@ -1,8 +1,16 @@
 import type { JobReport, ResponseOf, RetryJobsRequest, RetryTally } from '@sluice/contracts'
 import { BrokerError, type GroupId } from '@sluice/domain'
 import { systemRandom } from '@sluice/foundation'
-import { allEnded, bulkPage, type BulkParts, type BulkRun, commandEach, JOBS_AT_ONCE } from './bulk-page.js'
-import { BulkWalk } from './bulk-walk.js'
+import {
+  allEnded,
+  bulkPage,
+  type BulkParts,
+  type BulkRun,
+  commandEach,
+  JOBS_AT_ONCE,
+  openWalk,
+} from './bulk-page.js'
+import type { BulkWalk } from './bulk-walk.js'
 import type { RetryScope } from './failed-jobs.js'
 import type { CheckScope } from './job-commands.js'
 import { checkJobFilter } from './job-filter.js'
@@ -28,7 +36,7 @@ export async function retryJobs(
   const { states, isDryRun, isKeyOnly, after } = request
   const owners = await parts.jobDirectory.owners(request)
   checkJobFilter(parts.metadata.state, request, { includesFailed: states.includes('failed') })
-  const walk = await BulkWalk.open(parts, request)
+  const walk = await openWalk(parts, request)
   const run = { parts, request, owners, walk, checkScope }
   // Clients of 0.6.0 can retry a key's few jobs with a single request.
   const actsAtOnce = isDryRun || (isKeyOnly && after?.kind !== 'bulk')

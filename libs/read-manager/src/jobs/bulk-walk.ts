@@ -3,11 +3,10 @@ import {
   type BulkCursor,
   type BulkJobsRequest,
   formatBulkCursor,
-  formatJobCursor,
   type JobCursor,
   type JobRange,
 } from '@sluice/contracts'
-import { BrokerError, hasFeature, requireFeature } from '@sluice/domain'
+import { BrokerError, requireFeature } from '@sluice/domain'
 import { type Clock, hashValue, Task, type WorkKind } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { ConsumerDirectory } from '../consumer-directory.js'
@@ -31,28 +30,24 @@ const ENDS_AT_ONCE = 64
 /** The position of a bulk operation during one request. It visits the delayed jobs, and then ranges of offsets. */
 export class BulkWalk {
   /** False below feature level 8, where an operation continues to the current end of each partition. */
-  readonly isBounded: boolean
+  readonly isBounded: boolean = true
   delayed: BulkCursor['delayed']
   page: BulkCursor['page']
-  #ranges: JobRange[] = []
+  protected ranges: JobRange[] = []
+  protected readonly request: BulkJobsRequest
+  protected readonly partitions: ReadonlyMap<number, PartitionInfo>
   readonly #parts: BulkWalkParts
-  readonly #request: BulkJobsRequest
-  readonly #partitions: ReadonlyMap<number, PartitionInfo>
   readonly #selection: number
   readonly #deadline: number
   #stepCount = 0
   #task: Task | undefined
 
-  private constructor(parts: BulkWalkParts, request: BulkJobsRequest, partitions: readonly PartitionInfo[]) {
+  constructor(parts: BulkWalkParts, request: BulkJobsRequest, partitions: readonly PartitionInfo[]) {
     const { after, isKeyOnly, ...selection } = request
     const { state } = parts.metadata
-    const { featureLevel } = state.settings
-    this.isBounded = !isKeyOnly || (after ? after.kind === 'bulk' : hasFeature(featureLevel, 'bulkSelection'))
-    if (this.isBounded)
-      requireFeature(featureLevel, 'bulkSelection', 'A bulk operation with options other than a key')
     this.#parts = parts
-    this.#request = request
-    this.#partitions = new Map(partitions.map((partition) => [partition.number, partition]))
+    this.request = request
+    this.partitions = new Map(partitions.map((partition) => [partition.number, partition]))
     // Offsets can belong to other jobs after a restore or a forced recovery, and in a recreated topic.
     this.#selection =
       hashValue([selection, state.clusterId, state.recoveries().length, partitions[0]?.groupId]) >>> 0
@@ -60,46 +55,31 @@ export class BulkWalk {
   }
 
   /** @throws BrokerError INVALID_REQUEST, UNSUPPORTED_VERSION */
-  static async open(parts: BulkWalkParts, request: BulkJobsRequest): Promise<BulkWalk> {
-    const { topic, after } = request
-    const walk = new BulkWalk(parts, request, await parts.directory.freshPartitions(topic))
-    if (after?.kind !== 'bulk' && !walk.isBounded) walk.#resumeUnbounded(after)
-    else if (after === undefined) await walk.#begin()
-    else walk.#resume(after)
-    return walk
+  async start(): Promise<void> {
+    const { featureLevel } = this.#parts.metadata.state.settings
+    requireFeature(featureLevel, 'bulkSelection', 'A bulk operation with options other than a key')
+    if (this.request.after === undefined) await this.#begin()
+    else this.#resume(this.request.after)
   }
 
   /** The next offsets to visit, once the delayed jobs are done. */
   get range(): JobRange | undefined {
-    return this.delayed === undefined ? this.#ranges[0] : undefined
+    return this.delayed === undefined ? this.ranges[0] : undefined
   }
 
   get partition(): PartitionInfo {
-    return this.#partitions.get(this.range!.partition)!
+    return this.partitions.get(this.range!.partition)!
   }
 
   /** The response's cursor, unless the operation has ended. */
   get rest(): { readonly next?: string } {
-    const { delayed, page, range } = this
-    if (delayed === undefined && range === undefined) return {}
-    if (this.isBounded)
-      return {
-        next: formatBulkCursor({
-          kind: 'bulk',
-          selection: this.#selection,
-          delayed,
-          page,
-          ranges: this.#ranges,
-        }),
-      }
-    if (delayed !== undefined) return { next: formatJobCursor({ kind: 'delayed', from: delayed.from }) }
-    return { next: formatJobCursor({ kind: 'partition', partition: range!.partition, offset: range!.from }) }
+    return this.delayed === undefined && this.range === undefined ? {} : { next: this.cursor() }
   }
 
   /** Waits until the next step may start. Returns false if the request must end, but always allows one step. */
   async pace(): Promise<boolean> {
     const { clock } = this.#parts
-    this.#task ??= new Task(BULK_OPERATION, { owner: this.#request.topic, clock })
+    this.#task ??= new Task(BULK_OPERATION, { owner: this.request.topic, clock })
     if (this.#stepCount++ === 0) return true
     await this.#task.pause()
     return this.#stepCount <= REQUEST.stepsMax && clock.monotonic() < this.#deadline
@@ -109,63 +89,48 @@ export class BulkWalk {
   advance(from = Infinity): void {
     const range = this.range!
     if (from >= Math.min(this.page?.to ?? 0, range.to)) this.page = undefined
-    if (from < range.to) this.#ranges[0] = { ...range, from }
-    else this.#ranges.shift()
+    if (from < range.to) this.ranges[0] = { ...range, from }
+    else this.ranges.shift()
   }
 
   /** Adds the offsets at which delayed jobs may have been released before the walk reached them. */
   async endDelayed(): Promise<void> {
     const delayedBefore = this.delayed!.sequenceEnd
     this.delayed = undefined
-    if (!this.isBounded) return
-    const ends = new Map(this.#ranges.map(({ partition, to }) => [partition, to]))
+    const ends = new Map(this.ranges.map(({ partition, to }) => [partition, to]))
     const released = (await this.#currentRanges())
       .map((range) => ({ ...range, from: ends.get(range.partition) ?? 0, delayedBefore }))
       .filter(({ from, to }) => from < to && delayedBefore > 0)
-    this.#ranges = [...(this.#selectsStored ? this.#ranges : []), ...released]
+    this.ranges = [...(this.#selectsStored ? this.ranges : []), ...released]
+  }
+
+  protected cursor(): string {
+    const { delayed, page, ranges } = this
+    return formatBulkCursor({ kind: 'bulk', selection: this.#selection, delayed, page, ranges })
   }
 
   get #selectsStored(): boolean {
-    return this.#request.states.some((state) => state !== 'delayed')
+    return this.request.states.some((state) => state !== 'delayed')
   }
 
   async #begin(): Promise<void> {
     const { jobKeys, partitions } = this.#parts
-    const { topic, states } = this.#request
+    const { topic, states } = this.request
     const log = states.includes('delayed') ? await jobKeys.scheduleLog(topic) : undefined
     if (log !== undefined) {
       const sequenceEnd = await partitions.delayedEnd(log.groupId, {}, this.#parts)
       this.delayed = { from: [0, 0], sequenceEnd, checkedTo: sequenceEnd }
     }
-    if (log !== undefined || this.#selectsStored) this.#ranges = await this.#currentRanges()
+    if (log !== undefined || this.#selectsStored) this.ranges = await this.#currentRanges()
   }
 
   #resume(after: BulkCursor | JobCursor): void {
     if (after.kind !== 'bulk' || after.selection !== this.#selection) throw foreignCursor()
-    if (after.delayed !== undefined && !this.#request.states.includes('delayed')) throw foreignCursor()
+    if (after.delayed !== undefined && !this.request.states.includes('delayed')) throw foreignCursor()
     this.delayed = after.delayed
     // A closing partition may have been removed since.
-    this.#ranges = after.ranges.filter(({ partition }) => this.#partitions.has(partition))
-    if (this.#ranges[0] === after.ranges[0]) this.page = after.page
-  }
-
-  #resumeUnbounded(after: JobCursor | undefined): void {
-    const includesDelayed = this.#request.states.includes('delayed')
-    if (after?.kind === 'delayed' && !includesDelayed) throw foreignCursor()
-    if (includesDelayed && after?.kind !== 'partition')
-      this.delayed = {
-        from: after?.kind === 'delayed' ? after.from : [0, 0],
-        sequenceEnd: Infinity,
-        checkedTo: 0,
-      }
-    const start = after?.kind === 'partition' ? after : { partition: 1, offset: 0 }
-    this.#ranges = [...this.#partitions.keys()]
-      .filter((partition) => partition >= start.partition)
-      .map((partition) => ({
-        partition,
-        from: partition === start.partition ? start.offset : 0,
-        to: Infinity,
-      }))
+    this.ranges = after.ranges.filter(({ partition }) => this.partitions.has(partition))
+    if (this.ranges[0] === after.ranges[0]) this.page = after.page
   }
 
   async #currentRanges(): Promise<JobRange[]> {
@@ -174,13 +139,13 @@ export class BulkWalk {
       return { partition: number, from: 0, to }
     }
     const ranges: JobRange[] = []
-    for (const left = [...this.#partitions.values()]; left.length > 0;)
+    for (const left = [...this.partitions.values()]; left.length > 0;)
       ranges.push(...(await Promise.all(left.splice(0, ENDS_AT_ONCE).map(rangeOf))))
     return ranges.filter(({ to }) => to > 0)
   }
 }
 
-function foreignCursor(): BrokerError {
+export function foreignCursor(): BrokerError {
   return new BrokerError(
     'INVALID_REQUEST',
     'after must be the value of `next` in the previous response to the same request',

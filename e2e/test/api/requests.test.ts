@@ -19,6 +19,8 @@ const UNPREPARED = {
   cancelRebalance: 'PLAN_NOT_FOUND',
   // No message uses up its attempts, so there is no dead letter.
   discard: 'INVALID_REQUEST',
+  // The example's id has another timestamp than any message.
+  getJobData: 'JOB_DATA_NOT_FOUND',
   // No example publishes a delayed message with a dedup key.
   getDelayedMessage: 'JOB_NOT_DELAYED',
   promoteJob: 'JOB_NOT_DELAYED',

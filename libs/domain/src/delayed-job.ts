@@ -6,6 +6,17 @@ export const CANCELLED_FROM = 4e14
 /** A record's due time is this minus the time of the cancellation, so the newest comes first. */
 export const CANCELLED_TO = 5e14
 export const CANCELLED_DELAYS_MAX = 10_000
+/** What a record keeps of its job. A key that was cut is longer than any that a list can ask for. */
+export const CANCELLED_BYTES_MAX = { key: 1025, value: 1024, headers: 4096 } as const
+
+/** Returns true if the record of a cancelled job has its whole message. Before 0.8.0, a job without headers looked like one that lost them. */
+export function isWholeRecord({ key, value, details }: ScheduledMessage): boolean {
+  return (
+    value.length === details.cancelled?.sizeBytes &&
+    (key?.length ?? 0) < CANCELLED_BYTES_MAX.key &&
+    details.headers !== undefined
+  )
+}
 
 /** Returns the ticket in a delayed job's id. It never changes. */
 export function ticketOf({

@@ -85,10 +85,12 @@ export {
 } from './dedup-key.js'
 export { DELAY_SEQUENCE_HEADER, wasDelayedBefore } from './delay-sequence.js'
 export {
+  CANCELLED_BYTES_MAX,
   CANCELLED_DELAYS_MAX,
   CANCELLED_FROM,
   CANCELLED_TO,
   firstSequenceOf,
+  isWholeRecord,
   labelOf,
   ticketOf,
 } from './delayed-job.js'

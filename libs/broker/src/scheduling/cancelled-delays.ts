@@ -1,4 +1,5 @@
 import {
+  CANCELLED_BYTES_MAX,
   CANCELLED_DELAYS_MAX,
   CANCELLED_FROM,
   CANCELLED_TO,
@@ -15,8 +16,6 @@ import { type IndexedMessage, type ScheduleChanges, scheduledKeyOf } from '@slui
 import type { ScheduleIndexState } from '@sluice/persistence'
 import type { SchedulingParts } from './scheduling-parts.js'
 
-/** A key that was cut is longer than any that a list can ask for. */
-const KEPT_BYTES = { key: 1025, value: 1024, headers: 4096 }
 const PAGE_RECORDS_MAX = 500
 const EXPIRY_GAP_MS = 60_000
 
@@ -139,14 +138,15 @@ export class CancelledDelays {
 
 export function cancelledRecordOf(message: IndexedMessage, at: number): ScheduledMessage {
   const { name, key, value } = message
-  const { headers, dedupKey, isTombstone } = message.details
+  const { headers = {}, dedupKey, isTombstone } = message.details
   return {
     dueAt: CANCELLED_TO - at,
     name: undefined,
-    key: key && Buffer.from(key.subarray(0, KEPT_BYTES.key)),
-    value: Buffer.from(value.subarray(0, KEPT_BYTES.value)),
+    key: key && Buffer.from(key.subarray(0, CANCELLED_BYTES_MAX.key)),
+    value: Buffer.from(value.subarray(0, CANCELLED_BYTES_MAX.value)),
     details: {
-      headers: Buffer.byteLength(JSON.stringify(headers ?? {})) <= KEPT_BYTES.headers ? headers : undefined,
+      headers:
+        Buffer.byteLength(JSON.stringify(headers)) <= CANCELLED_BYTES_MAX.headers ? headers : undefined,
       dedupKey,
       isTombstone,
       firstTicket: ticketOf(message),

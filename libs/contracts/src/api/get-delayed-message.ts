@@ -1,14 +1,6 @@
 import { defineOperation } from '../definition/operation.js'
-import { validated } from '../definition/request.js'
 import { BareSuccess } from '../definition/response.js'
-import { parseJobId } from '../job-id.js'
-import {
-  EXAMPLE_DELAYED_JOB,
-  jobGroupField,
-  type JobIdRequest,
-  jobOperation,
-  jobParams,
-} from './shared/job.js'
+import { EXAMPLE_DELAYED_JOB, jobInQuery, jobOperation } from './shared/job.js'
 import { scheduledMessage } from './shared/scheduled.js'
 
 const { deliver_at, schedule_id, dedup_key, message, message_base64, tombstone, key, key_base64, headers } =
@@ -21,10 +13,7 @@ export const getDelayedMessage = defineOperation({
   retry: 'idempotent',
   summary: 'Get the message of a delayed job',
   description: 'Returns the value, key and headers of a job that is not due yet.',
-  request: validated(
-    { params: jobParams, query: { group: jobGroupField }, input: ({ query }) => query ?? {} },
-    ({ topic, group, job_id }): JobIdRequest => ({ topic, group, id: parseJobId(job_id, topic) }),
-  ),
+  request: jobInQuery,
   response: BareSuccess({
     deliver_at,
     schedule_id,

@@ -33,6 +33,7 @@ import { getBackupOutcomes } from './get-backup-outcomes.js'
 import { getBackupState } from './get-backup-state.js'
 import { getGroup } from './get-group.js'
 import { getJob } from './get-job.js'
+import { getJobData } from './get-job-data.js'
 import { getOverview } from './get-overview.js'
 import { getPermissions } from './get-permissions.js'
 import { getRebalance } from './get-rebalance.js'
@@ -149,6 +150,7 @@ export const API = {
   leave,
   takePermits,
   getJob,
+  getJobData,
   watchJobs,
   listJobs,
   countJobs,

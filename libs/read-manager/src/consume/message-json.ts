@@ -4,6 +4,7 @@ import {
   clockOffsetOf,
   dedupKeyOf,
   OWN_HEADER_PREFIX,
+  type RecordData,
   type RecordHeader,
   type StoredRecord,
 } from '@sluice/domain'
@@ -59,6 +60,15 @@ export class MessageJson {
     this.#values = isBinary ? [] : undefined
   }
 
+  /** Returns a whole response with a message's value, key and headers, but not its position. */
+  static contentResponse(record: RecordData): Buffer {
+    const json = new MessageJson()
+    json.#text('{"status":"success"')
+    json.#content(record)
+    json.#byte(CLOSE)
+    return json.bytes
+  }
+
   get count(): number {
     return this.#ends.length
   }
@@ -108,15 +118,11 @@ export class MessageJson {
 
   /** @param more additional JSON fields, each preceded by a comma */
   add(partition: string, record: StoredRecord, more = ''): void {
-    const { key, value, headers } = record
-    const clockOffsetMs = headers.length === 0 ? undefined : clockOffsetOf(record)
+    const clockOffsetMs = record.headers.length === 0 ? undefined : clockOffsetOf(record)
     if (this.#ends.length > 0) this.#beginNext(partition, record)
     else this.#text(`${headOf(partition)}${record.offset},"timestamp":${record.timestamp}`)
     if (clockOffsetMs !== undefined) this.#text(`,"clock_offset_ms":${clockOffsetMs}`)
-    this.#value(value ?? NOTHING)
-    if (value === null) this.#raw(TOMBSTONE_FIELD)
-    if (key !== null) this.#bytesField('key', key)
-    if (headers.length > 0) this.#headers(headers)
+    this.#content(record)
     if (more !== '') this.#text(more)
     this.#byte(CLOSE)
     this.#ends.push(this.#length)
@@ -145,6 +151,13 @@ export class MessageJson {
     if (this.#values !== undefined && this.count > 0) this.#byte(0)
     this.#bytes.write(head, start)
     return this.#bytes.subarray(start, this.#length)
+  }
+
+  #content({ key, value, headers }: RecordData): void {
+    this.#value(value ?? NOTHING)
+    if (value === null) this.#raw(TOMBSTONE_FIELD)
+    if (key !== null) this.#bytesField('key', key)
+    if (headers.length > 0) this.#headers(headers)
   }
 
   #value(value: Uint8Array): void {

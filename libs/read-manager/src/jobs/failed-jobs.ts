@@ -113,6 +113,12 @@ export class FailedJobs {
     }
   }
 
+  /** Returns `undefined` if the job is not failed. It needs `areIndexed`. */
+  letterOf({ id }: ConsumerInfo, job: StoredJob): Promise<Letter | undefined> {
+    const failure = { ...job, consumerId: id }
+    return this.#searches.call(keyOf(failure), failure)
+  }
+
   /**
    * Redelivers a failed job, and then removes its dead letter. Returns false if the job is no longer failed.
    * @throws BrokerError FORBIDDEN, OFFSET_OUT_OF_RANGE, JOB_LIMIT

@@ -177,8 +177,13 @@ export class JobKeys {
     }
     const stored = await this.#findInTopic(topic, wanted.ticket)
     if (stored !== undefined) return stored
-    const cancelled = await this.#logged.find(topic, logTicketHash('cancelled', wanted.ticket))
+    const cancelled = await this.findCancellation(topic, wanted.ticket)
     return cancelled === undefined ? UNKNOWN : { ...cancelled, ticket: wanted.ticket }
+  }
+
+  /** Returns the offset of a cancelled job's record, and the time of the cancellation as `deliverAt`. */
+  findCancellation(topic: string, ticket: string): Promise<DelayedJob | undefined> {
+    return this.#logged.find(topic, logTicketHash('cancelled', ticket))
   }
 
   async #searchLog(topic: string, hashes: readonly string[]): Promise<readonly (DelayedJob | undefined)[]> {

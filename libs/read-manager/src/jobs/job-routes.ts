@@ -1,10 +1,11 @@
-import { callerOf as keyHolderOf } from '@sluice/access'
+import { callerOf as keyHolderOf, taskOf } from '@sluice/access'
 import type { ManagerParts } from '@sluice/broker-client'
 import { API, scheduledContentOf } from '@sluice/contracts'
 import { abandonmentOf, serve } from '@sluice/service'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { checkScope } from '../check-scope.js'
 import type { LongPoll } from '../consume/long-poll.js'
+import { MessageJson } from '../consume/message-json.js'
 import type { ConsumerDirectory } from '../consumer-directory.js'
 import { callerOf } from '../http-request.js'
 import { cancelJobs } from './bulk-cancellation.js'
@@ -14,6 +15,7 @@ import { withDelayedKey } from './delayed-jobs.js'
 import { FailedJobs } from './failed-jobs.js'
 import { type CheckScope, JobCommands } from './job-commands.js'
 import { countJobs } from './job-counts.js'
+import { readJobData } from './job-data.js'
 import { JobDirectory } from './job-directory.js'
 import { JobKeys } from './job-keys.js'
 import { listJobs } from './job-list.js'
@@ -49,6 +51,12 @@ export function addJobRoutes(app: FastifyInstance, { cluster, ...shared }: JobRo
     const job = await withDelayedKey(parts, await statuses.status(request, callerOf(reply)))
     const detailed = await failedJobs.withDeadLetter(request, job, scopeCheckOf(http))
     return { job: detailed ?? (await statuses.status({ ...request, waitMs: 0 }, callerOf(reply))) }
+  })
+  serve(app, API.getJobData, async (request, http, reply) => {
+    const record = await readJobData({ ...partsFor(reply), failedJobs }, request, scopeCheckOf(http))
+    const task = taskOf(http)
+    if (task.isDue((record.value?.length ?? 0) / 1024)) await task.yield()
+    return MessageJson.contentResponse(record)
   })
   serve(app, API.watchJobs, async (request, _http, reply) => ({
     changes: await statuses.watch(request, callerOf(reply)),

@@ -47,6 +47,10 @@ const reads: readonly StallCase[] = [
     (index) => ({ group, job_id: `key:dedup-${10 * (index % 90)}` }),
     'job.state=waiting',
   ),
+  http('getJobData: completed', STORED.completed, byId, 'message'),
+  http('getJobData: delayed', STORED.delayed, byId, 'message'),
+  http('getJobData: in a backlog', backlog, byId, 'message'),
+  http('getJobData: large value', webhooks, byId, 'message'),
   http('getDelayedMessage', STORED.delayed, byId, 'message'),
   ...each<Fixture>({ completed: STORED.completed, delayed: STORED.delayed }, (name, data) => [
     http(

@@ -40,6 +40,11 @@ export const jobInPath = validated(
   ({ topic, group, job_id }): JobIdRequest => ({ topic, group, id: parseJobId(job_id, topic) }),
 )
 
+export const jobInQuery = validated(
+  { params: jobParams, query: { group: jobGroupField }, input: ({ query }) => query ?? {} },
+  ({ topic, group, job_id }): JobIdRequest => ({ topic, group, id: parseJobId(job_id, topic) }),
+)
+
 /** Ignoring a `group` in the query would change the default group's job instead. */
 export function mergedInput(query: unknown, body: unknown = {}): unknown {
   return typeof body === 'object' && !Array.isArray(body) ? mergedFields(query, body) : body

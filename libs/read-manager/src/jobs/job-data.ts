@@ -1,0 +1,183 @@
+import { formatJobId, type JobIdRequest, type KeyedJobId, type ScheduledPage } from '@sluice/contracts'
+import {
+  BrokerError,
+  CANCELLED_TO,
+  FilterMatcher,
+  isWholeRecord,
+  type RecordData,
+  releasedRecord,
+  scheduledKeyOfTicket,
+  type StoredRecord,
+  ticketOf,
+} from '@sluice/domain'
+import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
+import { recordsOf } from '../consume/fetched-records.js'
+import { messageHeaders } from '../leases/dead-letter-headers.js'
+import { type DelayedJobsParts, delayedMessage } from './delayed-jobs.js'
+import type { FailedJobParts, FailedJobs } from './failed-jobs.js'
+import { inheritedStatus } from './inherited-status.js'
+import { type CheckScope, denialOf } from './job-commands.js'
+import type { StoredJob } from './job-directory.js'
+import { type DelayedJob, jobChanged, type JobKeys } from './job-keys.js'
+import { filtersOf, type JobOwner, ownerAmong, statusLookups } from './job-owners.js'
+
+interface Parts extends DelayedJobsParts {
+  readonly partitions: DelayedJobsParts['partitions'] & FailedJobParts['partitions']
+  readonly jobKeys: JobKeys
+  readonly failedJobs: FailedJobs
+}
+
+interface Lookup extends JobIdRequest {
+  readonly owners: readonly JobOwner[]
+  readonly checkScope: CheckScope
+}
+
+/** What a partition has at an offset. */
+type Read =
+  | { readonly kind: 'found'; readonly record: StoredRecord }
+  /** `later` is at or after the last stable offset. */
+  | { readonly kind: 'deleted' | 'gap' | 'later' }
+
+const ATTEMPTS_MAX = 5
+const REASONS = {
+  missing: 'the topic has no such job',
+  unknown: 'it does not exist, was replaced, or finished so long ago that its id has expired',
+  unrelayed: 'it is still in the outbox, does not exist, or finished so long ago that its id has expired',
+  filtered: "the group's filter skips its message",
+  cancelled:
+    'it was cancelled while delayed, which removed its message. Only a small message is kept, for as long as the job is listed',
+  deleted: 'retention has deleted its message',
+  gap: 'its message was compacted or removed, or its Kafka transaction was aborted',
+}
+
+/**
+ * Returns a job's message as its handler receives it, from the schedule log, the topic or the dead-letter topic.
+ * @throws BrokerError JOB_DATA_NOT_FOUND, OVERLOADED
+ */
+export async function readJobData(
+  parts: Parts,
+  request: JobIdRequest,
+  checkScope: CheckScope,
+): Promise<RecordData> {
+  const lookup = { ...request, owners: await parts.jobDirectory.owners(request), checkScope }
+  const record = await findData(parts, lookup)
+  if (filtersOf(lookup.owners)?.some((filter) => new FilterMatcher(filter).matchesRecord(record)) === false)
+    throw notFound(request, REASONS.filtered)
+  return record
+}
+
+async function findData(parts: Parts, lookup: Lookup): Promise<RecordData> {
+  let { id } = lookup
+  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+    const job = await parts.jobDirectory.locate(lookup.topic, id)
+    if (job.kind === 'stored') return storedData(parts, lookup, job)
+    if (id.kind === 'stored') throw notFound(lookup, REASONS.missing)
+    if (job.kind === 'unknown')
+      throw notFound(
+        lookup,
+        mayBeInOutbox(id) && job.loggedAs === undefined ? REASONS.unrelayed : REASONS.unknown,
+      )
+    if (job.kind === 'cancelled') return cancelledData(parts, lookup, job)
+    const message = await delayedMessage(parts, lookup.topic, job, { needsValue: true })
+    if (message !== undefined) return delayedData(message)
+    // The job has just been released, moved or cancelled, and its dedup key can pass to another job.
+    id = { ...id, ticket: job.ticket }
+  }
+  throw jobChanged()
+}
+
+function mayBeInOutbox({ ticket }: KeyedJobId): boolean {
+  return ticket === undefined || scheduledKeyOfTicket(ticket) === undefined
+}
+
+function delayedData(message: ScheduledPage['messages'][number]): RecordData {
+  return releasedRecord(message, { now: message.dueAt, idOf: () => undefined })
+}
+
+async function cancelledData(parts: Parts, lookup: Lookup, { ticket }: DelayedJob): Promise<RecordData> {
+  const { jobKeys, partitions } = parts
+  const cancellation = await jobKeys.findCancellation(lookup.topic, ticket)
+  const log = await jobKeys.scheduleLog(lookup.topic)
+  if (cancellation === undefined || log === undefined) throw notFound(lookup, REASONS.cancelled)
+  const from = [CANCELLED_TO - cancellation.deliverAt, cancellation.offset] as const
+  const query = { kind: 'waiting', from, countMax: 1, isCancelled: true } as const
+  const [record] = (await partitions.listScheduled(log.groupId, query, parts)).messages
+  if (record === undefined || ticketOf(record) !== ticket || !isWholeRecord(record))
+    throw notFound(lookup, REASONS.cancelled)
+  return delayedData(record)
+}
+
+async function storedData(parts: Parts, lookup: Lookup, job: StoredJob): Promise<RecordData> {
+  const { offset, timestamp } = job.position
+  const read = await readAt(parts, job.partition, offset)
+  if (read.kind !== 'found') return dataWithoutMessage(parts, lookup, job, read.kind)
+  const { record } = read
+  // As in a status, all negative timestamps are equal.
+  if (Math.max(timestamp ?? record.timestamp, 0) !== Math.max(record.timestamp, 0))
+    throw notFound(lookup, REASONS.missing)
+  return record
+}
+
+/** Unlike a read, a status confirms the leadership, and compares the id's timestamp with the job's outcome. */
+async function dataWithoutMessage(
+  parts: Parts,
+  lookup: Lookup,
+  job: StoredJob,
+  absence: Exclude<Read['kind'], 'found'>,
+): Promise<RecordData> {
+  const { groupId, name } = job.partition
+  const statusIn = statusLookups(parts, groupId, [job.position])[0]!
+  const { consumer, predecessors } = await ownerAmong(parts, lookup.owners, groupId, statusIn)
+  const { report, predecessor } = await inheritedStatus(await statusIn(consumer), predecessors, statusIn)
+  if (absence === 'later') {
+    if (report.state === 'unknown') throw notFound(lookup, REASONS.missing)
+    throw new BrokerError(
+      'OVERLOADED',
+      `the job's message cannot be read yet, because ${name} has an open Kafka transaction or a new leader; retry the request`,
+      { outcome: 'no' },
+    )
+  }
+  if (report.state !== 'failed' || !parts.failedJobs.areIndexed) throw notFound(lookup, REASONS[absence])
+  return deadLetterData(parts, lookup, { job, failedIn: predecessor ?? consumer }, REASONS[absence])
+}
+
+async function deadLetterData(
+  parts: Parts,
+  lookup: Lookup,
+  { job, failedIn }: { readonly job: StoredJob; readonly failedIn: ConsumerInfo },
+  reason: string,
+): Promise<RecordData> {
+  const letter = await parts.failedJobs.letterOf(failedIn, job)
+  if (letter === undefined) throw notFound(lookup, reason)
+  const { topic } = letter.partition
+  if (denialOf(() => lookup.checkScope('consume', topic)) !== undefined)
+    throw notFound(lookup, `${reason}, and reading its dead letter needs the scope consume:${topic}`)
+  const read = await readAt(parts, letter.partition, letter.offset)
+  if (read.kind === 'found') return { ...read.record, headers: messageHeaders(read.record) }
+  // A redrive moves the dead letters that it keeps to the end of their partition.
+  throw new BrokerError('OVERLOADED', `the job's dead letter in ${topic} is being moved; retry the request`, {
+    outcome: 'no',
+  })
+}
+
+async function readAt(parts: Parts, { groupId }: PartitionInfo, offset: number): Promise<Read> {
+  const response = await parts.partitions
+    .read(groupId, { offset, messagesMax: 1, bytesMax: 1 }, parts)
+    .catch((error: unknown) => {
+      if (error instanceof BrokerError && error.code === 'OFFSET_OUT_OF_RANGE') return undefined
+      throw error
+    })
+  if (response === undefined) return { kind: 'later' }
+  if (offset < response.logStart) return { kind: 'deleted' }
+  if (offset >= response.end) return { kind: 'later' }
+  // After a gap, the response has the next message.
+  const [record] = recordsOf(response)
+  return record?.offset === offset ? { kind: 'found', record } : { kind: 'gap' }
+}
+
+function notFound({ topic, id }: JobIdRequest, reason: string): BrokerError {
+  return new BrokerError('JOB_DATA_NOT_FOUND', `Job ${formatJobId(id, topic)} has no data: ${reason}.`, {
+    field: 'job_id',
+    outcome: 'no',
+  })
+}

@@ -14,6 +14,7 @@ const message = (more: Partial<Message>): Message => ({
   offset: 17,
   timestamp: NOW,
   jobId: `orders.2:17:${NOW}`,
+  receiptId: `orders.2:17:${NOW}`,
   headers: {},
   headerList: [],
   isTombstone: false,

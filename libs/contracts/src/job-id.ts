@@ -1,4 +1,4 @@
-import { parsePartitionName } from '@sluice/domain'
+import { parsePartitionName, ticketJobId } from '@sluice/domain'
 import { invalidField, shown } from './request-fields.js'
 
 /** The timestamp tells apart the messages that have had the same offset, as in a topic that was recreated. */
@@ -42,5 +42,5 @@ export function parseJobId(text: string, topic: string): JobId {
 
 export function formatJobId(id: JobId, topic: string): string {
   if (id.kind === 'stored') return `${topic}.${id.partition}:${id.offset}:${id.timestamp}`
-  return id.ticket === undefined ? `key:${id.key}` : `ticket:${id.ticket}:${id.key}`
+  return id.ticket === undefined ? `key:${id.key}` : ticketJobId(id.ticket, id.key)
 }

@@ -3,6 +3,7 @@ import { OWN_HEADER_PREFIX } from './dedup-entries.js'
 import { DEDUP_KEY_HEADER } from './dedup-key.js'
 import { DELAY_SEQUENCE_HEADER } from './delay-sequence.js'
 import { DEADLINE_HEADER } from './job-deadline.js'
+import { RECEIPT_HEADER } from './receipt-id.js'
 import type { RecordData, RecordHeader } from './record-batch.js'
 
 /** Its value is a decimal string, like an ordinary header value. */
@@ -13,6 +14,7 @@ const MESSAGE_HEADERS = new Set([
   DEDUP_KEY_HEADER,
   DEADLINE_HEADER,
   DELAY_SEQUENCE_HEADER,
+  RECEIPT_HEADER,
 ])
 
 /** @param offsetMs the correction to add to the producer's clock */

@@ -28,6 +28,11 @@ export function ticketOf({
   return firstTicket ?? (dedupKey === undefined ? ticket : undefined) ?? delayedTicket(sequence, dueAt)
 }
 
+/** Returns the ticket that the publisher received. It differs from `ticketOf` for an outbox message with a dedup key. */
+export function receiptTicketOf(message: ScheduledMessage & { readonly sequence: number }): string {
+  return message.details.ticket ?? ticketOf(message)
+}
+
 /** Returns the sequence with which a delayed job was published. */
 export function firstSequenceOf({
   sequence,

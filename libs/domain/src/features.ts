@@ -170,6 +170,8 @@ export const FEATURE_LEVELS = {
   expiredRetention: 9,
   /** One search covers a job's value, name, dedup key and error. */
   jobSearch: 9,
+  /** A delayed or outbox message carries the job id that its publisher received. */
+  receiptIds: 9,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

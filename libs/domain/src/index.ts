@@ -91,6 +91,7 @@ export {
   CANCELLED_TO,
   firstSequenceOf,
   isWholeRecord,
+  receiptTicketOf,
   labelOf,
   ticketOf,
 } from './delayed-job.js'
@@ -113,6 +114,7 @@ export {
 } from './keyless-tickets.js'
 export { type FreedKeys, freedKeysOf, withFreedKeys } from './freed-keys.js'
 export { DEFAULT_GROUP, type KeyHold, UNNAMED_GROUP } from './key-hold.js'
+export { mayHaveReceiptIds, RECEIPT_HEADER, receiptHeader, receiptIdOf, ticketJobId } from './receipt-id.js'
 export { releasedRecord } from './released-record.js'
 export { DURABILITIES, type Durability } from './durability.js'
 export { keyHashes } from './key-hashes.js'

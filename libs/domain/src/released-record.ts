@@ -2,6 +2,7 @@ import { clockOffsetHeader } from './clock-offset.js'
 import { dedupKeyHash, dedupKeyHeader, delayedTicket, ticketHash, tickKeyHash } from './dedup-key.js'
 import { delaySequenceHeader } from './delay-sequence.js'
 import { deadlineHeaders } from './job-deadline.js'
+import { receiptHeader } from './receipt-id.js'
 import { type ScheduledMessage, scheduleIdOf } from './scheduled-message.js'
 import type { SourceRecord } from './source-position.js'
 
@@ -11,6 +12,7 @@ interface Release {
   readonly restoredAt?: number | undefined
   /** Lets a bulk cancellation recognise a delayed job after its release. */
   readonly firstSequence?: number | undefined
+  readonly receiptId?: string | undefined
   /** The time from which `expiresInMs` counts. Default: the due time. */
   readonly expiresFrom?: number | undefined
   /** Returns the consumer id of one of the topic's groups. */
@@ -20,7 +22,7 @@ interface Release {
 /** Converts a delayed message or a tick to the record that is appended to its topic. A dedup key needs `sequence`. */
 export function releasedRecord(
   { dueAt, name, key, value, details, sequence }: ScheduledMessage & { readonly sequence?: number },
-  { now, restoredAt = -Infinity, firstSequence, expiresFrom = dueAt, idOf }: Release,
+  { now, restoredAt = -Infinity, firstSequence, receiptId, expiresFrom = dueAt, idOf }: Release,
 ): SourceRecord {
   const { timestamp = now, clockOffsetMs, recurrence, dedupKey, dedupGroup: group } = details
   const scheduleId = recurrence === undefined || name === undefined ? undefined : scheduleIdOf(name)
@@ -37,6 +39,7 @@ export function releasedRecord(
     ...deadlineHeaders(details, expiresFrom),
     ...(firstSequence === undefined || recurrence !== undefined ? [] : [delaySequenceHeader(firstSequence)]),
     ...(dedupKey === undefined ? [] : [dedupKeyHeader(dedupKey)]),
+    ...(receiptId === undefined ? [] : [receiptHeader(receiptId)]),
   ]
   const record = { timestamp, key, value: details.isTombstone ? null : value, headers }
   const hold = group === undefined ? undefined : { group, consumerId: idOf(group) }

@@ -27,6 +27,8 @@ export interface ReleaseRound {
   readonly names?: Readonly<Record<number, string>> | undefined
   /** Released jobs carry their sequences. Later rounds inherit this, even if their leader has not learned of level 8 yet. */
   readonly hasSequences?: true
+  /** Released jobs carry their receipt ids. These can end with a schedule id, so `names` has every name. */
+  readonly hasReceipts?: true | undefined
 }
 
 export type ScheduleEntry =

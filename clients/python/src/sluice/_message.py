@@ -106,6 +106,11 @@ class Message:
         return self._delivery.job_id
 
     @property
+    def receipt_id(self) -> str:
+        """The job id that `publish` returned. It differs from `job_id` for a delayed or outbox message."""
+        return self._fields.get("receipt_id") or self.job_id
+
+    @property
     def delivery_count(self) -> int:
         """1 for the first attempt."""
         return self._delivery.count

@@ -1,5 +1,7 @@
 import {
   type FilterMatcher,
+  mayHaveReceiptIds,
+  receiptIdOf,
   recordAt,
   recordPositions,
   type RecordPositions,
@@ -23,6 +25,7 @@ const KEY_BYTES_MAX = 1024
 
 export interface KeyedMessage extends JobMessage {
   readonly key: string | undefined
+  readonly receiptId?: string | undefined
 }
 
 /** Reads the timestamps and keys of committed messages for one request. It is fastest in offset order. */
@@ -34,6 +37,7 @@ export class JobMessages {
   readonly #matcher: FilterMatcher | undefined
   #batch: HeldBatch | undefined
   #positions: RecordPositions | undefined
+  #mayHaveReceiptIds: boolean | undefined
   /** The partition's cache when the batch was read, unless the batch was committed by then. */
   #uncommittedIn: PartitionPages | undefined
 
@@ -54,7 +58,7 @@ export class JobMessages {
     const replica = this.#replica
     const held = this.#mayBeRemoved() ? undefined : this.#batch
     if (held !== undefined && held.baseOffset <= offset && offset <= held.lastOffset) return undefined
-    this.#batch = this.#positions = undefined
+    this.#batch = this.#positions = this.#mayHaveReceiptIds = undefined
     if (offset < replica.logStart || offset >= replica.nextOffset) return undefined
     const cached = replica.recent.read(offset, 1, 1) ?? replica.pages.read(offset, ONE)
     if (cached !== undefined) {
@@ -84,10 +88,12 @@ export class JobMessages {
     const { bytes, baseOffset } = this.#batch!
     const keyHash = keysOf(bytes).keys[offset - baseOffset]
     const expiresAt = deadlineAt(bytes, offset, this.#replica.clock)
-    if (keyHash === undefined) return { timestamp, keyHash, expiresAt, key: undefined }
+    if (keyHash === undefined && !(this.#mayHaveReceiptIds ??= mayHaveReceiptIds(bytes)))
+      return { timestamp, keyHash, expiresAt, key: undefined }
     // `#keyAt` would index the whole batch for each request.
-    const key = asBuffer(this.recordAt(offset).key!).toString('utf8', 0, KEY_BYTES_MAX)
-    return { timestamp, keyHash, expiresAt, key }
+    const record = this.recordAt(offset)
+    const key = keyHash === undefined ? undefined : asBuffer(record.key!).toString('utf8', 0, KEY_BYTES_MAX)
+    return { timestamp, keyHash, expiresAt, key, receiptId: receiptIdOf(record) }
   }
 
   /** Like `read`, but also finds a message of an open transaction, whose job waits. Its key stays hidden until the commit. */

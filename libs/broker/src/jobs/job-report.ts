@@ -15,7 +15,7 @@ export function versionOf({ state, attempts, progress, error, retryAt }: JobStat
 export function reportOf(
   offset: number,
   status: JobStatus,
-  message: { readonly key?: string | undefined; readonly expiresAt?: number | undefined } | undefined,
+  message: Pick<JobReport, 'key' | 'expiresAt' | 'receiptId'> | undefined,
   lead?: AppendLead,
 ): JobReport {
   const isUnknown = status.state === 'unknown'
@@ -25,6 +25,7 @@ export function reportOf(
     key: isUnknown ? undefined : message?.key,
     version: versionOf(status),
     ...(!isUnknown && message?.expiresAt !== undefined && { expiresAt: message.expiresAt }),
+    ...(!isUnknown && message?.receiptId !== undefined && { receiptId: message.receiptId }),
     ...(isUnknown && message !== undefined && { isSkipped: true }),
     ...(lead && { clusterTimes: clusterTimesOf(status, lead) }),
   }
@@ -39,8 +40,8 @@ function clusterTimesOf(status: JobStatus, lead: AppendLead): NonNullable<JobRep
 
 /** An estimate. */
 export function sizeOf(report: JobReport): number {
-  const { key, result, resultError, progress, error, lastError, preview, name, dedupKey } = report
-  return [key, result, resultError, progress, error, lastError, preview, name, dedupKey].reduce(
+  const { key, result, resultError, progress, error, lastError, preview, name, dedupKey, receiptId } = report
+  return [key, result, resultError, progress, error, lastError, preview, name, dedupKey, receiptId].reduce(
     (sum, text) => sum + (text?.length ?? 0),
     200,
   )

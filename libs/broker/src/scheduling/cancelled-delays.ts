@@ -138,7 +138,7 @@ export class CancelledDelays {
 
 export function cancelledRecordOf(message: IndexedMessage, at: number): ScheduledMessage {
   const { name, key, value } = message
-  const { headers = {}, dedupKey, isTombstone } = message.details
+  const { headers = {}, dedupKey, isTombstone, ticket } = message.details
   return {
     dueAt: CANCELLED_TO - at,
     name: undefined,
@@ -149,6 +149,7 @@ export function cancelledRecordOf(message: IndexedMessage, at: number): Schedule
         Buffer.byteLength(JSON.stringify(headers)) <= CANCELLED_BYTES_MAX.headers ? headers : undefined,
       dedupKey,
       isTombstone,
+      ticket,
       firstTicket: ticketOf(message),
       cancelled: { at, sizeBytes: value.length, scheduleId: userIdOfName(name) },
     },

@@ -5,12 +5,15 @@ import {
   firstSequenceOf,
   hasFeature,
   hasNextTick,
+  labelOf,
   newestMissedTick,
+  receiptTicketOf,
   type ReleaseRound,
   releasedRecord,
   type ScheduleEntry,
   SCHEDULER_SOURCE,
   type SourceRecord,
+  ticketJobId,
   ticketOf,
   topicOfScheduleLog,
 } from '@sluice/domain'
@@ -55,11 +58,11 @@ export async function beginRound(
     if (isSent) messages.push(message)
     if (nextTicks.push({ kind: 'add', message: next }) === TICKS_MAX) break
   }
-  // This broker may learn of a raised feature level later than the write manager that accepted a dedup key.
-  const hasNames =
-    hasFeature(turn.leader.replica.featureLevel, 'heldKeys') ||
-    messages.some(({ details }) => (details.dedupKey ?? details.dedupGroup ?? details.progress) !== undefined)
-  const round = turn.nextRound(messages.map(scheduledKeyOf), now, hasNames ? namesOf(messages) : undefined)
+  const round = turn.nextRound(
+    messages.map(scheduledKeyOf),
+    now,
+    namingOf(messages, turn.leader.replica.featureLevel),
+  )
   // An empty round only completes the previous one, for which a cancellation may be waiting.
   await turn.appendAs(due.length === 0 ? 'cancellations' : undefined, [
     { kind: 'round', round },
@@ -108,7 +111,11 @@ export async function sendRound(
     const expiresFrom = recurrence && expiresInMs && newestMissedTick(message, round.at)
     // The search for a missed tick blocks the event loop briefly.
     if (expiresFrom !== undefined && expiresFrom !== message.dueAt) await nextTurn()
-    const release = { now: round.at, restoredAt, firstSequence, expiresFrom, idOf }
+    const receiptId =
+      round.hasReceipts === true && recurrence === undefined
+        ? ticketJobId(receiptTicketOf(message), labelOf({ ...message, name }))
+        : undefined
+    const release = { now: round.at, restoredAt, firstSequence, receiptId, expiresFrom, idOf }
     const released = releasedRecord({ ...message, name }, release)
     const record = cancelledFor ? { ...released, cancelledFor: withHeirs(cancelledFor) } : released
     if (name !== undefined && hasProgress(message, state.settings.featureLevel))
@@ -141,10 +148,23 @@ function needsKeylessTicket({ details }: IndexedMessage, featureLevel: number): 
   return (details.recurrence ?? details.dedupKey) === undefined && hasFeature(featureLevel, 'keylessTickets')
 }
 
-function namesOf(messages: readonly IndexedMessage[]): ReleaseRound['names'] {
+function namingOf(
+  messages: readonly IndexedMessage[],
+  featureLevel: number,
+): Pick<ReleaseRound, 'names' | 'hasReceipts'> {
+  if (hasFeature(featureLevel, 'receiptIds') && messages.length > 0)
+    return { names: namesOf(messages.filter(({ name }) => name !== undefined)), hasReceipts: true }
+  // This broker may learn of a raised feature level later than the write manager that accepted a dedup key.
+  const hasNames =
+    hasFeature(featureLevel, 'heldKeys') ||
+    messages.some(({ details }) => (details.dedupKey ?? details.dedupGroup ?? details.progress) !== undefined)
   const named = messages.filter(
     ({ details }) => (details.recurrence ?? details.dedupKey ?? details.firstTicket) !== undefined,
   )
+  return hasNames ? { names: namesOf(named) } : {}
+}
+
+function namesOf(named: readonly IndexedMessage[]): ReleaseRound['names'] {
   return named.length === 0
     ? undefined
     : Object.fromEntries(named.map(({ sequence, name }) => [sequence, name!]))

@@ -128,10 +128,14 @@ export class ScheduleTurn {
   }
 
   /** Returns the round that follows the newest one. Appending it also declares the newest one complete. */
-  nextRound(keys: readonly ScheduledKey[], at: number, names?: ReleaseRound['names']): ReleaseRound {
+  nextRound(
+    keys: readonly ScheduledKey[],
+    at: number,
+    { names, hasReceipts }: Pick<ReleaseRound, 'names' | 'hasReceipts'> = {},
+  ): ReleaseRound {
     // Following the clock keeps positions rising even if a forced recovery has lost the log's last rounds.
     const position = Math.max((this.state.round?.position ?? 0) + 1, at)
-    const round = { position, token: randomId(8), at, keys, names }
+    const round = { position, token: randomId(8), at, keys, names, ...(hasReceipts && { hasReceipts }) }
     const hasSequences =
       this.state.round?.hasSequences ?? hasFeature(this.leader.replica.featureLevel, 'bulkSelection')
     return hasSequences ? { ...round, hasSequences } : round

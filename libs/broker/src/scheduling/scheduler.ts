@@ -390,7 +390,7 @@ export class Scheduler {
   async #repeatRound(turn: ScheduleTurn, { round }: OpenRound): Promise<void> {
     if (turn.state.round?.token === round.token)
       await turn.append([
-        { kind: 'round', round: turn.nextRound(round.keys, this.#parts.clock.now(), round.names) },
+        { kind: 'round', round: turn.nextRound(round.keys, this.#parts.clock.now(), round) },
       ])
   }
 

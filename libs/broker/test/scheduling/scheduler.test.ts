@@ -12,6 +12,7 @@ import {
   scheduledName,
   scheduleLogOf,
   scheduleRecord,
+  receiptIdOf,
   wasDelayedBefore,
   withAppendTime,
   withArrivalTime,
@@ -217,8 +218,25 @@ test.each([false, true])(
     onSend = (send) => send()
     await until(() => expect(released()).toEqual(['one', 'two']))
     expect(await waiting()).toEqual(['two again'])
+    expect(receiptIdOf(cluster.partition('A', 2).records()[0]!)).toBe(`ticket:1.${now - 5000}:2`)
   },
 )
+
+test('a round that began at level 8 has no receipt ids, because it lacks the schedule ids', async () => {
+  const level = jest.spyOn(log.replica, 'featureLevel', 'get').mockReturnValue(8)
+  let sendCount = 0
+  onSend = () => {
+    sendCount++
+    return Promise.reject(new BrokerError('NO_QUORUM', 'down'))
+  }
+  await add(messageOf('one', now, 'd1'))
+  await until(() => expect(sendCount).toBeGreaterThan(0))
+  level.mockRestore()
+  await failOver()
+  onSend = (send) => send()
+  await until(() => expect(released()).toEqual(['one']))
+  expect(receiptIdOf(cluster.partition('A', 1).records()[0]!)).toBeUndefined()
+})
 
 test('a new leader releases a keyed message even if the topic has its key, and only then frees the key in the log', async () => {
   const keyHash = dedupKeyHash('k')

@@ -57,6 +57,8 @@ export interface Message {
   readonly timestamp: number
   /** The id for `sluice.job()`. It is the same in every attempt. */
   readonly jobId: string
+  /** The job id that `publish()` returned. It differs from `jobId` for a delayed or outbox message. */
+  readonly receiptId: string
   /** The message key: a string, or bytes if it is not valid UTF-8. Absent if the message has no key. */
   readonly key?: string | Uint8Array
   /** The `dedupKey` that the message was published with. */

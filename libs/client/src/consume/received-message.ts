@@ -16,6 +16,7 @@ export interface MessageFields {
   readonly key?: string
   readonly key_base64?: string
   readonly dedup_key?: string
+  readonly receipt_id?: string
   readonly headers?: Readonly<Record<string, string>>
   /** Present only if `headers` is not exact. */
   readonly header_list?: readonly { readonly name: string; readonly value_base64?: string }[]
@@ -58,6 +59,7 @@ export class ReceivedMessage implements Message {
   readonly isTombstone: boolean
   readonly #value: string | Uint8Array
   readonly #headerList: MessageFields['header_list']
+  readonly #receiptId: string | undefined
   readonly #delivery: MessageDelivery
 
   constructor(fields: MessageFields, delivery: MessageDelivery) {
@@ -73,12 +75,17 @@ export class ReceivedMessage implements Message {
     this.isLate = fields.late === true
     this.isTombstone = fields.tombstone === true
     this.#headerList = fields.header_list
+    this.#receiptId = fields.receipt_id
     this.#value = fields.message ?? Buffer.from(fields.message_base64 ?? '', 'base64')
     this.#delivery = delivery
   }
 
   get jobId(): string {
     return `${this.partition}:${this.offset}:${this.timestamp}`
+  }
+
+  get receiptId(): string {
+    return this.#receiptId ?? this.jobId
   }
 
   get isLastAttempt(): boolean {

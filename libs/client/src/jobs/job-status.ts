@@ -21,6 +21,8 @@ export type JobState =
 export interface JobStatus<Result = unknown> {
   /** The id of the job. A job that was found by its `dedupKey` has its permanent id here once it is in the topic. */
   readonly id: string
+  /** The id that `publish()` returned. For a delayed or outbox job, it can differ from `id`. */
+  readonly receiptId: string
   /** The name of the job's topic. */
   readonly topic: string
   /** The name of the job's consumer group. */
@@ -91,6 +93,7 @@ export class JobError extends SluiceError {
 export interface JobFields extends Omit<
   JobStatus,
   | 'id'
+  | 'receiptId'
   | 'progressText'
   | 'resultText'
   | 'resultError'
@@ -106,6 +109,7 @@ export interface JobFields extends Omit<
   | 'otherGroups'
 > {
   readonly job_id: string
+  readonly receipt_id?: string
   readonly progress_text?: string
   readonly result_text?: string
   readonly result_error?: string
@@ -150,6 +154,7 @@ export function statusOf(fields: JobFields): JobStatus {
   })
   return {
     id: job_id,
+    receiptId: fields.receipt_id ?? job_id,
     topic,
     group,
     state,

@@ -59,6 +59,8 @@ const jobReport = json.object({
   attempts: json.natural,
   /** As UTF-8, while the message is stored. */
   key: json.optional(json.string),
+  /** The result of `receiptIdOf`, while the message is stored. */
+  receiptId: json.optional(json.string),
   /** JSON text, like `result`. */
   progress: json.optional(json.string),
   result: json.optional(json.string),

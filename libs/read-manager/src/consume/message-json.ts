@@ -5,6 +5,7 @@ import {
   dedupKeyOf,
   OWN_HEADER_PREFIX,
   type RecordData,
+  receiptIdOf,
   type RecordHeader,
   type StoredRecord,
 } from '@sluice/domain'
@@ -173,8 +174,12 @@ export class MessageJson {
 
   #headers(headers: StoredRecord['headers']): void {
     const shown = headers.filter(({ key }) => !key.startsWith(OWN_HEADER_PREFIX))
-    const dedupKey = shown.length === headers.length ? undefined : dedupKeyOf({ headers })
-    if (dedupKey !== undefined) this.#text(`,"dedup_key":${JSON.stringify(dedupKey)}`)
+    if (shown.length < headers.length) {
+      const dedupKey = dedupKeyOf({ headers })
+      if (dedupKey !== undefined) this.#text(`,"dedup_key":${JSON.stringify(dedupKey)}`)
+      const receiptId = receiptIdOf({ headers })
+      if (receiptId !== undefined) this.#text(`,"receipt_id":${JSON.stringify(receiptId)}`)
+    }
     if (shown.length > 0) this.#text(headerFields(shown))
   }
 

@@ -17,6 +17,7 @@ import {
   deadlineFieldOf,
   type DelayedJobsParts,
   delayedMessage,
+  withReceiptOf,
 } from './delayed-jobs.js'
 import { jobChanged } from './job-keys.js'
 import { unstoredJobView } from './job-view.js'
@@ -91,7 +92,7 @@ async function move(
       offset: sequence,
       ...call.job,
     })
-    return { ...view, ...deadlineFieldOf({ ...message, dueAt: call.dueAt }) }
+    return { ...withReceiptOf(parts, view, message), ...deadlineFieldOf({ ...message, dueAt: call.dueAt }) }
   })
 }
 

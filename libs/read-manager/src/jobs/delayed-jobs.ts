@@ -21,6 +21,7 @@ import {
   lastOfFullPage,
   type OptionalFilter,
   previewOf,
+  receiptTicketOf,
   type ScheduledKey,
   type ScheduledMessage,
   searchesContent,
@@ -32,7 +33,13 @@ import { type ConsumerInfo, lineageOf, type PartitionInfo } from '@sluice/metada
 import type { JobDirectory, LocatedJob } from './job-directory.js'
 import { type DelayedJob, jobChanged, type JobKeys } from './job-keys.js'
 import { filtersOf, type JobOwner, lineageOfAll } from './job-owners.js'
-import { delayedPositionOf, type JobViewPage, titleFieldsOf, unstoredJobView } from './job-view.js'
+import {
+  delayedPositionOf,
+  type JobViewPage,
+  titleFieldsOf,
+  unstoredJobView,
+  withReceiptId,
+} from './job-view.js'
 
 export interface DelayedJobsParts {
   readonly metadata: Pick<MetadataFollower, 'state' | 'refresh' | 'propose'>
@@ -75,16 +82,17 @@ export function listedViewOf(
 ): JobView {
   const { dueAt, sequence, key, value } = message
   const { cancelled, headers, dedupKey, isTombstone } = message.details
+  const view = unstoredJobView(
+    { topic, group, id: idOf(parts, message) },
+    {
+      kind: cancelled ? 'cancelled' : 'delayed',
+      deliverAt: dueAt,
+      offset: sequence,
+      ticket: ticketOf(message),
+    },
+  )
   return {
-    ...unstoredJobView(
-      { topic, group, id: idOf(parts, message) },
-      {
-        kind: cancelled ? 'cancelled' : 'delayed',
-        deliverAt: dueAt,
-        offset: sequence,
-        ticket: ticketOf(message),
-      },
-    ),
+    ...withReceiptOf(parts, view, message),
     ...keyFieldOf(key),
     ...(!cancelled && deadlineFieldOf(message)),
     ...titleFieldsOf({ name: jobNameOf((name) => headers?.[name]), dedupKey }),
@@ -228,11 +236,18 @@ export async function withDelayedKey(parts: DelayedJobsParts, view: JobView): Pr
   const message = await delayedMessage(parts, view.topic, delayedPositionOf(view))
   if (message === undefined) return view
   return {
-    ...view,
-    job_id: formatJobId(idOf(parts, message), view.topic),
+    ...withReceiptOf(parts, { ...view, job_id: formatJobId(idOf(parts, message), view.topic) }, message),
     ...keyFieldOf(message.key),
     ...deadlineFieldOf(message),
   }
+}
+
+export function withReceiptOf(
+  parts: DelayedJobsParts,
+  view: JobView,
+  message: ScheduledPage['messages'][number],
+): JobView {
+  return withReceiptId(view, { ...idOf(parts, message), ticket: receiptTicketOf(message) })
 }
 
 function idOf({ metadata }: DelayedJobsParts, message: ScheduledPage['messages'][number]): KeyedJobId {

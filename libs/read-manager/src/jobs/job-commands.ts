@@ -11,7 +11,13 @@ import { afterChange, BrokerError, hasFeature, requireFeature } from '@sluice/do
 import { messageOf } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
 import { CallBatches, RESPONSE_STEPS } from './call-batches.js'
-import { applyCancellations, applyFilter, type DelayedJobsParts, delayedMessage } from './delayed-jobs.js'
+import {
+  applyCancellations,
+  applyFilter,
+  type DelayedJobsParts,
+  delayedMessage,
+  withReceiptOf,
+} from './delayed-jobs.js'
 import type { FailedJobParts, FailedJobs, RetryGroups, RetryScope } from './failed-jobs.js'
 import { inheritedStatus } from './inherited-status.js'
 import { findDeadLetters } from './job-dead-letters.js'
@@ -89,7 +95,7 @@ export class JobCommands {
           { key: message.key, headers: message.details.headers, cancelledFor: message.details.cancelledFor },
         ]
         return {
-          ...unstoredJobView(request, job),
+          ...withReceiptOf(this.#parts, unstoredJobView(request, job), message),
           ...(await otherGroupsField(this.#parts.metadata, owners, cancelled)),
         }
       }

@@ -7,6 +7,7 @@ import {
   type JobView,
   type KeyedJobId,
 } from '@sluice/contracts'
+import { scheduledKeyOfTicket } from '@sluice/domain'
 import { hasFragileNumbers, RawJson } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { UnstoredJob } from './job-directory.js'
@@ -41,8 +42,13 @@ export function storedJobView(
   } = report
   const { retryAt, startedAt, finishedAt } = report.clusterTimes ?? report
   const position: JobId = { kind: 'stored', partition: partition.number, offset, timestamp: timestamp ?? 0 }
+  // The message may be gone, or older than the feature `receiptIds`.
+  const ticketId = id?.kind === 'key' && id.ticket !== undefined ? formatJobId(id, topic) : undefined
   return {
-    job_id: formatJobId(timestamp === undefined ? (id ?? position) : position, topic),
+    ...idFieldsOf(
+      formatJobId(timestamp === undefined ? (id ?? position) : position, topic),
+      report.receiptId ?? ticketId,
+    ),
     topic,
     group,
     state,
@@ -68,6 +74,15 @@ export function storedJobView(
   }
 }
 
+function idFieldsOf(jobId: string, receiptId = jobId): Pick<JobView, 'job_id' | 'receipt_id'> {
+  return receiptId === jobId ? { job_id: jobId } : { job_id: jobId, receipt_id: receiptId }
+}
+
+/** Gives a status the receipt id that its message has. */
+export function withReceiptId({ job_id, receipt_id: _, ...view }: JobView, id: JobId): JobView {
+  return { ...idFieldsOf(job_id, formatJobId(id, view.topic)), ...view }
+}
+
 export function titleFieldsOf({
   name,
   dedupKey,
@@ -77,7 +92,8 @@ export function titleFieldsOf({
 
 export function unstoredJobView({ topic, group, id }: JobIdRequest, job: UnstoredJob): JobView {
   const own = id.kind === 'key' ? ownIdOf(id, job) : id
-  const view = { job_id: formatJobId(own, topic), topic, group, state: job.kind, attempts: 0 }
+  const ids = idFieldsOf(formatJobId(own, topic), isFromSource(id) ? formatJobId(id, topic) : undefined)
+  const view = { ...ids, topic, group, state: job.kind, attempts: 0 }
   if (job.kind !== 'delayed') return { ...view, version: job.kind }
   return { ...view, deliver_at: job.deliverAt, version: `delayed-${job.offset}.${job.deliverAt}` }
 }
@@ -88,6 +104,10 @@ export function delayedPositionOf({ version, deliver_at }: JobView): {
   readonly offset: number
 } {
   return { deliverAt: deliver_at!, offset: Number.parseInt(version.slice('delayed-'.length), 10) }
+}
+
+function isFromSource(id: JobId): boolean {
+  return id.kind === 'key' && id.ticket !== undefined && scheduledKeyOfTicket(id.ticket) === undefined
 }
 
 function ownIdOf(id: KeyedJobId, job: UnstoredJob): KeyedJobId {

@@ -4,16 +4,18 @@ import {
   DELAY_SEQUENCE_HEADER,
   isBatchHeader,
   ORIGIN_HEADER,
+  RECEIPT_HEADER,
   type RecordData,
   type RecordHeader,
 } from '@sluice/domain'
 
-/** Without the deadline, neither a dead letter nor its redriven copy expires. */
+/** Without the deadline, neither a dead letter nor its redriven copy expires. The receipt id would refer to another job. */
 const NAMES: ReadonlySet<string> = new Set([
   ...Object.values(DEAD_LETTER_HEADERS),
   ORIGIN_HEADER,
   DEADLINE_HEADER,
   DELAY_SEQUENCE_HEADER,
+  RECEIPT_HEADER,
 ])
 
 /** Returns the producer's headers, without the internal and the dead-letter headers. */

@@ -1,6 +1,13 @@
 import { type PartitionClient, sendSourceBatch } from '@sluice/broker-client'
 import { dueTimeOf, type MessageInput } from '@sluice/contracts'
-import { BrokerError, hasFeature, type SourceRecord, ticketHash } from '@sluice/domain'
+import {
+  BrokerError,
+  hasFeature,
+  receiptHeader,
+  type SourceRecord,
+  ticketHash,
+  ticketJobId,
+} from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { BatchAccumulators } from './batching/batch-accumulators.js'
 import type { DedupKeyGuard } from './dedup/dedup-key-guard.js'
@@ -85,7 +92,8 @@ function divide(context: PublishContext): { readonly parts: readonly SourcePart[
     const plain =
       ticket === undefined ? storedRecordOf(message, context) : ticketedRecordOf(message, ticket, context)
     const tickets = message.ticket === undefined ? undefined : [ticketHash(keyed!.keyHash, message.ticket)]
-    const record = keyed === undefined ? plain : { ...plain, ...keyed, tickets }
+    const stored = withReceipt(plain, message, message.ticket ?? ticket, context)
+    const record = keyed === undefined ? stored : { ...stored, ...keyed, tickets }
     const partition =
       message.delay === undefined
         ? (permanentPartition(topic, message.partition, record.key, keyed?.keyHash) ??
@@ -98,7 +106,8 @@ function divide(context: PublishContext): { readonly parts: readonly SourcePart[
     contents.set(partition, content)
     content.records.push(record)
     content.indexes.push(index)
-    sizeBytes += sizeOfRecord(record)
+    // The receipt id must not push a request over the limit that it met at a lower feature level.
+    sizeBytes += sizeOfRecord(plain)
   }
   if (sizeBytes > SOURCE_BYTES_MAX && request.messages.length > 1)
     throw new BrokerError(
@@ -117,6 +126,18 @@ function ticketedRecordOf(message: MessageInput, ticket: string, context: Publis
   const { delay } = message
   const dueAt = delay && dueTimeOf(delay, delayStartOf(delay, context))
   return { ...storedRecordOf({ ...message, ticket }, context), keyless: { ticket, dueAt } }
+}
+
+/** A delayed message gets its receipt id when it is released. */
+function withReceipt(
+  record: SourceRecord,
+  { delay, dedupKey = '' }: MessageInput,
+  ticket: string | undefined,
+  { cluster }: PublishContext,
+): SourceRecord {
+  if (ticket === undefined || delay !== undefined || !hasFeature(cluster.settings.featureLevel, 'receiptIds'))
+    return record
+  return { ...record, headers: [...record.headers, receiptHeader(ticketJobId(ticket, dedupKey))] }
 }
 
 /** @param candidates the part's records, without the known duplicates */

@@ -68,6 +68,7 @@ def make_message(
     headers: Mapping[str, str] | None = None,
     dedup_key: str | UUID | None = None,
     timestamp: datetime | None = None,
+    receipt_id: str | None = None,
     delivery_count: int = 1,
     is_last_attempt: bool = False,
     encoder: Callable[[Any], object] | None = None,
@@ -89,6 +90,8 @@ def make_message(
         "delivery_count": checks.integer(1, checks.INTEGER_MAX)(delivery_count, "delivery_count"),
     }
     fields["job_id"] = fields["ack_id"] = "{partition}:{offset}:{timestamp}".format_map(fields)
+    if receipt_id is not None:
+        fields["receipt_id"] = checks.text(receipt_id, "receipt_id")
     for name in ("message", "key"):
         if isinstance(fields.get(name), bytes):
             try:

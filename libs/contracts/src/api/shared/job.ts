@@ -66,6 +66,9 @@ export const Job = Strict(
     job_id: Text(
       'Id of the job. A job that was found by its key has its permanent id here once it is in the topic.',
     ),
+    receipt_id: Type.Optional(
+      Text('The id that a delayed or outbox job got when it was published. Absent if it equals `job_id`.'),
+    ),
     topic: Text('Name of the topic.'),
     group: GroupName,
     state: Type.Enum(

@@ -41,6 +41,9 @@ export const deliveredMessage = {
   job_id: Type.Optional(
     Text('With `ack: each`: the id of the job, for the routes that report, cancel or retry it.'),
   ),
+  receipt_id: Type.Optional(
+    Text('The job id that a delayed or outbox message got when it was published, instead of a position.'),
+  ),
   ack_id: Type.Optional(
     Text('With `ack: each`: identifies this delivery in ack, nack, release and extend requests.'),
   ),

@@ -41,6 +41,7 @@ function envelopeOf(message: Message): string {
   return JSON.stringify({
     topic: message.topic,
     job_id: message.jobId,
+    receipt_id: message.receiptId === message.jobId ? undefined : message.receiptId,
     ...messageFields(message, 'message'),
     delivery_count: message.deliveryCount,
     is_last_attempt: message.isLastAttempt || undefined,

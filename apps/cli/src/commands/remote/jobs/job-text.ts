@@ -44,6 +44,7 @@ export function listRows(jobs: readonly JobStatus[]): Rows {
 export function jobJson(job: JobStatus): object {
   const {
     id,
+    receiptId,
     progressText,
     resultText,
     resultError,
@@ -61,6 +62,7 @@ export function jobJson(job: JobStatus): object {
   } = job
   return {
     job_id: id,
+    receipt_id: receiptId,
     ...others,
     ...(progressText !== undefined && { progress: new RawJson(progressText) }),
     ...(resultText !== undefined && { result: new RawJson(resultText) }),

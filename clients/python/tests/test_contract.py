@@ -140,6 +140,7 @@ def test_every_route_and_field_is_in_the_api(sluice, topic, proxy, proxied, prox
             proxied.job(receipt).result(LIMIT)
     job = proxied.job(receipts[1])
     assert (job.cancel().state, job.retry(), proxied.cancel(topic, "s")) == ("completed", False, True)
+    assert (job.data().text, job.discard()) == ("a", False)
     assert proxy.sent("/consume")[0].body["worker"] == "tester"
     stop()
 
@@ -154,9 +155,11 @@ def test_every_route_and_field_is_in_the_api(sluice, topic, proxy, proxied, prox
         "GET /groups/{group}",
         "GET /settings",
         "GET /topics/{topic}/jobs/{job_id}",
+        "GET /topics/{topic}/jobs/{job_id}/data",
         *(f"POST /consumer/{name}" for name in ("ack", "consume", "extend", "nack", "register", "release")),
         "POST /topics",
         "POST /topics/{topic}/jobs/{job_id}/cancel",
+        "POST /topics/{topic}/jobs/{job_id}/discard",
         "POST /topics/{topic}/jobs/{job_id}/retry",
         "POST /topics/{topic}/messages",
     }

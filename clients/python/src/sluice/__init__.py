@@ -3,7 +3,7 @@
 from ._client import Sluice
 from ._errors import HandlerTimeout, PartialPublishError, SluiceError, UnrecoverableError
 from ._filter import FieldFilter, Filter
-from ._job import Job, JobError, JobStatus
+from ._job import Job, JobData, JobError, JobStatus
 from ._message import Message
 from ._outgoing import OutgoingMessage, PublishOptions
 from ._receipt import Receipt
@@ -16,6 +16,7 @@ __all__ = [
     "Filter",
     "HandlerTimeout",
     "Job",
+    "JobData",
     "JobError",
     "JobStatus",
     "Message",

@@ -6,13 +6,15 @@ import inspect
 import math
 import re
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Literal
 from urllib.parse import quote, urlencode
 
 from . import _checks as checks
+from ._content import Content
 from ._errors import SluiceError
 from ._interrupt import Interrupt
 from ._json import to_json
@@ -66,6 +68,26 @@ class JobStatus:
     expires_at: datetime | None = None
     #: The error of the latest failed attempt, if the job has expired since. `error` is then "expired".
     last_error: str | None = None
+    #: The job id that `publish` returned. It differs from `id` once a delayed or outbox job is in the topic.
+    receipt_id: str = ""
+
+
+class JobData(Content):
+    """The value, key and headers of a job, as its handler receives them. `Job.data` returns it."""
+
+    __slots__ = ("_job_id",)
+
+    def __init__(self, fields: Mapping[str, Any], job_id: str) -> None:
+        self._fields = fields
+        self._job_id = job_id
+
+    def __repr__(self) -> str:
+        return f"JobData(job_id={self.job_id!r}, key={self.key!r})"
+
+    @property
+    def job_id(self) -> str:
+        """The id by which the job was read."""
+        return self._job_id
 
 
 class JobError(SluiceError):
@@ -92,6 +114,10 @@ class Job:
         """Raises GROUP_NOT_FOUND until the group's first worker has started."""
         return _status_of(self._get(self.id))
 
+    def data(self) -> JobData:
+        """Reads the job's message, in any state. Raises JOB_DATA_NOT_FOUND if it is not stored."""
+        return self._read_data()
+
     def result(
         self, timeout: Duration | None = None, *, on_progress: Callable[[Any], object] | None = None
     ) -> Any:
@@ -117,6 +143,9 @@ class Job:
     async def status_async(self) -> JobStatus:
         get = functools.partial(self._get, self.id, None, math.inf)
         return _status_of(await self._requests.read_threads.run(get, self._requests.timeout))
+
+    async def data_async(self) -> JobData:
+        return await self._requests.read_threads.run(self._read_data, self._requests.timeout)
 
     async def result_async(
         self, timeout: Duration | None = None, *, on_progress: Callable[[Any], object] | None = None
@@ -163,6 +192,13 @@ class Job:
         # After a lost response, the job may have run and failed again.
         return bool(self._post(self._permanent_id(), "retry", {}, is_repeatable=False)["retried"])
 
+    def discard(self) -> bool:
+        """Deletes a failed job and its dead letter. Returns false if it is in another state."""
+        job_id = self._permanent_id()
+        with _new_route("Discarding a job"):
+            # After a lost response, a repeated request would return false.
+            return bool(self._post(job_id, "discard", {}, is_repeatable=False)["discarded"])
+
     def promote(self) -> JobStatus:
         """Makes a delayed job due now, for every group. It keeps its id. Raises JOB_NOT_DELAYED."""
         return self._move("promote", {})
@@ -185,6 +221,11 @@ class Job:
         threads = requests.read_threads if version is None else requests.long_poll_threads
         get = functools.partial(self._get, wait.job["job_id"], version, wait.deadline)
         return await threads.run(get, requests.timeout)
+
+    def _read_data(self, interrupt: Interrupt | None = None) -> JobData:
+        path = f"{self._path(self.id)}/data?{urlencode({'group': self.group})}"
+        with _new_route("Reading a job's data"):
+            return JobData(self._requests.send("GET", path, interrupt=interrupt), self.id)
 
     def _move(self, command: str, due: Mapping[str, int]) -> JobStatus:
         path = f"{self._path(self._await_relay() if _OUTBOX_ID.match(self.id) else self.id)}/{command}"
@@ -318,10 +359,22 @@ def locate_job(requests: Requests, reference: object, topic: str | None, group: 
     )
 
 
+@contextmanager
+def _new_route(action: str) -> Iterator[None]:
+    try:
+        yield
+    except SluiceError as error:
+        if error.code != "ROUTE_NOT_FOUND":
+            raise
+        text = f"{action} needs Sluice 0.8.0. Upgrade the cluster."
+        raise SluiceError("UNSUPPORTED_VERSION", text, outcome=error.outcome) from error
+
+
 def _status_of(job: Mapping[str, Any]) -> JobStatus:
     fields: dict[str, Any] = {name: job.get(name) for name in _VALUES}
     fields |= {name: optional_time(job.get(name)) for name in _TIMES}
     fields["other_groups"] = tuple(job.get("other_groups", ()))
+    fields["receipt_id"] = job.get("receipt_id", job["job_id"])
     return JobStatus(job["job_id"], job["state"], job["attempts"], **fields)
 
 

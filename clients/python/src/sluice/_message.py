@@ -1,14 +1,12 @@
 from __future__ import annotations
 
-import builtins
-import json
 import threading
-from base64 import b64decode
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Protocol
 
+from ._content import Content
 from ._delivery import Delivery
 from ._encoding import Encoding
 from ._errors import SluiceError
@@ -38,14 +36,14 @@ class MessageOwner:
     encoding: Encoding
 
 
-class Message:
+class Message(Content):
     """
     A message that a handler receives. Any thread can use it.
 
     The first `ack`, `nack` or `release` decides, and later ones do nothing. They are sent in the background.
     """
 
-    __slots__ = ("_delivery", "_fields", "_owner")
+    __slots__ = ("_delivery", "_owner")
 
     def __init__(self, fields: Mapping[str, Any], delivery: Delivery, owner: MessageOwner) -> None:
         self._fields = fields
@@ -54,32 +52,6 @@ class Message:
 
     def __repr__(self) -> str:
         return f"Message(job_id={self.job_id!r}, key={self.key!r}, delivery_count={self.delivery_count})"
-
-    @property
-    def text(self) -> str:
-        if "message" not in self._fields:
-            raise SluiceError("INVALID_MESSAGE", f"Job {self.job_id} is not UTF-8. Read its bytes instead.")
-        return str(self._fields["message"])
-
-    @property
-    def bytes(self) -> builtins.bytes:
-        return self.text.encode() if "message" in self._fields else b64decode(self._fields["message_base64"])
-
-    def json(self) -> Any:
-        try:
-            return json.loads(self.text)
-        except ValueError as error:
-            raise SluiceError("INVALID_MESSAGE", f"Job {self.job_id} is not JSON: {error}") from error
-
-    @property
-    def key(self) -> str | builtins.bytes | None:
-        """It is `bytes` only if it is not UTF-8."""
-        encoded = self._fields.get("key_base64")
-        return self._fields.get("key") if encoded is None else b64decode(encoded)
-
-    @property
-    def headers(self) -> Mapping[str, str]:
-        return self._fields.get("headers") or {}
 
     @property
     def topic(self) -> str:
@@ -96,10 +68,6 @@ class Message:
     @property
     def timestamp(self) -> datetime:
         return from_epoch_ms(self._fields["timestamp"])
-
-    @property
-    def dedup_key(self) -> str | None:
-        return self._fields.get("dedup_key")
 
     @property
     def job_id(self) -> str:
@@ -119,11 +87,6 @@ class Message:
     def is_last_attempt(self) -> bool:
         """Whether no attempt follows a failure now: none is left, or the retry would miss the deadline."""
         return self._delivery.is_last
-
-    @property
-    def is_tombstone(self) -> bool:
-        """Whether the value is null, which deletes its key from a compacted topic."""
-        return bool(self._fields.get("tombstone"))
 
     @property
     def is_late(self) -> bool:

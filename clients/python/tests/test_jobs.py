@@ -1,0 +1,57 @@
+import asyncio
+from datetime import timedelta
+
+import pytest
+
+from sluice import JobError, SluiceError, UnrecoverableError
+
+from proxy import failure
+from running import LIMIT
+
+
+def content_of(message):
+    return (message.bytes, message.key, message.headers, message.dedup_key, message.is_tombstone)
+
+
+def test_a_job_has_the_data_that_its_handler_receives(sluice, topic, workers):
+    sluice.request("POST", "/topics", {"topic": topic})
+    sluice.request("POST", "/consumer/register", {"topic": topic, "group": "workers", "ack": "each"})
+    options = {"key": b"\xff", "headers": {"a": "b"}, "dedup_key": "a/b?", "delay": timedelta(hours=1)}
+    job = sluice.job(sluice.publish(topic, {"to": "é"}, **options))
+    delayed = job.data()
+    assert (delayed.json(), job.status().receipt_id) == ({"to": "é"}, job.id)
+    received = []
+    workers.start(received.append)
+    job.promote()
+    job.result(LIMIT)
+    assert content_of(delayed) == content_of(received[0]) == content_of(asyncio.run(job.data_async()))
+    status = job.status()
+    assert status.receipt_id == job.id != status.id
+
+    binary = sluice.job(sluice.publish(topic, b"\xfe"))
+    assert (binary.data().bytes, binary.status().receipt_id) == (b"\xfe", binary.id)
+    with pytest.raises(SluiceError, match="not UTF-8"):
+        binary.data().json()
+    with pytest.raises(SluiceError, match="JOB_DATA_NOT_FOUND"):
+        sluice.job("key:missing", topic=topic).data()
+
+
+def test_only_a_failed_job_is_discarded(sluice, topic, workers):
+    def handle(message):
+        if message.text == "fail":
+            raise UnrecoverableError
+
+    failed, completed = (sluice.job(sluice.publish(topic, text)) for text in ("fail", "pass"))
+    workers.start(handle)
+    completed.result(LIMIT)
+    with pytest.raises(JobError, match="JOB_FAILED"):
+        failed.result(LIMIT)
+    assert [job.discard() for job in (failed, failed, completed)] == [True, False, False]
+    assert (failed.status().state, completed.status().state) == ("unknown", "completed")
+
+
+@pytest.mark.parametrize(("method", "end"), [("data", "/data?group=workers"), ("discard", "/discard")])
+def test_an_older_cluster_must_be_upgraded(proxy, proxied, method, end):
+    proxy.rules[end] = lambda _: failure("ROUTE_NOT_FOUND")
+    with pytest.raises(SluiceError, match="UNSUPPORTED_VERSION"):
+        getattr(proxied.job("t.1:0:0"), method)()

@@ -108,7 +108,6 @@ def test_every_field_of_a_topic_and_a_schedule_is_an_option(options, route, meth
         "message",
         "message_base64",
         "key_base64",
-        "tombstone",
     }
     fields = body_fields(API["paths"][route][method]).keys() - others
     assert {field.removesuffix("_ms") for field in fields} == options.__annotations__.keys()

@@ -1,4 +1,5 @@
 import math
+from dataclasses import replace
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
 
@@ -45,6 +46,57 @@ def test_a_schedule_keeps_its_options_and_can_be_paused_resumed_and_deleted(slui
     assert [sluice.unschedule(topic, "a/b") for _ in range(2)] == [True, False]
     with pytest.raises(SluiceError, match="SCHEDULE_NOT_FOUND"):
         sluice.pause_schedule(topic, "a/b")
+
+
+@pytest.mark.parametrize(
+    ("value", "options", "change"),
+    [
+        (
+            b"\xff",
+            {
+                "cron": "0 3 * * *",
+                "time_zone": "Asia/Kolkata",
+                "start_at": datetime(2100, 1, 1, tzinfo=timezone.utc),
+                "end_at": datetime(2101, 1, 1, tzinfo=timezone.utc),
+                "limit": 3,
+                "missed": "none",
+                "overlap": "skip",
+                "group": "g",
+                "expires_in": timedelta(milliseconds=1001),
+                "key": b"\xfe",
+                "headers": {"a": "é"},
+            },
+            {"cron": "0 4 * * *"},
+        ),
+        (
+            "",
+            {"every": timedelta(hours=1), "missed": "one", "key": "k", "tombstone": True},
+            {"every": timedelta(hours=2)},
+        ),
+    ],
+)
+def test_a_listed_schedule_can_be_set_again_and_changed(sluice, topic, value, options, change):
+    sluice.schedule(topic, "a/b", value, **options)
+    sluice.schedule(topic, "c", {"n": 1}, cron="@every 1h30m", time_zone="Etc/UTC")
+    sluice.pause_schedule(topic, "a/b")
+    listed, other = sluice.schedules(topic)
+    assert (listed.id, listed.value, listed.options, listed.state) == ("a/b", value, options, "paused")
+    assert (other.value, other.options["every"]) == ('{"n":1}', timedelta(minutes=90))
+    assert not sluice.schedule(topic, listed.id, listed.value, **listed.options).changed
+    assert sluice.schedule(topic, listed.id, listed.value, **listed.options | change).changed
+    assert sluice.schedules(topic, "a/b") == [replace(listed, options=options | change)]
+
+
+def test_a_list_has_every_page_and_omits_the_messages_beyond_its_size_limit(sluice, topic, monkeypatch):
+    monkeypatch.setattr("sluice._schedule_list._MESSAGES_BYTES_MAX", 1_300_000)
+    large = "x" * 600_000
+    for name in "abc":
+        sluice.schedule(topic, name, large, cron="@yearly", key="k")
+    listed = sluice.schedules(topic)
+    assert [one.message_omitted for one in listed] == [None, None, "size"]
+    with pytest.raises(SluiceError, match="List it by its id"):
+        sluice.schedule(topic, "c", listed[2].value, **listed[2].options)
+    assert sluice.schedules(topic, "c")[0].value == large
 
 
 def test_an_ambiguous_schedule_is_logged(sluice, topic, caplog):

@@ -59,7 +59,7 @@ export type {
   TransactionOptions,
   WithJobIds,
 } from './publish/publish-options.js'
-export type { ScheduleInfo, ScheduleStatus } from './publish/schedule-list.js'
+export type { ScheduleInfo, ScheduleListOptions, ScheduleStatus } from './publish/schedule-list.js'
 export type { Schedule, ScheduleOptions, ScheduleRun } from './publish/schedules.js'
 export type { BrokerDescription, PartitionOffsets, TopicDescription } from './requests/cluster-info.js'
 export type { StandardSchema } from './standard-schema.js'

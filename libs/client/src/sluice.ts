@@ -76,7 +76,7 @@ import {
   setSchedule,
   switchSchedule,
 } from './publish/schedules.js'
-import { listSchedules, type ScheduleInfo } from './publish/schedule-list.js'
+import { listSchedules, type ScheduleInfo, type ScheduleListOptions } from './publish/schedule-list.js'
 import { shown } from './shown.js'
 import { clientClosed } from './sluice-error.js'
 import { checkSluiceOptions, type SluiceOptions } from './sluice-options.js'
@@ -113,7 +113,6 @@ export class Sluice {
 
   static {
     rejectExtraOptions(this.prototype, {
-      schedules: 1,
       runSchedule: 2,
       pauseSchedule: 2,
       resumeSchedule: 2,
@@ -229,10 +228,11 @@ export class Sluice {
    * replaces the one with the same id. Every instance of a service can call this at startup: an unchanged schedule neither
    * skips nor repeats a tick, and keeps its count and its pause.
    * Concurrent calls are queued, and those with the same id take effect in call order.
+   * To change one field and keep the others, pass an entry of `schedules()` as the options.
    *
    * @throws SluiceError INVALID_REQUEST for an invalid cron expression or time zone
    */
-  schedule(topic: string, id: string, options: ScheduleOptions, value: unknown = ''): Promise<Schedule> {
+  schedule(topic: string, id: string, options: ScheduleOptions, value?: unknown): Promise<Schedule> {
     return setSchedule(this.#requests, { topic, id }, { options, value }, this.#edits)
   }
 
@@ -260,9 +260,9 @@ export class Sluice {
     return switchSchedule(this.#requests, 'resume', { topic, id }, this.#edits)
   }
 
-  /** Lists a topic's schedules, ordered by id. @throws SluiceError TOPIC_NOT_FOUND */
-  schedules(topic: string): Promise<ScheduleInfo[]> {
-    return listSchedules((path) => this.request('GET', path), topic)
+  /** Lists a topic's schedules with their values, keys and headers, ordered by id. @throws SluiceError TOPIC_NOT_FOUND */
+  schedules(topic: string, options: ScheduleListOptions = {}): Promise<ScheduleInfo[]> {
+    return listSchedules((path) => this.request('GET', path), topic, options)
   }
 
   /**

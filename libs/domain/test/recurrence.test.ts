@@ -58,6 +58,19 @@ test('a zone that sets its clocks back by half an hour fires once', () => {
 })
 
 test.each([
+  ['Etc/UTC', '03:00'],
+  ['Etc/GMT', '03:00'],
+  ['GMT', '03:00'],
+  ['Etc/GMT+5', '08:00'],
+  ['US/Eastern', '08:00'],
+  ['Asia/Calcutta', '21:30'],
+  ['Asia/Kolkata', '21:30'],
+])('03:00 in %s is %s UTC', (timeZone, time) => {
+  const tick = checkRecurrence({ cron: '0 3 * * *', timeZone, missed: 'one' }, Date.UTC(2027, 0))
+  expect(new Date(tick).toISOString()).toBe(`2027-01-01T${time}:00.000Z`)
+})
+
+test.each([
   ['* * *', 'UTC', 'cron must have five fields'],
   ['0 0 0 1 1 * 2030', 'UTC', 'cron must have five fields'],
   ['2030-01-01T00:00:00', 'UTC', 'cron must have five fields'],

@@ -7,6 +7,7 @@ from ._job import Job, JobData, JobError, JobStatus
 from ._message import Message
 from ._outgoing import OutgoingMessage, PublishOptions
 from ._receipt import Receipt
+from ._schedule_list import ScheduleInfo
 from ._schedules import Schedule, ScheduleOptions
 from ._topics import TopicOptions
 from ._work_options import WorkOptions
@@ -25,6 +26,7 @@ __all__ = [
     "PublishOptions",
     "Receipt",
     "Schedule",
+    "ScheduleInfo",
     "ScheduleOptions",
     "Sluice",
     "SluiceError",

@@ -32,6 +32,7 @@ from ._registry import Registration, registrations
 from ._requests import Requests
 from ._runners import Handler, PlaceHandler, in_this_process, is_async
 from ._savepoint import write, write_async
+from ._schedule_list import ScheduleInfo, list_schedules
 from ._schedules import Schedule, ScheduleEditor, ScheduleOptions
 from ._time import Duration, to_seconds
 from ._topics import TopicOptions, create_topic
@@ -214,6 +215,10 @@ class Sluice:
         """Publishes `value` at each tick of `cron` or `every`. It is idempotent, so call it at startup."""
         editor = ScheduleEditor(self._open_requests(), topic, schedule_id)
         return editor.set(encode_value(value, self._encoding), options)
+
+    def schedules(self, topic: str, schedule_id: str | UUID | None = None) -> list[ScheduleInfo]:
+        """Lists a topic's schedules by id, with their values and options, or only the one with this id."""
+        return list_schedules(self._open_requests(), topic, schedule_id)
 
     def unschedule(self, topic: str, schedule_id: str | UUID) -> bool:
         """Deletes a schedule. Returns whether it existed."""

@@ -17,7 +17,7 @@ from ._time import Duration, optional_time, to_epoch_ms, to_ms
 
 
 class ScheduleOptions(TypedDict, total=False):
-    #: Five fields, six with the seconds first, or a name such as `@daily`.
+    #: Five fields, six with the seconds first, a name such as `@daily`, or an interval: `@every 1h30m`.
     cron: str | None
     #: The IANA time zone of `cron`. Default: `UTC`.
     time_zone: str | None
@@ -27,7 +27,8 @@ class ScheduleOptions(TypedDict, total=False):
     end_at: datetime | None
     #: The maximum number of ticks since the schedule was created.
     limit: int | None
-    #: What is published for the ticks of an outage. Default: `one`.
+    #: What is published for the ticks of an outage. Default: `one`. `none` drops only the ticks that are a
+    #: minute or more late, so after a short outage it publishes more messages than `one`.
     missed: Literal["one", "all", "none"] | None
     #: With `skip`, a tick is dropped while `group` has not finished the previous one.
     overlap: Literal["allow", "skip"] | None
@@ -36,6 +37,8 @@ class ScheduleOptions(TypedDict, total=False):
     expires_in: Duration | None
     key: str | bytes | UUID | None
     headers: Mapping[str, str] | None
+    #: The ticks have a null value. `value` must be empty.
+    tombstone: bool | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,5 +98,6 @@ _CHECKS: Mapping[str, checks.Check] = {
     "missed": checks.one_of("one", "all", "none"),
     "overlap": checks.one_of("allow", "skip"),
     "group": checks.resource_name,
+    "tombstone": checks.instance_of(bool),
     **{name: PUBLISH_CHECKS[name] for name in ("expires_in", "key", "headers")},
 }

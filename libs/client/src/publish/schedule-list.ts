@@ -1,4 +1,14 @@
 import { segmentOf } from '../requests/path-segment.js'
+import type { Reply } from '../requests/request.js'
+import { SluiceError } from '../sluice-error.js'
+import { rejectUnknownSelectors } from '../unknown-options.js'
+import { checker, ofType } from '../value-checks.js'
+
+/** The options of `schedules()`. */
+export interface ScheduleListOptions {
+  /** Lists only the schedule with this id, if it exists. */
+  readonly id?: string | undefined
+}
 
 /** The state and the next tick of a schedule. Times are in milliseconds since the epoch. */
 export interface ScheduleStatus {
@@ -10,9 +20,23 @@ export interface ScheduleStatus {
   readonly deliverAt: number
 }
 
-/** An entry of `schedules()`. */
+/** An entry of `schedules()`. `schedule()` accepts it as its options, also after a change, and after it was stored as JSON. */
 export interface ScheduleInfo extends ScheduleStatus {
   readonly id: string
+  /** The value as it is stored: a string, which may be JSON, or bytes if it is not valid UTF-8. Absent with `messageOmitted`. */
+  readonly value?: string | Uint8Array
+  /** Set if the ticks have a null value. `value` is then empty. */
+  readonly tombstone?: true
+  /** The message key: a string, or bytes if it is not valid UTF-8. */
+  readonly key?: string | Uint8Array
+  readonly headers?: Readonly<Record<string, string>>
+  /**
+   * Why `value`, `key` and `headers` are absent. `access`: they need the scope `consume`, or the access key that set the
+   * schedule. `size`: the list's messages would exceed 64 MiB, so list this schedule by its `id`.
+   */
+  readonly messageOmitted?: 'access' | 'size'
+  /** A copy of `cron` and `every`, from which `schedule()` tells which of them you have changed. */
+  readonly listedAs: { readonly cron: string; readonly every?: number }
   /** The cron expression, or an interval such as `@every 90s`. */
   readonly cron: string
   readonly timeZone: string
@@ -46,10 +70,19 @@ export interface ScheduleInfo extends ScheduleStatus {
 
 type KeyStatus = 'active' | 'expired' | 'revoked'
 
+type ListedMessage = Pick<ScheduleInfo, 'value' | 'tombstone' | 'key' | 'headers' | 'messageOmitted'>
+
 interface Entry {
   readonly schedule_id: string
   readonly cron: string
   readonly time_zone: string
+  readonly message?: string
+  readonly message_base64?: string
+  readonly message_omitted?: true
+  readonly tombstone?: true
+  readonly key?: string
+  readonly key_base64?: string
+  readonly headers?: Readonly<Record<string, string>>
   readonly deliver_at: number
   readonly state?: ScheduleStatus['state']
   readonly missed?: 'one' | 'all' | 'none'
@@ -65,16 +98,49 @@ interface Entry {
   readonly set_by?: { readonly name: string; readonly key_id?: string; readonly status?: KeyStatus }
 }
 
-/** @throws SluiceError */
+const MESSAGES_BYTES_MAX = 64 * 1024 * 1024
+
+const checkOptions = checker('schedules()', { id: ofType('string') }, {}, rejectUnknownSelectors)
+
+/** @throws TypeError, SluiceError */
 export async function listSchedules(
-  get: (path: string) => Promise<Readonly<Record<string, unknown>>>,
+  get: (path: string) => Promise<Reply>,
   topic: string,
+  options: ScheduleListOptions,
 ): Promise<ScheduleInfo[]> {
+  // Released programs may use the method as a callback of `map`, which passes an index.
+  const selection: ScheduleListOptions = Object(options) === options ? options : {}
+  checkOptions(selection)
+  const id = selection.id ?? undefined
   const path = `/topics/${segmentOf(topic, 'topic')}/schedules?limit=1000`
+  if (id === undefined) return readPages(get, path)
+  try {
+    return await readPages(get, `${path}&schedule_id=${segmentOf(id, 'id')}`)
+  } catch (error) {
+    // Clusters before 0.8.0 reject the parameter.
+    if (error instanceof SluiceError && error.response['field'] === 'schedule_id')
+      return readPages(get, path, id)
+    throw error
+  }
+}
+
+async function readPages(
+  get: (path: string) => Promise<Reply>,
+  path: string,
+  id?: string,
+): Promise<ScheduleInfo[]> {
   const all: ScheduleInfo[] = []
+  let roomBytes = MESSAGES_BYTES_MAX
   for (let after = ''; ;) {
     const { schedules, next } = await get(path + after)
-    all.push(...(schedules as readonly Entry[]).map(infoOf))
+    for (const entry of schedules as readonly Entry[]) {
+      if (id !== undefined && entry.schedule_id !== id) continue
+      const message = messageOf(entry)
+      const sizeBytes = sizeOf(message)
+      const fits = sizeBytes <= roomBytes
+      if (fits) roomBytes -= sizeBytes
+      all.push(infoOf(entry, fits ? message : { messageOmitted: 'size' }))
+    }
     if (typeof next !== 'string') return all
     after = `&after=${encodeURIComponent(next)}`
   }
@@ -86,13 +152,33 @@ export function scheduleStatusOf(response: object): ScheduleStatus {
   return { state, ...(state === 'active' && { nextRunAt: deliverAt }), deliverAt }
 }
 
-function infoOf(entry: Entry): ScheduleInfo {
+function messageOf(entry: Entry): ListedMessage {
+  if (entry.message_omitted) return { messageOmitted: 'access' }
+  const { message, message_base64, tombstone, key_base64, headers } = entry
+  const key = key_base64 === undefined ? entry.key : Buffer.from(key_base64, 'base64')
+  return {
+    value: message ?? Buffer.from(message_base64!, 'base64'),
+    ...(tombstone && { tombstone }),
+    ...(key !== undefined && { key }),
+    ...(headers && { headers }),
+  }
+}
+
+function sizeOf({ value = '', key = '', headers = {} }: ListedMessage): number {
+  return [value, key, ...Object.entries(headers).flat()].reduce(
+    (sum, part) => sum + Buffer.byteLength(part),
+    0,
+  )
+}
+
+function infoOf(entry: Entry, message: ListedMessage): ScheduleInfo {
   const { schedule_id, cron, time_zone, missed = 'one', group, awaited_groups, set_by } = entry
   const { every_ms, start_at, end_at, limit, tick_count, last_run } = entry
   return {
     id: schedule_id,
     cron,
     timeZone: time_zone,
+    ...message,
     ...scheduleStatusOf(entry),
     ...(every_ms !== undefined && { every: every_ms }),
     ...(start_at !== undefined && { startAt: start_at }),
@@ -105,5 +191,6 @@ function infoOf(entry: Entry): ScheduleInfo {
     ...(awaited_groups && { overlap: 'skip', awaitedGroups: awaited_groups }),
     ...(group !== undefined && { group }),
     ...(set_by && { setBy: { name: set_by.name, keyId: set_by.key_id, status: set_by.status } }),
+    listedAs: { cron, ...(every_ms !== undefined && { every: every_ms }) },
   }
 }

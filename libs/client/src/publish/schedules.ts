@@ -6,6 +6,7 @@ import { isCode } from '../sluice-error.js'
 import { warnOnce } from '../unknown-options.js'
 import { checker, integer, mustBe, oneOf, ofType } from '../value-checks.js'
 import type { Edit, EditQueue } from './edit-queue.js'
+import { optionsOfListed } from './listed-schedule.js'
 import { type EncodedMessage, encodeMessage, type Published } from './outgoing-message.js'
 import { entryOf } from './produce-body.js'
 import { checkPublishOptions, PUBLISH_OPTIONS, type PublishOptions } from './publish-options.js'
@@ -13,8 +14,10 @@ import { type ScheduleStatus, scheduleStatusOf } from './schedule-list.js'
 import { rejectsTombstone, withEmptyValues } from './tombstone.js'
 
 /** The options of `schedule()`. Give `cron` or `every`. */
-export interface ScheduleOptions extends Pick<PublishOptions, 'key' | 'headers'> {
-  /** A cron expression with five fields, such as `0 3 * * *`, or six with the seconds first, or a name such as `@daily`. */
+export interface ScheduleOptions extends Pick<PublishOptions, 'key' | 'headers' | 'tombstone'> {
+  /** The value of each message, if `schedule()` has none as an argument. Default: an empty string. */
+  readonly value?: unknown
+  /** A cron expression with five fields, such as `0 3 * * *`, or six with the seconds first, a name such as `@daily`, or an interval such as `@every 1h30m`. */
   readonly cron?: string | undefined
   /** The interval in milliseconds, from 100 to 366 days. It is counted from `startAt`, or else from when it was first set. */
   readonly every?: number | undefined
@@ -28,7 +31,8 @@ export interface ScheduleOptions extends Pick<PublishOptions, 'key' | 'headers'>
   readonly timeZone?: string | undefined
   /**
    * What is published for the ticks that an outage made the schedule miss. `one` (default): one message for all of them.
-   * `all`: one message for each. `none`: nothing for a tick that is more than a minute late.
+   * `all`: one message for each. `none`: nothing for a tick that is a minute or more late, but one message for each
+   * newer tick. After a short outage, `none` therefore publishes more messages than `one`.
    */
   readonly missed?: 'one' | 'all' | 'none' | undefined
   /** With `skip`, a tick is dropped while `group` has not finished the previous one. Default `allow`. */
@@ -77,6 +81,8 @@ const checkScheduleOptions = checker(
     expiresInMs: integer(1, EVERY_MS.max),
     key: undefined,
     headers: undefined,
+    value: undefined,
+    tombstone: undefined,
   },
   {},
 )
@@ -90,15 +96,18 @@ export interface ScheduledId {
 export async function setSchedule(
   requests: ClusterRequests,
   target: ScheduledId,
-  { options, value }: { readonly options: ScheduleOptions; readonly value: unknown },
+  given: { readonly options: ScheduleOptions; readonly value: unknown },
   edits: EditQueue,
 ): Promise<Schedule> {
+  const options = optionsOfListed(given.options, given.value !== undefined)
   checkScheduleOptions(options)
-  const { cron, every, startAt, endAt, limit, timeZone, missed, group, key, headers } = options
+  const { value: ownValue = '' } = options
+  const { value = ownValue } = given
+  const { cron, every, startAt, endAt, limit, timeZone, missed, group, key, headers, tombstone } = options
   // Older clusters reject the field, so the default is omitted.
   const overlap = options.overlap === 'skip' ? 'skip' : undefined
-  checkPublishOptions({ key, headers }, PUBLISH_OPTIONS)
-  const message = encodeMessage(value, { key, headers }, undefined)
+  checkPublishOptions({ key, headers, tombstone }, PUBLISH_OPTIONS)
+  const message = encodeMessage(value, { key, headers, tombstone }, undefined)
   const path = pathOf('schedules', target)
   const put = (tick: EncodedMessage, deadline: number): Promise<Reply> => {
     const body = {

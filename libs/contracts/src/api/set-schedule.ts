@@ -98,7 +98,7 @@ export const setSchedule = defineOperation({
         missed: withDefault(
           choice(MISSED_TICKS),
           'one',
-          'What is sent for the ticks that an outage made the schedule miss: one message, one for each tick, or none for ticks that are over a minute late.',
+          'What is sent for the ticks that an outage made the schedule miss: one message, one for each tick, or none for ticks that are a minute or more late. `none` sends every newer tick, so after a short outage it sends more messages than `one`.',
         ),
         overlap: withDefault(
           choice(['allow', 'skip']),

@@ -1,11 +1,13 @@
-import type { Schedule, Sluice } from '@sluice/client'
-import type { Clock } from '@sluice/foundation'
-import { type Command, Option } from 'commander'
+import { type Schedule, type ScheduleInfo, type Sluice, SluiceError } from '@sluice/client'
+import { type Command, InvalidArgumentError, Option } from 'commander'
 import { jsonText, printable } from '../../terminal/printable.js'
+import { headerOption } from './header-option.js'
+import type { MessageContext } from './message-context.js'
 import { parseTime } from './position.js'
 import { parseDuration, parseNatural, parseWhole } from './quantity.js'
-import { printRows, remoteCommand, type RemoteContext, type RemoteFlags } from './remote-command.js'
-import { nextTickOf, scheduleRows, valueOf, type Waiting } from './schedule-table.js'
+import { printRows, remoteCommand, type RemoteFlags } from './remote-command.js'
+import { changedSchedule, CLEARABLE, type Clearable } from './schedule-change.js'
+import { detailRows, nextTickOf, scheduleRows, valueOf, type Waiting } from './schedule-table.js'
 
 interface SetFlags {
   readonly cron?: string
@@ -19,14 +21,14 @@ interface SetFlags {
   readonly overlap?: 'allow' | 'skip'
   readonly group?: string
   readonly key?: string
+  readonly header?: Readonly<Record<string, string>>
+  readonly clear?: readonly Clearable[]
+  readonly replace?: true
 }
 
 const PAGE_MAX = 1000
 
-export function addScheduleCommands(
-  program: Command,
-  context: RemoteContext & { readonly clock: Clock },
-): void {
+export function addScheduleCommands(program: Command, context: MessageContext): void {
   const report = ({ json }: RemoteFlags, response: object, text: string): void =>
     context.say(json === true ? jsonText(response) : printable(text))
 
@@ -76,20 +78,20 @@ export function addScheduleCommands(
 
   const schedule = program
     .command('schedule')
-    .description('set, list, pause, resume, run and delete recurring schedules')
+    .description('set, list, show, pause, resume, run and delete recurring schedules')
   const set = schedule
     .command('set')
     .description(
-      'publish a message at every tick of a cron expression or an interval; replaces the schedule with the same id',
+      'publish a message at every tick of a cron expression or an interval; an existing schedule keeps the fields that you omit',
     )
     .argument('<topic>', 'name of the topic, which is created if it does not exist')
     .argument('<id>')
-    .argument('[message]', 'the value of each message', '')
+    .argument('[message]', 'the value of each message (default: empty)')
     .option('--cron <expression>', 'when to publish, such as "0 3 * * *"')
     .addOption(
-      new Option('--every <duration>', 'interval between ticks, such as 90s, in place of --cron')
+      new Option('--every <duration>', 'interval between ticks, such as 90s or 1h30m, in place of --cron')
         .argParser(parseDuration)
-        .conflicts(['cron', 'timeZone']),
+        .conflicts('cron'),
     )
     .option('--start-at <time>', 'earliest time of a tick, such as "2027-02-28 09:30" (local time)', time)
     .option('--end-at <time>', 'latest time of a tick', time)
@@ -98,7 +100,7 @@ export function addScheduleCommands(
     .addOption(
       new Option(
         '--missed <ticks>',
-        'what to publish for ticks that an outage made the schedule miss (default: one)',
+        'what to publish for ticks that an outage made the schedule miss; none drops only those that are a minute or more late, so after a short outage it publishes more than one does (default: one)',
       ).choices(['one', 'all', 'none']),
     )
     .addOption(
@@ -117,30 +119,37 @@ export function addScheduleCommands(
       parseDuration,
     )
     .option('--key <text>', 'key of each message')
-  remoteCommand<SetFlags, [string, string, string]>(
+    .addOption(headerOption('header of each message, which replaces the one with the same name'))
+    .option(
+      '--clear <field>',
+      `reset a field of the existing schedule: ${Object.keys(CLEARABLE).join(', ')}; may be repeated`,
+      addCleared,
+    )
+    .addOption(new Option('--replace', 'reset every field that you omit').conflicts('clear'))
+  remoteCommand<SetFlags, [string, string, string | undefined]>(
     set,
     context,
-    async (sluice, flags, topic, id, message) => {
+    async (sluice, flags, topic, id, value) => {
       const { cron, every, startAt, endAt, limit, timeZone, missed, overlap, group, key } = flags
-      if ((cron ?? every) === undefined) throw new Error('a schedule needs --cron or --every')
-      const result = await sluice.schedule(
-        topic,
-        id,
-        {
-          cron,
-          every,
-          startAt,
-          endAt,
-          limit,
-          timeZone,
-          missed,
-          overlap,
-          group,
-          key,
-          expiresInMs: flags.expiresIn,
-        },
-        message,
-      )
+      const given = {
+        cron,
+        every,
+        startAt,
+        endAt,
+        limit,
+        timeZone,
+        missed,
+        overlap,
+        group,
+        key,
+        value,
+        headers: flags.header,
+        expiresInMs: flags.expiresIn,
+      }
+      const known = flags.replace === true ? undefined : await findSchedule(sluice, topic, id)
+      const { options, notices } = changedSchedule(known, given, flags.clear ?? [])
+      const result = await sluice.schedule(topic, id, options)
+      for (const notice of notices) context.notes.notice(notice)
       reportSchedule(flags, id, result)
     },
   )
@@ -155,6 +164,18 @@ export function addScheduleCommands(
     printRows(context, flags, { rows: scheduleRows(schedules), response: { schedules } })
     if (unavailable.length > 0)
       throw new Error(`the schedules of these topics are unavailable: ${unavailable.join(', ')}`)
+  })
+
+  const show = schedule
+    .command('show')
+    .description('show a schedule with its whole value, its key and its headers')
+    .argument('<topic>')
+    .argument('<id>')
+  remoteCommand<object, [string, string]>(show, context, async (sluice, flags, topic, id) => {
+    const { entries } = await readPages(sluice, `${pathOf(topic)}/schedules`, 1, { schedule_id: id })
+    const [found] = entries
+    if (found === undefined) throw new Error(printable(`topic ${topic} has no schedule with the id ${id}`))
+    printRows(context, flags, { rows: detailRows(found), response: found })
   })
 
   for (const [action, description] of [
@@ -196,6 +217,7 @@ async function readPages(
   sluice: Sluice,
   path: string,
   limit: number,
+  selection: Readonly<Record<string, string>> = {},
 ): Promise<{
   readonly entries: readonly Waiting[]
   readonly count: number
@@ -204,8 +226,11 @@ async function readPages(
   const unavailable: string[] = []
   const entries: Waiting[] = []
   for (let after = ''; ;) {
-    const query = `limit=${Math.min(limit - entries.length, PAGE_MAX)}${after}`
-    const page = await sluice.request('GET', `${path}?${query}`)
+    const query = new URLSearchParams({
+      ...selection,
+      limit: String(Math.min(limit - entries.length, PAGE_MAX)),
+    })
+    const page = await sluice.request('GET', `${path}?${query.toString()}${after}`)
     entries.push(...((page['messages'] ?? page['schedules']) as readonly Waiting[]))
     unavailable.push(...((page['unavailable_topics'] ?? []) as readonly string[]))
     const { next, count } = page
@@ -213,6 +238,20 @@ async function readPages(
       return { entries, count: Number(count), unavailable }
     after = `&after=${encodeURIComponent(next)}`
   }
+}
+
+async function findSchedule(sluice: Sluice, topic: string, id: string): Promise<ScheduleInfo | undefined> {
+  try {
+    return (await sluice.schedules(topic, { id }))[0]
+  } catch (error) {
+    if (error instanceof SluiceError && error.code === 'TOPIC_NOT_FOUND') return undefined
+    throw error
+  }
+}
+
+function addCleared(name: string, others: readonly Clearable[] = []): readonly Clearable[] {
+  if (Object.hasOwn(CLEARABLE, name)) return [...others, name as Clearable]
+  throw new InvalidArgumentError(`It must be one of ${Object.keys(CLEARABLE).join(', ')}.`)
 }
 
 function pathOf(topic: string): string {

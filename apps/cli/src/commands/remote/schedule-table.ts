@@ -10,6 +10,8 @@ interface Column {
   readonly needs?: keyof Waiting
 }
 
+const HIDDEN = '(needs the scope consume)'
+
 const COLUMNS: readonly Column[] = [
   { name: 'topic', cell: ({ topic }) => topic, needs: 'topic' },
   { name: 'id', cell: ({ schedule_id }) => schedule_id },
@@ -39,6 +41,28 @@ export function scheduleRows(schedules: readonly Waiting[]): string[][] {
   ]
 }
 
+/** Returns a row for each field that a schedule has. Unlike the list, it shortens nothing. */
+export function detailRows(schedule: Waiting): string[][] {
+  const { message, message_base64, key, key_base64, headers = {}, missed, expires_in_ms } = schedule
+  const columns = COLUMNS.filter(
+    ({ name, needs }) => name !== 'value' && (needs === undefined || needs in schedule),
+  )
+  const rows: readonly (readonly [name: string, text: string | undefined])[] = [
+    ...columns.map(({ name, cell }) => [name, cell(schedule)] as const),
+    ['missed', missed],
+    ['expires in', expires_in_ms?.toString().concat('ms')],
+    ['key', key],
+    ['key (base64)', key_base64],
+    ...Object.entries(headers).map(([name, text]) => ['header', `${name}=${text}`] as const),
+    [
+      'value',
+      schedule.tombstone === true ? '(tombstone)' : schedule.message_omitted === true ? HIDDEN : message,
+    ],
+    ['value (base64)', message_base64],
+  ]
+  return rows.flatMap(([name, text]) => (text === undefined ? [] : [[name, text]]))
+}
+
 export function nextTickOf({ deliver_at, state = 'active' }: Pick<Waiting, 'deliver_at' | 'state'>): string {
   return state === 'active' ? timeOf(deliver_at)! : `(${state})`
 }
@@ -59,5 +83,5 @@ function setByOf({ set_by }: Waiting): string {
 }
 
 export function valueOf({ message, message_omitted }: Waiting): string {
-  return message_omitted === true ? '(hidden)' : shortened(message ?? '(binary)')
+  return message_omitted === true ? HIDDEN : shortened(message ?? '(binary)')
 }

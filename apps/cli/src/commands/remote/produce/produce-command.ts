@@ -1,6 +1,7 @@
 import type { Sluice } from '@sluice/client'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { unescapeText } from '../escapes.js'
+import { headerOption } from '../header-option.js'
 import { interruption, type MessageContext } from '../message-context.js'
 import { parseTime } from '../position.js'
 import { parseDuration } from '../quantity.js'
@@ -111,11 +112,7 @@ export function addProduceCommand(program: Command, context: MessageContext): vo
         'dead-letter a job that has not started by this time (local time)',
       ).argParser((text) => parseTime(text, context.clock.now())),
     )
-    .addOption(
-      new Option('--header <name=value>', 'header for all messages; may be repeated')
-        .argParser(addHeader)
-        .default({}, 'none'),
-    )
+    .addOption(headerOption('header for all messages').default({}, 'none'))
     .addOption(
       new Option('--rate <number>', 'maximum messages per second')
         .argParser(parseRate)
@@ -303,12 +300,6 @@ function parseSeparator(text: string): string {
   const separator = unescapeText(text)
   if (separator !== '' && !/[\n\0]/.test(separator)) return separator
   throw new InvalidArgumentError('It must be a non-empty string without line breaks or NUL characters.')
-}
-
-function addHeader(text: string, others: Readonly<Record<string, string>>): Readonly<Record<string, string>> {
-  const at = text.indexOf('=')
-  if (at > 0) return { ...others, [text.slice(0, at)]: text.slice(at + 1) }
-  throw new InvalidArgumentError('It must have the form name=value.')
 }
 
 function parseRate(text: string): number {

@@ -1,0 +1,75 @@
+import type { ScheduleInfo, ScheduleOptions } from '@sluice/client'
+import { isIntervalText, isUtc } from '@sluice/domain'
+
+/** The options that `sluice schedule set` keeps unless they are given or cleared, by their names in `--clear`. */
+export const CLEARABLE = {
+  value: 'value',
+  key: 'key',
+  headers: 'headers',
+  'time-zone': 'timeZone',
+  'start-at': 'startAt',
+  'end-at': 'endAt',
+  limit: 'limit',
+  'expires-in': 'expiresInMs',
+  missed: 'missed',
+  overlap: 'overlap',
+  group: 'group',
+} as const satisfies Record<string, keyof ScheduleOptions>
+
+export type Clearable = keyof typeof CLEARABLE
+
+interface Change {
+  readonly options: ScheduleOptions
+  /** What happened to the fields that the command did not name. */
+  readonly notices: readonly string[]
+}
+
+/**
+ * Applies the flags of `sluice schedule set` to the existing schedule, if any. A header replaces the one with its name.
+ * @throws Error if the schedule would have no times, or would lose a value that cannot be read
+ */
+export function changedSchedule(
+  known: ScheduleInfo | undefined,
+  given: ScheduleOptions,
+  cleared: readonly Clearable[],
+): Change {
+  const { cron = given.every === undefined ? known?.cron : undefined, every } = given
+  if ((cron ?? every) === undefined) throw new Error('a schedule needs --cron or --every')
+  if (known === undefined) return { options: given, notices: [] }
+  if (known.messageOmitted !== undefined && given.value === undefined)
+    throw new Error(
+      `the value, key and headers of schedule ${known.id} cannot be kept, because reading them needs the scope consume. Pass them again, or use --replace.`,
+    )
+  const isInterval = cron === undefined || isIntervalText(cron.trim())
+  const skips = (given.overlap ?? (cleared.includes('overlap') ? 'allow' : known.overlap)) === 'skip'
+  const omitted = (Object.keys(CLEARABLE) as Clearable[]).filter((name) => {
+    const isNamed = name !== 'headers' && given[CLEARABLE[name]] !== undefined
+    return !isNamed && !cleared.includes(name) && known[CLEARABLE[name]] !== undefined
+  })
+  const kept = omitted.filter((name) => !(name === 'time-zone' && isInterval) && (name !== 'group' || skips))
+  const options: ScheduleOptions = {
+    ...given,
+    ...Object.fromEntries(kept.map((name) => [CLEARABLE[name], known[CLEARABLE[name]]])),
+    ...(kept.includes('headers') && { headers: { ...known.headers, ...given.headers } }),
+    ...(kept.includes('value') && { tombstone: known.tombstone }),
+    cron,
+  }
+  const isNotable = (name: Clearable): boolean => hasOwnSetting(name, known, given)
+  const [keptNames, removedNames] = [kept, omitted.filter((name) => !kept.includes(name))].map((names) =>
+    names.filter(isNotable).join(', '),
+  )
+  const notices = [
+    keptNames && `kept from the existing schedule: ${keptNames}. To remove a field, use --clear or --replace`,
+    removedNames && `removed because the new options exclude it: ${removedNames}`,
+    known.messageOmitted &&
+      'the previous key and headers were not kept, because reading them needs the scope consume',
+  ]
+  return { options, notices: notices.flatMap((notice) => notice || []) }
+}
+
+/** Returns whether a schedule's field has anything beyond its default and the given headers. */
+function hasOwnSetting(name: Clearable, known: ScheduleInfo, { headers = {} }: ScheduleOptions): boolean {
+  if (name === 'value') return known.value !== '' || known.tombstone === true
+  if (name === 'time-zone') return !isUtc(known.timeZone)
+  return name !== 'headers' || Object.keys(known.headers!).some((header) => !Object.hasOwn(headers, header))
+}

@@ -11,6 +11,7 @@ const WITH_DRY_RUN = OPERATIONS.filter(({ request }) =>
 const SELECTIONS: Readonly<Record<string, object | undefined>> = {
   [API.cancelJobs.path]: { all: true },
   [API.retryJobs.path]: { all: true },
+  [API.discardJobs.path]: { all: true },
   [API.deleteClients.path]: { type: 'consumer' },
 }
 

@@ -172,6 +172,8 @@ export const FEATURE_LEVELS = {
   jobSearch: 9,
   /** A delayed or outbox message carries the job id that its publisher received. */
   receiptIds: 9,
+  /** A bulk cancellation can search dedup keys and values, and have a limit. */
+  cancelSearch: 9,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

@@ -117,7 +117,9 @@ export class KnownThings {
 function suits({ group, ackIds }: KnownConsumer, path: string): boolean {
   if (SETTLING.test(path)) return ackIds.length > 0
   if (path.startsWith('/consumer/') || path === '/size') return true
-  return group !== undefined && /\/(jobs?|cancel-jobs|retry-jobs|keys|groups|messages)\b/.test(path)
+  return (
+    group !== undefined && /\/(jobs?|cancel-jobs|retry-jobs|discard-jobs|keys|groups|messages)\b/.test(path)
+  )
 }
 
 function keep<T>(list: T[], item: T): void {

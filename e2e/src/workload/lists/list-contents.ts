@@ -59,7 +59,7 @@ function published(
 
 /** A filter cannot change, so `alterGroup` names a group that does not exist. */
 function filterLists(
-  operation: 'registerConsumer' | 'alterGroup' | 'cancelJobs' | 'retryJobs',
+  operation: 'registerConsumer' | 'alterGroup' | 'cancelJobs' | 'retryJobs' | 'discardJobs',
 ): Readonly<Record<string, ListContents>> {
   const of = (filterOf: (values: readonly string[]) => object): ListContents => {
     const content = (valueOf: (n: number) => string): Content => ({
@@ -306,8 +306,10 @@ export const LIST_CONTENTS: Readonly<Record<string, ListContents>> = {
   ...filterLists('alterGroup'),
   ...filterLists('cancelJobs'),
   ...filterLists('retryJobs'),
+  ...filterLists('discardJobs'),
   'cancelJobs states': stateContents(['delayed', 'waiting', 'active', 'retrying']),
   'retryJobs states': stateContents(['retrying', 'failed']),
+  'discardJobs states': stateContents(['failed']),
   'acknowledge ack_ids': ackIdContents({}),
   'nack ack_ids': ackIdContents(
     { error: 'e'.repeat(200) },

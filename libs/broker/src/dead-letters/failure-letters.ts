@@ -84,6 +84,9 @@ async function failuresAmong(
     // The dead letter may not be stored before the move has ended.
     if (kind === 'failed' && (lease === undefined || lease.state === 'parked'))
       failures.set(offset, { attemptAt, isParked: lease !== undefined })
+    // Compaction has removed the message of a job that still blocks its key.
+    else if (kind === 'unknown' && lease !== undefined)
+      failures.set(offset, { attemptAt: lease.deliveredAt.at(-1) ?? 0, isParked: true })
   }
   return failures
 }

@@ -10,7 +10,7 @@ import {
   wasDelayedBefore,
 } from '@sluice/domain'
 import type { Task } from '@sluice/foundation'
-import { FINAL_STATES, type JobStatus, jobStatusOf } from '@sluice/partition'
+import { type ConsumerLeases, FINAL_STATES, type JobStatus, jobStatusOf } from '@sluice/partition'
 import { timestampIn } from '../delivery/batch-timestamps.js'
 import type { JobMessages, KeyedMessage } from '../delivery/job-messages.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
@@ -174,7 +174,9 @@ export class JobScan {
     const status = this.#needsOutcomes
       ? await this.#outcomes.withStatus({ offset }, message, (statusOf) => statusOf({}))
       : jobStatusOf(leases, { offset }, message, undefined)
-    return { offset, message, status }
+    const isDeleted =
+      message === undefined && status.state === 'unknown' && this.#filter.includesDeleted === true
+    return { offset, message, status: (isDeleted ? parkedStatusOf(leases, offset) : undefined) ?? status }
   }
 
   async #first(from: number, to: number, countMax: number): Promise<{ jobs: JobReport[]; next: number }> {
@@ -252,6 +254,13 @@ export class JobScan {
     }
     return to > 0 ? { jobs, next: to } : { jobs }
   }
+}
+
+/** Compaction can remove the message of a failed job that still blocks its key, and that still counts as failed. */
+function parkedStatusOf(leases: ConsumerLeases, offset: number): JobStatus | undefined {
+  const [lease] = leases.within(offset, offset + 1)
+  if (lease?.state !== 'parked') return undefined
+  return { state: 'failed', attempts: lease.deliveries, startedAt: lease.deliveredAt.at(-1) }
 }
 
 function summaryOf(record: RecordData): Pick<JobReport, 'name' | 'dedupKey' | 'preview' | 'sizeBytes'> {

@@ -14,6 +14,7 @@ import {
   lastOfFullPage,
   type ScheduledKey,
   type ScheduleEntry,
+  SearchMatcher,
   topicOfScheduleLog,
 } from '@sluice/domain'
 import { type IndexedMessage, scheduledKeyOf } from '@sluice/partition'
@@ -24,6 +25,10 @@ import type { ScheduleTurn } from './schedule-turn.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 
 type Matcher = (message: IndexedMessage) => boolean
+
+interface Candidates extends Pick<CancelledSelection, 'checkedTo' | 'next'> {
+  readonly candidates: readonly IndexedMessage[]
+}
 
 interface OwnCancellation {
   readonly jobs: readonly IndexedMessage[]
@@ -87,31 +92,64 @@ export async function cancelSelected(
   const matcherOf = (filter: string | null | undefined): Matcher =>
     delayedMatcher(call.key, (filter ?? undefined) as FilterJson | undefined)
   const [owners, others] = [call.owners.map(matcherOf), receiversOf(call)]
-  const { moved, checkedTo } = await missedMoves(turn, parts, call)
-  const { page, next } =
-    checkedTo < turn.state.indexedTo ? { page: [], next: call.from } : await olderPage(turn, parts, call)
-  const selected = turn.withoutReplaced(
-    [...moved, ...page]
-      .filter(matcherOf(call.filter))
+  const search = new SearchMatcher(call)
+  const { candidates, ...position } = await (call.keys === undefined
+    ? nextCandidates(turn, parts, call)
+    : namedCandidates(turn, parts, call))
+  const matching = turn.withoutReplaced(
+    candidates
+      .filter((message) => search.matchesDelayed(message))
       .filter((message) => owners.some((matches) => matches(message)))
       .filter((message) => call.isForAllGroups || !isCancelledFor(message, call.lineages?.own)),
   )
-  const { consumerIds } = call
-  if (consumerIds !== undefined) {
-    if (!call.isDryRun) await cancelOwn(turn, parts, [{ jobs: selected, others, consumerIds }])
-    return { cancelled: selected.length, skipped: 0, sharing: [], checkedTo, next }
-  }
-  const cancelled = selected.filter(
-    (message) => call.isForAllGroups || !others.some((matches) => matches(message)),
-  )
-  if (!call.isDryRun) await cancelAll(turn, cancelled)
-  return {
+  const { consumerIds, countMax } = call
+  const cancelled = matching
+    .filter(
+      (message) =>
+        consumerIds !== undefined || call.isForAllGroups || !others.some((matches) => matches(message)),
+    )
+    .slice(0, countMax)
+  const result = {
+    ...position,
     cancelled: cancelled.length,
+    ...(countMax !== undefined && { keys: cancelled.map(scheduledKeyOf) }),
+  }
+  if (consumerIds !== undefined) {
+    if (!call.isDryRun) await cancelOwn(turn, parts, [{ jobs: cancelled, others, consumerIds }])
+    return { ...result, skipped: 0, sharing: [] }
+  }
+  if (!call.isDryRun) await cancelAll(turn, cancelled)
+  const selected =
+    cancelled.length === countMax ? matching.slice(0, matching.indexOf(cancelled.at(-1)!) + 1) : matching
+  return {
+    ...result,
     skipped: selected.length - cancelled.length,
     sharing: others.flatMap((matches, index) => (selected.some(matches) ? index : [])),
-    checkedTo,
-    next,
   }
+}
+
+async function nextCandidates(
+  turn: ScheduleTurn,
+  parts: SchedulingParts,
+  call: CancelSelectedCall,
+): Promise<Candidates> {
+  const { moved, checkedTo } = await missedMoves(turn, parts, call)
+  const { page, next } =
+    checkedTo < turn.state.indexedTo ? { page: [], next: call.from } : await olderPage(turn, parts, call)
+  return { candidates: [...moved, ...page], checkedTo, next }
+}
+
+async function namedCandidates(
+  turn: ScheduleTurn,
+  parts: SchedulingParts,
+  { keys = [], from, checkedTo }: CancelSelectedCall,
+): Promise<Candidates> {
+  const found = await findWaiting(
+    turn,
+    parts,
+    keys.map((key) => ({ key })),
+  )
+  return { candidates: [...new Set(found)].filter((job) => job !== undefined), checkedTo, next: from }
 }
 
 /** Commits the first calls as one batch, and returns for each whether its job was waiting at its key. */

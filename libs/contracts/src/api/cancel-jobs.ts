@@ -1,3 +1,4 @@
+import { searchesContent } from '@sluice/domain'
 import Type from 'typebox'
 import { optional, withDefault } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
@@ -33,7 +34,7 @@ export const cancelJobs = defineOperation({
   retry: 'idempotent',
   summary: 'Cancel many jobs',
   description:
-    'Cancels all unfinished jobs of a group, or those with a key or headers. Each request does a limited part of the work, so repeat it until the response has no `next`. Jobs that are published after the first request are left alone, and schedules continue. Cancelling delayed jobs also needs the scope `publish`, unless `for_all_groups` is `false`.',
+    'Cancels all unfinished jobs of a group, or those that match a search. Each request does a limited part of the work, so repeat it until the response has no `next`. Jobs that are published after the first request are left alone, and schedules continue. Cancelling delayed jobs also needs the scope `publish`, unless `for_all_groups` is `false`.',
   request: validated(
     {
       params: topicParams,
@@ -43,20 +44,21 @@ export const cancelJobs = defineOperation({
         delayed: withDefault(BOOLEAN, true, 'Whether to cancel delayed jobs too.'),
         for_all_groups: optional(
           BOOLEAN,
-          'Decides about the delayed jobs that other groups would also receive. `false` cancels them for this group alone, and `true` for every group. If it is omitted, a `key` without `filter` and `states` cancels them for every group, and any other selection skips them. Below feature level 9, `false` skips them too.',
+          'Decides about the delayed jobs that other groups would also receive. `false` cancels them for this group alone, and `true` for every group. If it is omitted, a `key` without another search and without `states` cancels them for every group, and any other selection skips them. Below feature level 9, `false` skips them too.',
         ),
       },
-      input: ({ body, query }) => bulkInput(query, body),
+      input: ({ body, query }) => withoutFailed(bulkInput(query, body)),
     },
     (values): CancelJobsRequest => {
-      const { all, filter, states, delayed } = values
+      const { all, states, delayed } = values
       if (!delayed && states?.includes('delayed') === true)
         throw invalidField('delayed', 'cannot be false if states includes "delayed"')
       const request = toBulkRequest(
         values,
         STATES.filter((state) => delayed || state !== 'delayed'),
       )
-      const isForAllGroups = values.for_all_groups ?? (!all && filter === undefined && states === undefined)
+      const isForAllGroups =
+        values.for_all_groups ?? (!all && !searchesContent(request) && states === undefined)
       return {
         ...request,
         isForAllGroups,
@@ -86,3 +88,13 @@ export const cancelJobs = defineOperation({
   example: { params: { topic: 'orders' }, body: { group: 'workers', key: 'tenant-7' } },
   errors: [...jobOperation.errors, 'JOB_LIMIT'],
 })
+
+function withoutFailed(input: unknown): unknown {
+  const { states } = Object(input) as { readonly states?: unknown }
+  if (Array.isArray(states) && states.includes('failed'))
+    throw invalidField(
+      'states',
+      'cannot include "failed", because a failed job has finished; discard such jobs with discard-jobs or discardJobs()',
+    )
+  return input
+}

@@ -24,6 +24,8 @@ import { deleteTopic } from './delete-topic.js'
 import { deregisterConsumer } from './deregister-consumer.js'
 import { deregisterProducer } from './deregister-producer.js'
 import { discard } from './discard.js'
+import { discardJob } from './discard-job.js'
+import { discardJobs } from './discard-jobs.js'
 import { extend } from './extend.js'
 import { freeTransactionalId } from './free-transactional-id.js'
 import { getBackupBatches } from './get-backup-batches.js'
@@ -156,11 +158,13 @@ export const API = {
   countJobs,
   cancelJob,
   retryJob,
+  discardJob,
   getDelayedMessage,
   rescheduleJob,
   promoteJob,
   cancelJobs,
   retryJobs,
+  discardJobs,
   redrive,
   discard,
   listBrokers,

@@ -3,9 +3,17 @@ import { optional, withDefault } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import { BareSuccess, List } from '../definition/response.js'
-import { choice, integer, nonEmptyString } from '../definition/value-types.js'
+import { choice, integer } from '../definition/value-types.js'
 import { invalidField } from '../request-fields.js'
-import { Job, JOB_KEY, type JobGroup, jobGroupField, jobOperation } from './shared/job.js'
+import {
+  Job,
+  JOB_DEDUP_KEY,
+  JOB_KEY,
+  JOB_TEXT,
+  type JobGroup,
+  jobGroupField,
+  jobOperation,
+} from './shared/job.js'
 import { checkCursor, LIST_CURSOR, type JobCursor } from './shared/job-cursor.js'
 import { FILTER_TEXT } from './shared/message-filter.js'
 import { NextPage } from './shared/scheduled.js'
@@ -43,13 +51,13 @@ export const listJobs = defineOperation({
           FILTER_TEXT,
           'A filter on headers and the key as JSON, such as `{"headers":{"name":"welcome"}}`.',
         ),
-        dedup_key: optional(nonEmptyString(200), 'Returns only the jobs with this dedup key.'),
+        dedup_key: optional(JOB_DEDUP_KEY, 'Returns only the jobs with this dedup key.'),
         text: optional(
-          nonEmptyString(1000),
+          JOB_TEXT,
           'Returns only the jobs whose message value contains this string, with or without JSON escapes. It is case-sensitive.',
         ),
         search: optional(
-          nonEmptyString(1000),
+          JOB_TEXT,
           'Like `text`, but also returns the jobs whose `name`, `dedup_key`, `error` or `last_error` contains this string. It covers the first 200 characters of an error, and needs feature level 9.',
         ),
         order: withDefault(

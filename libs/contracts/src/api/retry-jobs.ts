@@ -25,7 +25,7 @@ export const retryJobs = defineOperation({
   retry: 'none',
   summary: 'Retry many jobs',
   description:
-    'Retries all retrying and failed jobs of a group, or those with a key or headers, with the effect and the scopes of retrying each one. Each request does a limited part of the work, so repeat it until the response has no `next`. After an error, send the same request again. That retries no job twice, unless the request selects only by `key`.',
+    'Retries all retrying and failed jobs of a group, or those that match a search, with the effect and the scopes of retrying each one. Each request does a limited part of the work, so repeat it until the response has no `next`. After an error, send the same request again. That retries no job twice, unless the request selects only by `key`.',
   request: validated(
     {
       params: topicParams,

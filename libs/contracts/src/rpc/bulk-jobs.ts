@@ -5,8 +5,15 @@ import { cancelledJobs } from './jobs.js'
 const SELECTION = {
   key: json.optional(json.string),
   filter: json.optional(json.string),
+  /** Like the next two fields, it needs feature level 9. */
+  dedupKey: json.optional(json.string),
+  text: json.optional(json.string),
+  search: json.optional(json.string),
   isDryRun: json.boolean,
 }
+
+/** The due time and the sequence of each job. */
+const delayedKeys = json.array(json.pair(json.number, json.number))
 
 const cancelRangeRequest = json.object({
   ...SELECTION,
@@ -15,6 +22,8 @@ const cancelRangeRequest = json.object({
   from: json.natural,
   to: json.natural,
   delayedBefore: json.optional(json.natural),
+  /** Examines only these offsets, which ascend. It needs the feature `cancelSearch`. */
+  offsets: json.optional(json.array(json.natural)),
 })
 export type CancelRangeRequest = json.Of<typeof cancelRangeRequest>
 
@@ -49,6 +58,10 @@ const cancelSelectedCall = json.object({
   lineages: json.optional(lineages),
   /** Cancels those messages for these consumers alone, instead of skipping them. */
   consumerIds: json.optional(consumerIds),
+  /** Cancels at most this many, and returns their `keys`. Like the next field, it needs the feature `cancelSearch`. */
+  countMax: json.optional(json.positive),
+  /** Examines only these jobs, and does not advance. */
+  keys: json.optional(delayedKeys),
 })
 export type CancelSelectedCall = json.Of<typeof cancelSelectedCall>
 
@@ -58,6 +71,7 @@ const cancelledSelection = json.object({
   /** The indexes of the `others` that match a selected message. */
   sharing: json.array(json.natural),
   checkedTo: json.natural,
+  keys: json.optional(delayedKeys),
   /** Without it, every message that the call did not find is in the topic. */
   next: json.optional(json.pair(json.number, json.number)),
 })

@@ -7,7 +7,15 @@ import type {
 } from '@sluice/contracts'
 import { hasFeature, requireFeature } from '@sluice/domain'
 import { cancelDelayedJobs } from './bulk-delayed.js'
-import { bulkPage, type BulkParts, type BulkRun, commandEach, openWalk } from './bulk-page.js'
+import {
+  bulkPage,
+  type BulkParts,
+  type BulkRun,
+  commandEach,
+  openWalk,
+  PAGE_JOBS_MAX,
+  searchOf,
+} from './bulk-page.js'
 import type { CheckScope } from './job-commands.js'
 import { checkJobFilter } from './job-filter.js'
 
@@ -22,12 +30,15 @@ export async function cancelJobs(
   const request = await supportedPart(parts, asked)
   const owners = await parts.jobDirectory.owners(request)
   checkJobFilter(parts.metadata.state, request, { includesFailed: false })
+  checkSupported(parts, request)
   const walk = await openWalk(parts, request)
   requireFeature(parts.metadata.state.settings.featureLevel, 'bulkCancel', 'Cancelling the jobs of a key')
   const run = { parts, request, owners, walk, checkScope }
   const counts = { ...(await cancelDelayedJobs(run)), cancelling: 0 }
   while (walk.range !== undefined && (await walk.pace())) {
-    const { cancelled, cancelling, next } = await (owners.length > 1 ? cancelEach(run) : cancelSlice(run))
+    const step = await cancelNext(run)
+    if (step === undefined) break
+    const { cancelled, cancelling, next = walk.page?.to } = step
     counts.cancelled += cancelled
     counts.cancelling += cancelling
     walk.advance(next)
@@ -46,18 +57,54 @@ async function supportedPart(
   return isSupported() ? request : released
 }
 
+/** @throws BrokerError UNSUPPORTED_VERSION if a broker could ignore an option, and cancel other jobs */
+function checkSupported({ metadata }: BulkParts, { dedupKey, text, limit }: CancelJobsRequest): void {
+  const { featureLevel } = metadata.state.settings
+  for (const [field, value] of Object.entries({ dedup_key: dedupKey, text, limit }))
+    if (value !== undefined)
+      requireFeature(featureLevel, 'cancelSearch', `A cancellation with "${field}"`, { field })
+}
+
+/**
+ * Under a limit, a request cancels only the jobs that its cursor names, so that sending it again cancels no others.
+ * @returns `undefined` once it has named the next ones
+ */
+async function cancelNext(run: Run): Promise<CancelledJobs | undefined> {
+  const { request, owners, walk } = run
+  if (walk.left === undefined || walk.page !== undefined)
+    return owners.length > 1 ? cancelEach(run) : cancelSlice(run)
+  const page = await bulkPage(run, { states: statesOf(run), limit: Math.min(walk.left, PAGE_JOBS_MAX) })
+  const jobs = walk.take(page.jobs)
+  if (request.isDryRun || jobs.length === 0) {
+    const cancelling = jobs.filter(isRunning).length
+    return { cancelled: jobs.length - cancelling, cancelling, next: page.next }
+  }
+  walk.advance(jobs[0]!.offset)
+  walk.describe(jobs, { to: page.next, attemptAt: 0 })
+  return undefined
+}
+
 async function cancelSlice(run: Run): Promise<CancelledJobs> {
   const { parts, request, owners, walk } = run
   const { partitions, jobDirectory } = parts
-  const { key, filter, isDryRun } = request
-  const { from, to, delayedBefore } = walk.range!
+  const { key, isDryRun } = request
+  const { from, delayedBefore } = walk.range!
+  const { to } = walk.page ?? walk.range!
   const { groupId } = walk.partition
   const { consumer } = owners[0]!
   const start = { consumerId: consumer.id, from }
   const slice = await (walk.isBounded
     ? partitions.cancelJobRange(
         groupId,
-        { ...start, to, delayedBefore, key, filter, states: statesOf(run), isDryRun },
+        {
+          ...start,
+          ...searchOf(request),
+          to,
+          offsets: walk.page?.offsets,
+          delayedBefore,
+          states: statesOf(run),
+          isDryRun,
+        },
         parts,
       )
     : partitions.cancelKeyJobs(groupId, { ...start, key: key! }, parts))
@@ -83,13 +130,15 @@ async function repeatInSuccessors(
 async function cancelEach(run: Run): Promise<CancelledJobs> {
   const { jobs, next } = await bulkPage(run, { states: [...statesOf(run), 'cancelled'] })
   const views = run.request.isDryRun
-    ? jobs.map(({ state }) => ({
-        state: state === 'active' || state === 'cancelling' ? 'cancelling' : 'cancelled',
-      }))
+    ? jobs.map((job) => ({ state: isRunning(job) ? 'cancelling' : 'cancelled' }))
     : await commandEach(run, jobs, (job) => run.parts.commands.cancel(job, run.checkScope))
   const countOf = (state: JobReport['state']): number =>
     views.filter((view, i) => view.state === state && jobs[i]!.state !== 'cancelled').length
   return { cancelled: countOf('cancelled'), cancelling: countOf('cancelling'), next }
+}
+
+function isRunning({ state }: JobReport): boolean {
+  return state === 'active' || state === 'cancelling'
 }
 
 /** A job that was selected as delayed is cancelled in whatever state it has reached. */

@@ -1,7 +1,7 @@
 import type { CancelJobsRequest, ResponseOf } from '@sluice/contracts'
 import type { BrokerError } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
-import type { BulkRun } from './bulk-page.js'
+import { type BulkRun, searchOf } from './bulk-page.js'
 import { cancelDelayedOfKey } from './compat/delayed-of-key.js'
 import { denialOf } from './job-commands.js'
 import {
@@ -15,6 +15,9 @@ import {
 
 type Run = BulkRun<CancelJobsRequest>
 type Counts = Pick<ResponseOf<'cancelJobs'>, 'cancelled' | 'skipped' | 'other_groups' | 'shared_with'>
+
+/** The delayed jobs that one cursor names. */
+const NAMED_MAX = 500
 
 /** Cancels the next selected delayed jobs. That needs the scope `publish` only if it removes one. */
 export async function cancelDelayedJobs(run: Run): Promise<Counts> {
@@ -33,15 +36,13 @@ async function cancelSelected(
   denial: BrokerError | undefined,
 ): Promise<Counts> {
   const { parts, request, owners, walk } = run
-  const { key, filter, isDryRun, isForAllGroups, isForOwnGroup = false } = request
+  const { isDryRun, isForAllGroups, isForOwnGroup = false } = request
   const readers = await readersOf(run, denial === undefined)
   const { places, ...audience } = audienceOf(owners, readers)
   const rejection = isForOwnGroup ? undefined : denial
   const call = {
     ...audience,
-    key,
-    filter,
-    isDryRun: isDryRun || rejection !== undefined,
+    ...searchOf(request),
     isForAllGroups,
     owners: owners.map(({ consumer }) => consumer.leases!.filter ?? null),
     consumerIds: isForOwnGroup ? owners.map(({ consumer }) => consumer.id) : undefined,
@@ -49,13 +50,28 @@ async function cancelSelected(
   const sharing = new Set<number>()
   let [cancelled, skipped] = [0, 0]
   while (walk.delayed !== undefined && (await walk.pace())) {
-    const page = await parts.partitions.cancelSelected(log.groupId, { ...call, ...walk.delayed }, parts)
+    const { keys, ...position } = walk.delayed
+    // Under a limit, a request cancels only the jobs that its cursor names, so that sending it again cancels no others.
+    const isNaming = walk.left !== undefined && keys === undefined && !isDryRun
+    const countMax =
+      keys === undefined && walk.left !== undefined
+        ? Math.min(walk.left, isNaming ? NAMED_MAX : Infinity)
+        : undefined
+    const isCounting = isDryRun || isNaming || rejection !== undefined
+    const step = { ...call, ...position, keys, countMax, isDryRun: isCounting }
+    const page = await parts.partitions.cancelSelected(log.groupId, step, parts)
     if (rejection !== undefined && page.cancelled > 0) throw rejection
+    const taken = walk.take(page.keys ?? [])
+    if (isNaming && taken.length > 0) {
+      // The position stays, so that a job is found again if it moves or becomes due before the next request.
+      walk.delayed = { ...position, keys: taken }
+      break
+    }
     cancelled += page.cancelled
-    skipped += page.skipped
+    if (keys === undefined) skipped += page.skipped
     for (const index of page.sharing) sharing.add(index)
     if (page.next === undefined) await walk.endDelayed()
-    else walk.delayed = { ...walk.delayed, from: page.next, checkedTo: page.checkedTo }
+    else walk.delayed = { ...position, from: page.next, checkedTo: page.checkedTo }
   }
   const names = readers.flatMap(({ group }, i) => (sharing.has(places[i]!) ? (group ?? []) : [])).sort()
   if (skipped > 0) return { cancelled, skipped, shared_with: names }

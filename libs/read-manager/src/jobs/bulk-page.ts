@@ -1,5 +1,6 @@
 import type { PartitionClient } from '@sluice/broker-client'
 import type { BulkJobsRequest, JobIdRequest, JobPage, JobReport, ScanJobsRequest } from '@sluice/contracts'
+import type { JobSearch } from '@sluice/domain'
 import { BulkWalk, type BulkWalkParts } from './bulk-walk.js'
 import { isUnbounded, UnboundedWalk } from './compat/unbounded-walk.js'
 import type { FailedJobs } from './failed-jobs.js'
@@ -11,7 +12,7 @@ import { scanJobs } from './partition-scan.js'
 
 export interface BulkParts extends BulkWalkParts {
   readonly jobDirectory: JobDirectory
-  readonly commands: Pick<JobCommands, 'cancel' | 'retry'>
+  readonly commands: Pick<JobCommands, 'cancel' | 'retry' | 'discard'>
   readonly failedJobs: FailedJobs
   readonly partitions: PartitionClient
 }
@@ -27,6 +28,7 @@ export interface BulkRun<Request extends BulkJobsRequest = BulkJobsRequest> {
 
 /** Their commands run concurrently, so that they share log entries. */
 export const JOBS_AT_ONCE = 128
+export const PAGE_JOBS_MAX = 1000
 
 /** @throws BrokerError INVALID_REQUEST, UNSUPPORTED_VERSION */
 export async function openWalk(parts: BulkParts, request: BulkJobsRequest): Promise<BulkWalk> {
@@ -37,19 +39,31 @@ export async function openWalk(parts: BulkParts, request: BulkJobsRequest): Prom
   return walk
 }
 
-/** Lists the next selected jobs of the walk's range, before the offset `to`. */
+/** Lists the next selected jobs of the walk's page or range, before the offset `to`. */
 export async function bulkPage(
-  { parts, request: { key, filter }, owners, walk }: BulkRun,
+  { parts, request, owners, walk }: BulkRun,
   selection: Pick<ScanJobsRequest, 'states' | 'includesDeleted'> & { readonly limit?: number },
-  to = walk.range!.to,
+  to = (walk.page ?? walk.range!).to,
 ): Promise<{ readonly jobs: JobPage['jobs']; readonly next: number }> {
   const { from, delayedBefore } = walk.range!
   const { groupId } = walk.partition
-  const query = { limit: JOBS_AT_ONCE, isBrief: true, ...selection, key, filter, from, delayedBefore }
+  const query = {
+    limit: JOBS_AT_ONCE,
+    isBrief: true,
+    ...selection,
+    ...searchOf(request),
+    offsets: walk.page?.offsets,
+    from,
+    delayedBefore,
+  }
   const { jobs, next = to } = await (owners.length === 1
     ? scanJobs(parts, groupId, { ...query, consumerId: owners[0]!.consumer.id })
     : inheritedPage(parts, groupId, owners, query))
   return { jobs: jobs.filter(({ offset }) => offset < to), next: Math.min(next, to) }
+}
+
+export function searchOf({ key, filter, dedupKey, text, search }: JobSearch): JobSearch {
+  return { key, filter, dedupKey, text, search }
 }
 
 /** Runs a command for each job of a page. */

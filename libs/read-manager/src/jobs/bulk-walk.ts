@@ -5,6 +5,7 @@ import {
   formatBulkCursor,
   type JobCursor,
   type JobRange,
+  type JobReport,
 } from '@sluice/contracts'
 import { BrokerError, requireFeature } from '@sluice/domain'
 import { type Clock, hashValue, Task, type WorkKind } from '@sluice/foundation'
@@ -33,6 +34,8 @@ export class BulkWalk {
   readonly isBounded: boolean = true
   delayed: BulkCursor['delayed']
   page: BulkCursor['page']
+  /** How many more jobs the operation may select, if it has a limit. A job counts once a cursor names it. */
+  left: number | undefined
   protected ranges: JobRange[] = []
   protected readonly request: BulkJobsRequest
   protected readonly partitions: ReadonlyMap<number, PartitionInfo>
@@ -47,6 +50,7 @@ export class BulkWalk {
     const { state } = parts.metadata
     this.#parts = parts
     this.request = request
+    this.left = request.limit
     this.partitions = new Map(partitions.map((partition) => [partition.number, partition]))
     // Offsets can belong to other jobs after a restore or a forced recovery, and in a recreated topic.
     this.#selection =
@@ -73,16 +77,31 @@ export class BulkWalk {
 
   /** The response's cursor, unless the operation has ended. */
   get rest(): { readonly next?: string } {
-    return this.delayed === undefined && this.range === undefined ? {} : { next: this.cursor() }
+    const isDone = this.#hasReachedLimit || (this.delayed === undefined && this.range === undefined)
+    return isDone ? {} : { next: this.cursor() }
   }
 
   /** Waits until the next step may start. Returns false if the request must end, but always allows one step. */
   async pace(): Promise<boolean> {
     const { clock } = this.#parts
+    if (this.#hasReachedLimit) return false
     this.#task ??= new Task(BULK_OPERATION, { owner: this.request.topic, clock })
     if (this.#stepCount++ === 0) return true
     await this.#task.pause()
     return this.#stepCount <= REQUEST.stepsMax && clock.monotonic() < this.#deadline
+  }
+
+  /** Returns the first jobs that the limit allows, and charges it for them. */
+  take<Job>(jobs: readonly Job[], isCharged: (job: Job) => boolean = () => true): readonly Job[] {
+    if (this.left === undefined) return jobs
+    let count = 0
+    for (; count < jobs.length && this.left > 0; count++) if (isCharged(jobs[count]!)) this.left--
+    return jobs.slice(0, count)
+  }
+
+  /** Sets the page that the next request changes. Under a limit, that is only the given jobs, whatever others match by then. */
+  describe(jobs: readonly JobReport[], page: NonNullable<BulkCursor['page']>): void {
+    this.page = this.left === undefined ? page : { ...page, offsets: jobs.map(({ offset }) => offset) }
   }
 
   /** Moves to an offset of the current range, or else to the next range. */
@@ -105,8 +124,12 @@ export class BulkWalk {
   }
 
   protected cursor(): string {
-    const { delayed, page, ranges } = this
-    return formatBulkCursor({ kind: 'bulk', selection: this.#selection, delayed, page, ranges })
+    const { delayed, page, left, ranges } = this
+    return formatBulkCursor({ kind: 'bulk', selection: this.#selection, delayed, page, left, ranges })
+  }
+
+  get #hasReachedLimit(): boolean {
+    return this.left === 0 && this.page === undefined && this.delayed?.keys === undefined
   }
 
   get #selectsStored(): boolean {
@@ -127,6 +150,8 @@ export class BulkWalk {
   #resume(after: BulkCursor | JobCursor): void {
     if (after.kind !== 'bulk' || after.selection !== this.#selection) throw foreignCursor()
     if (after.delayed !== undefined && !this.request.states.includes('delayed')) throw foreignCursor()
+    if (!fitsLimit(after, this.request.limit)) throw foreignCursor()
+    this.left = after.left
     this.delayed = after.delayed
     // A closing partition may have been removed since.
     this.ranges = after.ranges.filter(({ partition }) => this.partitions.has(partition))
@@ -143,6 +168,11 @@ export class BulkWalk {
       ranges.push(...(await Promise.all(left.splice(0, ENDS_AT_ONCE).map(rangeOf))))
     return ranges.filter(({ to }) => to > 0)
   }
+}
+
+function fitsLimit({ left, page }: BulkCursor, limit: number | undefined): boolean {
+  if (limit === undefined || left === undefined) return limit === left
+  return left <= limit && (page === undefined || page.offsets !== undefined)
 }
 
 export function foreignCursor(): BrokerError {

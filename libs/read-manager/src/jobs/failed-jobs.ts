@@ -5,15 +5,16 @@ import {
   parseJobId,
   type JobGroup,
   type ResolvedFailure,
+  type ResolveFailuresRequest,
 } from '@sluice/contracts'
-import { afterChange, BrokerError, hasFeature } from '@sluice/domain'
+import { afterChange, BrokerError, type FilterJson, FilterMatcher, hasFeature } from '@sluice/domain'
 import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
 import { DeadLetterLog } from '../redrive/dead-letter-log.js'
 import type { RedriveParts } from '../redrive/redrive-parts.js'
 import { CallBatches, RESPONSE_STEPS } from './call-batches.js'
 import { findEachLetter } from './compat/each-letter.js'
 import type { JobDirectory, StoredJob } from './job-directory.js'
-import { findOwners } from './job-owners.js'
+import { findOwners, type JobOwner } from './job-owners.js'
 import { missingMessageText } from './missing-message.js'
 
 export interface FailedJobParts extends RedriveParts {
@@ -28,8 +29,8 @@ type CheckScope = (verb: 'consume' | 'admin', topic: string) => void
 /** The group that runs a job again, and the one that has its failure, which can be a predecessor. */
 export type RetryGroups = Readonly<Record<'consumer' | 'failedIn', ConsumerInfo>>
 
-/** What a bulk retry knows about a job. */
-export interface RetryScope {
+/** What a bulk retry or discard knows about a job. */
+export interface FailureScope {
   /** See RETRY_TALLY. */
   readonly tallyId?: number | undefined
   /** A failure with a later attempt has followed a retry since the job was listed. */
@@ -40,6 +41,7 @@ interface Failure extends StoredJob {
   readonly consumerId: number
 }
 
+type Resolution = Failure & FailureScope & Pick<Letter, 'attemptAt'> & Pick<ResolveFailuresRequest, 'action'>
 type Letter = FoundLetter & { readonly partition: PartitionInfo }
 
 /** How long an unavailable dead-letter topic delays a status. */
@@ -47,7 +49,7 @@ const STACK_MS = 2000
 /** An error and its stack take several kilobytes. */
 const AT_ONCE = { retried: 500, described: 100 } as const
 
-/** Finds and retries failed jobs through their dead letters. Concurrent calls share each step. */
+/** Finds, retries and discards failed jobs through their dead letters. Concurrent calls share each step. */
 export class FailedJobs {
   readonly #parts: FailedJobParts
   readonly #descriptions = new CallBatches<Failure, Letter | undefined>(
@@ -61,13 +63,13 @@ export class FailedJobs {
     AT_ONCE.retried,
     (failures) => lettersOf(this.#parts, failures, { includesErrors: false }),
   )
-  readonly #redrives = new CallBatches<Failure & RetryScope & Pick<Letter, 'attemptAt'>, ResolvedFailure>(
+  readonly #resolutions = new CallBatches<Resolution, ResolvedFailure>(
     'job retry',
     AT_ONCE.retried,
     (failures) => {
-      const [{ partition, consumerId, tallyId }] = failures
+      const [{ partition, consumerId, action, tallyId }] = failures
       const letters = failures.map(({ position: { offset }, attemptAt }) => ({ offset, attemptAt }))
-      const request = { consumerId, action: 'redrive', letters, tallyId } as const
+      const request = { consumerId, action, letters, tallyId }
       return this.#parts.leaseClient.resolveFailures(partition.groupId, request, this.#parts)
     },
   )
@@ -79,6 +81,19 @@ export class FailedJobs {
     )
     return []
   })
+  readonly #discards = new CallBatches<Letter, undefined>('job discard', AT_ONCE.retried, async (letters) => {
+    await DeadLetterLog.removeAll(
+      this.#parts,
+      letters[0].partition,
+      letters.map(({ offset }) => offset),
+    )
+    return []
+  })
+  readonly #matches = new CallBatches<Letter & { readonly filter: FilterJson }, boolean>(
+    'job discard',
+    AT_ONCE.retried,
+    (letters) => matchEach(this.#parts, letters),
+  )
 
   constructor(parts: FailedJobParts) {
     this.#parts = parts
@@ -127,15 +142,20 @@ export class FailedJobs {
     { consumer, failedIn }: RetryGroups,
     job: StoredJob,
     checkScope: CheckScope,
-    { tallyId, attemptAtMax = Infinity }: RetryScope,
+    { tallyId, attemptAtMax = Infinity }: FailureScope,
   ): Promise<boolean> {
     const failure = { ...job, consumerId: failedIn.id }
     const letter = await this.#searches.call(keyOf(failure), failure)
     if (letter === undefined || letter.attemptAt > attemptAtMax) return false
     const { partition, attemptAt } = letter
     checkScope('admin', partition.topic)
-    const redrive = { ...job, consumerId: consumer.id, attemptAt, tallyId }
-    const outcome = await this.#redrives.call(`${keyOf(redrive)}/${tallyId ?? ''}`, redrive)
+    const outcome = await this.#resolve({
+      ...job,
+      consumerId: consumer.id,
+      action: 'redrive',
+      attemptAt,
+      tallyId,
+    })
     if (outcome === 'deleted')
       throw new BrokerError(
         'OFFSET_OUT_OF_RANGE',
@@ -151,10 +171,77 @@ export class FailedJobs {
     await afterChange(this.#removals.call(String(partition.groupId), letter))
     return outcome === 'done'
   }
+
+  /**
+   * Unblocks a failed job's key or partition, removes its dead letter, and then ends its failure. In another order, the dead
+   * letter would restore the failure. Returns false if the job is no longer failed.
+   * @throws BrokerError FORBIDDEN, GROUP_MISMATCH
+   */
+  async discard(
+    { consumer, failedIn, predecessors }: RetryGroups & Pick<JobOwner, 'predecessors'>,
+    job: StoredJob,
+    checkScope: CheckScope,
+    { tallyId, attemptAtMax = Infinity }: FailureScope,
+  ): Promise<boolean> {
+    const failure = { ...job, consumerId: failedIn.id }
+    const letter = await this.#searches.call(keyOf(failure), failure)
+    if (letter === undefined || letter.attemptAt > attemptAtMax) return false
+    const { partition, attemptAt } = letter
+    checkScope('admin', partition.topic)
+    await this.#checkOwner(consumer, letter)
+    if ((await this.#resolve({ ...failure, action: 'unblock', attemptAt })) !== 'done') return false
+    await afterChange(this.#discards.call(String(partition.groupId), letter))
+    const outcome = await afterChange(this.#resolve({ ...failure, action: 'drop', attemptAt, tallyId }))
+    // The job would inherit the failure of a predecessor, which a search for the removed dead letter ends.
+    for (const { id } of predecessors) {
+      const inherited = { ...job, consumerId: id }
+      await afterChange(this.#searches.call(keyOf(inherited), inherited))
+    }
+    return outcome === 'done'
+  }
+
+  /** After a split, every successor has the failures whose messages were deleted. Only the dead letter shows whose job it is. */
+  async #checkOwner(
+    { id, groupName, leases, predecessors = [] }: ConsumerInfo,
+    letter: Letter,
+  ): Promise<void> {
+    const { filter } = leases!
+    if (filter === undefined || predecessors.length === 0) return
+    if (await this.#matches.call(`${letter.partition.groupId}/${id}`, { ...letter, filter })) return
+    throw new BrokerError(
+      'GROUP_MISMATCH',
+      `The job's dead letter in ${letter.partition.topic} does not match the filter of group ${groupName!}. Discard the job in the group whose filter matches it.`,
+      { field: 'job_id', outcome: 'no' },
+    )
+  }
+
+  #resolve(resolution: Resolution): Promise<ResolvedFailure> {
+    const { action, tallyId = '' } = resolution
+    return this.#resolutions.call(`${keyOf(resolution)}/${action}/${tallyId}`, resolution)
+  }
 }
 
 function keyOf({ partition, consumerId }: Failure): string {
   return `${partition.groupId}/${consumerId}`
+}
+
+/** Compares the dead letters of one partition with one filter. A dead letter that is gone matches. */
+async function matchEach(
+  parts: FailedJobParts,
+  letters: readonly (Letter & { readonly filter: FilterJson })[],
+): Promise<readonly boolean[]> {
+  const { partition, filter } = letters[0]!
+  const log = await DeadLetterLog.open(parts, partition)
+  const matcher = new FilterMatcher(filter)
+  const rejected = new Set<number>()
+  let readTo = log.from
+  for (const { offset } of letters.toSorted((a, b) => a.offset - b.offset)) {
+    if (offset < readTo) continue
+    const page = await log.read(offset, letters.length)
+    for (const { record } of page.letters) if (!matcher.matchesRecord(record)) rejected.add(record.offset)
+    readTo = page.next
+  }
+  return letters.map(({ offset }) => !rejected.has(offset))
 }
 
 /** @param failures one consumer's, in one partition */

@@ -18,7 +18,7 @@ import {
   delayedMessage,
   withReceiptOf,
 } from './delayed-jobs.js'
-import type { FailedJobParts, FailedJobs, RetryGroups, RetryScope } from './failed-jobs.js'
+import type { FailedJobParts, FailedJobs, FailureScope, RetryGroups } from './failed-jobs.js'
 import { inheritedStatus } from './inherited-status.js'
 import { findDeadLetters } from './job-dead-letters.js'
 import type { LocatedJob, StoredJob } from './job-directory.js'
@@ -54,7 +54,14 @@ export function denialOf(check: () => void): BrokerError | undefined {
   }
 }
 
-/** Cancels and retries jobs. A command needs the scopes of any other route that has the same effect. */
+/** Checks the scopes of a redrive, which retrying or discarding a failed job needs. @throws BrokerError FORBIDDEN */
+export function checkFailureScopes(owners: readonly JobOwner[], checkScope: CheckScope): void {
+  for (const { consumer, isReplaced } of owners)
+    if (!isReplaced) checkScope('admin', consumer.leases!.deadLetterTopic)
+  checkScope('publish', owners[0]!.consumer.topic)
+}
+
+/** Cancels, retries and discards jobs. A command needs the scopes of any other route that has the same effect. */
 export class JobCommands {
   readonly #parts: JobCommandsParts
   /** Finding the readers asks every group coordinator, so concurrent cancellations of one group share it. */
@@ -164,7 +171,7 @@ export class JobCommands {
   async retry(
     request: JobIdRequest,
     checkScope: CheckScope,
-    scope: RetryScope = {},
+    scope: FailureScope = {},
   ): Promise<{ readonly retried: boolean; readonly job: JobView }> {
     const owners = await this.#parts.jobDirectory.owners(request)
     const job = applyCancellations(owners, await this.#locate(owners, request))
@@ -202,6 +209,40 @@ export class JobCommands {
     return { retried: outcome.isRetried, job: storedJobView(request, job.partition, report) }
   }
 
+  /** @throws BrokerError OVERLOADED if the job's dead letter is late, GROUP_MISMATCH if it is another group's */
+  async discard(
+    request: JobIdRequest,
+    checkScope: CheckScope,
+    scope: FailureScope = {},
+  ): Promise<{ readonly discarded: boolean; readonly job: JobView }> {
+    const { jobDirectory, metadata, failedJobs } = this.#parts
+    const owners = await jobDirectory.owners(request)
+    checkFailureScopes(owners, checkScope)
+    requireFeature(metadata.state.settings.featureLevel, 'storedFailures', 'Discarding a job')
+    const job = applyCancellations(owners, await this.#locate(owners, request))
+    if (job.kind !== 'stored') return { discarded: false, job: unstoredJobView(request, job) }
+    const owner = await this.#ownerOf(owners, job)
+    const statusOf = async (): ReturnType<typeof inheritedStatus> =>
+      this.#orInherited(await this.#statusIn(owner.consumer, job), owner, job)
+    const { report, predecessor } = await statusOf()
+    if (report.state !== 'failed')
+      return { discarded: false, job: storedJobView(request, job.partition, report) }
+    if (report.isUnmoved === true)
+      throw new BrokerError(
+        'OVERLOADED',
+        `The job's dead letter has not reached ${owner.consumer.leases!.deadLetterTopic} yet. Discard the job later.`,
+        { outcome: 'no' },
+      )
+    const groups = { ...owner, failedIn: predecessor ?? owner.consumer }
+    const isDiscarded = await failedJobs.discard(groups, job, checkScope, scope)
+    const { report: after } = await afterChange(statusOf())
+    // If the dead letter was already gone, the search for it has ended the failure.
+    return {
+      discarded: isDiscarded || after.state === 'unknown',
+      job: storedJobView(request, job.partition, after),
+    }
+  }
+
   #ownerOf(owners: readonly JobOwner[], job: StoredJob): Promise<JobOwner> {
     return ownerAmong(this.#parts, owners, job.partition.groupId, (consumer) => this.#statusIn(consumer, job))
   }
@@ -226,7 +267,7 @@ export class JobCommands {
     groups: RetryGroups,
     job: StoredJob,
     checkScope: CheckScope,
-    scope: RetryScope,
+    scope: FailureScope,
   ): Promise<RetriedJob> {
     const { consumer } = groups
     const { failedJobs } = this.#parts

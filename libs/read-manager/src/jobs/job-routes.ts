@@ -9,6 +9,7 @@ import { MessageJson } from '../consume/message-json.js'
 import type { ConsumerDirectory } from '../consumer-directory.js'
 import { callerOf } from '../http-request.js'
 import { cancelJobs } from './bulk-cancellation.js'
+import { discardJobs } from './bulk-discard.js'
 import { retryJobs } from './bulk-retry.js'
 import { promoteJob, readDelayedMessage, rescheduleJob } from './delayed-commands.js'
 import { withDelayedKey } from './delayed-jobs.js'
@@ -47,6 +48,7 @@ export function addJobRoutes(app: FastifyInstance, { cluster, ...shared }: JobRo
   serve(app, API.countJobs, (request, _http, reply) => countJobs(partsFor(reply), request))
   serve(app, API.cancelJobs, (request, http) => cancelJobs(bulkParts, request, scopeCheckOf(http)))
   serve(app, API.retryJobs, (request, http) => retryJobs(bulkParts, request, scopeCheckOf(http)))
+  serve(app, API.discardJobs, (request, http) => discardJobs(bulkParts, request, scopeCheckOf(http)))
   serve(app, API.getJob, async (request, http, reply) => {
     const job = await withDelayedKey(parts, await statuses.status(request, callerOf(reply)))
     const detailed = await failedJobs.withDeadLetter(request, job, scopeCheckOf(http))
@@ -76,6 +78,7 @@ export function addJobRoutes(app: FastifyInstance, { cluster, ...shared }: JobRo
     return { job: await rescheduleJob(parts, request, callerOf(reply)) }
   })
   serve(app, API.retryJob, (request, http) => commands.retry(request, scopeCheckOf(http)))
+  serve(app, API.discardJob, (request, http) => commands.discard(request, scopeCheckOf(http)))
 }
 
 function scopeCheckOf(http: FastifyRequest): CheckScope {

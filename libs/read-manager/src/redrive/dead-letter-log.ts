@@ -166,6 +166,17 @@ export class DeadLetterLog {
     this.#erased = erased
   }
 
+  /** Like `remove`, but ignores the dead letters that are already gone. */
+  static async removeAll(
+    parts: RedriveParts,
+    partition: PartitionInfo,
+    offsets: readonly number[],
+  ): Promise<void> {
+    const current = parts.metadata.state.partitionByGroup(partition.groupId) ?? partition
+    const log = await DeadLetterLog.open(parts, current)
+    await log.remove(offsets.filter((offset) => log.from <= offset && offset < log.to))
+  }
+
   /** Removes dead letters whose jobs have been reopened. If that fails, the jobs' leaders remove them later. */
   static async removeStale(
     parts: RedriveParts,
@@ -173,11 +184,7 @@ export class DeadLetterLog {
     offsets: readonly number[],
   ): Promise<void> {
     try {
-      const log = await DeadLetterLog.open(
-        parts,
-        parts.metadata.state.partitionByGroup(partition.groupId) ?? partition,
-      )
-      await log.remove(offsets.filter((offset) => log.from <= offset && offset < log.to))
+      await DeadLetterLog.removeAll(parts, partition, offsets)
     } catch (error) {
       if (!(error instanceof BrokerError)) throw error
     }

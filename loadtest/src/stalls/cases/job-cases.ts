@@ -105,6 +105,7 @@ const changes: readonly StallCase[] = [
   ]),
   http('cancelJob: active', active, byId, 'job.state=cancelling'),
   ...each({ retrying, failed, expired }, (name, data) => [http(`retryJob: ${name}`, data, byId, 'retried')]),
+  ...each({ failed, expired }, (name, data) => [http(`discardJob: ${name}`, data, byId, 'discarded')]),
   http(
     'rescheduleJob: delayed',
     movable,

@@ -23,6 +23,19 @@ const PUBLISH: Usage = {
   sets: ['messages', 'message', 'key', 'headers'],
   omits: ENCODINGS,
 }
+const BULK_FIELDS = [
+  'group',
+  'all',
+  'key',
+  'filter',
+  'dedup_key',
+  'text',
+  'search',
+  'states',
+  'limit',
+  'dry_run',
+  'after',
+]
 const NO_JOBS = 'It changes no job.'
 const KAFKA =
   'It concerns Kafka groups or open transactions, which have no jobs. The scenario `transactions` covers them.'
@@ -75,11 +88,13 @@ export const USAGES: Readonly<Partial<Record<OperationId, Usage | string>>> = {
   promoteJob: { sets: ['group'] },
   rescheduleJob: { sets: ['group', 'delay_ms', 'deliver_at'] },
   retryJob: { sets: ['group'] },
+  discardJob: { sets: ['group'] },
   cancelJobs: {
     options: ['cancelJobs'],
-    sets: ['group', 'all', 'key', 'filter', 'states', 'dry_run', 'for_all_groups', 'after'],
+    sets: [...BULK_FIELDS, 'for_all_groups'],
   },
-  retryJobs: { sets: ['group', 'all', 'key', 'filter', 'states', 'dry_run', 'after'] },
+  retryJobs: { sets: BULK_FIELDS },
+  discardJobs: { sets: BULK_FIELDS },
   redrive: { options: ['redrive'], sets: ['partition', 'offset'] },
   discard: { sets: ['partition', 'offset'] },
   changeSettings: {

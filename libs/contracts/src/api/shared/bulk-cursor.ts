@@ -12,10 +12,10 @@ export interface JobRange {
   readonly delayedBefore?: number | undefined
 }
 
-/** Lets a resent request count the jobs that its earlier attempts have retried. */
+/** Lets a resent request count the jobs that its earlier attempts have changed. */
 interface PageTally {
   readonly id: number
-  /** The number of the page's jobs that could be retried, the term of their leader and the time, when the page was described. */
+  /** The number of the page's jobs that could be changed, the term of their leader and the time, when the page was described. */
   readonly jobCount: number
   readonly term: number
   readonly at: number
@@ -28,16 +28,33 @@ export interface BulkCursor {
   readonly selection: number
   /** The position among the delayed jobs, the end of their log when the operation began, and how far it was searched for moves. */
   readonly delayed?:
-    | { readonly from: ScheduledKey; readonly sequenceEnd: number; readonly checkedTo: number }
+    | {
+        readonly from: ScheduledKey
+        readonly sequenceEnd: number
+        readonly checkedTo: number
+        /** Under a limit, the jobs that the next request cancels. */
+        readonly keys?: readonly ScheduledKey[] | undefined
+      }
     | undefined
-  /** The end of a retry's next page, and the latest attempt of its jobs before any of them was retried. */
+  /** The end of the page that the next request changes, and the latest attempt of its jobs before any of them was changed. */
   readonly page?:
-    | { readonly to: number; readonly attemptAt: number; readonly tally?: PageTally | undefined }
+    | {
+        readonly to: number
+        readonly attemptAt: number
+        readonly tally?: PageTally | undefined
+        /** Under a limit, the only jobs to change, in ascending order. */
+        readonly offsets?: readonly number[] | undefined
+      }
     | undefined
+  /** The remainder of the operation's limit, after the jobs that this cursor names. */
+  readonly left?: number | undefined
   readonly ranges: readonly JobRange[]
 }
 
 const LENGTH_MAX = 1024 * 1024
+/** The numbers with which a cursor names its jobs. */
+const NAMES_MAX = 1000
+const LIMIT_PREFIX = 'l'
 /** A tally has the form of two ranges of this partition, which no topic has. Version 0.7.0 therefore ignores it. */
 const NO_PARTITION = 0
 
@@ -51,7 +68,7 @@ export const BULK_CURSOR: ValueType<BulkCursor | JobCursor> = {
 }
 
 /** The selection comes last, so that a truncated cursor is rejected. */
-export function formatBulkCursor({ selection, delayed, page, ranges }: BulkCursor): string {
+export function formatBulkCursor({ selection, delayed, page, left, ranges }: BulkCursor): string {
   const { tally } = page ?? {}
   const parts = [
     delayed ? [...delayed.from, delayed.sequenceEnd, delayed.checkedTo] : [],
@@ -63,14 +80,18 @@ export function formatBulkCursor({ selection, delayed, page, ranges }: BulkCurso
           [NO_PARTITION, tally.at, 0, 0],
         ]
       : []),
-    [selection],
-  ]
-  return `b${parts.map((numbers) => numbers.join('-')).join('_')}`
+  ].map((numbers) => numbers.join('-'))
+  if (left !== undefined) {
+    const names = delayed?.keys?.flat() ?? page?.offsets?.map((offset, i, all) => offset - (all[i - 1] ?? 0))
+    parts.push(LIMIT_PREFIX + [left, ...(names ?? [])].join('-'))
+  }
+  return `b${[...parts, selection].join('_')}`
 }
 
 function parseBulkCursor(text: string): BulkCursor {
   const [delayed, page, ...ranges] = text.slice(1).split('_')
   const [selection] = numbersOf(ranges.pop() ?? '', 1)
+  const [left, ...names] = ranges.at(-1)?.startsWith(LIMIT_PREFIX) === true ? parseLimit(ranges.pop()!) : []
   const [dueAt, sequence, sequenceEnd, checkedTo] = delayed ? numbersOf(delayed, 4) : []
   const tally =
     ranges.at(-1)?.startsWith(`${NO_PARTITION}-`) === true ? parseTally(ranges.splice(-2)) : undefined
@@ -81,8 +102,12 @@ function parseBulkCursor(text: string): BulkCursor {
     delayed:
       sequenceEnd === undefined
         ? undefined
-        : { from: [dueAt!, sequence!], sequenceEnd, checkedTo: checkedTo! },
-    page: attemptAt === undefined ? undefined : { to: pageEnd!, attemptAt, tally },
+        : { from: [dueAt!, sequence!], sequenceEnd, checkedTo: checkedTo!, keys: keysOf(names) },
+    page:
+      attemptAt === undefined
+        ? undefined
+        : { to: pageEnd!, attemptAt, tally, offsets: left === undefined ? undefined : offsetsOf(names) },
+    left,
     ranges: ranges.map((range) => {
       const [partition, from, to, delayedBefore] = numbersOf(range, 4)
       return {
@@ -93,6 +118,22 @@ function parseBulkCursor(text: string): BulkCursor {
       }
     }),
   }
+}
+
+/** Returns the remainder of the limit, and then the numbers that name the next jobs. */
+function parseLimit(part: string): readonly number[] {
+  const text = part.slice(LIMIT_PREFIX.length)
+  return numbersOf(text, Math.min(text.split('-').length, NAMES_MAX + 1))
+}
+
+function keysOf(names: readonly number[]): readonly ScheduledKey[] | undefined {
+  if (names.length === 0) return undefined
+  return Array.from({ length: Math.floor(names.length / 2) }, (_, i) => [names[2 * i]!, names[2 * i + 1]!])
+}
+
+function offsetsOf(distances: readonly number[]): readonly number[] {
+  let offset = 0
+  return [...new Set(distances.map((distance) => (offset += distance)))].filter(Number.isSafeInteger)
 }
 
 function parseTally(parts: readonly string[]): PageTally {

@@ -1,34 +1,51 @@
-import type { FilterJson, TopicName } from '@sluice/domain'
+import { type FilterJson, type JobSearch, searchesContent, type TopicName } from '@sluice/domain'
 import Type from 'typebox'
 import { type Field, optional, type ValuesOf, withDefault } from '../../definition/fields.js'
 import { Flag, Text } from '../../definition/response.js'
-import { BOOLEAN, choice, list } from '../../definition/value-types.js'
+import { BOOLEAN, choice, integer, list } from '../../definition/value-types.js'
 import { invalidField } from '../../request-fields.js'
 import { BULK_CURSOR, type BulkCursor } from './bulk-cursor.js'
-import { JOB_KEY, type JobGroup, jobGroupField, mergedInput } from './job.js'
+import { JOB_DEDUP_KEY, JOB_KEY, JOB_TEXT, type JobGroup, jobGroupField, mergedInput } from './job.js'
 import type { JobCursor } from './job-cursor.js'
 import { FILTER } from './message-filter.js'
 
-/** One step of an operation on many jobs. Without `key` and `filter`, it selects all of the group's jobs. */
-export interface BulkJobsRequest<State extends string = string> extends JobGroup {
+/** One step of an operation on many jobs. Without a search, it selects all of the group's jobs. */
+export interface BulkJobsRequest<State extends string = string> extends JobGroup, JobSearch {
   readonly key: string | undefined
   readonly filter: FilterJson | undefined
   readonly states: readonly State[]
+  readonly limit: number | undefined
   readonly isDryRun: boolean
   /** The request has only the fields that feature level 7 supports. */
   readonly isKeyOnly: boolean
   readonly after: BulkCursor | JobCursor | undefined
 }
 
+/** A cursor's numbers have at most 15 digits. */
+const LIMIT_MAX = 10 ** 15 - 1
+
 export const bulkJobsFields = {
   group: jobGroupField,
   all: withDefault(
     BOOLEAN,
     false,
-    "Selects all of the group's jobs. Otherwise, `key` or `filter` is required.",
+    "Selects all of the group's jobs. Otherwise, a search is required: `key`, `filter`, `dedup_key`, `text` or `search`. A job must match all that are given.",
   ),
   key: optional(JOB_KEY, 'Selects the jobs with this message key.'),
   filter: optional(FILTER, 'Selects the jobs whose headers and key match, like the filter of a group.'),
+  dedup_key: optional(JOB_DEDUP_KEY, 'Selects the jobs with this dedup key.'),
+  text: optional(
+    JOB_TEXT,
+    'Selects the jobs whose message value contains this string, with or without JSON escapes. It is case-sensitive.',
+  ),
+  search: optional(
+    JOB_TEXT,
+    'Like `text`, but also selects the jobs whose name, dedup key or error contains this string, as in a list of jobs.',
+  ),
+  limit: optional(
+    integer({ min: 1, max: LIMIT_MAX }),
+    'Maximum number of jobs that the whole operation changes, or counts in a dry run. Send the same value with each request, and resume only from the latest `next`.',
+  ),
   dry_run: withDefault(BOOLEAN, false, 'Only counts the jobs, and changes nothing.'),
   after: optional(
     BULK_CURSOR,
@@ -48,7 +65,7 @@ export function statesField<State extends string>(
 /** Elsewhere, `null` stands for an omitted field. Here, that would select more jobs. @throws BrokerError INVALID_REQUEST */
 export function bulkInput(query: unknown, body: unknown): unknown {
   const input = mergedInput(query, body)
-  for (const name of ['key', 'filter', 'states'])
+  for (const name of ['key', 'filter', 'dedup_key', 'text', 'search', 'states', 'limit'])
     if ((Object(input) as Record<string, unknown>)[name] === null)
       throw invalidField(name, 'must not be null; give it a value, or omit it')
   return input
@@ -62,19 +79,36 @@ export function toBulkRequest<State extends string>(
   },
   allStates: readonly State[],
 ): BulkJobsRequest<State> {
-  const { topic, group, all, key, filter, states, dry_run: isDryRun, after } = values
-  const isNarrowed = key !== undefined || filter !== undefined
-  if (all && isNarrowed) throw invalidField('all', 'cannot be combined with key or filter')
+  const {
+    topic,
+    group,
+    all,
+    key,
+    filter,
+    dedup_key: dedupKey,
+    text,
+    states,
+    limit,
+    dry_run: isDryRun,
+    after,
+  } = values
+  const search = { key, filter, dedupKey, text, search: values.search }
+  const isNarrowed = key !== undefined || searchesContent(search)
+  if (all && isNarrowed)
+    throw invalidField('all', 'cannot be combined with key, filter, dedup_key, text or search')
   if (!all && !isNarrowed)
-    throw invalidField('key', 'is missing; select the jobs with key, filter or "all": true')
+    throw invalidField(
+      'key',
+      'is missing; select the jobs with key, filter, dedup_key, text, search or "all": true',
+    )
   return {
     topic,
     group,
-    key,
-    filter,
+    ...search,
+    limit,
     states: allStates.filter((state) => states?.includes(state) !== false),
     isDryRun,
-    isKeyOnly: !all && filter === undefined && states === undefined && !isDryRun,
+    isKeyOnly: !all && !searchesContent(search) && (states ?? limit) === undefined && !isDryRun,
     after,
   }
 }

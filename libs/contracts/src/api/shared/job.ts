@@ -33,6 +33,8 @@ export const jobWaitField = withDefault(
   'How long to wait (long polling), in milliseconds. The request also waits for a group that does not exist yet.',
 )
 export const JOB_KEY = nonEmptyString(1024)
+export const JOB_DEDUP_KEY = nonEmptyString(200)
+export const JOB_TEXT = nonEmptyString(1000)
 export const JOB_VERSION = nonEmptyString(64)
 
 export const jobInPath = validated(

@@ -1,0 +1,139 @@
+import type { JobReport, RetryTally } from '@sluice/contracts'
+import { BrokerError, type GroupId } from '@sluice/domain'
+import { systemRandom } from '@sluice/foundation'
+import { bulkPage, type BulkParts, type BulkRun, JOBS_AT_ONCE, PAGE_JOBS_MAX } from './bulk-page.js'
+import type { BulkWalk } from './bulk-walk.js'
+import type { FailureScope } from './failed-jobs.js'
+
+type Page = NonNullable<BulkWalk['page']>
+
+/** A retry or a discard. Neither is idempotent, because a job can fail again. */
+export interface BulkChange {
+  readonly states: readonly ('retrying' | 'failed')[]
+  /** Returns true for a listed job that the operation cannot change. */
+  isSkipped(job: JobReport): boolean
+  /** Returns false for a listed job that is neither changed nor counted. */
+  isNeeded?(job: JobReport): boolean
+  /** Receives the jobs of each step before they change, also in a dry run. */
+  inspect?(jobs: readonly JobReport[]): void
+  /** Tells whether each job was changed, in any order. The result for a skipped one is `undefined`. */
+  apply(
+    jobs: readonly JobReport[],
+    scopeOf: (job: JobReport) => FailureScope,
+  ): Promise<readonly (boolean | undefined)[]>
+}
+
+/** An older page is not counted after a failover, because another operation may have changed its jobs instead. */
+const FAILOVER_MS_MAX = 5 * 60_000
+
+/**
+ * Changes the next selected jobs. A request changes only the page that its cursor describes, and then describes the next
+ * one. If it is sent again, it can therefore recognise the jobs that have run since.
+ */
+export async function changeJobs(
+  run: BulkRun,
+  change: BulkChange,
+): Promise<Record<'changed' | 'skipped', number>> {
+  const { parts, request, walk } = run
+  const { isDryRun, isKeyOnly, after } = request
+  // Clients of 0.6.0 can retry a key's few jobs with a single request.
+  const actsAtOnce = isDryRun || (isKeyOnly && after?.kind !== 'bulk')
+  const limit = actsAtOnce && !isDryRun ? JOBS_AT_ONCE : PAGE_JOBS_MAX
+  const sums = { changed: 0, skipped: 0 }
+  while (walk.range !== undefined && (await walk.pace())) {
+    const { page, partition } = walk
+    const { jobs, next } = await bulkPage(run, { states: change.states, includesDeleted: true, limit })
+    if (page === undefined && jobs.length > 0 && !actsAtOnce) {
+      await describePage(run, change, { jobs, next })
+      break
+    }
+    // The finish time would not do, because a failed job gets it only when its dead letter is stored.
+    const listed = isDryRun
+      ? walk.take(jobs, (job) => isTarget(change, job))
+      : jobs.filter(({ startedAt = 0 }) => startedAt <= (page?.attemptAt ?? Infinity))
+    const targets = listed.filter((job) => isTarget(change, job))
+    change.inspect?.(targets)
+    const results = isDryRun
+      ? targets.map(() => true)
+      : await change.apply(targets, (job) => scopeOf(job, page))
+    const step = {
+      changed: results.filter((isChanged) => isChanged === true).length,
+      skipped: results.filter((isChanged) => isChanged === undefined).length,
+    }
+    walk.advance(next)
+    sums.skipped += step.skipped + listed.filter((job) => change.isSkipped(job)).length
+    if (page?.tally === undefined) sums.changed += step.changed
+    else if (walk.page === undefined)
+      sums.changed += await countPage(parts, partition.groupId, page.tally, step)
+  }
+  return sums
+}
+
+async function describePage(
+  { parts, walk }: BulkRun,
+  change: BulkChange,
+  { jobs, next }: { readonly jobs: readonly JobReport[]; readonly next: number },
+): Promise<void> {
+  const id = systemRandom().below(2 ** 31)
+  const { term } = (await readTally(parts, walk.partition.groupId, id)) ?? {}
+  // A leader before version 0.8.0 would take too long for a full page.
+  const to = term === undefined ? (jobs[JOBS_AT_ONCE]?.offset ?? next) : next
+  const taken = walk.take(
+    jobs.filter((job) => job.offset < to && (change.isSkipped(job) || isTarget(change, job))),
+    (job) => isTarget(change, job),
+  )
+  const jobCount = taken.filter((job) => isTarget(change, job)).length
+  walk.advance(jobs[0]!.offset)
+  walk.describe(taken, {
+    to,
+    attemptAt: Math.max(...jobs.map(attemptTimeOf)),
+    tally: term === undefined ? undefined : { id, jobCount, term, at: Math.round(parts.clock.now()) },
+  })
+}
+
+/**
+ * Counts the jobs that all attempts of a page's request have changed. The tally of an earlier leader is lost, so a job then
+ * counts if it no longer needs the change.
+ * @param last the counts of the page's last step
+ */
+async function countPage(
+  parts: BulkParts,
+  raftGroupId: GroupId,
+  { id, jobCount, term, at }: NonNullable<Page['tally']>,
+  last: Record<'changed' | 'skipped', number>,
+): Promise<number> {
+  const tally = await readTally(parts, raftGroupId, id)
+  const isLost = tally?.term !== term && parts.clock.now() - at <= FAILOVER_MS_MAX
+  return Math.max(last.changed, tally?.count ?? 0, isLost ? jobCount - last.skipped : 0)
+}
+
+/** Returns `undefined` for a leader before version 0.8.0. */
+function readTally(parts: BulkParts, raftGroupId: GroupId, id: number): Promise<RetryTally | undefined> {
+  return parts.partitions.retryTally(raftGroupId, id, parts).catch(ignoring('UNSUPPORTED_VERSION'))
+}
+
+function isTarget(change: BulkChange, job: JobReport): boolean {
+  return !change.isSkipped(job) && change.isNeeded?.(job) !== false
+}
+
+function scopeOf(job: JobReport, page: Page | undefined): FailureScope {
+  return {
+    tallyId: page?.tally?.id,
+    attemptAtMax: Math.max(attemptTimeOf(job), job.startedAt ?? 0) || undefined,
+  }
+}
+
+function attemptTimeOf({ startedAt, finishedAt }: JobReport): number {
+  return Math.ceil(finishedAt ?? startedAt ?? 0)
+}
+
+export function hasMessage({ key, sizeBytes }: JobReport): boolean {
+  return key !== undefined || sizeBytes !== undefined
+}
+
+export function ignoring(...codes: readonly BrokerError['code'][]): (error: unknown) => undefined {
+  return (error) => {
+    if (error instanceof BrokerError && codes.includes(error.code)) return undefined
+    throw error
+  }
+}

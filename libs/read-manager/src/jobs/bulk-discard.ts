@@ -1,0 +1,47 @@
+import type { DiscardJobsRequest, JobReport, ResponseOf } from '@sluice/contracts'
+import { searchesContent } from '@sluice/domain'
+import { type BulkChange, changeJobs, hasMessage, ignoring } from './bulk-changes.js'
+import { allEnded, type BulkParts, type BulkRun, commandEach, openWalk } from './bulk-page.js'
+import { checkFailureScopes, type CheckScope } from './job-commands.js'
+import { checkJobFilter } from './job-filter.js'
+
+/** Discards the next selected failed jobs. */
+export async function discardJobs(
+  parts: BulkParts,
+  request: DiscardJobsRequest,
+  checkScope: CheckScope,
+): Promise<Omit<ResponseOf<'discardJobs'>, 'status'>> {
+  const owners = await parts.jobDirectory.owners(request)
+  checkFailureScopes(owners, checkScope)
+  checkJobFilter(parts.metadata.state, request, { includesFailed: true })
+  const walk = await openWalk(parts, request)
+  const run = { parts, request, owners, walk, checkScope }
+  const isSearch = request.key !== undefined || searchesContent(request)
+  const { changed, skipped } = await changeJobs(run, {
+    states: request.states,
+    // A dead letter that arrives after the discard would make its job failed again.
+    isSkipped: (job) => job.isUnmoved === true || (isSearch && !hasMessage(job)),
+    apply: (jobs, scopeOf) => discardEach(run, jobs, scopeOf),
+  })
+  return { discarded: changed, skipped, ...(request.isDryRun && { dry_run: true }), ...walk.rest }
+}
+
+function discardEach(
+  run: BulkRun,
+  jobs: readonly JobReport[],
+  scopeOf: Parameters<BulkChange['apply']>[1],
+): ReturnType<BulkChange['apply']> {
+  const { parts, owners, walk, checkScope } = run
+  const skip = ignoring('GROUP_MISMATCH')
+  if (owners.length > 1)
+    return commandEach(run, jobs, (request, job) =>
+      parts.commands.discard(request, checkScope, scopeOf(job)).then(({ discarded }) => discarded, skip),
+    )
+  const { partition } = walk
+  const groups = { ...owners[0]!, failedIn: owners[0]!.consumer }
+  const discard = (job: JobReport): Promise<boolean | undefined> => {
+    const stored = { kind: 'stored', partition, position: { offset: job.offset } } as const
+    return parts.failedJobs.discard(groups, stored, checkScope, scopeOf(job)).catch(skip)
+  }
+  return allEnded(jobs.map(discard))
+}

@@ -32,7 +32,11 @@ test('a listed schedule has no field that schedule() would warn of', async () =>
 test('a schedule is found by its id in a cluster that cannot select one', async () => {
   const get = (path: string) => {
     if (path.includes('schedule_id'))
-      throw new SluiceError('INVALID_REQUEST', 'unknown field', { response: { field: 'schedule_id' } })
+      throw new SluiceError('INVALID_REQUEST', 'unknown field', {
+        retriable: false,
+        outcome: 'no',
+        response: { field: 'schedule_id' },
+      })
     return Promise.resolve(
       path.endsWith('after=a')
         ? { schedules: [entryOf('b', '2')] }

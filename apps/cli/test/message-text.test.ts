@@ -22,6 +22,7 @@ const message = (more: Partial<Message>): Message => ({
   bytes: new Uint8Array(),
   deliveryCount: 1,
   isLastAttempt: false,
+  previousLeaseExpired: false,
   isLate: false,
   json: () => undefined as never,
   signal: new AbortController().signal,

@@ -205,6 +205,17 @@ def test_a_group_cancels_a_delayed_job_for_itself_alone(sluice, topic):
     assert (mail.status().state, billing.status().state) == ("cancelled", "delayed")
 
 
+def test_a_handler_sees_the_receipt_id_and_that_the_previous_lease_expired(sluice, topic, workers):
+    job = sluice.job(sluice.publish(topic, "a", delay=0.01, schedule_id="s"))
+    group = {"topic": topic, "group": "workers", "ack": "each", "lease_ms": 1000}
+    consumer_id = sluice.request("POST", "/consumer/register", group)["consumer_id"]
+    consume = {"topic": topic, "consumer_id": consumer_id, "max_messages": 1, "wait_ms": 1000}
+    until(lambda: sluice.request("POST", "/consumer/consume", consume)["messages"])
+    receipt_id = job.id
+    workers.start(lambda message: [message.receipt_id, message.previous_lease_expired], results=True)
+    assert job.result(LIMIT) == [receipt_id, True]
+
+
 def test_async_handlers_share_one_loop_and_are_awaited(sluice, topic, workers):
     loops = []
 

@@ -89,6 +89,11 @@ class Message(Content):
         return self._delivery.is_last
 
     @property
+    def previous_lease_expired(self) -> bool:
+        """Whether the previous attempt ended because its lease expired, as when its worker crashed."""
+        return bool(self._fields.get("previous_lease_expired"))
+
+    @property
     def is_late(self) -> bool:
         """With `order="time"`: whether messages with later timestamps were already delivered."""
         return bool(self._fields.get("late"))

@@ -43,8 +43,14 @@ def test_a_test_message_has_the_properties_of_a_delivered_one(sluice, topic, wor
     workers.start(delivered.put)
     real, made = delivered.get(timeout=LIMIT), make_message(value, topic=topic, **options)
     names = {name for name, member in vars(Message).items() if isinstance(member, property)}
-    names -= {"offset", "job_id", "stopping"}
+    names -= {"offset", "job_id", "receipt_id", "stopping"}
     assert {name: getattr(made, name) for name in names} == {name: getattr(real, name) for name in names}
+
+
+def test_a_test_message_can_have_a_receipt_id_and_follow_an_expired_lease():
+    plain, message = make_message("a"), make_message("a", receipt_id="ticket:1.2:", previous_lease_expired=True)
+    assert (plain.receipt_id, plain.previous_lease_expired) == (plain.job_id, False)
+    assert (message.receipt_id, message.previous_lease_expired) == ("ticket:1.2:", True)
 
 
 def test_a_test_message_records_its_first_settlement():

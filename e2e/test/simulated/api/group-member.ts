@@ -4,6 +4,8 @@ export interface Leased {
   readonly message: string
   readonly ack_id: string
   readonly job_id: string
+  readonly receipt_id?: string
+  readonly previous_lease_expired?: true
 }
 
 export async function joinGroup(sluice: Sluice, topic: string, settings: object = {}) {

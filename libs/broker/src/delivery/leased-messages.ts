@@ -129,6 +129,7 @@ export class LeasedMessages {
       deliveredAt: [...deliveredAt, now],
       error,
       ...(isShared && { isShared }),
+      ...(earlier?.isolation === 'required' && !dead && { followsExpiry: true as const }),
     }
     // Read managers recognise messages for the dead-letter topic by a delivery count above the limit.
     this.#parts.push({

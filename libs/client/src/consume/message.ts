@@ -83,6 +83,11 @@ export interface Message {
    * its deadline. In `onError`, it is also true after an `UnrecoverableError`. Always true without a group.
    */
   readonly isLastAttempt: boolean
+  /**
+   * True if the previous attempt ended because its lease expired, as when its worker crashed or froze. BullMQ calls such a
+   * job stalled.
+   */
+  readonly previousLeaseExpired: boolean
   /** With `order: 'time'`: true if messages with later timestamps have already been delivered. */
   readonly isLate: boolean
   /** Parses the value as JSON. Throws a `SluiceError` if it is not valid JSON. */

@@ -25,6 +25,7 @@ export interface MessageFields {
   readonly log_epoch?: number
   readonly delivery_count?: number
   readonly last_attempt?: boolean
+  readonly previous_lease_expired?: boolean
   readonly late?: boolean
   readonly expires_in_ms?: number
   readonly retry_delay_ms?: number
@@ -55,6 +56,7 @@ export class ReceivedMessage implements Message {
   declare readonly dedupKey?: string
   readonly headers: Readonly<Record<string, string>>
   readonly deliveryCount: number
+  readonly previousLeaseExpired: boolean
   readonly isLate: boolean
   readonly isTombstone: boolean
   readonly #value: string | Uint8Array
@@ -72,6 +74,7 @@ export class ReceivedMessage implements Message {
     if (fields.dedup_key !== undefined) this.dedupKey = fields.dedup_key
     this.headers = fields.headers ?? {}
     this.deliveryCount = fields.delivery_count ?? 1
+    this.previousLeaseExpired = fields.previous_lease_expired === true
     this.isLate = fields.late === true
     this.isTombstone = fields.tombstone === true
     this.#headerList = fields.header_list

@@ -155,6 +155,8 @@ export interface LeasedPart extends DeliveryHistory {
   readonly hasExpired?: true
   /** With `hasExpired`: the error of the last attempt. It needs the feature `expiryErrors`. */
   readonly lastError?: string
+  /** The lease of the previous attempt expired. Never set for messages that must be dead-lettered. */
+  readonly followsExpiry?: true
   /** The leader's time, if the messages may have deadlines that their worker must obey. */
   readonly respondedAt?: number
 }
@@ -181,6 +183,8 @@ const HAS_LAST_ERROR = HAS_EXPIRED + 2 ** 28
  * dead-letter it for a flag in its delivery count.
  */
 const TIME_MARKER = Number.MAX_SAFE_INTEGER
+/** For the same reason, this stands for `followsExpiry` after the last delivery time. */
+const EXPIRY_MARKER = TIME_MARKER - 1
 
 const leasedPart = merged(
   struct(RANGE),
@@ -194,15 +198,20 @@ const leasedPart = merged(
       return { ...part, deliveries: deliveries - HAS_LAST_ERROR, ...expiry }
     }
     if (deliveries >= HAS_EXPIRED) return { ...part, deliveries: deliveries - HAS_EXPIRED, hasExpired: true }
-    if (times.at(-2) !== TIME_MARKER) return part
-    return { ...part, deliveredAt: times.slice(0, -2), respondedAt: times.at(-1)! }
+    const timed =
+      times.at(-2) === TIME_MARKER
+        ? { ...part, deliveredAt: times.slice(0, -2), respondedAt: times.at(-1)! }
+        : part
+    if (timed.deliveredAt.at(-1) !== EXPIRY_MARKER) return timed
+    return { ...timed, deliveredAt: timed.deliveredAt.slice(0, -1), followsExpiry: true }
   },
   (part) => {
-    const { deliveries, deliveredAt, hasExpired, lastError, respondedAt } = part
+    const { deliveries, deliveredAt, hasExpired, lastError, followsExpiry, respondedAt } = part
     if (lastError !== undefined) return { ...part, deliveries: deliveries + HAS_LAST_ERROR, error: lastError }
     if (hasExpired === true) return { ...part, deliveries: deliveries + HAS_EXPIRED }
-    if (respondedAt === undefined) return part
-    return { ...part, deliveredAt: [...deliveredAt, TIME_MARKER, respondedAt] }
+    if (followsExpiry === undefined && respondedAt === undefined) return part
+    const times = followsExpiry ? [...deliveredAt, EXPIRY_MARKER] : deliveredAt
+    return { ...part, deliveredAt: respondedAt === undefined ? times : [...times, TIME_MARKER, respondedAt] }
   },
 )
 

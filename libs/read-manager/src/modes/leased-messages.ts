@@ -78,6 +78,7 @@ export class LeasedMessages {
     const ackId = `${partition.number}.${record.offset}.${deliveries}.${this.#ackIdSuffix}${expiry.ackIdPart}`
     const isLast = this.#runsAlone(part)
     const last = isLast ? ',"last_attempt":true' : ''
+    const flags = part.followsExpiry === undefined ? last : `${last},"previous_lease_expired":true`
     const epoch = logEpoch === undefined ? '' : `,"log_epoch":${logEpoch}`
     // The client library asks for a binary body, and derives these fields itself.
     const derived =
@@ -87,7 +88,7 @@ export class LeasedMessages {
     this.#pass.add(
       partition,
       record,
-      `${fields}${epoch}${expiry.fields}${derived},"ack_id":"${ackId}","delivery_count":${deliveries}${last}`,
+      `${fields}${epoch}${expiry.fields}${derived},"ack_id":"${ackId}","delivery_count":${deliveries}${flags}`,
     )
     this.counts.set(partition.groupId, (this.counts.get(partition.groupId) ?? 0) + 1)
     this.hasLast ||= isLast

@@ -71,6 +71,7 @@ def make_message(
     receipt_id: str | None = None,
     delivery_count: int = 1,
     is_last_attempt: bool = False,
+    previous_lease_expired: bool = False,
     encoder: Callable[[Any], object] | None = None,
 ) -> TestMessage:
     """Returns the message that a handler would receive if `value` were published."""
@@ -88,6 +89,7 @@ def make_message(
         "partition": f"{checks.resource_name(topic, 'topic')}.1",
         "offset": next(_offsets),
         "delivery_count": checks.integer(1, checks.INTEGER_MAX)(delivery_count, "delivery_count"),
+        "previous_lease_expired": previous_lease_expired,
     }
     fields["job_id"] = fields["ack_id"] = "{partition}:{offset}:{timestamp}".format_map(fields)
     if receipt_id is not None:

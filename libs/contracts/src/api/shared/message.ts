@@ -59,6 +59,9 @@ export const deliveredMessage = {
   delivery_count: Type.Optional(
     Positive('With `ack: each`: how many times the message has been delivered, including this delivery.'),
   ),
+  previous_lease_expired: Marker(
+    'With `ack: each`: the previous attempt ended because its lease expired, as after a crash of its worker.',
+  ),
   is_last_attempt: Marker(
     'With `ack: each`: no attempt follows a nack, because this is the last one, or the retry would begin after the deadline.',
   ),

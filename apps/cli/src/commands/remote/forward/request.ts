@@ -44,6 +44,7 @@ function envelopeOf(message: Message): string {
     receipt_id: message.receiptId === message.jobId ? undefined : message.receiptId,
     ...messageFields(message, 'message'),
     delivery_count: message.deliveryCount,
+    previous_lease_expired: message.previousLeaseExpired || undefined,
     is_last_attempt: message.isLastAttempt || undefined,
     late: message.isLate || undefined,
   })

@@ -1,9 +1,18 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals'
-import { DATABASE_SCHEMA, type DelayOptions, type OutboxReceipt, Sluice } from '@sluice/client'
+import {
+  DATABASE_SCHEMA,
+  type DelayOptions,
+  type JobListOptions,
+  type JobStatus,
+  type OutboxReceipt,
+  Sluice,
+} from '@sluice/client'
+import { eventually } from '@sluice/foundation/testing'
 import type pg from 'pg'
 import { openPool } from '../../src/drills/bank/transfer.js'
 import { inDatabase } from '../../src/harness/in-database.js'
 import { LocalCluster } from '../../src/index.js'
+import { joinGroup } from '../simulated/api/group-member.js'
 
 const UNIQUE = { dedupKey: 'k', dedupUntil: 'finished' } as const
 const LATER = { ...UNIQUE, delayMs: 3_600_000 }
@@ -100,7 +109,9 @@ test.each([UNIQUE, LATER])(
     await relayAll()
     const cancelled = await sluice.job(receipts[0]!).cancel()
     expect(await sluice.publish(topic, '', options)).not.toHaveProperty('duplicate')
-    for (const receipt of receipts) expect(await sluice.job(receipt).status()).toEqual(cancelled)
+    // Once the message is gone, a status repeats the receipt id of its request.
+    for (const receipt of receipts)
+      expect(await sluice.job(receipt).status()).toEqual({ ...cancelled, receiptId: expect.any(String) })
   },
 )
 
@@ -198,4 +209,113 @@ test('beyond the limit, a job that was cancelled while delayed is no longer coun
     cancelled: { count: 10_000, accuracy: 'at_least' },
   })
   expect(await stateOf({ topic, id: id! })).toBe('cancelled')
+})
+
+/** Publishes in every way, and returns the ids that the application would store, by the messages' values. */
+async function publishEveryWay(): Promise<ReadonlyMap<string, string>> {
+  const ids = new Map<string, string>()
+  const transaction = await pool.connect()
+  await transaction.query('BEGIN')
+  for (const outbox of [{}, { transaction }])
+    for (const delay of [{}, { delayMs: 0 }, { delayMs: LATER.delayMs }])
+      for (const label of ['key', 'dedupKey', 'scheduleId']) {
+        if (label === 'scheduleId' && !('delayMs' in delay)) continue
+        const [one, other] = [0, 1].map((i) => `${ids.size + i}: "é" ${label}`) as [string, string]
+        ids.set(one, sluice.job(await sluice.publish(topic, one, { ...delay, [label]: one, ...outbox })).id)
+        const messages = [{ value: other, ...delay, [label]: other }]
+        ids.set(other, (await sluice.publishAll(topic, messages, { jobIds: true, ...outbox }))[0]!)
+      }
+  await transaction.query('COMMIT')
+  transaction.release()
+  await relayAll()
+  return ids
+}
+
+async function listed(options: JobListOptions): Promise<readonly JobStatus[]> {
+  const jobs = []
+  for await (const job of sluice.jobs(topic, options)) jobs.push(job)
+  return jobs
+}
+
+const receiptIdsOf = (jobs: readonly JobStatus[]) =>
+  new Map(jobs.map(({ messagePreview, receiptId }) => [messagePreview!, receiptId]))
+
+test('handlers, statuses and lists have the id that publish returned, after moves, retries and a takeover', async () => {
+  const ids = await publishEveryWay()
+  const jobs = Array.from(ids.values(), (id) => sluice.job({ topic, id }))
+  const reported = async () =>
+    (await Promise.all(jobs.map((job) => job.status()))).map((job) => job.receiptId)
+  const listing = (state: JobListOptions['state'] & string, count: number, group = 'workers') =>
+    eventually(async () => {
+      const found = await listed({ state, group })
+      expect(found).toHaveLength(count)
+      return found
+    }, 30_000)
+  const waiting = await listing('waiting', 20)
+  const delayed = await listing('delayed', 12)
+  expect(receiptIdsOf([...waiting, ...delayed])).toEqual(ids)
+  expect(await reported()).toEqual([...ids.values()])
+  for (const [i, job] of delayed.entries()) {
+    const { receiptId } = job
+    if (i % 2 === 0)
+      expect(await sluice.job(job).reschedule({ delayMs: 600_000 })).toMatchObject({ receiptId })
+    await sluice.job(job).promote()
+  }
+
+  const attempts = [new Map<string, string>(), new Map<string, string>()]
+  const stop = new AbortController()
+  const options = {
+    signal: stop.signal,
+    maxDeliveries: 2,
+    retryDelayMs: 0,
+    concurrency: 32,
+    onError: () => undefined,
+  }
+  await sluice.request('PATCH', '/groups/workers', { topic, max_deliveries: 2, retry_delay_ms: 0 })
+  const failing = sluice.work(topic, options, ({ text, receiptId, deliveryCount }) => {
+    attempts[deliveryCount - 1]!.set(text, receiptId)
+    throw new Error('failed')
+  })
+  expect(receiptIdsOf(await listing('failed', ids.size))).toEqual(ids)
+  expect(attempts).toEqual([ids, ids])
+  stop.abort()
+  await failing
+
+  await Promise.all(jobs.map((job) => job.retry()))
+  const successor = await joinGroup(sluice, topic, { group: 'next', start: { group: 'workers' } })
+  const taken = new Map<string, string>()
+  await eventually(async () => {
+    for (const { message, job_id, receipt_id } of await successor.take())
+      taken.set(message, receipt_id ?? job_id)
+    expect(taken).toEqual(ids)
+  }, 30_000)
+  expect(receiptIdsOf(await listing('active', ids.size, 'next'))).toEqual(ids)
+})
+
+test('a cancelled outbox job keeps its receipt id', async () => {
+  const { id: receiptId } = await commit('a', LATER)
+  await relayAll()
+  const job = sluice.job({ topic, dedupKey: 'k' })
+  expect(await job.status()).toMatchObject({ receiptId })
+  expect(await job.cancel()).toMatchObject({ receiptId })
+  expect(await listed({ state: 'cancelled' })).toMatchObject([{ receiptId }])
+})
+
+test('an ordinary message, a dead letter and the data of a job have no receipt_id', async () => {
+  const workers = await joinGroup(sluice, topic)
+  await sluice.publish(topic, 'plain', { dedupKey: 'plain' })
+  expect((await workers.take())[0]).not.toHaveProperty('receipt_id')
+  const { id } = await commit('a')
+  await relayAll()
+  const messages = await workers.take()
+  expect(messages).toMatchObject([{ receipt_id: id }])
+  expect(await sluice.request('GET', `/topics/${topic}/jobs/${id}/data`)).not.toHaveProperty('receipt_id')
+  await workers.settle('nack', messages, { dead_letter: true })
+  const readers = await eventually(() => joinGroup(sluice, `${topic}.dead`))
+  const letters = await eventually(async () => {
+    const taken = await readers.take()
+    expect(taken).toMatchObject([{ message: 'a' }])
+    return taken
+  })
+  expect(letters[0]).not.toHaveProperty('receipt_id')
 })

@@ -55,6 +55,7 @@ export class MessageJson {
   /** For a binary body: the messages' values, which follow the JSON. */
   readonly #values: Uint8Array[] | undefined
   #valuesBytes = 0
+  #hasIds = true
 
   /** @param isBinary true to build a binary body, whose JSON has the length of each value in its place */
   constructor({ isBinary = false }: { readonly isBinary?: boolean } = {}) {
@@ -64,6 +65,7 @@ export class MessageJson {
   /** Returns a whole response with a message's value, key and headers, but not its position. */
   static contentResponse(record: RecordData): Buffer {
     const json = new MessageJson()
+    json.#hasIds = false
     json.#text('{"status":"success"')
     json.#content(record)
     json.#byte(CLOSE)
@@ -177,7 +179,7 @@ export class MessageJson {
     if (shown.length < headers.length) {
       const dedupKey = dedupKeyOf({ headers })
       if (dedupKey !== undefined) this.#text(`,"dedup_key":${JSON.stringify(dedupKey)}`)
-      const receiptId = receiptIdOf({ headers })
+      const receiptId = this.#hasIds ? receiptIdOf({ headers }) : undefined
       if (receiptId !== undefined) this.#text(`,"receipt_id":${JSON.stringify(receiptId)}`)
     }
     if (shown.length > 0) this.#text(headerFields(shown))

@@ -5,6 +5,7 @@ import {
   dedupKeyOf,
   OWN_HEADER_PREFIX,
   type RecordData,
+  RECEIPT_HEADER,
   receiptIdOf,
   type RecordHeader,
   type StoredRecord,
@@ -62,12 +63,12 @@ export class MessageJson {
     this.#values = isBinary ? [] : undefined
   }
 
-  /** Returns a whole response with a message's value, key and headers, but not its position. */
+  /** Returns a whole response with a message's value, key and headers, but neither its position nor its receipt id. */
   static contentResponse(record: RecordData): Buffer {
     const json = new MessageJson()
     json.#hasIds = false
     json.#text('{"status":"success"')
-    json.#content(record)
+    json.#content({ ...record, headers: record.headers.filter(({ key }) => key !== RECEIPT_HEADER) })
     json.#byte(CLOSE)
     return json.bytes
   }

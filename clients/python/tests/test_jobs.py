@@ -1,5 +1,7 @@
 import asyncio
+import json
 from datetime import timedelta
+from pathlib import Path
 
 import pytest
 
@@ -7,6 +9,8 @@ from sluice import JobError, SluiceError, UnrecoverableError
 
 from proxy import failure
 from running import LIMIT
+
+IDS = json.loads((Path(__file__).parents[3] / "libs/contracts/test/job-ids.json").read_bytes())
 
 
 def content_of(message):
@@ -55,3 +59,14 @@ def test_an_older_cluster_must_be_upgraded(proxy, proxied, method, end):
     proxy.rules[end] = lambda _: failure("ROUTE_NOT_FOUND")
     with pytest.raises(SluiceError, match="UNSUPPORTED_VERSION"):
         getattr(proxied.job("t.1:0:0"), method)()
+
+
+@pytest.mark.parametrize("name", IDS["valid"])
+def test_a_valid_job_id_is_accepted(sluice, name):
+    assert sluice.job(IDS["valid"][name], topic=IDS["topic"]).id == IDS["valid"][name]
+
+
+@pytest.mark.parametrize("name", IDS["invalid"])
+def test_an_invalid_job_id_is_rejected(sluice, name):
+    with pytest.raises(ValueError, match="job id"):
+        sluice.job(IDS["invalid"][name], topic=IDS["topic"])

@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs'
 import { afterEach, expect, test } from '@jest/globals'
 import { API } from '@sluice/contracts'
 import { SeededRandom } from '@sluice/foundation'
@@ -25,6 +26,18 @@ function codeOf(parse: () => unknown): unknown {
     return (error as { code?: unknown }).code
   }
 }
+
+test("the library and the cluster agree with the job ids that also test Python's parser", async () => {
+  await connect(() => 'silence')
+  const { topic, valid, invalid } = JSON.parse(readFileSync('libs/contracts/test/job-ids.json', 'utf8')) as {
+    readonly topic: string
+  } & Record<'valid' | 'invalid', Record<string, string>>
+  for (const [name, id] of Object.entries({ ...valid, ...invalid })) {
+    const cluster = codeOf(() => API.getJob.request.parse({ params: { topic, job_id: id } }))
+    const code = name in valid ? 'valid' : 'INVALID_REQUEST'
+    expect([name, cluster, codeOf(() => sluice.job({ topic, id }))]).toEqual([name, code, code])
+  }
+})
 
 test('the library and the cluster accept the same job ids', async () => {
   await connect(() => 'silence')

@@ -29,7 +29,9 @@ _POLL_SECONDS = 0.1
 #: The pause between requests while all threads for long polls are in use.
 _CROWDED_POLL_SECONDS = 1
 _OUTBOX_ID = re.compile(r"ticket:[0-9a-f-]{36}:")
-_POSITION_ID = re.compile(r"(?:([\w.-]+)\.)?\d+:\d+:-?\d+")
+_POSITION_ID = re.compile(r"(?:([\w.-]{1,200})\.)?[1-9]\d{0,8}:\d{1,15}:-?\d{1,16}", re.ASCII)
+_KEYED_ID = re.compile(r"key:(.+)|ticket:(?:[\da-f-]{36}|\d{1,15}\.\d{1,15}):(.*)", re.ASCII | re.DOTALL)
+_check_label = checks.short_text(200)
 _TIMES = ("published_at", "started_at", "finished_at", "retry_at", "deliver_at", "expires_at")
 _VALUES = ("progress", "result", "result_error", "error", "last_error", "stack", "worker")
 
@@ -343,7 +345,10 @@ def locate_job(requests: Requests, reference: object, topic: str | None, group: 
         raise TypeError(f"job() takes a Receipt or a job id, not {reference!r}")
     if position := _POSITION_ID.fullmatch(reference):
         topics.add(position[1])
-    elif not checks.text(reference, "the job id").startswith(("key:", "ticket:")):
+    elif keyed := _KEYED_ID.fullmatch(reference):
+        if label := keyed[1] or keyed[2]:
+            _check_label(label, "the dedup key or schedule id in a job id")
+    else:
         raise ValueError(
             f"{reference!r} is not a job id, such as 'orders.1:7:1772271000000' or 'key:order-7'"
         )

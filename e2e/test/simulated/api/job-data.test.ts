@@ -5,6 +5,7 @@ import { eventually } from '@sluice/foundation/testing'
 import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { KafkaRouter } from '../../../src/workload/transactions/kafka-router.js'
 import { TransactionalProducer } from '../../../src/workload/transactions/producer.js'
+import { sluice as command } from '../command.js'
 
 type Fields = Readonly<Record<string, unknown>>
 
@@ -204,4 +205,15 @@ test('once retention has deleted its message, only a failed job has data, for a 
     await expect(data(failed, { client })).rejects.toMatchObject(error)
     await client.close()
   }
+})
+
+test('sluice job data prints the exact value, or the data as JSON', async () => {
+  const { add } = await queue('printed')
+  const content = { ...CONTENT, message: 'a\u001b\n', dedup_key: 'd' }
+  const id = await add(content)
+  const run = (...args: string[]) =>
+    command(['job', 'data', 'printed', ...args], cluster, { SLUICE_KEY: ADMIN_KEY })
+  expect(await run(id)).toEqual({ code: 0, output: content.message })
+  expect(JSON.parse((await run('--dedup-key', 'd', '--json')).output)).toEqual(content)
+  expect(await run('printed.1:0:1')).toEqual({ code: 3, output: expect.stringContaining('no such job') })
 })

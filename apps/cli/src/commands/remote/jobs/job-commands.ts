@@ -7,8 +7,9 @@ import { parseDuration, parseWhole } from '../quantity.js'
 import { printRows, remoteCommand, type RemoteFlags } from '../remote-command.js'
 import { addBulkCommands } from './bulk-jobs.js'
 import { filterOption } from '../filter-option.js'
+import { showData } from './job-data.js'
 import { countJobs, LISTED_STATES, type ListFlags, listJobs, listKeys } from './job-lists.js'
-import { EXIT, exitCodeOf, outcomeOf, outcomeText } from './job-outcome.js'
+import { EXIT, exitCodeOf, fail, outcomeOf, outcomeText } from './job-outcome.js'
 import { jobJson, otherGroupsText, statusRows } from './job-text.js'
 
 interface JobFlags extends RemoteFlags {
@@ -43,6 +44,13 @@ export function addJobCommands(program: Command, context: MessageContext): void 
     add('status', 'show the state, attempts, progress, last error and result of a job'),
     context,
     showStatus,
+  )
+
+  oneJobCommand(
+    add('data', 'print the value of a job, in any state'),
+    context,
+    showData,
+    'print a JSON object with the value, key and headers',
   )
 
   const result = add('result', 'wait until a job has finished, and print its result as JSON').option(
@@ -124,6 +132,7 @@ function oneJobCommand(
   command: Command,
   context: MessageContext,
   action: (call: JobCall) => Promise<void>,
+  json = "print a JSON object with the job's state",
 ): void {
   command
     .argument('[id]', 'job id, as `produce --print-ids` and `job list` print it')
@@ -138,7 +147,7 @@ function oneJobCommand(
       const job = sluice.job(id === undefined ? { topic, dedupKey: dedupKey! } : { topic, id }, { group })
       return action({ sluice, job, flags, context })
     },
-    { json: "print a JSON object with the job's state" },
+    { json },
   )
 }
 
@@ -215,9 +224,4 @@ async function reportMove(
     if (!(error instanceof SluiceError) || error.code !== 'JOB_NOT_DELAYED') throw error
     fail(context, EXIT.otherState, error.message)
   }
-}
-
-function fail({ notes, process }: MessageContext, exitCode: number, reason: string): void {
-  notes.failure(printable(reason))
-  process.exitCode = exitCode
 }

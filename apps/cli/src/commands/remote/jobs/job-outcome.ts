@@ -1,5 +1,7 @@
 import { type Job, JobError, type JobState, type JobStatus } from '@sluice/client'
 import { hasFragileNumbers, RawJson } from '@sluice/foundation'
+import { printable } from '../../../terminal/printable.js'
+import type { MessageContext } from '../message-context.js'
 
 export type AwaitedJob = Pick<JobStatus, 'state' | 'result' | 'resultError' | 'error'>
 
@@ -33,4 +35,9 @@ export function outcomeText({ state, error, resultError }: AwaitedJob): string {
   if (state === 'failed') return error === undefined ? 'has failed' : `has failed: ${error}`
   if (state !== 'completed') return `is still ${state}`
   return resultError === undefined ? 'has completed' : `has completed without its result: ${resultError}`
+}
+
+export function fail({ notes, process }: MessageContext, exitCode: number, reason: string): void {
+  notes.failure(printable(reason))
+  process.exitCode = exitCode
 }

@@ -48,7 +48,10 @@ def test_a_test_message_has_the_properties_of_a_delivered_one(sluice, topic, wor
 
 
 def test_a_test_message_can_have_a_receipt_id_and_follow_an_expired_lease():
-    plain, message = make_message("a"), make_message("a", receipt_id="ticket:1.2:", previous_lease_expired=True)
+    plain, message = (
+        make_message("a"),
+        make_message("a", receipt_id="ticket:1.2:", previous_lease_expired=True),
+    )
     assert (plain.receipt_id, plain.previous_lease_expired) == (plain.job_id, False)
     assert (message.receipt_id, message.previous_lease_expired) == ("ticket:1.2:", True)
 

@@ -45,6 +45,16 @@ test('at feature level 8, a search by error is rejected, because version 0.7.0 w
   })
 })
 
+test.each([{ text: 'b' }, { dedup_key: 'b' }, { search: 'b' }, { all: true, limit: 1 }])(
+  'at feature level 8, a cancellation with %j is rejected, because version 0.7.0 would cancel every job',
+  async (fields) => {
+    await joinGroup(sluice, 'searched')
+    await expect(sluice.request('POST', '/topics/searched/cancel-jobs', fields)).rejects.toMatchObject({
+      code: 'UNSUPPORTED_VERSION',
+    })
+  },
+)
+
 test('at feature level 8, a retry waits for the dead letter of an expired job, and then runs it', async () => {
   const job = sluice.job(await sluice.publish('links', 'a', { expiresAt: new Date('2001-01-01') }))
   const group = await joinGroup(sluice, 'links')

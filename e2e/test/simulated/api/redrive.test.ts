@@ -226,6 +226,22 @@ test('a dead letter of a forbidden topic blocks no other, and can be redriven la
   expect(await groups[0]!.drain()).toEqual(['secret'])
 })
 
+test('discarding jobs needs the scopes of a retry', async () => {
+  await createTopic('scoped', ['a'])
+  await (await join('scoped', 'workers')).fail()
+  const [{ job_id }] = (await call('GET', '/topics/scoped/jobs'))['jobs'] as [{ job_id: string }]
+  const scopes = ['consume:scoped', 'publish:scoped', 'admin:scoped.dead']
+  const one = (key: string) => call('POST', `/topics/scoped/jobs/${job_id}/discard`, {}, key)
+  for (const missing of scopes) {
+    const key = await keyFor(...scopes.filter((scope) => scope !== missing))
+    expect([
+      await one(key),
+      await call('POST', '/topics/scoped/discard-jobs', { all: true }, key),
+    ]).toMatchObject([{ code: 'FORBIDDEN' }, { code: 'FORBIDDEN' }])
+  }
+  expect(await one(await keyFor(...scopes))).toMatchObject({ discarded: true })
+})
+
 test('a key changes a group only in its own topics, and only to a dead-letter topic that it may publish to', async () => {
   for (const topic of ['mine', 'theirs']) {
     await createTopic(topic, [])

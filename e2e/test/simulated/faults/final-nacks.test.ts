@@ -153,6 +153,18 @@ test('a bulk retry includes a job whose dead letter is stored between two of its
   expect(await group.drain()).toEqual([['first']])
 })
 
+test('a job is not discarded before its dead letter is stored, which would make it failed again', async () => {
+  const { topic, job, nack } = await start({ lease_ms: WAIT_MS })
+  const post = (path: string, body = {}) => sluice.request('POST', `/topics/${topic}/${path}`, body)
+  await withoutDeadLetters(topic, async () => {
+    await nack()
+    await expect(post(`jobs/${job.id}/discard`)).rejects.toMatchObject({ code: 'OVERLOADED' })
+    const after = (await post('discard-jobs', { all: true }))['next']
+    expect(await post('discard-jobs', { all: true, after })).toMatchObject({ discarded: 0, skipped: 1 })
+  })
+  expect(await stateOf(job)).toBe('failed')
+})
+
 test('a failure without a dead letter survives a power loss', async () => {
   const { topic, job, nack } = await start({ lease_ms: WAIT_MS })
   await withoutDeadLetters(topic, async () => expect(await nack()).toMatchObject({ returned: 1 }))

@@ -10,6 +10,7 @@ type Page = NonNullable<BulkWalk['page']>
 /** A retry or a discard. Neither is idempotent, because a job can fail again. */
 export interface BulkChange {
   readonly states: readonly ('retrying' | 'failed')[]
+  readonly includesInherited?: boolean
   /** Returns true for a listed job that the operation cannot change. */
   isSkipped(job: JobReport): boolean
   /** Returns false for a listed job that is neither changed nor counted. */
@@ -36,13 +37,14 @@ export async function changeJobs(
 ): Promise<Record<'changed' | 'skipped', number>> {
   const { parts, request, walk } = run
   const { isDryRun, isKeyOnly, after } = request
+  const { states, includesInherited } = change
   // Clients of 0.6.0 can retry a key's few jobs with a single request.
   const actsAtOnce = isDryRun || (isKeyOnly && after?.kind !== 'bulk')
   const limit = actsAtOnce && !isDryRun ? JOBS_AT_ONCE : PAGE_JOBS_MAX
   const sums = { changed: 0, skipped: 0 }
   while (walk.range !== undefined && (await walk.pace())) {
     const { page, partition } = walk
-    const { jobs, next } = await bulkPage(run, { states: change.states, includesDeleted: true, limit })
+    const { jobs, next } = await bulkPage(run, { states, includesInherited, includesDeleted: true, limit })
     if (page === undefined && jobs.length > 0 && !actsAtOnce) {
       await describePage(run, change, { jobs, next })
       break

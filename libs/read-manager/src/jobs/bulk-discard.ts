@@ -19,6 +19,7 @@ export async function discardJobs(
   const isSearch = request.key !== undefined || searchesContent(request)
   const { changed, skipped } = await changeJobs(run, {
     states: request.states,
+    includesInherited: true,
     // A dead letter that arrives after the discard would make its job failed again.
     isSkipped: (job) => job.isUnmoved === true || (isSearch && !hasMessage(job)),
     apply: (jobs, scopeOf) => discardEach(run, jobs, scopeOf),
@@ -26,22 +27,28 @@ export async function discardJobs(
   return { discarded: changed, skipped, ...(request.isDryRun && { dry_run: true }), ...walk.rest }
 }
 
-function discardEach(
+async function discardEach(
   run: BulkRun,
   jobs: readonly JobReport[],
   scopeOf: Parameters<BulkChange['apply']>[1],
 ): ReturnType<BulkChange['apply']> {
   const { parts, owners, walk, checkScope } = run
   const skip = ignoring('GROUP_MISMATCH')
-  if (owners.length > 1)
-    return commandEach(run, jobs, (request, job) =>
+  const withLookups = (some: readonly JobReport[]): ReturnType<BulkChange['apply']> =>
+    commandEach(run, some, (request, job) =>
       parts.commands.discard(request, checkScope, scopeOf(job)).then(({ discarded }) => discarded, skip),
     )
+  if (owners.length > 1) return withLookups(jobs)
   const { partition } = walk
-  const groups = { ...owners[0]!, failedIn: owners[0]!.consumer }
+  const { consumer, predecessors } = owners[0]!
+  const groups = { owners, predecessors, failedIn: consumer }
   const discard = (job: JobReport): Promise<boolean | undefined> => {
     const stored = { kind: 'stored', partition, position: { offset: job.offset } } as const
     return parts.failedJobs.discard(groups, stored, checkScope, scopeOf(job)).catch(skip)
   }
-  return allEnded(jobs.map(discard))
+  const results = await allEnded(jobs.map(discard))
+  if (predecessors.length === 0) return results
+  // A job that is not failed in the group itself may have a predecessor's failure.
+  const inherited = await withLookups(jobs.filter((_, i) => results[i] === false))
+  return [...results.filter((result) => result !== false), ...inherited]
 }

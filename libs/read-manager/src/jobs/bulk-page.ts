@@ -26,6 +26,12 @@ export interface BulkRun<Request extends BulkJobsRequest = BulkJobsRequest> {
   readonly checkScope: CheckScope
 }
 
+interface PageSelection extends Pick<ScanJobsRequest, 'states' | 'includesDeleted'> {
+  readonly limit?: number
+  /** Also lists the failures that a takeover has not copied, because their messages were deleted. */
+  readonly includesInherited?: boolean | undefined
+}
+
 /** Their commands run concurrently, so that they share log entries. */
 export const JOBS_AT_ONCE = 128
 export const PAGE_JOBS_MAX = 1000
@@ -42,7 +48,7 @@ export async function openWalk(parts: BulkParts, request: BulkJobsRequest): Prom
 /** Lists the next selected jobs of the walk's page or range, before the offset `to`. */
 export async function bulkPage(
   { parts, request, owners, walk }: BulkRun,
-  selection: Pick<ScanJobsRequest, 'states' | 'includesDeleted'> & { readonly limit?: number },
+  { includesInherited = false, ...selection }: PageSelection,
   to = (walk.page ?? walk.range!).to,
 ): Promise<{ readonly jobs: JobPage['jobs']; readonly next: number }> {
   const { from, delayedBefore } = walk.range!
@@ -56,7 +62,8 @@ export async function bulkPage(
     from,
     delayedBefore,
   }
-  const { jobs, next = to } = await (owners.length === 1
+  const { jobs, next = to } = await (owners.length === 1 &&
+  !(includesInherited && owners[0]!.predecessors.length > 0)
     ? scanJobs(parts, groupId, { ...query, consumerId: owners[0]!.consumer.id })
     : inheritedPage(parts, groupId, owners, query))
   return { jobs: jobs.filter(({ offset }) => offset < to), next: Math.min(next, to) }

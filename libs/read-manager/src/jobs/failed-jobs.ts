@@ -14,7 +14,7 @@ import type { RedriveParts } from '../redrive/redrive-parts.js'
 import { CallBatches, RESPONSE_STEPS } from './call-batches.js'
 import { findEachLetter } from './compat/each-letter.js'
 import type { JobDirectory, StoredJob } from './job-directory.js'
-import { findOwners, type JobOwner } from './job-owners.js'
+import { filtersOf, findOwners, type JobOwner } from './job-owners.js'
 import { missingMessageText } from './missing-message.js'
 
 export interface FailedJobParts extends RedriveParts {
@@ -28,6 +28,11 @@ type CheckScope = (verb: 'consume' | 'admin', topic: string) => void
 
 /** The group that runs a job again, and the one that has its failure, which can be a predecessor. */
 export type RetryGroups = Readonly<Record<'consumer' | 'failedIn', ConsumerInfo>>
+
+interface DiscardGroups extends Pick<RetryGroups, 'failedIn'>, Pick<JobOwner, 'predecessors'> {
+  /** The groups that the request names. */
+  readonly owners: readonly JobOwner[]
+}
 
 /** What a bulk retry or discard knows about a job. */
 export interface FailureScope {
@@ -43,6 +48,7 @@ interface Failure extends StoredJob {
 
 type Resolution = Failure & FailureScope & Pick<Letter, 'attemptAt'> & Pick<ResolveFailuresRequest, 'action'>
 type Letter = FoundLetter & { readonly partition: PartitionInfo }
+type FilteredLetter = Letter & { readonly filters: readonly FilterJson[] }
 
 /** How long an unavailable dead-letter topic delays a status. */
 const STACK_MS = 2000
@@ -89,10 +95,8 @@ export class FailedJobs {
     )
     return []
   })
-  readonly #matches = new CallBatches<Letter & { readonly filter: FilterJson }, boolean>(
-    'job discard',
-    AT_ONCE.retried,
-    (letters) => matchEach(this.#parts, letters),
+  readonly #matches = new CallBatches<FilteredLetter, boolean>('job discard', AT_ONCE.retried, (letters) =>
+    matchEach(this.#parts, letters),
   )
 
   constructor(parts: FailedJobParts) {
@@ -178,7 +182,7 @@ export class FailedJobs {
    * @throws BrokerError FORBIDDEN, GROUP_MISMATCH
    */
   async discard(
-    { consumer, failedIn, predecessors }: RetryGroups & Pick<JobOwner, 'predecessors'>,
+    { owners, predecessors, failedIn }: DiscardGroups,
     job: StoredJob,
     checkScope: CheckScope,
     { tallyId, attemptAtMax = Infinity }: FailureScope,
@@ -188,7 +192,7 @@ export class FailedJobs {
     if (letter === undefined || letter.attemptAt > attemptAtMax) return false
     const { partition, attemptAt } = letter
     checkScope('admin', partition.topic)
-    await this.#checkOwner(consumer, letter)
+    if (predecessors.length > 0) await this.#checkOwner(owners, letter)
     if ((await this.#resolve({ ...failure, action: 'unblock', attemptAt })) !== 'done') return false
     await afterChange(this.#discards.call(String(partition.groupId), letter))
     const outcome = await afterChange(this.#resolve({ ...failure, action: 'drop', attemptAt, tallyId }))
@@ -201,16 +205,13 @@ export class FailedJobs {
   }
 
   /** After a split, every successor has the failures whose messages were deleted. Only the dead letter shows whose job it is. */
-  async #checkOwner(
-    { id, groupName, leases, predecessors = [] }: ConsumerInfo,
-    letter: Letter,
-  ): Promise<void> {
-    const { filter } = leases!
-    if (filter === undefined || predecessors.length === 0) return
-    if (await this.#matches.call(`${letter.partition.groupId}/${id}`, { ...letter, filter })) return
+  async #checkOwner(owners: readonly JobOwner[], letter: Letter): Promise<void> {
+    const filters = filtersOf(owners)
+    const key = [letter.partition.groupId, ...owners.map(({ consumer }) => consumer.id)].join('/')
+    if (filters === undefined || (await this.#matches.call(key, { ...letter, filters }))) return
     throw new BrokerError(
       'GROUP_MISMATCH',
-      `The job's dead letter in ${letter.partition.topic} does not match the filter of group ${groupName!}. Discard the job in the group whose filter matches it.`,
+      `The job's dead letter in ${letter.partition.topic} does not match the group's filter. Discard the job in the group whose filter matches it.`,
       { field: 'job_id', outcome: 'no' },
     )
   }
@@ -225,20 +226,21 @@ function keyOf({ partition, consumerId }: Failure): string {
   return `${partition.groupId}/${consumerId}`
 }
 
-/** Compares the dead letters of one partition with one filter. A dead letter that is gone matches. */
+/** Tells whether each dead letter of one partition matches any of the same filters. A dead letter that is gone matches. */
 async function matchEach(
   parts: FailedJobParts,
-  letters: readonly (Letter & { readonly filter: FilterJson })[],
+  letters: readonly FilteredLetter[],
 ): Promise<readonly boolean[]> {
-  const { partition, filter } = letters[0]!
+  const { partition, filters } = letters[0]!
   const log = await DeadLetterLog.open(parts, partition)
-  const matcher = new FilterMatcher(filter)
+  const matchers = filters.map((filter) => new FilterMatcher(filter))
   const rejected = new Set<number>()
   let readTo = log.from
   for (const { offset } of letters.toSorted((a, b) => a.offset - b.offset)) {
     if (offset < readTo) continue
     const page = await log.read(offset, letters.length)
-    for (const { record } of page.letters) if (!matcher.matchesRecord(record)) rejected.add(record.offset)
+    for (const { record } of page.letters)
+      if (!matchers.some((matcher) => matcher.matchesRecord(record))) rejected.add(record.offset)
     readTo = page.next
   }
   return letters.map(({ offset }) => !rejected.has(offset))

@@ -233,7 +233,7 @@ export class JobCommands {
         `The job's dead letter has not reached ${owner.consumer.leases!.deadLetterTopic} yet. Discard the job later.`,
         { outcome: 'no' },
       )
-    const groups = { ...owner, failedIn: predecessor ?? owner.consumer }
+    const groups = { owners, predecessors: owner.predecessors, failedIn: predecessor ?? owner.consumer }
     const isDiscarded = await failedJobs.discard(groups, job, checkScope, scope)
     const { report: after } = await afterChange(statusOf())
     // If the dead letter was already gone, the search for it has ended the failure.

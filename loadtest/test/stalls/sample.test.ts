@@ -36,6 +36,7 @@ test.each([
   'cancelJobs: all waiting',
   'retryJobs: all failed',
   'retryJobs: all expired',
+  'discardJobs: all failed',
   'redrive: expired',
   'acknowledge: all jobs, with results',
 ])(

@@ -9,6 +9,7 @@ import { DEAD_LETTER_COMMANDS } from './commands/dead-letters.js'
 import { createGroup, freeName, GROUP_COMMANDS } from './commands/groups.js'
 import { SEARCH_COMMANDS } from './commands/job-search.js'
 import { JOB_COMMANDS } from './commands/jobs.js'
+import { SEARCHED_JOB_COMMANDS } from './commands/searched-jobs.js'
 import { REPLACEMENT_COMMANDS } from './commands/replacements.js'
 import { SEEK_COMMANDS } from './commands/seeks.js'
 import { TOPIC_COMMANDS } from './commands/topics.js'
@@ -27,6 +28,7 @@ export const COMMANDS: Commands = {
   ...CLI_COMMANDS,
   ...SEEK_COMMANDS,
   ...JOB_COMMANDS,
+  ...SEARCHED_JOB_COMMANDS,
   ...SEARCH_COMMANDS,
   ...DEAD_LETTER_COMMANDS,
   ...CLUSTER_COMMANDS,

@@ -143,6 +143,36 @@ const bulk: readonly StallCase[] = [
   http('retryJobs: failed by filter', failed, { group, filter: MAIL }, 'retried', { ...HALF, ...ALONE }),
   http('retryJobs: dry run', STORED.failed, { group, all: true, dry_run: true }, 'retried', ALL),
   ...each({ failed, expired }, (name, data) => [
+    http(`discardJobs: all ${name}`, data, { group, all: true }, 'discarded', { ...ALL, ...ALONE }),
+    http(`discardJobs: ${name} by key`, data, byKey, 'discarded'),
+  ]),
+  http('discardJobs: dry run', STORED.failed, { group, all: true, dry_run: true }, 'discarded', ALL),
+  ...(
+    [
+      ['cancelJobs', 'waiting', waiting, 'cancelled'],
+      ['cancelJobs', 'delayed', delayed, 'cancelled'],
+      ['retryJobs', 'failed', failed, 'retried'],
+      ['discardJobs', 'failed', failed, 'discarded'],
+    ] as const
+  ).map(([operation, name, data, proof]) =>
+    http(
+      `${operation}: ${name} with a limit`,
+      data,
+      (_index, one) => ({ group, all: true, limit: HALF.total(one) }),
+      proof,
+      { ...HALF, ...ALONE },
+    ),
+  ),
+  ...each({ text: { text: NEEDLE }, search: { search: NEEDLE } }, (name, search) => [
+    http(
+      `cancelJobs: dry run by ${name}`,
+      webhooks,
+      { group, ...search, dry_run: true },
+      'cancelled',
+      SEARCH,
+    ),
+  ]),
+  ...each({ failed, expired }, (name, data) => [
     http(`redrive: ${name}`, deadLettersOf(data), { max_messages: 10_000 }, 'moved', ALONE),
   ]),
   http(

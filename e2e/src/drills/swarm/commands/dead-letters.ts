@@ -89,7 +89,11 @@ function redrive(
   }
 }
 
-function recordRemoval(topic: Topic, { consumerId, message }: Letter, next: 'open' | 'discarded'): void {
+export function recordRemoval(
+  topic: Topic,
+  { consumerId, message }: Pick<Letter, 'consumerId' | 'message'>,
+  next: 'open' | 'discarded',
+): void {
   const owner = ownerOf(topic, consumerId, message)
   if (owner === undefined) return
   const expected = expectationOf(owner, message)

@@ -83,7 +83,7 @@ export const JOB_COMMANDS: Commands = {
     cancelMany(swarm, target, { ...selectionIn(swarm, target), for_all_groups: true }),
 
   countSelectedJobs(swarm, target) {
-    const operation = swarm.chance(0.5) ? 'cancelJobs' : 'retryJobs'
+    const operation = pick(swarm.random, ['cancelJobs', 'retryJobs', 'discardJobs'] as const)
     const fields = { ...selectionIn(swarm, target), dry_run: true }
     return { scope: NOTHING, run: () => sendAllPages(swarm, operation, target.group, fields) }
   },
@@ -114,12 +114,12 @@ export const JOB_COMMANDS: Commands = {
 
 type Selection = Fields & { readonly key?: string | undefined; readonly filter?: Group['filter'] }
 
-function selectionIn(swarm: Swarm, { topic }: Target): Selection {
+export function selectionIn(swarm: Swarm, { topic }: Target): Selection {
   const type = swarm.oneOf(topic.messages)?.type
   return type === undefined || swarm.chance(0.3) ? { all: true } : { filter: { headers: { type } } }
 }
 
-function selectedIn({ messages }: Topic, { key, filter }: Selection): readonly Message[] {
+export function selectedIn({ messages }: Topic, { key, filter }: Selection): readonly Message[] {
   return messages.filter(
     (message) => (key === undefined || message.key === key) && matches({ filter }, message),
   )
@@ -211,13 +211,13 @@ async function recordOwnCancellation(
   if (messages.every(({ headers }) => headers?.['id'] !== message.id)) withdraw(swarm, topic, message)
 }
 
-function recordRetry(topic: Topic, group: Group, message: Message): void {
+export function recordRetry(topic: Topic, group: Group, message: Message): void {
   if (expectationOf(group, message) !== 'failed' || !currentGroups(topic).includes(group)) return
   group.jobs.set(message.name, 'open')
   releaseLetter(topic, group, message)
 }
 
-function recordCancellation(topic: Topic, named: Group, message: Message): void {
+export function recordCancellation(topic: Topic, named: Group, message: Message): void {
   const owner = ownerOf(topic, named.id, message)!
   for (const rival of rivalsOf(topic, owner, message)) releaseLetter(topic, rival, message)
 
@@ -232,7 +232,7 @@ function recordCancellation(topic: Topic, named: Group, message: Message): void 
 }
 
 /** Usually returns a job in one of these states, and sometimes any message. */
-function jobIn(
+export function jobIn(
   swarm: Swarm,
   { topic, group, statuses }: Target,
   states: readonly string[],
@@ -243,7 +243,7 @@ function jobIn(
 
 async function sendAllPages(
   swarm: Swarm,
-  operation: 'cancelJobs' | 'retryJobs',
+  operation: 'cancelJobs' | 'retryJobs' | 'discardJobs',
   { topic, name }: Group,
   fields: Fields,
 ): Promise<void> {

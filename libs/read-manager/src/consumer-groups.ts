@@ -1,4 +1,4 @@
-import type { ActivityReporter, MetadataFollower } from '@sluice/broker-client'
+import { type ActivityReporter, type MetadataFollower, topicNotFound } from '@sluice/broker-client'
 import {
   type AlterGroupRequest,
   checkSettings,
@@ -222,6 +222,16 @@ export class ConsumerGroups {
       { timeoutMs: this.#timeoutMs, retriable: true },
     )
     return result['isReplaced'] === true ? (replacedBy() ?? []) : undefined
+  }
+
+  /** @throws BrokerError TOPIC_NOT_FOUND, GROUP_NOT_FOUND */
+  async inTopic(topic: TopicName, groupName: string): Promise<ConsumerInfo> {
+    await this.#metadata.refresh()
+    const { state } = this.#metadata
+    if (state.topic(topic) === undefined) throw topicNotFound(topic, 'topic')
+    const consumer = state.consumerOfGroup(topic, groupName)
+    if (consumer === undefined) throw new GroupNotFound(groupName, topic)
+    return consumer
   }
 
   /** Returns one consumer for each group and topic. */

@@ -230,6 +230,11 @@ function addGroupRoutes(app: FastifyInstance, { groups, kafkaGroups }: RoutePart
     return { group, topics, ...kafka, message: `Group ${group} consumes ${names.size} topics` }
   })
 
+  serve(app, API.getTopicGroup, async ({ topic, groupName }) => ({
+    group: groupName,
+    ...consumerView(await groups.inTopic(topic, groupName), groups),
+  }))
+
   serve(app, API.alterGroup, async (change, http) => {
     const caller = keyHolderOf(http)
     const authorize = (topic: string): void => {

@@ -41,6 +41,7 @@ import { getPermissions } from './get-permissions.js'
 import { getRebalance } from './get-rebalance.js'
 import { getSettings } from './get-settings.js'
 import { getTopic } from './get-topic.js'
+import { getTopicGroup } from './get-topic-group.js'
 import { lag } from './lag.js'
 import { leave } from './leave.js'
 import { pauseCommits } from './pause-commits.js'
@@ -143,6 +144,7 @@ export const API = {
   listGroups,
   listGroupStats,
   getGroup,
+  getTopicGroup,
   alterGroup,
   seekKafkaGroup,
   deleteKafkaGroup,

@@ -109,6 +109,7 @@ export const ADMIN_CASES: readonly StallCase[] = [
     (index, { topic }) => ({ topic, group: `${topic}-${index}`, max_deliveries: 9 }),
     'topics',
   ),
+  http('getTopicGroup', sharedGroups, (index, { topic }) => ({ group: `${topic}-${index}` }), 'consumer_id'),
   http('getGroup', sharedGroups, (index, { topic }) => ({ group: `${topic}-${index}` }), 'topics'),
   http('listGroups', populated, {}, 'groups'),
   http('listGroupStats', populated, {}, 'groups'),

@@ -12,7 +12,7 @@ import {
   bulkJobsFields,
   type BulkJobsRequest,
   DryRun,
-  NextStep,
+  stepFields,
   statesField,
   toBulkRequest,
 } from './shared/bulk-jobs.js'
@@ -83,7 +83,7 @@ export const cancelJobs = defineOperation({
       }),
     ),
     dry_run: DryRun,
-    next: NextStep,
+    ...stepFields,
   }),
   example: { params: { topic: 'orders' }, body: { group: 'workers', key: 'tenant-7' } },
   errors: [...jobOperation.errors, 'JOB_LIMIT'],

@@ -7,7 +7,7 @@ import {
   bulkJobsFields,
   type BulkJobsRequest,
   DryRun,
-  NextStep,
+  stepFields,
   statesField,
   toBulkRequest,
 } from './shared/bulk-jobs.js'
@@ -44,7 +44,7 @@ export const discardJobs = defineOperation({
       'Number of jobs that are still failed: their message was deleted, so that only `all` selects them; their dead letter has not been stored yet; or it belongs to another group after a split.',
     ),
     dry_run: DryRun,
-    next: NextStep,
+    ...stepFields,
   }),
   example: { params: { topic: 'orders' }, body: { group: 'workers', key: 'tenant-7' } },
 })

@@ -8,7 +8,7 @@ import {
   bulkJobsFields,
   type BulkJobsRequest,
   DryRun,
-  NextStep,
+  stepFields,
   statesField,
   toBulkRequest,
 } from './shared/bulk-jobs.js'
@@ -47,7 +47,7 @@ export const retryJobs = defineOperation({
       ),
     ),
     dry_run: DryRun,
-    next: NextStep,
+    ...stepFields,
   }),
   example: { params: { topic: 'orders' }, body: { group: 'workers', key: 'tenant-7' } },
   errors: [...jobOperation.errors, 'OFFSET_OUT_OF_RANGE', 'JOB_LIMIT'],

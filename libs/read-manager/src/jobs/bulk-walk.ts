@@ -75,10 +75,11 @@ export class BulkWalk {
     return this.partitions.get(this.range!.partition)!
   }
 
-  /** The response's cursor, unless the operation has ended. */
-  get rest(): { readonly next?: string } {
+  /** The response's cursor, or the unused part of the limit once the operation has ended. */
+  get rest(): { readonly next?: string; readonly limit_left?: number } {
     const isDone = this.#hasReachedLimit || (this.delayed === undefined && this.range === undefined)
-    return isDone ? {} : { next: this.cursor() }
+    if (!isDone) return { next: this.cursor() }
+    return this.left === undefined ? {} : { limit_left: this.left }
   }
 
   /** Waits until the next step may start. Returns false if the request must end, but always allows one step. */

@@ -1,7 +1,7 @@
 import { type FilterJson, type JobSearch, searchesContent, type TopicName } from '@sluice/domain'
 import Type from 'typebox'
 import { type Field, optional, type ValuesOf, withDefault } from '../../definition/fields.js'
-import { Flag, Text } from '../../definition/response.js'
+import { Count, Flag, Text } from '../../definition/response.js'
 import { BOOLEAN, choice, integer, list } from '../../definition/value-types.js'
 import { invalidField } from '../../request-fields.js'
 import { BULK_CURSOR, type BulkCursor } from './bulk-cursor.js'
@@ -115,6 +115,13 @@ export function toBulkRequest<State extends string>(
 
 export const DryRun = Type.Optional(Flag('Present and true if the jobs were only counted.'))
 
-export const NextStep = Type.Optional(
-  Text('Present if jobs may be left. Send the request again with this value as `after`.'),
-)
+export const stepFields = {
+  next: Type.Optional(
+    Text('Present if jobs may be left. Send the request again with this value as `after`.'),
+  ),
+  limit_left: Type.Optional(
+    Count(
+      'In the last response of an operation with a `limit`: the unused part of it, which another topic can use.',
+    ),
+  ),
+}

@@ -32,6 +32,7 @@ export type { WeightedTopics } from './consume/worker-pool.js'
 export type { Outbox, OutboxOptions } from './database/outbox.js'
 export { DATABASE_SCHEMA } from './database/schema.js'
 export type { Job } from './jobs/job.js'
+export type { JobData, TypedJobData } from './jobs/job-data.js'
 export type { RescheduleOptions } from './jobs/job-moves.js'
 export type {
   CancelJobsOptions,
@@ -43,9 +44,13 @@ export type {
 } from './jobs/job-options.js'
 export type {
   BulkCancelOptions,
+  BulkDiscardOptions,
   BulkJobsOptions,
   BulkRetryOptions,
   CancelledJobs,
+  DiscardedJobs,
+  JobSelection,
+  PromotedJobs,
   RetriedJobs,
 } from './jobs/bulk-options.js'
 export type { JobKey, JobReceipt, JobReference } from './jobs/job-reference.js'
@@ -61,6 +66,7 @@ export type {
 } from './publish/publish-options.js'
 export type { ScheduleInfo, ScheduleListOptions, ScheduleStatus } from './publish/schedule-list.js'
 export type { Schedule, ScheduleOptions, ScheduleRun } from './publish/schedules.js'
+export type { Queue, QueueOptions } from './queue/queue.js'
 export type { BrokerDescription, PartitionOffsets, TopicDescription } from './requests/cluster-info.js'
 export type { StandardSchema } from './standard-schema.js'
 export type { Messages } from './publish/publish-all.js'

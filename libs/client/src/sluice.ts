@@ -77,6 +77,8 @@ import {
   switchSchedule,
 } from './publish/schedules.js'
 import { listSchedules, type ScheduleInfo, type ScheduleListOptions } from './publish/schedule-list.js'
+import type { Queue } from './queue/queue.js'
+import { queueHandle } from './queue/queue-handle.js'
 import { shown } from './shown.js'
 import { clientClosed } from './sluice-error.js'
 import { checkSluiceOptions, type SluiceOptions } from './sluice-options.js'
@@ -129,7 +131,11 @@ export class Sluice {
       work: { data: 0, pool: 'database', throws: true },
       workBatch: { data: 0, pool: 'database', throws: true },
       job: { data: 0, throws: true },
-      jobs: { throws: true },
+      queue: { data: 0, throws: true },
+      jobs: { data: 0, throws: true },
+      countJobs: { data: 0 },
+      cancelJobs: { data: 0 },
+      retryJobs: { data: 0 },
       topic: { data: 1, throws: true },
     })
   }
@@ -368,30 +374,44 @@ export class Sluice {
   }
 
   /**
-   * Returns a handle for a job's status, result and cancellation. It does not contact the cluster.
+   * Returns a handle that reads and changes one job. It does not contact the cluster.
    * @throws SluiceError INVALID_REQUEST for a malformed id
    */
   job<Result = unknown>(reference: JobReference, options: JobOptions = {}): Job<Result> {
     return this.#jobs.job(reference, options) as Job<Result>
   }
 
-  /** Returns an async iterator over a group's jobs that match all given options. */
-  jobs(topic: string, options: JobListOptions = {}): AsyncGenerator<JobStatus, void, undefined> {
+  /**
+   * Returns a handle that creates, pauses and lists a queue, and changes many of its jobs at once. It does not contact the cluster.
+   *
+   * @param topic a topic, or several with their weights, as for `work`
+   * @throws TypeError, RangeError for an invalid topic or option
+   */
+  queue(topic: string | WeightedTopics, options: JobOptions = {}): Queue {
+    const parts = { requests: this.#requests, timeoutMs: this.#timeoutMs, jobs: this.#jobs }
+    return queueHandle(parts, topic, options)
+  }
+
+  /** Shorthand for `queue(topic, { group }).jobs(options)`. */
+  jobs(
+    topic: string | WeightedTopics,
+    options: JobListOptions = {},
+  ): AsyncGenerator<JobStatus, void, undefined> {
     return this.#jobs.list(topic, options)
   }
 
-  /** Returns the number of a group's jobs in each state. */
-  countJobs(topic: string, options: JobOptions = {}): Promise<JobCounts> {
+  /** Shorthand for `queue(topic, { group }).countJobs()`. */
+  countJobs(topic: string | WeightedTopics, options: JobOptions = {}): Promise<JobCounts> {
     return this.#jobs.count(topic, options)
   }
 
-  /** Cancels all of a group's unfinished jobs, or those with a key or headers. Jobs that are published later still run. */
-  cancelJobs(topic: string, options: BulkCancelOptions): Promise<CancelledJobs> {
+  /** Shorthand for `queue(topic, { group }).cancelJobs(options)`. */
+  cancelJobs(topic: string | WeightedTopics, options: BulkCancelOptions): Promise<CancelledJobs> {
     return this.#jobs.cancelMany(topic, options)
   }
 
-  /** Retries all of a group's retrying and failed jobs once, or those with a key or headers. */
-  retryJobs(topic: string, options: BulkRetryOptions): Promise<RetriedJobs> {
+  /** Shorthand for `queue(topic, { group }).retryJobs(options)`. */
+  retryJobs(topic: string | WeightedTopics, options: BulkRetryOptions): Promise<RetriedJobs> {
     return this.#jobs.retryMany(topic, options)
   }
 

@@ -1,4 +1,4 @@
-import type { Message } from './consume/message.js'
+import type { JobData } from './jobs/job-data.js'
 import type { PublishOptions } from './publish/publish-options.js'
 import { TOMBSTONE } from './publish/tombstone.js'
 import { jsonOf } from './publish/value-json.js'
@@ -9,7 +9,7 @@ import { standardSchema } from './value-checks.js'
 export interface TopicCodec<Input, Output> {
   /** @throws SluiceError INVALID_MESSAGE */
   readonly encode: (value: Input, key: PublishOptions['key']) => string | typeof TOMBSTONE
-  readonly decode: (message: Message) => Validated<Output>
+  readonly decode: (message: JobData) => Validated<Output>
 }
 
 const ENABLE_TOMBSTONES = 'pass { tombstones: true } to sluice.topic()'
@@ -76,6 +76,6 @@ export function withTombstones<Input, Output>(
   }
 }
 
-function isTombstone(message: Message): boolean {
+function isTombstone(message: JobData): boolean {
   return message.isTombstone || (message.key !== undefined && message.bytes.length === 0)
 }

@@ -16,6 +16,7 @@ import {
 } from './consume/worker.js'
 import { guardMethods } from './database/transaction-guard.js'
 import type { Job } from './jobs/job.js'
+import type { TypedJobData } from './jobs/job-data.js'
 import type { JobOptions } from './jobs/job-options.js'
 import type { JobClient } from './jobs/job-client.js'
 import type { JobKey, JobReceipt } from './jobs/job-reference.js'
@@ -121,8 +122,8 @@ export interface Topic<Input, Output = Input, Returned = unknown, JobResult = Re
   /** Cancels the delayed message that was published with this `scheduleId`. */
   cancel(scheduleId: string, options: InTransaction): Promise<void>
   cancel(scheduleId: string): Promise<boolean>
-  /** Returns a handle for one of the topic's jobs, whose result is validated against the `result` schema. */
-  job(reference: JobReceipt | JobKey, options?: JobOptions): Job<JobResult>
+  /** Returns a handle for one of the topic's jobs, whose data and result are validated against the topic's schemas. */
+  job(reference: JobReceipt | JobKey, options?: JobOptions): Job<JobResult, TypedJobData<Output>>
   /**
    * Returns an async iterator over the topic's messages. Each has a `value`, which is the output of the topic's schema.
    */
@@ -185,7 +186,8 @@ export function typedTopic<Input, Output>(
       calls.publishAll(name, encodeAll(messages, encode), options)) as Topic<Input>['publishAll'],
     cancel: ((scheduleId: string, options?: InTransaction) =>
       calls.cancel(name, scheduleId, options)) as Topic<Input>['cancel'],
-    job: (reference, options = {}) => jobs.job(reference, options, { name, result }),
+    job: (reference, options = {}) =>
+      jobs.job(reference, options, { name, result, decode }) as Job<unknown, TypedJobData<Output>>,
     subscribe: ({ onInvalid, ...options } = {}) =>
       typedMessages(calls.subscribe(name, withSchema(options)), decode, onInvalid),
     work: (...given: WorkArguments<WorkOptions, InboxHandler<never, TypedMessage<Output>>>) => {

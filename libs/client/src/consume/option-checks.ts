@@ -1,5 +1,5 @@
 import { types } from 'node:util'
-import { warnOnce } from '../unknown-options.js'
+import { rejectUnknownOptions, warnOnce } from '../unknown-options.js'
 import {
   abortSignal,
   type Check,
@@ -59,16 +59,11 @@ function isStart(value: unknown): boolean {
   return Number.isSafeInteger(position) && Number(position) >= 0
 }
 
-const CONSUMER = {
+const GROUP = {
   group: text,
   from: mustBe(
     "'earliest', 'latest', 'kafka', a Date, milliseconds since the epoch, { offset } or { group }",
     isStart,
-  ),
-  autoOffsetReset: mustBe(
-    "'earliest' or 'none' (the start position is set by \"from\")",
-    // Kafka's 'latest' is ignored with a warning, because programs written for earlier releases may pass it.
-    (value) => value === 'earliest' || value === 'none' || value === 'latest',
   ),
   order: oneOf('any', 'key', 'partition', 'time', 'fair'),
   windowMs: integerOrDigits(1, 60_000),
@@ -88,6 +83,14 @@ const CONSUMER = {
   resultRetentionMs: integer(1000, 30 * DAY_MS),
   expiredRetentionMs: integer(1000, 3650 * DAY_MS),
   filter: messageFilter,
+}
+const CONSUMER = {
+  ...GROUP,
+  autoOffsetReset: mustBe(
+    "'earliest' or 'none' (the start position is set by \"from\")",
+    // Kafka's 'latest' is ignored with a warning, because programs written for earlier releases may pass it.
+    (value) => value === 'earliest' || value === 'none' || value === 'latest',
+  ),
   signal: abortSignal,
   prefetch,
   onSkipped: callback,
@@ -173,6 +176,25 @@ export const checkBatchOptions = consumerChecker(
   WORK_HINTS,
 )
 
+const retention = integer(1, Number.MAX_SAFE_INTEGER)
+
+export const checkQueueOptions = consumerChecker(
+  'queue.create()',
+  { ...GROUP, retentionAckedMs: retention, deadLetterRetentionMs: retention },
+  {
+    ...CONSUMER_HINTS,
+    ...hintsFor({
+      '"maxDeliveries"': ['attempts'],
+      '"backoffMs"': ['backoff'],
+      '"retentionAckedMs"': ['removeOnComplete'],
+      '"deadLetterRetentionMs"': ['removeOnFail'],
+      'createTopic() first': ['partitions', 'retentionMs'],
+      'work()': ['concurrency'],
+    }),
+  },
+  rejectUnknownOptions,
+)
+
 const weight = number(0.001, 1_000_000)
 
 /** @throws TypeError, RangeError */
@@ -185,6 +207,11 @@ export function weightsOf(topics: unknown): ReadonlyMap<string, number> {
     )
   for (const [topic, value] of entries) weight(value, `The weight of ${topic}`)
   return new Map(entries)
+}
+
+/** Returns the names, the one with the highest weight first. @throws TypeError, RangeError */
+export function topicsOf(topics: unknown): string[] {
+  return [...weightsOf(topics)].sort(([, a], [, b]) => b - a).map(([topic]) => topic)
 }
 
 const checkClose = checker(

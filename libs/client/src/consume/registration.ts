@@ -56,6 +56,8 @@ export interface RegistrationRequest {
   readonly timeoutMs: number
   readonly topic: string
   readonly options: ConsumerOptions & Pick<WorkOptions, 'results' | 'onError'>
+  /** The request only creates the group, so it waits for the cluster no longer than the creation of a topic does. */
+  readonly isSetup?: boolean
 }
 
 /** The timeout of a cleanup request after a consumer has stopped. */
@@ -81,10 +83,12 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
     auto_offset_reset: offsetResetOf(options.autoOffsetReset),
     ...(hasLeases ? groupFields(options) : {}),
   }
-  const nextOptions = (): AbortableOptions => ({
-    ...requests.startup.forConsumer(performance.now() + timeoutMs, options.onError ?? undefined),
-    signal,
-  })
+  const nextOptions = (): AbortableOptions => {
+    const deadline = performance.now() + timeoutMs
+    return request.isSetup === true
+      ? { ...requests.startup.forSetup(deadline), isPaced: true, signal }
+      : { ...requests.startup.forConsumer(deadline, options.onError ?? undefined), signal }
+  }
   const requestOptions = nextOptions()
   if (options.results === true)
     await requireJobs(new JobRequests(requests, { topic, group: group! }), requestOptions)
@@ -169,8 +173,7 @@ function checkSupported(error: unknown, { from, order }: ConsumerOptions): void 
 
 /** Fails before anything is registered if the cluster cannot store results. It checks that before it looks for the group. */
 async function requireJobs(jobs: JobRequests, options: RequestOptions): Promise<void> {
-  // No topic has this partition, so the response does not depend on a leader.
-  await jobs.status('999999999:0:0', options).catch((error: unknown) => {
+  await jobs.checkGroup(options).catch((error: unknown) => {
     if (!isCode(error, 'TOPIC_NOT_FOUND') && !isCode(error, 'GROUP_NOT_FOUND')) throw error
   })
 }

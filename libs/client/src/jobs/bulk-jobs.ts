@@ -3,30 +3,51 @@ import type { RequestOptions } from '../requests/cluster-requests.js'
 import type { Reply } from '../requests/request.js'
 import { SluiceError } from '../sluice-error.js'
 import { rejectUnknownOptions } from '../unknown-options.js'
-import { abortSignal, checker, hintsFor, mustBe, ofType, oneOf } from '../value-checks.js'
+import { abortSignal, checker, hintsFor, integer, mustBe, ofType, oneOf } from '../value-checks.js'
 import type {
   BulkCancelOptions,
+  BulkDiscardOptions,
   BulkJobsOptions,
   BulkRetryOptions,
   CancelledJobs,
+  DiscardedJobs,
+  JobSelection,
   RetriedJobs,
 } from './bulk-options.js'
+import { runSteps } from './bulk-steps.js'
 import type { JobRequests } from './job-requests.js'
 
 const boolean = oneOf(true, false)
-const CHECKS = {
+const CRITERIA = {
+  key: ofType('string'),
+  filter: messageFilter,
+  dedupKey: ofType('string'),
+  text: ofType('string'),
+  search: ofType('string'),
+}
+const SELECTION_CHECKS = {
+  ...CRITERIA,
   group: ofType('string'),
   all: boolean,
-  key: undefined,
-  filter: undefined,
+  limit: integer(1, 10 ** 15 - 1),
+  signal: abortSignal,
+}
+const CHECKS = {
+  ...SELECTION_CHECKS,
   states: mustBe('an array of job states', Array.isArray),
   dryRun: boolean,
   onProgress: ofType('function'),
   cursor: ofType('string'),
-  signal: abortSignal,
 }
-const HINTS = hintsFor({ '"states"': ['state'], '"filter"': ['headers'], '"cursor"': ['after'] })
+const HINTS = hintsFor({
+  '"states"': ['state'],
+  '"filter"': ['headers'],
+  '"cursor"': ['after'],
+  '"limit"': ['count'],
+})
 export const checkRetryOptions = checker('retryJobs()', CHECKS, HINTS, rejectUnknownOptions)
+export const checkDiscardOptions = checker('discardJobs()', CHECKS, HINTS, rejectUnknownOptions)
+export const checkPromoteJobsOptions = checker('promoteJobs()', SELECTION_CHECKS, {}, rejectUnknownOptions)
 export const checkCancelOptions = checker(
   'cancelJobs()',
   { ...CHECKS, delayed: boolean, forAllGroups: boolean },
@@ -35,21 +56,22 @@ export const checkCancelOptions = checker(
 )
 
 export function cancelJobs(
-  requests: JobRequests,
+  topics: readonly JobRequests[],
   options: BulkCancelOptions,
   limits: () => RequestOptions,
 ): Promise<CancelledJobs> {
   const { delayed, forAllGroups, signal } = options
-  const fields = { ...selectionOf(options), delayed, for_all_groups: forAllGroups }
-  return runSteps<CancelledJobs>(options, {
+  const fields = { ...fieldsOf(options), delayed, for_all_groups: forAllGroups }
+  return runSteps<CancelledJobs>(topics, options, {
     start: { cancelled: 0, cancelling: 0 },
-    send: (after) => requests.cancelMany({ ...fields, after }, { ...limits(), signal }),
+    send: (topic, step) =>
+      topic.cancelMany({ ...fields, ...step }, { ...limits(), signal }).catch(explainOldCluster),
     add(sums, reply) {
-      const skipped = (sums.skipped ?? 0) + ((reply['skipped'] ?? 0) as number)
+      const skipped = (sums.skipped ?? 0) + countOf(reply, 'skipped')
       const otherGroups = unionOf(sums.otherGroups, reply['other_groups'])
       return {
-        cancelled: sums.cancelled + (reply['cancelled'] as number),
-        cancelling: sums.cancelling + (reply['cancelling'] as number),
+        cancelled: sums.cancelled + countOf(reply, 'cancelled'),
+        cancelling: sums.cancelling + countOf(reply, 'cancelling'),
         ...(otherGroups.length > 0 && { otherGroups }),
         ...(skipped > 0 && { skipped, sharedWith: unionOf(sums.sharedWith, reply['shared_with']) }),
       }
@@ -58,62 +80,79 @@ export function cancelJobs(
 }
 
 export function retryJobs(
-  requests: JobRequests,
+  topics: readonly JobRequests[],
   options: BulkRetryOptions,
   limits: () => RequestOptions,
 ): Promise<RetriedJobs> {
-  const fields = selectionOf(options)
-  const isIdempotent = [fields.all, fields.filter, fields.states, fields.dry_run].some(Boolean)
-  return runSteps<RetriedJobs>(options, {
+  const { key, ...others } = fieldsOf(options)
+  const isIdempotent = [...Object.values(others), options.limit].some(Boolean)
+  return runSteps<RetriedJobs>(topics, options, {
     start: { retried: 0, skipped: 0 },
-    send: (after) =>
-      requests.retryMany({ ...fields, after }, { ...limits(), signal: options.signal }, { isIdempotent }),
+    send: (topic, step) =>
+      topic
+        .retryMany({ key, ...others, ...step }, { ...limits(), signal: options.signal }, { isIdempotent })
+        .catch(explainOldCluster),
     add: ({ retried, skipped }, reply) => ({
-      retried: retried + (reply['retried'] as number),
-      skipped: skipped + (reply['skipped'] as number),
+      retried: retried + countOf(reply, 'retried'),
+      skipped: skipped + countOf(reply, 'skipped'),
     }),
   })
 }
 
-/** A `key`, `filter` or `states` that is present but undefined is an error, because omitting it would select more jobs. */
-function selectionOf(
-  options: BulkCancelOptions | BulkRetryOptions,
-): Record<'all' | 'key' | 'filter' | 'states' | 'dry_run', unknown> {
-  const { all, key, filter, states, dryRun } = options
-  if ('key' in options) ofType('string')(key, 'key')
-  if ('filter' in options) messageFilter(filter, 'filter')
-  if ('states' in options) CHECKS.states(states, 'states')
-  if ((all === true) === (key !== undefined || filter !== undefined))
-    throw new TypeError('Select the jobs either with all: true, or with a key, a filter or both.')
-  return { all: all || undefined, key, filter, states, dry_run: dryRun || undefined }
+export function discardJobs(
+  topics: readonly JobRequests[],
+  options: BulkDiscardOptions,
+  limits: () => RequestOptions,
+): Promise<DiscardedJobs> {
+  const fields = fieldsOf(options)
+  return runSteps<DiscardedJobs>(topics, options, {
+    start: { discarded: 0, skipped: 0 },
+    send: (topic, step) => topic.discardMany({ ...fields, ...step }, { ...limits(), signal: options.signal }),
+    add: ({ discarded, skipped }, reply) => ({
+      discarded: discarded + countOf(reply, 'discarded'),
+      skipped: skipped + countOf(reply, 'skipped'),
+    }),
+  })
 }
 
-interface Steps<Counts> {
-  readonly start: Counts
-  readonly send: (after: string | undefined) => Promise<Reply>
-  readonly add: (sums: Counts, reply: Reply) => Counts
+/** A criterion that is present but has no value is an error, because omitting it would select more jobs. @throws TypeError */
+export function checkSelection(options: JobSelection & { readonly states?: unknown }): void {
+  const given = Object.entries(CRITERIA).filter(([name]) => name in options)
+  for (const [name, check] of given) check(options[name as keyof typeof CRITERIA], name)
+  if ('states' in options) CHECKS.states(options.states, 'states')
+  if ((options.limit as unknown) === null) CHECKS.limit(null, 'limit')
+  if ((options.all === true) === given.length > 0)
+    throw new TypeError(
+      'Select the jobs either with all: true, or with a key, a filter, a dedupKey, a text or a search.',
+    )
 }
 
-async function runSteps<Counts>(
-  options: BulkJobsOptions<string, Counts>,
-  { start, send, add }: Steps<Counts>,
-): Promise<Counts> {
-  let { cursor } = options
-  let sums = start
-  do {
-    options.signal?.throwIfAborted()
-    const reply = await send(cursor).catch(explainOldCluster)
-    sums = add(sums, reply)
-    cursor = reply['next'] as string | undefined
-    await options.onProgress?.({ ...sums, cursor })
-  } while (cursor !== undefined)
-  return sums
+function fieldsOf(
+  options: Omit<BulkJobsOptions<string, never>, 'onProgress'>,
+): Readonly<Record<string, unknown>> {
+  const { all, key, filter, dedupKey, text, search, states, dryRun } = options
+  return {
+    all: all || undefined,
+    key,
+    filter,
+    dedup_key: dedupKey,
+    text,
+    search,
+    states,
+    dry_run: dryRun || undefined,
+  }
 }
 
 function explainOldCluster(cause: unknown): never {
   if (!(cause instanceof SluiceError) || !cause.message.startsWith('unknown field')) throw cause
-  const text = 'A bulk operation with options other than a key needs Sluice 0.7.0. Upgrade the cluster.'
+  const text = /^unknown field "(dedup_key|text|search|limit)"/.test(cause.message)
+    ? 'A bulk operation with dedupKey, text, search or limit needs Sluice 0.8.0. Upgrade the cluster.'
+    : 'A bulk operation with options other than a key needs Sluice 0.7.0. Upgrade the cluster.'
   throw new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause })
+}
+
+function countOf(reply: Reply, field: string): number {
+  return (reply[field] ?? 0) as number
 }
 
 function unionOf(names: readonly string[] | undefined, more: unknown): readonly string[] {

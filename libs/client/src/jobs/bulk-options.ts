@@ -1,14 +1,19 @@
-import type { MessageFilter } from '../consume/message-filter.js'
-import type { JobOptions } from './job-options.js'
+import type { JobListOptions, JobOptions } from './job-options.js'
 
-/** The options that `cancelJobs()` and `retryJobs()` share. They need `all`, or else `key`, `filter` or both. */
-export interface BulkJobsOptions<State, Counts> extends JobOptions {
+/** Selects jobs, with `all` or else with criteria that a job must all match. */
+export interface JobSelection extends Pick<JobListOptions, 'filter' | 'dedupKey' | 'text' | 'search'> {
   /** Selects all of the group's jobs. */
   readonly all?: boolean | undefined
   /** Selects the jobs with this message key. */
   readonly key?: string
-  /** Selects the jobs whose headers and key match, such as `{ headers: { type: 'newsletter' } }`. */
-  readonly filter?: MessageFilter
+  /** The maximum number of jobs to change. Of several topics, the one with the highest weight goes first. Default: no limit. */
+  readonly limit?: number | undefined
+  /** Stops the operation. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** The options that `cancelJobs()`, `retryJobs()` and `discardJobs()` share. */
+export interface BulkJobsOptions<State, Counts> extends JobSelection, JobOptions {
   /** Selects only the jobs that are in one of these states when the operation reaches them. */
   readonly states?: readonly State[]
   /** Only counts the jobs, and changes nothing. */
@@ -17,8 +22,6 @@ export interface BulkJobsOptions<State, Counts> extends JobOptions {
   readonly onProgress?: ((progress: Counts & { readonly cursor: string | undefined }) => unknown) | undefined
   /** Resumes an operation with the same options, also in another process. The counts start at 0. */
   readonly cursor?: string | undefined
-  /** Stops the operation. */
-  readonly signal?: AbortSignal | undefined
 }
 
 /** The options of `cancelJobs()`. */
@@ -37,6 +40,9 @@ export interface BulkCancelOptions extends BulkJobsOptions<
 
 /** The options of `retryJobs()`. */
 export type BulkRetryOptions = BulkJobsOptions<'retrying' | 'failed', RetriedJobs>
+
+/** The options of `discardJobs()`. */
+export type BulkDiscardOptions = Omit<BulkJobsOptions<'failed', DiscardedJobs>, 'group'>
 
 /** The result of `cancelJobs()`. */
 export interface CancelledJobs {
@@ -58,4 +64,18 @@ export interface RetriedJobs {
   readonly retried: number
   /** Number of failed jobs of any key whose message was deleted, which need a redrive. */
   readonly skipped: number
+}
+
+/** The result of `discardJobs()`. */
+export interface DiscardedJobs {
+  /** Number of discarded jobs. */
+  readonly discarded: number
+  /** Number of jobs that are still failed, for example because their dead letter has not been stored yet. */
+  readonly skipped: number
+}
+
+/** The result of `promoteJobs()`. */
+export interface PromotedJobs {
+  /** Number of jobs that were delayed or in a backoff, and can now start. */
+  readonly promoted: number
 }

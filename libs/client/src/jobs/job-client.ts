@@ -1,25 +1,53 @@
+import { setMaxListeners } from 'node:events'
+import { topicsOf } from '../consume/option-checks.js'
 import { DEFAULT_GROUP } from '../consume/options.js'
+import type { WeightedTopics } from '../consume/worker-pool.js'
 import { guardMethods } from '../database/transaction-guard.js'
 import type { ClusterRequests, RequestOptions } from '../requests/cluster-requests.js'
-import { type StandardSchema, validate } from '../standard-schema.js'
+import { type StandardSchema, validate, type Validated } from '../standard-schema.js'
 import { checkCancelArgument, rejectUnknownOptions } from '../unknown-options.js'
 import { abortSignal, checker, hintsFor, number, ofType, oneOf, TIMER_MS_MAX } from '../value-checks.js'
-import { cancelJobs, checkCancelOptions, checkRetryOptions, retryJobs } from './bulk-jobs.js'
-import type { BulkCancelOptions, BulkRetryOptions, CancelledJobs, RetriedJobs } from './bulk-options.js'
+import {
+  cancelJobs,
+  checkCancelOptions,
+  checkDiscardOptions,
+  checkPromoteJobsOptions,
+  checkRetryOptions,
+  checkSelection,
+  discardJobs,
+  retryJobs,
+} from './bulk-jobs.js'
+import type {
+  BulkCancelOptions,
+  BulkDiscardOptions,
+  BulkRetryOptions,
+  CancelledJobs,
+  DiscardedJobs,
+  JobSelection,
+  PromotedJobs,
+  RetriedJobs,
+} from './bulk-options.js'
+import { promoteJobs } from './bulk-promotion.js'
+import { allEnded } from './bulk-steps.js'
+import { type JobData, jobDataOf } from './job-data.js'
 import type { Job } from './job.js'
 import type { CancelOptions, JobCounts, JobListOptions, JobOptions } from './job-options.js'
-import { cancelJob, moveJob, retryJob } from './job-commands.js'
+import { cancelJob, discardJob, moveJob, retryJob } from './job-commands.js'
 import { checkListOptions, listJobs } from './job-list.js'
 import { checkPromoteOptions, dueFieldsOf } from './job-moves.js'
 import { isKeyId, locateJob } from './job-reference.js'
 import { JobRequests } from './job-requests.js'
 import { type JobFields, type JobStatus, statusOf } from './job-status.js'
 import { JobWatcher } from './job-watcher.js'
+import { mergeJobs } from './merged-jobs.js'
 import { type ResultOptions, ResultWait } from './result-wait.js'
+
+type Topics = string | WeightedTopics
 
 interface TypedTopic {
   readonly name: string
   readonly result: StandardSchema | undefined
+  readonly decode: (data: JobData) => Validated<unknown>
 }
 
 const checkJobOptions = checker('job()', { group: ofType('string') }, {})
@@ -41,11 +69,12 @@ export class JobClient {
   readonly #requests: ClusterRequests
   readonly #timeoutMs: number
   readonly #watchers = new Map<string, JobWatcher>()
-  #closedError: Error | undefined
+  readonly #closed = new AbortController()
 
   constructor(requests: ClusterRequests, timeoutMs: number) {
     this.#requests = requests
     this.#timeoutMs = timeoutMs
+    setMaxListeners(0, this.closed)
   }
 
   job(reference: unknown, options: JobOptions, typed?: TypedTopic): Job {
@@ -84,6 +113,10 @@ export class JobClient {
         checkNoOptions('job.status()', given)
         return decode(await requests.status(currentId, this.#options()))
       },
+      data: async (given?: unknown) => {
+        checkNoOptions('job.data()', given)
+        return jobDataOf(await requests.data(currentId, this.#options()), id, typed?.decode)
+      },
       cancel: async (given?: unknown) => {
         checkCancelArgument('job.cancel()', given)
         checkNoGroup('job.cancel()', given)
@@ -95,6 +128,11 @@ export class JobClient {
         checkNoOptions('job.retry()', given)
         const { job, retried } = await retryJob(requests, currentId, this.#options())
         return { ...decode(job), retried }
+      },
+      discard: async (given?: unknown) => {
+        checkNoOptions('job.discard()', given)
+        const { job, discarded } = await discardJob(requests, currentId, this.#options())
+        return { ...decode(job), discarded }
       },
       promote: async (given?: unknown) => {
         checkNoGroup('job.promote()', given)
@@ -110,47 +148,85 @@ export class JobClient {
     })
   }
 
-  async *list(topic: string, options: JobListOptions): AsyncGenerator<JobStatus, void, undefined> {
+  async *list(target: Topics, options: JobListOptions): AsyncGenerator<JobStatus, void, undefined> {
     checkListOptions(options)
-    yield* listJobs(this.#requestsOf(topic, options), options, () => this.#options())
+    const lists = this.#requestsOf(target, options).map((topic) => listJobs(topic, options, this.#options))
+    yield* lists.length === 1 ? lists[0]! : mergeJobs(lists, options)
   }
 
-  async count(topic: string, options: JobOptions): Promise<JobCounts> {
+  async count(target: Topics, options: JobOptions): Promise<JobCounts> {
     checkCountOptions(options)
-    return this.#requestsOf(topic, options).count(this.#options())
+    return totalOf(
+      await allEnded(this.#requestsOf(target, options).map((topic) => topic.count(this.#options()))),
+    )
   }
 
-  async cancelMany(topic: string, options: BulkCancelOptions): Promise<CancelledJobs> {
+  async cancelMany(target: Topics, options: BulkCancelOptions): Promise<CancelledJobs> {
     checkCancelOptions(options)
-    return cancelJobs(this.#requestsOf(topic, options), options, () => this.#options())
+    return cancelJobs(await this.#prepareBulk(target, options), options, this.#options)
   }
 
-  async retryMany(topic: string, options: BulkRetryOptions): Promise<RetriedJobs> {
+  async retryMany(target: Topics, options: BulkRetryOptions): Promise<RetriedJobs> {
     checkRetryOptions(options)
-    return retryJobs(this.#requestsOf(topic, options), options, () => this.#options())
+    return retryJobs(await this.#prepareBulk(target, options), options, this.#options)
+  }
+
+  async discardMany(target: Topics, options: BulkDiscardOptions & JobOptions): Promise<DiscardedJobs> {
+    checkDiscardOptions(options)
+    return discardJobs(await this.#prepareBulk(target, options), options, this.#options)
+  }
+
+  async promoteMany(target: Topics, options: JobSelection & JobOptions): Promise<PromotedJobs> {
+    checkPromoteJobsOptions(options)
+    return promoteJobs(await this.#prepareBulk(target, options), options, this.#options)
+  }
+
+  /** Aborts when the client closes. */
+  get closed(): AbortSignal {
+    return this.#closed.signal
   }
 
   /** Rejects every current and later `result()` with this error. */
   close(error: Error): void {
-    this.#closedError = error
+    this.#closed.abort(error)
     for (const watcher of this.#watchers.values()) watcher.failAll(error)
   }
 
-  #requestsOf(topic: string, { group }: JobOptions): JobRequests {
-    return new JobRequests(this.#requests, { topic, group: group ?? DEFAULT_GROUP })
+  /** A misspelt topic fails the operation before it has changed any other. */
+  async #prepareBulk(target: Topics, options: JobSelection & JobOptions): Promise<readonly JobRequests[]> {
+    checkSelection(options)
+    const topics = this.#requestsOf(target, options)
+    if (topics.length > 1) await allEnded(topics.map((topic) => topic.checkGroup(this.#options())))
+    return topics
+  }
+
+  #requestsOf(target: Topics, { group }: JobOptions): readonly JobRequests[] {
+    return topicsOf(target).map(
+      (topic) => new JobRequests(this.#requests, { topic, group: group ?? DEFAULT_GROUP }),
+    )
   }
 
   #watcherOf(requests: JobRequests): JobWatcher {
-    if (this.#closedError !== undefined) throw this.#closedError
+    this.closed.throwIfAborted()
     const key = `${requests.topic}/${requests.group}`
     const watcher = this.#watchers.get(key) ?? new JobWatcher(requests, () => this.#watchers.delete(key))
     this.#watchers.set(key, watcher)
     return watcher
   }
 
-  #options(): RequestOptions {
-    return { deadline: performance.now() + this.#timeoutMs, isPaced: true }
-  }
+  readonly #options = (): RequestOptions => ({ deadline: performance.now() + this.#timeoutMs, isPaced: true })
+}
+
+/** A sum is only as accurate as its least accurate part. */
+function totalOf(all: readonly JobCounts[]): JobCounts {
+  const states = Object.keys(all[0]!) as (keyof JobCounts)[]
+  const entries = states.map((state) => {
+    const parts = all.map((counts) => counts[state])
+    const count = parts.reduce((sum, part) => sum + part.count, 0)
+    const accuracy = ['estimate', 'at_least'].find((one) => parts.some((part) => part.accuracy === one))
+    return [state, { count, accuracy: accuracy ?? 'exact' }]
+  })
+  return Object.fromEntries(entries) as JobCounts
 }
 
 function checkNoOptions(method: string, given: unknown): void {

@@ -37,6 +37,16 @@ export async function retryJob(
   return isIdentified(job) ? requests.retry(job.job_id, options) : { job, retried: false }
 }
 
+export async function discardJob(
+  requests: JobRequests,
+  id: string,
+  options: RequestOptions,
+): ReturnType<JobRequests['discard']> {
+  if (!isKeyId(id)) return requests.discard(id, options)
+  const job = await requests.status(id, options)
+  return isIdentified(job) ? requests.discard(job.job_id, options) : { job, discarded: false }
+}
+
 /** Without `due`, promotes the job. A dedup key is safe here, because the request is not repeated after it had an effect. */
 export async function moveJob(
   requests: JobRequests,

@@ -10,13 +10,14 @@ import { type JobStatus, statusOf } from './job-status.js'
 const PAGE_JOBS = 100
 /** The ids that one iteration remembers. They take about 100 MB. */
 const SEEN_MAX = 1_000_000
-const CRITERIA = ['filter', 'dedupKey', 'text'] as const
+const CRITERIA = ['filter', 'dedupKey', 'text', 'search'] as const
 
 const SELECTION_CHECKS = {
   state: oneOf('delayed', 'waiting', 'active', 'retrying', 'completed', 'failed', 'cancelled'),
   filter: messageFilter,
   dedupKey: ofType('string'),
   text: ofType('string'),
+  search: ofType('string'),
   limit: integer(0, Infinity),
 }
 
@@ -32,7 +33,7 @@ const checkOptions = checker(
   hintsFor({
     '"filter", as in { filter: { headers: { name: "welcome" } } }': ['headers', 'header', 'name', 'type'],
     '"filter", as in { filter: { key: ["a", "b"] } }': ['keys'],
-    '"text"': ['contains', 'search', 'query', 'data'],
+    '"text"': ['contains', 'query', 'data'],
     '"state"': ['status', 'types'],
     '"dedupKey"': ['jobId', 'singletonKey'],
     '"limit"': ['start', 'end', 'count'],
@@ -57,10 +58,18 @@ export function checkListOptions(options: JobListOptions): void {
 
 export async function* listJobs(
   requests: JobRequests,
-  { state, key, filter, dedupKey, text, order, limit = Infinity, signal }: JobListOptions,
+  { state, key, filter, dedupKey, text, search, order, limit = Infinity, signal }: JobListOptions,
   requestOptions: () => RequestOptions,
 ): AsyncGenerator<JobStatus, void, undefined> {
-  const fields = { state, key, filter: filter && JSON.stringify(filter), dedup_key: dedupKey, text, order }
+  const fields = {
+    state,
+    key,
+    filter: filter && JSON.stringify(filter),
+    dedup_key: dedupKey,
+    text,
+    search,
+    order,
+  }
   // Delayed jobs are listed by due time, so a loop that postpones them would otherwise never end.
   const delayedIds = new Set<string>()
   let after: string | undefined
@@ -91,6 +100,7 @@ export async function* listJobs(
 function explainOldCluster(cause: unknown): never {
   const isInvalid = cause instanceof SluiceError && cause.code === 'INVALID_REQUEST'
   if (!isInvalid || !/^(unknown field|state |order must be)/.test(cause.message)) throw cause
-  const text = `The cluster is too old for these options of jobs(): ${cause.message}. Upgrade it to Sluice 0.7.0.`
+  const version = cause.message.startsWith('unknown field "search"') ? '0.8.0' : '0.7.0'
+  const text = `The cluster is too old for these options of jobs(): ${cause.message}. Upgrade it to Sluice ${version}.`
   throw new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause })
 }

@@ -24,17 +24,19 @@ export interface JobListOptions extends JobOptions {
     | 'failed'
     | 'cancelled'
     | undefined
-  /** Lists only the jobs with this message key. */
+  /** Selects the jobs with this message key. */
   readonly key?: string | undefined
-  /** Lists only the jobs whose headers and key match. */
+  /** Selects the jobs whose headers and key match, such as `{ headers: { type: 'newsletter' } }`. */
   readonly filter?: MessageFilter
-  /** Lists only the jobs with this dedup key. */
+  /** Selects the jobs with this dedup key. */
   readonly dedupKey?: string
-  /** Lists only the jobs whose value contains this string, with or without JSON escapes. It is case-sensitive. */
+  /** Selects the jobs whose value contains this string, with or without JSON escapes. It is case-sensitive. */
   readonly text?: string
+  /** Like `text`, but also selects the jobs whose name, dedup key or error contains this string. */
+  readonly search?: string
   /**
    * `oldest` and `newest` order by publish time. `finished` lists finished jobs, the latest first, and then those without a
-   * finish time. Delayed jobs are ordered by due time. Default: by partition and offset.
+   * finish time. Delayed jobs are ordered by due time. Default: by topic, partition and offset.
    */
   readonly order?: 'partition' | 'oldest' | 'newest' | 'finished' | undefined
   /** The maximum number of jobs. Default: no limit. */

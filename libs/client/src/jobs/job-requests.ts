@@ -2,6 +2,7 @@ import type { ClusterRequests, RequestOptions } from '../requests/cluster-reques
 import { segmentOf } from '../requests/path-segment.js'
 import type { Reply } from '../requests/request.js'
 import { isCode, SluiceError } from '../sluice-error.js'
+import type { DataFields } from './job-data.js'
 import type { CancelOptions, JobCounts } from './job-options.js'
 import type { JobFields } from './job-status.js'
 
@@ -16,6 +17,15 @@ interface JobPage {
 interface JobChange {
   readonly index: number
   readonly job: JobFields
+}
+
+/** A consumer group in a response of the API. */
+export interface TopicGroup {
+  readonly topic: string
+  readonly consumer_id: number
+  readonly paused: boolean
+  readonly replaced_by?: readonly string[]
+  readonly settings: { readonly dead_letter_topic: string }
 }
 
 /** Sends the requests about the jobs of one consumer group in one topic. */
@@ -35,6 +45,22 @@ export class JobRequests {
 
   async status(id: string, options: RequestOptions): Promise<JobFields> {
     return (await this.#get(this.#path(id), {}, options))['job'] as JobFields
+  }
+
+  /** Fails as a request about any of the group's jobs would. No topic has this partition, so the response does not depend on a leader. */
+  async checkGroup(options: RequestOptions): Promise<void> {
+    await this.status('999999999:0:0', options)
+  }
+
+  async describeGroup(options: RequestOptions): Promise<TopicGroup> {
+    const path = `${this.#topicPath('groups')}/${segmentOf(this.group, 'group')}`
+    const sent = this.#requests.request('GET', path, undefined, options)
+    return (await recent('Managing a queue', sent, '0.8.0')) as unknown as TopicGroup
+  }
+
+  data(id: string, options: RequestOptions): Promise<DataFields> {
+    const path = `${this.#path(id, 'data')}?group=${encodeURIComponent(this.group)}`
+    return recent("Reading a job's data", this.#requests.request('GET', path, undefined, options), '0.8.0')
   }
 
   /** An older cluster rejects the field `for_all_groups`, so its default is not sent. */
@@ -57,6 +83,15 @@ export class JobRequests {
   ): Promise<{ readonly job: JobFields; readonly retried: boolean }> {
     const sent = this.#requests.request('POST', this.#path(id, 'retry'), { group: this.group }, options)
     return (await supported(sent)) as { job: JobFields; retried: boolean }
+  }
+
+  /** Like `retry`, it is not sent again once it may have taken effect. */
+  async discard(
+    id: string,
+    options: RequestOptions,
+  ): Promise<{ readonly job: JobFields; readonly discarded: boolean }> {
+    const sent = this.#requests.request('POST', this.#path(id, 'discard'), { group: this.group }, options)
+    return (await recent('Discarding a job', sent, '0.8.0')) as { job: JobFields; discarded: boolean }
   }
 
   /** It is not sent again once it may have taken effect, because that could undo a later move. */
@@ -97,6 +132,15 @@ export class JobRequests {
       ? this.#requests.post(path, body, options)
       : this.#requests.request('POST', path, body, options)
     return recent('Retrying the jobs of a key', sent)
+  }
+
+  discardMany(fields: object, options: RequestOptions): Promise<Reply> {
+    const sent = this.#requests.post(
+      this.#topicPath('discard-jobs'),
+      { group: this.group, ...fields },
+      options,
+    )
+    return recent('Discarding jobs', sent, '0.8.0')
   }
 
   async watch(

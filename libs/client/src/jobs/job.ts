@@ -1,19 +1,25 @@
+import type { JobData } from './job-data.js'
 import type { RescheduleOptions } from './job-moves.js'
 import type { CancelOptions } from './job-options.js'
 import type { JobStatus } from './job-status.js'
 import type { ResultOptions } from './result-wait.js'
 
 /** One message as seen by one consumer group. `sluice.job()` returns it. */
-export interface Job<Result = unknown> {
+export interface Job<Result = unknown, Data extends JobData = JobData> {
   /** The id of the job, such as `reports.1:17:1767225600000`. Only an id that begins with `key:` can pass to another job. */
   readonly id: string
   /** The name of the job's topic. */
   readonly topic: string
   /**
    * Returns the job's current status.
-   * @throws SluiceError GROUP_NOT_FOUND until the group's first worker has started
+   * @throws SluiceError GROUP_NOT_FOUND until `queue.create()` or the first worker has created the group
    */
   status(): Promise<JobStatus<Result>>
+  /**
+   * Returns the job's value, key and headers, in any state.
+   * @throws SluiceError JOB_DATA_NOT_FOUND if its message is still in the outbox, or is no longer stored
+   */
+  data(): Promise<Data>
   /**
    * Waits until the job has completed, and returns its result. That is `undefined` unless the worker stores results.
    * @throws JobError if the job has no result; SluiceError; or the abort reason of `signal`
@@ -33,7 +39,12 @@ export interface Job<Result = unknown> {
    */
   retry(): Promise<JobStatus<Result> & { readonly retried: boolean }>
   /**
-   * Makes a delayed job due now, for every group. It keeps its id. Like `cancel`, it waits for an outbox relay.
+   * Removes a failed job with its dead letter, so that it becomes `unknown`.
+   * @returns the resulting status, in which `discarded` is false if the job was in another state
+   */
+  discard(): Promise<JobStatus<Result> & { readonly discarded: boolean }>
+  /**
+   * Makes a delayed job due now, for every group. Its id stays valid. Like `cancel`, it waits for an outbox relay.
    * @throws SluiceError JOB_NOT_DELAYED
    */
   promote(): Promise<JobStatus<Result>>

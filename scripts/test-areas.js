@@ -7,7 +7,7 @@ const DRIVERS = 'drivers|inbox|outbox|outbox-errors|outbox-relay|pgbouncer'
 export const AREAS = {
   api: [
     `e2e/test/api/!(${DRIVERS}|real-input).test.ts`,
-    'e2e/test/simulated/api/{bulk-jobs,discarded-jobs,group-cancellation,group-replacement,group-takeover,late-unique-jobs}.test.ts',
+    'e2e/test/simulated/api/{bulk-jobs,discarded-jobs,group-cancellation,group-replacement,group-takeover,late-unique-jobs,queue}.test.ts',
     'apps/cli/test/client-{connection,library,scheduling,tokens}.test.ts',
     'libs/access/test/token-keys.test.ts',
     'libs/broker/test/*/{fair-order,job-model}.test.ts',
@@ -20,6 +20,7 @@ export const AREAS = {
   examples: [
     'apps/log-server/test/{http,simulation}.test.ts',
     'examples/chat/test/{chat-client,failover,tcp,terminal}.test.ts',
+    'examples/crm/test/crm-queue.test.ts',
     'examples/logging/test/{nodes,proof}.test.ts',
     'examples/shop/test/shop.test.ts',
   ],

@@ -88,7 +88,7 @@ export const PUBLISHING: readonly Limit[] = [
   {
     what: 'Tickets of delayed and outbox jobs per partition',
     max: STORED_TICKETS_PER_PARTITION_MAX,
-    removedBy: '[Expiry](../guides/job-status.md#delayed-and-outbox-jobs)',
+    removedBy: '[Expiry](../edge-cases/jobs.md#delayed-and-outbox-jobs)',
     atLimit:
       'Every five minutes, the oldest are deleted, and their job ids become `unknown`. Jobs with and without a dedup key are counted separately.',
   },

@@ -1,0 +1,483 @@
+// Each row of the BullMQ table in the migration guide has a case here, which is named after its first cell.
+import { readFileSync } from 'node:fs'
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals'
+import {
+  type DelayOptions,
+  type Handler,
+  type JobListOptions,
+  type Message,
+  type Queue,
+  Sluice,
+  type SluiceOptions,
+  UnrecoverableError,
+  type WorkOptions,
+} from '@sluice/client'
+import { delay } from '@sluice/foundation'
+import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { joinGroup } from './group-member.js'
+
+const HOUR = 3_600_000
+const textOf = (page: string): string => readFileSync(new URL(`../../../../${page}`, import.meta.url), 'utf8')
+
+let cluster: SupervisedCluster
+let clients: Sluice[]
+let sluice: Sluice
+let topic: string
+let queue: Queue
+let topicCount = 0
+
+beforeAll(async () => {
+  const env = { BROKER_RETENTION_CHECK_MS: '500', BROKER_RETENTION_ACKED_MS_MIN: '1000' }
+  cluster = await SupervisedCluster.start({ env })
+})
+afterAll(() => cluster.destroy())
+beforeEach(() => {
+  clients = []
+  sluice = connect()
+  topic = `bull-${++topicCount}`
+  queue = sluice.queue(topic)
+})
+afterEach(() => Promise.all(clients.map((client) => client.close({ timeoutMs: 0 }))))
+
+function connect(options: SluiceOptions = {}): Sluice {
+  clients.push(new Sluice(cluster.simulated.url, { onRetry: () => undefined, ...options }))
+  return clients.at(-1)!
+}
+
+function fail(): never {
+  throw new Error('failed')
+}
+
+const add = async (value: unknown, options: DelayOptions = {}) =>
+  sluice.job(await sluice.publish(topic, value, options))
+
+/** Runs a worker for some time, and returns the messages that it has started. */
+async function run(options: WorkOptions = {}, handler?: Handler, forMs = 2000): Promise<Message[]> {
+  const started: Message[] = []
+  const stop = new AbortController()
+  const working = sluice.work(
+    topic,
+    { onError: () => undefined, ...options, signal: stop.signal },
+    (message) => {
+      started.push(message)
+      return handler?.(message)
+    },
+  )
+  await Promise.all([working, delay(forMs).then(() => stop.abort())])
+  return started
+}
+
+const textsOf = (messages: readonly Message[]): string[] => messages.map(({ text }) => text)
+
+async function listed(options: JobListOptions = {}): Promise<unknown[]> {
+  const values = []
+  for await (const job of queue.jobs(options)) values.push(job.messagePreview)
+  return values
+}
+
+/** Returns the counts that are not 0. */
+async function counts(): Promise<Record<string, number>> {
+  const all = Object.entries(await queue.countJobs()).map(([state, { count }]) => [state, count] as const)
+  return Object.fromEntries(all.filter(([, count]) => count > 0))
+}
+
+async function addFailed(...values: string[]) {
+  const jobs = []
+  for (const value of values) jobs.push(await add(value))
+  await run({ maxDeliveries: 1 }, fail)
+  return jobs
+}
+
+/** Returns a handler that takes a second, and the highest number of its concurrent calls. */
+function slowHandler() {
+  const calls = { running: 0, peak: 0 }
+  const handle = async (): Promise<void> => {
+    calls.peak = Math.max(calls.peak, ++calls.running)
+    await delay(1000)
+    calls.running--
+  }
+  return { calls, handle }
+}
+
+const addMany = (count: number, key?: string) =>
+  sluice.publishAll(
+    topic,
+    Array.from({ length: count }, () => ({ value: key ?? '', key })),
+  )
+
+/** Returns the times between the attempts of a job that always fails, in seconds. */
+async function retryGaps(options: WorkOptions): Promise<number[]> {
+  const times: number[] = []
+  await add('')
+  await run({ maxDeliveries: 4, ...options }, () => (times.push(Date.now()), fail()), 40_000)
+  return times.slice(1).map((time, i) => Math.round((time - times[i]!) / 1000))
+}
+
+/** Each case returns what it has observed, and what the row promises. */
+const ROWS: Record<string, () => Promise<readonly [observed: unknown, promised: unknown]>> = {
+  async '`new Queue`'() {
+    await queue.create()
+    await add('')
+    return [await counts(), { waiting: 1 }]
+  },
+  async 'job name'() {
+    await add('', { headers: { name: 'welcome' } })
+    const [message] = await run()
+    return [
+      [message!.headers['name'], (await queue.jobs().next()).value?.name],
+      ['welcome', 'welcome'],
+    ]
+  },
+  async '`add`, `addBulk`'() {
+    await add('a')
+    await sluice.publishAll(topic, [{ value: 'b' }, { value: 'c' }])
+    return [textsOf(await run()), ['a', 'b', 'c']]
+  },
+  async '`job.id`'() {
+    const jobs = [await add(''), await add('', { delayMs: 500 })]
+    return [(await run()).map(({ receiptId }) => receiptId), jobs.map(({ id }) => id)]
+  },
+  async '`jobId`'() {
+    const unique = { dedupKey: 'b', dedupUntil: 'finished' } as const
+    const addBoth = async (round: string) => [
+      await add(`a${round}`, { dedupKey: 'a' }),
+      await add(`b${round}`, unique),
+    ]
+    await addBoth('1')
+    await addBoth('2')
+    const first = await run()
+    await addBoth('3')
+    return [textsOf([...first, ...(await run())]), ['a1', 'b1', 'b3']]
+  },
+  async '`job.data`'() {
+    const job = await add({ id: 7 })
+    return [
+      [(await run())[0]!.json(), (await job.data()).json()],
+      [{ id: 7 }, { id: 7 }],
+    ]
+  },
+  async '`attempts: 3`'() {
+    await add('')
+    const byDefault = await run({ group: 'default' }, fail)
+    return [
+      [byDefault.length, (await run({ maxDeliveries: 3 }, fail)).length],
+      [5, 3],
+    ]
+  },
+  async '`attemptsMade`'() {
+    const attempts: unknown[] = []
+    await add('')
+    await run({ maxDeliveries: 2 }, (job) => (attempts.push([job.deliveryCount, job.isLastAttempt]), fail()))
+    return [
+      attempts,
+      [
+        [1, false],
+        [2, true],
+      ],
+    ]
+  },
+  async '`backoff`'() {
+    const exponential = await retryGaps({ backoffMs: 4000, retryJitter: false })
+    topic += '-fixed'
+    return [
+      [exponential, await retryGaps({ retryDelayMs: 4000 })],
+      [
+        [4, 8, 16],
+        [4, 4, 4],
+      ],
+    ]
+  },
+  async '`UnrecoverableError`'() {
+    await add('')
+    const started = await run({}, () => Promise.reject(new UnrecoverableError('no such user')))
+    return [
+      [started.length, await counts()],
+      [1, { failed: 1 }],
+    ]
+  },
+  async '`delay`'() {
+    await add('a', { delayMs: 5000 })
+    return [
+      [textsOf(await run()), textsOf(await run({}, undefined, 5000))],
+      [[], ['a']],
+    ]
+  },
+  async 'a check of `job.timestamp` in the handler'() {
+    await add('old', { expiresInMs: 1000 })
+    await add('fresh', { expiresAt: Date.now() + HOUR })
+    await delay(2000)
+    return [textsOf(await run()), ['fresh']]
+  },
+  async '`priority`'() {
+    const topics = { [`${topic}.high`]: 2, [`${topic}.low`]: 1 }
+    queue = sluice.queue(topics)
+    await queue.create()
+    for (const priority of ['low', 'high']) await sluice.publish(`${topic}.${priority}`, priority)
+    const before = await counts()
+    const ran: string[] = []
+    void sluice.work(topics, { strict: true }, ({ text }) => ran.push(text))
+    await delay(2000)
+    return [
+      [before, ran],
+      [{ waiting: 2 }, ['high', 'low']],
+    ]
+  },
+  async '`limiter`'() {
+    await addMany(50)
+    const started = [
+      await run({ rateLimit: 1 }, undefined, 9500),
+      await run({ group: 'shared', sharedRateLimit: 1 }, undefined, 9500),
+    ]
+    return [started.map(({ length }) => Math.abs(length - 10) <= 1), [true, true]]
+  },
+  async 'groups (BullMQ Pro)'() {
+    for (const key of ['a', 'b']) await addMany(3, key)
+    const { calls, handle } = slowHandler()
+    const started = await run(
+      { order: 'fair', keyConcurrency: 1, keyRateLimit: 0.5, concurrency: 8 },
+      handle,
+      3500,
+    )
+    return [
+      [textsOf(started).sort(), calls.peak],
+      [['a', 'a', 'b', 'b'], 2],
+    ]
+  },
+  async '`worker.concurrency`'() {
+    await addMany(30)
+    const { calls, handle } = slowHandler()
+    const worker = sluice.work(topic, handle)
+    await delay(2000)
+    const before = calls.peak
+    worker.setConcurrency(4)
+    await delay(2000)
+    return [
+      [before, calls.peak],
+      [1, 4],
+    ]
+  },
+  async '`setGlobalConcurrency`'() {
+    await sluice.createTopic(topic, { partitions: 1, partitionsMax: 1 })
+    await addMany(30)
+    const { calls, handle } = slowHandler()
+    const options = { order: 'fair', keyConcurrency: 3, concurrency: 2 } as const
+    await Promise.all([run(options, handle, 5000), run(options, handle, 5000), run(options, handle, 5000)])
+    return [calls.peak, 3]
+  },
+  async 'the events `completed` and `failed`'() {
+    const events: string[] = []
+    sluice = connect({
+      aroundHandler: ({ text }, call) =>
+        call().then(
+          () => events.push(`${text} completed`),
+          () => events.push(`${text} failed`),
+        ),
+    })
+    for (const value of ['a', 'b']) await add(value)
+    await run({ maxDeliveries: 1 }, ({ text }) => text === 'a' || fail())
+    return [events, ['a completed', 'b failed']]
+  },
+  async 'stalled jobs, `lockDuration`'() {
+    await queue.create({ leaseMs: 3000 })
+    await add('stalled')
+    await (await joinGroup(sluice, topic)).take()
+    await add('new')
+    const started = await run({}, undefined, 8000)
+    return [
+      started.map((job) => [job.text, job.previousLeaseExpired]),
+      [
+        ['new', false],
+        ['stalled', true],
+      ],
+    ]
+  },
+  async '`returnvalue`, `updateProgress`'() {
+    await queue.create()
+    const job = await add('')
+    const progress: unknown[] = []
+    const result = job.result({ onProgress: (value) => void progress.push(value) })
+    await run({ results: true }, (message) => (message.progress(50), delay(1500).then(() => 'done')))
+    return [
+      [progress, await result],
+      [[50], 'done'],
+    ]
+  },
+  async '`getState`, `waitUntilFinished`'() {
+    await queue.create()
+    const job = await add('')
+    const before = (await job.status()).state
+    const [after] = await Promise.all([job.result().then(() => job.status()), run()])
+    return [
+      [before, after.state],
+      ['waiting', 'completed'],
+    ]
+  },
+  async '`remove`'() {
+    const [failed] = await addFailed('a')
+    await (await add('b')).cancel()
+    const { discarded } = await failed!.discard()
+    return [
+      [discarded, await run(), await counts()],
+      [true, [], { cancelled: 1 }],
+    ]
+  },
+  async '`retry`'() {
+    await (await addFailed('a', 'b'))[1]!.retry()
+    return [textsOf(await run()), ['b']]
+  },
+  async '`promote`, `changeDelay`'() {
+    await queue.create()
+    await (await add('moved', { delayMs: HOUR })).reschedule({ delayMs: 1500 })
+    await (await add('promoted', { delayMs: HOUR })).promote()
+    return [textsOf(await run({}, undefined, 4000)), ['promoted', 'moved']]
+  },
+  async '`pause`, `resume`, `isPaused`'() {
+    await queue.create()
+    await queue.pause()
+    await add('a')
+    const paused = [await queue.isPaused(), textsOf(await run())]
+    await queue.resume()
+    return [
+      [paused, [await queue.isPaused(), textsOf(await run())]],
+      [
+        [true, []],
+        [false, ['a']],
+      ],
+    ]
+  },
+  async '`getJobCounts`'() {
+    await addFailed('a')
+    await addMany(2)
+    await add('', { delayMs: HOUR })
+    return [await counts(), { failed: 1, waiting: 2, delayed: 1 }]
+  },
+  async '`getJobs` with `types`, `end`, `asc`'() {
+    await addFailed('a')
+    for (const value of ['b', 'c', 'd']) await add(value)
+    const lists = (['oldest', 'newest'] as const).map((order) =>
+      listed({ state: 'waiting', limit: 2, order }),
+    )
+    return [
+      await Promise.all(lists),
+      [
+        ['b', 'c'],
+        ['d', 'c'],
+      ],
+    ]
+  },
+  async '`getFailed`, `getCompleted`'() {
+    for (const value of ['900', '300', '901', '301']) await add(value)
+    await run({ maxDeliveries: 1, concurrency: 4, results: true }, ({ text }) =>
+      delay(Number(text)).then(() => text.endsWith('0') || fail()),
+    )
+    const lists = (['failed', 'completed'] as const).map((state) => listed({ state, order: 'finished' }))
+    return [
+      await Promise.all(lists),
+      [
+        ['901', '301'],
+        ['900', '300'],
+      ],
+    ]
+  },
+  async '`retryJobs`'() {
+    await addFailed('a', 'b')
+    await queue.retryJobs({ all: true, states: ['failed'] })
+    const retried = textsOf(await run())
+    await (await joinGroup(sluice, topic)).send('seek', { to: 'earliest' })
+    return [
+      [retried, textsOf(await run())],
+      [
+        ['a', 'b'],
+        ['a', 'b'],
+      ],
+    ]
+  },
+  async '`promoteJobs`'() {
+    await add('backing off')
+    await add('delayed', { delayMs: HOUR })
+    await run({ retryDelayMs: HOUR }, fail)
+    return [
+      [await queue.promoteJobs({ all: true }), textsOf(await run())],
+      [{ promoted: 2 }, ['backing off', 'delayed']],
+    ]
+  },
+  async '`drain`'() {
+    await queue.create()
+    await addMany(2)
+    await add('', { delayMs: HOUR })
+    await queue.cancelJobs({ all: true, states: ['waiting'] })
+    return [
+      [await run(), await counts()],
+      [[], { cancelled: 2, delayed: 1 }],
+    ]
+  },
+  async '`clean`'() {
+    await addFailed('a', 'b', 'c')
+    await addMany(3)
+    await queue.discardJobs({ all: true, limit: 2 })
+    await queue.cancelJobs({ all: true, limit: 1 })
+    return [await counts(), { failed: 1, waiting: 2, cancelled: 1 }]
+  },
+  async '`obliterate`'() {
+    await addFailed('a')
+    await add('b')
+    await add('c', { delayMs: 3000 })
+    for (const name of [topic, `${topic}.dead`]) await sluice.request('DELETE', `/topics/${name}`)
+    return [
+      [await run({}, undefined, 5000), await counts()],
+      [[], {}],
+    ]
+  },
+  async '`removeOnComplete`'() {
+    await queue.create({ retentionAckedMs: 2000 })
+    const completed = await add('a')
+    await run()
+    await add('b')
+    await delay(60_000)
+    const code = await completed.data().catch((error: { code: string }) => error.code)
+    return [
+      [code, await listed({ state: 'waiting' })],
+      ['JOB_DATA_NOT_FOUND', ['b']],
+    ]
+  },
+  async '`removeOnFail`'() {
+    await queue.create({ deadLetterRetentionMs: 10_000 })
+    await addFailed('a')
+    const before = await counts()
+    await delay(60_000)
+    return [
+      [before, await counts()],
+      [{ failed: 1 }, {}],
+    ]
+  },
+  async '`upsertJobScheduler`, `repeat`'() {
+    for (const value of ['old', 'new']) await sluice.schedule(topic, 'report', { every: 2000 }, value)
+    return [textsOf(await run({}, undefined, 5000)), ['new', 'new']]
+  },
+  // The recipe needs PostgreSQL, so the tests of the inbox run it.
+  flows: () =>
+    Promise.resolve([
+      textOf('e2e/test/api/inbox.test.ts'),
+      expect.stringContaining("examplesOf('docs/guides/fan-in.md')"),
+    ]),
+  async '`maxRetriesPerRequest: null`'() {
+    await cluster.down()
+    const created = connect({ startupTimeoutMs: Infinity })
+      .queue(topic)
+      .create({ deadLetterRetentionMs: HOUR })
+    await delay(300_000)
+    await Promise.all([cluster.up(), created])
+    return [await counts(), {}]
+  },
+}
+
+test('every row of the table has a case', () => {
+  const [table] = /(?<=^## BullMQ\n)[^]*?(?=^##)/m.exec(textOf('docs/guides/migrating.md'))!
+  const rows = [...table.matchAll(/^\| (.*?) +\|/gm)].map(([, cell]) => cell).slice(2)
+  expect(rows).toEqual(Object.keys(ROWS))
+})
+
+test.each(Object.entries(ROWS))('%s', async (_row, observe) => {
+  const [observed, promised] = await observe()
+  expect(observed).toEqual(promised)
+})

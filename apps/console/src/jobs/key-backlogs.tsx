@@ -1,5 +1,6 @@
 import type { ResponseOf } from '@sluice/contracts'
 import { at, query } from '../api.js'
+import { escapeControls } from '../control-characters.js'
 import { Failure } from '../parts/failure.js'
 import { type Column, numberColumn, Table } from '../parts/table.js'
 import { count } from '../text.js'
@@ -18,7 +19,7 @@ const columnsOf = (place: JobPlace): readonly Column<Backlogs['keys'][number]>[]
       const text = key_base64 === undefined ? (key ?? undefined) : `${key_base64} (base64)`
       if (text === undefined) return <span class="nothing">no key</span>
       const shown = (
-        <code class="clamped" title={text}>
+        <code class="clamped" title={escapeControls(text)}>
           {text}
         </code>
       )

@@ -1,12 +1,12 @@
 import { useState } from 'preact/hooks'
 import type { GroupDetail, GroupStats, GroupStatsList, GroupTopic } from '../responses.js'
-import { at, request } from '../api.js'
+import { at } from '../api.js'
 import { jobsLink } from '../jobs/job-place.js'
-import { Action } from '../parts/action.js'
 import { Failure } from '../parts/failure.js'
 import { Fold } from '../parts/fold.js'
 import { GROUP_COLUMNS, groupKey, GroupSummary, TopicLink } from '../parts/group-summary.js'
 import { KafkaGroupSection } from '../parts/kafka-group.js'
+import { PauseGroup } from '../parts/pause-group.js'
 import { Search } from '../parts/search.js'
 import { type Column, Table } from '../parts/table.js'
 import { Allowed } from '../permissions.js'
@@ -146,9 +146,7 @@ export function GroupPage({ name }: { readonly name: string }) {
             keyOf={({ partition }) => partition}
             nothing="No partitions."
           />
-          <Allowed to={topic.paused ? 'resumeConsumer' : 'pauseConsumer'} topic={topic.topic}>
-            <Pause topic={topic} onDone={reload} />
-          </Allowed>
+          <PauseGroup topic={topic} onDone={reload} />
           <GroupControls group={name} topic={topic} onDone={reload} />
         </section>
       ))}
@@ -163,34 +161,4 @@ function readerColumn({ members }: GroupTopic): readonly Column<Position>[] {
     members.flatMap(({ member, partitions }) => partitions.map((one) => [one, member])),
   )
   return [{ name: 'Assigned to', cell: ({ partition }) => readerOf.get(partition) ?? 'unassigned' }]
-}
-
-function Pause({ topic, onDone }: { readonly topic: GroupTopic; readonly onDone: () => void }) {
-  const { paused, consumer_id, topic: name, replaced_by: successors } = topic
-  return (
-    <Action
-      label={paused ? 'Resume' : 'Pause'}
-      question={
-        <p>
-          {paused
-            ? `Resume delivery from ${name} to this group?`
-            : `Pause this group? It receives no messages from ${name} until you resume it.`}
-          {successors !== undefined &&
-            (successors.length === 0
-              ? ' That cancels its replacement, which is in progress.'
-              : ` That undoes its replacement by ${successors.join(', ')}, so jobs will run twice.`)}
-        </p>
-      }
-      run={async () => {
-        const path = `consumer/${paused ? 'resume' : 'pause'}`
-        const { message } = await request<{ readonly message: string }>('POST', path, {
-          consumer_id,
-          topic_name: name,
-          ...(paused && successors === undefined && { keep_replacement: true }),
-        })
-        onDone()
-        return message
-      }}
-    />
-  )
 }

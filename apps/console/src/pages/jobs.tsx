@@ -10,6 +10,7 @@ import { KeyBacklogs } from '../jobs/key-backlogs.js'
 import { MissingGroup } from '../jobs/missing-group.js'
 import { Failure } from '../parts/failure.js'
 import { GROUP_COLUMNS, groupKey, TopicLink } from '../parts/group-summary.js'
+import { PauseGroup } from '../parts/pause-group.js'
 import { type Column, numberColumn, Table } from '../parts/table.js'
 import { Allowed, useMay } from '../permissions.js'
 import type { GroupDetail, GroupStats, GroupStatsList, GroupTopic, TopicStats } from '../responses.js'
@@ -127,7 +128,7 @@ export function JobsPage({
   const { topic, group } = place
   const [turn, setTurn] = useState(0)
   const maySeeGroup = useMay()('getGroup')
-  const { data } = useResponse<GroupDetail>(maySeeGroup ? at('groups', group) : undefined, 5000)
+  const { data, reload } = useResponse<GroupDetail>(maySeeGroup ? at('groups', group) : undefined, 5000)
   const counts = useResponse<JobCounts>(at('topics', topic, 'job-counts') + query({ group }), 3000)
   const own = data?.topics.find((one) => one.topic === topic)
   const deadLetterTopic = own?.settings.dead_letter_topic ?? `${topic}.dead`
@@ -142,7 +143,7 @@ export function JobsPage({
       <span>
         group {maySeeGroup && !isMissing ? <a href={`#/${at('groups', group)}`}>{group}</a> : group}
       </span>
-      {own?.paused === true && <span class="badge warning">paused</span>}
+      {own && <PauseGroup topic={own} onDone={reload} />}
     </div>
   )
   if (isMissing)
@@ -156,6 +157,9 @@ export function JobsPage({
   return (
     <div class="jobs-page">
       {heading}
+      {own?.paused === true && (
+        <p class="notice">This group is paused. Running jobs continue, but no others start.</p>
+      )}
       <JobTabs {...place} view={view} search={search} counts={counted} hasKeys={mayHaveKeys} />
       <FindJobs
         key={JSON.stringify([search])}

@@ -1,5 +1,7 @@
+import { RelativeTime } from '../parts/relative-time.js'
 import type { Job } from '../responses.js'
-import { bytes, count, duration, moment } from '../text.js'
+import { bytes, count, duration } from '../text.js'
+import { useNow } from '../use-now.js'
 import { jobsLink } from './job-place.js'
 
 const TONES: Partial<Record<Job['state'], string>> = {
@@ -29,15 +31,17 @@ export function JobTitle({ job }: { readonly job: Job }) {
   )
 }
 
+export function StateBadge({ state }: Pick<Job, 'state'>) {
+  return <span class={`badge ${TONES[state] ?? ''}`}>{state}</span>
+}
+
 export function JobFacts({ job }: { readonly job: Job }) {
   const { state, attempts, retry_at, key, dedup_key, worker } = job
   return (
     <p class="place job-facts">
-      <span class={`badge ${TONES[state] ?? ''}`}>{state}</span>
+      <StateBadge state={state} />
       {attempts > 0 && <span>{attempts === 1 ? '1 attempt' : `${count(attempts)} attempts`}</span>}
-      {state === 'retrying' && (
-        <span>{retry_at === undefined ? 'waiting for a worker' : `next attempt ${moment(retry_at)}`}</span>
-      )}
+      {state === 'retrying' && retry_at === undefined && <span>waiting for a worker</span>}
       {worker !== undefined && (
         <span>
           worker <code>{worker}</code>
@@ -60,33 +64,34 @@ export function JobFacts({ job }: { readonly job: Job }) {
   )
 }
 
-export function JobTimes({
-  job: { published_at, deliver_at, expires_at, started_at, finished_at },
-}: {
-  readonly job: Job
-}) {
-  const times = {
-    published: published_at,
-    due: deliver_at,
-    deadline: expires_at,
-    started: started_at,
-    finished: finished_at,
-  }
+/** @param parts.isExact also shows each exact time */
+export function JobTimes({ job, isExact = false }: { readonly job: Job; readonly isExact?: boolean }) {
+  const { state, published_at, deliver_at, retry_at, expires_at, started_at, finished_at } = job
+  const isLate = isOverdue(job, useNow())
+  const timeOf = (name: string, at: number | undefined, { isPast = false, tone = '' } = {}) =>
+    at !== undefined && (
+      <span class={tone}>
+        {name} <RelativeTime at={at} isPast={isPast} isExact={isExact} />
+      </span>
+    )
   return (
-    <p class="place">
-      {Object.entries(times).map(
-        ([name, time]) =>
-          time !== undefined && (
-            <span key={name}>
-              {name} {moment(time)}
-            </span>
-          ),
-      )}
+    <p class="place job-times">
+      {timeOf('published', published_at, { isPast: true })}
+      {timeOf('due', deliver_at)}
+      {timeOf('started', started_at, { isPast: true })}
+      {timeOf('finished', finished_at, { isPast: true })}
       {started_at !== undefined && finished_at !== undefined && (
         <span>took {duration(Math.max(finished_at - started_at, 0))}</span>
       )}
+      {state === 'retrying' && timeOf('next attempt', retry_at)}
+      {isLate ? timeOf('deadline passed', expires_at, { tone: 'overdue' }) : timeOf('deadline', expires_at)}
     </p>
   )
+}
+
+/** A deadline only limits the start of an attempt, so it does not affect a running, completed or cancelled job. */
+export function isOverdue({ state, expires_at = Infinity }: Job, now: number): boolean {
+  return expires_at <= now && ['delayed', 'waiting', 'retrying', 'failed'].includes(state)
 }
 
 /** Shows the start of a listed job's message, and its result. */

@@ -2,12 +2,12 @@ import type { ResponseOf } from '@sluice/contracts'
 import { useState } from 'preact/hooks'
 import { query } from '../api.js'
 import { fillPage } from '../full-page.js'
-import { DEFAULT_GROUP, jobsLink } from '../jobs/job-place.js'
 import { useJobGroups } from '../jobs/use-job-groups.js'
 import { Failure } from '../parts/failure.js'
 import { TopicLink } from '../parts/group-summary.js'
 import { Pager } from '../parts/pager.js'
-import { useMay } from '../permissions.js'
+import { RelativeTime } from '../parts/relative-time.js'
+import { LastRun } from '../schedules/last-run.js'
 import { overlapOf, previewOf, repeatOf, setterOf } from '../schedules/schedule-facts.js'
 import { useScheduledActions } from '../schedules/scheduled-actions.js'
 import { count, duration, moment } from '../text.js'
@@ -68,13 +68,7 @@ interface ScheduleFactsParts {
 }
 
 function ScheduleFacts({ schedule, groups }: ScheduleFactsParts) {
-  const { topic, state = 'active', next_run_at, last_run, start_at, end_at, limit, tick_count = 0 } = schedule
-  const maySeeJob = useMay()('getJob', topic)
-  const receivers = schedule.awaited_groups ?? groups
-  const group = receivers.includes(DEFAULT_GROUP)
-    ? DEFAULT_GROUP
-    : (receivers[0] ?? schedule.group ?? DEFAULT_GROUP)
-  const lastRun = last_run === undefined ? '–' : moment(last_run.published_at)
+  const { topic, state = 'active', next_run_at, start_at, end_at, limit, tick_count = 0 } = schedule
   return (
     <div>
       <strong class="clamped">{schedule.schedule_id}</strong>
@@ -85,16 +79,15 @@ function ScheduleFacts({ schedule, groups }: ScheduleFactsParts) {
         </span>
         <code>{repeatOf(schedule)}</code>
       </p>
-      <p class="place">
-        {next_run_at !== undefined && <span>next run {moment(next_run_at)}</span>}
-        <span>
-          last run{' '}
-          {last_run && maySeeJob ? (
-            <a href={jobsLink({ topic, group }, last_run.job_id)}>{lastRun}</a>
-          ) : (
-            lastRun
-          )}
-        </span>
+      {next_run_at !== undefined && (
+        <p class="place">
+          <span>
+            next run <RelativeTime at={next_run_at} isExact />
+          </span>
+        </p>
+      )}
+      <p class="place job-facts">
+        <LastRun schedule={schedule} groups={groups} />
       </p>
       <p class="place">
         {start_at !== undefined && <span>start {moment(start_at)}</span>}

@@ -27,6 +27,7 @@ export function setterOf({ set_by }: ScheduledEntry): ComponentChildren {
 
 const VALUE_LENGTH_MAX = 100
 
-export function previewOf({ message = '(binary)' }: ScheduledEntry): string {
+export function previewOf({ message = '(binary)', message_omitted }: ScheduledEntry): string {
+  if (message_omitted === true) return '(hidden)'
   return message.length > VALUE_LENGTH_MAX ? `${message.slice(0, VALUE_LENGTH_MAX)}…` : message
 }

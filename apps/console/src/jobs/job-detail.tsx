@@ -1,11 +1,11 @@
 import type { ResponseOf } from '@sluice/contracts'
 import type { ComponentChildren } from 'preact'
 import { at, query } from '../api.js'
-import { KeyAndHeaders, MessageList } from '../messages/message-list.js'
+import { headersOf, KeyAndHeaders } from '../messages/message-list.js'
 import { Value } from '../messages/value.js'
 import { Failure } from '../parts/failure.js'
 import { Stack } from '../parts/stack.js'
-import type { Job, Looked } from '../responses.js'
+import type { Job } from '../responses.js'
 import { useResponse } from '../use-response.js'
 import { useJobActions } from './job-actions.js'
 import { JobFacts, JobTimes, Progress } from './job-facts.js'
@@ -33,15 +33,21 @@ export function JobDetail({ topic, group, id, deadLetterTopic }: JobDetailParts)
             <div class="job">
               <div>
                 <JobFacts job={job} />
-                <JobTimes job={job} />
+                <JobTimes job={job} isExact />
+                {job.receipt_id !== undefined && (
+                  <p class="place">
+                    <span>
+                      published as <code>{job.receipt_id}</code>
+                    </span>
+                  </p>
+                )}
                 {job.progress !== undefined && <Progress job={job} />}
               </div>
               {buttonsOf(job)}
             </div>
             <Outcome job={job} />
           </div>
-          {!/^(key|ticket):/.test(job.job_id) && <JobMessage job={job} />}
-          {job.state === 'delayed' && <DelayedMessage key={job.version} job={job} />}
+          <JobData job={job} />
         </>
       )}
       {dialog}
@@ -91,44 +97,28 @@ function Part({ title, children }: { readonly title: string; readonly children: 
   )
 }
 
-function DelayedMessage({ job: { topic, group, job_id } }: { readonly job: Job }) {
-  const { data, failure } = useResponse<ResponseOf<'getDelayedMessage'>>(
-    at('topics', topic, 'jobs', job_id, 'delayed-message') + query({ group }),
+function JobData({ job: { topic, group, job_id } }: { readonly job: Job }) {
+  const { data, failure } = useResponse<ResponseOf<'getJobData'>>(
+    at('topics', topic, 'jobs', job_id, 'data') + query({ group }),
   )
   return (
     <section>
       <h2>Message</h2>
-      {failure?.code !== 'JOB_NOT_DELAYED' && <Failure failure={failure} />}
+      {failure?.code === 'JOB_DATA_NOT_FOUND' ? (
+        <p class="nothing">This job's message is not stored.</p>
+      ) : (
+        <Failure failure={failure} />
+      )}
       {data && (
         <ol class="messages">
           <li>
             <p class="place">
-              <span>not in the topic yet</span>
-              <KeyAndHeaders message={data} headers={Object.entries(data.headers ?? {})} />
+              <KeyAndHeaders message={data} headers={headersOf(data)} />
             </p>
             <Value message={data} />
           </li>
         </ol>
       )}
-    </section>
-  )
-}
-
-function JobMessage({ job: { topic, job_id } }: { readonly job: Job }) {
-  const [partition, offset, timestamp] = job_id.split(':')
-  const { data, failure } = useResponse<Looked>(
-    at('topics', topic, 'messages') + query({ partition, offset, max_messages: 1 }),
-  )
-  // After a deletion, the response starts with a later message, or with one that has reused the offset.
-  const messages =
-    failure?.code === 'OFFSET_OUT_OF_RANGE'
-      ? []
-      : data?.messages.filter((one) => one.offset === Number(offset) && one.timestamp === Number(timestamp))
-  return (
-    <section>
-      <h2>Message</h2>
-      {messages === undefined ? <Failure failure={failure} /> : <MessageList messages={messages} />}
-      {messages?.length === 0 && <p class="nothing">The topic does not contain this message.</p>}
     </section>
   )
 }

@@ -23,7 +23,10 @@ export function MessageList({ messages }: { readonly messages: readonly Message[
 }
 
 /** Returns all headers in order, including the repeated, binary and null ones that Kafka producers can send. */
-function headersOf({ headers = {}, header_list: list }: Message): readonly (readonly [string, string])[] {
+export function headersOf({
+  headers = {},
+  header_list: list,
+}: Pick<Message, 'headers' | 'header_list'>): readonly (readonly [string, string])[] {
   if (list === undefined) return Object.entries(headers)
   return list.map(({ name, value_base64: value }) => [name, value === undefined ? '(null)' : textOf(value)])
 }

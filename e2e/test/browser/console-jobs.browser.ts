@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { Sluice } from '@sluice/client'
 import type { ResponseOf } from '@sluice/contracts'
+import { until } from '@sluice/foundation/testing'
 import type { Page } from 'playwright-core'
 import { sampleJobs } from '../api/sample-jobs.js'
 import {
@@ -47,6 +48,15 @@ async function createQueue(topic: string): Promise<object> {
   return { topic, consumer_id }
 }
 
+async function failNext(consumer: object, error: string): Promise<void> {
+  const { ack_id, job_id } = await sluice.request('POST', '/consumer/consume', {
+    ...consumer,
+    wait_ms: 10_000,
+  })
+  await call('POST', '/consumer/nack', { ...consumer, ack_ids: [ack_id], error, dead_letter: true })
+  await until(async () => (await sluice.job(job_id as string).status()).state === 'failed', 30_000)
+}
+
 async function titlesOf(page: Page): Promise<string[]> {
   await page.getByRole('article').first().waitFor()
   return page.locator('.job-title a').allInnerTexts()
@@ -75,6 +85,9 @@ test('jobs are listed by state with their values as text, and are retried and ca
     await page.getByText(afterwards).waitFor()
   }
   expect(await stateOf('failed')).toBe('waiting')
+  await click(page, 'Pause')
+  expect(await confirm(page, 'Pause')).toMatch(/^status/)
+  await page.getByText('This group is paused.').waitFor()
   await follow(page, 'Keys')
   await page.getByRole('row', { name: `${TEXT} 3 1 listed.1` }).waitFor()
 })
@@ -97,7 +110,7 @@ test('every state has a tab with its count, and a selection or all jobs of a key
   expect(await page.locator('.stack pre').innerText()).toBe(TEXT)
   await openTab(page, 'Completed')
   expect(await page.getByRole('article', { name: ids.completed }).innerText()).toMatch(
-    /published 20.*\nstarted 20.*\nfinished 20[^]*payload completed value\s+result \{"text":"<img/,
+    /published (now|.* ago)\nstarted (now|.* ago)\nfinished (now|.* ago)[^]*payload completed value\s+result \{"text":"<img/,
   )
   await openTab(page, 'Waiting')
   await page.getByRole('article', { name: ids.waiting }).waitFor()
@@ -137,7 +150,7 @@ test('a job is found by its id or dedup key, and an action that comes too late i
   await page.getByRole('alert').getByText('INVALID_REQUEST').waitFor()
   await find(page, 'Job id', 'found.1:0:1')
   await page.getByText('This job does not exist').waitFor()
-  await page.getByText('The topic does not contain this message.').waitFor()
+  await page.getByText("This job's message is not stored.").waitFor()
   await find(page, 'Dedup key', 'completed/1')
   await follow(page, 'Open the newest')
   await page.getByRole('heading', { name: 'Message' }).waitFor()
@@ -146,7 +159,7 @@ test('a job is found by its id or dedup key, and an action that comes too late i
   expect(await page.locator('.json-leaf').innerText()).toBe(`"text": ${JSON.stringify(TEXT)}`)
 })
 
-test('a key that may only consume can end a backoff and cancel a delayed job, but cannot redrive, move a job or change a schedule', async () => {
+test('a key that may only consume can end a backoff and cancel a delayed job, but cannot redrive, discard, move a job or change a schedule', async () => {
   const { ids } = await sampleJobs(sluice, 'scoped', TEXT)
   const page = await open('jobs', (await keyFor('consume:scoped')).key)
   await page.getByLabel('Topic').fill('scoped')
@@ -162,7 +175,12 @@ test('a key that may only consume can end a backoff and cancel a delayed job, bu
   await sluice.schedule('scoped', 'daily', { every: 86_400_000 }, 'tick')
   await openTab(page, 'Delayed')
   await page.getByText('later').waitFor()
-  expect(await page.getByRole('button').allInnerTexts()).toEqual(['Find', 'Cancel all', 'Cancel job'])
+  expect(await page.getByRole('button').allInnerTexts()).toEqual([
+    'Pause',
+    'Find',
+    'Cancel all',
+    'Cancel job',
+  ])
   await click(page, 'Cancel job')
   expect(await confirm(page, 'Cancel job')).toBe('status: Cancelled the job.')
   await follow(page, 'Schedules')
@@ -222,7 +240,7 @@ test('a schedule runs now, also after a page of delayed messages, and a skipped 
   expect(messages).toMatchObject([{ message: 'tick' }])
 })
 
-test('jobs have titles, are found by payload and header, and the latest failure comes first', async () => {
+test('jobs have titles, are found by title, payload and header, and the latest failure comes first', async () => {
   const consumer = await createQueue('titled')
   await sluice.publish('titled', 'a', { headers: { name: TEXT, type: 'mail' }, dedupKey: MARKUP })
   await sluice.publish('titled', MARKUP, { headers: { type: 'invoice' }, dedupKey: 'unused' })
@@ -233,13 +251,19 @@ test('jobs have titles, are found by payload and header, and the latest failure 
   for (const [by, text, titles, gone] of [
     ['Header', 'type', ['invoice', TEXT], id],
     ['Payload', MARKUP, ['invoice'], TEXT],
+    ['Any text', 'der-7', ['order-7'], 'invoice'],
+    ['Any text', 'voic', ['invoice'], 'order-7'],
     ['Header', `name=${TEXT}`, [TEXT], 'invoice'],
   ] as const) {
     await find(page, by, text)
     await page.getByRole('link', { name: gone }).waitFor({ state: 'detached' })
     expect(await titlesOf(page)).toEqual(titles)
-    expect(await page.getByRole('button', { name: 'Cancel all' }).count()).toBe(by === 'Header' ? 1 : 0)
+    await click(page, 'Cancel all')
+    await page.getByRole('dialog').getByText(`Found ${titles.length} job`).waitFor()
+    await click(page, 'Back')
   }
+  await find(page, 'Any text', id)
+  await page.getByRole('heading', { name: `Job ${id}` }).waitFor()
   const consume = () => sluice.request('POST', '/consumer/consume', { ...consumer, wait_ms: 10_000 })
   const [first, second] = [await consume(), await consume()]
   for (const [{ ack_id }, key] of [
@@ -252,6 +276,75 @@ test('jobs have titles, are found by payload and header, and the latest failure 
   expect(await titlesOf(await open('jobs/titled/workers/failed'))).toEqual([TEXT, 'invoice'])
 })
 
+test('failed jobs are discarded singly, by a part of their error, and no more than were confirmed', async () => {
+  const consumer = await createQueue('cleared')
+  const fail = async (name: string, error: string): Promise<void> => {
+    await sluice.publish('cleared', 'v', { headers: { name } })
+    await failNext(consumer, error)
+  }
+  for (const name of ['a', 'b']) await fail(name, 'connect ECONNREFUSED')
+  for (const name of ['c', 'd', 'e']) await fail(name, 'Mailbox is full')
+  const page = await open('jobs/cleared/workers/failed')
+  const dialog = page.getByRole('dialog')
+  await click(page.getByRole('article').first(), 'Discard job')
+  expect(await confirm(page, 'Discard job')).toBe('status: Discarded the job.')
+  await find(page, 'Any text', 'REFUSED')
+  await page.getByText('Matches in all states').waitFor()
+  expect(await titlesOf(page)).toEqual(['b', 'a'])
+  await click(page, 'Discard all')
+  await dialog.getByText('Found 2 jobs.').waitFor()
+  expect(await dialog.innerText()).toMatch(
+    /^Discard the failed jobs of workers in cleared .* contains REFUSED\?/,
+  )
+  expect(await confirm(page, 'Discard all')).toBe('status: Discarded 2 jobs.')
+  await follow(page, 'Clear search')
+  await page.getByText('No active jobs.').waitFor()
+  await openTab(page, 'Failed')
+  await page.getByRole('link', { name: 'd', exact: true }).waitFor()
+  expect(await titlesOf(page)).toEqual(['d', 'c'])
+  await click(page, 'Discard all')
+  await dialog.getByText('Found 2 jobs.').waitFor()
+  await fail('late', 'Mailbox is full')
+  expect(await confirm(page, 'Discard all')).toBe('status: Discarded 2 jobs.')
+  await page.getByRole('link', { name: 'd', exact: true }).waitFor({ state: 'detached' })
+  expect(await titlesOf(page)).toEqual(['late'])
+})
+
+test('a passed deadline is shown, and a retry says how many of the jobs have expired', async () => {
+  const consumer = await createQueue('overdue')
+  for (const value of [1, 2]) await sluice.publish('overdue', value, { expiresAt: new Date('2001-01-01') })
+  await sluice.publish('overdue', 3, { expiresInMs: 3_600_000 })
+  // A handler can fail with the error of an expired job.
+  await failNext(consumer, 'expired')
+  await until(async () => (await sluice.countJobs('overdue')).failed.count === 3, 60_000)
+  const page = await open('jobs/overdue/workers/failed')
+  await page.getByText(/^deadline in \d+ min$/).waitFor()
+  const passed = page.getByText(/^deadline passed \d+ days ago$/)
+  expect(await passed.count()).toBe(2)
+  expect(await passed.first().locator('time').getAttribute('title')).toBe('2001-01-01 00:00:00.000 UTC')
+  await click(page.getByRole('article').filter({ has: passed }).first(), 'Retry now')
+  await page.getByText('1 job has expired. A retry runs it despite its deadline.').waitFor()
+  await click(page, 'Cancel')
+  await click(page, 'Retry all')
+  await page.getByText('Found 3 jobs.').waitFor()
+  await page.getByText('2 jobs have expired. A retry runs them despite their deadline.').waitFor()
+})
+
+test('control characters are shown as escapes, and right-to-left text is unchanged', async () => {
+  const [sent, shown, hebrew] = ['a\u202egpj\u2067.exe', String.raw`a\u202egpj\u2067.exe`, 'שלום\u200f עולם!']
+  const consumer = await createQueue('reversed')
+  await sluice.publish('reversed', sent, { key: sent, dedupKey: `${sent}1`, headers: { name: sent } })
+  await failNext(consumer, sent)
+  await sluice.publish('reversed', 'v', { headers: { name: hebrew } })
+  const page = await open('jobs/reversed/workers/all')
+  expect(await titlesOf(page)).toEqual([hebrew, shown])
+  expect((await page.locator('main').innerText()).split(shown)).toHaveLength(6)
+  await page.locator('.job-title a').last().click()
+  await page.locator('.messages pre').waitFor()
+  expect(await page.locator('.messages pre').innerText()).toBe(shown)
+  expect(await page.locator('main').innerText()).not.toMatch(/[\u202e\u2067]/)
+})
+
 test('a delayed job shows its payload and deadline, and is moved in local time and run now', async () => {
   await createQueue('moved')
   const day = new Date(Date.now() + 3 * 86_400_000).toISOString().slice(0, 10)
@@ -260,16 +353,17 @@ test('a delayed job shows its payload and deadline, and is moved in local time a
   const page = await open('jobs/moved/workers/delayed', ADMIN_KEY, 'Asia/Tokyo')
   await follow(page, MARKUP)
   expect(await page.locator('.messages pre').innerText()).toBe(TEXT.repeat(5))
-  await page.getByText(`deadline ${day} 21:00:00.000 GMT+9`).waitFor()
+  await page.getByText(`(${day} 21:00:00.000 GMT+9)`).waitFor()
   await click(page, 'Move')
   await page.getByLabel('Due at (Asia/Tokyo)').fill(`${day}T10:30`)
   expect(await confirm(page, 'Move')).toBe(`status: Moved the job to ${day} 10:30:00.000 GMT+9.`)
   const late = await open(`jobs/moved/workers/${job.id}`)
-  await late.getByText(`due ${day} 01:30:00.000 UTC`).waitFor()
+  await late.getByText(new RegExp(`^due in \\d+ (days|h) \\(${day} 01:30:00.000 UTC`)).waitFor()
   await click(late, 'Move')
   await click(page, 'Run now')
   expect(await confirm(page, 'Run now')).toBe('status: The job is due now.')
   await page.locator('.job-facts').getByText('waiting').waitFor()
+  await page.getByText(`published as ${job.id}`).waitFor()
   expect(await confirm(late, 'Move')).toMatch(/^alert: .*JOB_NOT_DELAYED$/)
 })
 
@@ -343,8 +437,8 @@ test('a cluster that cannot count jobs or order them by finish time still cancel
   expect(await titlesOf(page)).toEqual(['gone'])
 })
 
-test("the page of all schedules pauses, resumes and runs one, and leads to its last run's job", async () => {
-  await createQueue('reports')
+test('the page of all schedules pauses, resumes and runs one, and shows that its last run failed', async () => {
+  const consumer = await createQueue('reports')
   await sluice.schedule(
     'reports',
     'digest',
@@ -353,7 +447,9 @@ test("the page of all schedules pauses, resumes and runs one, and leads to its l
   )
   const page = await open('schedules')
   const row = page.getByRole('article', { name: 'digest' })
-  expect(await row.innerText()).toMatch(/active[^]*next run 20[^]*ticks 0 of 5\s[^]*payload <img/)
+  expect(await row.innerText()).toMatch(
+    /active[^]*next run in \d+ min \(20[^]*ticks 0 of 5\s[^]*payload <img/,
+  )
   await click(row, 'Pause')
   expect(await confirm(page, 'Pause')).toBe('status: Paused the schedule.')
   await row.getByText('next run').waitFor({ state: 'detached' })
@@ -361,6 +457,10 @@ test("the page of all schedules pauses, resumes and runs one, and leads to its l
   expect(await confirm(page, 'Resume')).toMatch(/^status: Resumed the schedule. Its next run is at 20/)
   await click(row, 'Run now')
   expect(await confirm(page, 'Run now')).toMatch(/^status: Published job reports/)
+  await row.getByRole('link', { name: 'waiting' }).waitFor()
+  await failNext(consumer, 'No recipients')
+  await page.reload()
+  await row.getByRole('link', { name: 'failed' }).waitFor()
   await row.getByText('last run').getByRole('link').click()
   expect(await page.locator('.messages pre').innerText()).toBe(MARKUP)
 })

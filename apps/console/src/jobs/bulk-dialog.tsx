@@ -4,13 +4,15 @@ import { Confirmation } from '../parts/confirmation.js'
 import { Failure } from '../parts/failure.js'
 import { useMay } from '../permissions.js'
 import { bulkSteps, NO_STEPS, type Tally } from './bulk-steps.js'
-import { AllGroupsChoice, jobsText, otherGroupsText } from './job-actions.js'
+import { AllGroupsChoice, ExpiredNotice, jobsText, otherGroupsText } from './job-actions.js'
 import type { JobPlace } from './job-place.js'
-import { filterOf, type JobSearch } from './job-search.js'
+import { bulkFieldsOf, type JobSearch, SEARCH_CONDITIONS } from './job-search.js'
 import type { ListedState } from './job-tabs.js'
 import { useDryRun } from './use-dry-run.js'
 
-export type BulkVerb = 'Cancel' | 'Retry'
+export type BulkVerb = 'Cancel' | 'Retry' | 'Discard'
+
+const DONE = { Cancel: 'Cancelled', Retry: 'Retried', Discard: 'Discarded' }
 
 interface BulkDialogParts extends JobPlace {
   readonly verb: BulkVerb
@@ -41,26 +43,30 @@ export function BulkDialog({
   const fields = {
     group,
     states,
-    ...(search === undefined ? { all: true } : { filter: filterOf(search) }),
+    ...bulkFieldsOf(search),
     ...(states.includes('delayed') && { for_all_groups: isForAll }),
   }
   const { counted, failure } = useDryRun(path, fields)
   // Below feature level 8, only all jobs of a key can be changed, and they cannot be counted first.
-  const isWholeKey = failure?.code === 'UNSUPPORTED_VERSION' && search?.by === 'key'
+  const isWholeKey = failure?.code === 'UNSUPPORTED_VERSION' && search?.by === 'key' && verb !== 'Discard'
   const wholeKey = { group, key: search?.text, ...(verb === 'Cancel' && { delayed: isForAll }) }
-  const { done, run, stop } = useBulkRun(verb, path, isWholeKey ? wholeKey : fields)
   const total = counted.changed + counted.cancelling
+  // More jobs can fail while the dialog is open.
+  const confirmed = verb === 'Discard' ? { ...fields, limit: total } : fields
+  const { done, run, stop } = useBulkRun(verb, path, isWholeKey ? wholeKey : confirmed)
   const question = (
     <>
       <p>
-        {verb} the jobs of <strong>{group}</strong> in <strong>{topic}</strong>
+        {verb} the {verb === 'Discard' && 'failed '}jobs of <strong>{group}</strong> in{' '}
+        <strong>{topic}</strong>
         {search && (
           <>
             {' '}
-            with the {search.by} <strong>{search.text}</strong>
+            {SEARCH_CONDITIONS[search.by]} <strong class="search-text">{search.text}</strong>
           </>
         )}
-        ?{verb === 'Cancel' && ' This cannot be undone.'}
+        ?{verb === 'Discard' && ' Their dead letters are deleted.'}
+        {verb !== 'Retry' && ' This cannot be undone.'}
       </p>
       <fieldset class="toolbar" aria-label="Which jobs" disabled={done !== undefined}>
         {isWholeKey ? (
@@ -69,7 +75,7 @@ export function BulkDialog({
             jobs.
           </span>
         ) : (
-          <StateChoice allowed={allowed} states={states} onChange={setStates} />
+          verb !== 'Discard' && <StateChoice allowed={allowed} states={states} onChange={setStates} />
         )}
         {verb === 'Cancel' && may('cancelScheduled', topic) && (isWholeKey || states.includes('delayed')) && (
           <AllGroupsChoice isChecked={isForAll} onChange={setForAll} />
@@ -93,13 +99,14 @@ export function BulkDialog({
       ) : (
         !isWholeKey && <Failure failure={failure} />
       )}
+      {done === undefined && <ExpiredNotice jobCount={counted.expired} />}
     </>
   )
   return (
     <Confirmation
       label={`${verb} all`}
       retryLabel="Resume"
-      isDangerous={verb === 'Cancel'}
+      isDangerous={verb !== 'Retry'}
       isDisabled={done?.isComplete ?? !(isWholeKey || (counted.isComplete && total > 0))}
       question={question}
       run={() => run().finally(onDone)}
@@ -149,7 +156,7 @@ function useBulkRun(verb: BulkVerb, path: string, fields: object) {
   useEffect(() => stop, [])
   const summaryOf = (tally: Tally): string =>
     [
-      verb === 'Cancel' ? 'Cancelled' : 'Retried',
+      DONE[verb],
       hasFailed.current && 'at least',
       `${jobsText(tally.changed)}.${otherGroupsText(tally.otherGroups)}`,
       tally.cancelling > 0 && `Still cancelling, and may complete: ${jobsText(tally.cancelling)}.`,
@@ -180,6 +187,8 @@ function useBulkRun(verb: BulkVerb, path: string, fields: object) {
 
 function skippedText(verb: BulkVerb, { skipped, sharedWith }: Tally): string {
   if (skipped === 0) return ''
+  if (verb === 'Discard')
+    return `Skipped ${jobsText(skipped)} whose message was deleted, or whose dead letter is not stored yet or belongs to another group.`
   const names = sharedWith.length === 0 ? '' : ` (${sharedWith.join(', ')})`
   return verb === 'Cancel'
     ? `Delayed jobs that other consumers${names} also receive are kept: ${jobsText(skipped)}.`

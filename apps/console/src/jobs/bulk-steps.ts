@@ -1,13 +1,15 @@
 import type { ResponseOf } from '@sluice/contracts'
 import { request } from '../api.js'
 
-type Step = Partial<ResponseOf<'cancelJobs'> & ResponseOf<'retryJobs'>>
+type Step = Partial<ResponseOf<'cancelJobs'> & ResponseOf<'retryJobs'> & ResponseOf<'discardJobs'>>
 
 /** The sum of the responses to a bulk operation so far. */
 export interface Tally {
   readonly changed: number
   readonly cancelling: number
   readonly skipped: number
+  /** The jobs of a retry's dry run whose deadline has passed. */
+  readonly expired: number
   /** The groups that lose the cancelled delayed jobs too. */
   readonly otherGroups: readonly string[]
   /** The groups for which delayed jobs were skipped. */
@@ -20,6 +22,7 @@ export const NO_STEPS: Tally = {
   changed: 0,
   cancelling: 0,
   skipped: 0,
+  expired: 0,
   otherGroups: [],
   sharedWith: [],
   isComplete: false,
@@ -30,9 +33,10 @@ export async function* bulkSteps(path: string, fields: object, from: Tally): Asy
   for (let tally = from; !tally.isComplete;) {
     const step = await request<Step>('POST', path, { ...fields, after: tally.next })
     tally = {
-      changed: tally.changed + (step.cancelled ?? step.retried ?? 0),
+      changed: tally.changed + (step.cancelled ?? step.retried ?? step.discarded ?? 0),
       cancelling: tally.cancelling + (step.cancelling ?? 0),
       skipped: tally.skipped + (step.skipped ?? 0),
+      expired: tally.expired + (step.expired ?? 0),
       otherGroups: [...new Set(tally.otherGroups.concat(step.other_groups ?? []))],
       sharedWith: [...new Set(tally.sharedWith.concat(step.shared_with ?? []))],
       next: step.next,

@@ -3,7 +3,15 @@ import { ALL_STATES, type JobPlace, jobsLink } from './job-place.js'
 import { type JobSearch, SEARCH_TITLES, searchOf } from './job-search.js'
 
 const TITLES = { ...SEARCH_TITLES, id: 'Job id' }
-const HINTS = { text: 'Text to find', header: 'name=value', dedup_key: '', key: '', id: '' }
+const HINTS = {
+  search: 'Text to find',
+  text: 'Text to find',
+  header: 'name=value',
+  dedup_key: '',
+  key: '',
+  id: '',
+}
+const JOB_ID = /^([\w.-]+\.\d+:\d+:\d{13}$|ticket:[\da-f.-]+:)/
 
 interface FindJobsParts extends JobPlace {
   readonly search: JobSearch | undefined
@@ -12,9 +20,12 @@ interface FindJobsParts extends JobPlace {
 
 /** Searches the jobs in every state, or opens the job with an id. */
 export function FindJobs({ search, onRepeat, ...place }: FindJobsParts) {
-  const [by, setBy] = useState<keyof typeof TITLES>(search?.by ?? 'text')
+  const [by, setBy] = useState<keyof typeof TITLES>(search?.by ?? 'search')
   const linkOf = (text: string): string => {
-    if (by === 'id' && text.trim() !== '') return jobsLink(place, text.trim())
+    const id = text.trim()
+    // A job without a name and a dedup key has its id as its title.
+    const isId = by === 'id' ? id !== '' : by === 'search' && JOB_ID.test(id)
+    if (isId) return jobsLink(place, id)
     return jobsLink(place, ALL_STATES, searchOf(text, by))
   }
   return (

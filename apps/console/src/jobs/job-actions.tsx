@@ -6,7 +6,7 @@ import { Confirmation } from '../parts/confirmation.js'
 import { type May, useMay } from '../permissions.js'
 import type { Job } from '../responses.js'
 import { count } from '../text.js'
-import { titleOf } from './job-facts.js'
+import { isOverdue, titleOf } from './job-facts.js'
 import { MoveJob } from './move-job.js'
 
 interface ActionNotice {
@@ -59,6 +59,21 @@ const PROMOTE: JobAction = {
   },
 }
 
+const DISCARD: JobAction = {
+  label: 'Discard job',
+  verb: 'Discard',
+  isDangerous: true,
+  done: 'Discarded',
+  effects: { failed: 'Its dead letter is deleted, and it can no longer be retried.' },
+  isOffered: (may, { topic }, deadLetterTopic) =>
+    may('discardJob', topic) && may('discard', deadLetterTopic) && may('produce', topic),
+  run: async (asked) => {
+    const { job, discarded } = await post<ResponseOf<'discardJob'>>(asked, 'discard')
+    if (discarded) return { text: 'Discarded the job.' }
+    throw new ApiFailure('NOT_APPLIED', `The job was not discarded. Its state is ${job.state}.`)
+  },
+}
+
 const STOPPING = 'The handler is being asked to stop. It may still complete the job.'
 
 const CANCEL: JobAction = {
@@ -104,7 +119,7 @@ export function useJobActions(deadLetterTopic: string, onDone: () => void): JobA
   const [asked, setAsked] = useState<Asked>()
   const [moved, setMoved] = useState<Job>()
   const offered = (jobs: readonly Job[], labelOf: (action: JobAction) => string): readonly Asked[] =>
-    [PROMOTE, RETRY, CANCEL]
+    [PROMOTE, RETRY, CANCEL, DISCARD]
       .map((action) => ({
         action,
         label: labelOf(action),
@@ -166,6 +181,9 @@ function ActionDialog({
       question={
         <>
           <Question {...asked} />
+          {asked.action === RETRY && (
+            <ExpiredNotice jobCount={asked.jobs.filter((job) => isOverdue(job, Date.now())).length} />
+          )}
           {hasChoice && <AllGroupsChoice isChecked={isForAll} onChange={setForAll} />}
         </>
       }
@@ -187,6 +205,18 @@ export function AllGroupsChoice({
       <input type="checkbox" checked={isChecked} onChange={() => onChange(!isChecked)} />
       Cancel delayed jobs for every group
     </label>
+  )
+}
+
+export function ExpiredNotice({ jobCount }: { readonly jobCount: number }) {
+  if (jobCount === 0) return null
+  return (
+    <p class="notice">
+      {jobsText(jobCount)}{' '}
+      {jobCount === 1
+        ? 'has expired. A retry runs it despite its deadline.'
+        : 'have expired. A retry runs them despite their deadline.'}
+    </p>
   )
 }
 
@@ -249,7 +279,7 @@ async function runAll({ action, jobs }: Asked, isForAllGroups: boolean): Promise
 
 function post<T>(
   { topic, group, job_id }: Job,
-  verb: 'promote' | 'retry' | 'cancel',
+  verb: 'promote' | 'retry' | 'cancel' | 'discard',
   fields = {},
 ): Promise<T> {
   return request<T>('POST', at('topics', topic, 'jobs', job_id, verb), { group, ...fields })

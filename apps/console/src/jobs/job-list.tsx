@@ -11,7 +11,7 @@ import { useResponse } from '../use-response.js'
 import { useBulkActions } from './bulk-actions.js'
 import { useJobActions } from './job-actions.js'
 import { JobFacts, JobTimes, JobTitle, Previews, Progress } from './job-facts.js'
-import { type JobPlace, jobsLink } from './job-place.js'
+import { ALL_STATES, type JobPlace, jobsLink } from './job-place.js'
 import { type JobSearch, listFieldsOf } from './job-search.js'
 import type { ListedState } from './job-tabs.js'
 
@@ -55,6 +55,9 @@ export function JobList({ onChange, ...parts }: JobListParts) {
       )}
       {(data ?? failure) === undefined && <p class="nothing">Loading…</p>}
       {failure?.code !== 'GROUP_NOT_FOUND' && <Failure failure={failure} />}
+      {search?.by === 'search' && failure?.code === 'UNSUPPORTED_VERSION' && (
+        <a href={jobsLink(parts, state ?? ALL_STATES, { ...search, by: 'text' })}>Search only the payloads</a>
+      )}
       {data?.jobs.length === 0 && (
         <p class="nothing">
           No {search && 'matching '}

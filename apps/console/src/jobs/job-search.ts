@@ -1,9 +1,19 @@
 export const SEARCH_TITLES = {
+  search: 'Any text',
   text: 'Payload',
   header: 'Header',
   dedup_key: 'Dedup key',
   key: 'Message key',
 } as const
+
+/** Each stands between "the jobs" and the text of a search. */
+export const SEARCH_CONDITIONS: Readonly<Record<JobSearch['by'], string>> = {
+  search: 'whose name, dedup key, payload or error contains',
+  text: 'whose payload contains',
+  header: 'with the header',
+  dedup_key: 'with the dedup key',
+  key: 'with the message key',
+}
 
 /** The condition that narrows a list of jobs. A header is `name=value`, or only a name for any value. */
 export interface JobSearch {
@@ -19,10 +29,13 @@ export function listFieldsOf(search: JobSearch): Readonly<Record<string, string>
   return search.by === 'header' ? { filter: JSON.stringify(filterOf(search)) } : { [search.by]: search.text }
 }
 
-/** Returns `undefined` if a message filter cannot express the search. */
-export function filterOf({ by, text }: JobSearch): object | undefined {
-  if (by === 'key') return { key: text }
-  if (by !== 'header') return undefined
+/** Returns the fields with which a bulk operation selects the jobs that the search lists. */
+export function bulkFieldsOf(search: JobSearch | undefined): object {
+  if (search === undefined) return { all: true }
+  return search.by === 'header' ? { filter: filterOf(search) } : listFieldsOf(search)
+}
+
+function filterOf({ text }: JobSearch): object {
   const [name = '', ...value] = text.split('=')
   return { headers: { [name]: value.length === 0 ? { prefix: '' } : value.join('=') } }
 }

@@ -1,12 +1,38 @@
+import { SluiceError } from '@sluice/client'
 import { pick } from '../../pick.js'
 import { jobFinding } from '../checks/accounting.js'
 import { NOTHING } from '../checks/isolation.js'
 import { jobIdOf, ownerOf } from '../ledger.js'
+import { readStored } from '../observation.js'
 import type { Commands } from './command.js'
 
 const FINAL_STATES = ['completed', 'failed', 'cancelled']
 
 export const SEARCH_COMMANDS: Commands = {
+  readJobData(swarm, { topic, group, statuses }) {
+    const owner = ownerOf(topic, group.id)!
+    const [message] =
+      swarm.oneOf([...statuses.get(owner)!].filter(([, { state }]) => state !== 'unknown')) ?? []
+    if (message === undefined) return undefined
+    const fields = { topic: topic.name, group: owner.name, job_id: jobIdOf(message.position!) }
+    return {
+      scope: NOTHING,
+      async run() {
+        const data = await swarm.request('getJobData', fields).catch((error: unknown) => {
+          if (error instanceof SluiceError && error.code === 'JOB_DATA_NOT_FOUND') return undefined
+          throw error
+        })
+        if (data === undefined) {
+          if (!(await readStored(swarm, topic)).has(message)) return
+          throw jobFinding('job-state', owner, message, 'its message is stored, but it has no data')
+        }
+        const { id } = (data.headers ?? {}) as Readonly<Record<string, string>>
+        if (id !== message.id || data.key !== message.key || data.message !== (data.tombstone ? '' : id))
+          throw jobFinding('job-state', owner, message, `its data is ${JSON.stringify(data)}`)
+      },
+    }
+  },
+
   findJob(swarm, { topic, group, statuses, stored }) {
     const owner = ownerOf(topic, group.id)!
     const job = swarm.oneOf(

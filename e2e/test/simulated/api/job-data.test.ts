@@ -42,14 +42,14 @@ async function queue(topic: string, settings: Fields = {}) {
     join,
     send,
     job: (id: string) => sluice.job({ topic, id }),
-    async add(fields: Fields): Promise<string> {
+    add: async (fields: Fields): Promise<string> => {
       const receipt = await sluice.request('POST', `/topics/${topic}/messages`, fields)
       return (receipt['job_id'] ??
         ['partition', 'offset', 'timestamp'].map((name) => receipt[name]).join(':')) as string
     },
     take: async () =>
       ((await send('consume', { max_messages: 1, wait_ms: 5000 }))['messages'] as Fields[])[0]!,
-    async data(id: string, { group = 'workers', client = sluice } = {}): Promise<Fields> {
+    data: async (id: string, { group = 'workers', client = sluice } = {}): Promise<Fields> => {
       const path = `/topics/${topic}/jobs/${encodeURIComponent(id)}/data?group=${group}`
       const { status: _status, ...data } = await client.request('GET', path)
       return data

@@ -114,7 +114,10 @@ test('every read finds its job while delayed jobs are moved and released', async
     const id = await add({ message: String(n), ...kinds(n), ...DELAYED })
     const moved = job(id).reschedule({ delayMs: 20 * n })
     const values = new Set<unknown>()
-    for (let i = 0; i < 30; i++, await delay(10)) values.add((await data(id))['message'])
+    for (let i = 0; i < 30; i++) {
+      values.add((await data(id))['message'])
+      await delay(10)
+    }
     await moved
     return [...values]
   })

@@ -93,7 +93,7 @@ def test_a_list_has_every_page_and_omits_the_messages_beyond_its_size_limit(slui
     for name in "abc":
         sluice.schedule(topic, name, large, cron="@yearly", key="k")
     listed = sluice.schedules(topic)
-    assert [one.message_omitted for one in listed] == [None, None, "size"]
+    assert [one.message_omitted for one in listed] == [False, False, True]
     with pytest.raises(SluiceError, match="List it by its id"):
         sluice.schedule(topic, "c", listed[2].value, **listed[2].options)
     assert sluice.schedules(topic, "c")[0].value == large

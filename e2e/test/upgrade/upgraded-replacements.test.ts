@@ -61,6 +61,8 @@ beforeAll(async () => {
   for (const job of deleted.failed) await reaches(job, 'unknown')
   await sluice.schedule('ticks', 'old', EVERY_SECOND)
   await expect(sluice.schedule('ticks', 'old', { ...EVERY_SECOND, limit: 1 })).rejects.toThrow('limit')
+  const [listed] = await sluice.schedules('ticks', { id: 'old' })
+  expect(await sluice.schedule('ticks', 'old', listed!)).toMatchObject({ changed: false })
   await Promise.all(cluster.processes().map((one) => one.stop('SIGKILL')))
   await cluster.up(currentBuild())
 }, 240_000)

@@ -18,7 +18,7 @@ test('a list omits the messages beyond 64 MiB, and such an entry is not set agai
   expect(listed.map(({ value, messageOmitted }) => value?.length ?? messageOmitted)).toEqual([
     large.length,
     large.length,
-    'size',
+    true,
     5,
   ])
   expect(() => optionsOfListed(listed[2]!, false)).toThrow('schedules(topic, { id })')

@@ -27,7 +27,6 @@ export function setterOf({ set_by }: ScheduledEntry): ComponentChildren {
 
 const VALUE_LENGTH_MAX = 100
 
-export function previewOf({ message = '(binary)', message_omitted }: ScheduledEntry): string {
-  if (message_omitted === true) return '(hidden)'
+export function previewOf({ message = '(binary)' }: ScheduledEntry): string {
   return message.length > VALUE_LENGTH_MAX ? `${message.slice(0, VALUE_LENGTH_MAX)}…` : message
 }

@@ -15,7 +15,6 @@ from ._schedules import ScheduleOptions
 from ._time import from_epoch_ms, optional_time
 
 _MESSAGES_BYTES_MAX = 64 * 1024 * 1024
-_REMEDIES = {"access": "Use an access key with the scope consume.", "size": "List it by its id."}
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,16 +32,15 @@ class ScheduleInfo:
     #: When the newest tick or extra run was published.
     last_run_at: datetime | None
     last_job_id: str | None
-    #: Why the value, key and headers are missing. `access`: they need the scope `consume`, or the access key
-    #: that set the schedule. `size`: the list's messages would exceed 64 MiB.
-    message_omitted: Literal["access", "size"] | None
+    #: Whether the value, key and headers are missing, because the list's messages would exceed 64 MiB.
+    message_omitted: bool
     _value: str | bytes = field(repr=False)
 
     @property
     def value(self) -> str | bytes:
         """The stored text, which may be JSON, or `bytes` if it is not UTF-8. Raises if it was omitted."""
-        if self.message_omitted is not None:
-            text = f"Schedule {self.id!r} was listed without its value. {_REMEDIES[self.message_omitted]}"
+        if self.message_omitted:
+            text = f"Schedule {self.id!r} was listed without its value. List it by its id."
             raise SluiceError("INVALID_MESSAGE", text)
         return self._value
 
@@ -114,6 +112,6 @@ def _info_of(entry: Mapping[str, Any], *, fits: bool) -> ScheduleInfo:
         entry.get("tick_count"),
         optional_time(last_run.get("published_at")),
         last_run.get("job_id"),
-        "access" if entry.get("message_omitted") else None if fits else "size",
+        not fits,
         _text_or_bytes(message, "message") or "",
     )

@@ -104,30 +104,12 @@ describe('a listed schedule', () => {
   })
 })
 
-test("a key that may only publish reads the messages that it set, and neither reads nor erases others'", async () => {
-  const secret = { cron: '@yearly', key: 'secret', headers: { a: 'secret' }, value: 'secret' }
-  await sluice.schedule('private', 'other', secret)
+test('a key that may only publish changes a schedule, and keeps its message', async () => {
+  const message = { key: 'ada', headers: { a: 'b' }, value: 'report' }
+  await sluice.schedule('private', 'other', { cron: '@yearly', ...message })
   const key = await keyFor('publish:private')
-  const publisher = connect(key)
-  const consumer = connect(await keyFor('consume:private'))
-  await publisher.schedule('private', 'own', { cron: '@yearly' }, 'mine')
-  for (const path of [
-    '/schedules',
-    '/topics/private/schedules',
-    '/topics/private/schedules?schedule_id=other',
-  ])
-    expect(JSON.stringify(await publisher.request('GET', path))).toMatch(/^(?!.*secret).*message_omitted/)
-  const [other, own] = await publisher.schedules('private')
-  expect([other!.messageOmitted, own!.value]).toEqual(['access', 'mine'])
-  await expect(publisher.schedule('private', 'other', other!)).rejects.toMatchObject({
-    code: 'INVALID_MESSAGE',
-  })
-  expect(await command('set private other --every 1h', key)).toMatchObject({
-    code: 1,
-    output: expect.stringContaining('needs the scope consume'),
-  })
-  expect(await consumer.schedules('private')).toMatchObject([secret, { value: 'mine' }])
-  expect((await command('set private other new --every 1h', key)).output).toContain('were not kept')
+  expect(await command('set private other --every 1h', key)).toMatchObject({ code: 0 })
+  expect(await connect(key).schedules('private')).toMatchObject([{ every: 3_600_000, ...message }])
 })
 
 describe('sluice schedule', () => {

@@ -18,11 +18,6 @@ const REPORT_FIELDS: Readonly<Record<keyof Report, true>> = {
   listedAs: true,
 }
 
-const REMEDIES = {
-  access: 'Use an access key with the scope consume',
-  size: 'Read it with schedules(topic, { id })',
-}
-
 /**
  * Converts an entry of `schedules()` to options. The caller may have changed it, and stored it as JSON.
  * @param hasValue whether the caller has passed a value beside the entry
@@ -32,9 +27,9 @@ const REMEDIES = {
 export function optionsOfListed(given: ScheduleOptions, hasValue: boolean): ScheduleOptions {
   const { id, listedAs, messageOmitted } = Object(given) as Partial<Report>
   if (listedAs === undefined) return given
-  if (messageOmitted !== undefined && !hasValue && given.value === undefined)
+  if (messageOmitted === true && !hasValue && given.value === undefined)
     throw invalidMessage(
-      `schedule ${JSON.stringify(id)} was listed without its value, key and headers, so setting it would erase them. ${REMEDIES[messageOmitted]}, or pass them again.`,
+      `schedule ${JSON.stringify(id)} was listed without its value, key and headers, so setting it would erase them. Read it with schedules(topic, { id }), or pass them again.`,
     )
   const keepsCron = given.cron === listedAs.cron
   const keepsEvery = given.every === listedAs.every

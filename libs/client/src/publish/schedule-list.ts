@@ -30,11 +30,8 @@ export interface ScheduleInfo extends ScheduleStatus {
   /** The message key: a string, or bytes if it is not valid UTF-8. */
   readonly key?: string | Uint8Array
   readonly headers?: Readonly<Record<string, string>>
-  /**
-   * Why `value`, `key` and `headers` are absent. `access`: they need the scope `consume`, or the access key that set the
-   * schedule. `size`: the list's messages would exceed 64 MiB, so list this schedule by its `id`.
-   */
-  readonly messageOmitted?: 'access' | 'size'
+  /** Set in place of `value`, `key` and `headers` if the list's messages would exceed 64 MiB. List this schedule by its `id`. */
+  readonly messageOmitted?: true
   /** A copy of `cron` and `every`, from which `schedule()` tells which of them you have changed. */
   readonly listedAs: { readonly cron: string; readonly every?: number }
   /** The cron expression, or an interval such as `@every 90s`. */
@@ -78,7 +75,6 @@ interface Entry {
   readonly time_zone: string
   readonly message?: string
   readonly message_base64?: string
-  readonly message_omitted?: true
   readonly tombstone?: true
   readonly key?: string
   readonly key_base64?: string
@@ -139,7 +135,7 @@ async function readPages(
       const sizeBytes = sizeOf(message)
       const fits = sizeBytes <= roomBytes
       if (fits) roomBytes -= sizeBytes
-      all.push(infoOf(entry, fits ? message : { messageOmitted: 'size' }))
+      all.push(infoOf(entry, fits ? message : { messageOmitted: true }))
     }
     if (typeof next !== 'string') return all
     after = `&after=${encodeURIComponent(next)}`
@@ -153,7 +149,6 @@ export function scheduleStatusOf(response: object): ScheduleStatus {
 }
 
 function messageOf(entry: Entry): ListedMessage {
-  if (entry.message_omitted) return { messageOmitted: 'access' }
   const { message, message_base64, tombstone, key_base64, headers } = entry
   const key = key_base64 === undefined ? entry.key : Buffer.from(key_base64, 'base64')
   return {

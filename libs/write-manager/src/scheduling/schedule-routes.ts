@@ -40,7 +40,7 @@ import type { ScheduleLogs } from '../produce/delays/schedule-logs.js'
 import { scheduledMessageOf } from '../produce/delays/scheduled-record.js'
 import { recordRun, runSchedule, scheduleNotFound } from './schedule-run.js'
 import { scanSchedules } from './schedule-scan.js'
-import { describeAwaited, fullViewOf, nextRunOf, viewsOf, visibleTo } from './scheduled-views.js'
+import { describeAwaited, fullViewOf, nextRunOf, viewsOf } from './scheduled-views.js'
 
 export interface ScheduleRouteParts {
   readonly cluster: Pick<ClusterClient, 'metadata' | 'partitions'>
@@ -143,10 +143,7 @@ function addListRoutes(app: FastifyInstance, parts: ScheduleRouteParts): void {
     await parts.cluster.metadata.refresh()
     const { found, ...page } = await scanSchedules(parts, { ...request, bytesMax: PAGE_BYTES_MAX, includes })
     return {
-      schedules: found.map(({ topic, schedule }) => ({
-        topic,
-        ...visibleTo(callerOf(http), topic, fullViewOf(parts, topic, schedule)),
-      })),
+      schedules: found.map(({ topic, schedule }) => ({ topic, ...fullViewOf(parts, topic, schedule) })),
       ...page,
     }
   })
@@ -165,7 +162,7 @@ function addListRoutes(app: FastifyInstance, parts: ScheduleRouteParts): void {
     }
   })
 
-  serve(app, API.listSchedules, async ({ topic, scheduleId, after = '', countMax }, http, reply) => {
+  serve(app, API.listSchedules, async ({ topic, scheduleId, after = '', countMax }, _http, reply) => {
     const query: ScheduledQuery =
       scheduleId === undefined
         ? { kind: 'recurring', after, countMax }
@@ -173,9 +170,7 @@ function addListRoutes(app: FastifyInstance, parts: ScheduleRouteParts): void {
     const { messages } = await list(parts, topic, query, abandonmentOf(reply.raw))
     const last = scheduleId === undefined ? lastOfFullPage(messages, countMax) : undefined
     return {
-      schedules: (await viewsOf(parts, topic, messages)).map((view) =>
-        visibleTo(callerOf(http), topic, view),
-      ),
+      schedules: await viewsOf(parts, topic, messages),
       ...(last && { next: scheduleIdOf(last.name!) }),
     }
   })

@@ -1,4 +1,3 @@
-import type { Caller } from '@sluice/access'
 import { formatJobId, type ResponseOf, scheduledContentOf, type ScheduleSet } from '@sluice/contracts'
 import {
   FilterMatcher,
@@ -51,17 +50,6 @@ export function fullViewOf(
     ...(dedupGroup !== undefined && { overlap: 'skip', ...awaitedFields(metadata.state, topic, message) }),
     ...(setBy && { set_by: { name: setBy.name, ...key } }),
   }
-}
-
-/** Removes a schedule's message, unless the caller may consume its ticks, or is the access key that set it. */
-export function visibleTo(caller: Caller | undefined, topic: string, view: View): View {
-  if (caller === undefined || caller.grants.allow('consume:{topic}', [topic])) return view
-  const { message, message_base64, tombstone, key, key_base64, headers, ...rest } = view
-  const isEmpty =
-    message === '' && (message_base64 ?? tombstone ?? key ?? key_base64 ?? headers) === undefined
-  // The recorded name of a token does not identify it.
-  const isOwn = caller.key !== undefined && caller.key.id === view.set_by?.key_id
-  return isEmpty || isOwn ? view : { ...rest, message_omitted: true }
 }
 
 export function nextRunOf({

@@ -26,7 +26,7 @@ interface Change {
 
 /**
  * Applies the flags of `sluice schedule set` to the existing schedule, if any. A header replaces the one with its name.
- * @throws Error if the schedule would have no times, or would lose a value that cannot be read
+ * @throws Error if the schedule would have no times
  */
 export function changedSchedule(
   known: ScheduleInfo | undefined,
@@ -36,10 +36,6 @@ export function changedSchedule(
   const { cron = given.every === undefined ? known?.cron : undefined, every } = given
   if ((cron ?? every) === undefined) throw new Error('a schedule needs --cron or --every')
   if (known === undefined) return { options: given, notices: [] }
-  if (known.messageOmitted !== undefined && given.value === undefined)
-    throw new Error(
-      `the value, key and headers of schedule ${known.id} cannot be kept, because reading them needs the scope consume. Pass them again, or use --replace.`,
-    )
   const isInterval = cron === undefined || isIntervalText(cron.trim())
   const skips = (given.overlap ?? (cleared.includes('overlap') ? 'allow' : known.overlap)) === 'skip'
   const omitted = (Object.keys(CLEARABLE) as Clearable[]).filter((name) => {
@@ -61,8 +57,6 @@ export function changedSchedule(
   const notices = [
     keptNames && `kept from the existing schedule: ${keptNames}. To remove a field, use --clear or --replace`,
     removedNames && `removed because the new options exclude it: ${removedNames}`,
-    known.messageOmitted &&
-      'the previous key and headers were not kept, because reading them needs the scope consume',
   ]
   return { options, notices: notices.flatMap((notice) => notice || []) }
 }

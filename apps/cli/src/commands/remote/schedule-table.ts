@@ -10,8 +10,6 @@ interface Column {
   readonly needs?: keyof Waiting
 }
 
-const HIDDEN = '(needs the scope consume)'
-
 const COLUMNS: readonly Column[] = [
   { name: 'topic', cell: ({ topic }) => topic, needs: 'topic' },
   { name: 'id', cell: ({ schedule_id }) => schedule_id },
@@ -54,10 +52,7 @@ export function detailRows(schedule: Waiting): string[][] {
     ['key', key],
     ['key (base64)', key_base64],
     ...Object.entries(headers).map(([name, text]) => ['header', `${name}=${text}`] as const),
-    [
-      'value',
-      schedule.tombstone === true ? '(tombstone)' : schedule.message_omitted === true ? HIDDEN : message,
-    ],
+    ['value', schedule.tombstone === true ? '(tombstone)' : message],
     ['value (base64)', message_base64],
   ]
   return rows.flatMap(([name, text]) => (text === undefined ? [] : [[name, text]]))
@@ -82,6 +77,6 @@ function setByOf({ set_by }: Waiting): string {
   return status === 'active' ? name : `${name} (${status})`
 }
 
-export function valueOf({ message, message_omitted }: Waiting): string {
-  return message_omitted === true ? HIDDEN : shortened(message ?? '(binary)')
+export function valueOf({ message }: Waiting): string {
+  return shortened(message ?? '(binary)')
 }

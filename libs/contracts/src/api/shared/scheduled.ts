@@ -125,12 +125,6 @@ export const scheduledMessage = {
   key,
   key_base64,
   headers,
-  message_omitted: Type.Optional(
-    Type.Literal(true, {
-      description:
-        'Set in place of the value, key and headers of a schedule, unless the caller may consume from its topic, or is the access key that last set it.',
-    }),
-  ),
 }
 
 export const NextPage = Type.Optional(

@@ -105,6 +105,7 @@ test('a header, a dedup key or escaped text finds a job in any state', async () 
   expect(await listed('mail', { limit: 2 })).toEqual(all.slice(0, 2))
   for (const flags of [
     ['--text', 'üller-6'],
+    ['--search', 'ype-6'],
     ['--dedup-key', 'order-6'],
     ['--filter', '{"headers":{"type":"type-6"}}'],
   ])

@@ -103,6 +103,7 @@ export function addJobCommands(program: Command, context: MessageContext): void 
     .addOption(filterOption(`search by headers and key, such as '{"headers": {"name": "welcome"}}'`))
     .option('--dedup-key <text>', 'search by dedup key')
     .option('--text <text>', 'search the message values for this string (case-sensitive)')
+    .option('--search <text>', 'like --text, but also search the names, dedup keys and errors')
     .addOption(
       new Option(
         '--order <order>',

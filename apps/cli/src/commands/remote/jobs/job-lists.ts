@@ -15,7 +15,8 @@ export const LISTED_STATES = [
 ] as const
 const DEFAULT_STATES = ['active', 'retrying', 'failed'] as const
 
-export interface ListFlags extends RemoteFlags, Pick<JobListOptions, 'filter' | 'dedupKey' | 'text'> {
+export interface ListFlags
+  extends RemoteFlags, Pick<JobListOptions, 'filter' | 'dedupKey' | 'text' | 'search'> {
   readonly group: string
   readonly limit: number
   readonly state?: JobListOptions['state']
@@ -29,14 +30,15 @@ export async function listJobs(
   flags: ListFlags,
   context: RemoteContext,
 ): Promise<void> {
-  const { group, limit, json, key, filter, dedupKey, text, order } = flags
+  const { group, limit, json, key, filter, dedupKey, text, search, order } = flags
   const criteria = {
     ...(key !== undefined && { key }),
     ...(filter !== undefined && { filter }),
     ...(dedupKey !== undefined && { dedupKey }),
     ...(text !== undefined && { text }),
+    ...(search !== undefined && { search }),
   }
-  const isSearch = (filter ?? dedupKey ?? text) !== undefined || order === 'finished'
+  const isSearch = (filter ?? dedupKey ?? text ?? search) !== undefined || order === 'finished'
   const states = flags.state === undefined && !isSearch ? DEFAULT_STATES : [flags.state]
   // A job that changes its state between two requests is listed once, with the later state.
   const found = new Map<string, JobStatus>()

@@ -159,17 +159,26 @@ test('a job is found by its id or dedup key, and an action that comes too late i
   expect(await page.locator('.json-leaf').innerText()).toBe(`"text": ${JSON.stringify(TEXT)}`)
 })
 
-test('a key that may only consume can end a backoff and cancel a delayed job, but cannot redrive, discard, move a job or change a schedule', async () => {
+test('a key that may only consume can pause the group, end a backoff and cancel a delayed job, but cannot redrive, discard, move a job or change a schedule', async () => {
   const { ids } = await sampleJobs(sluice, 'scoped', TEXT)
   const page = await open('jobs', (await keyFor('consume:scoped')).key)
   await page.getByLabel('Topic').fill('scoped')
   await click(page, 'Show jobs')
+  for (const [label, paused, state] of [
+    ['Pause', true, 'visible'],
+    ['Resume', false, 'detached'],
+  ] as const) {
+    await click(page, label)
+    expect(await confirm(page, label)).toMatch(/^status/)
+    await page.getByText('This group is paused.').waitFor({ state })
+    expect(await call('GET', '/topics/scoped/groups/workers')).toMatchObject({ paused })
+  }
   await openTab(page, 'Retrying')
   await click(page, 'Retry now')
   expect(await confirm(page, 'Retry now')).toMatch(/^status/)
   await openTab(page, 'Failed')
   await page.getByRole('article', { name: ids.failed }).waitFor()
-  expect(await page.getByRole('button').allInnerTexts()).toEqual(['Find'])
+  expect(await page.getByRole('button').allInnerTexts()).toEqual(['Pause', 'Find'])
   expect(await page.locator('header nav a').allInnerTexts()).toEqual(['Jobs', 'Schedules', 'API'])
   await sluice.publish('scoped', 'later', { delayMs: 3_600_000 })
   await sluice.schedule('scoped', 'daily', { every: 86_400_000 }, 'tick')

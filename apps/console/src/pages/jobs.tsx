@@ -1,3 +1,4 @@
+import type { ResponseOf } from '@sluice/contracts'
 import { useState } from 'preact/hooks'
 import { at, query } from '../api.js'
 import { FindJobs } from '../jobs/find-jobs.js'
@@ -17,6 +18,8 @@ import type { GroupDetail, GroupStats, GroupStatsList, GroupTopic, TopicStats } 
 import { count, duration, rate, lagText } from '../text.js'
 import { useResponse } from '../use-response.js'
 import { Scheduled } from './scheduled.js'
+
+type OwnGroup = ResponseOf<'getTopicGroup'>
 
 const TOPIC_COLUMNS: readonly Column<TopicStats>[] = [
   {
@@ -128,11 +131,15 @@ export function JobsPage({
   const { topic, group } = place
   const [turn, setTurn] = useState(0)
   const maySeeGroup = useMay()('getGroup')
-  const { data, reload } = useResponse<GroupDetail>(maySeeGroup ? at('groups', group) : undefined, 5000)
+  // Only the first route has the lag, but it needs the scope `view`.
+  const { data, reload } = useResponse<GroupDetail | OwnGroup>(
+    maySeeGroup ? at('groups', group) : at('topics', topic, 'groups', group),
+    5000,
+  )
   const counts = useResponse<JobCounts>(at('topics', topic, 'job-counts') + query({ group }), 3000)
-  const own = data?.topics.find((one) => one.topic === topic)
+  const own = data && 'topics' in data ? data.topics.find((one) => one.topic === topic) : data
   const deadLetterTopic = own?.settings.dead_letter_topic ?? `${topic}.dead`
-  const mayHaveKeys = !maySeeGroup || ['fair', 'key'].includes(own?.settings.order ?? '')
+  const hasKeys = ['fair', 'key'].includes(own?.settings.order ?? '')
   const isMissing = counts.failure?.code === 'GROUP_NOT_FOUND'
   const counted = counts.failure === undefined ? counts.data : undefined
   const heading = (
@@ -160,7 +167,7 @@ export function JobsPage({
       {own?.paused === true && (
         <p class="notice">This group is paused. Running jobs continue, but no others start.</p>
       )}
-      <JobTabs {...place} view={view} search={search} counts={counted} hasKeys={mayHaveKeys} />
+      <JobTabs {...place} view={view} search={search} counts={counted} hasKeys={hasKeys} />
       <FindJobs
         key={JSON.stringify([search])}
         {...place}
@@ -187,10 +194,10 @@ export function JobsPage({
   )
 }
 
-function factsOf({ settings, ...lag }: GroupTopic): readonly string[] {
-  const { order, key_concurrency, key_rate_limit, result_retention_ms } = settings
+function factsOf(group: GroupTopic | OwnGroup): readonly string[] {
+  const { order, key_concurrency, key_rate_limit, result_retention_ms } = group.settings
   return [
-    `Lag: ${lagText(lag)}`,
+    ...('lag' in group ? [`Lag: ${lagText(group)}`] : []),
     ...(order === undefined ? [] : [`Order: ${order}`]),
     ...(key_concurrency === undefined ? [] : [`Concurrency per key: ${count(key_concurrency)}`]),
     ...(key_rate_limit === undefined ? [] : [`Rate per key: ${rate(key_rate_limit)} msg/s`]),

@@ -13,6 +13,7 @@ import { type JobReportOptions, JobReports } from './job-reports.js'
 import { finalLeaseExpired, leaseExpired, Leases } from './leases.js'
 import type { NackOptions } from './message.js'
 import type { ConsumerOptions } from './options.js'
+import { PendingNacks } from './pending-nacks.js'
 import { PrefetchChecks } from './prefetch-checks.js'
 import type { MessageFields } from './received-message.js'
 import { CLEANUP_MS, leave, type Registration } from './registration.js'
@@ -23,6 +24,7 @@ import { reportOf, type Throttle } from './throttle.js'
 import { TimeSlice } from './time-slice.js'
 
 export interface ConsumerParts {
+  readonly kind: 'worker' | 'loop'
   readonly capacity: Capacity
   readonly jobOptions: JobReportOptions
   readonly onSkipped: ConsumerOptions['onSkipped']
@@ -52,6 +54,10 @@ export class Consumer implements DeliveryOwner {
   readonly #leases: Leases | undefined
   readonly #checks: PrefetchChecks | undefined
   readonly #settlements: Settlements
+  readonly #pendingNacks = new PendingNacks((delivery, failure, delayMs) => {
+    this.#leases!.delete(delivery)
+    this.#sendNack(delivery, failure, delayMs)
+  })
   readonly #slice = new TimeSlice()
   readonly #cancelling = new AbortController()
   readonly #held: HeldDeliveries
@@ -237,6 +243,7 @@ export class Consumer implements DeliveryOwner {
 
   /** Frees the concurrency slot and the partitions of a batch whose user code has returned. */
   finish(batch: Batch): void {
+    if (!this.#pendingNacks.isEmpty) for (const delivery of batch) this.#pendingNacks.send(delivery)
     const startedAt = this.#held.finish(batch)
     if (startedAt === undefined) return
     this.#policy.finished(batch.length, startedAt)
@@ -261,20 +268,25 @@ export class Consumer implements DeliveryOwner {
   }
 
   nack(delivery: Delivery, { error, delayMs }: NackOptions): void {
-    this.fail(delivery, error === undefined ? undefined : failureOf(error), delayMs)
+    if (error !== undefined) this.fail(delivery, failureOf(error), delayMs)
+    else if (this.#parts.kind === 'loop' || delivery.interruption !== undefined)
+      this.fail(delivery, undefined, delayMs)
+    else if (this.#settle(delivery, 'nacked')) {
+      delivery.isRedelivered = !delivery.isLastWith(delayMs)
+      this.#leases!.add(delivery)
+      this.#pendingNacks.add(delivery, delayMs)
+      this.#markFollowers(delivery)
+    }
   }
 
   fail(delivery: Delivery, failure: Failure | undefined, delayMs?: number): void {
-    if (!this.#settle(delivery, 'nacked')) return
-    const { interruption, cancellation, message } = delivery
-    if (interruption !== undefined) this.#settlements.nack(delivery, { error: interruption.message }, 0)
+    const { interruption } = delivery
+    if (!this.#settle(delivery, 'nacked')) this.#pendingNacks.send(delivery, failure)
+    else if (interruption === undefined) this.#sendNack(delivery, failure, delayMs)
     else {
-      this.#settlements.nack(delivery, failure, delayMs)
-      const isExhausted = message.deliveryCount >= Math.max(this.#policy.deliveriesMax, 2)
-      if (isExhausted && (delayMs ?? cancellation) === undefined && failure?.isUnrecoverable !== true)
-        warnOfNoBackoff(this.registration, message)
+      this.#settlements.nack(delivery, { error: interruption.message }, 0)
+      this.#holdBackPartition(delivery)
     }
-    this.#holdBackPartition(delivery)
   }
 
   release(delivery: Delivery, delayMs = 0): void {
@@ -479,15 +491,28 @@ export class Consumer implements DeliveryOwner {
     return delivery.ackId !== undefined
   }
 
+  #sendNack(delivery: Delivery, failure: Failure | undefined, delayMs: number | undefined): void {
+    const { cancellation, message } = delivery
+    this.#settlements.nack(delivery, failure, delayMs)
+    const isExhausted = message.deliveryCount >= Math.max(this.#policy.deliveriesMax, 2)
+    if (isExhausted && (delayMs ?? cancellation) === undefined && failure?.isUnrecoverable !== true)
+      warnOfNoBackoff(this.registration, message)
+    this.#holdBackPartition(delivery)
+  }
+
   /**
    * With `order: 'partition'`: when a message will be redelivered, releases the later messages of its partition too, so
    * that they stay in order.
    */
-  #holdBackPartition({ message: { partition, offset }, followsFailure }: Delivery): void {
-    if (!this.registration.isPartitionOrdered || followsFailure) return
+  #holdBackPartition(failed: Delivery): void {
+    if (!this.registration.isPartitionOrdered || failed.followsFailure) return
+    this.#markFollowers(failed)
+    this.#releasePrefetched(({ message }) => message.partition === failed.message.partition)
+  }
+
+  #markFollowers({ message: { partition, offset } }: Delivery): void {
     for (const other of this.#held.runningIn(partition))
       if (other.message.partition === partition && other.message.offset > offset) other.followsFailure = true
-    this.#releasePrefetched(({ message }) => message.partition === partition)
   }
 
   #expire(deliveries: readonly Delivery[]): void {

@@ -9,7 +9,7 @@ import { type MessageDelivery, type MessageFields, ReceivedMessage } from './rec
  *      └────────────┴──────▶ released
  * ```
  * Only `running` counts as a delivery attempt. The lease is extended while a delivery is `prefetched` or `running`, and
- * never afterwards.
+ * afterwards only while its nack waits in `PendingNacks`.
  */
 type DeliveryState = 'prefetched' | 'running' | 'acked' | 'nacked' | 'released' | 'lost'
 
@@ -136,7 +136,7 @@ export class Delivery implements MessageDelivery {
   }
 
   nack(options: NackOptions): void {
-    if (options.error !== undefined && this.state === 'running') this.thrown ??= { error: options.error }
+    if (options.error !== undefined && this.state !== 'acked') this.thrown ??= { error: options.error }
     this.#owner.nack(this, options)
   }
 

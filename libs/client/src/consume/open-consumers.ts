@@ -8,7 +8,6 @@ import type { ConsumerOptions } from './options.js'
 import { register } from './registration.js'
 
 export interface OpenRequest extends Omit<ConsumerParts, 'onSkipped' | 'jobOptions'> {
-  readonly kind: 'worker' | 'loop'
   readonly topic: string
   readonly options: ConsumerOptions &
     ConsumerParts['jobOptions'] & { readonly signal?: AbortSignal | undefined }
@@ -68,6 +67,7 @@ export class OpenConsumers {
       (registration) =>
         new Consumer(registration, {
           ...parts,
+          kind,
           onSkipped: options.onSkipped,
           jobOptions: options,
         }),

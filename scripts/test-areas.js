@@ -129,6 +129,7 @@ export const MEDIUM = [
   'libs/broker/test/rpc/sql-calls.test.ts',
   'libs/broker/test/scheduling/scheduler.test.ts',
   'libs/client/test/delivery.test.ts',
+  'libs/client/test/handler-outcomes.test.ts',
   'libs/client/test/prefetch.test.ts',
   'libs/client/test/publish.test.ts',
   'libs/kafka-groups/test/consumer/model.test.ts',

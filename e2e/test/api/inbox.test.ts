@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { once } from 'node:events'
 import { rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -133,6 +134,59 @@ test('a job does not start if it expires while its claim waits for the database'
   await drained(topic)
   expect(await effectsOf(topic)).toEqual([0])
   expect(await sluice.listOffsets(`${topic}.dead`)).toMatchObject([{ end: 1 }])
+})
+
+test('aroundHandler sees a failed commit and a timeout, and its context reaches the handler', async () => {
+  await pool.query('ALTER TABLE effects ADD UNIQUE (n) DEFERRABLE INITIALLY DEFERRED')
+  await publish('hooked', [1])
+  const storage = new AsyncLocalStorage<number>()
+  const outcomes: unknown[] = []
+  const hooked = new Sluice(url, {
+    aroundHandler: async ({ deliveryCount }, run) =>
+      outcomes.push(await storage.run(deliveryCount, run).catch((error: SluiceError) => error.code)),
+  })
+  closers.add('client', () => hooked.close({ timeoutMs: 0 }))
+  const stop = new AbortController()
+  const hanging = { ...optionsOf('hooked'), handlerTimeoutMs: 1, signal: stop.signal }
+  await hooked.work('hooked', hanging, () => new Promise(() => stop.abort()))
+  void hooked.work('hooked', optionsOf('hooked'), async (message, transaction) => {
+    await record(message.deliveryCount === 2 ? [message, message] : message, transaction)
+    return storage.getStore()
+  })
+  await drained('hooked')
+  expect([outcomes, await effectsOf('hooked')]).toEqual([['HANDLER_TIMEOUT', '23505', 3], [1]])
+})
+
+test('a lowered concurrency releases the jobs that wait for a connection, and a raised one stays within the pool', async () => {
+  await Promise.all([publish('occupying', range(0, 10)), publish('resized', range(0, 20))])
+  const [occupied, running] = [deferred<void>(), deferred<void>()]
+  closers.add('handlers', () => void [occupied.resolve(), running.resolve()])
+  const counts = { occupying: 0, resized: 0 }
+  const start = (topic: keyof typeof counts, concurrency: number, end: Promise<void>) =>
+    sluice.work(topic, { ...optionsOf(topic), concurrency }, async (message, transaction) => {
+      counts[topic]++
+      await end
+      await record(message, transaction)
+    })
+  const holds = (active: number, started: number) =>
+    eventually(async () => {
+      const jobs = await sluice.countJobs('resized', { group: 'resized' })
+      expect([jobs.active, counts.resized]).toEqual([active, started])
+    }, WAIT_MS)
+  void start('occupying', 10, occupied.promise)
+  await eventually(() => expect(counts.occupying).toBe(10), WAIT_MS)
+  const worker = start('resized', 8, running.promise)
+  await holds(8, 1)
+  worker.setConcurrency(2)
+  await holds(2, 1)
+  occupied.resolve()
+  await drained('occupying')
+  await holds(2, 2)
+  worker.setConcurrency(100)
+  await holds(11, 11)
+  running.resolve()
+  await drained('resized')
+  expect([await effectsOf('resized'), errors]).toEqual([range(0, 20), []])
 })
 
 test('a postponed message is rolled back, and keeps its only attempt', async () => {

@@ -164,7 +164,7 @@ test('a surplus that cannot be released does not overtake a message of its parti
   await start({ order: 'partition' }, ({ path }, nth) => {
     if (path === '/consumer/consume' && nth === 4) return 'silence'
     if (path !== '/consumer/release') return undefined
-    started[0]!.nack()
+    started[0]!.nack({ error: 'failed' })
     return failure('UNSUPPORTED_VERSION')
   })
   void sluice.work('t', { order: 'partition', concurrency: 2, prefetch: false }, slow)
@@ -283,3 +283,128 @@ test('a prefetched job whose check for a cancellation fails is released instead 
   expect([idsOf('extend').slice(0, 2), second.offset > 2]).toEqual([[1, 2], true])
   await eventually(() => expect(idsOf('release').slice(0, 2)).toEqual([1, 2]))
 })
+
+/** Returns after the requests that the client was about to send have arrived. */
+async function settle(): Promise<void> {
+  for (let i = 0; i < 3; i++) await sluice.request('GET', '/')
+}
+
+const permits: Respond = ({ path, body }) =>
+  path === '/consumer/permits' ? { permits: body['max_permits'] } : undefined
+
+test.each([
+  ['one topic', 't', {}, {}],
+  ['batches', 't', { batchSize: 2 }, {}],
+  ['several topics', { a: 1, b: 1 }, {}, {}],
+  ['several topics with a single attempt', { a: 1, b: 1 }, {}, { deliveries_max: 1 }],
+  ['a shared rate limit', 't', { sharedRateLimit: 1000 }, {}],
+])('the handlers and fetches follow a changed concurrency with %s', async (_, topics, options, settings) => {
+  await start(settings, permits)
+  const worker =
+    'batchSize' in options
+      ? sluice.workBatch(topics, options, ([first]) => slow(first!))
+      : sluice.work(topics, options, slow)
+  await untilRunning(1)
+  worker.setConcurrency(6)
+  await untilRunning(6)
+  worker.setConcurrency(2)
+  clock.advance(150)
+  for (const finish of running.splice(0, 4)) finish()
+  await settle()
+  expect([worker.concurrency, started.length]).toEqual([2, 6])
+  await finishSlowly(3, 2)
+  await afterTime(() => expect(heldCount()).toBe('batchSize' in options ? 4 : 2))
+  expect([started.length, idsOf('nack')]).toEqual([9, []])
+})
+
+test('a concurrency that is set before the registration applies to the first fetch', async () => {
+  await start()
+  sluice.work('t', { concurrency: 50 }, slow).setConcurrency(3)
+  await untilRunning(3)
+  expect(fetchSizes()).toEqual([3])
+})
+
+test('the prefetch follows a changed concurrency', async () => {
+  await start({ deliveries_max: 2 })
+  const worker = sluice.work('t', { concurrency: 100 }, () => undefined)
+  await eventually(() => expect(fetchSizes().at(-1)).toBeGreaterThan(100), 30_000)
+  worker.setConcurrency(2)
+  const count = fetchSizes().length + 1
+  await eventually(() => expect(fetchSizes().length).toBeGreaterThan(count + 20), 30_000)
+  expect(Math.max(...fetchSizes().slice(count))).toBeLessThanOrEqual(4)
+})
+
+test.each(['/consumer/consume', '/consumer/permits'])(
+  'a response of %s for a higher concurrency starts only what the new one allows, and the rest is returned',
+  async (lowering) => {
+    await start({}, (request, nth) => {
+      if (request.path === lowering) worker.setConcurrency(1)
+      return permits(request, nth)
+    })
+    const isLimited = lowering === '/consumer/permits'
+    const worker = sluice.work(
+      { a: 1, b: 1 },
+      { concurrency: 8, ...(isLimited && { sharedRateLimit: 9 }) },
+      slow,
+    )
+    await untilRunning(1)
+    await afterTime(() => {
+      expect([started.length, heldCount()]).toEqual([1, 1])
+      expect(stub.of('/consumer/permits').at(-1)?.body['unused']).toBe(isLimited ? 7 : undefined)
+    })
+  },
+)
+
+test('a raised concurrency starts a prefetched message without waiting for a fetch', async () => {
+  await start({ order: 'partition' }, ({ path, body }, nth) => {
+    if (path !== '/consumer/consume' || body['wait_ms'] === 0) return undefined
+    return nth > 1 ? 'silence' : { messages: [1, 2].map((n) => ({ ...next(), partition: `t.${n}` })) }
+  })
+  const worker = sluice.work('t', { order: 'partition' }, slow)
+  await untilRunning(1)
+  worker.setConcurrency(2)
+  await untilRunning(2)
+  expect(started.map(({ partition }) => partition)).toEqual(['t.1', 't.2'])
+})
+
+test('after a raise, a topic with a single attempt that was empty is fetched again beside a busy one', async () => {
+  let isEmpty = true
+  await start({ deliveries_max: 1 }, ({ path, body }) =>
+    path === '/consumer/consume' && body['topic_name'] === 'a' && isEmpty ? { messages: [] } : undefined,
+  )
+  const worker = sluice.work({ a: 2, b: 1 }, { strict: true }, slow)
+  await finishSlowly(1, 1)
+  isEmpty = false
+  worker.setConcurrency(2)
+  await finishSlowly(4, 2)
+  expect(started.at(-1)!.topic).toBe('a')
+})
+
+test('after a raise, a waiting last attempt keeps the other handlers idle only until a timeout', async () => {
+  jest.restoreAllMocks()
+  let isReported = false
+  await start({}, ({ path, body }) => {
+    if (path !== '/consumer/consume' || body['topic_name'] !== 'b') return undefined
+    isReported = started.length > 0
+    return { messages: [], last_attempt_waits: isReported }
+  })
+  const worker = sluice.work({ a: 1, b: 1 }, slow)
+  await eventually(() => expect(isReported).toBe(true), 30_000)
+  await settle()
+  worker.setConcurrency(3)
+  await untilRunning(3)
+})
+
+test.each([0, -1, 1.5, Number.NaN, Infinity, '2', undefined, null])(
+  'setConcurrency(%p) throws, and changes nothing',
+  async (value) => {
+    await start()
+    const worker = sluice.work('t', { concurrency: 2 }, slow)
+    expect(() => worker.setConcurrency(value as never)).toThrow(
+      'concurrency must be an integer of at least 1',
+    )
+    expect(() => Object.assign(worker, { concurrency: 5 })).toThrow('only a getter')
+    await untilRunning(2)
+    expect([worker.concurrency, fetchSizes()]).toEqual([2, [2]])
+  },
+)

@@ -143,7 +143,9 @@ test('aroundHandler sees a failed commit and a timeout, and its context reaches 
   const outcomes: unknown[] = []
   const hooked = new Sluice(url, {
     aroundHandler: async ({ deliveryCount }, run) =>
-      outcomes.push(await storage.run(deliveryCount, run).catch((error: SluiceError) => error.code)),
+      outcomes.push(
+        await storage.run(deliveryCount, run).catch((error: unknown) => (error as SluiceError).code),
+      ),
   })
   closers.add('client', () => hooked.close({ timeoutMs: 0 }))
   const stop = new AbortController()
@@ -159,8 +161,11 @@ test('aroundHandler sees a failed commit and a timeout, and its context reaches 
 
 test('a lowered concurrency releases the jobs that wait for a connection, and a raised one stays within the pool', async () => {
   await Promise.all([publish('occupying', range(0, 10)), publish('resized', range(0, 20))])
-  const [occupied, running] = [deferred<void>(), deferred<void>()]
-  closers.add('handlers', () => void [occupied.resolve(), running.resolve()])
+  const [occupied, running] = [deferred<undefined>(), deferred<undefined>()]
+  closers.add('handlers', () => {
+    occupied.resolve(undefined)
+    running.resolve(undefined)
+  })
   const counts = { occupying: 0, resized: 0 }
   const start = (topic: keyof typeof counts, concurrency: number, end: Promise<void>) =>
     sluice.work(topic, { ...optionsOf(topic), concurrency }, async (message, transaction) => {
@@ -171,7 +176,7 @@ test('a lowered concurrency releases the jobs that wait for a connection, and a 
   const holds = (active: number, started: number) =>
     eventually(async () => {
       const jobs = await sluice.countJobs('resized', { group: 'resized' })
-      expect([jobs.active, counts.resized]).toEqual([active, started])
+      expect([jobs.active.count, counts.resized]).toEqual([active, started])
     }, WAIT_MS)
   void start('occupying', 10, occupied.promise)
   await eventually(() => expect(counts.occupying).toBe(10), WAIT_MS)
@@ -179,12 +184,12 @@ test('a lowered concurrency releases the jobs that wait for a connection, and a 
   await holds(8, 1)
   worker.setConcurrency(2)
   await holds(2, 1)
-  occupied.resolve()
+  occupied.resolve(undefined)
   await drained('occupying')
   await holds(2, 2)
   worker.setConcurrency(100)
   await holds(11, 11)
-  running.resolve()
+  running.resolve(undefined)
   await drained('resized')
   expect([await effectsOf('resized'), errors]).toEqual([range(0, 20), []])
 })

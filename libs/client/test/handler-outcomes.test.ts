@@ -3,7 +3,13 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { afterEach, describe, expect, test } from '@jest/globals'
 import { eventually } from '@sluice/foundation/testing'
 import { z } from 'zod'
-import { type AroundHandler, type Handler, Sluice, UnrecoverableError } from '../src/index.js'
+import {
+  type AroundHandler,
+  type Handler,
+  type NackOptions,
+  Sluice,
+  UnrecoverableError,
+} from '../src/index.js'
 import { StubCluster } from './stub-cluster.js'
 
 let stub: StubCluster
@@ -23,6 +29,13 @@ const forever = new Promise<never>(() => undefined)
 
 function boom(): never {
   throw BOOM
+}
+
+function nackThen(nack: NackOptions, next: () => unknown): Handler {
+  return (message) => {
+    message.nack(nack)
+    return next()
+  }
 }
 
 const observe: AroundHandler = async ({ offset }, run) => {
@@ -78,7 +91,7 @@ describe('aroundHandler', () => {
   test.each<[string, Handler, string, object]>([
     ['throws', boom, 'nack', BOOM],
     ['nacks with an error', (message) => message.nack({ error: BOOM }), 'nack', BOOM],
-    ['nacks and throws', (message) => [message.nack(), boom()], 'nack', BOOM],
+    ['nacks and throws', nackThen({}, boom), 'nack', BOOM],
     ['nacks', (message) => message.nack(), 'nack', { code: 'NACKED' }],
     ['releases', (message) => message.release(), 'release', { code: 'RELEASED' }],
   ])('sees a rejection if the handler %s, and cannot swallow it', async (_, handler, action, error) => {
@@ -97,7 +110,7 @@ describe('aroundHandler', () => {
 
   test('sees the timeout of close()', async () => {
     await start(observe)
-    await new Promise((resolve) => void sluice.work('t', options, () => [resolve(0), forever][1]))
+    await new Promise((resolve) => void sluice.work('t', options, () => new Promise(resolve)))
     await sluice.close({ timeoutMs: 0 })
     expect(outcomes).toMatchObject([{ error: { code: 'CLOSED' } }])
   })
@@ -139,7 +152,14 @@ describe('aroundHandler', () => {
   test.each<[string, AroundHandler]>([
     ['does not await run()', (_, run) => void run()],
     ['calls run() twice', (_, run) => run().catch(run)],
-    ['acks the message around run()', (message, run) => [message.ack(), void run(), message.ack()]],
+    [
+      'acks the message around run()',
+      (message, run) => {
+        message.ack()
+        void run()
+        message.ack()
+      },
+    ],
   ])('leaves one failed attempt if it %s', async (_, hook) => {
     await start(hook)
     void sluice.work('t', options, () => nextTurn(outcomes.push('handled')).then(boom))
@@ -206,13 +226,17 @@ describe('a nack', () => {
 
   test('keeps its own error', async () => {
     await start()
-    void sluice.work('t', options, (message) => [message.nack({ error: 'busy' }), boom()])
+    void sluice.work('t', options, nackThen({ error: 'busy' }, boom))
     expect(await settled()).toMatchObject([{ action: 'nack', error: 'busy' }])
   })
 
   test('keeps its lease while it waits, and is sent even if the handler never ends', async () => {
     await start(undefined, 1, { lease_ms: 1000 })
-    void sluice.work('t', options, (message) => [message.nack({ delayMs: 70 }), forever][1])
+    void sluice.work(
+      't',
+      options,
+      nackThen({ delayMs: 70 }, () => forever),
+    )
     await eventually(() => expect(settlements()).toMatchObject([{ action: 'nack', delay_ms: 70 }]), 30_000)
     expect(stub.of('/consumer/extend')).not.toEqual([])
   })

@@ -388,7 +388,7 @@ test('after a raise, a waiting last attempt keeps the other handlers idle only u
     isReported = started.length > 0
     return { messages: [], last_attempt_waits: isReported }
   })
-  const worker = sluice.work({ a: 1, b: 1 }, slow)
+  const worker = sluice.work({ a: 1, b: 2 }, { strict: true }, slow)
   await eventually(() => expect(isReported).toBe(true), 30_000)
   await settle()
   worker.setConcurrency(3)

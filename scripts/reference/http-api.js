@@ -9,7 +9,10 @@ export default async () => {
   const { version } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8'))
   const document = openApiDocument(version)
   return {
-    'docs/reference/http-api.md': apiPage(document).join('\n\n'),
+    'docs/reference/http-api.md': indexPage().join('\n\n'),
+    ...Object.fromEntries(
+      TAGS.map((tag) => [`docs/reference/http/${fileOf(tag)}`, tagPage(tag, document).join('\n\n')]),
+    ),
     'docs/reference/error-codes.md': errorsPage(document).join('\n\n'),
     'docs/openapi.json': `${JSON.stringify(document, undefined, 2)}\n`,
   }
@@ -17,10 +20,10 @@ export default async () => {
 
 const INTRODUCTION = `# HTTP API reference
 
-Every operation of the HTTP API, with its fields and errors. [The HTTP guide](../guides/http.md) shows how to use the
-operations together. The same definitions are in [openapi.json](../openapi.json), which a cluster serves at \`/openapi.json\`.
+These pages describe every operation of the HTTP API, with its fields and errors. [The HTTP guide](../guides/http.md) shows how to use the
+operations together. The same definitions are in [openapi.json](../openapi.json), which a cluster serves at \`/openapi.json\`.`
 
-## Conventions
+const CONVENTIONS = `## Conventions
 
 - Send requests to the load balancer. Bodies are JSON in UTF-8, with \`Content-Type: application/json\`.
 - An unknown field is rejected with \`INVALID_REQUEST\`. A field that is \`null\` counts as absent, except that \`null\` resets a
@@ -30,13 +33,43 @@ operations together. The same definitions are in [openapi.json](../openapi.json)
 - A _partition_ is a number from 1, or a full name such as \`orders.1\`.
 - A _name_ has 1 to 200 letters, digits, dots, underscores or hyphens.
 - A successful response has HTTP status 200 and \`"status": "success"\`. Most also have a human-readable \`message\`, whose wording
-  can change. The tables below omit these two fields. Failures are described under [error codes](error-codes.md).
+  can change. The operations' tables omit these two fields. Failures are described under [error codes](error-codes.md).
 - Scopes only apply if the cluster has [access control](../operating/security.md). A key needs one of the listed scopes.`
 
-function apiPage(document) {
-  const tags = [...new Set(OPERATIONS.map(({ tag }) => tag))]
+const TAGS = [...new Set(OPERATIONS.map(({ tag }) => tag))]
+
+/** What each tag's page covers. */
+const SUBJECTS = {
+  Topics: 'Create, change and inspect topics and their partitions, and browse messages.',
+  Producers: 'Publish messages, and manage producers, sources and Kafka transactions.',
+  'Delays and schedules': 'List and cancel delayed messages, and manage schedules.',
+  Consumers: 'Consume, stream and acknowledge messages, and seek or pause a consumer.',
+  'Consumer groups': 'Inspect and change consumer groups, including those of Kafka clients.',
+  Jobs: 'Get, list, cancel, retry, reschedule and discard jobs.',
+  'Dead letters': 'Redrive or discard dead letters.',
+  Brokers: 'List, add and remove brokers, set maintenance mode, and run SQL queries.',
+  Cluster: 'Rebalance the cluster, check its health, and change its settings.',
+  'Access keys': 'Create, list and revoke access keys.',
+  Backup: "Read a cluster's data for a backup. These operations serve Sluice's own tools.",
+}
+
+/** Returns the tool of Sluice that an operation serves, or `undefined` if the operation is meant for applications. */
+function toolOf({ id, tag }) {
+  if (tag === 'Backup') return '[`sluice backup`](../../operating/backup.md) uses it'
+  if (id === 'takePermits')
+    return 'The Node client uses it for [shared rate limits](../../guides/priorities.md)'
+  if (id === 'watchJobs') return 'The Node client uses it to [wait for results](../../guides/job-status.md)'
+  return undefined
+}
+
+function indexPage() {
   return [
     INTRODUCTION,
+    table(
+      ['Page', 'Operations'],
+      TAGS.map((tag) => [`[${tag}](http/${fileOf(tag)})`, subjectOf(tag)]),
+    ),
+    CONVENTIONS,
     '## Retry rules',
     'Each operation names one of these rules. Retry a failed request only if its error has `"retriable": true`, and back off ' +
       'between attempts.',
@@ -44,17 +77,28 @@ function apiPage(document) {
       ['Rule', 'Meaning'],
       Object.entries(RETRY_RULES).map(([name, { description }]) => [name, description]),
     ),
-    ...tags.flatMap((tag) => {
-      const operations = OPERATIONS.filter((operation) => operation.tag === tag)
-      return [
-        `## ${tag}`,
-        table(
-          ['Operation', 'Request'],
-          operations.map((operation) => [link(operation), code(`${operation.method} ${operation.path}`)]),
-        ),
-        ...operations.flatMap((operation) => section(operation, document)),
-      ]
-    }),
+  ]
+}
+
+function subjectOf(tag) {
+  if (SUBJECTS[tag] === undefined)
+    throw new Error(`The tag "${tag}" has no description. Add one to SUBJECTS.`)
+  return SUBJECTS[tag]
+}
+
+function tagPage(tag, document) {
+  const operations = OPERATIONS.filter((operation) => operation.tag === tag)
+  return [
+    `# HTTP API: ${tag}`,
+    `${subjectOf(tag)} The [conventions](../http-api.md#conventions) of the HTTP API apply to every operation.`,
+    table(
+      ['Operation', 'Request'],
+      operations.map((operation) => [
+        `${link(operation, tag)}${toolOf(operation) === undefined ? '' : " (for Sluice's own tools)"}`,
+        code(`${operation.method} ${operation.path}`),
+      ]),
+    ),
+    ...operations.flatMap((operation) => section(operation, document)),
   ]
 }
 
@@ -62,14 +106,16 @@ function section(operation, document) {
   const { method, path, summary, description, scopes, retry, errors = [] } = operation
   const { parameters } = document.paths[path][method.toLowerCase()]
   const headers = parameters.filter((parameter) => parameter.in === 'header')
+  const tool = toolOf(operation)
   return [
-    `### ${summary}`,
+    `## ${summary}`,
     code(`${method} ${path}`),
+    ...(tool === undefined ? [] : [`> [!NOTE]\n> This operation serves Sluice's own tools. ${tool}.`]),
     description,
     [
       `- Scope: ${scopes.map(code).join(' or ')}`,
-      `- Retry rule: [${retry}](#retry-rules)`,
-      ...(errors.length === 0 ? [] : [`- [Errors](error-codes.md): ${errors.map(code).join(', ')}`]),
+      `- Retry rule: [${retry}](../http-api.md#retry-rules)`,
+      ...(errors.length === 0 ? [] : [`- [Errors](../error-codes.md): ${errors.map(code).join(', ')}`]),
       ...headers.map((header) => `- Optional header ${code(header.name)}: ${header.description}`),
     ].join('\n'),
     `\`\`\`sh\n${curl(operation)}\n\`\`\``,
@@ -117,7 +163,8 @@ function describe({ isRequired, description, default: value, aliases }) {
 function responseTables(operation) {
   const { response } = operation
   const first = OPERATIONS.find((other) => other.response === response)
-  if (first !== operation) return [`The response has the same fields as that of ${link(first)}.`]
+  if (first !== operation)
+    return [`The response has the same fields as that of ${link(first, operation.tag)}.`]
   if (response.type === 'string') return [response.description]
   return (response.anyOf ?? [response]).map(({ title, required, properties }) => {
     // A consumed message has an optional `message` field of its own, which holds its value.
@@ -206,7 +253,14 @@ function errorsPage(document) {
 const code = (text) => `\`${text}\``
 const number = (value) => value.toLocaleString('en-US')
 const titled = (heading, title) => (title === undefined ? heading : `${heading} (${title.toLowerCase()})`)
-const link = ({ summary }) => `[${summary}](#${summary.toLowerCase().replaceAll(' ', '-')})`
+const slug = (heading) =>
+  heading
+    .toLowerCase()
+    .replaceAll(/[^\w -]/g, '')
+    .replaceAll(' ', '-')
+const fileOf = (tag) => `${slug(tag)}.md`
+const link = ({ summary, tag }, fromTag) =>
+  `[${summary}](${tag === fromTag ? '' : fileOf(tag)}#${slug(summary)})`
 const sentence = (text) => `${text[0].toUpperCase()}${text.slice(1).replace(/\.?$/, '.')}`
 
 function table(headings, rows) {

@@ -66,7 +66,13 @@ test('the links of the README and the manual lead to files that the package cont
 })
 
 test('the index of the manual lists every page, or the folder of the decision records', () => {
-  const listed = relativeLinksOf('docs/README.md').map(({ target }) => target)
+  const listed = [
+    ...relativeLinksOf('docs/README.md'),
+    // The HTTP reference has an index of its own.
+    ...relativeLinksOf('docs/reference/http-api.md').filter(
+      ({ target }) => dirname(target) === 'docs/reference/http',
+    ),
+  ].map(({ target }) => target)
   const isListed = (page: string): boolean => listed.includes(page) || listed.includes(dirname(page))
   expect(pagesIn('docs').filter((page) => page !== 'docs/README.md' && !isListed(page))).toEqual([])
 })

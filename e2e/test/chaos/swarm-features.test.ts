@@ -5,7 +5,7 @@ import { uncoveredDeclarations } from '../../src/drills/swarm/features/operation
 import { UsedPairs, validPairs } from '../../src/drills/swarm/features/pairs.js'
 
 test('the combination test uses every operation and field, or says why not', () => {
-  // See "Add an option or a command to the combination test" in CONTRIBUTING.md.
+  // See "Add an option or a command to the combination test" in docs/internals/recipes.md.
   expect(uncoveredDeclarations(OPERATIONS)).toEqual([])
 })
 

@@ -46,7 +46,7 @@ export class BulkWalk {
   #task: Task | undefined
 
   constructor(parts: BulkWalkParts, request: BulkJobsRequest, partitions: readonly PartitionInfo[]) {
-    const { after, isKeyOnly, ...selection } = request
+    const selection = { ...request, after: undefined, isKeyOnly: undefined }
     const { state } = parts.metadata
     this.#parts = parts
     this.request = request

@@ -3,6 +3,7 @@ import { type OutgoingMessage, Sluice } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { sluice as runSluice } from '../command.js'
 import { joinGroup } from './group-member.js'
 
 type Fields = Record<string, unknown>
@@ -268,4 +269,26 @@ test('an empty search or an invalid limit is rejected, and cancelling failed job
       await expect(step(action, fields)).rejects.toMatchObject({ code: 'INVALID_REQUEST' })
   await expect(step('discard', { all: true, states: ['retrying'] })).rejects.toThrow('must be failed')
   await expect(step('cancel', { all: true, states: ['failed'] })).rejects.toThrow('discard')
+})
+
+test('the CLI discards one job, and counts and asks before it discards many', async () => {
+  const job = (command: string, ...args: string[]) => runSluice(['job', command, topic, ...args], cluster)
+  const member = await join()
+  await add(many(5))
+  const [id] = await fail(member, 4, 'smtp timeout')
+  const [kept] = await fail(member)
+  expect(await job('discard', id!)).toMatchObject({
+    code: 0,
+    output: expect.stringContaining('Discarded job'),
+  })
+  expect(await job('discard', id!)).toMatchObject({ code: 3 })
+  expect((await job('list', '--search', 'smtp')).output).not.toContain(kept)
+  expect((await job('discard-all', '--search', 'smtp')).output).toMatch(/Would discard 3 failed jobs.*--yes/)
+  expect((await job('discard-all', '--search', 'smtp', '--limit', '2', '--yes')).output).toContain(
+    'Discarded 2 jobs.',
+  )
+  expect((await job('retry-all', '--text', 'job', '--limit', '1', '--yes')).output).toContain(
+    'Retried 1 job.',
+  )
+  expect(await textsOf(`${topic}.dead`)).toEqual(['job 4'])
 })

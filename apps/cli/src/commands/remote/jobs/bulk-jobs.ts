@@ -1,22 +1,22 @@
-import type { BulkJobsOptions, CancelledJobs, MessageFilter, RetriedJobs, Sluice } from '@sluice/client'
+import type { BulkJobsOptions, CancelledJobs, DiscardedJobs, RetriedJobs, Sluice } from '@sluice/client'
 import { type Command, Option } from 'commander'
 import { isConfirmed } from '../../../terminal/confirmation.js'
 import { printable } from '../../../terminal/printable.js'
-import { filterOption } from '../filter-option.js'
 import { interruption, type MessageContext } from '../message-context.js'
+import { parseWhole } from '../quantity.js'
 import { printRows, remoteCommand, type RemoteFlags } from '../remote-command.js'
 import { EXIT } from './job-outcome.js'
 import { otherGroupsText } from './job-text.js'
+import { criteriaOf, SEARCH_FLAGS, type SearchFlags, withSearch } from './search-options.js'
 
 const CANCELLED_STATES = ['delayed', 'waiting', 'active', 'retrying'] as const
 const RETRIED_STATES = ['retrying', 'failed'] as const
 const PROGRESS_GAP_MS = 2000
 
-interface BulkFlags<State> extends RemoteFlags {
+interface BulkFlags<State> extends RemoteFlags, SearchFlags {
   readonly group: string
   readonly all?: true
-  readonly key?: string
-  readonly filter?: MessageFilter
+  readonly limit?: number
   readonly state?: readonly State[]
   readonly dryRun?: true
   readonly yes?: true
@@ -42,7 +42,7 @@ export function addBulkCommands(
   context: MessageContext,
 ): void {
   const cancel = withSelection(
-    add('cancel-all', 'cancel all unfinished jobs, or those with a key or headers'),
+    add('cancel-all', 'cancel all unfinished jobs, or those that match a search'),
     CANCELLED_STATES,
   )
     .option('--no-delayed', 'keep the delayed jobs')
@@ -55,22 +55,31 @@ export function addBulkCommands(
     cancelJobs(sluice, topic, flags, context),
   )
   const retry = withSelection(
-    add('retry-all', 'retry all retrying and failed jobs, or those with a key or headers'),
+    add('retry-all', 'retry all retrying and failed jobs, or those that match a search'),
     RETRIED_STATES,
   )
   remoteCommand<RetryFlags, [string]>(retry, context, (sluice, flags, topic) =>
     retryJobs(sluice, topic, flags, context),
   )
+  const discard = withSelection(
+    add('discard-all', 'remove all failed jobs and their dead letters, or those that match a search'),
+    ['failed'],
+  )
+  remoteCommand<BulkFlags<'failed'>, [string]>(discard, context, (sluice, flags, topic) =>
+    discardJobs(sluice, topic, flags, context),
+  )
 }
 
 function withSelection(command: Command, states: readonly string[]): Command {
-  return command
-    .addOption(new Option('--all', "select all of the group's jobs").conflicts(['key', 'filter']))
-    .option('--key <text>', 'select the jobs with this message key')
-    .addOption(filterOption('select the jobs whose headers and key match this filter'))
+  command.addOption(new Option('--all', "select all of the group's jobs").conflicts([...SEARCH_FLAGS]))
+  return withSearch(command)
     .addOption(new Option('--state <states...>', 'select only the jobs in these states').choices(states))
+    .option('--limit <number>', 'maximum number of jobs to change (default: no limit)', parseWhole)
     .option('--dry-run', 'only count the jobs')
-    .option('--yes', 'do not count the jobs and ask for confirmation, which --all and --filter otherwise do')
+    .option(
+      '--yes',
+      'do not count the jobs and ask for confirmation, which --all, --filter, --text and --search otherwise do',
+    )
     .option('--cursor <text>', 'resume an interrupted command that had the same flags')
 }
 
@@ -129,24 +138,40 @@ async function retryJobs(
   context.process.exitCode = EXIT.unknown
 }
 
+async function discardJobs(
+  sluice: Sluice,
+  topic: string,
+  flags: BulkFlags<'failed'>,
+  context: MessageContext,
+): Promise<void> {
+  const { text, counts } = await perform<'failed', DiscardedJobs>(flags, context, {
+    run: ({ group, ...options }) => sluice.queue(topic, { group }).discardJobs(options),
+    planText: ({ discarded }) =>
+      `Would discard ${jobsText(discarded, 'failed job')} of group ${flags.group} in ${topic}.`,
+    doneText: ({ discarded }) => `Discarded ${jobsText(discarded)}.`,
+  })
+  printRows(context, flags, { rows: [[text]], response: counts })
+  if (counts.skipped === 0 || flags.dryRun) return
+  context.notes.failure(
+    `skipped ${jobsText(counts.skipped, 'failed job')}; only --all selects a job whose message was deleted, and a dead letter can be late or belong to another group`,
+  )
+  context.process.exitCode = EXIT.otherState
+}
+
 /** Counts the jobs, asks for confirmation, and runs the operation. */
 async function perform<State, Counts>(
   flags: BulkFlags<State>,
   context: MessageContext,
   { run, planText, doneText }: Operation<State, Counts>,
 ): Promise<{ readonly text: string; readonly counts: Counts }> {
-  const { group, all, key, filter, state: states, dryRun, yes } = flags
-  if ((all ?? key ?? filter) === undefined) throw new Error('select the jobs with --all, --key or --filter')
-  const selection = {
-    group,
-    all,
-    ...(states && { states }),
-    ...(key !== undefined && { key }),
-    ...(filter && { filter }),
-  }
+  const { group, all, filter, text, search, limit, state: states, dryRun, yes } = flags
+  const criteria = criteriaOf(flags)
+  if (all === undefined && Object.keys(criteria).length === 0)
+    throw new Error('select the jobs with --all, --key, --filter, --dedup-key, --text or --search')
+  const selection = { group, all, limit, ...criteria, ...(states && { states }) }
   const show = progressPrinter(context)
   let { cursor } = flags
-  if ((all ?? filter) !== undefined && (dryRun ?? yes ?? cursor) === undefined) {
+  if ((all ?? filter ?? text ?? search) !== undefined && (dryRun ?? yes ?? cursor) === undefined) {
     const plan = await run({
       ...selection,
       dryRun: true,

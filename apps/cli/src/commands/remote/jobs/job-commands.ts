@@ -6,11 +6,11 @@ import { parseTime } from '../position.js'
 import { parseDuration, parseWhole } from '../quantity.js'
 import { printRows, remoteCommand, type RemoteFlags } from '../remote-command.js'
 import { addBulkCommands } from './bulk-jobs.js'
-import { filterOption } from '../filter-option.js'
 import { showData } from './job-data.js'
 import { countJobs, LISTED_STATES, type ListFlags, listJobs, listKeys } from './job-lists.js'
 import { EXIT, exitCodeOf, fail, outcomeOf, outcomeText } from './job-outcome.js'
 import { jobJson, otherGroupsText, statusRows } from './job-text.js'
+import { withSearch } from './search-options.js'
 
 interface JobFlags extends RemoteFlags {
   readonly group: string
@@ -32,7 +32,9 @@ interface JobCall {
 const CANCEL_TIMEOUT_MS = 60_000
 
 export function addJobCommands(program: Command, context: MessageContext): void {
-  const parent = program.command('job').description('inspect, cancel and retry the jobs of a consumer group')
+  const parent = program
+    .command('job')
+    .description('inspect, cancel, retry and discard the jobs of a consumer group')
   const add = (name: string, description: string): Command =>
     parent
       .command(name)
@@ -71,6 +73,8 @@ export function addJobCommands(program: Command, context: MessageContext): void 
 
   oneJobCommand(add('retry', 'end the backoff of a retrying job, or redrive a failed job'), context, retryJob)
 
+  oneJobCommand(add('discard', 'remove a failed job and its dead letter'), context, discardJob)
+
   oneJobCommand(add('promote', 'run a delayed job now'), context, (call) =>
     reportMove(call, call.job.promote(), ({ id }) => [[`Job ${id} is due now.`]]),
   )
@@ -97,13 +101,8 @@ export function addJobCommands(program: Command, context: MessageContext): void 
   const list = add(
     'list',
     'list jobs, by default the active, retrying and failed ones; a search covers all states',
-  )
-    .addOption(new Option('--state <state>', 'list only the jobs in this state').choices(LISTED_STATES))
-    .option('--key <text>', 'list only the jobs with this message key')
-    .addOption(filterOption(`search by headers and key, such as '{"headers": {"name": "welcome"}}'`))
-    .option('--dedup-key <text>', 'search by dedup key')
-    .option('--text <text>', 'search the message values for this string (case-sensitive)')
-    .option('--search <text>', 'like --text, but also search the names, dedup keys and errors')
+  ).addOption(new Option('--state <state>', 'list only the jobs in this state').choices(LISTED_STATES))
+  withSearch(list)
     .addOption(
       new Option(
         '--order <order>',
@@ -191,17 +190,31 @@ async function cancelJob({ sluice, job, flags, context }: JobCall): Promise<void
     context.say(printable(`Cancelled job ${id}.${otherGroupsText(status.otherGroups)}`))
 }
 
-async function retryJob({ job, flags, context }: JobCall): Promise<void> {
-  const status = await job.retry()
-  const { id, state, retried } = status
+async function retryJob(call: JobCall): Promise<void> {
+  const status = await call.job.retry()
+  reportChange(call, 'retry', status, status.retried && `Queued job ${status.id} for its next attempt.`)
+}
+
+async function discardJob(call: JobCall): Promise<void> {
+  const status = await call.job.discard()
+  reportChange(call, 'discard', status, status.discarded && `Discarded job ${status.id}.`)
+}
+
+/** @param doneText false if the job is unchanged */
+function reportChange(
+  { flags, context }: JobCall,
+  verb: string,
+  status: JobStatus,
+  doneText: string | false,
+): void {
   if (flags.json === true) context.say(jsonText(jobJson(status)))
-  if (!retried)
+  if (doneText === false)
     fail(
       context,
-      state === 'unknown' ? EXIT.unknown : EXIT.otherState,
-      `cannot retry job ${id}: it ${outcomeText(status)}`,
+      status.state === 'unknown' ? EXIT.unknown : EXIT.otherState,
+      `cannot ${verb} job ${status.id}: it ${outcomeText(status)}`,
     )
-  else if (flags.json !== true) context.say(printable(`Queued job ${id} for its next attempt.`))
+  else if (flags.json !== true) context.say(printable(doneText))
 }
 
 function rescheduleJob(call: JobCall): Promise<void> {

@@ -3,6 +3,7 @@ import type { ResponseOf } from '@sluice/contracts'
 import { shortened } from '../../../terminal/text-table.js'
 import { printRows, type RemoteContext, type RemoteFlags } from '../remote-command.js'
 import { jobJson, listRows } from './job-text.js'
+import { criteriaOf, type SearchFlags } from './search-options.js'
 
 export const LISTED_STATES = [
   'delayed',
@@ -15,12 +16,10 @@ export const LISTED_STATES = [
 ] as const
 const DEFAULT_STATES = ['active', 'retrying', 'failed'] as const
 
-export interface ListFlags
-  extends RemoteFlags, Pick<JobListOptions, 'filter' | 'dedupKey' | 'text' | 'search'> {
+export interface ListFlags extends RemoteFlags, SearchFlags {
   readonly group: string
   readonly limit: number
   readonly state?: JobListOptions['state']
-  readonly key?: string
   readonly order?: JobListOptions['order']
 }
 
@@ -30,14 +29,8 @@ export async function listJobs(
   flags: ListFlags,
   context: RemoteContext,
 ): Promise<void> {
-  const { group, limit, json, key, filter, dedupKey, text, search, order } = flags
-  const criteria = {
-    ...(key !== undefined && { key }),
-    ...(filter !== undefined && { filter }),
-    ...(dedupKey !== undefined && { dedupKey }),
-    ...(text !== undefined && { text }),
-    ...(search !== undefined && { search }),
-  }
+  const { group, limit, json, filter, dedupKey, text, search, order } = flags
+  const criteria = criteriaOf(flags)
   const isSearch = (filter ?? dedupKey ?? text ?? search) !== undefined || order === 'finished'
   const states = flags.state === undefined && !isSearch ? DEFAULT_STATES : [flags.state]
   // A job that changes its state between two requests is listed once, with the later state.

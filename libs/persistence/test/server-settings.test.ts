@@ -39,6 +39,14 @@ test("a database's settings change neither values, nor proofs, nor a backup's ch
   expect(await damageInBackup()).toEqual([])
 })
 
+test("a broker's session has the settings by which the triggers of the proofs recognise it", async () => {
+  const { rows } = await sql`
+    SELECT current_setting('idle_in_transaction_session_timeout') AS timeout, current_setting('sluice.broker') AS broker`.execute(
+    database.db,
+  )
+  expect(rows).toEqual([{ timeout: '2min', broker: 'on' }])
+})
+
 test('a server that hashes differently is rejected by a broker and by a backup', async () => {
   await sql`
     CREATE FUNCTION hashint8extended(bigint, bigint) RETURNS bigint LANGUAGE sql AS 'SELECT $2';

@@ -130,7 +130,7 @@ export const PUBLISHING: readonly Limit[] = [
   {
     what: 'Idempotency keys per partition',
     max: DUPLICATE_WINDOW_CALLS,
-    removedBy: '[Expiry](../guides/idempotent-publishing.md#the-deduplication-window)',
+    removedBy: '[Expiry](../guides/http-idempotency.md#the-deduplication-window)',
     atLimit: 'The oldest key is evicted, so a late retry of its request is stored again.',
   },
   {

@@ -76,6 +76,8 @@ const OTHERS = [
   'MESSAGES_SKIPPED',
   'JOBS_LEFT_BEHIND',
   'JOBS_RERUN',
+  'SLUICE_JOBS_LEFT_BEHIND',
+  'SLUICE_JOBS_RERUN',
   // An error code of the Python client, and Django's settings
   'HANDLER_HUNG',
   'CONN_MAX_AGE',

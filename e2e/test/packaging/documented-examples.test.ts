@@ -48,7 +48,7 @@ const RUN_ELSEWHERE: readonly (readonly [command: RegExp, file: string, code: st
     'clients/python/tests/recovery/test_worker_command.py',
     '"sluice", "worker"',
   ],
-  [/^sluice relay\b/, 'e2e/src/drills/bank/running-bank.ts', "'relay', '--database-url'"],
+  [/^npx sluice relay\b/, 'e2e/src/drills/bank/running-bank.ts', "'relay', '--database-url'"],
   [/^export SLUICE_FORWARD_SECRETS=/, 'e2e/test/api/forward.test.ts', 'SLUICE_FORWARD_SECRETS:'],
   [/^npx sluice forward\b/, 'e2e/src/harness/forward-process.ts', "'forward', topic"],
   [/^sluice backup --url\b/, 'e2e/test/operating/online-backup.test.ts', "['backup', '--url'"],

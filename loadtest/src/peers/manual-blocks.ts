@@ -1,7 +1,6 @@
 import { type GeneratedBlock, PERFORMANCE_PAGE } from '../generated-blocks.js'
 import { describeMachine } from '../machine.js'
 import { markdownTable } from '../table.js'
-import { costTables } from './cost-table.js'
 import { describeGaps } from './report.js'
 import type { Results } from './results-file.js'
 import { summaryTable } from './summary-table.js'
@@ -44,7 +43,6 @@ the lowest and highest ratio in parentheses. Sluice is ahead where a throughput 
     `Measured with ${describeMachine(machine)}.
 The warm-up lasts ${warmUpSeconds} s, and the base duration is ${seconds} s.`,
     ...describeGaps(results),
-    ...costTables(results).map(markdownTable),
     markdownTable({
       headings: ['system', 'versions', 'an acknowledged message is', 'workers and prefetch'],
       rows: systems.map((system) => [

@@ -58,12 +58,10 @@ test('the report says when CPU time is unavailable', () => {
   expect(describeBench([row])).toContain('consume: not available on this system')
 })
 
-test('the manual gets the throughput of every workload, and the CPU time per process of the whole cluster', () => {
+test('the manual gets the throughput of every workload', () => {
   const rows = ['raft', 'produce'].map((name) => benchRow({ name, title: name }, [sample(500)], bare))
   const machine = { sluice: '1', node: 'v20', cores: 2, processor: 'a CPU', memoryGib: 8, system: 'Linux' }
-  const [throughput, cpuTime] = BENCH_BLOCKS.map(
-    ({ render }) => render({ machine, rounds: 1, seconds: 3, rows })[0],
-  )
+  const [throughput] = BENCH_BLOCKS.map(({ render }) => render({ machine, rounds: 1, seconds: 3, rows })[0])
   expect(throughput).toContain('| raft | 500 | 500 | 50 % | 1.00 | 2.00 | 0.002 |')
-  expect(cpuTime).toBe('| workload | brokers |\n| --- | --- |\n| produce | 0.002 |')
+  expect(throughput).toContain('| produce | 500 |')
 })

@@ -1,17 +1,24 @@
 /** Generates the CLI reference from the command definitions. */
 import { createProgram } from '../../apps/cli/dist/command-line.js'
+import { code, table } from './parts/markdown.js'
 
 export default async () => {
   const commands = descendants(createProgram())
+  const headings = new Set(commands.map(groupOf))
   const page = [
     '# CLI reference',
     'Every command and flag of `sluice`. `sluice <command> --help` prints the same text, and `sluice --version` prints the ' +
       'version. Without a command, `sluice` runs `sluice start`. A flag overrides the [setting](settings.md) that is ' +
       'named in its description.',
-    table(
-      ['Command', 'Description'],
-      commands.map((command) => [link(command), sentence(command.description().split(/[.;] /)[0])]),
-    ),
+    ...[...headings].flatMap((heading) => [
+      `## ${heading.replace(/:$/, '')}`,
+      table(
+        ['Command', 'Description'],
+        commands
+          .filter((command) => groupOf(command) === heading)
+          .map((command) => [link(command), sentence(summaryOf(command))]),
+      ),
+    ]),
     ...commands.flatMap(section),
   ]
   return { 'docs/reference/cli.md': page.join('\n\n') }
@@ -24,6 +31,14 @@ function descendants(parent) {
     .visibleCommands(parent)
     .filter((command) => parent.commands.includes(command))
     .flatMap((command) => [command, ...descendants(command)])
+}
+
+function groupOf(command) {
+  return command.helpGroup() || groupOf(command.parent)
+}
+
+function summaryOf(command) {
+  return command.summary() || command.description().split(/[.;] /)[0]
 }
 
 function section(command) {
@@ -62,14 +77,4 @@ function sentence(text) {
     (word) => (word.startsWith('`') ? word : code(word)),
   )
   return marked.replace(/^[a-z]+/, (word) => word[0].toUpperCase() + word.slice(1)).replace(/\.?$/, '.')
-}
-
-function code(text) {
-  return `\`${text}\``
-}
-
-function table(heading, rows) {
-  return [heading, heading.map(() => '---'), ...rows]
-    .map((cells) => `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`)
-    .join('\n')
 }

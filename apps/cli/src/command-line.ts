@@ -4,6 +4,7 @@ import { Command } from 'commander'
 import { addBackupCommands } from './commands/backup-commands.js'
 import { createCommandContext } from './commands/command-context.js'
 import { loadEnvFile } from './settings/env-file.js'
+import { groupCommands } from './help-groups.js'
 import { isInstalledPackage } from './installation.js'
 import { retryFlagAdvice } from './retry-advice.js'
 import {
@@ -69,7 +70,8 @@ export function createProgram(context = createCommandContext()): Command {
   })
   addRecoverCommands(program, context)
   addBackupCommands(program, context)
-  // Must come last: it derives the completions from the commands above.
+  // Must be the last command: it derives the completions from the commands above.
   addCompletion(program, { completionCommandName: 'completion' })
+  groupCommands(program)
   return program
 }

@@ -169,7 +169,8 @@ function spawnedHelp(file: string): Help {
 
 function commandLine(name: string, helpOf: Help, words: readonly string[] = []): string[] {
   const help = helpOf(words)
-  const inner = [...(help.split('\nCommands:\n')[1] ?? '').matchAll(/^ {2}([a-z-]+)/gm)]
+  const [, ...groups] = help.split(/^Commands\b.*:$/m)
+  const inner = [...groups.join('').matchAll(/^ {2}([a-z-]+)/gm)]
     .map(([, command]) => command!)
     .filter((command) => command !== 'help')
   return [

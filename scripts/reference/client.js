@@ -1,10 +1,13 @@
 /** Generates the client library's reference from the exports of its entry point and their docstrings. */
+import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import ts from 'typescript'
+import { table } from './parts/markdown.js'
 
 const ENTRY = fileURLToPath(new URL('../../libs/client/src/index.ts', import.meta.url))
 /** Exports that come first, in this order. The others follow in the order of the entry point. */
 const LEADING = ['Sluice', 'SluiceOptions', 'PublishOptions', 'Published', 'Message', 'WorkOptions']
+const TYPE_FORMAT = ts.TypeFormatFlags.NoTruncation | ts.TypeFormatFlags.UseSingleQuotesForStringLiteralType
 const INTRODUCTION = `# Client library
 
 The classes and types that the package \`sluice\` exports. Optional members are marked with \`?\`. An unknown option is
@@ -12,11 +15,7 @@ rejected if it decides when a job runs or which jobs are affected, and so is a t
 Other unknown options cause a process warning.`
 
 export default async function generate() {
-  const program = ts.createProgram([ENTRY], {
-    module: ts.ModuleKind.NodeNext,
-    noLib: true,
-    types: [],
-  })
+  const program = createProgram()
   const checker = program.getTypeChecker()
   const exported = checker
     .getExportsOfModule(checker.getSymbolAtLocation(program.getSourceFile(ENTRY)))
@@ -24,7 +23,7 @@ export default async function generate() {
   const rank = ({ name }) => (LEADING.includes(name.text) ? LEADING.indexOf(name.text) : LEADING.length)
   const declarations = exported.toSorted((a, b) => rank(a) - rank(b))
   const names = declarations.map(({ name }) => name.text)
-  const sections = declarations.map((declaration) => section(declaration, names))
+  const sections = declarations.map((declaration) => section(declaration, names, checker))
   return { 'docs/reference/client.md': [INTRODUCTION, names.map(link).join(' · '), ...sections].join('\n\n') }
 }
 
@@ -33,7 +32,7 @@ export default async function generate() {
  * any string, for codes of later versions, so the build cannot reject an unlisted code. This function does.
  */
 export function libraryErrorCodes() {
-  const program = ts.createProgram([ENTRY], { module: ts.ModuleKind.NodeNext, strict: true, types: [] })
+  const program = createProgram()
   const checker = program.getTypeChecker()
   const files = program.getSourceFiles().filter((file) => !file.isDeclarationFile)
   const visit = (node) => {
@@ -53,22 +52,39 @@ export function libraryErrorCodes() {
   return documentedLiterals(aliases.find(({ name }) => name.text === 'ClientErrorCode'))
 }
 
+/** Returns the values and meanings of a union of documented literals, which a file of the repository declares. */
+export function documentedUnion(path, name) {
+  const text = readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')
+  const { statements } = ts.createSourceFile(path, text, ts.ScriptTarget.Latest, true)
+  return documentedLiterals(statements.find((node) => isLiteralUnion(node) && node.name.text === name))
+}
+
+function createProgram() {
+  return ts.createProgram([ENTRY], { module: ts.ModuleKind.NodeNext, strict: true, types: [] })
+}
+
 function literalsOf(type) {
   return (type.isUnion() ? type.types : [type])
     .filter((one) => one.isStringLiteral())
     .map(({ value }) => value)
 }
 
-function section(declaration, exportedNames) {
-  const bases = (declaration.heritageClauses ?? []).flatMap(({ types }) =>
-    types.map((type) => type.getText()),
-  )
-  const inherited = bases.filter((base) => exportedNames.includes(base))
+function section(declaration, exportedNames, checker) {
+  const name = declaration.name.text
+  const head = [`## ${name}`, description(declaration)]
+  if (ts.isVariableDeclaration(declaration)) return head.join('\n\n')
+  if (ts.isTypeAliasDeclaration(declaration) && !/(Options|Change)$/.test(name))
+    return [...head, ...aliasBlocks(declaration)].join('\n\n')
+  const basesWithMethods = (declaration.heritageClauses ?? [])
+    .flatMap(({ types }) => types)
+    .filter((base) => exportedNames.includes(base.expression.getText()))
+    .filter((base) => checker.getTypeAtLocation(base).symbol.declarations[0].members?.some(isMethod))
+  const rows = propertyRows(checker.getTypeAtLocation(declaration.name), checker)
   return [
-    `## ${declaration.name.text}`,
-    description(declaration),
-    ...inherited.map((base) => `It also has the members of ${link(base)}.`),
-    ...(ts.isTypeAliasDeclaration(declaration) ? aliasBlocks(declaration) : memberBlocks(declaration)),
+    ...head,
+    ...basesWithMethods.map((base) => `It also has the methods of ${link(base.expression.getText())}.`),
+    ...(rows.length === 0 ? [] : [table(['name', 'type', 'description'], rows)]),
+    ...methodSections(declaration),
   ].join('\n\n')
 }
 
@@ -101,30 +117,60 @@ function documentedLiterals({ type }) {
   })
 }
 
-function memberBlocks({ name, members = [] }) {
-  const visible = members.filter(
-    (member) => !ts.isClassStaticBlockDeclaration(member) && !member.name?.getText().startsWith('#'),
-  )
-  const rows = visible
-    .filter((member) => !ts.isFunctionLike(member) && member.jsDoc !== undefined)
-    .map((member) => [
-      `\`${member.name.getText()}${member.questionToken ? '?' : ''}\``,
-      `\`${oneLine(member.type.getText()).replace(/^\((.*)\) \| undefined$|(?: \| undefined)$/, '$1')}\``,
-      oneLine(description(member)),
-    ])
-  const methods = visible
-    .filter((member) => ts.isFunctionLike(member) && member.jsDoc !== undefined)
-    .flatMap((method) => methodBlocks(name.text, method))
-  return rows.length === 0 ? methods : [table(['name', 'type', 'description'], rows), ...methods]
+/** Returns a row for each public property of a type, including inherited ones. Those of a union's members are optional. */
+function propertyRows(type, checker, { prefix = '', areOptional = false } = {}) {
+  if (type.isUnion()) return type.types.flatMap((one) => propertyRows(one, checker, { areOptional: true }))
+  return checker.getPropertiesOfType(type).flatMap((property) => {
+    const member = property.declarations[0]
+    if (ts.isFunctionLike(member) || !isPublic(member) || member.type === undefined) return []
+    const name = prefix + property.name
+    const isOptional = areOptional || (property.flags & ts.SymbolFlags.Optional) !== 0
+    const actual = checker.getTypeOfSymbol(property)
+    const meaning = member.jsDoc === undefined ? '' : oneLine(description(member))
+    const row = (text) => [`\`${name}${isOptional ? '?' : ''}\``, `\`${text}\``, meaning]
+    if (!/\/\*\*/.test(member.type.getText())) return [row(typeText(member, actual, checker))]
+    return [row('object'), ...propertyRows(actual.getNonNullableType(), checker, { prefix: `${name}.` })]
+  })
 }
 
-function methodBlocks(owner, method) {
-  const name = method.name?.getText() ?? `new ${owner}`
+/** Returns the type as it is written, unless a type argument or a mapped type has changed it. */
+function typeText(member, actual, checker) {
+  const declared = checker.getTypeOfSymbol(checker.getSymbolAtLocation(member.name))
+  const [written, resolved] = [declared, actual].map((type) =>
+    checker.typeToString(type, undefined, TYPE_FORMAT),
+  )
+  return oneLine(written === resolved ? member.type.getText() : resolved)
+    .replace(/^\| /, '')
+    .replace(/^\((.*)\) \| undefined$|(?: \| undefined)$/, '$1')
+}
+
+/** Excludes private fields, symbols, and what a class inherits from `Error` or `Promise`. */
+function isPublic(member) {
+  return !member.getSourceFile().isDeclarationFile && !/^[#[]/.test(member.name?.getText() ?? '')
+}
+
+function isMethod(member) {
+  return ts.isFunctionLike(member) && isPublic(member) && member.jsDoc !== undefined
+}
+
+/** TypeScript needs the most specific overload first, so the reverse order starts with the plain one. */
+function methodSections({ name: { text: owner }, members = [] }) {
+  const methods = members.filter(isMethod)
+  const nameOf = (method) => method.name?.getText() ?? `new ${owner}`
+  return [...new Set(methods.map(nameOf))].flatMap((name) => {
+    const overloads = methods.filter((method) => nameOf(method) === name).toReversed()
+    return [
+      `### ${overloads[0].name === undefined ? name : `${owner}.${name}`}()`,
+      ...overloads.flatMap((method) => overloadBlocks(name, method)),
+    ]
+  })
+}
+
+function overloadBlocks(name, method) {
   const generics = method.typeParameters?.map((parameter) => parameter.getText()).join(', ')
   const parameters = method.parameters.map(parameterText).join(', ')
   const result = method.type === undefined ? '' : `: ${method.type.getText()}`
   return [
-    `### ${method.name === undefined ? name : `${owner}.${name}`}()`,
     codeBlock(`${name}${generics === undefined ? '' : `<${generics}>`}(${parameters})${result}`),
     description(method),
     (method.jsDoc.at(-1).tags ?? []).map((tag) => `- ${oneLine(tagText(tag))}`).join('\n'),
@@ -152,12 +198,6 @@ function description(node) {
   const text = ts.getTextOfJSDocComment(documented.jsDoc?.at(-1).comment)
   if (text === undefined) throw new Error(`${node.name.getText()} has no docstring; add one.`)
   return text
-}
-
-function table(header, rows) {
-  return [header, header.map(() => '---'), ...rows]
-    .map((cells) => `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`)
-    .join('\n')
 }
 
 function codeBlock(code) {

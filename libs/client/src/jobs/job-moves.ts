@@ -3,8 +3,16 @@ import { shown } from '../shown.js'
 import { rejectUnknownOptions } from '../unknown-options.js'
 import { checker } from '../value-checks.js'
 
-/** The new due time of a delayed job: in `delayMs` milliseconds from now, or at `deliverAt`. */
-export type RescheduleOptions = { readonly delayMs: number } | { readonly deliverAt: Date | number }
+/** The new due time of a delayed job. Give either `delayMs` or `deliverAt`. */
+export type RescheduleOptions =
+  | {
+      /** The delay from now, in milliseconds. */
+      readonly delayMs: number
+    }
+  | {
+      /** The due time, as a `Date` or in milliseconds since the epoch. */
+      readonly deliverAt: Date | number
+    }
 
 export const checkPromoteOptions: (options: object) => void = checker(
   'job.promote()',

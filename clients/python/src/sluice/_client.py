@@ -185,7 +185,11 @@ class Sluice:
     def cancel(
         self, topic: str, schedule_id: str | UUID, *, transaction: object = _NO_TRANSACTION
     ) -> bool | None:
-        """Cancels a delayed message. Returns whether one was waiting, or `None` with a `transaction`."""
+        """
+        Cancels the delayed message that has this name (`schedule_id`).
+
+        Returns whether one was waiting, or `None` with a `transaction`.
+        """
         checks.resource_name(topic, "topic")
         schedule_id = checks.schedule_id(schedule_id, "schedule_id")
         if transaction is _NO_TRANSACTION:

@@ -22,6 +22,7 @@ class Content(ABC):
 
     @property
     def text(self) -> str:
+        """The value as a string. Raises INVALID_MESSAGE if it is not UTF-8."""
         if "message" not in self._fields:
             raise SluiceError("INVALID_MESSAGE", f"Job {self.job_id} is not UTF-8. Read its bytes instead.")
         return str(self._fields["message"])
@@ -31,6 +32,7 @@ class Content(ABC):
         return self.text.encode() if "message" in self._fields else b64decode(self._fields["message_base64"])
 
     def json(self) -> Any:
+        """Parses the value. Raises INVALID_MESSAGE if it is not JSON."""
         try:
             return json.loads(self.text)
         except ValueError as error:
@@ -38,7 +40,7 @@ class Content(ABC):
 
     @property
     def key(self) -> str | builtins.bytes | None:
-        """It is `bytes` only if it is not UTF-8."""
+        """The message key. It is `bytes` only if it is not UTF-8."""
         encoded = self._fields.get("key_base64")
         return self._fields.get("key") if encoded is None else b64decode(encoded)
 

@@ -32,7 +32,7 @@ class SluiceError(Exception):
         #: `no`: nothing was changed. `unknown`: the request may have taken effect.
         self.outcome = outcome
         #: The body of the cluster's response. Empty if there was none.
-        self.response = response or {}
+        self.response: Mapping[str, Any] = response or {}
         #: The `Retry-After` header, in seconds.
         self.retry_after = retry_after
 

@@ -143,10 +143,12 @@ class Job:
                 return status.result
 
     async def status_async(self) -> JobStatus:
+        """Like `status`, for asyncio."""
         get = functools.partial(self._get, self.id, None, math.inf)
         return _status_of(await self._requests.read_threads.run(get, self._requests.timeout))
 
     async def data_async(self) -> JobData:
+        """Like `data`, for asyncio."""
         return await self._requests.read_threads.run(self._read_data, self._requests.timeout)
 
     async def result_async(

@@ -3,7 +3,7 @@ from __future__ import annotations
 import copy
 from collections.abc import Mapping
 from datetime import datetime
-from typing import TYPE_CHECKING, Literal, TypedDict
+from typing import TYPE_CHECKING, Any, Literal, TypedDict
 from uuid import UUID
 
 from . import _checks as checks
@@ -20,16 +20,16 @@ _PLAUSIBLE_MS_MIN = 315_532_800_000
 
 
 class PublishOptions(TypedDict, total=False):
-    #: Messages with the same key go to the same partition, and keep their order.
+    #: The message key. Messages with the same key go to the same partition, and keep their order in it.
     key: str | bytes | UUID | None
     headers: Mapping[str, str] | None
     #: Appends the message to the topic after this long.
     delay: Duration | None
     #: Appends the message to the topic at this time, which needs a time zone.
     deliver_at: datetime | None
-    #: Names a delayed message for `Sluice.cancel`. It replaces a waiting message with this id.
+    #: The delayed message's name, for `Sluice.cancel`. It replaces a waiting message with this name.
     schedule_id: str | UUID | None
-    #: The topic stores one message with this key, until `dedup_until`.
+    #: The topic stores one message with this dedup key, until `dedup_until`.
     dedup_key: str | UUID | None
     #: `window` (default): the topic's deduplication window. `finished`: until the job has finished.
     dedup_until: Literal["window", "finished"] | None
@@ -61,7 +61,7 @@ class OutgoingMessage:
             except TypeError:
                 self._unencoded = copy.deepcopy(value)
         #: The checked options, with durations and times in milliseconds.
-        self.options = checks.check_options(options, PUBLISH_CHECKS)
+        self.options: dict[str, Any] = checks.check_options(options, PUBLISH_CHECKS)
         given = self.options.keys()
         if {"delay", "deliver_at"} <= given:
             raise ValueError("Pass either delay or deliver_at")

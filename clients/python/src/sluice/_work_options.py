@@ -60,9 +60,13 @@ class WorkOptions(TypedDict, total=False):
     on_dead_letter: Literal["skip", "block"] | None
     #: Shorthand for this `retry_delay` with exponential backoff and jitter.
     backoff: Duration | None
+    #: The delay before a failed attempt is retried. Default 0.
     retry_delay: Duration | None
+    #: `exponential` doubles the delay after each attempt. Default `fixed`.
     retry_backoff: Literal["fixed", "exponential"] | None
+    #: The maximum retry delay with exponential backoff. Default: one hour.
     retry_delay_max: Duration | None
+    #: Shortens each retry delay by a random amount of up to half. Default `False`.
     retry_jitter: bool | None
     #: Deliveries per second to all workers together. 0 removes the limit.
     rate_limit: float | None
@@ -70,7 +74,8 @@ class WorkOptions(TypedDict, total=False):
     key_concurrency: int | None
     #: With `order="fair"` or `"key"`: deliveries per second for each key.
     key_rate_limit: float | None
-    #: How long the outcome of a job is kept. Default: one day.
+    #: How long a job's result is kept. Default: one day. It does not limit a failure whose dead letter
+    #: exists, or a cancellation whose message exists.
     result_retention: Duration | None
     #: How long the dead letter of an expired job is kept, at least ten minutes. Default: no limit.
     expired_retention: Duration | None

@@ -1,9 +1,7 @@
-/** Generates the HTTP API reference, the list of error codes and the OpenAPI document from the operation definitions. */
+/** Generates the HTTP API reference and the OpenAPI document from the operation definitions. */
 import { readFileSync } from 'node:fs'
 import { URLSearchParams } from 'node:url'
-import { openApiDocument, OPERATIONS, PROBLEMS, RETRY_RULES } from '../../libs/contracts/dist/index.js'
-import { ERROR_CODES } from '../../libs/domain/dist/index.js'
-import { libraryErrorCodes } from './client.js'
+import { openApiDocument, OPERATIONS, RETRY_RULES } from '../../libs/contracts/dist/index.js'
 
 export default async () => {
   const { version } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8'))
@@ -13,7 +11,6 @@ export default async () => {
     ...Object.fromEntries(
       TAGS.map((tag) => [`docs/reference/http/${fileOf(tag)}`, tagPage(tag, document).join('\n\n')]),
     ),
-    'docs/reference/error-codes.md': errorsPage(document).join('\n\n'),
     'docs/openapi.json': `${JSON.stringify(document, undefined, 2)}\n`,
   }
 }
@@ -178,7 +175,7 @@ function responseTables(operation) {
 }
 
 /** Returns a table row for each property of an object schema, followed by the rows of the objects nested in the property. */
-function rowsOf({ properties = {}, required = [] }, prefix, options) {
+export function rowsOf({ properties = {}, required = [] }, prefix, options) {
   return Object.entries(properties).flatMap(([name, property]) => {
     const [main] = property.anyOf ?? [property]
     const isOptional = options.marksOptional && !required.includes(name)
@@ -215,41 +212,6 @@ function typeOf(schema) {
   return `${schema.type}, ${number(schema.minimum)} to ${number(schema.maximum)}`
 }
 
-function errorsPage(document) {
-  const byCode = ([one], [other]) => (one < other ? -1 : 1)
-  const codes = Object.entries(ERROR_CODES).sort(byCode)
-  return [
-    '# Error codes',
-    'A failed request has an HTTP status of 400 or higher and a JSON body with a `code`. Codes are never renamed or reused. ' +
-      '[The HTTP API reference](http-api.md) lists the codes that are specific to each operation. Any operation can return ' +
-      'the others.',
-    '## The error response',
-    table(
-      ['Field', 'Type', 'Description'],
-      rowsOf(document.components.schemas.Failure, '', { marksOptional: true }),
-    ),
-    'With `Accept: application/problem+json`, the same information is returned as RFC 9457 problem details.',
-    '## Codes',
-    table(
-      ['Code', 'HTTP status', 'Retriable', 'Meaning'],
-      codes.map(([name, { retriable, summary }]) => [
-        code(name),
-        PROBLEMS[name].status,
-        retriable ? 'yes' : 'no',
-        sentence(summary),
-      ]),
-    ),
-    '## Codes of the client library',
-    'A [`SluiceError`](client.md#sluiceerror) has one of the codes above, or one that the library adds:',
-    table(
-      ['Code', 'Meaning'],
-      libraryErrorCodes()
-        .sort(byCode)
-        .map(([name, meaning]) => [code(name), meaning]),
-    ),
-  ]
-}
-
 const code = (text) => `\`${text}\``
 const number = (value) => value.toLocaleString('en-US')
 const titled = (heading, title) => (title === undefined ? heading : `${heading} (${title.toLowerCase()})`)
@@ -261,7 +223,6 @@ const slug = (heading) =>
 const fileOf = (tag) => `${slug(tag)}.md`
 const link = ({ summary, tag }, fromTag) =>
   `[${summary}](${tag === fromTag ? '' : fileOf(tag)}#${slug(summary)})`
-const sentence = (text) => `${text[0].toUpperCase()}${text.slice(1).replace(/\.?$/, '.')}`
 
 function table(headings, rows) {
   return [headings, headings.map(() => '---'), ...rows].map((cells) => `| ${cells.join(' | ')} |`).join('\n')

@@ -45,7 +45,7 @@ test('every file and folder of the project that a page names exists', () => {
   expect(named.filter((one) => !exists(one))).toEqual([])
 })
 
-/** Names of macOS, of Node, of a test, of `@sluice/raft`, of an export, of `sluice relay` and of warnings. */
+/** Names of macOS, of Node, of a test, of `@sluice/raft`, of an export, of `sluice relay` and of the HTTP API's warnings. */
 const OTHERS = [
   'F_FULLFSYNC',
   'NODE_ENV',
@@ -67,19 +67,12 @@ const OTHERS = [
   'DATABASE_SCHEMA',
   'DIGEST_FORMAT',
   'OUTBOX_DATABASE_URL',
-  'SLUICE_AMBIGUOUS_SCHEDULE',
-  'SLUICE_OLD_SCHEMA',
-  'SLUICE_NO_BACKOFF',
-  'SLUICE_DEDUP_GROUP_NOT_FOUND',
   'DEDUP_GROUP_NOT_FOUND',
   'KAFKA_GROUP_REPLAY',
   'MESSAGES_SKIPPED',
   'JOBS_LEFT_BEHIND',
   'JOBS_RERUN',
-  'SLUICE_JOBS_LEFT_BEHIND',
-  'SLUICE_JOBS_RERUN',
-  // An error code of the Python client, and Django's settings
-  'HANDLER_HUNG',
+  // Django's settings
   'CONN_MAX_AGE',
   'INSTALLED_APPS',
 ]
@@ -89,16 +82,10 @@ const OF_OPENTELEMETRY = /^OTEL_/
 test('every setting and error code that a page names exists', () => {
   const settings = readFileSync(join(root, '.env.example'), 'utf8').matchAll(/^#?([A-Z][A-Z\d_]*)=/gm)
   const codes = readFileSync(join(root, 'docs/reference/error-codes.md'), 'utf8').matchAll(
-    /^\| `([A-Z_]+)` +\| \d{3} /gm,
+    /^\| `([A-Z_]+)` /gm,
   )
-  const ofLibrary = [
-    'libs/client/src/sluice-error.ts',
-    'apps/cli/src/test-broker/test-broker-error.ts',
-  ].flatMap((file) => [...readFileSync(join(root, file), 'utf8').matchAll(/[|=] '([A-Z_]+)'/g)])
   const known = new Set(
-    [...settings, ...codes, ...ofLibrary]
-      .map(([, name]) => name!)
-      .concat(OTHERS, Object.keys(KafkaErrorCode)),
+    [...settings, ...codes].map(([, name]) => name!).concat(OTHERS, Object.keys(KafkaErrorCode)),
   )
   const named = pages
     .filter(({ file }) => !file.startsWith('libs/'))

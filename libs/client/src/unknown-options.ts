@@ -7,6 +7,7 @@ import {
   ORDINARY_WORDS,
   SHARED_OPTIONS,
 } from './deciding-options.js'
+import type { WarningCode } from './warning-code.js'
 
 export interface OptionNames {
   /** The method's name for the warning, such as `work()`. */
@@ -98,7 +99,10 @@ export function checkCancelArgument(method: string, options: unknown): void {
 export function warnOnce(
   problem: string,
   advice: () => string,
-  { code = 'SLUICE_UNKNOWN_OPTION', key = problem }: { readonly code?: string; readonly key?: string } = {},
+  {
+    code = 'SLUICE_UNKNOWN_OPTION',
+    key = problem,
+  }: { readonly code?: WarningCode; readonly key?: string } = {},
 ): void {
   if (warned.has(key) || warned.size >= WARNINGS_MAX) return
   warned.add(key)

@@ -1,0 +1,19 @@
+/** The code of a process warning: one of the library's own, or a warning of the cluster with the prefix `SLUICE_`. */
+export type WarningCode = LibraryWarningCode | `SLUICE_${string}`
+
+/** `docs/reference/error-codes.md` lists these codes. */
+type LibraryWarningCode =
+  /** `message.nack()` read a string in `delayMs` as milliseconds. Pass a number, or pass a `Retry-After` header as `retryAfter`. */
+  | 'SLUICE_AMBIGUOUS_DELAY'
+  /** A schedule's cron expression or time zone may not mean what was intended. The warning says how it was read. */
+  | 'SLUICE_AMBIGUOUS_SCHEDULE'
+  /** A worker with `from: { group }` is waiting for the running jobs of that group to end. */
+  | 'SLUICE_GROUP_TAKEOVER'
+  /** A message used up its attempts without a pause, because its group has no retry delay. Set `backoffMs`, or `retryDelayMs: 0` to keep immediate retries. */
+  | 'SLUICE_NO_BACKOFF'
+  /** Postponing a message requires feature level 6, so it was nacked with the delay, which used up an attempt. */
+  | 'SLUICE_NOT_POSTPONED'
+  /** The inbox's schema in the application's database is outdated. Run the SQL that `sluice outbox sql` prints. */
+  | 'SLUICE_OLD_SCHEMA'
+  /** An option is ignored, because its name or its value is unknown. */
+  | 'SLUICE_UNKNOWN_OPTION'

@@ -6,6 +6,21 @@ import { readFileSync } from 'node:fs'
 import { SETTING_ALIASES } from '../../libs/service/dist/setting-aliases.js'
 
 const HEADING = ['| Setting | Default | Description |', '| --- | --- | --- |']
+/** The settings that the page shows first, in addition to their own sections. */
+const PRODUCTION = [
+  'SLUICE_MACHINE_ADDRESS',
+  'SLUICE_JOIN',
+  'SLUICE_JOIN_TOKEN_FILE',
+  'SLUICE_DATA_DIR',
+  'SLUICE_HOST',
+  'SLUICE_PORT',
+  'SLUICE_ADMIN_KEY_FILE',
+  'SLUICE_CLUSTER_SECRET_FILE',
+  'SLUICE_TLS_CERT_FILE',
+  'SLUICE_TLS_KEY_FILE',
+  'SLUICE_TLS_CA_FILE',
+  'DATABASE_URL',
+]
 
 export default async () => {
   const example = readFileSync(new URL('../../.env.example', import.meta.url), 'utf8')
@@ -16,9 +31,27 @@ export default async () => {
       'working directory, for which [`.env.example`](../../.env.example) is a template. A [CLI flag](cli.md) overrides the ' +
       'environment, and the environment overrides the file. An empty variable counts as unset. Sizes are in bytes and times ' +
       'in milliseconds. In a project that has installed the package, only names that begin with `SLUICE_` are read from the file.',
+    ...productionSection(example),
     ...sections.flatMap(section),
   ]
   return { 'docs/reference/settings.md': page.join('\n\n') }
+}
+
+function productionSection(example) {
+  const blocks = example.trim().split('\n\n')
+  const rows = PRODUCTION.map((name) => {
+    const block = blocks.find((one) => one.includes(`\n#${name}=`))
+    if (block === undefined) throw new Error(`.env.example has no setting ${name}.`)
+    return row(block)
+  })
+  return [
+    '## Settings for production',
+    '[A cluster on several machines](../operating/operations.md) needs an address on each machine, and the two join ' +
+      'settings on each machine after the first. The other settings in this table choose its directory, its public ' +
+      'address, its secrets, TLS and its PostgreSQL server. The later sections list every setting. If you start each ' +
+      'process yourself, you also need those for [separately started processes](#separately-started-processes).',
+    [...HEADING, ...rows].join('\n'),
+  ]
 }
 
 function section(text) {

@@ -84,7 +84,7 @@ type ClientErrorCode =
   | 'UNREACHABLE'
   /** The response did not come from Sluice: the address is wrong, or a proxy responded. */
   | 'NOT_SLUICE'
-  /** The `key` function threw, timed out, or returned something other than a key. */
+  /** The `key` function threw, timed out, or returned something other than an access key or token. */
   | 'KEY_UNAVAILABLE'
   /** The publish queue has reached `queueBytesMax`. */
   | 'QUEUE_FULL'
@@ -120,7 +120,7 @@ type ClientErrorCode =
   | 'JOB_FAILED'
   /** The job was cancelled. */
   | 'JOB_CANCELLED'
-  /** There is no such job, the group's filter skips it, or its outcome is no longer stored. */
+  /** There is no such job, the group's filter skips it, or its final state is no longer stored. */
   | 'JOB_UNKNOWN'
   /** The job has not finished within the timeout of `job.result()`. */
   | 'JOB_TIMEOUT'

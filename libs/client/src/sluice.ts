@@ -215,7 +215,7 @@ export class Sluice {
    */
   cancel(topic: string, scheduleId: string, options: InTransaction): Promise<void>
   /**
-   * Cancels the delayed message that was published with this `scheduleId`.
+   * Cancels the delayed message that has this name (`scheduleId`).
    *
    * @returns true if the message will never be delivered; false if none was waiting, for example because it was already due
    * @throws SluiceError

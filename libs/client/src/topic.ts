@@ -119,7 +119,7 @@ export interface Topic<Input, Output = Input, Returned = unknown, JobResult = Re
   publishAll(messages: Messages<Input>, options: WithJobIds): Promise<string[]>
   /** Validates and publishes an iterable of messages, with backpressure. */
   publishAll(messages: Messages<Input>, options?: InTransaction): Promise<number>
-  /** Cancels the delayed message that was published with this `scheduleId`. */
+  /** Cancels the delayed message that has this name (`scheduleId`). */
   cancel(scheduleId: string, options: InTransaction): Promise<void>
   cancel(scheduleId: string): Promise<boolean>
   /** Returns a handle for one of the topic's jobs, whose data and result are validated against the topic's schemas. */

@@ -11,7 +11,7 @@ const IDEMPOTENCY_KEY = {
   in: 'header',
   required: false,
   description:
-    'A unique id for the request, such as a UUID. A retry with the same key takes effect only once.',
+    'A unique id for the request, such as a UUID. A retry with the same idempotency key takes effect only once.',
   schema: { type: 'string', minLength: 1, maxLength: 200 },
 }
 

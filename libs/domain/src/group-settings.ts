@@ -190,10 +190,10 @@ export const GROUP_SETTINGS = {
     type: { kind: 'ms', min: 1000, max: 30 * DAY_MS },
     level: FEATURE_LEVELS.resultRetention,
     field: 'result_retention_ms',
-    request: `With \`ack: each\`: how long the result, failure or cancellation of a job is kept, in milliseconds. The default is ${RESULT_RETENTION_MS_DEFAULT}.`,
+    request: `With \`ack: each\`: how long the result of a job is kept, in milliseconds. The default is ${RESULT_RETENTION_MS_DEFAULT}. It does not limit a failure whose dead letter exists, or a cancellation whose message exists.`,
     response:
-      'How long the outcome of a job is kept, in milliseconds. Absent if it is the default of one day.',
-    flag: ['--result-retention <time>', 'how long the outcome of a job is kept, such as 7d'],
+      'How long the result of a job is kept, in milliseconds. Absent if it is the default of one day.',
+    flag: ['--result-retention <time>', 'how long the result of a job is kept, such as 7d'],
   },
   filter: {
     type: { kind: 'filter' },

@@ -144,7 +144,7 @@ async function restore(source: string, flags: RestoreFlags, context: CommandCont
   if (flags.check === true) return
   requireServerPlatform()
   terminal.notice(
-    'Delayed messages and schedule ticks that became due after the backup will be released again, with the header possible-duplicate. ' +
+    'Delayed messages and schedule ticks that became due after the backup will be published again, with the header possible-duplicate. ' +
       'An inbox does not skip them. Cancellations made after the backup are lost, and access keys that were revoked since are valid again.',
   )
   const { openContents } = await import('../backup/online/backup-contents.js')

@@ -149,7 +149,7 @@ export class Schedulers {
     )
     metrics.gauge(
       'sluice_scheduled_lateness_seconds',
-      'How long the oldest due message has been waiting for its release; 0 if none is due',
+      'How long the oldest due message has been waiting to be published; 0 if none is due',
       read(({ latenessMs }) => latenessMs / 1000),
     )
   }

@@ -61,7 +61,10 @@ export interface GroupOptions {
   readonly keyConcurrency?: number | undefined
   /** With `order: 'fair'` or `'key'`: like `rateLimit`, for each key. Messages without a key share one limit. */
   readonly keyRateLimit?: number | undefined
-  /** How long a job's result, failure or cancellation is kept. 1 second to 30 days, in milliseconds. Default: one day. */
+  /**
+   * How long a job's result is kept. 1 second to 30 days, in milliseconds. Default: one day. It does not limit a failure
+   * whose dead letter exists, or a cancellation whose message exists.
+   */
   readonly resultRetentionMs?: number | undefined
   /**
    * How long the dead letter of an expired job is kept, in milliseconds. Brokers keep it for at least ten minutes. Other

@@ -3,7 +3,7 @@ import { isDelayedId, mayBeInOutbox } from './job-reference.js'
 
 /**
  * The state of a job. `retrying`: it waits for its backoff to end. `cancelling`: it was cancelled while a worker holds it.
- * `failed`: it was dead-lettered. `unknown`: there is no such job, the group's filter skips it, or its outcome is
+ * `failed`: it was dead-lettered. `unknown`: there is no such job, the group's filter skips it, or its final state is
  * no longer stored.
  */
 export type JobState =

@@ -35,7 +35,7 @@ export interface Published {
 export interface Delayed extends Pick<Published, 'duplicate' | 'durability' | 'group'> {
   /** When the message is appended to its topic, in milliseconds since the epoch. */
   readonly deliverAt: number
-  /** The `scheduleId` that was passed to `publish`. */
+  /** The delayed message's name, if one was passed to `publish`. */
   readonly scheduleId?: string
   /** The id of the job. Below feature level 8, only a message with a `dedupKey` has one. */
   readonly id?: string

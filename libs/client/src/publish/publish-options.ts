@@ -6,7 +6,7 @@ import { tagOf } from './value-json.js'
 
 /** The options of `publish()`. */
 export interface PublishOptions {
-  /** The partitioning key. Messages with the same key go to the same partition and keep their order. */
+  /** The message key. Messages with the same key go to the same partition and keep their order. */
   readonly key?: string | Uint8Array | undefined
   /** String metadata that is stored with the value. */
   readonly headers?: Readonly<Record<string, string>> | undefined
@@ -16,7 +16,7 @@ export interface PublishOptions {
    */
   readonly timestamp?: Date | number | undefined
   /**
-   * The target partition, by number or by name such as `orders.2`. Default: chosen by key, or round-robin without a
+   * The target partition, by number or by name such as `orders.2`. Default: chosen by message key, or round-robin without a
    * key.
    */
   readonly partition?: number | string | undefined
@@ -27,7 +27,7 @@ export interface PublishOptions {
    */
   readonly id?: string | undefined
   /**
-   * The deduplication key, up to 200 characters. The topic stores only one message with this key within its
+   * The deduplication key, up to 200 characters. The topic stores only one message with this dedup key within its
    * `dedupWindowMs` (default ten minutes), whichever client publishes it. Handlers read it as `message.dedupKey`.
    */
   readonly dedupKey?: string | undefined
@@ -63,7 +63,10 @@ export interface DelayOptions extends PublishOptions {
   readonly delayMs?: number | undefined
   /** The time of delivery, as a `Date` or in milliseconds since the epoch. A time in the past means now. */
   readonly deliverAt?: Date | number | undefined
-  /** An id of up to 200 bytes for `cancel()`. The message replaces a waiting message of the topic that has the same id. */
+  /**
+   * The delayed message's name, of up to 200 bytes, for `cancel()`. The message replaces a waiting message of the topic
+   * that has the same name.
+   */
   readonly scheduleId?: string | undefined
 }
 

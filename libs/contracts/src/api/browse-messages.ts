@@ -61,7 +61,7 @@ const query = {
   ),
   time: optional(TIME, 'Returns the messages from this time onwards.'),
   key: optional(STRING, 'Returns only messages with this key. A key search stops after five seconds.'),
-  key_base64: optional(BASE64, 'A binary key, instead of `key`.'),
+  key_base64: optional(BASE64, 'A binary message key, instead of `key`.'),
   contains: optional(
     nonEmptyString(1000),
     'Returns only messages whose value contains this string, with or without JSON escapes. The search is case-sensitive, and stops after five seconds.',

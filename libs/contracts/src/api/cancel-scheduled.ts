@@ -10,7 +10,7 @@ export const cancelScheduled = defineOperation({
   retry: 'deduplicated-cancel',
   tag: 'Delays and schedules',
   summary: 'Cancel a delayed message',
-  description: 'Removes the waiting message that was published with this `schedule_id`.',
+  description: 'Removes the waiting delayed message that has this name (`schedule_id`).',
   request: scheduledInPath,
   response: Success({
     cancelled: Flag(

@@ -16,7 +16,7 @@ export const freeTransactionalId = defineOperation({
   tag: 'Producers',
   summary: 'Free a transactional id',
   description:
-    'Deletes a transactional id that has no unfinished transaction, so that another key can use it. Its producer must be restarted, and a Flink job cannot resume from a checkpoint that contains the id.',
+    'Deletes a transactional id that has no unfinished transaction, so that another access key can use it. Its producer must be restarted, and a Flink job cannot resume from a checkpoint that contains the id.',
   request: validated(
     { body: { transactional_id: required(nonEmptyString(1024), "The producer's `transactional.id`.") } },
     (body) => ({ transactionalId: body.transactional_id }),

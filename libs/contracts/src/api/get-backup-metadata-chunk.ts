@@ -31,7 +31,9 @@ export const getBackupMetadataChunk = defineOperation({
     snapshot: Text('The id of the snapshot.'),
     last: Type.Boolean({ description: 'Whether this chunk completes the snapshot.' }),
     data: Text('The chunk in base64. Its format is internal.'),
-    access_control: Type.Boolean({ description: 'Whether requests to the cluster need a key or a token.' }),
+    access_control: Type.Boolean({
+      description: 'Whether requests to the cluster need an access key or a token.',
+    }),
   }),
   errors: ['UNSUPPORTED_VERSION'],
 })

@@ -16,6 +16,8 @@ export const getBackupMetadata = defineOperation({
   request: NO_FIELDS,
   response: BareSuccess({
     metadata: Type.Object({}, { description: 'A snapshot of the metadata, in an internal format.' }),
-    access_control: Type.Boolean({ description: 'Whether requests to the cluster need a key or a token.' }),
+    access_control: Type.Boolean({
+      description: 'Whether requests to the cluster need an access key or a token.',
+    }),
   }),
 })

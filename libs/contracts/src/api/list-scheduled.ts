@@ -40,7 +40,7 @@ export const listScheduled = defineOperation({
       query: {
         schedule_id: optional(
           SCHEDULE_ID,
-          'Returns only the delayed message with this id, if it is waiting.',
+          'Returns only the delayed message with this name, if it is waiting.',
         ),
         after: optional(CURSOR, 'The value of `next` in the previous page.'),
         limit: pageSizeField,

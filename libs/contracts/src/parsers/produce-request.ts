@@ -39,7 +39,7 @@ export interface MessageInput {
   readonly partition: number | undefined
   /** A retry with the same id is not stored again. */
   readonly messageId: string | undefined
-  /** The topic stores only one message with this key within its deduplication window, whichever producer sends it. */
+  /** The topic stores only one message with this dedup key within its deduplication window, whichever producer sends it. */
   readonly dedupKey: string | undefined
   /** Set if the dedup key lasts until this group has finished the message, instead of for the window. */
   readonly dedupGroup?: string | undefined

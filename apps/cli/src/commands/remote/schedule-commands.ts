@@ -53,7 +53,7 @@ export function addScheduleCommands(program: Command, context: MessageContext): 
 
   const cancel = delayed
     .command('cancel')
-    .description('cancel the message that was published with this --schedule-id')
+    .description('cancel the delayed message that --schedule-id gave this name')
     .argument('<topic>')
     .argument('<id>')
   remoteCommand<object, [string, string]>(cancel, context, async (sluice, flags, topic, id) => {
@@ -118,7 +118,7 @@ export function addScheduleCommands(program: Command, context: MessageContext): 
       'dead-letter a job that has not started this long after its tick',
       parseDuration,
     )
-    .option('--key <text>', 'key of each message')
+    .option('--key <text>', 'message key of each tick')
     .addOption(headerOption('header of each message, which replaces the one with the same name'))
     .option(
       '--clear <field>',
@@ -168,7 +168,7 @@ export function addScheduleCommands(program: Command, context: MessageContext): 
 
   const show = schedule
     .command('show')
-    .description('show a schedule with its whole value, its key and its headers')
+    .description('show a schedule with its whole value, its message key and its headers')
     .argument('<topic>')
     .argument('<id>')
   remoteCommand<object, [string, string]>(show, context, async (sluice, flags, topic, id) => {

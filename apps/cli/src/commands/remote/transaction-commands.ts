@@ -67,7 +67,7 @@ function addFree(transaction: Command, context: RemoteContext): void {
   const free = transaction
     .command('free')
     .description(
-      'delete an idle transactional id, so that another key can use it; a Flink job cannot resume from a checkpoint that contains the id',
+      'delete an idle transactional id, so that another access key can use it; a Flink job cannot resume from a checkpoint that contains the id',
     )
     .argument('<id>', "the producer's transactional.id")
   remoteCommand<object, [string]>(free, context, async (sluice, flags, id) => {

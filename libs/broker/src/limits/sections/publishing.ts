@@ -22,8 +22,8 @@ const DEDUP_KEYS = {
 
 const HELD_KEYS = {
   removedBy:
-    'The release of a delayed message, or `dedup_window_ms` after the key became free. Above half the limit, free keys are evicted sooner.',
-  atLimit: 'Batches that contain such a key fail with `OVERLOADED`, and releases wait.',
+    'Publishing the delayed message once it is due, or `dedup_window_ms` after the key became free. Above half the limit, free keys are evicted sooner.',
+  atLimit: 'Batches that contain such a key fail with `OVERLOADED`, and due messages wait to be published.',
 }
 
 export const PUBLISHING: readonly Limit[] = [
@@ -39,7 +39,7 @@ export const PUBLISHING: readonly Limit[] = [
     what: 'Delayed messages and schedules per topic',
     max: ({ config }) => config.scheduledMessagesMax,
     setting: 'BROKER_SCHEDULED_MESSAGES_MAX',
-    removedBy: 'Release, cancellation, or deleting the schedule',
+    removedBy: 'Publishing or cancelling the message, or deleting the schedule',
     atLimit: 'New ones fail with `SCHEDULE_LIMIT`.',
     meter: {
       name: 'scheduled_messages_per_topic',
@@ -101,7 +101,7 @@ export const PUBLISHING: readonly Limit[] = [
   {
     what: 'Delayed jobs that a group has cancelled while they wait for other groups, per topic',
     max: GROUP_CANCELLATIONS_MAX,
-    removedBy: "The message's release, replacement, or cancellation for all groups",
+    removedBy: 'Publishing or replacing the message, or cancelling it for all groups',
     atLimit: 'A further one fails with `JOB_LIMIT`. A job counts once for each group that has cancelled it.',
   },
   {

@@ -66,7 +66,7 @@ export const OtherGroups = Type.Optional(
 export const Job = Strict(
   {
     job_id: Text(
-      'Id of the job. A job that was found by its key has its permanent id here once it is in the topic.',
+      'Id of the job. A job that was found by its dedup key has its permanent id here once it is in the topic.',
     ),
     receipt_id: Type.Optional(
       Text('The id that a delayed or outbox job got when it was published. Absent if it equals `job_id`.'),
@@ -87,7 +87,7 @@ export const Job = Strict(
       ],
       {
         description:
-          "`unknown` means that there is no such job, that the group's filter skips it, or that its outcome is no longer stored.",
+          "`unknown` means that there is no such job, that the group's filter skips it, or that its final state is no longer stored.",
       },
     ),
     attempts: Count('Number of attempts, including a running one. It is 0 after an ack without `results`.'),
@@ -105,7 +105,7 @@ export const Job = Strict(
     last_error: Type.Optional(Text('The error of the latest failed attempt, if the job has expired since.')),
     published_at: Time('The timestamp of the message, once it is in the topic'),
     started_at: Time('When the latest attempt started, unless an ack without `results` has ended it'),
-    finished_at: Time('When the job finished, if its outcome is stored'),
+    finished_at: Time('When the job finished, if its final state is stored'),
     stack: Type.Optional(
       Text(
         'The stack trace of a failed job. Only the status of a single job has it, with the scope `consume` on the dead-letter topic.',

@@ -31,7 +31,7 @@ export const messageFields = {
     STRING,
     'The message key. Messages with the same key go to the same partition and keep their order.',
   ),
-  key_base64: optional(BASE64, 'A binary key, instead of `key`.'),
+  key_base64: optional(BASE64, 'A binary message key, instead of `key`.'),
   headers: optional(
     {
       schema: {
@@ -46,7 +46,7 @@ export const messageFields = {
   timestamp: optional(TIME, 'Timestamp of the message. The default is the current time.'),
   partition: optional(
     PARTITION,
-    'The partition to publish to. By default it is chosen by key, or round-robin.',
+    'The partition to publish to. By default it is chosen by message key, or round-robin.',
   ),
   message_id: optional(
     MESSAGE_ID,
@@ -54,7 +54,7 @@ export const messageFields = {
   ),
   dedup_key: optional(
     MESSAGE_ID,
-    'A deduplication key. The topic stores one message with this key within its `dedup_window_ms`, whichever producer sends it.',
+    'A deduplication key. The topic stores one message with this dedup key within its `dedup_window_ms`, whichever producer sends it.',
   ),
   dedup_until: optional(
     DEDUP_UNTIL,
@@ -78,7 +78,7 @@ export const messageFields = {
   ),
   schedule_id: optional(
     SCHEDULE_ID,
-    'With a delay: an id by which the waiting message is cancelled. The message replaces a waiting one with the same id.',
+    "With a delay: the delayed message's name, by which it is cancelled. The message replaces a waiting one with the same name.",
   ),
   expires_in_ms: optional(
     EXPIRES_IN,
@@ -90,7 +90,7 @@ export const messageFields = {
 const cancellation = {
   cancel_schedule_id: required(
     SCHEDULE_ID,
-    'Cancels the waiting message with this `schedule_id`, if there is one.',
+    'Cancels the waiting delayed message with this name (`schedule_id`), if there is one.',
   ),
 }
 
@@ -176,7 +176,7 @@ const durability = Type.Enum(DURABILITIES, {
 const warnings = Type.Optional(
   List(
     Strict({
-      code: Text('`DEDUP_GROUP_NOT_FOUND`: a `dedup_group` does not exist, so its keys stay taken.'),
+      code: Text('`DEDUP_GROUP_NOT_FOUND`: a `dedup_group` does not exist, so its dedup keys stay taken.'),
       message: Text('The warning, for a log.'),
     }),
     'Warnings about messages that were accepted.',

@@ -15,7 +15,10 @@ export interface ScheduledIdRequest {
 
 export const scheduledParams = {
   ...topicParams,
-  schedule_id: required(SCHEDULE_ID, 'The id of the delayed message or the schedule, percent-encoded.'),
+  schedule_id: required(
+    SCHEDULE_ID,
+    'The name of the delayed message, or the id of the schedule, percent-encoded.',
+  ),
 }
 
 export const scheduledInPath = validated(
@@ -58,7 +61,7 @@ const { message, message_base64, tombstone, key, key_base64, headers } = deliver
 export const scheduledMessage = {
   ...nextRun,
   state: Type.Optional(nextRun.state),
-  schedule_id: Type.Optional(Text('The id of the delayed message or the schedule.')),
+  schedule_id: Type.Optional(Text('The name of the delayed message, or the id of the schedule.')),
   cron: Type.Optional(
     Text('The cron expression, or an interval such as `@every 90s`. Only a schedule has it.'),
   ),

@@ -121,7 +121,7 @@ export function addJobCommands(program: Command, context: MessageContext): void 
 
   const keys = add(
     'keys',
-    'list the keys with the largest backlog, in a group with the order fair or key',
+    'list the message keys with the largest backlog, in a group with the order fair or key',
   ).option('--limit <number>', 'maximum number of keys to list, up to 100', parseWhole, 20)
   remoteCommand<ListFlags, [string]>(keys, context, (sluice, flags, topic) =>
     listKeys(sluice, topic, flags, context),

@@ -53,10 +53,10 @@ export function addProduceCommand(program: Command, context: MessageContext): vo
       'file to read, by default with one message per line; the whole file is validated before anything is sent',
     )
   addInputOptions(command)
-    .option('--key <text>', 'key for all messages, which keeps them in one partition and in order')
+    .option('--key <text>', 'message key for all messages, which keeps them in one partition and in order')
     .option(
       '--key-separator <text>',
-      'split each line into a key and a value at this separator (\\t is a tab)',
+      'split each line into a message key and a value at this separator (\\t is a tab)',
       parseSeparator,
     )
     .addOption(
@@ -97,7 +97,10 @@ export function addProduceCommand(program: Command, context: MessageContext): vo
         'deliver the messages at this time, such as "2027-02-28 09:30" (local time)',
       ).argParser((text) => parseTime(text, context.clock.now())),
     )
-    .option('--schedule-id <id>', 'id of a single delayed message, by which it can be replaced or cancelled')
+    .option(
+      '--schedule-id <id>',
+      'name of a single delayed message, by which it can be replaced or cancelled',
+    )
     .addOption(
       new Option(
         '--expires-in <time>',

@@ -5,7 +5,7 @@ const HELP_HEADING = 'Commands for help and completion:'
 
 /**
  * The list of commands in `sluice --help`. Each summary fits on one line of 80 columns. A command's own help has its
- * full description and its exit codes.
+ * full description and its exit codes. The saved surfaces of the releases expect `--strict` and `--url` in this list.
  */
 const SUMMARIES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   'Commands to run Sluice:': {
@@ -28,7 +28,7 @@ const SUMMARIES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   },
   'Commands to inspect a cluster:': {
     status: 'list the processes of the local cluster and their state',
-    health: 'show the health verdict and the problems',
+    health: 'show the health verdict; --strict also counts single groups',
     watch: 'show a live view of brokers, partitions and consumer lag',
     why: 'explain a redelivery, a stall, a move or a dead process',
     events: 'show the audit trail',
@@ -43,7 +43,7 @@ const SUMMARIES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     key: 'create, list and revoke access keys (API keys)',
     client: 'manage registered producers and consumers',
     transaction: 'list and abort Kafka transactions, and free their ids',
-    backup: 'back up a cluster',
+    backup: 'back up a data directory, or a running cluster with --url',
     restore: 'restore a backup into a new data directory',
     verify: 'compare the replicas, and repair the damaged ones',
     recover: 'recover from a loss of quorum',

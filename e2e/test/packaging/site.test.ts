@@ -1,0 +1,127 @@
+import { execFile } from 'node:child_process'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import path from 'node:path'
+import { promisify } from 'node:util'
+import { runInNewContext } from 'node:vm'
+import { beforeAll, describe, expect, test } from '@jest/globals'
+import { pagesOf, ROOT, textOf } from './documented-code.js'
+
+const SITE = path.join(ROOT, 'site/dist')
+
+interface SearchIndex {
+  search(query: string): readonly { readonly id: string }[]
+}
+
+interface SiteData {
+  readonly themeConfig: {
+    readonly sidebar: unknown
+    readonly search: {
+      readonly options: { readonly miniSearch: { readonly options: object; readonly searchOptions: object } }
+    }
+  }
+}
+
+/** The HTML of each page, by its URL. */
+const pages = new Map<string, string>()
+let site: SiteData
+let index: SearchIndex
+
+const urlOf = (page: string): string =>
+  `/${page.replace(/README\.md$/, 'index.md').replace(/\.md$/, '.html')}`
+
+function chunkOf(prefix: string): string {
+  const folder = path.join(SITE, 'assets/chunks')
+  const name = readdirSync(folder).find((file) => file.startsWith(prefix))!
+  return readFileSync(path.join(folder, name), 'utf8')
+}
+
+/** Loads the built index as the search box does, with the options that the browser receives. */
+function loadIndex(): SearchIndex {
+  const MiniSearch = createRequire(path.join(ROOT, 'site/package.json'))('minisearch') as {
+    loadJSON(json: string, options: object): SearchIndex
+  }
+  const json = runInNewContext(
+    chunkOf('@localSearchIndexroot.').replace(/export\{(\w+) as default\}/, '$1'),
+  ) as string
+  const { options, searchOptions } = site.themeConfig.search.options.miniSearch
+  return MiniSearch.loadJSON(json, { ...options, searchOptions })
+}
+
+beforeAll(async () => {
+  // Jest sets NODE_ENV, which Vite would use too.
+  await promisify(execFile)('npm', ['run', 'docs'], {
+    cwd: ROOT,
+    env: { ...process.env, NODE_ENV: undefined },
+  })
+  for (const file of readdirSync(SITE, { recursive: true, encoding: 'utf8' }))
+    if (file.endsWith('.html')) pages.set(`/${file}`, readFileSync(path.join(SITE, file), 'utf8'))
+  site = runInNewContext(`${chunkOf('metadata.')}; window.__VP_SITE_DATA__`, { window: {} }) as SiteData
+  index = loadIndex()
+}, 900_000)
+
+describe('the site', () => {
+  test('has every page of the manual, and the files outside it that the manual links to', () => {
+    const manual = pagesOf().filter((page) => page.startsWith('docs/'))
+    const expected = [...manual, 'README.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'libs/raft/README.md']
+    expect(expected.filter((page) => !pages.has(urlOf(page)))).toEqual([])
+    expect(readFileSync(path.join(SITE, 'docs/openapi.json'), 'utf8')).toBe(textOf('docs/openapi.json'))
+  })
+
+  test("has a target for every link, whose anchors are written for GitHub's headings", () => {
+    const links = [...pages].flatMap(([page, html]) =>
+      [...html.matchAll(/<a [^>]*?href="(?!\w+:)([^"]*)"/g)].map(([, href]) => ({ page, href: href! })),
+    )
+    expect(links.filter(({ href }) => href.includes('.html#')).length).toBeGreaterThan(100)
+    const isDead = ({ page, href }: (typeof links)[number]): boolean => {
+      const { pathname, hash } = new URL(href, `http://127.0.0.1${page}`)
+      const file = pathname.replace(/\/$/, '/index.html')
+      if (hash === '') return !pages.has(file) && !existsSync(path.join(SITE, file))
+      return !pages.get(file)?.includes(` id="${decodeURIComponent(hash.slice(1))}"`)
+    }
+    expect(links.filter(isDead)).toEqual([])
+  })
+
+  test("lists the index's pages in its sidebar", () => {
+    const listed = [...textOf('docs/README.md').matchAll(/^- \[.*?\]\((.*?\.md)\)/gm)].map(([, link]) =>
+      urlOf(path.posix.join('docs', link!)).replace(/index\.html$/, ''),
+    )
+    expect(listed.length).toBeGreaterThan(50)
+    const sidebar = JSON.stringify(site.themeConfig.sidebar)
+    expect(listed.filter((url) => !sidebar.includes(`"link":"${url}"`))).toEqual([])
+  })
+
+  test('renders every note and warning as a box', () => {
+    const count = (text: string, pattern: RegExp): number => text.match(pattern)?.length ?? 0
+    const counts = pagesOf()
+      .filter((page) => page.startsWith('docs/'))
+      .map((page) => ({
+        page,
+        written: count(textOf(page), /^ *> \[![A-Z]+\]/gm),
+        rendered: count(pages.get(urlOf(page))!, /class="[^"]*\bgithub-alert"/g),
+      }))
+    expect(counts.some(({ written }) => written > 0)).toBe(true)
+    expect(counts.filter(({ written, rendered }) => written !== rendered)).toEqual([])
+  })
+})
+
+test.each([
+  ['retry', 'guides/retries.md'],
+  ['cron', 'guides/schedules.md'],
+  ['visibility timeout', 'concepts/consumer-groups.md'],
+  // Everyday tasks
+  ['retry with a backoff', 'guides/retries.md'],
+  ['nightly job', 'guides/schedules.md'],
+  ['clear failed jobs', 'guides/queues.md'],
+  ['Django worker', 'guides/django.md'],
+  ['add a broker', 'guides/rebalancing.md'],
+  ['delay a message', 'guides/delays.md'],
+  ['cancel a job', 'guides/cancelling.md'],
+  ['rate limit', 'guides/priorities.md'],
+  ['graceful shutdown', 'guides/shutdown.md'],
+  ['how do I restore a backup', 'operating/backup.md'],
+  // The name of a type
+  ['WorkOptions', 'reference/client.md'],
+])('the first result of a search for "%s" is on %s', (query, page) => {
+  expect(index.search(query)[0]?.id.split('#')[0]).toBe(urlOf(`docs/${page}`))
+})

@@ -13,7 +13,9 @@ beforeAll(async () => {
   broker = await startTestBroker()
 })
 afterAll(() => broker.stop())
-beforeEach(() => void queueCount++)
+beforeEach(() => {
+  queueCount++
+})
 afterEach(async () => {
   await Promise.all(clients.map((sluice) => sluice.close({ timeoutMs: 0 })))
   clients = []

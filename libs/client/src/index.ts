@@ -65,7 +65,8 @@ export type {
   WithJobIds,
 } from './publish/publish-options.js'
 export type { ScheduleInfo, ScheduleListOptions, ScheduleStatus } from './publish/schedule-list.js'
-export type { Schedule, ScheduleOptions, ScheduleRun } from './publish/schedules.js'
+export type { ScheduleOptions } from './publish/schedule-options.js'
+export type { Schedule, ScheduleRun } from './publish/schedules.js'
 export type { Queue, QueueOptions } from './queue/queue.js'
 export type { BrokerDescription, PartitionOffsets, TopicDescription } from './requests/cluster-info.js'
 export type { StandardSchema } from './standard-schema.js'

@@ -71,12 +71,12 @@ import {
   removeScheduled,
   runSchedule,
   type Schedule,
-  type ScheduleOptions,
   type ScheduleRun,
   setSchedule,
   switchSchedule,
 } from './publish/schedules.js'
 import { listSchedules, type ScheduleInfo, type ScheduleListOptions } from './publish/schedule-list.js'
+import type { ScheduleOptions } from './publish/schedule-options.js'
 import type { Queue } from './queue/queue.js'
 import { queueHandle } from './queue/queue-handle.js'
 import { shown } from './shown.js'

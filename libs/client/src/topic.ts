@@ -36,7 +36,8 @@ import type {
   WithDelay,
   WithJobIds,
 } from './publish/publish-options.js'
-import type { Schedule, ScheduleOptions } from './publish/schedules.js'
+import type { ScheduleOptions } from './publish/schedule-options.js'
+import type { Schedule } from './publish/schedules.js'
 import { invalidMessage } from './sluice-error.js'
 import type { StandardSchema } from './standard-schema.js'
 import type { TopicCodec } from './topic-codec.js'

@@ -2,7 +2,6 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { afterEach, describe, expect, test } from '@jest/globals'
 import { eventually } from '@sluice/foundation/testing'
-import { z } from 'zod'
 import {
   type AroundHandler,
   type Handler,
@@ -117,7 +116,8 @@ describe('aroundHandler', () => {
 
   test('sees a schema mismatch', async () => {
     await start(observe)
-    void sluice.topic('t', z.string()).work(options, () => 1)
+    const validate = () => ({ issues: [{ message: 'expected string' }] })
+    void sluice.topic('t', { '~standard': { version: 1, vendor: 'test', validate } }).work(options, () => 1)
     expect(await settled()).toMatchObject([{ action: 'nack' }])
     expect(outcomes).toMatchObject([{ error: { code: 'INVALID_MESSAGE' } }])
   })

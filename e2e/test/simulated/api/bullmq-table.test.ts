@@ -434,7 +434,7 @@ const ROWS: Record<string, () => Promise<readonly [observed: unknown, promised: 
     await run()
     await add('b')
     await delay(60_000)
-    const code = await completed.data().catch((error: { code: string }) => error.code)
+    const code = await completed.data().catch((error: unknown) => (error as { code: string }).code)
     return [
       [code, await listed({ state: 'waiting' })],
       ['JOB_DATA_NOT_FOUND', ['b']],

@@ -1,6 +1,6 @@
 import { invalidMessage } from '../sluice-error.js'
 import type { ScheduleInfo } from './schedule-list.js'
-import type { ScheduleOptions } from './schedules.js'
+import type { ScheduleOptions } from './schedule-options.js'
 
 type Report = Omit<ScheduleInfo, keyof ScheduleOptions>
 

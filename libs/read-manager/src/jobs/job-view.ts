@@ -79,7 +79,8 @@ function idFieldsOf(jobId: string, receiptId = jobId): Pick<JobView, 'job_id' | 
 }
 
 /** Gives a status the receipt id that its message has. */
-export function withReceiptId({ job_id, receipt_id: _, ...view }: JobView, id: JobId): JobView {
+export function withReceiptId(job: JobView, id: JobId): JobView {
+  const { job_id, receipt_id: _, ...view } = job
   return { ...idFieldsOf(job_id, formatJobId(id, view.topic)), ...view }
 }
 

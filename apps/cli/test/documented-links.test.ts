@@ -65,7 +65,7 @@ test('the links of the README and the manual lead to files that the package cont
   expect(fromManual.filter(({ target }) => !packed.some((path) => target.startsWith(path)))).toEqual([])
 })
 
-test('the index of the manual lists every page, or the folder of the decision records', () => {
+test('the index of the manual lists every page, or the index of its folder', () => {
   const listed = [
     ...relativeLinksOf('docs/README.md'),
     // The HTTP reference has an index of its own.
@@ -73,7 +73,7 @@ test('the index of the manual lists every page, or the folder of the decision re
       ({ target }) => dirname(target) === 'docs/reference/http',
     ),
   ].map(({ target }) => target)
-  const isListed = (page: string): boolean => listed.includes(page) || listed.includes(dirname(page))
+  const isListed = (page: string): boolean => listed.includes(page) || listed.includes(join(dirname(page), 'README.md'))
   expect(pagesIn('docs').filter((page) => page !== 'docs/README.md' && !isListed(page))).toEqual([])
 })
 

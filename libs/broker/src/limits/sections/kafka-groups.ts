@@ -11,7 +11,7 @@ export const KAFKA: readonly Limit[] = [
     max: GROUP_LIMITS.groupsMax,
     removedBy: KAFKA_GROUP_REMOVAL,
     atLimit:
-      'The limit applies to the [share](../guides/kafka.md#groups-and-access-keys) of each key. The longest-idle empty group of that key is evicted, and groups that hold a work queue last. Otherwise, joins fail with `GROUP_MAX_SIZE_REACHED` and commits with `INVALID_COMMIT_OFFSET_SIZE`.',
+      'The limit applies to the [share](../operating/kafka-groups.md#groups-and-access-keys) of each key. The longest-idle empty group of that key is evicted, and groups that hold a work queue last. Otherwise, joins fail with `GROUP_MAX_SIZE_REACHED` and commits with `INVALID_COMMIT_OFFSET_SIZE`.',
     meter: { name: 'kafka_groups_per_coordinator', kind: 'kafka' },
   },
   {

@@ -18,7 +18,7 @@ export const TRANSACTIONS: readonly Limit[] = [
     max: ({ config }) => config.kafka.transactionalIdsMax,
     setting: 'SLUICE_KAFKA_TRANSACTIONAL_IDS_MAX',
     removedBy: ID_REMOVAL,
-    atLimit: `One of the key's ids that has been idle for ${TRANSACTION_LIMITS.evictableMs / 60_000} minutes is [evicted](../operating/transactions.md#transactional-ids). If there is none, a new id fails with \`POLICY_VIOLATION\`.`,
+    atLimit: `One of the key's ids that has been idle for ${TRANSACTION_LIMITS.evictableMs / 60_000} minutes is [evicted](../edge-cases/kafka.md#transactional-ids). If there is none, a new id fails with \`POLICY_VIOLATION\`.`,
     meter: { name: 'transactional_ids_per_coordinator', kind: 'kafka' },
   },
   {
@@ -67,7 +67,7 @@ export const TRANSACTIONS: readonly Limit[] = [
     },
   },
   {
-    what: '[Aborted ranges](../operating/transactions.md#aborted-ranges) per partition',
+    what: '[Aborted ranges](../edge-cases/kafka.md#aborted-ranges) per partition',
     max: ABORTED_RANGES_MAX,
     removedBy: 'The removal of aborted messages, and retention',
     atLimit: `A new transaction fails with \`POLICY_VIOLATION\`. Keys with fewer than ${ABORTED_RANGES_RESERVE.perPrincipal} ranges share ${ABORTED_RANGES_RESERVE.total} more.`,

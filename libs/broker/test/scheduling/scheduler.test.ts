@@ -579,6 +579,8 @@ describe('concurrent requests about delayed jobs', () => {
 
   test('wait for a release that began to wait after them', async () => {
     const jobs = await addJobs(10)
+    // The old scheduler would ignore `wake()` while it is still working, and during the pause between its rounds.
+    await failOver()
     const endTurn = holdTurn()
     const moves = Promise.all(jobs.map((job) => move(job, now + 2 * HOUR_MS)))
     await nextTurn()

@@ -246,7 +246,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'A restarted broker does not load the results and cancellations of jobs.',
     changes: [
       {
-        file: 'libs/partition/dist/consumer/stored-leases.js',
+        file: 'libs/partition/dist/consumer/lease-table.js',
         find: '.load(outcomeLog, outcomes, cursor)',
         replace: '',
       },

@@ -10,6 +10,7 @@ import {
   parseLine,
 } from '../consumer/outcome-line.js'
 import { PairTree } from '../consumer/pair-tree.js'
+import type { TrackedOutcomes } from '../outcomes/tracked-outcomes.js'
 
 /** The memory of a page apart from its text. Like the following constants, it must be the same on every replica. */
 const PAGE_BYTES = 160
@@ -40,11 +41,14 @@ function including(oldestAt: Page['oldestAt'], kind: Kind, at: number): Page['ol
   return at < oldestAt[kind] ? { ...oldestAt, [kind]: at } : oldestAt
 }
 
+/** What a leader reads from the outcomes of feature level 6. Later levels read outcomes from the database. */
+export type ResidentOutcomes = Pick<JobOutcomes, 'get' | 'startingAt' | 'bytes' | 'oldestAt'>
+
 /**
  * The results, failures and cancellations of one consumer in one partition at feature level 6, all in memory. A page is
  * one string, which takes much less memory than an object for each outcome.
  */
-export class JobOutcomes {
+export class JobOutcomes implements TrackedOutcomes {
   readonly #pages: PairTree<Page>
   /** The first offsets of the pages, by `oldestAt`. */
   readonly #ages: Readonly<Record<Kind, PairTree<number>>>
@@ -96,7 +100,6 @@ export class JobOutcomes {
     return this.#aheadCount
   }
 
-  /** Returns the first cancelled offset at or after `offset` that the cursor has not passed, or infinity. */
   nextAhead(offset = 0): number {
     return this.#ahead.isEmpty ? Infinity : (this.#ahead.atOrAfter(offset, 0) ?? Infinity)
   }
@@ -157,7 +160,6 @@ export class JobOutcomes {
     })
   }
 
-  /** Records that the cursor has passed a cancelled offset. */
   pass(offset: number): void {
     const page = this.#pageOf(offset)!
     invariant(this.#ahead.delete(offset, 0), 'the cursor passes a cancelled job only once')
@@ -201,12 +203,15 @@ export class JobOutcomes {
     return this.#pages.collect(0, Infinity).map(({ from, text }) => ({ from, text }))
   }
 
-  /** The first call returns all pages. */
   takeChanges(): readonly OutcomePage[] {
     const changed = this.#changed
     this.#changed = new Map()
     if (changed === undefined) return this.pages()
     return Array.from(changed.keys(), (from) => ({ from, text: this.#pageOf(from)?.text ?? '' }))
+  }
+
+  copy(): JobOutcomes {
+    return new JobOutcomes(this)
   }
 
   checkConsistency(cursor: number): void {

@@ -1,4 +1,4 @@
-import { JobOutcomes } from '../compat/job-outcomes.js'
+import type { ResidentOutcomes } from '../compat/job-outcomes.js'
 import type { OutcomeLog } from '../outcomes/outcome-log.js'
 import { fairKeyOf } from './fair-keys.js'
 import type { KeyedLeases, LeaseIndex } from './lease-index.js'
@@ -79,9 +79,8 @@ export class ConsumerLeases {
   }
 
   /** The outcomes of feature level 6, unless there is an `outcomeLog`. */
-  get residentOutcomes(): Pick<JobOutcomes, 'get' | 'startingAt' | 'bytes' | 'oldestAt'> | undefined {
-    const { outcomes } = this.#table
-    return outcomes instanceof JobOutcomes ? outcomes : undefined
+  get residentOutcomes(): ResidentOutcomes | undefined {
+    return this.#table.residentOutcomes
   }
 
   get outcomeLog(): Pick<OutcomeLog, 'summary' | 'knownFrom' | 'cancelled' | 'mayHave'> | undefined {

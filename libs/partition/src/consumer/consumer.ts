@@ -1,5 +1,4 @@
 import { unreachable } from '@sluice/foundation'
-import { JobOutcomes } from '../compat/job-outcomes.js'
 import type { CursorOperation } from './cursor-operation.js'
 import {
   blankCursor,
@@ -188,7 +187,7 @@ export class Consumer {
         if (operation.ignoresDeadline === true) table.ignoreDeadline(operation.offset)
         return this.#outcome(true)
       case 'evict':
-        if (table.outcomes instanceof JobOutcomes) table.outcomes.evict(operation)
+        table.residentOutcomes?.evict(operation)
         return this.#outcome(true)
       case 'open-outcome-log':
         table.openLog(cursor)

@@ -2,12 +2,14 @@ import { invariant } from '@sluice/foundation'
 import { JobOutcomes } from '../compat/job-outcomes.js'
 import { OutcomeLog } from '../outcomes/outcome-log.js'
 import type { OffsetRange, OutcomeChange } from '../outcomes/outcome-window.js'
+import type { TrackedOutcomes } from '../outcomes/tracked-outcomes.js'
+import type { CursorRow } from '../rows.js'
 import type { SetOperation } from './cursor-operation.js'
 import { acknowledged, cancelled, isFailure } from './job-endings.js'
 import type { LeasedMessages, LeaseOperation, LoggedSettlement } from './lease-operation.js'
 import { LeaseRanges, MULTI_KEYED_MAX } from './lease-ranges.js'
 import { maySettle, ready, settled } from './lease-transitions.js'
-import { countOf, isExpired, type LastAck, type Lease, type LeaseRange } from './lease.js'
+import { countOf, isExpired, type LastAck, type Lease, type LeaseRange, NO_HISTORY } from './lease.js'
 import type { JobOutcome } from './outcome-line.js'
 import { singleOf, withoutMessages, withRevoked } from './revoked-leases.js'
 
@@ -21,7 +23,12 @@ export interface SkipReport {
   readonly count: number
 }
 
-/** Adds job outcomes and skip reports to a consumer's leases, with the deterministic transitions that involve them. */
+export type CancelOperation = Extract<LeaseOperation, { readonly kind: 'cancel' }>
+
+/**
+ * Adds job outcomes and skip reports to a consumer's leases, with the deterministic transitions that involve them. It alone
+ * chooses how the outcomes are kept.
+ */
 export class LeaseTable extends LeaseRanges {
   /** Unfinished messages that retention deleted, and that have not been reported yet. */
   skipped: number
@@ -29,7 +36,7 @@ export class LeaseTable extends LeaseRanges {
   reports: readonly SkipReport[]
   lastAcked: LastAck | undefined
   /** `undefined` until the first lease. At feature level 6, a seek resets it. */
-  outcomes: OutcomeLog | JobOutcomes | undefined
+  outcomes: TrackedOutcomes | undefined
   #outcomeChanges: OutcomeChange[] | undefined
 
   /** Copies `source` in constant time. */
@@ -38,9 +45,12 @@ export class LeaseTable extends LeaseRanges {
     this.skipped = source?.skipped ?? 0
     this.reports = source?.reports ?? []
     this.lastAcked = source?.lastAcked
-    const outcomes = source?.outcomes
-    this.outcomes =
-      outcomes instanceof OutcomeLog ? this.#newLog(outcomes) : outcomes && new JobOutcomes(outcomes)
+    this.outcomes = source?.outcomes?.copy(this.#changeRecorder())
+  }
+
+  /** The outcomes of feature level 6, until `openLog` replaces them. */
+  get residentOutcomes(): JobOutcomes | undefined {
+    return this.outcomes instanceof JobOutcomes ? this.outcomes : undefined
   }
 
   get outcomeLog(): OutcomeLog | undefined {
@@ -110,22 +120,34 @@ export class LeaseTable extends LeaseRanges {
   }
 
   /** Starts to keep outcomes, unless it already does. How the messages before `cursor` have ended is not known. */
-  track(cursor: number): OutcomeLog | JobOutcomes {
-    if (this.outcomes === undefined) (this.outcomes = new JobOutcomes()).raiseKnownFrom(cursor)
-    return this.outcomes
+  track(cursor: number): TrackedOutcomes {
+    return this.outcomes ?? this.#openResident(cursor)
   }
 
   /** Starts the `OutcomeLog`, unless there is one, and moves the outcomes of feature level 6 into it. */
   openLog(cursor: number): OutcomeLog {
-    const earlier = this.outcomes
-    if (earlier instanceof OutcomeLog) return earlier
-    const log = (this.outcomes = this.#newLog())
+    if (this.outcomes instanceof OutcomeLog) return this.outcomes
+    const earlier = this.residentOutcomes
+    const log = (this.outcomes = new OutcomeLog(this.#changeRecorder()))
     log.raiseKnownFrom(earlier?.knownFrom ?? cursor)
     for (const outcome of [...(earlier?.startingAt(0) ?? [])].sort((a, b) => a.at - b.at)) log.add(outcome)
     log.placeCursor(cursor)
     // Only a flush that rewrites all leases deletes the stored pages.
     if (earlier !== undefined) this.markAllChanged()
     return log
+  }
+
+  /** Gives a new table the outcomes of a stored consumer, if it keeps any. */
+  loadOutcomes({ cursor, knownFrom, outcomeLog, outcomes = [] }: CursorRow): void {
+    if (outcomeLog !== undefined) this.openLog(knownFrom!).load(outcomeLog, outcomes, cursor)
+    else if (knownFrom !== undefined) this.#openResident(knownFrom).load(outcomes, cursor)
+  }
+
+  /** Adds a cancellation that the cursor has not reached to a stored consumer. An `OutcomeLog` gets only its offset. */
+  restoreCancellation(job: CancelOperation, cursor: number): void {
+    const resident = this.residentOutcomes
+    if (resident === undefined) this.openLog(cursor).markAhead(job.offset)
+    else resident.add(cancelled(NO_HISTORY, job.offset, job), true)
   }
 
   reportOf(requestId: string): SkipReport | undefined {
@@ -221,7 +243,7 @@ export class LeaseTable extends LeaseRanges {
   }
 
   /** Cancels a message that the cursor has passed, unless it is finished. */
-  cancel({ offset, key, at, timestamp }: Extract<LeaseOperation, { readonly kind: 'cancel' }>): void {
+  cancel({ offset, key, at, timestamp }: CancelOperation): void {
     const lease = this.take(offset, key)
     const cancellation = { at, timestamp }
     if (lease?.state === 'parked') this.add(lease)
@@ -328,7 +350,13 @@ export class LeaseTable extends LeaseRanges {
     else this.add(range)
   }
 
-  #newLog(source?: OutcomeLog): OutcomeLog {
-    return new OutcomeLog((change) => (this.#outcomeChanges ??= []).push(change), source)
+  #openResident(knownFrom: number): JobOutcomes {
+    const resident = (this.outcomes = new JobOutcomes())
+    resident.raiseKnownFrom(knownFrom)
+    return resident
+  }
+
+  #changeRecorder(): (change: OutcomeChange) => void {
+    return (change) => (this.#outcomeChanges ??= []).push(change)
   }
 }

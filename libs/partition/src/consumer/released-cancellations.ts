@@ -1,15 +1,10 @@
 import { cancellationsOf, readBatchHeader, recordPositions } from '@sluice/domain'
-import { JobOutcomes } from '../compat/job-outcomes.js'
 import type { CursorRow } from '../rows.js'
 import { Consumer } from './consumer.js'
 import { blankCursor } from './cursor.js'
-import { cancelled } from './job-endings.js'
 import type { LeaseOperation } from './lease-operation.js'
-import { LeaseTable } from './lease-table.js'
-import { NO_HISTORY } from './lease.js'
+import { type CancelOperation, LeaseTable } from './lease-table.js'
 import { loadRow, wholeRow } from './stored-leases.js'
-
-type Cancellation = Extract<LeaseOperation, { readonly kind: 'cancel' }>
 
 /**
  * Returns the operations that are applied together with a source's batch. They cancel the jobs that groups had cancelled
@@ -24,7 +19,7 @@ export function releaseOperationsOf(batch: Uint8Array): readonly LeaseOperation[
   ]
 }
 
-export function releasedCancellations(batch: Uint8Array): readonly Cancellation[] {
+export function releasedCancellations(batch: Uint8Array): readonly CancelOperation[] {
   const cancellations = cancellationsOf(batch)
   if (cancellations === undefined) return []
   const { baseOffset, baseTimestamp } = readBatchHeader(batch)
@@ -38,19 +33,17 @@ export function releasedCancellations(batch: Uint8Array): readonly Cancellation[
   })
 }
 
-/** Adds cancellations to stored consumers that have not reached those jobs. An `OutcomeLog` gets only their offsets. */
+/** Adds cancellations to stored consumers that have not reached those jobs. */
 export function withCancelledJobs(
   rows: readonly CursorRow[],
-  cancellations: readonly Cancellation[],
+  cancellations: readonly CancelOperation[],
   logStart: number,
 ): readonly CursorRow[] {
   const byId = new Map(rows.map((row) => [row.consumerId, row]))
   for (const id of new Set(cancellations.map(({ consumerId }) => consumerId))) {
     const { row, table = new LeaseTable() } = loadRow(byId.get(id) ?? blankCursor(id))
     for (const job of cancellations.filter(({ consumerId }) => consumerId === id))
-      if (table.outcomes instanceof JobOutcomes)
-        table.outcomes.add(cancelled(NO_HISTORY, job.offset, job), true)
-      else table.openLog(row.cursor).markAhead(job.offset)
+      table.restoreCancellation(job, row.cursor)
     const consumer = new Consumer(row, table)
     consumer.trim(logStart)
     byId.set(id, wholeRow(consumer.row, table, false))

@@ -3,7 +3,6 @@
  * From level 5 on, each lease has its own row, so that a flush writes only the changed ones. The count of skipped messages
  * is stored in `grants` at both levels.
  */
-import { JobOutcomes } from '../compat/job-outcomes.js'
 import type { CursorDelivery, CursorRow } from '../rows.js'
 import { LeaseTable } from './lease-table.js'
 import { type Lease, NO_REQUEST } from './lease.js'
@@ -12,7 +11,7 @@ export function loadRow(stored: CursorRow): {
   readonly row: CursorRow
   readonly table: LeaseTable | undefined
 } {
-  const { consumerId, cursor, leases = [], lastAcked, knownFrom, outcomeLog, outcomes = [] } = stored
+  const { consumerId, cursor, leases = [], lastAcked, knownFrom } = stored
   const deliveries = stored.grants.filter(
     (delivery) => delivery.lease === undefined && !isSkipCount(delivery),
   )
@@ -23,12 +22,7 @@ export function loadRow(stored: CursorRow): {
   const table = new LeaseTable()
   table.lastAcked = lastAcked
   for (const lease of leases) table.add(lease)
-  if (outcomeLog !== undefined) table.openLog(knownFrom!).load(outcomeLog, outcomes, cursor)
-  else if (knownFrom !== undefined) {
-    const resident = (table.outcomes = new JobOutcomes())
-    resident.raiseKnownFrom(knownFrom)
-    resident.load(outcomes, cursor)
-  }
+  table.loadOutcomes(stored)
   if (hasRows) table.takeChanges()
   table.outcomes?.takeChanges()
   for (const delivery of stored.grants) addDelivery(table, delivery)

@@ -14,6 +14,7 @@ import {
   type OutcomeWindow,
   storedSizeOf,
 } from './outcome-window.js'
+import type { TrackedOutcomes } from './tracked-outcomes.js'
 
 /** Beyond this, the lowest ranges are replaced by raising `knownFrom`. It must be the same on every replica. */
 const SKIPPED_RANGES_MAX = 64
@@ -51,7 +52,7 @@ const EMPTY: OutcomeSummary = {
  * it over for storage, and keeps only a summary and the cancelled offsets. Nothing in it depends on flushes.
  * `docs/internals/jobs.md` defines its watermarks.
  */
-export class OutcomeLog {
+export class OutcomeLog implements TrackedOutcomes {
   readonly #record: (change: OutcomeChange) => void
   readonly #cancelled: CancelledOffsets
   #summary: OutcomeSummary
@@ -126,7 +127,6 @@ export class OutcomeLog {
     )
   }
 
-  /** Returns the first cancelled offset at or after `offset` that the cursor has not passed, or infinity. */
   nextAhead(offset = 0): number {
     return this.#aheadCount === 0 ? Infinity : this.#cancelled.next(Math.max(offset, this.#aheadFrom))
   }
@@ -185,7 +185,6 @@ export class OutcomeLog {
     else this.#aheadFrom = Math.max(this.#aheadFrom, offset + 1)
   }
 
-  /** Records that the cursor has passed the next cancelled offset. */
   pass(offset: number): void {
     this.#aheadFrom = offset + 1
     this.#aheadCount--
@@ -212,7 +211,6 @@ export class OutcomeLog {
     return isAhead
   }
 
-  /** Removes the outcome of a job before the cursor that will run again. */
   remove(offset: number): void {
     this.#cancelled.delete(offset, offset + 1)
     if (this.mayHave(offset, offset + 1, FINAL_STATES)) this.#remove(offset, offset + 1, FINAL_STATES)
@@ -302,9 +300,12 @@ export class OutcomeLog {
     return this.#cancelled.pages()
   }
 
-  /** The first call returns all pages. */
   takeChanges(): readonly OutcomePage[] {
     return this.#cancelled.takeChanges()
+  }
+
+  copy(record: (change: OutcomeChange) => void): OutcomeLog {
+    return new OutcomeLog(record, this)
   }
 
   checkConsistency(cursor: number): void {

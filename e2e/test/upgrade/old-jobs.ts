@@ -70,3 +70,44 @@ export async function leaveJobs(cluster: MixedCluster, featureLevel: number): Pr
     },
   }
 }
+
+/** Has version 0.7.0 or later store delayed and outbox jobs. Returns a check of their receipt ids, for level 9 or later. */
+export async function leaveTicketedJobs({ api }: MixedCluster): Promise<() => Promise<void>> {
+  const name = 'reminders'
+  const ticket = '0f8fad5b-d9cb-469f-a165-70867728950e'
+  const delay_ms = 3_600_000
+  const pathOf = (id: string) => `/topics/${name}/jobs/${encodeURIComponent(id)}`
+  await api.must('POST', '/topics', { topic: name, partitions: 1 })
+  const producer_id = await api.registerProducer(name)
+  const produce = (body: object) =>
+    api.must('POST', '/producer/produce', { producer_id, topic: name, ...body })
+  const { job_id } = await produce({ message: 'delayed', delay_ms, schedule_id: 'a' })
+  const messages = [
+    { message: 'outbox', ticket, dedup_key: 'b' },
+    { message: 'delayed outbox', ticket, dedup_key: 'c', delay_ms },
+  ]
+  await produce({ source: { id: 'outbox', position: 1 }, messages })
+  const delayedIds = [job_id as string, `ticket:${ticket}:c`]
+
+  return async () => {
+    const { consumer_id } = await api.must('POST', '/consumer/register', {
+      topic: name,
+      group: 'workers',
+      ack: 'each',
+    })
+    // The first job reached its topic before level 9, so only its position is delivered.
+    for (const [i, message] of ['outbox', 'delayed', 'delayed outbox'].entries()) {
+      const delayedId = delayedIds[i - 1]
+      if (delayedId !== undefined) await api.must('POST', `${pathOf(delayedId)}/promote`)
+      const delivery = await api.must('POST', '/consumer/consume', {
+        consumer_id,
+        topic: name,
+        wait_ms: 20_000,
+      })
+      expect([delivery['message'], delivery['receipt_id']]).toEqual([message, delayedId])
+      const { job } = await api.must('GET', pathOf(delayedId ?? (delivery['job_id'] as string)))
+      expect(job).toMatchObject({ job_id: delivery['job_id'], state: 'active' })
+      await api.must('POST', '/consumer/ack', { consumer_id, topic: name, ack_ids: [delivery['ack_id']] })
+    }
+  }
+}

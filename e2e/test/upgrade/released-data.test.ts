@@ -21,7 +21,7 @@ import {
   POSTGRES_URL,
   TOPIC,
 } from './mixed-checks.js'
-import { leaveJobs } from './old-jobs.js'
+import { leaveJobs, leaveTicketedJobs } from './old-jobs.js'
 
 let cluster: MixedCluster | undefined
 let load: MixedLoad | undefined
@@ -130,6 +130,7 @@ test.each(RELEASES)(
     const deadLetters = version === '0.3.0' ? await leaveDeadLetters(running) : undefined
     const consumeNacked = version === '0.3.0' ? await stallFlushes(running) : undefined
     const jobs = featureLevel >= 6 ? await leaveJobs(running, featureLevel) : undefined
+    const checkReceiptIds = featureLevel >= 8 ? await leaveTicketedJobs(running) : undefined
 
     await running.stop()
     await running.up(later)
@@ -147,6 +148,7 @@ test.each(RELEASES)(
     expect(raised.body).toMatchObject({ status: 'success', feature_level: LATER_LEVEL })
     await deadLetters?.checkAtNewLevel()
     await jobs?.checkAtNewLevel()
+    await checkReceiptIds?.()
     await movesOn(busy, await ledBy(running, busy, later))
     expect(await busy.finish()).toEqual([])
     expect(busy.delivered).toEqual([busy.acknowledged, busy.acknowledged])

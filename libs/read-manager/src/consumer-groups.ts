@@ -234,6 +234,10 @@ export class ConsumerGroups {
     return consumer
   }
 
+  countDeadLetterUsers({ leases }: ConsumerInfo): number {
+    return leases === undefined ? 0 : this.#metadata.state.countDeadLetterUsers(leases.deadLetterTopic)
+  }
+
   /** Returns one consumer for each group and topic. */
   async all(): Promise<readonly ConsumerInfo[]> {
     await this.#metadata.refresh()

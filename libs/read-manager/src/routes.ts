@@ -230,10 +230,14 @@ function addGroupRoutes(app: FastifyInstance, { groups, kafkaGroups }: RoutePart
     return { group, topics, ...kafka, message: `Group ${group} consumes ${names.size} topics` }
   })
 
-  serve(app, API.getTopicGroup, async ({ topic, groupName }) => ({
-    group: groupName,
-    ...consumerView(await groups.inTopic(topic, groupName), groups),
-  }))
+  serve(app, API.getTopicGroup, async ({ topic, groupName }) => {
+    const consumer = await groups.inTopic(topic, groupName)
+    return {
+      group: groupName,
+      ...consumerView(consumer, groups),
+      dead_letter_topic_users: groups.countDeadLetterUsers(consumer),
+    }
+  })
 
   serve(app, API.alterGroup, async (change, http) => {
     const caller = keyHolderOf(http)

@@ -79,6 +79,24 @@ describe('create()', () => {
     expect(await queue.discardJobs({ all: true })).toMatchObject({ discarded: 2 })
   })
 
+  test("does not shorten the retention of another group's failed jobs", async () => {
+    const [billing, mail] = ['billing', 'mail'].map((group) => sluice.queue(high, { group }))
+    await billing!.create({ deadLetterRetentionMs: 2 * HOUR })
+    await expect(mail!.create({ deadLetterRetentionMs: HOUR })).rejects.toThrow('failed jobs of other groups')
+    expect(await sluice.describeTopic(`${high}.dead`)).toMatchObject({ retentionMs: 2 * HOUR })
+    await mail!.create({ deadLetterRetentionMs: 2 * HOUR })
+    await mail!.create({ deadLetterRetentionMs: HOUR, deadLetterTopic: `${high}-mail` })
+    await billing!.create({ deadLetterRetentionMs: HOUR })
+  })
+
+  test('pauses a topic that is added to a paused queue', async () => {
+    await sluice.queue(high).create()
+    await sluice.queue(high).pause()
+    await queue.create()
+    await add('ab')
+    expect([await queue.isPaused(), await run()]).toEqual([true, ''])
+  })
+
   test('succeeds when 1,000 calls race', async () => {
     const options = { order: 'fair', retentionAckedMs: HOUR, deadLetterRetentionMs: HOUR } as const
     await Promise.all(Array.from({ length: 1000 }, () => queue.create(options)))

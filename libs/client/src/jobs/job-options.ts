@@ -60,7 +60,7 @@ export interface CancelJobsOptions extends KeyJobsOptions {
 }
 
 /**
- * The number of jobs in each state. It is `at_least` if there are too many to count, or some are from before a seek or a
+ * The number of jobs in each state. It is `at_least` if there are too many to count, or some are from before a seek, a discard or a
  * group's replacement. It is an `estimate` if offsets may lack a message.
  */
 export type JobCounts = Readonly<

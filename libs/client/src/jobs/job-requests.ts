@@ -26,6 +26,7 @@ export interface TopicGroup {
   readonly paused: boolean
   readonly replaced_by?: readonly string[]
   readonly settings: { readonly dead_letter_topic: string }
+  readonly dead_letter_topic_users: number
 }
 
 /** Sends the requests about the jobs of one consumer group in one topic. */

@@ -16,7 +16,7 @@ import type { JobStatus } from '../jobs/job-status.js'
 export interface QueueOptions extends GroupOptions, Pick<ConsumerOptions, 'from'> {
   /** Deletes a job's message this long after every group has finished it, in milliseconds, but by default no sooner than ten minutes after. */
   readonly retentionAckedMs?: number | undefined
-  /** Deletes a failed job and its dead letter this long after the failure, in milliseconds. It is the `retentionMs` of the dead-letter topic. */
+  /** Deletes a failed job and its dead letter this long after the failure, in milliseconds. It is the `retentionMs` of the dead-letter topic, and cannot be shortened here if another group shares that topic. */
   readonly deadLetterRetentionMs?: number | undefined
 }
 
@@ -33,7 +33,7 @@ export interface Queue {
   readonly group: string
   /**
    * Creates the topics and the group if they do not exist, and applies the given settings. Every instance of a service can
-   * call this at startup. It does not end a pause.
+   * call this at startup. A paused queue stays paused, also in a new topic.
    * @throws SluiceError GROUP_MISMATCH for a setting that an existing group cannot change, such as `order`
    */
   create(options?: QueueOptions): Promise<void>

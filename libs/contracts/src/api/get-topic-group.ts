@@ -1,7 +1,7 @@
 import type { TopicName } from '@sluice/domain'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
-import { BareSuccess } from '../definition/response.js'
+import { BareSuccess, Count } from '../definition/response.js'
 import { groupInTopic, GroupName, groupParams } from './shared/group.js'
 import { topicParams } from './shared/topic.js'
 
@@ -22,7 +22,13 @@ export const getTopicGroup = defineOperation({
       groupName: group,
     }),
   ),
-  response: BareSuccess({ group: GroupName, ...groupInTopic }),
+  response: BareSuccess({
+    group: GroupName,
+    ...groupInTopic,
+    dead_letter_topic_users: Count(
+      "Number of consumers that have this group's dead-letter topic, including the group itself.",
+    ),
+  }),
   example: { params: { topic: 'orders', group: 'billing' } },
   errors: ['TOPIC_NOT_FOUND', 'GROUP_NOT_FOUND'],
 })

@@ -250,6 +250,11 @@ export class MetadataState {
     return this.#tables.consumers.sendDeadLettersTo(name)
   }
 
+  /** Returns the number of consumers that have this dead-letter topic. */
+  countDeadLetterUsers(topic: string): number {
+    return this.#tables.consumers.countDeadLetterUsers(topic)
+  }
+
   consumer(id: number): ConsumerInfo | undefined {
     return this.#tables.consumers.get(id)
   }

@@ -57,6 +57,10 @@ export class TopicActors<T extends TopicActor> {
     return this.#deadLetterUsers.has(topic)
   }
 
+  countDeadLetterUsers(topic: string): number {
+    return this.#deadLetterUsers.get(topic) ?? 0
+  }
+
   snapshot(): Iterable<T> {
     return this.#byId.snapshot()
   }

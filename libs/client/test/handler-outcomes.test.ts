@@ -114,6 +114,13 @@ describe('aroundHandler', () => {
     expect(outcomes).toMatchObject([{ error: { code: 'CLOSED' } }])
   })
 
+  test('sees a success if the handler throws after its own ack', async () => {
+    await start(observe)
+    void sluice.work('t', options, (message) => (message.ack(), boom()))
+    expect(await settled()).toMatchObject([{ action: 'ack' }])
+    expect([outcomes, errors]).toEqual([[undefined], [BOOM]])
+  })
+
   test('sees a schema mismatch', async () => {
     await start(observe)
     const validate = () => ({ issues: [{ message: 'expected string' }] })

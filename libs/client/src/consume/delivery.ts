@@ -155,7 +155,7 @@ export class Delivery implements MessageDelivery {
   }
 
   abort(reason: Error): void {
-    if (reason !== this.cancellation) this.thrown ??= { error: reason }
+    if (reason !== this.cancellation && this.state !== 'acked') this.thrown ??= { error: reason }
     this.#controller ??= new AbortController()
     this.#controller.abort(reason)
   }

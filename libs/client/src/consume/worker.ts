@@ -286,7 +286,7 @@ function failTimedOut(consumer: Consumer, batch: Batch, { handlerTimeoutMs, onEr
 }
 
 function fail(consumer: Consumer, delivery: Delivery, error: unknown, { onError }: WorkOptions): void {
-  delivery.thrown ??= { error }
+  if (delivery.state !== 'acked') delivery.thrown ??= { error }
   consumer.fail(delivery, failureOf(error))
   // Throwing is how a handler stops a cancelled job.
   if (delivery.cancellation !== undefined && delivery.isWatched) return

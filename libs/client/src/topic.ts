@@ -36,6 +36,7 @@ import type {
   WithDelay,
   WithJobIds,
 } from './publish/publish-options.js'
+import type { ScheduleInfo } from './publish/schedule-list.js'
 import type { ScheduleOptions } from './publish/schedule-options.js'
 import type { Schedule } from './publish/schedules.js'
 import { invalidMessage } from './sluice-error.js'
@@ -116,6 +117,8 @@ export interface Topic<Input, Output = Input, Returned = unknown, JobResult = Re
   publish(value: Input, options?: DelayOptions): Promise<PublishResult>
   /** Validates a value, and publishes it at every tick of a cron expression or an interval. */
   schedule(id: string, options: ScheduleOptions, value: Input): Promise<Schedule>
+  /** Sets an entry of `schedules()` again, with the value that it has. */
+  schedule(id: string, listed: ScheduleInfo): Promise<Schedule>
   /** Validates and publishes an iterable of messages, and returns the ids of their jobs. */
   publishAll(messages: Messages<Input>, options: WithJobIds): Promise<string[]>
   /** Validates and publishes an iterable of messages, with backpressure. */
@@ -182,7 +185,11 @@ export function typedTopic<Input, Output>(
     // Nothing is awaited before the publish, so that a later call cannot overtake this one.
     publish: (async (value: Input, options?: DelayOptions) =>
       calls.publish(name, encode(value, options?.key), options)) as Topic<Input>['publish'],
-    schedule: async (id, options, value) => calls.schedule(name, id, options, encode(value, options.key)),
+    schedule: async (id: string, options: ScheduleOptions, value?: Input) => {
+      const isListed = value === undefined && 'listedAs' in options
+      if (isListed) checkListedValue(options, encode)
+      return calls.schedule(name, id, options, isListed ? undefined : encode(value as Input, options.key))
+    },
     publishAll: ((messages: Messages<Input>, options?: InTransaction) =>
       calls.publishAll(name, encodeAll(messages, encode), options)) as Topic<Input>['publishAll'],
     cancel: ((scheduleId: string, options?: InTransaction) =>
@@ -214,6 +221,20 @@ export function typedTopic<Input, Output>(
     work: { pool: 'database', throws: true },
     workBatch: { pool: 'database', throws: true },
   })
+}
+
+/** A listed value is JSON text. It is stored unchanged, so that its numbers keep their digits. @throws SluiceError INVALID_MESSAGE */
+function checkListedValue<Value>(
+  { value, key, tombstone }: ScheduleOptions,
+  encode: TopicCodec<Value, unknown>['encode'],
+): void {
+  let parsed = tombstone === true ? null : value
+  try {
+    if (typeof parsed === 'string') parsed = JSON.parse(parsed)
+  } catch {
+    throw invalidMessage("the listed schedule's value is not JSON; pass a new value as the last argument")
+  }
+  encode(parsed as Value, key)
 }
 
 async function* encodeAll<Value>(

@@ -69,6 +69,27 @@ describe('a listed schedule', () => {
     expect(await read(id)).toEqual(listed)
   })
 
+  test('is not changed by an option that would be ignored', async () => {
+    await set('guarded', { every: HOUR }, 'report')
+    const listed = await read('guarded')
+    await expect(set('guarded', { ...listed, state: 'paused' } as ScheduleInfo)).rejects.toThrow(
+      'pauseSchedule()',
+    )
+    await expect(set('guarded', { every: HOUR, data: 'other' } as ScheduleOptions)).rejects.toThrow('"data"')
+    expect(await read('guarded')).toEqual(listed)
+  })
+
+  test('can be set again through a typed topic, which validates its value', async () => {
+    const validate = (value: unknown) =>
+      Array.isArray(value) ? { value } : { issues: [{ message: 'no list' }] }
+    const lists = sluice.topic('t', { '~standard': { version: 1, vendor: 'test', validate } })
+    await set('typed', { every: HOUR }, '[1.0]')
+    await lists.schedule('typed', { ...(await read('typed')), every: 2 * HOUR })
+    const listed = await read('typed')
+    expect(listed).toMatchObject({ every: 2 * HOUR, value: '[1.0]' })
+    await expect(lists.schedule('typed', { ...listed, value: '1' })).rejects.toThrow('no list')
+  })
+
   test('keeps everything else when its time changes, including its pause and its count', async () => {
     await set('moved', { ...FULL, cron: '* * * * * *', startAt: undefined })
     await delay(2500)
@@ -78,7 +99,7 @@ describe('a listed schedule', () => {
     expect(listed.tickCount).toBeGreaterThan(0)
     const cron = '0 4 * * *'
     expect(await set('moved', { ...viaJson(listed), cron })).toMatchObject({ changed: true, state: 'paused' })
-    expect(await read('moved')).toEqual({ ...listed, cron, listedAs: { cron } })
+    expect(await read('moved')).toEqual({ ...listed, cron, listedAs: { cron, state: 'paused' } })
   })
 
   test('takes whichever of cron and every has changed, and rejects a change of both', async () => {

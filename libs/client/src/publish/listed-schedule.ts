@@ -22,15 +22,17 @@ const REPORT_FIELDS: Readonly<Record<keyof Report, true>> = {
  * Converts an entry of `schedules()` to options. The caller may have changed it, and stored it as JSON.
  * @param hasValue whether the caller has passed a value beside the entry
  * @returns the argument itself if it is not such an entry
- * @throws SluiceError INVALID_MESSAGE if the entry lacks its message, which would be erased
+ * @throws SluiceError INVALID_MESSAGE if the entry lacks its message, which would be erased; TypeError
  */
 export function optionsOfListed(given: ScheduleOptions, hasValue: boolean): ScheduleOptions {
-  const { id, listedAs, messageOmitted } = Object(given) as Partial<Report>
+  const { id, state, listedAs, messageOmitted } = Object(given) as Partial<Report>
   if (listedAs === undefined) return given
   if (messageOmitted === true && !hasValue && given.value === undefined)
     throw invalidMessage(
       `schedule ${JSON.stringify(id)} was listed without its value, key and headers, so setting it would erase them. Read it with schedules(topic, { id }), or pass them again.`,
     )
+  if (state !== undefined && state !== listedAs.state)
+    throw new TypeError('schedule() cannot change "state". Use pauseSchedule() or resumeSchedule().')
   const keepsCron = given.cron === listedAs.cron
   const keepsEvery = given.every === listedAs.every
   return {

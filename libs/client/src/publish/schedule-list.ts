@@ -32,8 +32,8 @@ export interface ScheduleInfo extends ScheduleStatus {
   readonly headers?: Readonly<Record<string, string>>
   /** Set in place of `value`, `key` and `headers` if the list's messages would exceed 64 MiB. List this schedule by its `id`. */
   readonly messageOmitted?: true
-  /** A copy of `cron` and `every`, from which `schedule()` tells which of them you have changed. */
-  readonly listedAs: { readonly cron: string; readonly every?: number }
+  /** A copy of `cron`, `every` and `state`, from which `schedule()` tells which of them you have changed. */
+  readonly listedAs: { readonly cron: string; readonly every?: number; readonly state: string }
   /** The cron expression, or an interval such as `@every 90s`. */
   readonly cron: string
   readonly timeZone: string
@@ -169,12 +169,13 @@ function sizeOf({ value = '', key = '', headers = {} }: ListedMessage): number {
 function infoOf(entry: Entry, message: ListedMessage): ScheduleInfo {
   const { schedule_id, cron, time_zone, missed = 'one', group, awaited_groups, set_by } = entry
   const { every_ms, start_at, end_at, limit, tick_count, last_run } = entry
+  const status = scheduleStatusOf(entry)
   return {
     id: schedule_id,
     cron,
     timeZone: time_zone,
     ...message,
-    ...scheduleStatusOf(entry),
+    ...status,
     ...(every_ms !== undefined && { every: every_ms }),
     ...(start_at !== undefined && { startAt: start_at }),
     ...(end_at !== undefined && { endAt: end_at }),
@@ -186,6 +187,6 @@ function infoOf(entry: Entry, message: ListedMessage): ScheduleInfo {
     ...(awaited_groups && { overlap: 'skip', awaitedGroups: awaited_groups }),
     ...(group !== undefined && { group }),
     ...(set_by && { setBy: { name: set_by.name, keyId: set_by.key_id, status: set_by.status } }),
-    listedAs: { cron, ...(every_ms !== undefined && { every: every_ms }) },
+    listedAs: { cron, state: status.state, ...(every_ms !== undefined && { every: every_ms }) },
   }
 }

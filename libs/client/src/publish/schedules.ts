@@ -71,6 +71,12 @@ export async function setSchedule(
   edits: EditQueue,
 ): Promise<Schedule> {
   const options = optionsOfListed(given.options, given.value !== undefined)
+  // Ignoring BullMQ's name for the value would erase the stored one.
+  if (
+    (Object(options) as { data?: unknown }).data !== undefined &&
+    (given.value ?? options.value) === undefined
+  )
+    throw new TypeError('schedule() has no option "data". Pass the value as the last argument.')
   checkScheduleOptions(options)
   const { value: ownValue = '' } = options
   const { value = ownValue } = given

@@ -73,7 +73,8 @@ test('the index of the manual lists every page, or the index of its folder', () 
       ({ target }) => dirname(target) === 'docs/reference/http',
     ),
   ].map(({ target }) => target)
-  const isListed = (page: string): boolean => listed.includes(page) || listed.includes(join(dirname(page), 'README.md'))
+  const isListed = (page: string): boolean =>
+    listed.includes(page) || listed.includes(join(dirname(page), 'README.md'))
   expect(pagesIn('docs').filter((page) => page !== 'docs/README.md' && !isListed(page))).toEqual([])
 })
 

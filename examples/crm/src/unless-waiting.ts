@@ -1,7 +1,7 @@
 // Workaround: a unique job keeps its dedup key while it runs, so its successor gets a key that is derived from it.
 import type { DelayOptions, Job, Sluice } from '@sluice/client'
 
-/** Returns a job with this name that starts after the call began. It publishes one unless such a job is already queued. */
+/** Returns a job with this name that starts after the call began. It publishes one unless such a job is already queued, which can then run beside its predecessor. */
 export async function publishUnlessWaiting(
   sluice: Sluice,
   topic: string,

@@ -98,9 +98,9 @@ export class OutcomeRetention {
     const resident: number[] = []
     for (const { committed } of this.#holders)
       for (const { table } of committed.jobConsumers.values()) {
-        const outcomes = table!.outcomes!
-        if ('summary' in outcomes) stored.push(bytesOf(outcomes.summary.segments.completed))
-        else resident.push(outcomes.bytes)
+        const { outcomeLog, residentOutcomes } = table!
+        if (outcomeLog !== undefined) stored.push(bytesOf(outcomeLog.summary.segments.completed))
+        else resident.push(residentOutcomes!.bytes)
       }
     const storedBytes = stored.reduce((sum, bytes) => sum + bytes, 0)
     this.#frozenBytes = isDiskFull()

@@ -80,7 +80,7 @@ export class QueueGroup {
   async #retainDeadLetters(retentionMs: number): Promise<void> {
     const { requests, topics } = this.#parts
     const groups = await allEnded(topics.map((topic) => this.#describeIn(topic)))
-    const byName = new Map(groups.map((group) => [group.settings.dead_letter_topic, group]))
+    const byName = new Map(groups.toReversed().map((group) => [group.settings.dead_letter_topic, group]))
     for (const [name, { dead_letter_topic_users: userCount }] of byName)
       if (userCount > groups.filter(({ settings }) => settings.dead_letter_topic === name).length)
         await this.#checkNotShortened(name, retentionMs)

@@ -70,10 +70,10 @@ function link(command) {
   return `[${code(fullName(command))}](#${fullName(command).replaceAll(' ', '-')})`
 }
 
-/** Turns help text into a Markdown sentence, with flags, settings and placeholders as code. */
+/** Turns help text into a Markdown sentence, with flags, settings, placeholders and wildcards as code. */
 function sentence(text) {
   const marked = text.replace(
-    /`[^`]*`|(?<![\w-])--[a-z][a-z-]*|\b[A-Z]+(?:_[A-Z]+)+\b|[^\s(]*<[\w-]+>[^\s,;)]*/g,
+    /`[^`]*`|(?<![\w-])--[a-z][a-z-]*|\b[A-Z]+(?:_[A-Z]+)+\b|[^\s(]*<[\w-]+>[^\s,;)]*|'[^'\s]*\*'/g,
     (word) => (word.startsWith('`') ? word : code(word)),
   )
   return marked.replace(/^[a-z]+/, (word) => word[0].toUpperCase() + word.slice(1)).replace(/\.?$/, '.')

@@ -115,6 +115,7 @@ test.each([
   ['clear failed jobs', 'guides/queues.md'],
   ['Django worker', 'guides/django.md'],
   ['add a broker', 'guides/rebalancing.md'],
+  ['enqueue job after transaction commit', 'guides/outbox.md'],
   ['delay a message', 'guides/delays.md'],
   ['cancel a job', 'guides/cancelling.md'],
   ['rate limit', 'guides/priorities.md'],

@@ -32,6 +32,7 @@ export const RELEASES = [
   { version: '0.5.0', featureLevel: 6 },
   { version: '0.6.0', featureLevel: 7 },
   { version: '0.7.0', featureLevel: 8 },
+  { version: '0.8.0', featureLevel: 9 },
 ] as const
 
 export type Release = (typeof RELEASES)[number]

@@ -1,5 +1,16 @@
 /** The release that introduced each feature level, from level 1 on. */
-const FIRST_VERSIONS = ['0.1.0', '0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0']
+const FIRST_VERSIONS = [
+  '0.1.0',
+  '0.1.0',
+  '0.2.0',
+  '0.3.0',
+  '0.4.0',
+  '0.5.0',
+  '0.6.0',
+  '0.7.0',
+  '0.8.0',
+  '0.9.0',
+]
 
 /** Returns the oldest release that supports a feature level. */
 export function firstVersionOf(level: number): string {

@@ -16,6 +16,7 @@ import { retryDelayMs } from './retry-delay.js'
 import { addressIn, addressText, type BrokerAddress } from './broker-address.js'
 import type { BrokerLinks } from './broker-links.js'
 import { GroupLeader, type LeaderOptions } from './group-leader.js'
+import { checkLevel } from './level-check.js'
 import { SharedRun } from './shared-run.js'
 import { VersionWaiters } from './version-waiters.js'
 
@@ -163,6 +164,10 @@ export class MetadataFollower {
     options: { readonly timeoutMs: number; readonly retriable?: boolean },
   ): Promise<Record<string, unknown>> {
     const deadline = this.#clock.monotonic() + options.timeoutMs
+    // The placeholder has the highest level.
+    if (this.#placeholder !== undefined) await this.refresh()
+    const rejection = await checkLevel(this, command)
+    if (rejection !== undefined) throw toBrokerError(rejection['error'])
     const { version, result } = await this.callLeader(RPC.META_PROPOSE, command, options)
     if (result['error'] !== undefined) throw toBrokerError(result['error'])
     await this.awaitVersion(version, Math.max(deadline - this.#clock.monotonic(), 1000))

@@ -1,7 +1,7 @@
 import { type ActivityReport, callRpc, RPC, type Rpc } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { type Clock, endedWithin } from '@sluice/foundation'
-import type { MetadataFollower, MetadataListener } from '@sluice/broker-client'
+import { checkLevel, type MetadataFollower, type MetadataListener } from '@sluice/broker-client'
 import type { MetadataCommand, MetadataResult, MetadataState } from '@sluice/metadata'
 import type { BrokerPeers } from '../broker-peers.js'
 import type { Decision } from './metadata-admission.js'
@@ -90,7 +90,8 @@ export class VotingSource implements MetadataSource {
 
   async propose(command: MetadataCommand): Promise<MetadataResult> {
     if (this.#replica.serving) return (await this.#replica.propose(command)).result
-    return ((await this.#callLeader(RPC.META_PROPOSE, command)) as Decision).result
+    const rejection = await checkLevel(this, command)
+    return rejection ?? ((await this.#callLeader(RPC.META_PROPOSE, command)) as Decision).result
   }
 
   async reportAlive(): Promise<void> {
@@ -173,6 +174,8 @@ export class FollowingSource implements MetadataSource {
       const result = await this.#direct.propose(command).catch(() => undefined)
       if (result !== undefined) return result
     }
+    const rejection = await checkLevel(this, command)
+    if (rejection !== undefined) return rejection
     const { version, result } = (await this.#callLeader(RPC.META_PROPOSE, command)) as Decision
     // Waits so that the next read of `state` includes this command.
     await this.#follower.awaitVersion(version, CALL_TIMEOUT_MS)

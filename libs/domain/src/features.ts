@@ -174,6 +174,9 @@ export const FEATURE_LEVELS = {
   receiptIds: 9,
   /** A bulk cancellation can search dedup keys and values, and have a limit. */
   cancelSearch: 9,
+
+  /** The dead letter of an expired job keeps its original, as it does below level 9, so that the job can be retried. */
+  retriableExpiry: 10,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

@@ -69,6 +69,7 @@ async function storedCounts(): Promise<readonly number[]> {
 test.each([
   { featureLevel: 8, kept: ['late', 'failed', 'late', 'tried'] },
   { featureLevel: 9, kept: ['failed'] },
+  { featureLevel: 10, kept: ['late', 'failed', 'late', 'tried'] },
 ])('at level $featureLevel, a work queue keeps the messages $kept', async ({ featureLevel, kept }) => {
   await start({ featureLevel, topic: { retentionAckedMs: 1 } })
   const member = await join({ max_deliveries: 2 })
@@ -93,6 +94,22 @@ test.each([
   expect(await member.drain()).toEqual([['failed']])
   await sluice.request('POST', '/topics/codes.dead/redrive', {})
   expect((await member.drain()).flat()).toEqual(['late', 'late', 'tried'])
+})
+
+test('in a work queue, each group can retry an expired job until its own dead letter is deleted', async () => {
+  await start({ topic: { retentionAckedMs: 1 } })
+  const brief = await join({ group: 'brief', expired_retention_ms: 1000 })
+  const long = await join({ group: 'long', expired_retention_ms: 5 * PERIOD_MS })
+  const retried = await sluice.publish('codes', 'retried', OVERDUE)
+  await expire([brief, long], 1)
+  await delay(2 * PERIOD_MS)
+  expect(await valuesOf('codes')).toEqual(['retried', 'late'])
+  const job = sluice.job(retried, { group: 'long' })
+  expect(await job.retry()).toMatchObject({ retried: true })
+  expect([await long.drain(), await brief.take()]).toEqual([[['retried']], []])
+  expect(await job.status()).toMatchObject({ state: 'completed' })
+  await delay(5 * PERIOD_MS)
+  expect(await valuesOf('codes')).toEqual([])
 })
 
 test('the retention deletes expired jobs from every database, around a failure and across crashes', async () => {

@@ -177,11 +177,11 @@ export class AckedRetention {
 
   async #indexDeadLetters(queues: readonly Queue[], signal: AbortSignal): Promise<Indexed> {
     const indexed = new Map<number, LetterView | BrokerError>()
-    // A level never falls, so `#trim` then ignores expired jobs too.
-    const ignoresExpired = queues.every(({ replica }) => hasFeature(replica.featureLevel, 'expiredRetention'))
+    // Otherwise a backlog of expired jobs that exceeds the index would stop all deletion, and fill the disk.
+    const mayOmitExpired = queues.every(({ replica }) => hasFeature(replica.featureLevel, 'expiredRetention'))
     for (const topic of new Set(queues.flatMap(({ replica }) => this.#letters.topicsOf(replica.info)))) {
       signal.throwIfAborted()
-      const views = await this.#letters.update(topic, signal, ignoresExpired).catch(asBrokerError)
+      const views = await this.#letters.update(topic, signal, mayOmitExpired).catch(asBrokerError)
       for (const [i, { groupId }] of topic.partitions.entries())
         indexed.set(groupId, views instanceof BrokerError ? views : views[i]!)
     }
@@ -212,7 +212,9 @@ export class AckedRetention {
     queue.checked = { views, rules: this.#rulesOf(replica) }
     const before = Math.min(checkedBefore, replica.stableOffset, progress.dueBefore)
     const isSparse = hasFeature(replica.featureLevel, 'sparseDeletion')
-    const ignoresExpired = hasFeature(replica.featureLevel, 'expiredRetention')
+    const ignoresExpired =
+      hasFeature(replica.featureLevel, 'expiredRetention') &&
+      !hasFeature(replica.featureLevel, 'retriableExpiry')
     const offsets = new Set(progress.stalled)
     let oldest: IndexedLetter | undefined
     for (const letter of this.#letters.lettersOf(views, info)) {

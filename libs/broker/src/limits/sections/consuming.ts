@@ -139,7 +139,7 @@ export const CONSUMING: readonly Limit[] = [
     max: INDEXED_LETTERS_MAX,
     removedBy: 'A redrive, a discard, retention or `expired_retention_ms`',
     atLimit:
-      "A retry by job id can fail, and the source topic's results do not expire by age. If that many jobs failed without expiring, `retention_acked_ms` deletes nothing, and the problem `deletion_held` is reported.",
+      "A retry by job id can fail, and the source topic's results do not expire by age. `retention_acked_ms` no longer keeps the messages of expired jobs. If that many jobs failed without expiring, it deletes nothing, and the problem `deletion_held` is reported.",
     metric: 'sluice_problems',
   },
 ]

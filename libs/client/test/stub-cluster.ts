@@ -67,8 +67,12 @@ export class StubCluster {
     return this.requests.filter((request) => request.path === path)
   }
 
-  async stop(): Promise<void> {
+  dropConnections(): void {
     this.#server.closeAllConnections()
+  }
+
+  async stop(): Promise<void> {
+    this.dropConnections()
     await new Promise((resolve) => this.#server.close(resolve))
   }
 }

@@ -6,6 +6,7 @@ import { readCaFile } from './ca-file.js'
 import { parseProxy } from './connector.js'
 import { Endpoint } from './endpoint.js'
 import { findReady } from './find-ready.js'
+import { intendedWaitOf } from './intended-wait.js'
 import { KeyCache, type KeyFunction } from './key-cache.js'
 import { SilentConnectionError } from './probe.js'
 import { type Attempt, jsonBody, type Reply, type RequestBody } from './request.js'
@@ -20,7 +21,10 @@ export interface RequestOptions {
   /** How long the cluster may wait for messages before it responds (long polling), in milliseconds. */
   readonly waitMs?: number
   readonly signal?: AbortSignal | undefined
-  /** Lets the request wait while many others of its kind are in flight. Publishing and consuming never do. */
+  /**
+   * Lets the request wait while many others of its kind are in flight. Publishing and consuming never do. A request that
+   * waits on purpose, such as a long poll, must not be paced, because it would hold up the others.
+   */
   readonly isPaced?: boolean
   /** Pass one to be able to retry a POST request later. Default: a new key. */
   readonly idempotencyKey?: string
@@ -126,7 +130,8 @@ export class ClusterRequests {
   }
 
   /**
-   * Sends any API request. Except for GET, a request that may have taken effect is not retried.
+   * Sends any API request. Except for GET, a request that may have taken effect is not retried. One that asks the
+   * cluster to wait is never paced.
    * @throws SluiceError
    */
   request(
@@ -141,7 +146,8 @@ export class ClusterRequests {
       body: body && jsonBody(body),
       idempotencyKey: undefined,
     }
-    return this.#send(request, options, method === 'GET')
+    const { waitMs, waits } = intendedWaitOf(path, body)
+    return this.#send(request, waits ? { ...options, waitMs, isPaced: false } : options, method === 'GET')
   }
 
   /** Returns whether any address passes its readiness check. Later requests go to that address. */
@@ -163,10 +169,21 @@ export class ClusterRequests {
   #send(request: Request, options: RequestOptions, mayRepeat = true): Promise<Reply> {
     const startedAt = performance.now()
     if (options.isPaced !== true) return this.#repeat(request, options, mayRepeat, startedAt)
-    return this.#pacer.run(
-      { lane: laneOf(request), startedAt, deadline: options.deadline, signal: options.signal },
-      (deadline) => this.#repeat(request, { ...options, deadline }, mayRepeat, startedAt),
-    )
+    const paced = { lane: laneOf(request), startedAt, deadline: options.deadline, signal: options.signal }
+    return new Promise((resolve, reject) => {
+      const takeTurn = (deadline: number): Promise<unknown> =>
+        new Promise((endTurn, fail) => {
+          const onFailure = (error: SluiceError): void => {
+            options.onFailure?.(error)
+            // The request now waits for brokers to join, which the others may not need.
+            if (error.code === 'NOT_ENOUGH_BROKERS') endTurn(undefined)
+          }
+          const sent = this.#repeat(request, { ...options, deadline, onFailure }, mayRepeat, startedAt)
+          sent.then(endTurn, fail)
+          resolve(sent)
+        })
+      this.#pacer.run(paced, takeTurn).catch(reject)
+    })
   }
 
   async #repeat(

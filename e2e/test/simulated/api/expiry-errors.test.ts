@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { type Message, Sluice, type WorkOptions } from '@sluice/client'
 import { delay } from '@sluice/foundation'
@@ -212,4 +213,29 @@ test('a late nack does not expire a job that was retried manually after its leas
   await job.retry()
   expect(await group.settle('nack', leased, { delay_ms: 0 })).not.toHaveProperty('final')
   expect(await group.drain()).toEqual([['code']])
+})
+
+test('a nacked job is retried before its deadline, although the rest of its batch outlasts that', async () => {
+  await sluice.createTopic('codes', { partitions: 1 })
+  await sluice.queue('codes').create()
+  const [code] = await Promise.all([
+    sluice.publish('codes', 'login code', { expiresInMs: 4000 }),
+    sluice.publish('codes', 'newsletter'),
+  ])
+  const stop = new AbortController()
+  const options = { batchSize: 2, concurrency: 2, retryDelayMs: 0, signal: stop.signal }
+  const sizes: number[] = []
+  const worker = sluice.workBatch('codes', options, async (messages) => {
+    sizes.push(messages.length)
+    if (messages[0]!.deliveryCount > 1) return
+    messages[0]!.nack()
+    await once(stop.signal, 'abort')
+  })
+  try {
+    await sluice.job(code).result()
+  } finally {
+    stop.abort()
+    await worker
+  }
+  expect(sizes).toEqual([2, 1])
 })

@@ -99,10 +99,13 @@ export class Delivery implements MessageDelivery {
   isLastWith(delayMs: number | undefined): boolean {
     if (this.ackId === undefined || this.cancellation !== undefined) return true
     if (this.message.deliveryCount >= this.#owner.deliveriesMax) return true
-    return (
-      this.#expiry !== undefined &&
-      performance.now() + (delayMs ?? this.#expiry.retryDelayMs) >= this.#expiry.deadline
-    )
+    return this.slackMsWith(delayMs) <= 0
+  }
+
+  /** Returns the time between the retry of a nack that is sent now and the job's deadline, or `Infinity` without one. */
+  slackMsWith(delayMs: number | undefined): number {
+    if (this.#expiry === undefined) return Infinity
+    return this.#expiry.deadline - performance.now() - (delayMs ?? this.#expiry.retryDelayMs)
   }
 
   get canExpire(): boolean {

@@ -3,16 +3,29 @@ import type { Failure } from './failure.js'
 
 /** The longest wait for the handler's end. A handler may continue for a long time, or wait for the redelivery itself. */
 const WAIT_MS_MAX = 5000
+/** The most that the wait may add to the time until a retry. */
+const LATENESS_MS_MAX = 500
+/** The same limit, as a fraction of the time between the retry and the job's deadline. */
+const LATENESS_SHARE_MAX = 0.1
 
 type Send = (delivery: Delivery, failure: Failure | undefined, delayMs: number | undefined) => void
 
-/** Holds the nacks without an error until their handlers end, because the cluster cannot add a thrown error later. */
+interface PendingNack {
+  readonly delayMs: number | undefined
+  /** The monotonic time of the nack. */
+  readonly nackedAt: number
+  readonly waitMs: number
+  readonly latenessMs: number
+  readonly timer: NodeJS.Timeout
+}
+
+/**
+ * Holds the nacks without an error until their handlers end, because the cluster cannot add a thrown error later. A nack
+ * waits for longer than a moment only if no retry follows, or if the wait can be deducted from its own delay.
+ */
 export class PendingNacks {
   readonly #send: Send
-  readonly #pending = new Map<
-    Delivery,
-    { readonly delayMs: number | undefined; readonly timer: NodeJS.Timeout }
-  >()
+  readonly #pending = new Map<Delivery, PendingNack>()
 
   constructor(send: Send) {
     this.#send = send
@@ -23,7 +36,13 @@ export class PendingNacks {
   }
 
   add(delivery: Delivery, delayMs: number | undefined): void {
-    this.#pending.set(delivery, { delayMs, timer: setTimeout(() => this.send(delivery), WAIT_MS_MAX) })
+    // Below feature level 9, a delivery reports its deadline, but not the group's retry delay.
+    const untilDeadlineMs = (delivery.startBy ?? Infinity) - performance.now() - (delayMs ?? 0)
+    const shareMs = Math.ceil(Math.min(delivery.slackMsWith(delayMs), untilDeadlineMs) * LATENESS_SHARE_MAX)
+    const latenessMs = delivery.isLastAttempt ? WAIT_MS_MAX : Math.max(Math.min(shareMs, LATENESS_MS_MAX), 1)
+    const waitMs = Math.min(Math.max(latenessMs, delayMs ?? 0), WAIT_MS_MAX)
+    const timer = setTimeout(() => this.send(delivery), waitMs)
+    this.#pending.set(delivery, { delayMs, nackedAt: performance.now(), waitMs, latenessMs, timer })
   }
 
   /** Sends a delivery's nack, if it is pending. The nack has decided about the retry, so `failure` only describes it. */
@@ -32,6 +51,13 @@ export class PendingNacks {
     if (pending === undefined) return
     this.#pending.delete(delivery)
     clearTimeout(pending.timer)
-    this.#send(delivery, failure && { error: failure.error, stack: failure.stack }, pending.delayMs)
+    this.#send(delivery, failure && { error: failure.error, stack: failure.stack }, remainingDelayOf(pending))
   }
+}
+
+/** Deducts the wait in whole steps of `latenessMs`, because only nacks with the same delay share a request. */
+function remainingDelayOf({ delayMs, nackedAt, waitMs, latenessMs }: PendingNack): number | undefined {
+  if (delayMs === undefined) return undefined
+  const waitedMs = Math.min(performance.now() - nackedAt, waitMs)
+  return delayMs - Math.max(Math.ceil(waitedMs / latenessMs) - 1, 0) * latenessMs
 }

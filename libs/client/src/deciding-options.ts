@@ -27,10 +27,9 @@ export const SHARED_OPTIONS =
 
 /** In a table row, these usually describe the data, not its delivery. */
 const COLUMNS =
-  setOf(`at when after until deadline pattern schedule interval keys groups jobId job_id groupId group_id
+  setOf(`at when after until deadline pattern schedule interval unique keys groups jobId job_id groupId group_id
   start_at startsAt starts_at startDate start_date startTime start_time endAt end_at endsAt ends_at endDate end_date endTime
-  end_time dueAt due_at deliveryTime delivery_time validUntil valid_until queueName queue_name children attempt
-  retryCount retry_count`)
+  end_time dueAt due_at deliveryTime delivery_time validUntil valid_until queueName queue_name children`)
 
 /** The values with which other libraries' options ask for what happens anyway. */
 const DEFAULTS: Readonly<Record<string, unknown>> = {
@@ -74,15 +73,17 @@ const EXPIRY = `expiresInMs expiresAt expires expiresIn expiresAfter expiresAfte
 const RUN_TIME = 'expireInSeconds expireInMinutes expireInHours'
 const INTERVAL = 'every everyMs interval intervalMs repeatEvery repeatInterval runEvery'
 const CRON = 'cron crontab cronTime cronExpression pattern repeat repeatAt schedule'
-const DEDUP = `dedupKey dedupUntil dedupGroup dedupId deduplication deduplicationId deduplicationKey MessageDeduplicationId
-  idempotencyKey jobId singletonKey singletonSeconds singletonMinutes singletonHours singletonNextSlot unique uniqueKey
-  uniqueOpts uniqueOptions uniqueFor uniqueUntil`
+const DEDUP_KEYS = `dedupKey dedupUntil dedupGroup dedupId deduplication deduplicationId deduplicationKey MessageDeduplicationId
+  idempotencyKey jobId singletonKey singletonSeconds singletonMinutes singletonHours singletonNextSlot unique uniqueKey`
+const UNIQUENESS = 'uniqueOpts uniqueOptions uniqueFor uniqueUntil'
+const DEDUP = `${DEDUP_KEYS} ${UNIQUENESS}`
 const REPLACE = 'scheduleId jobKey jobKeyMode debounce'
 const KEY = 'key keys partitionKey orderingKey routingKey MessageGroupId'
 const GROUP = 'group groupId groupName consumerGroup'
 const TOPIC = 'topics topicName queue queueName'
 const ALL_GROUPS = 'forAllGroups allGroups'
-const NESTED = 'opts options jobOptions defaultJobOptions'
+const NESTED_IN_ROW = 'opts options jobOptions'
+const NESTED = `${NESTED_IN_ROW} defaultJobOptions`
 const BACKOFF = `backoffMs backoff backoffStrategy backoffType backoffDelay retryDelayMs retryDelay retryBackoff retryDelayMaxMs
   retryDelayMax retryBackoffMax retryJitter retryInterval retryIntervals`
 /** Unlike `maxDeliveries`, these do not count the first attempt. */
@@ -100,6 +101,7 @@ const USE_MAX_DELIVERIES =
   'Attempts are a setting of the consumer group. Set "maxDeliveries" in the options of work().'
 const USE_BACKOFF =
   'Retry delays are a setting of the consumer group. Set "backoffMs" or "retryDelayMs" in the options of work().'
+const USE_DEDUP_KEY = 'Use "dedupKey", and "dedupUntil" for how long it applies.'
 const REQUEST_RETRIES = 'The client retries its own requests until its timeoutMs has passed.'
 export const CANCEL_FOR_ONE_GROUP =
   'To cancel a job for one group, use job(receipt, { group }).cancel({ forAllGroups: false }).'
@@ -108,12 +110,13 @@ const GROUP_RETRIES: readonly Rule[] = [
   [USE_BACKOFF, BACKOFF, 'anyValue'],
 ]
 
-const MESSAGE: readonly Rule[] = [
+/** Released programs spread table rows into the messages of `publishAll()`, so these rules must not gain a name. */
+const ROW: readonly Rule[] = [
   ['Use "delayMs" or "deliverAt".', `${DELAY} ${START}`],
   ['Use "expiresInMs" or "expiresAt".', `${EXPIRY} ${END}`],
   ['Use "expiresInMs" to limit the wait, or "handlerTimeoutMs" in work() to limit the run.', RUN_TIME],
   ['Use schedule().', `${INTERVAL} ${CRON}`],
-  ['Use "dedupKey", and "dedupUntil" for how long it applies.', DEDUP],
+  [USE_DEDUP_KEY, DEDUP_KEYS],
   ['Use "scheduleId" to replace a delayed message.', REPLACE],
   ['Use "key" to keep related messages in order.', `${KEY} group groupId queueName partition`],
   [
@@ -122,6 +125,16 @@ const MESSAGE: readonly Rule[] = [
   ],
 ]
 
+const MESSAGE: readonly Rule[] = [...ROW, [USE_DEDUP_KEY, UNIQUENESS]]
+
+/** The advice in the warning about a column that `publish()` would reject as an option. */
+export const COLUMN_HINTS: Readonly<Record<string, string>> = Object.fromEntries(
+  [...GROUP_RETRIES, [USE_DEDUP_KEY, `unique ${UNIQUENESS}`] as const].flatMap(([advice, names]) =>
+    Array.from(setOf(names), (name) => [name, advice]),
+  ),
+)
+
+const ROW_NAMES = setOf(ROW.map(([, names]) => names).join(' '))
 const MESSAGE_NAMES = setOf(MESSAGE.map(([, names]) => names).join(' '))
 const NESTED_NAMES = new Set([...MESSAGE_NAMES, ...setOf(`${ATTEMPTS} ${BACKOFF}`)])
 const RETRY_NAMES = setOf(RETRIES)
@@ -221,10 +234,9 @@ export const DECIDING_OPTIONS: Readonly<Record<string, DecidingOptions | undefin
     isHarmless: isHarmlessInPublish,
   },
   'A message of publishAll()': {
-    rules: [...MESSAGE, ...GROUP_RETRIES, ['Put the options next to "value".', NESTED]],
+    rules: [...ROW, ['Put the options next to "value".', NESTED_IN_ROW]],
     ignoresFalsy: true,
-    isHarmless: (name, value, options) =>
-      COLUMNS.has(name) || (name !== 'opts' && isHarmlessInPublish(name, value, options)),
+    isHarmless: isHarmlessInRow,
   },
   'publishAll()': {
     rules: [['Set it in each message.', [...MESSAGE_NAMES, NESTED].join(' ')], ...GROUP_RETRIES],
@@ -318,12 +330,17 @@ function isHarmlessInPublish(name: string, value: unknown, options: object): boo
   return isHarmlessNesting(name, value)
 }
 
+function isHarmlessInRow(name: string, value: unknown, options: object): boolean {
+  if (name === 'options' || name === 'jobOptions') return !hasDecidingOption(value, ROW_NAMES)
+  return COLUMNS.has(name) || (name !== 'opts' && isHarmlessInPublish(name, value, options))
+}
+
 function isHarmlessNesting(name: string, value: unknown): boolean {
   return NESTED.split(' ').includes(name) && !hasDecidingOption(value)
 }
 
-function hasDecidingOption(options: unknown): boolean {
-  return Object.keys(Object(options) as object).some((name) => NESTED_NAMES.has(name))
+function hasDecidingOption(options: unknown, names: ReadonlySet<string> = NESTED_NAMES): boolean {
+  return Object.keys(Object(options) as object).some((name) => names.has(name))
 }
 
 function setOf(names: string): ReadonlySet<string> {

@@ -51,7 +51,7 @@ test.each([
   ],
   ['publish', 'ttl TTL expiration expires expireInSeconds expires_in_ms', 'expiresInMs'],
   ['publish', 'dedup_key dedupeKey jobId singletonKey unique uniqueOpts unique_for', 'dedupKey'],
-  ['message', 'unique uniqueOpts unique_for', 'dedupKey'],
+  ['message', 'uniqueKey singletonKey', 'dedupKey'],
   ['publish', 'repeat every cron', 'schedule'],
   ['outbox', 'runAt', 'deliverAt'],
   ['message', 'run_at deliver_at startAt', 'deliverAt'],
@@ -84,7 +84,6 @@ const SETTINGS = `${ATTEMPTS} maxDeliveries max_deliveries deliveriesMax backoff
 test.each<[keyof typeof CALLS, string]>([
   ['publish', SETTINGS],
   ['outbox', SETTINGS],
-  ['message', SETTINGS],
   ['publishAll', SETTINGS],
   ['typed', SETTINGS],
   ['schedule', SETTINGS],
@@ -131,6 +130,24 @@ test('a harmless or empty option only causes a warning, which does not excuse a 
   await CALLS.publish(options)
   expect(warn).toHaveBeenCalledTimes(Object.keys(options).length)
   await expect(CALLS.publish({ delay: 1 })).rejects.toMatchObject({ code: 'INVALID_MESSAGE' })
+})
+
+test('publishAll() publishes rows whose columns resemble options for retries or uniqueness, with a warning', async () => {
+  const warn = jest.spyOn(process, 'emitWarning').mockReturnValue()
+  const rows = [
+    ...`${SETTINGS} unique uniqueOpts unique_for`
+      .split(' ')
+      .flatMap((name) => [3, 0, true].map((value) => ({ [name]: value }))),
+    { options: { attempts: 1, uniqueFor: 5 } },
+    { defaultJobOptions: { delay: 5 } },
+  ].map((columns) => ({ value: 'quiz', ...columns }))
+  expect(await sluice.publishAll('t', rows)).toBe(rows.length)
+  expect(warn.mock.calls.map(([text]) => text)).toEqual(
+    expect.arrayContaining([
+      expect.stringMatching(/publishAll.*"tries".*"maxDeliveries"/),
+      expect.stringMatching(/publishAll.*"unique".*"dedupKey"/),
+    ]),
+  )
 })
 
 const NOON = new Date('2030-01-01T12:00:00Z')
@@ -183,7 +200,7 @@ test.each<[keyof typeof CALLS, object]>([
   ['client', { defaultJobOptions: { attempts: 1 } }],
   ['client', { backoff: 5000, timeoutMs: 5000 }],
   ['publish', { defaultJobOptions: { attempts: 1 } }],
-  ['message', { defaultJobOptions: { attempts: 1 } }],
+  ['message', { opts: { attempts: 1 } }],
   ['publishAll', { defaultJobOptions: { attempts: 1 } }],
   ['schedule', { defaultJobOptions: { attempts: 1 } }],
   ['work', { attempts: 1, maxDeliveries: 3 }],

@@ -1,4 +1,5 @@
 import { types } from 'node:util'
+import { COLUMN_HINTS } from '../deciding-options.js'
 import { shown } from '../shown.js'
 import { invalidMessage } from '../sluice-error.js'
 import { checkUnknownOptions, type OptionNames } from '../unknown-options.js'
@@ -159,7 +160,7 @@ export const PUBLISH_ALL_OPTIONS: OptionNames = {
   method: 'A message of publishAll()',
   toError: invalidMessage,
   known: new Set(['value', ...PUBLISH_OPTIONS.known]),
-  hints: PUBLISH_OPTIONS.hints,
+  hints: { ...PUBLISH_OPTIONS.hints, ...COLUMN_HINTS },
 }
 
 /**

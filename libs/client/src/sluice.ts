@@ -266,7 +266,11 @@ export class Sluice {
     return switchSchedule(this.#requests, 'resume', { topic, id }, this.#edits)
   }
 
+  /** This form can be passed as a callback, such as that of `map`. */
+  schedules(topic: string): Promise<ScheduleInfo[]>
   /** Lists a topic's schedules with their values, keys and headers, ordered by id. @throws SluiceError TOPIC_NOT_FOUND */
+  // oxlint-disable-next-line typescript/unified-signatures -- a callback's argument must not be checked as options
+  schedules(topic: string, options?: ScheduleListOptions): Promise<ScheduleInfo[]>
   schedules(topic: string, options: ScheduleListOptions = {}): Promise<ScheduleInfo[]> {
     return listSchedules((path) => this.request('GET', path), topic, options)
   }

@@ -1,6 +1,10 @@
 import { checkConcurrency } from './option-checks.js'
 
-/** A running worker. As a promise, it resolves when the worker has stopped, and rejects when fetching fails permanently. */
+/**
+ * A running worker. As a promise, it resolves when the worker has stopped, and rejects when fetching fails permanently.
+ * Only the library creates a `Worker`, so any release can add members. Declare a variable that also holds other promises
+ * as `Promise<void>`.
+ */
 export interface Worker extends Promise<void> {
   /** The value of the `concurrency` option, or of the latest `setConcurrency()`. */
   readonly concurrency: number

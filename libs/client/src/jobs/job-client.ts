@@ -120,7 +120,9 @@ export class JobClient {
       cancel: async (given?: unknown) => {
         checkCancelArgument('job.cancel()', given)
         checkNoGroup('job.cancel()', given)
-        const chosen: CancelOptions = typeof given === 'object' && given !== null ? given : {}
+        // As a listener, the method receives an event.
+        const isOptions = typeof given === 'object' && given !== null && !(given instanceof Event)
+        const chosen: CancelOptions = isOptions ? given : {}
         checkJobCancelOptions(chosen)
         return decode(await cancelJob(requests, currentId, chosen, this.#options()))
       },

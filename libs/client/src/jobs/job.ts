@@ -4,7 +4,10 @@ import type { CancelOptions } from './job-options.js'
 import type { JobStatus } from './job-status.js'
 import type { ResultOptions } from './result-wait.js'
 
-/** One message as seen by one consumer group. `sluice.job()` returns it. */
+/**
+ * One message as seen by one consumer group. `sluice.job()` returns it. Only the library creates a `Job`, so any release
+ * can add members.
+ */
 export interface Job<Result = unknown, Data extends JobData = JobData> {
   /** The id of the job, such as `reports.1:17:1767225600000`. Only an id that begins with `key:` can pass to another job. */
   readonly id: string
@@ -27,11 +30,14 @@ export interface Job<Result = unknown, Data extends JobData = JobData> {
   result(options?: ResultOptions): Promise<Result>
   /** Like `result`, but returns the result's JSON, in which numbers keep all their digits, as they do in `message.text`. */
   resultText(options?: ResultOptions): Promise<string | undefined>
+  /** This form can be passed as a callback, such as an event listener. */
+  cancel(): Promise<JobStatus<Result>>
   /**
    * Cancels the job, unless it has finished. For an outbox receipt, it first waits up to the client's `timeoutMs` for the relay.
    * @returns the resulting status. An active job is `cancelling`, and can still complete.
    * @throws JobError JOB_UNKNOWN if the job cannot be found; SluiceError
    */
+  // oxlint-disable-next-line typescript/unified-signatures -- a callback's argument must not be checked as options
   cancel(options?: CancelOptions): Promise<JobStatus<Result>>
   /**
    * Ends the backoff of a retrying job, or redelivers a failed job with fresh attempts and removes its dead letter.

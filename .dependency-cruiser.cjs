@@ -153,10 +153,11 @@ module.exports = {
     },
     {
       name: 'test-doubles-never-ship',
-      comment: 'A broker on the in-memory stores would lose every message when it stops.',
+      comment:
+        "A broker on the in-memory stores would lose every message when it stops. The client's test doubles are for users.",
       severity: 'error',
       from: { path: '^(apps|libs)/[^/]+/src/', pathNot: '^libs/[^/]+/src/testing/' },
-      to: { path: '^libs/[^/]+/(src|dist)/testing/' },
+      to: { path: '^libs/[^/]+/(src|dist)/testing/', pathNot: '^libs/client/' },
     },
     {
       name: 'raft-core-touches-nothing',

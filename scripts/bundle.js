@@ -5,8 +5,8 @@
  *
  * The output mirrors the repository's layout, because programs find each other and the migrations by relative paths.
  */
-import { cpSync, rmSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join, posix, resolve } from 'node:path'
 import { build } from 'esbuild'
 import { buildPages } from './build-pages.js'
 import {
@@ -70,6 +70,14 @@ cpSync(join(root, '.env.example'), join(out, '.env.example'))
 const pageFiles = await buildPages()
 for (const pages of ['console', 'docs'])
   cpSync(join(root, 'apps/console/dist', pages), join(out, 'apps/console/dist', pages), { recursive: true })
-for (const target of [testBroker, testBrokerForRequire])
+for (const [target, client] of [
+  [testBroker, 'libs/client/dist'],
+  [testBrokerForRequire, 'libs/client/commonjs'],
+]) {
   copyDeclarations(testBroker, join(out, target), /^(index|test-broker-error)\./)
+  // The name of a workspace does not resolve in the installed package.
+  const index = join(out, target, 'index.d.ts')
+  const clientTesting = posix.relative(target, `${client}/testing/index.js`)
+  writeFileSync(index, readFileSync(index, 'utf8').replace('@sluice/client/testing', clientTesting))
+}
 writeLicences(out, [...clientFiles, ...inputsOf(bundles), ...pageFiles])

@@ -5,6 +5,12 @@ import { awaitDrained } from './drained.js'
 import type { DrainedRequest } from './messages.js'
 import { TestBrokerError } from './test-broker-error.js'
 
+export {
+  createTestMessage,
+  type Settlement,
+  type TestMessage,
+  type TestMessageOptions,
+} from '@sluice/client/testing'
 export { TestBrokerError, type TestBrokerErrorCode } from './test-broker-error.js'
 
 export interface TestBrokerOptions {

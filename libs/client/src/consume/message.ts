@@ -45,7 +45,10 @@ export interface MessageHeader {
   readonly value: Uint8Array | null
 }
 
-/** A received message. Of `ack`, `nack` and `release`, only the first call has an effect. */
+/**
+ * A received message. Of `ack`, `nack` and `release`, only the first call has an effect. Only the library creates a
+ * `Message`, so any release can add members. In a test, use `createTestMessage()` from `sluice/testing`.
+ */
 export interface Message {
   /** The name of the message's topic. */
   readonly topic: string

@@ -1,0 +1,6 @@
+export {
+  createTestMessage,
+  type Settlement,
+  type TestMessage,
+  type TestMessageOptions,
+} from './test-message.js'

@@ -18,7 +18,7 @@ async function start(respond: Parameters<typeof StubCluster.start>[0]): Promise<
   sluice = new Sluice(stub.url)
 }
 
-test.each<['GET' | 'POST', string, object?]>([
+test.each<['GET' | 'POST', string, object | undefined]>([
   ['GET', '/consumer/consume?topic=t&consumer_id=1&wait_ms=20000', undefined],
   ['POST', '/consumer/consume', { topic: 't', consumer_id: 1, wait_ms: 20_000 }],
   ['POST', '/consumer/consume?wait_ms=20000', { topic: 't', consumer_id: 1 }],

@@ -72,7 +72,10 @@ export async function leaveJobs(cluster: MixedCluster, featureLevel: number): Pr
 }
 
 /** Has version 0.7.0 or later store delayed and outbox jobs. Returns a check of their receipt ids, for level 9 or later. */
-export async function leaveTicketedJobs({ api }: MixedCluster): Promise<() => Promise<void>> {
+export async function leaveTicketedJobs(
+  { api }: MixedCluster,
+  featureLevel: number,
+): Promise<() => Promise<void>> {
   const name = 'reminders'
   const ticket = '0f8fad5b-d9cb-469f-a165-70867728950e'
   const delay_ms = 3_600_000
@@ -88,6 +91,8 @@ export async function leaveTicketedJobs({ api }: MixedCluster): Promise<() => Pr
   ]
   await produce({ source: { id: 'outbox', position: 1 }, messages })
   const delayedIds = [job_id as string, `ticket:${ticket}:c`]
+  // A job that reached its topic before level 9 is delivered with only its position.
+  const receiptIds = [featureLevel < 9 ? undefined : `ticket:${ticket}:b`, ...delayedIds]
 
   return async () => {
     const { consumer_id } = await api.must('POST', '/consumer/register', {
@@ -95,7 +100,6 @@ export async function leaveTicketedJobs({ api }: MixedCluster): Promise<() => Pr
       group: 'workers',
       ack: 'each',
     })
-    // The first job reached its topic before level 9, so only its position is delivered.
     for (const [i, message] of ['outbox', 'delayed', 'delayed outbox'].entries()) {
       const delayedId = delayedIds[i - 1]
       if (delayedId !== undefined) await api.must('POST', `${pathOf(delayedId)}/promote`)
@@ -104,7 +108,7 @@ export async function leaveTicketedJobs({ api }: MixedCluster): Promise<() => Pr
         topic: name,
         wait_ms: 20_000,
       })
-      expect([delivery['message'], delivery['receipt_id']]).toEqual([message, delayedId])
+      expect([delivery['message'], delivery['receipt_id']]).toEqual([message, receiptIds[i]])
       const { job } = await api.must('GET', pathOf(delayedId ?? (delivery['job_id'] as string)))
       expect(job).toMatchObject({ job_id: delivery['job_id'], state: 'active' })
       await api.must('POST', '/consumer/ack', { consumer_id, topic: name, ack_ids: [delivery['ack_id']] })

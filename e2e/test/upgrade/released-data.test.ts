@@ -11,6 +11,7 @@ import {
 } from '../../src/harness/mixed/build.js'
 import { MixedCluster } from '../../src/harness/mixed/mixed-cluster.js'
 import { MixedLoad } from '../../src/workload/mixed-load.js'
+import { runsJob } from './client-versions.js'
 import {
   allInDatabases,
   everyRequest,
@@ -130,7 +131,10 @@ test.each(RELEASES)(
     const deadLetters = version === '0.3.0' ? await leaveDeadLetters(running) : undefined
     const consumeNacked = version === '0.3.0' ? await stallFlushes(running) : undefined
     const jobs = featureLevel >= 6 ? await leaveJobs(running, featureLevel) : undefined
-    const checkReceiptIds = featureLevel >= 8 ? await leaveTicketedJobs(running) : undefined
+    const checkReceiptIds = featureLevel >= 8 ? await leaveTicketedJobs(running, featureLevel) : undefined
+    // Version 0.2.0 has no client library, and no per-message acknowledgement.
+    const hasLibrary = version !== '0.2.0'
+    if (hasLibrary) await runsJob(running, 'current-library')
 
     await running.stop()
     await running.up(later)
@@ -149,6 +153,7 @@ test.each(RELEASES)(
     await deadLetters?.checkAtNewLevel()
     await jobs?.checkAtNewLevel()
     await checkReceiptIds?.()
+    if (hasLibrary) await runsJob(running, 'released-library', released)
     await movesOn(busy, await ledBy(running, busy, later))
     expect(await busy.finish()).toEqual([])
     expect(busy.delivered).toEqual([busy.acknowledged, busy.acknowledged])

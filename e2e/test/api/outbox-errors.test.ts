@@ -88,6 +88,9 @@ async function codeOf(call: () => Promise<unknown>): Promise<unknown> {
   }
 }
 
+/** Returns the classes of an error and of its cause. */
+const classesOf = (error: unknown) => [error, (error as Error).cause].map((one) => one?.constructor)
+
 const INVALID: readonly object[] = [
   { dedupKey: '' },
   { dedupKey: '\0' },
@@ -162,6 +165,38 @@ describe.each(DRIVER_NAMES)('%s', (name) => {
   })
 
   test.each(['current', '0.7.0'] as const)(
+    "throws the driver's class with the SQLSTATE, and commits concurrent work, with the schema %s",
+    async (schema) => {
+      await open(schema)
+      const own = await driver
+        .transaction((transaction) => driver.run(transaction, 'SELECT 1 / 0'))
+        .catch((error: unknown) => error)
+      let errors: unknown[] = []
+      let orderCount = 0
+      await driver.transaction(async (transaction) => {
+        await driver.run(transaction, 'SET LOCAL lock_timeout = 1')
+        const publish = () => sluice.publish('blocked', '', { transaction }).catch((error: unknown) => error)
+        errors = [await publish()]
+        // These drivers undo a failure only after its response, so a concurrent statement would fail.
+        if (/^knex|pg-\d$/.test(name)) return
+        const publishing = Promise.all([publish(), publish()]).then((more) => errors.push(...more))
+        for (; errors.length === 1; orderCount++) await driver.run(transaction, ORDER)
+        await publishing
+      })
+      for (const error of errors) {
+        expect(classesOf(error)).toEqual(classesOf(own))
+        const reported = /^drizzle.*pg-8$/.test(name) ? (error as Error).cause : error
+        expect(reported).toHaveProperty('code', '55P03')
+        expect(((error as Error).cause ?? error) as Error).toHaveProperty(
+          'message',
+          expect.stringContaining('lock timeout'),
+        )
+      }
+      expect([errors.length > 0, (await orders()).length]).toEqual([true, orderCount])
+    },
+  )
+
+  test.each(['current', '0.7.0'] as const)(
     'keeps the order of concurrent publishes, with the schema %s',
     async (schema) => {
       await open(schema)
@@ -212,6 +247,7 @@ test('a nested transaction of Prisma cannot hide a timeout during parsing', asyn
 
 describe('with a Kysely dialect that ignores a rollback at the commit', () => {
   let statements: string[]
+  let onStatement: () => unknown
   let db: Kysely<unknown>
 
   beforeEach(async () => {
@@ -219,8 +255,10 @@ describe('with a Kysely dialect that ignores a rollback at the commit', () => {
     await connection.connect()
     closers.add('connection', () => connection.end())
     statements = []
+    onStatement = () => undefined
     const query = async (text: string) => {
       statements.push(text)
+      onStatement()
       return { rows: (await connection.query<object>(text)).rows }
     }
     const pool = { connect: () => Promise.resolve({ query, release: () => undefined }) }
@@ -233,6 +271,24 @@ describe('with a Kysely dialect that ignores a rollback at the commit', () => {
         .transaction()
         .execute((transaction) => timeOutEarly(transaction, (text) => sql.raw(text).execute(transaction))),
     ).rejects.toThrow('A write to the outbox has aborted this transaction')
+  })
+
+  test('a commit at any moment of a failing publish keeps the other work', async () => {
+    const statementCount = 8
+    for (let count = 1; count <= statementCount; count++) {
+      let publishing: Promise<unknown> | undefined
+      await db.transaction().execute(async (transaction) => {
+        await sql.raw(`${ORDER}; SET LOCAL lock_timeout = 1`).execute(transaction)
+        statements = []
+        const sent = new Promise<void>((resolve) => {
+          onStatement = () => statements.length === count && resolve()
+        })
+        publishing = codeOf(() => sluice.publish('blocked', '', { transaction }))
+        await Promise.race([sent, publishing])
+      })
+      await publishing
+    }
+    expect(await orders()).toHaveLength(statementCount)
   })
 
   test('invalid input sends no statement', async () => {

@@ -2,6 +2,7 @@
  * Runs a statement so that PostgreSQL catches its error and returns it. The driver then sees no failure, and the transaction continues.
  * Each call is one subtransaction, however many rows it inserts.
  */
+import { CaughtError } from './caught-error.js'
 import { type Run, selectText } from './drivers/driver.js'
 
 /** The two times are equal only in the first statement of a transaction, which is BEGIN in an explicit one. */
@@ -38,13 +39,13 @@ let callCount = 0
 /**
  * Sends the statement before it awaits anything, so that a later call cannot overtake it.
  * @param pool identifies the transaction's pool
- * @throws an error whose `code` is the statement's SQLSTATE, or an error of `run`
+ * @throws CaughtError, or an error of `run`
  */
 export async function runCaught(run: Run, pool: object, statement: string): Promise<void> {
   const quoted = `$statement$${statement}$statement$`
   const outcome =
     (withFunction.has(pool) ? await inFunction(run, quoted) : undefined) ?? (await inBlock(run, pool, quoted))
-  if (outcome !== SUCCESS) throw Object.assign(new Error(outcome.slice(5)), { code: outcome.slice(0, 5) })
+  if (outcome !== SUCCESS) throw new CaughtError(outcome.slice(0, 5), outcome.slice(5))
 }
 
 /** Takes one statement. Returns `undefined` if the function has become unavailable. */

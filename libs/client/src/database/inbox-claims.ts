@@ -2,7 +2,8 @@ import { createHash } from 'node:crypto'
 import type { Delivery } from '../consume/delivery.js'
 import type { Registration } from '../consume/registration.js'
 import { SluiceError } from '../sluice-error.js'
-import { type SqlSession, sqlText } from './sql-session.js'
+import { sqlText } from './sql-literal.js'
+import type { SqlSession } from './sql-session.js'
 
 /** Deliveries with consecutive offsets in one partition and log epoch. */
 export interface Run {

@@ -3,7 +3,8 @@ import type { Batch } from '../consume/held-deliveries.js'
 import type { Registration } from '../consume/registration.js'
 import { SluiceError } from '../sluice-error.js'
 import { consumerKeyOf, epochStreamOf, streamOf } from './inbox-claims.js'
-import { type SqlSession, sqlText } from './sql-session.js'
+import { sqlText } from './sql-literal.js'
+import type { SqlSession } from './sql-session.js'
 
 /** The check is retried, so this only bounds how long it delays a stopping worker. */
 const LAG_TIMEOUT_MS = 5000

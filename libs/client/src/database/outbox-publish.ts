@@ -3,7 +3,8 @@ import type { EncodedMessage, OutboxReceipt, OutgoingMessage } from '../publish/
 import { checkOutgoing, type Messages } from '../publish/publish-all.js'
 import { checkedFields, checkName, checkScheduleId, type OutboxFields } from './outbox-checks.js'
 import { TICKET_HEADER_PREFIX, TOMBSTONE_HEADER } from './outbox-publish-schema.js'
-import { sqlBytes, SqlSession, sqlText } from './sql-session.js'
+import { sqlBytes, sqlText } from './sql-literal.js'
+import { SqlSession } from './sql-session.js'
 
 /** The number of messages, and the length of their SQL, at which `publishAll` sends a statement. */
 const STATEMENT_MAX = { count: 500, length: 1024 * 1024 }

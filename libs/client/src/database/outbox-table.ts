@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
-import { type SqlSession, sqlText } from './sql-session.js'
+import { sqlText } from './sql-literal.js'
+import type { SqlSession } from './sql-session.js'
 import { hasSqlState } from './sql-state.js'
 
 const SERIALIZATION_FAILURE = '40001'

@@ -1,6 +1,8 @@
 /* PostgreSQL turns the COMMIT of an aborted transaction into a rollback, which most drivers report as a success. */
+import { CaughtError } from './caught-error.js'
 import { runCaught } from './caught-statement.js'
 import type { Driver, Run } from './drivers/driver.js'
+import { explained } from './explained-error.js'
 import { runInSavepoint } from './savepoint.js'
 import { ABORTED, hasSqlState, isAborted } from './sql-state.js'
 
@@ -31,11 +33,21 @@ async function attempt(driver: Driver, transaction: object, statement: string): 
   const abandon = (): Promise<unknown> => driver.abandon(transaction).catch(() => undefined)
   const run: Run = async (sql) => await driver.run(transaction, sql)
   if (driver.runsScripts(transaction)) return runInSavepoint(run, statement, abandon)
+  const abandonIfAborted = async (error: unknown): Promise<void> => {
+    // The application may recover from an error of its own, with a savepoint.
+    if (!hasSqlState(error, ABORTED) && (await isAborted(run))) await abandon()
+  }
   const runOrAbandon: Run = (sql) =>
     run(sql).catch(async (error: unknown) => {
-      // The application may recover from an error of its own, with a savepoint.
-      if (!hasSqlState(error, ABORTED) && (await isAborted(run))) await abandon()
+      await abandonIfAborted(error)
       throw error
     })
-  return runCaught(runOrAbandon, driver.describe(transaction).identity, statement)
+  try {
+    await runCaught(runOrAbandon, driver.describe(transaction).identity, statement)
+  } catch (error) {
+    // An error that becomes a SluiceError needs no class of the driver.
+    if (!(error instanceof CaughtError) || explained(error) !== error) throw error
+    const recreated = await driver.recreateError?.(transaction, error, statement).catch(abandonIfAborted)
+    throw hasSqlState(recreated ?? {}, error.code) ? recreated : error
+  }
 }

@@ -1,17 +1,10 @@
-import { invalidMessage, SluiceError } from '../sluice-error.js'
+import type { SluiceError } from '../sluice-error.js'
 import { driverOf } from './drivers.js'
 import { type Run, selectText } from './drivers/driver.js'
 import { StatementGuard } from './drivers/statement-guard.js'
+import { explained, notInTransaction } from './explained-error.js'
 import { GuardedPool } from './guarded-pool.js'
 import { runRecoverably } from './recoverable-statement.js'
-import { hasSqlState } from './sql-state.js'
-
-/** The SQLSTATE codes for a schema, table or function that does not exist. */
-const MISSING = new Set(['3F000', '42P01', '42883'])
-/** How the drivers say that a transaction has ended. */
-const ENDED =
-  /^(Transaction query already complete|Transaction is already|UNSAFE_TRANSACTION|Transaction API error: .*(already closed|not found|cannot be executed))/m
-const INVALID_PREFIX = 'sluice.publish: '
 
 /**
  * Calls the functions of the schema `sluice` through the user's pool or transaction. Statements have no parameters,
@@ -90,39 +83,4 @@ export class SqlSession {
       onStall,
     )
   }
-}
-
-/** Returns bytes as a SQL expression. It contains only hex digits, so no content can be read as SQL. */
-export function sqlBytes(value: string | Uint8Array | undefined): string {
-  return value === undefined ? 'NULL::bytea' : `decode('${Buffer.from(value).toString('hex')}', 'hex')`
-}
-
-/** Returns a string as a SQL expression, in the same safe way as `sqlBytes`. */
-export function sqlText(value: string | undefined): string {
-  return `convert_from(${sqlBytes(value)}, 'UTF8')`
-}
-
-function notInTransaction(reason: string): SluiceError {
-  return new SluiceError(
-    'NOT_IN_TRANSACTION',
-    `The transaction option needs an open transaction, but ${reason}. The message would be published even after a rollback.`,
-    { retriable: false, outcome: 'no' },
-  )
-}
-
-/** Converts the errors that Sluice's SQL causes. Some libraries wrap PostgreSQL's error, or quote it. */
-function explained(error: unknown): unknown {
-  const { cause } = error as { readonly cause?: unknown }
-  if (cause instanceof SluiceError) return cause
-  const { code, message = '' } = (cause ?? error) as { readonly code?: string; readonly message?: string }
-  if (hasSqlState(error, '25P01')) return notInTransaction('this connection has none: send BEGIN first')
-  if (ENDED.test(message)) return notInTransaction('it has already ended')
-  if (MISSING.has(/Raw query failed. Code: `(\w+)`/.exec(message)?.[1] ?? code ?? ''))
-    return new SluiceError(
-      'SCHEMA_MISSING',
-      'The database lacks the current schema "sluice". Run the SQL that `npx sluice outbox sql` prints.',
-      { retriable: false, outcome: 'no', cause: error },
-    )
-  const at = message.indexOf(INVALID_PREFIX)
-  return at === -1 ? error : invalidMessage(message.slice(at + INVALID_PREFIX.length), error)
 }

@@ -1,4 +1,5 @@
 import { SluiceError } from '../../sluice-error.js'
+import type { CaughtError } from '../caught-error.js'
 import type { StatementGuard } from './statement-guard.js'
 
 /** Runs a statement without parameters. The result is an array of rows, or has one in `rows`. */
@@ -23,6 +24,11 @@ export interface Driver<Handle extends object = object> {
   run(handle: Handle, sql: string): Promise<unknown>
   /** Returns whether `run` is known to take several statements, and the transaction can safely continue if they fail. */
   runsScripts(handle: Handle): boolean
+  /**
+   * Returns the error that `run` would have thrown if PostgreSQL had not caught it. It is needed unless `runsScripts` is true.
+   * @throws an error of the driver, after which the transaction may be aborted
+   */
+  recreateError?(transaction: Handle, caught: CaughtError, statement: string): Promise<unknown>
   /** Makes the commit of an aborted transaction fail. */
   abandon(transaction: Handle): Promise<unknown>
   /**

@@ -1,3 +1,4 @@
+import type { CaughtError } from '../caught-error.js'
 import { type Body, type Driver, failCommit, type Run, unsafeDatabase } from './driver.js'
 import { lendConnection, nodePostgres, type PgPool } from './node-postgres.js'
 import { postgresJs, type Sql } from './postgres-js.js'
@@ -18,6 +19,7 @@ export const drizzle: Driver<Drizzle> = {
   describe: (pool) => backendOf(pool)?.describe(clientOf(pool)) ?? { identity: pool },
   run: (handle, sql) => handle.execute(sql),
   runsScripts: (handle) => backendOf(handle)?.runsScripts(clientOf(handle)) === true,
+  recreateError,
   abandon: (transaction) =>
     backendOf(transaction)?.abandon(clientOf(transaction)) ?? failCommit((sql) => transaction.execute(sql)),
   transact: async (pool, guard, body) => {
@@ -54,6 +56,20 @@ function backendOf(handle: Drizzle): Driver | undefined {
   return 'unsafe' in client && !('query' in client) ? postgresJs : undefined
 }
 
+/** Lets Drizzle wrap the error of its driver, by running the statement on a client that only throws that error. */
+async function recreateError(transaction: Drizzle, caught: CaughtError, statement: string): Promise<unknown> {
+  const cause = await backendOf(transaction)?.recreateError?.(clientOf(transaction), caught, statement)
+  if (cause === undefined) return undefined
+  const session = sessionOn(transaction, { unsafe: () => Promise.reject(cause as Error) })
+  const failing = Object.create(transaction, { session: { value: session } }) as Drizzle
+  // Since 0.8.0, applications can read the SQLSTATE without unwrapping the error.
+  return failing.execute(statement).catch((error: object) => Object.assign(error, { code: caught.code }))
+}
+
+function sessionOn({ session }: Drizzle, client: object): Drizzle['session'] {
+  return Object.create(session!, { client: { value: client } }) as Drizzle['session']
+}
+
 /** Calls `pool.transaction`, including any wrapper that the application has put around it, on another client. */
 function transactOn(
   pool: Drizzle,
@@ -62,7 +78,7 @@ function transactOn(
 ): Promise<unknown> {
   const primary = pool.$primary ?? pool
   const { session } = primary
-  primary.session = Object.create(session!, { client: { value: client } }) as Drizzle['session']
+  primary.session = sessionOn(primary, client)
   try {
     return pool.transaction(body)
   } finally {

@@ -1,3 +1,4 @@
+import { type CaughtError, replayOf } from '../caught-error.js'
 import { type Driver, failCommit, unsafeDatabase } from './driver.js'
 import type { StatementGuard } from './statement-guard.js'
 
@@ -41,6 +42,8 @@ export const kysely: Driver<Kysely> = {
   run: (handle, sql) => handle.executeQuery(compiled(sql)),
   // Kysely hides its dialect's client, and some clients, such as PGlite, take only single statements.
   runsScripts: () => false,
+  recreateError: (transaction, caught) =>
+    transaction.getExecutor().provideConnection((connection) => raiseAgain(connection, caught)),
   // Only recent versions notice that a commit has rolled back. Holding the connection keeps other statements out.
   abandon: (transaction) =>
     transaction
@@ -60,6 +63,16 @@ export const kysely: Driver<Kysely> = {
       })
       await body(guarded, (sql) => transaction.executeQuery(compiled(sql)))
     }),
+}
+
+/** Holding the connection keeps the application's statements out of the savepoint. */
+async function raiseAgain(connection: Connection, caught: CaughtError): Promise<unknown> {
+  const run = (sql: string): Promise<unknown> => connection.executeQuery(compiled(sql))
+  const { begin, raise, undo, end } = replayOf(caught)
+  await run(begin)
+  const [raised] = await Promise.all([run(raise).catch((error: unknown) => error), run(undo)])
+  await run(end)
+  return raised
 }
 
 /** postgres.js 3 reconnects a reserved connection and shares it with other queries, which this dialect hides. */

@@ -2,6 +2,7 @@ import { readFile } from 'node:fs/promises'
 import { Readable, Writable } from 'node:stream'
 import { finished } from 'node:stream/promises'
 import { setTimeout as delay } from 'node:timers/promises'
+import { replayOf } from '../caught-error.js'
 import { type Driver, failCommit, overlay, unsafeDatabase } from './driver.js'
 import { forever, type StatementGuard } from './statement-guard.js'
 
@@ -30,6 +31,7 @@ interface Query extends Promise<unknown> {
   readonly parts?: readonly Query[]
   handler: (query: Query) => void
   cursorFn?: Method
+  resolve(result: unknown): void
   reject(error: Error): void
 }
 
@@ -40,6 +42,14 @@ export const postgresJs: Driver<Sql> = {
   run: (handle, sql) => handle.unsafe(sql),
   // Unlike a reserved connection, `begin` rejects if any of its queries has failed, even within a savepoint.
   runsScripts: (handle) => handle.savepoint === undefined,
+  recreateError: async (handle, caught) => {
+    const { begin, raise, undo, end } = replayOf(caught)
+    const raising = handle.unsafe(`${begin}; ${raise}`)
+    // A query that resolves with its error does not make `begin` reject.
+    raising.reject = (error) => raising.resolve(error)
+    const [raised] = await Promise.all([raising, handle.unsafe(`${undo}; ${end}`)])
+    return raised
+  },
   abandon: async (handle) => {
     if (handle.savepoint === undefined) await failCommit((sql) => handle.unsafe(sql))
   },

@@ -1,3 +1,4 @@
+import type { CaughtError } from '../caught-error.js'
 import { type Driver, overlay, unsafeDatabase } from './driver.js'
 import type { StatementGuard } from './statement-guard.js'
 
@@ -6,6 +7,8 @@ type Scope = (transaction: Prisma) => Promise<unknown>
 interface Prisma {
   readonly $connect?: unknown
   readonly _engine?: { transaction(action: 'rollback', headers: object, info: unknown): Promise<unknown> }
+  /** Its method throws an error of the engine as a PrismaClientKnownRequestError. */
+  readonly _requestHandler: { handleRequestError(request: { readonly error: object }): never }
   /** Calls `action` with the engine's description of the transaction. */
   _createPrismaPromise(action: (info: unknown) => Promise<unknown>): Promise<unknown>
   $queryRawUnsafe(sql: string): Promise<unknown>
@@ -36,6 +39,7 @@ export const prisma: Driver<Prisma> = {
   run: (handle, sql) => handle.$queryRawUnsafe(sql),
   // Prisma batches the queries of one tick. If one fails, it skips the rest but resolves them, so a commit would lose them.
   runsScripts: () => false,
+  recreateError: (transaction, caught) => Promise.resolve(requestError(transaction, caught)),
   abandon: rollBack,
   transact: (pool, guard, body) => {
     const unguarded = new Set<string>()
@@ -56,6 +60,23 @@ export const prisma: Driver<Prisma> = {
       NO_TIMEOUTS,
     )
   },
+}
+
+/** Has the shape of a failed raw query, except that `code` is the SQLSTATE, as it is since 0.8.0, instead of P2010. */
+function requestError(transaction: Prisma, { code, message }: CaughtError): unknown {
+  const cause = { kind: 'postgres', code, message, originalCode: code, originalMessage: message }
+  const driverAdapterError = Object.assign(new Error(message, { cause }), { name: 'DriverAdapterError' })
+  const error = {
+    code,
+    message: `Raw query failed. Code: \`${code}\`. Message: \`${message}\``,
+    // Prisma's Rust engine reports the first two fields, and its JavaScript engine the third.
+    meta: { code, message, driverAdapterError },
+  }
+  try {
+    return transaction._requestHandler.handleRequestError({ error })
+  } catch (thrown) {
+    return thrown
+  }
 }
 
 /** Each rollback ends one level of nesting, even if it fails. After the last one, every use of the transaction fails. */

@@ -18,7 +18,7 @@ DATABASE_URL = os.environ["SLUICE_TEST_DATABASE_URL"]
 
 FILES = {
     "manage.py": """
-import os, socket
+import fcntl, os, socket
 print("top level")
 if __name__ == "__main__":
     os.environ["DJANGO_SETTINGS_MODULE"] = "settings"
@@ -26,6 +26,13 @@ if __name__ == "__main__":
     shop.set_up = "by manage.py"
     if "PORT" in os.environ:
         listener = socket.create_server(("127.0.0.1", int(os.environ["PORT"])))
+    if os.environ.get("LOCK") == "file":
+        lock = open("worker.lock", "w")
+        fcntl.flock(lock, fcntl.LOCK_EX)
+    if os.environ.get("LOCK") == "database":
+        import psycopg
+        lock = psycopg.connect(os.environ["SLUICE_TEST_DATABASE_URL"], autocommit=True)
+        lock.execute("SELECT pg_advisory_lock(hashtext(%s))", [os.environ["TOPIC"]])
     from django.core.management import execute_from_command_line
     execute_from_command_line()
 """,
@@ -154,6 +161,16 @@ def test_a_script_that_cannot_run_twice_still_works(start, submit):
     command = start(PORT=str(port))
     assert submit("describe").result(LIMIT) == [None, False, "2.67"]
     assert "will lack the set-up" in output_of(command)
+
+
+@pytest.mark.parametrize(
+    ("lock", "reason"), [("file", "a file lock that the command itself holds"), ("database", "not started")]
+)
+def test_a_script_that_takes_a_lock_still_works(start, submit, lock, reason):
+    command = start("--processes", "2", LOCK=lock)
+    assert submit("describe").result(2 * LIMIT) == [None, False, "2.67"]
+    output = output_of(command)
+    assert (reason in output, "will lack the set-up" in output) == (True, True)
 
 
 @pytest.mark.parametrize(

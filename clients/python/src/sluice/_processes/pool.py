@@ -18,8 +18,8 @@ from .application import Application
 from .child import TICK_SECONDS, Child, ChildEnded
 from .options import MIB, Options
 from .remote_call import RemoteCall
+from .start_watch import START_SECONDS, StartWatch, script_seconds
 
-_START_SECONDS = 300
 #: How long an idle child has for its exit handlers, such as the one that flushes Sentry's events.
 _EXIT_SECONDS = 5
 #: A child that has lasted this long is not in a crash loop.
@@ -41,6 +41,7 @@ class Pool:
         self.is_ready = False
         self.has_failed = False
         self._application = application
+        self._script_seconds = script_seconds(options.processes)
         self._signatures = {handler.signature for handler in handlers}
         self._waiting: deque[RemoteCall] = deque()
         self._submitted = threading.Condition()
@@ -101,7 +102,7 @@ class Pool:
             self._children.add(child)
             call_count, wear, is_stable = 0, None, False
             try:
-                if self._await_start(child):
+                if self._await_start(child, application):
                     ready_at = time.monotonic()
                     call_count, wear = self._serve(child)
                     is_stable = call_count > 1 or time.monotonic() - ready_at > _STABLE_SECONDS
@@ -115,7 +116,7 @@ class Pool:
                 crashes = failed_starts = 0
                 continue
             if application.script is not None and not self.is_ready:
-                # It may do something that works only once, such as listening on a port.
+                # It may do something that works only once, such as listening on a port or taking a lock.
                 text = "Process %d %s in %s. The next ones will lack the set-up in that script."
                 log.warning(text, child.pid, ending, application.script.path)
                 self._application = replace(application, script=None)
@@ -131,14 +132,15 @@ class Pool:
                 return
             log.warning("Process %d %s. Replacing it in %s s.", child.pid, ending, _BACKOFF_SECONDS[crashes])
 
-    def _await_start(self, child: Child) -> bool:
-        until = time.monotonic() + _START_SECONDS
+    def _await_start(self, child: Child, application: Application) -> bool:
+        is_script_untried = application.script is not None and not self.is_ready
+        watch = StartWatch(child.pid, self._script_seconds if is_script_untried else START_SECONDS)
         try:
             while (event := child.receive()) is None:
                 if self._draining.is_set():
                     return False
-                if time.monotonic() > until:
-                    log.error("Process %d has not started within %d s.", child.pid, _START_SECONDS)
+                if problem := watch.problem():
+                    log.error("Process %d %s.", child.pid, problem)
                     return False
         except ChildEnded:
             # It may still be printing its error.

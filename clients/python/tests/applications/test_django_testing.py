@@ -4,6 +4,8 @@ import os
 import subprocess
 import sys
 
+import pytest
+
 FILES = {
     "settings.py": """
 import os
@@ -11,6 +13,11 @@ from psycopg.conninfo import conninfo_to_dict
 options = conninfo_to_dict(os.environ["SLUICE_TEST_DATABASE_URL"])
 database = {"NAME": options.pop("dbname"), "OPTIONS": options, "CONN_MAX_AGE": 600}
 DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", **database}}
+if os.environ.get("VARIANT") == "pool":
+    options["pool"] = {"min_size": 2, "max_size": 2}
+    DATABASES["default"]["CONN_MAX_AGE"] = 0
+elif os.environ.get("VARIANT") == "memory":
+    DATABASES["default"] = {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}
 SECRET_KEY, INSTALLED_APPS, DEFAULT_AUTO_FIELD = "x", ["shop"], "django.db.models.AutoField"
 """,
     "shop/__init__.py": "",
@@ -152,20 +159,64 @@ def test_another_database_is_not_relayed(sluice_jobs, monkeypatch):
     with pytest.raises(SluiceError, match="may have real jobs"):
         sluice_jobs.run()
 """,
+    "test_own_worker.py": """
+import threading
+import pytest
+from shop.models import Note
+
+@pytest.fixture
+def run(sluice_broker, sluice_client):
+    def handle(message):
+        if message.text == "write":
+            Note.objects.create(text="leaked")
+        return Note.objects.count()
+
+    def run(*texts):
+        receipts = [sluice_client.publish("own", text) for text in texts]
+        options = {"results": True, "max_deliveries": 1, "concurrency": 1}
+        threading.Thread(target=sluice_client.work, args=["own", handle], kwargs=options).start()
+        sluice_broker.drained("own", timeout=60)
+        return [sluice_client.job(receipt).status().result for receipt in receipts]
+
+    return run
+
+@pytest.mark.django_db
+def test_reading(run):
+    assert run("read", "read") == [0, 0]
+
+@pytest.mark.django_db
+def test_writing(run):
+    assert run("read", "write", "read") == [0, None, 0]
+
+@pytest.mark.django_db(transaction=True)
+def test_writing_without_a_transaction(run):
+    assert run("write") == [1]
+""",
 }
 
 
-def test_views_and_jobs_are_tested_together(tmp_path, closed_url):
+def run_pytest(tmp_path, file, **variables):
     (tmp_path / "shop").mkdir()
     for name, text in FILES.items():
         (tmp_path / name).write_text(text)
     options = ["--ds", "settings", "-W", "error", "-p", "sluice.testing.fixtures", "--tb", "short"]
     package = os.environ.get("SLUICE_TEST_PACKAGE", os.path.abspath("../.."))
-    env = {**os.environ, "CLOSED_URL": closed_url, "SLUICE_TEST_PACKAGE": package}
-    ended = subprocess.run(
-        [sys.executable, "-m", "pytest", *options], cwd=tmp_path, env=env, capture_output=True, text=True
-    )
-    assert "13 passed, 1 error in" in ended.stdout, ended.stdout + ended.stderr
-    assert "ERROR at teardown of test_escaping" in ended.stdout
-    assert "django_db(transaction=True)" in ended.stdout
-    assert "being accessed by other users" not in ended.stdout + ended.stderr
+    env = {**os.environ, "SLUICE_TEST_PACKAGE": package, **variables}
+    command = [sys.executable, "-m", "pytest", *options, file]
+    ended = subprocess.run(command, cwd=tmp_path, env=env, capture_output=True, text=True)
+    return ended.stdout + ended.stderr
+
+
+def test_views_and_jobs_are_tested_together(tmp_path, closed_url):
+    output = run_pytest(tmp_path, "test_shop.py", CLOSED_URL=closed_url)
+    assert "13 passed, 1 error in" in output, output
+    assert "ERROR at teardown of test_escaping" in output
+    assert "django_db(transaction=True)" in output
+    assert "being accessed by other users" not in output
+
+
+@pytest.mark.parametrize("variant", ["pool", "memory"])
+def test_a_worker_of_the_test_may_read_but_not_write(tmp_path, variant):
+    output = run_pytest(tmp_path, "test_own_worker.py", VARIANT=variant)
+    assert "3 passed, 1 error in" in output, output
+    assert "ERROR at teardown of test_writing _" in output

@@ -5,14 +5,16 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Any
+from typing import Any, NoReturn
 
 from .._connections import not_in_transaction
 from .._django_connections import for_each_connection, is_django_used, job_connection_checks
+from ._read_only import READ_ONLY_STATEMENTS, make_read_only
 
 _ESCAPED = (
     "A job has opened its own database connection, which does not see the test's transaction. Run it with "
-    "sluice_jobs.run() or work_until_drained(), or mark the test with django_db(transaction=True)."
+    "sluice_jobs.run() or work_until_drained(), or mark the test with django_db(transaction=True). "
+    "Otherwise it may not write."
 )
 
 
@@ -33,17 +35,22 @@ def reject_autocommit(transaction: Any) -> None:
 
 @contextmanager
 def rejecting_escapes() -> Iterator[list[str]]:
-    """Keeps jobs in other threads from bypassing a test's transaction. Yields the errors that it raises."""
+    """Keeps jobs in other threads from writing outside a test's transaction. Yields the errors it raises."""
     own = {one.alias: one for one in sys.modules["django.db"].connections.all()} if is_django_used() else {}
     errors: list[str] = []
+
+    def reject() -> NoReturn:
+        errors.append(_ESCAPED)
+        raise RuntimeError(_ESCAPED)
 
     def check(connection: Any) -> None:
         of_test = own.get(connection.alias, connection)
         blocks = getattr(of_test, "atomic_blocks", ())
         if of_test is not connection and any(block._from_testcase for block in blocks):
-            connection.close()
-            errors.append(_ESCAPED)
-            raise RuntimeError(_ESCAPED)
+            if connection.vendor not in READ_ONLY_STATEMENTS:
+                connection.close()
+                reject()
+            make_read_only(connection, reject)
 
     job_connection_checks.append(check)
     try:

@@ -58,12 +58,16 @@ function backendOf(handle: Drizzle): Driver | undefined {
 
 /** Lets Drizzle wrap the error of its driver, by running the statement on a client that only throws that error. */
 async function recreateError(transaction: Drizzle, caught: CaughtError, statement: string): Promise<unknown> {
-  const cause = await backendOf(transaction)?.recreateError?.(clientOf(transaction), caught, statement)
+  const cause = (await backendOf(transaction)?.recreateError?.(clientOf(transaction), caught, statement)) as
+    | Error
+    | undefined
   if (cause === undefined) return undefined
-  const session = sessionOn(transaction, { unsafe: () => Promise.reject(cause as Error) })
+  const session = sessionOn(transaction, { unsafe: () => Promise.reject(cause) })
   const failing = Object.create(transaction, { session: { value: session } }) as Drizzle
   // Since 0.8.0, applications can read the SQLSTATE without unwrapping the error.
-  return failing.execute(statement).catch((error: object) => Object.assign(error, { code: caught.code }))
+  return failing
+    .execute(statement)
+    .catch((error: unknown) => Object.assign(error as Error, { code: caught.code }))
 }
 
 function sessionOn({ session }: Drizzle, client: object): Drizzle['session'] {

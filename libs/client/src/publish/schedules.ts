@@ -10,7 +10,7 @@ import { optionsOfListed } from './listed-schedule.js'
 import { type EncodedMessage, encodeMessage, type Published } from './outgoing-message.js'
 import { entryOf } from './produce-body.js'
 import { checkPublishOptions, PUBLISH_OPTIONS } from './publish-options.js'
-import { type ScheduleStatus, scheduleStatusOf } from './schedule-list.js'
+import { listSchedules, type ScheduleStatus, scheduleStatusOf } from './schedule-list.js'
 import type { ScheduleOptions } from './schedule-options.js'
 import { rejectsTombstone, withEmptyValues } from './tombstone.js'
 
@@ -55,7 +55,7 @@ const checkScheduleOptions = checker(
     value: undefined,
     tombstone: undefined,
   },
-  {},
+  { data: 'Pass the value as the last argument.' },
 )
 
 export interface ScheduledId {
@@ -71,13 +71,9 @@ export async function setSchedule(
   edits: EditQueue,
 ): Promise<Schedule> {
   const options = optionsOfListed(given.options, given.value !== undefined)
-  // Ignoring BullMQ's name for the value would erase the stored one.
-  if (
-    (Object(options) as { data?: unknown }).data !== undefined &&
-    (given.value ?? options.value) === undefined
-  )
-    throw new TypeError('schedule() has no option "data". Pass the value as the last argument.')
   checkScheduleOptions(options)
+  const hasOnlyData =
+    (options as { data?: unknown }).data !== undefined && (given.value ?? options.value) === undefined
   const { value: ownValue = '' } = options
   const { value = ownValue } = given
   const { cron, every, startAt, endAt, limit, timeZone, missed, group, key, headers, tombstone } = options
@@ -102,13 +98,14 @@ export async function setSchedule(
     }
     return requests.send('PUT', path, body, requests.startup.forSetup(deadline))
   }
-  const response = await edits.add(editOf('schedules', target), (deadline) =>
-    put(message, deadline).catch((error: unknown) => {
+  const response = await edits.add(editOf('schedules', target), async (deadline) => {
+    if (hasOnlyData) await checkNoValueIsErased(requests, target, deadline)
+    return put(message, deadline).catch((error: unknown) => {
       const fallback = rejectsTombstone(error) ? withEmptyValues([message]) : undefined
       if (fallback === undefined) throw error
       return put(fallback[0]!, deadline)
-    }),
-  )
+    })
+  })
   const warnings = response['warnings'] as Schedule['warnings']
   for (const warning of warnings ?? [])
     warnOnce(
@@ -121,6 +118,28 @@ export async function setSchedule(
       },
     )
   return { ...scheduleOf(response), ...(warnings && { warnings }) }
+}
+
+/**
+ * `data` is BullMQ's name for the value. Released programs may pass it, so it is ignored with a warning like any unknown
+ * option, unless the empty default would then replace a stored value.
+ * @throws TypeError, SluiceError
+ */
+async function checkNoValueIsErased(
+  requests: ClusterRequests,
+  { topic, id }: ScheduledId,
+  deadline: number,
+): Promise<void> {
+  const get = (path: string): Promise<Reply> =>
+    requests.request('GET', path, undefined, requests.startup.forSetup(deadline))
+  const [stored] = await listSchedules(get, topic, { id }).catch((error: unknown) => {
+    if (isCode(error, 'TOPIC_NOT_FOUND')) return []
+    throw error
+  })
+  if (stored !== undefined && stored.value !== '')
+    throw new TypeError(
+      `schedule() has no option "data", and would erase the value of schedule ${JSON.stringify(id)}. Pass the value as the last argument.`,
+    )
 }
 
 /** @throws SluiceError */

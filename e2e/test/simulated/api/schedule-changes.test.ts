@@ -125,6 +125,18 @@ describe('a listed schedule', () => {
   })
 })
 
+test('the option "data" is ignored if that erases no value', async () => {
+  const options = { every: HOUR, data: 'report' } as ScheduleOptions
+  expect(await sluice.schedule('bull', 's', options)).toMatchObject({ changed: true })
+  expect(await sluice.schedule('bull', 's', options)).toMatchObject({ changed: false })
+  expect(await sluice.schedules('bull')).toMatchObject([{ every: HOUR, value: '' }])
+
+  const earlier = sluice.schedule('bull', 's', { every: HOUR }, 'stored')
+  await expect(sluice.schedule('bull', 's', options)).rejects.toThrow('would erase the value of schedule "s"')
+  await earlier
+  expect(await sluice.schedules('bull')).toMatchObject([{ value: 'stored' }])
+})
+
 test('a key that may only publish changes a schedule, and keeps its message', async () => {
   const message = { key: 'ada', headers: { a: 'b' }, value: 'report' }
   await sluice.schedule('private', 'other', { cron: '@yearly', ...message })
@@ -166,6 +178,34 @@ describe('sluice schedule', () => {
     expect(await read('cleared')).toMatchObject({ every: 1.5 * HOUR, timeZone: 'UTC', key: FULL.key })
     await command('set t cleared --cron @yearly --replace')
     expect(await set('cleared', { cron: '@yearly' })).toMatchObject({ changed: false })
+  })
+
+  test.each([
+    { bounds: 'limit', options: { limit: 1, endAt: FULL.endAt }, kept: { endAt: FULL.endAt } },
+    { bounds: 'end-at', options: { limit: 1000 }, endsInMs: 1500, kept: { limit: 1000 } },
+    { bounds: 'end-at, limit', options: { limit: 1 }, endsInMs: 1500, kept: {} },
+  ])(
+    'set continues a finished schedule without the $bounds that it reached',
+    async ({ bounds, options, endsInMs, kept }) => {
+      const id = bounds.replace(', ', '+')
+      await set(
+        id,
+        { every: 1000, key: 'k', ...options, ...(endsInMs && { endAt: Date.now() + endsInMs }) },
+        'a',
+      )
+      await delay(3000)
+      expect((await command(`set t ${id} b`)).output).toContain('is finished')
+      expect((await command(`set t ${id} --every 1h`)).output).toContain(`had reached it: ${bounds}\n`)
+      const { state, key, value, limit, endAt } = await read(id)
+      expect({ state, key, value, limit, endAt }).toEqual({ state: 'active', key: 'k', value: 'b', ...kept })
+    },
+  )
+
+  test('set continues a schedule that finished before its end, unless it repeats the end', async () => {
+    await set('early', { cron: '@yearly', startAt: Date.UTC(2100, 1), endAt: Date.UTC(2100, 2) })
+    expect((await command('set t early --cron @yearly --end-at 2100-03-01')).output).toContain('is finished')
+    await command('set t early --cron @yearly')
+    expect(await read('early')).toMatchObject({ state: 'active', nextRunAt: Date.UTC(2101, 0) })
   })
 
   test('set with every field prints only the next tick, and needs the times of a new schedule', async () => {

@@ -26,12 +26,14 @@ interface Change {
 
 /**
  * Applies the flags of `sluice schedule set` to the existing schedule, if any. A header replaces the one with its name.
+ * A finished schedule that is given its times again loses the omitted bounds that it has reached, and so continues.
  * @throws Error if the schedule would have no times
  */
 export function changedSchedule(
   known: ScheduleInfo | undefined,
   given: ScheduleOptions,
   cleared: readonly Clearable[],
+  now: number,
 ): Change {
   const { cron = given.every === undefined ? known?.cron : undefined, every } = given
   if ((cron ?? every) === undefined) throw new Error('a schedule needs --cron or --every')
@@ -42,7 +44,15 @@ export function changedSchedule(
     const isNamed = name !== 'headers' && given[CLEARABLE[name]] !== undefined
     return !isNamed && !cleared.includes(name) && known[CLEARABLE[name]] !== undefined
   })
-  const kept = omitted.filter((name) => !(name === 'time-zone' && isInterval) && (name !== 'group' || skips))
+  // A command without --cron or --every only edits fields, and must not restart the schedule.
+  const reached =
+    (given.cron ?? every) === undefined
+      ? []
+      : reachedBoundsOf(known, now).filter((name) => omitted.includes(name))
+  const excluded = omitted.filter(
+    (name) => (name === 'time-zone' && isInterval) || (name === 'group' && !skips),
+  )
+  const kept = omitted.filter((name) => !excluded.includes(name) && !reached.includes(name))
   const options: ScheduleOptions = {
     ...given,
     ...Object.fromEntries(kept.map((name) => [CLEARABLE[name], known[CLEARABLE[name]]])),
@@ -51,14 +61,25 @@ export function changedSchedule(
     cron,
   }
   const isNotable = (name: Clearable): boolean => hasOwnSetting(name, known, given)
-  const [keptNames, removedNames] = [kept, omitted.filter((name) => !kept.includes(name))].map((names) =>
+  const [keptNames, removedNames, reachedNames] = [kept, excluded, reached].map((names) =>
     names.filter(isNotable).join(', '),
   )
   const notices = [
     keptNames && `kept from the existing schedule: ${keptNames}. To remove a field, use --clear or --replace`,
     removedNames && `removed because the new options exclude it: ${removedNames}`,
+    reachedNames && `removed because the finished schedule had reached it: ${reachedNames}`,
   ]
   return { options, notices: notices.flatMap((notice) => notice || []) }
+}
+
+function reachedBoundsOf(
+  { state, tickCount = 0, limit = Infinity, endAt = Infinity }: ScheduleInfo,
+  now: number,
+): readonly Clearable[] {
+  if (state !== 'finished') return []
+  // A schedule finishes with its last tick, which can be long before its end.
+  if (tickCount < limit) return ['end-at']
+  return endAt <= now ? ['end-at', 'limit'] : ['limit']
 }
 
 /** Returns whether a schedule's field has anything beyond its default and the given headers. */

@@ -82,7 +82,7 @@ export function addScheduleCommands(program: Command, context: MessageContext): 
   const set = schedule
     .command('set')
     .description(
-      'publish a message at every tick of a cron expression or an interval; an existing schedule keeps the fields that you omit',
+      'publish a message at every tick of a cron expression or an interval; an existing schedule keeps the fields that you omit, except that with --cron or --every a finished one loses the bound that it reached',
     )
     .argument('<topic>', 'name of the topic, which is created if it does not exist')
     .argument('<id>')
@@ -147,7 +147,7 @@ export function addScheduleCommands(program: Command, context: MessageContext): 
         expiresInMs: flags.expiresIn,
       }
       const known = flags.replace === true ? undefined : await findSchedule(sluice, topic, id)
-      const { options, notices } = changedSchedule(known, given, flags.clear ?? [])
+      const { options, notices } = changedSchedule(known, given, flags.clear ?? [], context.clock.now())
       const result = await sluice.schedule(topic, id, options)
       for (const notice of notices) context.notes.notice(notice)
       reportSchedule(flags, id, result)

@@ -21,21 +21,30 @@ export interface Step {
  * applications have their own tests.
  */
 export function pagesOf(): readonly string[] {
-  const indexed = [...textOf('docs/README.md').matchAll(/^- \[.*?\]\((.*?\.md)\)/gm)].map(([, link]) =>
-    path.posix.join('docs', link!),
-  )
   const under = (folder: string): readonly string[] =>
     readdirSync(path.join(ROOT, folder), { recursive: true, encoding: 'utf8' })
       .filter((name) => name.endsWith('.md') && !/(^|\/)(node_modules|dist)\//.test(name))
       .map((name) => path.posix.join(folder, name))
   const all = ['docs', 'libs', 'apps', 'e2e', 'loadtest'].flatMap(under)
   return [
-    ...new Set(['README.md', ...indexed.filter((page) => all.includes(page)), 'CONTRIBUTING.md', ...all]),
+    ...new Set([
+      'README.md',
+      ...indexedPagesOf(ROOT).filter((page) => all.includes(page)),
+      'CONTRIBUTING.md',
+      ...all,
+    ]),
   ]
 }
 
-export function textOf(page: string): string {
-  return readFileSync(path.join(ROOT, page), 'utf8')
+/** Lists the pages in the index of the manual under `root`. */
+export function indexedPagesOf(root: string): readonly string[] {
+  return [...textOf('docs/README.md', root).matchAll(/^- \[.*?\]\((.*?\.md)\)/gm)].map(([, link]) =>
+    path.posix.join('docs', link!),
+  )
+}
+
+export function textOf(page: string, root = ROOT): string {
+  return readFileSync(path.join(root, page), 'utf8')
 }
 
 /** Returns the code blocks of a page in order, without the indentation of an enclosing list. */

@@ -10,6 +10,7 @@ import { freePort } from '../../src/harness/free-port.js'
 import { inDatabase } from '../../src/harness/in-database.js'
 import { LocalCluster } from '../../src/harness/local-cluster.js'
 import { examplesOf, ROOT, textOf } from '../packaging/documented-code.js'
+import { releasedSources } from '../upgrade/released-sources.js'
 import { LIMIT_MS, Programs, PYTHON } from './python.js'
 
 type Program = ReturnType<Programs['start']>
@@ -108,7 +109,10 @@ test("the guide shows the example's files", () => {
   )
 })
 
-test("the example's test runs a view with its job", async () => {
+test.each([
+  ['current', ROOT],
+  ["last release's", releasedSources(['examples/django'])],
+])("the %s example's test runs a view with its job", async (_, root) => {
   const pytest = [
     PYTHON,
     '-m',
@@ -120,7 +124,8 @@ test("the example's test runs a view with its job", async () => {
     '-p',
     'sluice.testing.fixtures',
   ]
-  expect(await workers.run(pytest, options)).toContain('1 passed')
+  const cwd = path.join(root, 'examples/django')
+  expect(await workers.run(pytest, { ...options, cwd })).toContain('1 passed')
 })
 
 test('a restart of the database costs only the running job an attempt', async () => {

@@ -6,7 +6,8 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { Sluice } from '@sluice/client'
 import { Closers } from '@sluice/foundation'
 import { LocalCluster } from '../../src/harness/local-cluster.js'
-import { examplesOf, textOf } from '../packaging/documented-code.js'
+import { examplesIn, ROOT, textOf } from '../packaging/documented-code.js'
+import { releasedSources } from '../upgrade/released-sources.js'
 import { CLIENT, Programs, PYTHON } from './python.js'
 import { startShopDatabase } from './shop-database.js'
 
@@ -14,11 +15,17 @@ const { version } = JSON.parse(textOf('package.json')) as { version: string }
 const WHEEL = `sluice_client-${version}-py3-none-any.whl`
 const PIP = [PYTHON, '-m', 'pip', '--disable-pip-version-check', '--no-cache-dir']
 const OFFLINE = ['--no-index', '--no-build-isolation']
-/** By file name. A comment after a call of `print` is its output. django-example.test.ts runs the other examples. */
-const EXAMPLES = new Map(
-  examplesOf('docs/guides/python.md')
-    .filter(({ text }) => /^# \w+\.py/.test(text))
-    .map(({ text }) => [/^# (\S+)/.exec(text)![1]!, text]),
+const GUIDE = 'docs/guides/python.md'
+/** The examples by file name. A comment after a call of `print` is its output. django-example.test.ts runs the other examples. */
+const GUIDES = Object.entries({ current: ROOT, "last release's": releasedSources([GUIDE]) }).map(
+  ([name, root]) => ({
+    name,
+    examples: new Map(
+      examplesIn(textOf(GUIDE, root))
+        .filter(({ text }) => /^# \w+\.py/.test(text))
+        .map(({ text }) => [/^# (\S+)/.exec(text)![1]!, text]),
+    ),
+  }),
 )
 
 const closers = new Closers()
@@ -63,15 +70,18 @@ test('installing from a git URL gives the same modules', async () => {
   expect(await run('diff', '--recursive', 'from-git/sluice', path.join(packages, 'sluice'))).toBe('')
 })
 
-test("mypy --strict accepts the guide's examples with the wheel's types", async () => {
-  for (const [file, text] of EXAMPLES) writeFileSync(path.join(cwd, file), text)
-  const command = [PYTHON, '-m', 'mypy', '--strict', ...EXAMPLES.keys()]
-  expect(await programs.run(command, { cwd, env: { PYTHONPATH: packages } })).toContain(
-    'no issues found in 5',
-  )
-})
+test.each(GUIDES)(
+  "mypy --strict accepts the $name guide's examples with the wheel's types",
+  async ({ examples }) => {
+    for (const [file, text] of examples) writeFileSync(path.join(cwd, file), text)
+    const command = [PYTHON, '-m', 'mypy', '--strict', ...examples.keys()]
+    expect(await programs.run(command, { cwd, env: { PYTHONPATH: packages } })).toContain(
+      'no issues found in 5',
+    )
+  },
+)
 
-test("the guide's examples do what it says", async () => {
+test.each(GUIDES)("the $name guide's examples do what it says", async ({ examples }) => {
   const cluster = await LocalCluster.start({ single: true, brokers: 1 })
   closers.add('the cluster', () => cluster.destroy())
   const url = `http://127.0.0.1:${cluster.port}`
@@ -80,7 +90,7 @@ test("the guide's examples do what it says", async () => {
     SHOP_DATABASE_URL: await startShopDatabase(cluster, [undefined], closers),
   }
   const started = new Map<string, ReturnType<Programs['start']>>()
-  for (const [file, text] of EXAMPLES) {
+  for (const [file, text] of examples) {
     const python = text.includes('import psycopg') ? PYTHON : isolated
     const program = programs.start([python, '-c', text.replace('http://127.0.0.1:8080', url)], { cwd, env })
     for (const [, line] of text.matchAll(/print\(.*\) {2}# (.*)/g)) await program.printed(line!)

@@ -26,13 +26,13 @@ const UNPACKED = path.join(ROOT, 'node_modules/.cache/sluice-builds')
 
 /** Every release, oldest first. `scripts/pack-build.js` archives each in `e2e/fixtures`. */
 export const RELEASES = [
-  { version: '0.2.0', featureLevel: 3 },
-  { version: '0.3.0', featureLevel: 4 },
-  { version: '0.4.0', featureLevel: 5 },
-  { version: '0.5.0', featureLevel: 6 },
-  { version: '0.6.0', featureLevel: 7 },
-  { version: '0.7.0', featureLevel: 8 },
-  { version: '0.8.0', featureLevel: 9 },
+  { version: '0.2.0', featureLevel: 3, commit: '28a7a3d644addca1d45ff6461f3739cbcd1faef5' },
+  { version: '0.3.0', featureLevel: 4, commit: '11d68d57251ec84ddcd8dcc8224c8db55520b81e' },
+  { version: '0.4.0', featureLevel: 5, commit: '5bb39e17932c342eadb58e76c1e2924a2d960e36' },
+  { version: '0.5.0', featureLevel: 6, commit: 'dfa0baa6ec70f02eec9aef67e7ae502569401e5a' },
+  { version: '0.6.0', featureLevel: 7, commit: '20492d680f89f9835e5d79c7a14f1c28f5059717' },
+  { version: '0.7.0', featureLevel: 8, commit: 'c08087e250e1bc678100332614d3b8a5dc2da228' },
+  { version: '0.8.0', featureLevel: 9, commit: '37feb19906a47f6eecc6f7202f4faecb751a61ec' },
 ] as const
 
 export type Release = (typeof RELEASES)[number]

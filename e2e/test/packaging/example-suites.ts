@@ -1,0 +1,140 @@
+import path from 'node:path'
+import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals'
+import { commandsOf, type Example, examplesIn, ROOT, stepsOf, textOf } from './documented-code.js'
+import { isRunHere } from './documented-commands.js'
+import { ReaderSession } from './reader-session.js'
+
+const LANGUAGES_RUN = ['sh', 'js', 'sql', 'console']
+
+/** This section of the README changes the cluster's brokers and settings, so it gets its own cluster. */
+const ROLES = /^## Try each role$[^]*?(?=^## )/m
+
+/** The README and the guides. The other pages show output from clusters with faults, which this cluster cannot reproduce. */
+export const USER_PAGES = /^(README|docs\/(start|concepts|guides)\/)/
+
+/** The files that the NestJS recipe leaves to the reader. The mailer terminates its own process in the middle of a job. */
+const NEST_PROJECT = {
+  'package.json': '{ "type": "module" }',
+  'tsconfig.json': JSON.stringify({
+    compilerOptions: {
+      module: 'nodenext',
+      target: 'es2023',
+      strict: true,
+      skipLibCheck: true,
+      experimentalDecorators: true,
+      emitDecoratorMetadata: true,
+      types: ['node'],
+      typeRoots: [path.join(ROOT, 'node_modules/@types')],
+    },
+  }),
+  'mailer.ts': `
+    import { setTimeout } from 'node:timers/promises'
+    export class Mailer {
+      async send(name: string) {
+        process.kill(process.pid, 'SIGTERM')
+        await setTimeout(300)
+        console.log('welcomed', name)
+      }
+    }`,
+}
+
+/** Defines the tests that run the examples of the pages under `root` against the current library and cluster. */
+export function describeExamples(root: string, pages: readonly string[]): void {
+  describePages(root, pages)
+  describeRoles(ROLES.exec(textOf('README.md', root))![0])
+}
+
+function describePages(root: string, pages: readonly string[]): void {
+  // Nothing is seeded or reset between pages, so each page finds what the earlier pages have left.
+  describe('in reading order on one cluster, the examples of', () => {
+    let session: ReaderSession
+    beforeAll(async () => {
+      session = await ReaderSession.start()
+      await session.linkRecipePackages()
+    }, 300_000)
+    afterEach(() => session.stopWorkers())
+    afterAll(() => session.close())
+
+    test.each(pages.filter((page) => runnableOf(root, page).length > 0))(
+      '%s do what the page says',
+      async (page) => {
+        for (const example of runnableOf(root, page)) {
+          if (example.language === 'js') await session.runProgram(example.text)
+          else if (example.language === 'sql') await session.runSql(example.text)
+          else {
+            const steps = stepsOf(example).filter(({ command }) => isRunHere(command))
+            // Background jobs must stay in one shell with the commands that use them.
+            if (/ &$/m.test(example.text))
+              await session.runCommand(steps.map((step) => step.command).join('\n'))
+            else
+              for (const { command, output } of steps)
+                await session.runCommand(command, USER_PAGES.test(page) ? output : [])
+          }
+        }
+        expect(await session.stopWorkers()).toEqual([])
+      },
+    )
+
+    test('NestJS compile, start a worker, and finish its job after SIGTERM', async () => {
+      const sources = examplesIn(textOf('docs/guides/recipes.md', root)).filter(
+        ({ language }) => language === 'ts',
+      )
+      expect(sources).toHaveLength(2)
+      for (const { text } of sources) session.save(`nest/${/^\/\/ (\S+)/.exec(text)![1]!}`, text)
+      for (const [file, text] of Object.entries(NEST_PROJECT)) session.save(`nest/${file}`, text)
+      await session.runCommand(`"${path.join(ROOT, 'node_modules/.bin/tsc')}" -p nest >&2`)
+      await session.runCommand('npx sluice produce welcomes ada --dedup-key ada')
+      // After its hooks, Nest ends the process with the signal that it received.
+      await session.runCommand('node nest/main.js || test $? = 143', ['welcomed ada'])
+      await session.runCommand("curl -s 'localhost:8080/topics/welcomes/jobs/key:ada?group=workers'", [
+        '…"state":"completed"…',
+      ])
+    })
+  })
+}
+
+function describeRoles(roles: string): void {
+  describe("in the README's roles,", () => {
+    const [program, ...blocks] = examplesIn(roles)
+    const [clients, addition, health, loadTest] = blocks.map(stepsOf)
+    let session: ReaderSession
+    beforeAll(async () => {
+      session = await ReaderSession.start()
+    }, 300_000)
+    afterEach(() => session.stopWorkers())
+    afterAll(() => session.close())
+
+    test('every command has a test', () => {
+      expect(blocks.map((block) => stepsOf(block).length)).toEqual([1, 2, 3, 1])
+    })
+
+    test('a producer publishes, a consumer consumes, and an operator adds a broker and sees all three dead', async () => {
+      await session.runProgram(program!.text)
+      await session.startCommand(/`(npx sluice broker [^`]+)`/.exec(roles)![1]!, 'A broker is waiting')
+      for (const { command, output } of [...clients!, ...addition!]) await session.runCommand(command, output)
+      expect(await session.stopWorkers()).toEqual([])
+      const [list, ...cleanup] = health!
+      await session.awaitOutput(list!.command, list!.output)
+      for (const { command, output } of cleanup) await session.runCommand(command, output)
+    })
+
+    test('the load test passes, and writes its report', async () => {
+      const { scripts } = JSON.parse(textOf('package.json')) as { scripts: unknown }
+      session.save('package.json', JSON.stringify({ scripts }))
+      const { command, output } = loadTest![0]!
+      // The session can replace the default port only if the command names it.
+      await session.runCommand(`${command} --url http://127.0.0.1:8080`, output)
+      await expect(session.runCommand('grep -q "<svg" report/index.html')).resolves.toBeUndefined()
+    })
+  })
+}
+
+function runnableOf(root: string, page: string): readonly Example[] {
+  // The generated reference shows each request in isolation, with made-up ids.
+  if (page.startsWith('docs/reference/')) return []
+  return examplesIn(textOf(page, root).replace(ROLES, '')).filter(
+    (example) =>
+      LANGUAGES_RUN.includes(example.language) &&
+      (!['sh', 'console'].includes(example.language) || commandsOf(example).some(isRunHere)),
+  )
+}

@@ -1,0 +1,52 @@
+import { execFile } from 'node:child_process'
+import { readdirSync, readFileSync, symlinkSync } from 'node:fs'
+import path from 'node:path'
+import { promisify } from 'node:util'
+import { describe, expect, test } from '@jest/globals'
+import { messageOf } from '@sluice/foundation'
+import { ROOT } from '../packaging/documented-code.js'
+import { releasedSources } from './released-sources.js'
+
+const TIMEOUT_MS = 600_000
+
+const root = releasedSources(['examples', 'tsconfig.base.json'])
+// The examples' projects refer to the client library by this path.
+symlinkSync(path.join(ROOT, 'libs'), path.join(root, 'libs'))
+const files = readdirSync(path.join(root, 'examples'), { recursive: true, encoding: 'utf8' })
+/** django-example.test.ts runs the one example that is not an npm package. */
+const examples = files
+  .filter((file) => path.basename(file) === 'package.json')
+  .map((file) => path.dirname(file))
+
+/** Returns the output of a Node program that fails, and `undefined` if it succeeds. */
+function failureOf(args: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<string | undefined> {
+  const options = { cwd: ROOT, env: { ...process.env, ...env }, timeout: TIMEOUT_MS, maxBuffer: 1 << 26 }
+  return promisify(execFile)(process.execPath, args, options).then(
+    () => undefined,
+    (error: unknown) => `${messageOf(error)}\n${(error as { readonly stdout: string }).stdout}`,
+  )
+}
+
+describe.each(examples)("against the current library and cluster, the last release's example %s", (name) => {
+  const folder = path.join(root, 'examples', name)
+
+  test('compiles', async () => {
+    const compiler = 'node_modules/@typescript/native/bin/tsc'
+    const projects = files.includes(`${name}/page/tsconfig.json`) ? [folder, `${folder}/page`] : [folder]
+    for (const project of projects) expect(await failureOf([compiler, '-p', project])).toBeUndefined()
+  })
+
+  test(
+    'passes its own tests',
+    async () => {
+      const report = path.join(folder, 'report.json')
+      const jest = ['--experimental-vm-modules', 'node_modules/jest/bin/jest.js', '--ci', '--no-watchman']
+      const options = ['--config', 'scripts/jest-released-config.js', '--json', '--outputFile', report]
+      expect(await failureOf([...jest, ...options], { SLUICE_TEST_EXAMPLE: folder })).toBeUndefined()
+      const testFiles = files.filter((file) => file.startsWith(`${name}/`) && file.endsWith('.test.ts'))
+      const result = JSON.parse(readFileSync(report, 'utf8')) as object
+      expect(result).toMatchObject({ numPassedTestSuites: testFiles.length, numPendingTests: 0 })
+    },
+    TIMEOUT_MS,
+  )
+})

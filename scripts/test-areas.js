@@ -132,6 +132,7 @@ export const MEDIUM = [
   'libs/broker/test/retention/transactions.test.ts',
   'libs/broker/test/rpc/sql-calls.test.ts',
   'libs/broker/test/scheduling/scheduler.test.ts',
+  'libs/client/test/busy-address.test.ts',
   'libs/client/test/delivery.test.ts',
   'libs/client/test/handler-outcomes.test.ts',
   'libs/client/test/prefetch.test.ts',

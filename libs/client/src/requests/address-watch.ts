@@ -1,5 +1,5 @@
 import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promises'
-import { Client } from 'undici'
+import { type buildConnector, Client } from 'undici'
 import { SluiceError } from '../sluice-error.js'
 import { type ConnectOptions, connectorFor } from './connector.js'
 import { type Probe, SilentConnectionError } from './probe.js'
@@ -10,19 +10,22 @@ const LIVENESS_CHECK_MS = 1500
 const PONG_MS = 250
 /** How much longer an open connection may stay silent after a new one has responded. */
 const GRACE_MS = 1250
-/**
- * The number of failed liveness checks after which an address counts as unreachable. A busy load balancer may miss one.
- */
-const FAILURES_MAX = 2
 
 interface WaitingRequest {
   readonly since: number
+  readonly busyUntil: number
   readonly giveUp: (error: SluiceError) => void
 }
+
+/** A `silent` address accepts connections, but does not respond on them. Its process is either busy or frozen. */
+type Liveness = 'live' | 'silent' | 'gone'
 
 /**
  * Detects that a gateway has silently dropped the connections to an address, or that its host has disappeared. Requests
  * would otherwise wait for their full timeout.
+ *
+ * Node accepts one connection per turn of its event loop. In a burst, a liveness check therefore waits for seconds behind
+ * the connections of the requests themselves, and retrying those would only lengthen the queue.
  */
 export class AddressWatch {
   readonly #base: string
@@ -31,6 +34,7 @@ export class AddressWatch {
   /** The requests in flight, oldest first. */
   readonly #waiting = new Set<WaitingRequest>()
   #timer: NodeJS.Timeout | undefined
+  #responseCount = 0
 
   /** @param probe pings the open connections to the address */
   constructor(base: string, connect: ConnectOptions, probe: () => readonly Probe[]) {
@@ -39,10 +43,19 @@ export class AddressWatch {
     this.#connect = connect
   }
 
-  /** Awaits a response. @throws SluiceError UNREACHABLE when the address fails its liveness check first */
-  guard<T>(response: Promise<T>): Promise<T> {
+  /** Notes a response to any request, which proves that the address is not frozen. */
+  noteResponse(): void {
+    this.#responseCount++
+  }
+
+  /**
+   * Awaits a response.
+   * @param busyUntil see `Attempt`
+   * @throws SluiceError UNREACHABLE when the address fails its liveness check first
+   */
+  guard<T>(response: Promise<T>, busyUntil = 0): Promise<T> {
     return new Promise<T>((resolve, reject) => {
-      const request = { since: performance.now(), giveUp: reject }
+      const request = { since: performance.now(), busyUntil, giveUp: reject }
       this.#waiting.add(request)
       this.#schedule()
       const settled = (): void => {
@@ -79,13 +92,16 @@ export class AddressWatch {
   async #closeSilent(late: readonly WaitingRequest[]): Promise<void> {
     const probes = this.#probe()
     if (probes.length > 0 && (await allRespond(probes, PONG_MS))) return
-    const startedAt = performance.now()
-    const isThere = await this.#acceptsConnections()
+    const [startedAt, responseCount] = [performance.now(), this.#responseCount]
+    const liveness = await this.#checkLiveness()
     const elapsedMs = performance.now() - startedAt
     const suspects = probes.map(({ wasHeard, suspect }) => ({ wasHeard, close: suspect() }))
-    await allRespond(probes, isThere ? GRACE_MS : GRACE_MS - elapsedMs)
-    if (!isThere && !probes.some(({ wasHeard }) => wasHeard()))
-      for (const request of late) {
+    await allRespond(probes, liveness === 'live' ? GRACE_MS : GRACE_MS - elapsedMs)
+    if (liveness === 'silent' && this.#responseCount > responseCount) return
+    const now = performance.now()
+    const lost = liveness === 'silent' ? late.filter(({ busyUntil }) => busyUntil <= now) : late
+    if (liveness !== 'live' && !probes.some(({ wasHeard }) => wasHeard()))
+      for (const request of lost) {
         this.#waiting.delete(request)
         request.giveUp(
           new SluiceError('UNREACHABLE', `${this.#base} has stopped responding`, {
@@ -94,29 +110,56 @@ export class AddressWatch {
           }),
         )
       }
+    // The connections of the requests that keep waiting must stay open.
+    if (liveness === 'silent' && Array.from(this.#waiting).some(({ busyUntil }) => busyUntil > now)) return
     for (const { wasHeard, close } of suspects) if (!wasHeard()) close(new SilentConnectionError())
   }
 
-  /** Checks liveness over a new connection, because the open connections may lead to a host that is gone. */
-  async #acceptsConnections(): Promise<boolean> {
+  /** Uses new connections, because the open ones may lead to a host that is gone. A busy load balancer may miss one check. */
+  async #checkLiveness(): Promise<Liveness> {
+    if (await this.#responds()) return 'live'
+    const isListening = this.#isListening()
+    if (await this.#responds()) return 'live'
+    return (await isListening) ? 'silent' : 'gone'
+  }
+
+  async #responds(): Promise<boolean> {
     const { origin, pathname } = new URL(this.#base)
-    for (let failures = 0; failures < FAILURES_MAX; failures++) {
-      const client = new Client(origin, {
-        connect: connectorFor({ ...this.#connect, timeout: LIVENESS_CHECK_MS }),
-        headersTimeout: LIVENESS_CHECK_MS,
-        bodyTimeout: LIVENESS_CHECK_MS,
-      })
-      try {
-        const { body } = await client.request({ method: 'GET', path: `${pathname}health/live` })
-        await body.dump()
-        return true
-      } catch {
-        // The loop retries the check.
-      } finally {
-        await client.destroy()
-      }
+    const client = new Client(origin, {
+      connect: this.#connector(),
+      headersTimeout: LIVENESS_CHECK_MS,
+      bodyTimeout: LIVENESS_CHECK_MS,
+    })
+    try {
+      const { body } = await client.request({ method: 'GET', path: `${pathname}health/live` })
+      await body.dump()
+      return true
+    } catch {
+      return false
+    } finally {
+      await client.destroy()
     }
-    return false
+  }
+
+  /** Opens a connection without TLS, because the kernel completes a TCP handshake however busy the process is. */
+  #isListening(): Promise<boolean> {
+    const { hostname, host, protocol, port } = new URL(this.#base)
+    const target = {
+      hostname: hostname.replace(/^\[(.+)\]$/, '$1'),
+      host,
+      protocol: 'http:',
+      port: port || (protocol === 'https:' ? '443' : '80'),
+    }
+    return new Promise((resolve) => {
+      this.#connector()(target, (error, socket) => {
+        if (error === null) socket.destroy()
+        resolve(error === null)
+      })
+    })
+  }
+
+  #connector(): buildConnector.connector {
+    return connectorFor({ ...this.#connect, timeout: LIVENESS_CHECK_MS })
   }
 }
 

@@ -38,6 +38,8 @@ type Request = Omit<Attempt, 'isRetry' | 'timeoutMs' | 'signal'>
 
 /** Exceeds the load balancer's default timeout of 15 s, so that the client receives the load balancer's error first. */
 const RESPONSE_TIMEOUT_MS = 30_000
+/** How long a request waits at one of several addresses, once all of them have been silent. */
+const BUSY_WAIT_MS = 15_000
 const CONNECT_MS = 5000
 export const DEFAULT_TIMEOUT_MS = 60_000
 /** Each request in flight occupies a connection, and many systems allow a process only 1024 open files. */
@@ -194,13 +196,15 @@ export class ClusterRequests {
   ): Promise<Reply> {
     let isInDoubt = false
     let unusableCount = 0
+    let silentCount = 0
     let detour: number | undefined
     for (let failures = 1; ; failures++) {
       const index = detour ?? this.#current
       try {
         const timeoutMs = RESPONSE_TIMEOUT_MS + waitMs
         const isRetry = wasSent || failures > 1
-        const request = { method, path, body, idempotencyKey, isRetry, timeoutMs, signal }
+        const busyUntil = this.#busyUntil(deadline, silentCount)
+        const request = { method, path, body, idempotencyKey, isRetry, timeoutMs, busyUntil, signal }
         const endpoint = this.#endpoints[index]!
         const keys = this.#keys
         const response = await (keys === undefined
@@ -214,6 +218,7 @@ export class ClusterRequests {
         onFailure?.(error)
         isInDoubt ||= error.outcome === 'unknown'
         this.#wasReached ||= error.code !== 'UNREACHABLE' && error.code !== 'KEY_UNAVAILABLE'
+        if (error.code === 'UNREACHABLE' && error.outcome === 'unknown') silentCount++
         // An address with an untrusted certificate is useless, but another address may work.
         const isUnusable = error.code === 'UNREACHABLE' && !error.retriable
         unusableCount = isUnusable ? unusableCount + 1 : 0
@@ -237,6 +242,13 @@ export class ClusterRequests {
         await delay(pauseMs, undefined, signal === undefined ? {} : { signal })
       }
     }
+  }
+
+  /** Leaving a silent address helps only if another one responds. Once all have been silent, the cluster is probably busy. */
+  #busyUntil(deadline: number, silentCount: number): number {
+    const { length } = this.#endpoints
+    if (length === 1) return deadline
+    return silentCount < length ? 0 : Math.min(deadline, performance.now() + BUSY_WAIT_MS)
   }
 }
 

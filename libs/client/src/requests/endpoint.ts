@@ -76,6 +76,7 @@ export class Endpoint {
         : undefined
     return this.#watch.guard(
       responded?.then((frame) => this.#replyOf(frame, connection!, request)) ?? this.#sendOverHttp(request),
+      request.busyUntil,
     )
   }
 
@@ -103,6 +104,7 @@ export class Endpoint {
   }
 
   #replyOf(frame: ServerFrame, connection: Connection, request: Attempt): Reply | Promise<Reply> {
+    this.#watch.noteResponse()
     if (frame.kind === 'response') return replyOf(this.#address.base, frame, decodeBody(frame.body))
     this.#pause(FALLBACK_MS)
     connection.retire()
@@ -113,6 +115,7 @@ export class Endpoint {
 
   #sendOverHttp(request: Attempt): Promise<Reply> {
     return attempt(this.#http.use(), this.#address, request, (headers) => {
+      this.#watch.noteResponse()
       if (headers[OFFER_HEADER] === PROTOCOL) this.#connect()
     })
   }

@@ -32,5 +32,7 @@ export interface Attempt {
   /** True if a request with the same idempotency key may have been sent before. */
   readonly isRetry: boolean
   readonly timeoutMs: number
+  /** The monotonic time until which an address that accepts connections, but does not respond, counts as busy instead of frozen. */
+  readonly busyUntil?: number
   readonly signal: AbortSignal | undefined
 }

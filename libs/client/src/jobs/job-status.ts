@@ -17,7 +17,7 @@ export type JobState =
   | 'cancelled'
   | 'unknown'
 
-/** The status of one message in one consumer group. */
+/** The status of one message in one consumer group. Only the library creates a `JobStatus`. */
 export interface JobStatus<Result = unknown> {
   /** The id of the job. A job that was found by its `dedupKey` has its permanent id here once it is in the topic. */
   readonly id: string

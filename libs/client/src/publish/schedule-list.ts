@@ -20,7 +20,10 @@ export interface ScheduleStatus {
   readonly deliverAt: number
 }
 
-/** An entry of `schedules()`. `schedule()` accepts it as its options, also after a change, and after it was stored as JSON. */
+/**
+ * An entry of `schedules()`. `schedule()` accepts it as its options, also after a change, and after it was stored as JSON.
+ * Only the library creates a `ScheduleInfo`.
+ */
 export interface ScheduleInfo extends ScheduleStatus {
   readonly id: string
   /** The value as it is stored: a string, which may be JSON, or bytes if it is not valid UTF-8. Absent with `messageOmitted`. */

@@ -1,6 +1,6 @@
 export { Sluice } from './sluice.js'
 export type { SluiceOptions } from './sluice-options.js'
-export { type ErrorCode, SluiceError } from './sluice-error.js'
+export { type BulkProgress, type ErrorCode, SluiceError } from './sluice-error.js'
 export { UnrecoverableError } from './consume/failure.js'
 export type {
   AckOptions,

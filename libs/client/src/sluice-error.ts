@@ -139,6 +139,18 @@ type ClientErrorCode =
  */
 export type ErrorCode = (typeof API_ERROR_CODES)[number] | ClientErrorCode | (string & {})
 
+/** How far a bulk operation had come when it failed. It has the counts of that operation's result. */
+export interface BulkProgress {
+  /** Resumes the operation, as its option `cursor`. Without one, run the operation again. */
+  readonly cursor: string | undefined
+  readonly cancelled?: number
+  readonly cancelling?: number
+  readonly retried?: number
+  readonly discarded?: number
+  readonly promoted?: number
+  readonly skipped?: number
+}
+
 /** The properties of a {@link SluiceError} other than its code and message. */
 export interface ErrorDetails {
   readonly retriable: boolean
@@ -147,6 +159,7 @@ export interface ErrorDetails {
   readonly response?: Readonly<Record<string, unknown>> | undefined
   /** The older name of `response`. */
   readonly answer?: Readonly<Record<string, unknown>> | undefined
+  readonly progress?: BulkProgress | undefined
   readonly cause?: unknown
 }
 
@@ -168,6 +181,8 @@ export class SluiceError extends Error {
   readonly response: Readonly<Record<string, unknown>>
   /** The older name of `response`. */
   declare readonly answer: Readonly<Record<string, unknown>>
+  /** Present if a bulk operation may have changed jobs. The counts can omit jobs of the step that failed. */
+  declare readonly progress?: BulkProgress
 
   constructor(code: ErrorCode, message: string, details: ErrorDetails) {
     super(message, details.cause === undefined ? undefined : { cause: details.cause })
@@ -176,6 +191,7 @@ export class SluiceError extends Error {
     this.outcome = details.outcome
     this.retryAfterMs = details.retryAfterMs ?? 0
     this.response = details.response ?? details.answer ?? {}
+    if (details.progress !== undefined) this.progress = details.progress
     // Not enumerable, so that a printed error shows the body once.
     Object.defineProperty(this, 'answer', { value: this.response })
   }

@@ -30,6 +30,11 @@ const commonFields = {
     description:
       'With `NO_MESSAGES`: the number of messages that were deleted before the consumer received them, by partition.',
   },
+  progress: {
+    type: 'object',
+    description:
+      'From a bulk operation on jobs that may have changed some: the counts of the steps that the request has finished, and the `next` that resumes after them.',
+  },
 }
 
 /** The two forms of an error response. A client selects `Problem` with its `Accept` header. */

@@ -96,6 +96,7 @@ interface FailureBody {
   readonly ack_ids?: readonly string[]
   readonly cancelled?: readonly string[]
   readonly skipped?: Readonly<Record<string, number>>
+  readonly progress?: object
   readonly leaderId?: number
 }
 
@@ -112,6 +113,7 @@ export function errorBody(error: BrokerError, component: Component): FailureBody
     ...(error.ackIds === undefined ? {} : { ack_ids: error.ackIds }),
     ...(error.cancelled === undefined ? {} : { cancelled: error.cancelled }),
     ...(error.skipped === undefined ? {} : { skipped: error.skipped }),
+    ...(error.progress === undefined ? {} : { progress: error.progress }),
     ...(error.leaderId === undefined ? {} : { leaderId: error.leaderId }),
   }
 }
@@ -157,5 +159,6 @@ export function problemDetails(body: FailureBody, instance: string): Record<stri
     ...(body.ack_ids === undefined ? {} : { ack_ids: body.ack_ids }),
     ...(body.cancelled === undefined ? {} : { cancelled: body.cancelled }),
     ...(body.skipped === undefined ? {} : { skipped: body.skipped }),
+    ...(body.progress === undefined ? {} : { progress: body.progress }),
   }
 }

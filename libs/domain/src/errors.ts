@@ -232,6 +232,8 @@ interface BrokerErrorDetails {
   readonly cancelled?: readonly string[] | undefined
   /** For NO_MESSAGES: the number of messages per partition that were deleted before the consumer received them. */
   readonly skipped?: Readonly<Record<string, number>> | undefined
+  /** For a bulk operation that may have changed jobs: the counts of its finished steps, and the cursor after them. */
+  readonly progress?: object | undefined
   /** For NOT_LEADER: the id of the broker that leads the partition. */
   readonly leaderId?: number | undefined
   /** Whether the failed request took effect: `no` guarantees that nothing changed, `unknown` means that it may have. */
@@ -248,6 +250,7 @@ export class BrokerError extends Error {
   readonly ackIds: readonly string[] | undefined
   readonly cancelled: readonly string[] | undefined
   readonly skipped: Readonly<Record<string, number>> | undefined
+  readonly progress: object | undefined
   readonly leaderId: number | undefined
   readonly outcome: 'no' | 'unknown'
 
@@ -259,6 +262,7 @@ export class BrokerError extends Error {
     this.ackIds = details.ackIds
     this.cancelled = details.cancelled
     this.skipped = details.skipped
+    this.progress = details.progress
     this.leaderId = details.leaderId
     this.outcome = details.outcome ?? (code === 'TIMEOUT' || code === 'CONNECTION_LOST' ? 'unknown' : 'no')
   }

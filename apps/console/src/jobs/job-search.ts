@@ -32,7 +32,9 @@ export function listFieldsOf(search: JobSearch): Readonly<Record<string, string>
 /** Returns the fields with which a bulk operation selects the jobs that the search lists. */
 export function bulkFieldsOf(search: JobSearch | undefined): object {
   if (search === undefined) return { all: true }
-  return search.by === 'header' ? { filter: filterOf(search) } : listFieldsOf(search)
+  if (search.by !== 'header') return listFieldsOf(search)
+  // Without a value, the filter is an empty prefix.
+  return { filter: filterOf(search), ...(!search.text.includes('=') && { all: true }) }
 }
 
 function filterOf({ text }: JobSearch): object {

@@ -1,5 +1,5 @@
 import type { CancelledJobs, CancelRangeRequest } from '@sluice/contracts'
-import { BrokerError, hasFeature, requireFeature } from '@sluice/domain'
+import { afterChange, BrokerError, hasFeature, requireFeature } from '@sluice/domain'
 import type { Task } from '@sluice/foundation'
 import {
   type ConsumerLeases,
@@ -90,12 +90,17 @@ async function cancelFound(
   // A worker may have received a job since the scan.
   const proposed = leader.proposedLeases(consumerId)
   const selected = jobs.filter((job) => (states as readonly string[]).includes(stateIn(proposed, job)))
-  await Promise.all(
+  let proposedCount = 0
+  const cancelled = Promise.all(
     selected.map(async ({ offset, message }) => {
       const operation = cancellationOf(leader, { consumerId, offset }, message!)
-      if (operation !== undefined) await leader.updateConsumer(operation)
+      if (operation === undefined) return
+      proposedCount++
+      await leader.updateConsumer(operation)
     }),
   )
-  const leases = await confirmedLeases(leader, consumerId)
+  const confirmed = cancelled.then(() => confirmedLeases(leader, consumerId))
+  // The group can reach its limit in the middle of the jobs.
+  const leases = await (proposedCount > 0 ? afterChange(confirmed) : confirmed)
   return jobs.map((job) => stateIn(leases, job))
 }

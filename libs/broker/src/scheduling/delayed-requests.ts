@@ -10,7 +10,14 @@ import type {
   ScheduledPage,
   ScheduledQuery,
 } from '@sluice/contracts'
-import { labelOf, type ReleaseRound, requireFeature, scheduledBytes, ticketOf } from '@sluice/domain'
+import {
+  afterChange,
+  labelOf,
+  type ReleaseRound,
+  requireFeature,
+  scheduledBytes,
+  ticketOf,
+} from '@sluice/domain'
 import { Task } from '@sluice/foundation'
 import type { IndexedMessage } from '@sluice/partition'
 import type { PartitionReplica } from '../replica/partition-replica.js'
@@ -136,11 +143,11 @@ export class DelayedRequests {
     const { featureLevel } = this.#log.replica
     requireFeature(featureLevel, 'bulkCancel', 'Cancelling delayed jobs without their dedup key')
     if (call.key === undefined) return this.#cancellations.add(call, signal)
-    return this.#cancelPage((turn) => cancelPage(turn, this.#parts, call), signal)
+    return this.#cancelPage((turn) => cancelPage(turn, this.#parts, call), call, signal)
   }
 
   cancelSelected(call: CancelSelectedCall, signal?: AbortSignal): Promise<CancelledSelection> {
-    return this.#cancelPage((turn) => cancelSelected(turn, this.#parts, call), signal)
+    return this.#cancelPage((turn) => cancelSelected(turn, this.#parts, call), call, signal)
   }
 
   /** Returns false if the job was not waiting. @throws BrokerError JOB_LIMIT */
@@ -178,13 +185,16 @@ export class DelayedRequests {
 
   async #cancelPage<Page extends Pick<CancelledDelayed, 'next'>>(
     cancel: (turn: ScheduleTurn) => Promise<Page>,
+    { isDryRun }: { readonly isDryRun?: boolean | undefined },
     signal: AbortSignal | undefined,
   ): Promise<Page> {
     const { page, round } = await this.#bulkCancellations.run(
       async (turn) => ({ page: await cancel(turn), round: turn.state.round }),
       signal,
     )
-    if (page.next === undefined) await this.#log.awaitSent(round)
+    if (page.next !== undefined) return page
+    const sent = this.#log.awaitSent(round)
+    await (isDryRun === true ? sent : afterChange(sent))
     return page
   }
 }

@@ -21,6 +21,14 @@ export const messageFilter: Check = (value, name) => {
   checkParts(value, name, 1)
 }
 
+/** Returns true if every field of the filter accepts any value, because it has an empty prefix. */
+export function hasOnlyEmptyPrefixes({ headers = {}, key }: MessageFilter): boolean {
+  const fields = [...Object.values(headers), ...(key === undefined ? [] : [key])]
+  const isEmptyPrefix = (part: object | string): boolean =>
+    typeof part === 'object' && 'prefix' in part && part.prefix === ''
+  return fields.length > 0 && fields.every((field) => [field].flat().some(isEmptyPrefix))
+}
+
 function checkParts(value: object, path: string, depth: number): void {
   for (const [name, part] of Object.entries(value)) {
     if (typeof part === 'string') continue

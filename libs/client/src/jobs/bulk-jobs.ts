@@ -1,4 +1,4 @@
-import { messageFilter } from '../consume/message-filter.js'
+import { hasOnlyEmptyPrefixes, messageFilter } from '../consume/message-filter.js'
 import type { RequestOptions } from '../requests/cluster-requests.js'
 import type { Reply } from '../requests/request.js'
 import { SluiceError } from '../sluice-error.js'
@@ -15,6 +15,7 @@ import type {
   RetriedJobs,
 } from './bulk-options.js'
 import { runSteps } from './bulk-steps.js'
+import { sendSelection } from './compat/all-with-filter.js'
 import type { JobRequests } from './job-requests.js'
 
 const boolean = oneOf(true, false)
@@ -65,7 +66,11 @@ export function cancelJobs(
   return runSteps<CancelledJobs>(topics, options, {
     start: { cancelled: 0, cancelling: 0 },
     send: (topic, step) =>
-      topic.cancelMany({ ...fields, ...step }, { ...limits(), signal }).catch(explainOldCluster),
+      sendSelection({ ...fields, ...step }, (body) => topic.cancelMany(body, { ...limits(), signal })).catch(
+        explainOldCluster,
+      ),
+    // The counts omit the jobs of an attempt whose response was lost.
+    isChange: () => true,
     add(sums, reply) {
       const skipped = (sums.skipped ?? 0) + countOf(reply, 'skipped')
       const otherGroups = unionOf(sums.otherGroups, reply['other_groups'])
@@ -89,9 +94,10 @@ export function retryJobs(
   return runSteps<RetriedJobs>(topics, options, {
     start: { retried: 0, skipped: 0 },
     send: (topic, step) =>
-      topic
-        .retryMany({ key, ...others, ...step }, { ...limits(), signal: options.signal }, { isIdempotent })
-        .catch(explainOldCluster),
+      sendSelection({ key, ...others, ...step }, (body) =>
+        topic.retryMany(body, { ...limits(), signal: options.signal }, { isIdempotent }),
+      ).catch(explainOldCluster),
+    isChange: (reply) => countOf(reply, 'retried') > 0,
     add: ({ retried, skipped }, reply) => ({
       retried: retried + countOf(reply, 'retried'),
       skipped: skipped + countOf(reply, 'skipped'),
@@ -107,7 +113,11 @@ export function discardJobs(
   const fields = fieldsOf(options)
   return runSteps<DiscardedJobs>(topics, options, {
     start: { discarded: 0, skipped: 0 },
-    send: (topic, step) => topic.discardMany({ ...fields, ...step }, { ...limits(), signal: options.signal }),
+    send: (topic, step) =>
+      sendSelection({ ...fields, ...step }, (body) =>
+        topic.discardMany(body, { ...limits(), signal: options.signal }),
+      ),
+    isChange: (reply) => countOf(reply, 'discarded') > 0,
     add: ({ discarded, skipped }, reply) => ({
       discarded: discarded + countOf(reply, 'discarded'),
       skipped: skipped + countOf(reply, 'skipped'),
@@ -121,7 +131,13 @@ export function checkSelection(options: JobSelection & { readonly states?: unkno
   for (const [name, check] of given) check(options[name as keyof typeof CRITERIA], name)
   if ('states' in options) CHECKS.states(options.states, 'states')
   if ((options.limit as unknown) === null) CHECKS.limit(null, 'limit')
-  if ((options.all === true) === given.length > 0)
+  const isOpen = options.filter !== undefined && hasOnlyEmptyPrefixes(options.filter)
+  const isNarrowed = given.length > (isOpen ? 1 : 0)
+  if (isOpen && !isNarrowed && options.all !== true)
+    throw new TypeError(
+      'An empty prefix matches every value. Pass all: true with this filter, or a longer prefix.',
+    )
+  if ((options.all === true) === isNarrowed)
     throw new TypeError(
       'Select the jobs either with all: true, or with a key, a filter, a dedupKey, a text or a search.',
     )

@@ -1,8 +1,8 @@
 import type { RequestOptions } from '../requests/cluster-requests.js'
-import { isCode } from '../sluice-error.js'
+import { isCode, SluiceError } from '../sluice-error.js'
 import { retryJobs } from './bulk-jobs.js'
 import type { JobSelection, PromotedJobs } from './bulk-options.js'
-import { allEnded } from './bulk-steps.js'
+import { allEnded, withProgress } from './bulk-steps.js'
 import { listJobs } from './job-list.js'
 import type { JobRequests } from './job-requests.js'
 import { mergeJobs } from './merged-jobs.js'
@@ -40,14 +40,21 @@ export async function promoteJobs(
   if (delayed.length > DELAYED_JOBS_MAX)
     throw new RangeError(`promoteJobs() promotes at most ${DELAYED_JOBS_MAX} delayed jobs. Pass a limit.`)
 
-  const { retried } = await retryJobs(topics, { ...selection, states: ['retrying'] }, limits)
+  const { retried } = await retryJobs(topics, { ...selection, states: ['retrying'] }, limits).catch(
+    (error: unknown) => {
+      if (!(error instanceof SluiceError) || error.progress === undefined) throw error
+      throw withProgress(error, { promoted: error.progress.retried!, cursor: undefined })
+    },
+  )
   delayed.length = Math.min(delayed.length, limit - retried)
   let promoted = retried
+  let isInDoubt = false
   const promote = async ({ topic, id }: DelayedJob): Promise<void> => {
     try {
       await topic.move(id, undefined, { ...limits(), signal })
       promoted++
     } catch (error) {
+      isInDoubt ||= error instanceof SluiceError && error.outcome === 'unknown'
       // It has become due, or has been cancelled or replaced.
       if (!isCode(error, 'JOB_NOT_DELAYED')) throw error
     }
@@ -62,7 +69,12 @@ export async function promoteJobs(
         previous.then(() => promote(job)),
       )
     }
-    await allEnded([...chains.values()])
+    await allEnded([...chains.values()]).catch((error: unknown) => {
+      const mayHaveChanged = promoted > 0 || isInDoubt
+      throw mayHaveChanged && error !== signal?.reason
+        ? withProgress(error, { promoted, cursor: undefined })
+        : error
+    })
   }
   return { promoted }
 }

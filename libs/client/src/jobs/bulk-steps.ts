@@ -1,5 +1,6 @@
 import type { Reply } from '../requests/request.js'
 import { shown } from '../shown.js'
+import { type BulkProgress, SluiceError } from '../sluice-error.js'
 import type { BulkJobsOptions } from './bulk-options.js'
 import type { JobRequests } from './job-requests.js'
 
@@ -7,6 +8,8 @@ export interface Steps<Counts> {
   readonly start: Counts
   readonly send: (topic: JobRequests, step: Step) => Promise<Reply>
   readonly add: (sums: Counts, reply: Reply) => Counts
+  /** Tells whether a topic's first request may have changed a job. */
+  readonly isChange: (reply: Reply) => boolean
 }
 
 interface Step {
@@ -28,24 +31,60 @@ interface Rest {
  */
 export async function runSteps<Counts>(
   topics: readonly JobRequests[],
-  { cursor, limit, signal, onProgress }: BulkJobsOptions<string, Counts>,
-  { start, send, add }: Steps<Counts>,
+  { cursor, limit, signal, onProgress, dryRun }: BulkJobsOptions<string, Counts>,
+  { start, send, add, isChange }: Steps<Counts>,
 ): Promise<Counts> {
   const byName = new Map(topics.map((requests) => [requests.topic, requests]))
   let rest = restOf(topics, cursor ?? undefined, limit ?? undefined)
   let sums = start
-  while (rest.topics.length > 0) {
-    signal?.throwIfAborted()
-    const { topicLimit } = rest
-    const running = topicLimit === undefined ? rest.topics : rest.topics.slice(0, 1)
-    const replies = await allEnded(
-      running.map(({ name, after }) => send(byName.get(name)!, { after, limit: topicLimit })),
-    )
-    sums = replies.reduce(add, sums)
-    rest = advanced(rest, replies)
-    await onProgress?.({ ...sums, cursor: cursorOf(topics, rest) })
+  let mayHaveChanged = false
+  try {
+    while (rest.topics.length > 0) {
+      signal?.throwIfAborted()
+      const { topicLimit } = rest
+      const running = topicLimit === undefined ? rest.topics : rest.topics.slice(0, 1)
+      const results = await Promise.allSettled(
+        running.map(({ name, after }) => send(byName.get(name)!, { after, limit: topicLimit })),
+      )
+      const replies = results.map(progressOf)
+      // A request with a cursor can end in the middle of a page, whose jobs a later one counts.
+      mayHaveChanged ||= results.some((result, index) =>
+        result.status === 'fulfilled'
+          ? running[index]!.after !== undefined || isChange(result.value)
+          : result.reason instanceof SluiceError && result.reason.outcome === 'unknown',
+      )
+      sums = replies.filter((reply) => reply !== undefined).reduce(add, sums)
+      rest = advanced(rest, replies)
+      for (const result of results) if (result.status === 'rejected') throw result.reason
+      await onProgress?.({ ...sums, cursor: cursorOf(topics, rest) })
+    }
+  } catch (error) {
+    if (!mayHaveChanged || dryRun === true || error === signal?.reason) throw error
+    throw withProgress(error, { ...sums, cursor: cursorOf(topics, rest) })
   }
   return sums
+}
+
+/** Turns the error of one request into that of an operation that may have changed jobs. */
+export function withProgress(cause: unknown, progress: BulkProgress): unknown {
+  if (!(cause instanceof SluiceError)) return cause
+  const { code, message, retriable, retryAfterMs, response } = cause
+  return new SluiceError(code, message, {
+    retriable,
+    outcome: 'unknown',
+    retryAfterMs,
+    response,
+    progress,
+    cause,
+  })
+}
+
+/** The error of a request has the fields of a response for the steps that it has finished. */
+function progressOf(result: PromiseSettledResult<Reply>): Reply | undefined {
+  if (result.status === 'fulfilled') return result.value
+  return result.reason instanceof SluiceError
+    ? (result.reason.response['progress'] as Reply | undefined)
+    : undefined
 }
 
 /** Like `Promise.all`, but no request is in flight any more when it rejects. */
@@ -54,14 +93,15 @@ export async function allEnded<Value>(sent: readonly Promise<Value>[]): Promise<
   return Promise.all(sent)
 }
 
-function advanced(rest: Rest, replies: readonly Reply[]): Rest {
+function advanced(rest: Rest, replies: readonly (Reply | undefined)[]): Rest {
   const topics = rest.topics.flatMap((topic, index) => {
-    if (index >= replies.length) return topic
-    const after = replies[index]!['next'] as string | undefined
+    const reply = replies[index]
+    if (reply === undefined) return topic
+    const after = reply['next'] as string | undefined
     return after === undefined ? [] : { name: topic.name, after }
   })
   // The counts cannot tell what is left of the limit, because they omit the jobs of a lost response.
-  const topicLimit = (replies[0]!['limit_left'] as number | undefined) ?? rest.topicLimit
+  const topicLimit = (replies[0]?.['limit_left'] as number | undefined) ?? rest.topicLimit
   return { topics: topicLimit === 0 ? [] : topics, topicLimit }
 }
 

@@ -3,6 +3,7 @@ import type {
   CancelledJobs,
   CancelRangeRequest,
   JobReport,
+  JobView,
   ResponseOf,
 } from '@sluice/contracts'
 import { hasFeature, requireFeature } from '@sluice/domain'
@@ -11,11 +12,13 @@ import {
   bulkPage,
   type BulkParts,
   type BulkRun,
+  type CancelCounts,
   commandEach,
   openWalk,
   PAGE_JOBS_MAX,
   searchOf,
 } from './bulk-page.js'
+import { bulkResponse } from './bulk-response.js'
 import type { CheckScope } from './job-commands.js'
 import { checkJobFilter } from './job-filter.js'
 
@@ -34,7 +37,24 @@ export async function cancelJobs(
   const walk = await openWalk(parts, request)
   requireFeature(parts.metadata.state.settings.featureLevel, 'bulkCancel', 'Cancelling the jobs of a key')
   const run = { parts, request, owners, walk, checkScope }
-  const counts = { ...(await cancelDelayedJobs(run)), cancelling: 0 }
+  const counts: CancelCounts = { cancelled: 0, cancelling: 0, skipped: 0, sharing: [] }
+  return bulkResponse(
+    run,
+    () => fieldsOf(counts),
+    async () => {
+      await cancelDelayedJobs(run, counts)
+      await cancelStoredJobs(run, counts)
+    },
+  )
+}
+
+function fieldsOf({ skipped, sharing, ...counts }: CancelCounts): Omit<ResponseOf<'cancelJobs'>, 'status'> {
+  if (skipped > 0) return { ...counts, skipped, shared_with: [...sharing] }
+  return { ...counts, ...(sharing.length > 0 && { other_groups: [...sharing] }) }
+}
+
+async function cancelStoredJobs(run: Run, counts: CancelCounts): Promise<void> {
+  const { walk } = run
   while (walk.range !== undefined && (await walk.pace())) {
     const step = await cancelNext(run)
     if (step === undefined) break
@@ -43,7 +63,6 @@ export async function cancelJobs(
     counts.cancelling += cancelling
     walk.advance(next)
   }
-  return { ...counts, ...(request.isDryRun && { dry_run: true }), ...walk.rest }
 }
 
 /** Below feature level 9, `for_all_groups: false` keeps its released meaning: shared jobs are skipped, and reported. */
@@ -93,7 +112,7 @@ async function cancelSlice(run: Run): Promise<CancelledJobs> {
   const { groupId } = walk.partition
   const { consumer } = owners[0]!
   const start = { consumerId: consumer.id, from }
-  const slice = await (walk.isBounded
+  const sent = walk.isBounded
     ? partitions.cancelJobRange(
         groupId,
         {
@@ -107,7 +126,8 @@ async function cancelSlice(run: Run): Promise<CancelledJobs> {
         },
         parts,
       )
-    : partitions.cancelKeyJobs(groupId, { ...start, key: key! }, parts))
+    : partitions.cancelKeyJobs(groupId, { ...start, key: key! }, parts)
+  const slice = await walk.track(sent, ({ cancelled, cancelling }) => !isDryRun && cancelled + cancelling > 0)
   if (isDryRun || (await jobDirectory.pendingSuccessors(consumer)).length === 0) return slice
   return { ...slice, ...(await repeatInSuccessors(run, slice.next)) }
 }
@@ -122,7 +142,7 @@ async function repeatInSuccessors(
 ): Promise<Omit<CancelledJobs, 'cancelled'>> {
   const { jobs, next } = await bulkPage(run, { states: ['active', 'cancelled'] }, to)
   const cancelled = jobs.filter(({ state }) => state === 'cancelled')
-  await commandEach(run, cancelled, (job) => run.parts.commands.cancel(job, run.checkScope))
+  await cancelAll(run, cancelled)
   return { cancelling: jobs.filter(({ state }) => state === 'cancelling').length, next }
 }
 
@@ -131,10 +151,19 @@ async function cancelEach(run: Run): Promise<CancelledJobs> {
   const { jobs, next } = await bulkPage(run, { states: [...statesOf(run), 'cancelled'] })
   const views = run.request.isDryRun
     ? jobs.map((job) => ({ state: isRunning(job) ? 'cancelling' : 'cancelled' }))
-    : await commandEach(run, jobs, (job) => run.parts.commands.cancel(job, run.checkScope))
+    : await cancelAll(run, jobs)
   const countOf = (state: JobReport['state']): number =>
     views.filter((view, i) => view.state === state && jobs[i]!.state !== 'cancelled').length
   return { cancelled: countOf('cancelled'), cancelling: countOf('cancelling'), next }
+}
+
+function cancelAll(run: Run, jobs: readonly JobReport[]): Promise<readonly JobView[]> {
+  return commandEach(
+    run,
+    jobs,
+    (job) => run.parts.commands.cancel(job, run.checkScope),
+    ({ state }) => state === 'cancelled' || state === 'cancelling',
+  )
 }
 
 function isRunning({ state }: JobReport): boolean {

@@ -17,12 +17,14 @@ export interface BulkChange {
   isNeeded?(job: JobReport): boolean
   /** Receives the jobs of each step before they change, also in a dry run. */
   inspect?(jobs: readonly JobReport[]): void
-  /** Tells whether each job was changed, in any order. The result for a skipped one is `undefined`. */
+  /** Tells whether each job was changed, in any order. The result for a skipped one is `undefined`. The walk must track its commands. */
   apply(
     jobs: readonly JobReport[],
     scopeOf: (job: JobReport) => FailureScope,
   ): Promise<readonly (boolean | undefined)[]>
 }
+
+export type ChangeCounts = Record<'changed' | 'skipped', number>
 
 /** An older page is not counted after a failover, because another operation may have changed its jobs instead. */
 const FAILOVER_MS_MAX = 5 * 60_000
@@ -31,17 +33,13 @@ const FAILOVER_MS_MAX = 5 * 60_000
  * Changes the next selected jobs. A request changes only the page that its cursor describes, and then describes the next
  * one. If it is sent again, it can therefore recognise the jobs that have run since.
  */
-export async function changeJobs(
-  run: BulkRun,
-  change: BulkChange,
-): Promise<Record<'changed' | 'skipped', number>> {
+export async function changeJobs(run: BulkRun, sums: ChangeCounts, change: BulkChange): Promise<void> {
   const { parts, request, walk } = run
   const { isDryRun, isKeyOnly, after } = request
   const { states, includesInherited } = change
   // Clients of 0.6.0 can retry a key's few jobs with a single request.
   const actsAtOnce = isDryRun || (isKeyOnly && after?.kind !== 'bulk')
   const limit = actsAtOnce && !isDryRun ? JOBS_AT_ONCE : PAGE_JOBS_MAX
-  const sums = { changed: 0, skipped: 0 }
   while (walk.range !== undefined && (await walk.pace())) {
     const { page, partition } = walk
     const { jobs, next } = await bulkPage(run, { states, includesInherited, includesDeleted: true, limit })
@@ -68,7 +66,6 @@ export async function changeJobs(
     else if (walk.page === undefined)
       sums.changed += await countPage(parts, partition.groupId, page.tally, step)
   }
-  return sums
 }
 
 async function describePage(
@@ -102,7 +99,7 @@ async function countPage(
   parts: BulkParts,
   raftGroupId: GroupId,
   { id, jobCount, term, at }: NonNullable<Page['tally']>,
-  last: Record<'changed' | 'skipped', number>,
+  last: ChangeCounts,
 ): Promise<number> {
   const tally = await readTally(parts, raftGroupId, id)
   const isLost = tally?.term !== term && parts.clock.now() - at <= FAILOVER_MS_MAX

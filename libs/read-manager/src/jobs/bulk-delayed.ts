@@ -1,7 +1,7 @@
-import type { CancelJobsRequest, ResponseOf } from '@sluice/contracts'
+import type { CancelJobsRequest } from '@sluice/contracts'
 import type { BrokerError } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
-import { type BulkRun, searchOf } from './bulk-page.js'
+import { type BulkRun, type CancelCounts, searchOf } from './bulk-page.js'
 import { cancelDelayedOfKey } from './compat/delayed-of-key.js'
 import { denialOf } from './job-commands.js'
 import {
@@ -14,27 +14,27 @@ import {
 } from './other-groups.js'
 
 type Run = BulkRun<CancelJobsRequest>
-type Counts = Pick<ResponseOf<'cancelJobs'>, 'cancelled' | 'skipped' | 'other_groups' | 'shared_with'>
 
 /** The delayed jobs that one cursor names. */
 const NAMED_MAX = 500
 
 /** Cancels the next selected delayed jobs. That needs the scope `publish` only if it removes one. */
-export async function cancelDelayedJobs(run: Run): Promise<Counts> {
+export async function cancelDelayedJobs(run: Run, counts: CancelCounts): Promise<void> {
   const { parts, request, walk, checkScope } = run
-  if (walk.delayed === undefined) return { cancelled: 0 }
+  if (walk.delayed === undefined) return
   const log = await parts.jobKeys.scheduleLog(request.topic)
   const denial = denialOf(() => checkScope('publish', request.topic))
-  if (log !== undefined) return (walk.isBounded ? cancelSelected : cancelDelayedOfKey)(run, log, denial)
+  if (log !== undefined)
+    return (walk.isBounded ? cancelSelected : cancelDelayedOfKey)(run, counts, log, denial)
   await walk.endDelayed()
-  return { cancelled: 0 }
 }
 
 async function cancelSelected(
   run: Run,
+  counts: CancelCounts,
   log: PartitionInfo,
   denial: BrokerError | undefined,
-): Promise<Counts> {
+): Promise<void> {
   const { parts, request, owners, walk } = run
   const { isDryRun, isForAllGroups, isForOwnGroup = false } = request
   const readers = await readersOf(run, denial === undefined)
@@ -48,7 +48,6 @@ async function cancelSelected(
     consumerIds: isForOwnGroup ? owners.map(({ consumer }) => consumer.id) : undefined,
   }
   const sharing = new Set<number>()
-  let [cancelled, skipped] = [0, 0]
   while (walk.delayed !== undefined && (await walk.pace())) {
     const { keys, ...position } = walk.delayed
     // Under a limit, a request cancels only the jobs that its cursor names, so that sending it again cancels no others.
@@ -59,7 +58,10 @@ async function cancelSelected(
         : undefined
     const isCounting = isDryRun || isNaming || rejection !== undefined
     const step = { ...call, ...position, keys, countMax, isDryRun: isCounting }
-    const page = await parts.partitions.cancelSelected(log.groupId, step, parts)
+    const page = await walk.track(
+      parts.partitions.cancelSelected(log.groupId, step, parts),
+      ({ cancelled }) => !isCounting && cancelled > 0,
+    )
     if (rejection !== undefined && page.cancelled > 0) throw rejection
     const taken = walk.take(page.keys ?? [])
     if (isNaming && taken.length > 0) {
@@ -67,15 +69,13 @@ async function cancelSelected(
       walk.delayed = { ...position, keys: taken }
       break
     }
-    cancelled += page.cancelled
-    if (keys === undefined) skipped += page.skipped
+    counts.cancelled += page.cancelled
+    if (keys === undefined) counts.skipped += page.skipped
     for (const index of page.sharing) sharing.add(index)
+    counts.sharing = readers.flatMap(({ group }, i) => (sharing.has(places[i]!) ? (group ?? []) : [])).sort()
     if (page.next === undefined) await walk.endDelayed()
     else walk.delayed = { ...position, from: page.next, checkedTo: page.checkedTo }
   }
-  const names = readers.flatMap(({ group }, i) => (sharing.has(places[i]!) ? (group ?? []) : [])).sort()
-  if (skipped > 0) return { cancelled, skipped, shared_with: names }
-  return { cancelled, ...(names.length > 0 && { other_groups: names }) }
 }
 
 /** Removing a message takes it from later groups too, which a key without the scope `publish` must not do. */

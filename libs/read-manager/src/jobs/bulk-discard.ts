@@ -2,6 +2,7 @@ import type { DiscardJobsRequest, JobReport, ResponseOf } from '@sluice/contract
 import { searchesContent } from '@sluice/domain'
 import { type BulkChange, changeJobs, hasMessage, ignoring } from './bulk-changes.js'
 import { allEnded, type BulkParts, type BulkRun, commandEach, openWalk } from './bulk-page.js'
+import { bulkResponse } from './bulk-response.js'
 import { checkFailureScopes, type CheckScope } from './job-commands.js'
 import { checkJobFilter } from './job-filter.js'
 
@@ -17,14 +18,19 @@ export async function discardJobs(
   const walk = await openWalk(parts, request)
   const run = { parts, request, owners, walk, checkScope }
   const isSearch = request.key !== undefined || searchesContent(request)
-  const { changed, skipped } = await changeJobs(run, {
+  const change: BulkChange = {
     states: request.states,
     includesInherited: true,
     // A dead letter that arrives after the discard would make its job failed again.
     isSkipped: (job) => job.isUnmoved === true || (isSearch && !hasMessage(job)),
     apply: (jobs, scopeOf) => discardEach(run, jobs, scopeOf),
-  })
-  return { discarded: changed, skipped, ...(request.isDryRun && { dry_run: true }), ...walk.rest }
+  }
+  const sums = { changed: 0, skipped: 0 }
+  return bulkResponse(
+    run,
+    () => ({ discarded: sums.changed, skipped: sums.skipped }),
+    () => changeJobs(run, sums, change),
+  )
 }
 
 async function discardEach(
@@ -35,8 +41,12 @@ async function discardEach(
   const { parts, owners, walk, checkScope } = run
   const skip = ignoring('GROUP_MISMATCH')
   const withLookups = (some: readonly JobReport[]): ReturnType<BulkChange['apply']> =>
-    commandEach(run, some, (request, job) =>
-      parts.commands.discard(request, checkScope, scopeOf(job)).then(({ discarded }) => discarded, skip),
+    commandEach(
+      run,
+      some,
+      (request, job) =>
+        parts.commands.discard(request, checkScope, scopeOf(job)).then(({ discarded }) => discarded, skip),
+      Boolean,
     )
   if (owners.length > 1) return withLookups(jobs)
   const { partition } = walk
@@ -44,7 +54,7 @@ async function discardEach(
   const groups = { owners, predecessors, failedIn: consumer }
   const discard = (job: JobReport): Promise<boolean | undefined> => {
     const stored = { kind: 'stored', partition, position: { offset: job.offset } } as const
-    return parts.failedJobs.discard(groups, stored, checkScope, scopeOf(job)).catch(skip)
+    return walk.track(parts.failedJobs.discard(groups, stored, checkScope, scopeOf(job)).catch(skip), Boolean)
   }
   const results = await allEnded(jobs.map(discard))
   if (predecessors.length === 0) return results

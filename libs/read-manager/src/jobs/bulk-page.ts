@@ -26,6 +26,14 @@ export interface BulkRun<Request extends BulkJobsRequest = BulkJobsRequest> {
   readonly checkScope: CheckScope
 }
 
+export interface CancelCounts {
+  cancelled: number
+  cancelling: number
+  skipped: number
+  /** The other groups that receive a selected delayed job. */
+  sharing: readonly string[]
+}
+
 interface PageSelection extends Pick<ScanJobsRequest, 'states' | 'includesDeleted'> {
   readonly limit?: number
   /** Also lists the failures that a takeover has not copied, because their messages were deleted. */
@@ -73,17 +81,21 @@ export function searchOf({ key, filter, dedupKey, text, search }: JobSearch): Jo
   return { key, filter, dedupKey, text, search }
 }
 
-/** Runs a command for each job of a page. */
+/** Runs a command for each job of a page, and tracks whether it has changed the job. */
 export async function commandEach<Result>(
   { request: { topic, group }, walk }: BulkRun,
   jobs: readonly JobReport[],
   command: (request: JobIdRequest, job: JobReport) => Promise<Result>,
+  isChange: (result: Result, job: JobReport) => boolean,
 ): Promise<Result[]> {
   const partition = walk.partition.number
   const run = (job: JobReport): Promise<Result> =>
-    command(
-      { topic, group, id: { kind: 'stored', partition, offset: job.offset, timestamp: job.timestamp! } },
-      job,
+    walk.track(
+      command(
+        { topic, group, id: { kind: 'stored', partition, offset: job.offset, timestamp: job.timestamp! } },
+        job,
+      ),
+      (result) => isChange(result, job),
     )
   const results: Result[] = []
   for (const left = [...jobs]; left.length > 0;)

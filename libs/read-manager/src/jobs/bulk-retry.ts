@@ -1,6 +1,8 @@
 import type { JobReport, ResponseOf, RetryJobsRequest } from '@sluice/contracts'
+import { afterChange } from '@sluice/domain'
 import { type BulkChange, changeJobs, hasMessage, ignoring } from './bulk-changes.js'
 import { allEnded, type BulkParts, type BulkRun, commandEach, openWalk } from './bulk-page.js'
+import { bulkResponse } from './bulk-response.js'
 import { checkFailureScopes, type CheckScope } from './job-commands.js'
 import { checkJobFilter } from './job-filter.js'
 
@@ -16,7 +18,7 @@ export async function retryJobs(
   const walk = await openWalk(parts, request)
   const run = { parts, request, owners, walk, checkScope }
   let expired = 0
-  const { changed, skipped } = await changeJobs(run, {
+  const change: BulkChange = {
     states,
     isSkipped: (job) => !hasMessage(job),
     // Without `retryAt`, a retrying job already waits for a worker.
@@ -26,16 +28,27 @@ export async function retryJobs(
       if (isDryRun) expired += countExpired(jobs, parts.clock.now())
     },
     apply: (jobs, scopeOf) => retryEach(run, jobs, scopeOf),
-  })
-  // Only a finished takeover matters. Until then, the leader rejects the retry of a failed job, and copies have no backoff.
-  for (const { consumer, isReplaced } of owners)
-    if (!isReplaced) await parts.jobDirectory.pendingSuccessors(consumer)
-  return {
-    retried: changed,
-    skipped,
-    ...(expired > 0 && { expired }),
-    ...(isDryRun && { dry_run: true }),
-    ...walk.rest,
+  }
+  const sums = { changed: 0, skipped: 0 }
+  try {
+    return await bulkResponse(
+      run,
+      () => ({ retried: sums.changed, skipped: sums.skipped, ...(expired > 0 && { expired }) }),
+      () => changeJobs(run, sums, change),
+    )
+  } finally {
+    await checkTakeovers(run)
+  }
+}
+
+/**
+ * Only a finished takeover matters. Until then, the leader rejects the retry of a failed job, and copies have no backoff.
+ * Its error has no cursor, because the whole request must be sent again.
+ */
+async function checkTakeovers({ parts, owners, walk }: BulkRun): Promise<void> {
+  for (const { consumer } of owners.filter(({ isReplaced }) => !isReplaced)) {
+    const checked = parts.jobDirectory.pendingSuccessors(consumer)
+    await (walk.mayHaveChanged ? afterChange(checked) : checked)
   }
 }
 
@@ -54,13 +67,17 @@ async function retryEach(
     state === 'failed' && isUnmoved !== true && owners.length === 1 && failedJobs.areIndexed
   const redrive = (job: JobReport): Promise<boolean | undefined> => {
     const stored = { kind: 'stored', partition, position: { offset: job.offset } } as const
-    return failedJobs.retry({ consumer, failedIn: consumer }, stored, checkScope, scopeOf(job))
+    return walk.track(
+      failedJobs.retry({ consumer, failedIn: consumer }, stored, checkScope, scopeOf(job)),
+      Boolean,
+    )
   }
   const redriven = await allEnded(jobs.filter(hasLetter).map(redrive))
   const others = await commandEach(
     run,
     jobs.filter((job) => !hasLetter(job)),
     (request, job) => commands.retry(request, checkScope, scopeOf(job)).catch(ignoring('GROUP_MISMATCH')),
+    (result) => result?.retried === true,
   )
   return [...redriven, ...others.map((result) => result?.retried)]
 }

@@ -36,6 +36,8 @@ export class BulkWalk {
   page: BulkCursor['page']
   /** How many more jobs the operation may select, if it has a limit. A job counts once a cursor names it. */
   left: number | undefined
+  /** Called before each step, when the cursor and the counts agree. */
+  onStep: (() => void) | undefined
   protected ranges: JobRange[] = []
   protected readonly request: BulkJobsRequest
   protected readonly partitions: ReadonlyMap<number, PartitionInfo>
@@ -43,6 +45,7 @@ export class BulkWalk {
   readonly #selection: number
   readonly #deadline: number
   #stepCount = 0
+  #mayHaveChanged = false
   #task: Task | undefined
 
   constructor(parts: BulkWalkParts, request: BulkJobsRequest, partitions: readonly PartitionInfo[]) {
@@ -82,11 +85,29 @@ export class BulkWalk {
     return this.left === undefined ? {} : { limit_left: this.left }
   }
 
+  /** Whether this request may have changed a job. */
+  get mayHaveChanged(): boolean {
+    return this.#mayHaveChanged
+  }
+
+  /** Awaits a command, and notes whether it may have changed a job. */
+  async track<Result>(command: Promise<Result>, isChange: (result: Result) => boolean): Promise<Result> {
+    try {
+      const result = await command
+      this.#mayHaveChanged ||= isChange(result)
+      return result
+    } catch (error) {
+      this.#mayHaveChanged ||= !(error instanceof BrokerError) || error.outcome !== 'no'
+      throw error
+    }
+  }
+
   /** Waits until the next step may start. Returns false if the request must end, but always allows one step. */
   async pace(): Promise<boolean> {
     const { clock } = this.#parts
     if (this.#hasReachedLimit) return false
     this.#task ??= new Task(BULK_OPERATION, { owner: this.request.topic, clock })
+    this.onStep?.()
     if (this.#stepCount++ === 0) return true
     await this.#task.pause()
     return this.#stepCount <= REQUEST.stepsMax && clock.monotonic() < this.#deadline

@@ -1,4 +1,11 @@
-import { type FilterJson, type JobSearch, searchesContent, type TopicName } from '@sluice/domain'
+import {
+  fieldsOf,
+  type FilterJson,
+  filterOf,
+  type JobSearch,
+  searchesContent,
+  type TopicName,
+} from '@sluice/domain'
 import Type from 'typebox'
 import { type Field, optional, type ValuesOf, withDefault } from '../../definition/fields.js'
 import { Count, Flag, Text } from '../../definition/response.js'
@@ -29,7 +36,7 @@ export const bulkJobsFields = {
   all: withDefault(
     BOOLEAN,
     false,
-    "Selects all of the group's jobs. Otherwise, a search is required: `key`, `filter`, `dedup_key`, `text` or `search`. A job must match all that are given.",
+    "Selects all of the group's jobs. Otherwise, a search is required: `key`, `filter`, `dedup_key`, `text` or `search`. A job must match all that are given. A `filter` that has only empty prefixes is no search, and needs `all`.",
   ),
   key: optional(JOB_KEY, 'Selects the jobs with this message key.'),
   filter: optional(FILTER, 'Selects the jobs whose headers and key match, like the filter of a group.'),
@@ -93,7 +100,13 @@ export function toBulkRequest<State extends string>(
     after,
   } = values
   const search = { key, filter, dedupKey, text, search: values.search }
-  const isNarrowed = key !== undefined || searchesContent(search)
+  const isOpen = filter !== undefined && hasOnlyEmptyPrefixes(filter)
+  const isNarrowed = key !== undefined || searchesContent(isOpen ? { ...search, filter: undefined } : search)
+  if (isOpen && !all && !isNarrowed)
+    throw invalidField(
+      'filter',
+      'has an empty prefix, which matches every value; add "all": true, or use a longer prefix',
+    )
   if (all && isNarrowed)
     throw invalidField('all', 'cannot be combined with key, filter, dedup_key, text or search')
   if (!all && !isNarrowed)
@@ -111,6 +124,13 @@ export function toBulkRequest<State extends string>(
     isKeyOnly: !all && !searchesContent(search) && (states ?? limit) === undefined && !isDryRun,
     after,
   }
+}
+
+function hasOnlyEmptyPrefixes(filter: FilterJson): boolean {
+  return fieldsOf(filterOf(filter)).every(
+    ({ isNegated, patterns }) =>
+      !isNegated && patterns.some((one) => typeof one !== 'string' && one.prefix === ''),
+  )
 }
 
 export const DryRun = Type.Optional(Flag('Present and true if the jobs were only counted.'))

@@ -1,7 +1,7 @@
-import type { CancelledDelayed, ResponseOf } from '@sluice/contracts'
+import type { CancelledDelayed } from '@sluice/contracts'
 import type { BrokerError, ScheduledKey } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
-import type { BulkRun } from '../bulk-page.js'
+import type { BulkRun, CancelCounts } from '../bulk-page.js'
 import { filtersOf } from '../job-owners.js'
 import { type CancelledMessage, otherGroupsField } from '../other-groups.js'
 
@@ -11,9 +11,10 @@ const DELAYED_MAX = 1000
 /** Cancels the next delayed jobs of a key with the RPCs of feature level 7. */
 export async function cancelDelayedOfKey(
   { parts, request: { key }, owners, walk }: BulkRun,
+  counts: CancelCounts,
   log: PartitionInfo,
   denial: BrokerError | undefined,
-): Promise<Pick<ResponseOf<'cancelJobs'>, 'cancelled' | 'other_groups'>> {
+): Promise<void> {
   const filters = filtersOf(owners)
   const method = filters === undefined ? 'cancelDelayed' : 'cancelFiltered'
   const keyBytes = Buffer.from(key!)
@@ -22,14 +23,18 @@ export async function cancelDelayedOfKey(
     const ends: ScheduledKey[] = []
     for (const filter of filters ?? [undefined]) {
       const call = { from: walk.delayed.from, key, filter, isDryRun: denial !== undefined }
-      const page: CancelledDelayed = await parts.partitions[method](log.groupId, call, parts)
+      const page: CancelledDelayed = await walk.track(
+        parts.partitions[method](log.groupId, call, parts),
+        ({ count }) => !call.isDryRun && count > 0,
+      )
       if (denial !== undefined && page.count > 0) throw denial
       for (let i = 0; i < page.count; i++)
         messages.push(page.headers && { key: keyBytes, headers: page.headers[i] })
       if (page.next !== undefined) ends.push(page.next)
     }
+    counts.cancelled = messages.length
     const [from] = ends.sort((a, b) => a[0] - b[0] || a[1] - b[1])
     walk.delayed = from && { ...walk.delayed, from }
   }
-  return { cancelled: messages.length, ...(await otherGroupsField(parts.metadata, owners, messages)) }
+  counts.sharing = (await otherGroupsField(parts.metadata, owners, messages)).other_groups ?? []
 }

@@ -1,4 +1,11 @@
-import type { BulkJobsOptions, CancelledJobs, DiscardedJobs, RetriedJobs, Sluice } from '@sluice/client'
+import {
+  type BulkJobsOptions,
+  type CancelledJobs,
+  type DiscardedJobs,
+  type RetriedJobs,
+  type Sluice,
+  SluiceError,
+} from '@sluice/client'
 import { type Command, Option } from 'commander'
 import { isConfirmed } from '../../../terminal/confirmation.js'
 import { printable } from '../../../terminal/printable.js'
@@ -71,7 +78,9 @@ export function addBulkCommands(
 }
 
 function withSelection(command: Command, states: readonly string[]): Command {
-  command.addOption(new Option('--all', "select all of the group's jobs").conflicts([...SEARCH_FLAGS]))
+  // The library accepts it with a filter that has only empty prefixes.
+  const searchFlags = SEARCH_FLAGS.filter((name) => name !== 'filter')
+  command.addOption(new Option('--all', "select all of the group's jobs").conflicts(searchFlags))
   return withSearch(command)
     .addOption(new Option('--state <states...>', 'select only the jobs in these states').choices(states))
     .option('--limit <number>', 'maximum number of jobs to change (default: no limit)', parseWhole)
@@ -194,6 +203,7 @@ async function perform<State, Counts>(
     })
     return { text: textOf(counts), counts }
   } catch (error) {
+    if (error instanceof SluiceError) cursor = error.progress?.cursor ?? cursor
     if (cursor !== flags.cursor)
       context.notes.plain(`To resume, run the same command with --cursor ${cursor}`)
     throw signal.aborted ? new Error('interrupted before all jobs were reached') : error

@@ -1,0 +1,29 @@
+import { BrokerError } from '@sluice/domain'
+import type { BulkRun } from './bulk-page.js'
+import type { BulkWalk } from './bulk-walk.js'
+
+type Position = BulkWalk['rest']
+
+/**
+ * Runs the steps of a request. If one fails after a change, the error has the outcome `unknown` and the progress so far.
+ * A retriable error after a finished step only ends the request early, because a resent one could not count that step.
+ * @param countsOf returns the response's counts as they are now
+ */
+export async function bulkResponse<Counts extends object>(
+  { request, walk }: BulkRun,
+  countsOf: () => Counts,
+  runSteps: () => Promise<void>,
+): Promise<Counts & Position & { readonly dry_run?: true }> {
+  const checkpoints: (Counts & Position)[] = []
+  walk.onStep = () => void checkpoints.push({ ...countsOf(), ...walk.rest })
+  try {
+    await runSteps()
+  } catch (cause) {
+    if (!walk.mayHaveChanged || !(cause instanceof BrokerError)) throw cause
+    const progress = checkpoints.at(-1)!
+    if (cause.retriable && walk.isBounded && progress.next !== checkpoints[0]!.next) return progress
+    const { code, message, component, field } = cause
+    throw new BrokerError(code, message, { component, field, outcome: 'unknown', progress, cause })
+  }
+  return { ...countsOf(), ...(request.isDryRun && { dry_run: true }), ...walk.rest }
+}

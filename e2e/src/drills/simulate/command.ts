@@ -1,15 +1,21 @@
 import { Command, Option } from 'commander'
 import { ALL_FAULT_KINDS, parseFaultKinds } from '../chaos/fault.js'
 import { parseBrokers, parseCount, parseDuration, parsePositive } from '../command-line.js'
+import { QUEUE_FEATURES } from '../queues/scenario.js'
 import { parseMachineFaults } from '../scenarios/degraded/machine-faults.js'
 import { SWARM_FEATURES } from '../swarm/scenario.js'
 import { type CampaignSettings, runCampaign } from './campaign.js'
 import { huntMutants, rerunWithMutant } from './mutant-hunt.js'
 import { MUTANT_VARIABLE } from './mutants.js'
-import { SCENARIOS } from './scenarios.js'
+import { type ScenarioName, SCENARIOS } from './scenarios.js'
 
 interface Flags extends CampaignSettings {
   readonly mutants?: true | string
+}
+
+const FEATURES: Partial<Record<ScenarioName, readonly string[]>> = {
+  swarm: SWARM_FEATURES,
+  queues: QUEUE_FEATURES,
 }
 
 export const simulateCommand = new Command('simulate')
@@ -31,7 +37,7 @@ export const simulateCommand = new Command('simulate')
   )
   .option(
     '--features <list>',
-    'with the scenario swarm, use only these options and commands (default: the seed decides)',
+    'with the scenarios swarm and queues, use only these options and commands (default: the seed decides)',
   )
   .option('--brokers <count>', '3 or 5 (default: the seed decides)', parseBrokers)
   .option('--trace <file>', 'write every event to this file, and save the logs of passing seeds too')
@@ -70,11 +76,12 @@ async function run(flags: Flags): Promise<number> {
     simulateCommand.error(`error: the scenario ${flags.scenario} chooses its own faults; remove --faults`)
   if (flags.coverage !== undefined && flags.scenario !== 'swarm')
     simulateCommand.error('error: only the scenario swarm covers pairs; remove --coverage')
-  if (flags.features !== undefined && flags.scenario !== 'swarm')
-    simulateCommand.error('error: only the scenario swarm has features; remove --features')
-  const unknown = flags.features?.split(',').find((feature) => !SWARM_FEATURES.includes(feature))
+  const known = FEATURES[flags.scenario] ?? []
+  if (flags.features !== undefined && known.length === 0)
+    simulateCommand.error('error: only the scenarios swarm and queues have features; remove --features')
+  const unknown = flags.features?.split(',').find((feature) => !known.includes(feature))
   if (unknown !== undefined)
-    simulateCommand.error(`error: unknown feature "${unknown}"; known: ${SWARM_FEATURES.join(', ')}`)
+    simulateCommand.error(`error: unknown feature "${unknown}"; known: ${known.join(', ')}`)
   if (mutants !== undefined)
     return (await huntMutants(mutants === true ? undefined : mutants.split(','))) ? 0 : 1
   if (mutant !== undefined && mutant !== process.env[MUTANT_VARIABLE]) return rerunWithMutant(mutant)

@@ -7,7 +7,7 @@ export interface ScenarioSettings {
   readonly episodes: number
   /** Empty for all faults. */
   readonly faults: string
-  /** The options and commands of the scenario `swarm`, separated by commas. By default, the seed decides. */
+  /** The options and commands of the scenarios `swarm` and `queues`, separated by commas. By default, the seed decides. */
   readonly features?: string | undefined
   /** By default, the seed decides. */
   readonly brokers?: number | undefined

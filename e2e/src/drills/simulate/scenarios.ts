@@ -1,3 +1,4 @@
+import { queues } from '../queues/scenario.js'
 import { backups, chaos, transactions } from '../scenarios/chaos.js'
 import { damage } from '../scenarios/damage.js'
 import { days } from '../scenarios/days.js'
@@ -18,6 +19,7 @@ export const SCENARIOS = {
   days,
   degraded,
   model,
+  queues,
   repairs,
   swarm,
   'revoked-keys': revokedKeys,

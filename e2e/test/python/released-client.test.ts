@@ -9,6 +9,22 @@ import { startShopDatabase } from './shop-database.js'
 
 const WITH_PYTHON = RELEASES.slice(RELEASES.findIndex(({ version }) => version === '0.6.0'))
 const SUBJECTS = ['contract', 'filters', 'outbox', 'publishing', 'workers']
+/** Prints a delayed job's id, and the receipt id of its handler, which versions before 0.8.0 lack, as the job's result. */
+const DELAYED_JOB = `
+import os, threading
+from sluice import Sluice
+
+with Sluice(os.environ["SLUICE_URL"]) as sluice:
+    job_id = sluice.publish("reminders", "m", delay=0.01, dedup_key="a").job_id
+    stop = threading.Event()
+
+    def handle(message):
+        stop.set()
+        return getattr(message, "receipt_id", None)
+
+    sluice.work("reminders", handle, results=True, stop=stop)
+    print(job_id, sluice.job(job_id, topic="reminders").result())
+`
 
 describe.each(WITH_PYTHON)('the Python client of version $version', ({ version }) => {
   const closers = new Closers()
@@ -33,6 +49,12 @@ describe.each(WITH_PYTHON)('the Python client of version $version', ({ version }
   test('is imported from its archive', async () => {
     const file = await programs.run([PYTHON, '-c', 'import sluice; print(sluice.__file__)'])
     expect(file.trim()).toBe(path.join(client, 'src/sluice/__init__.py'))
+  })
+
+  test('finds a delayed job by an id with a ticket base', async () => {
+    const [id, receiptId] = (await programs.run([PYTHON, '-c', DELAYED_JOB], { env })).trim().split(' ')
+    expect(id).toMatch(/^ticket:\d{15}\.\d+:a$/)
+    expect(receiptId).toBe(version < '0.8.0' ? 'None' : id)
   })
 
   test.each(SUBJECTS)('passes its test_%s.py', async (subject) => {

@@ -25,17 +25,6 @@ export function tickKeyHash(scheduleId: string): string {
   return hashOf(`r/${scheduleId}`)
 }
 
-/** Returns the ticket of a delayed message. The due time distinguishes logs that reuse an offset, as after a restore. */
-export function delayedTicket(logOffset: number, dueAt: number): string {
-  return `${logOffset}.${dueAt}`
-}
-
-/** The inverse of `delayedTicket`. Returns `undefined` for a source's ticket. */
-export function scheduledKeyOfTicket(ticket: string): readonly [dueAt: number, sequence: number] | undefined {
-  const dot = ticket.indexOf('.')
-  return dot === -1 ? undefined : [Number(ticket.slice(dot + 1)), Number(ticket.slice(0, dot))]
-}
-
 /** A ticket distinguishes the publishes that share a dedup key. A source chooses a UUID for it. */
 export function ticketHash(keyHash: string, ticket: string): string {
   return hashOf(`t/${keyHash}/${ticket}`)

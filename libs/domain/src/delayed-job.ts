@@ -1,4 +1,4 @@
-import { delayedTicket } from './dedup-key.js'
+import { delayedTicket } from './delayed-ticket.js'
 import { type ScheduledMessage, userIdOfName } from './scheduled-message.js'
 
 /** A schedule log keeps the records of its cancelled jobs as messages with due times from here on. */
@@ -24,8 +24,10 @@ export function ticketOf({
   dueAt,
   details,
 }: ScheduledMessage & { readonly sequence: number }): string {
-  const { firstTicket, dedupKey, ticket } = details
-  return firstTicket ?? (dedupKey === undefined ? ticket : undefined) ?? delayedTicket(sequence, dueAt)
+  const { firstTicket, dedupKey, ticket, ticketBase } = details
+  return (
+    firstTicket ?? (dedupKey === undefined ? ticket : undefined) ?? delayedTicket(sequence, dueAt, ticketBase)
+  )
 }
 
 /** Returns the ticket that the publisher received. It differs from `ticketOf` for an outbox message with a dedup key. */

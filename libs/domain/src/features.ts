@@ -177,6 +177,8 @@ export const FEATURE_LEVELS = {
 
   /** The dead letter of an expired job keeps its original, as it does below level 9, so that the job can be retried. */
   retriableExpiry: 10,
+  /** The tickets of delayed jobs differ between schedule logs, and after a restore. */
+  ticketBases: 10,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

@@ -74,15 +74,8 @@ export {
   timeOfDeadline,
 } from './job-deadline.js'
 export { clockOffsetHeader, clockOffsetOf, correctedTimeOf, isBatchHeader } from './clock-offset.js'
-export {
-  dedupKeyHash,
-  dedupKeyHeader,
-  dedupKeyOf,
-  delayedTicket,
-  scheduledKeyOfTicket,
-  ticketHash,
-  tickKeyHash,
-} from './dedup-key.js'
+export { dedupKeyHash, dedupKeyHeader, dedupKeyOf, ticketHash, tickKeyHash } from './dedup-key.js'
+export { delayedTicket, positionOfTicket, scheduledKeyOfTicket, ticketBaseOf } from './delayed-ticket.js'
 export { DELAY_SEQUENCE_HEADER, wasDelayedBefore } from './delay-sequence.js'
 export {
   CANCELLED_BYTES_MAX,
@@ -213,6 +206,7 @@ export {
   type ScheduleEntry,
   scheduleEntryOf,
   scheduleRecord,
+  TICKET_BASE_BYTES,
 } from './schedule-entry.js'
 export {
   DELAY_MS_MAX,

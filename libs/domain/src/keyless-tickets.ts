@@ -1,6 +1,7 @@
 import { corrupt } from './byte-reader.js'
 import { batchHeader } from './first-record.js'
-import { scheduledKeyOfTicket, ticketHash } from './dedup-key.js'
+import { ticketHash } from './dedup-key.js'
+import { scheduledKeyOfTicket } from './delayed-ticket.js'
 import type { RecordData } from './record-batch.js'
 import type { ScheduledKey } from './schedule-entry.js'
 

@@ -1,6 +1,7 @@
 import { clockOffsetHeader } from './clock-offset.js'
-import { dedupKeyHash, dedupKeyHeader, delayedTicket, ticketHash, tickKeyHash } from './dedup-key.js'
+import { dedupKeyHash, dedupKeyHeader, ticketHash, tickKeyHash } from './dedup-key.js'
 import { delaySequenceHeader } from './delay-sequence.js'
+import { delayedTicket } from './delayed-ticket.js'
 import { deadlineHeaders } from './job-deadline.js'
 import { receiptHeader } from './receipt-id.js'
 import { type ScheduledMessage, scheduleIdOf } from './scheduled-message.js'
@@ -45,7 +46,7 @@ export function releasedRecord(
   const hold = group === undefined ? undefined : { group, consumerId: idOf(group) }
   if (dedupKey !== undefined && details.isKeyFreed !== true) {
     const keyHash = dedupKeyHash(dedupKey)
-    const tickets = [delayedTicket(sequence!, dueAt), details.ticket ?? []].flat()
+    const tickets = [delayedTicket(sequence!, dueAt, details.ticketBase), details.ticket ?? []].flat()
     return { ...record, keyHash, hold, tickets: tickets.map((ticket) => ticketHash(keyHash, ticket)) }
   }
   if (scheduleId === undefined || hold === undefined) return record

@@ -5,12 +5,15 @@ import type { ScheduledDetails, ScheduledMessage } from './scheduled-message.js'
 /*
  * Each record of a schedule log is one entry. Its header `sluice.schedule` holds one of these JSON objects:
  *
- *   { dueAt, name?, sequence?, details? }     add the message whose key and value the record has
- *   { cancel: name }                          remove the message with this name
- *   { remove: [dueAt, sequence] }             remove the message with this key
- *   { round: { position, token, at, … } }     release these messages; the previous round is complete
+ *   { dueAt, name?, sequence?, details?, ticketBase? }   add the message whose key and value the record has
+ *   { cancel: name }                                     remove the message with this name
+ *   { remove: [dueAt, sequence] }                        remove the message with this key
+ *   { round: { position, token, at, … } }                release these messages; the previous round is complete
  */
 const ENTRY_HEADER = 'sluice.schedule'
+
+/** What a ticket base adds to a record. It is logged outside `details`, so that this size is constant. */
+export const TICKET_BASE_BYTES = ',"ticketBase":'.length + 15
 
 /** Identifies a scheduled message, and orders it: by due time, and then by the offset at which it was first logged. */
 export type ScheduledKey = readonly [dueAt: number, sequence: number]
@@ -47,6 +50,7 @@ interface EntryJson {
   readonly name?: string | undefined
   readonly sequence?: number | undefined
   readonly details?: ScheduledDetails
+  readonly ticketBase?: number | undefined
   readonly cancel?: string
   readonly remove?: ScheduledKey
   readonly round?: ReleaseRound
@@ -63,9 +67,10 @@ function jsonOf(entry: ScheduleEntry): EntryJson {
   if (entry.kind === 'cancel') return { cancel: entry.name }
   if (entry.kind === 'remove') return { remove: entry.key }
   if (entry.kind === 'round') return { round: entry.round }
-  const { dueAt, name, details } = entry.message
+  const { dueAt, name } = entry.message
+  const { ticketBase, ...details } = entry.message.details
   const hasDetails = Object.values(details).some((value) => value !== undefined)
-  return { dueAt, name, sequence: entry.sequence, ...(hasDetails ? { details } : {}) }
+  return { dueAt, name, sequence: entry.sequence, ...(hasDetails ? { details } : {}), ticketBase }
 }
 
 /** @throws BrokerError CORRUPT_BATCH */
@@ -75,7 +80,8 @@ export function scheduleEntryOf({ key, value, headers }: RecordData): ScheduleEn
   if (json.cancel !== undefined) return { kind: 'cancel', name: json.cancel }
   if (json.remove !== undefined) return { kind: 'remove', key: json.remove }
   if (json.round !== undefined) return { kind: 'round', round: json.round }
-  const { dueAt, name, sequence, details = {} } = json
+  const { dueAt, name, sequence, ticketBase } = json
+  const details = ticketBase === undefined ? (json.details ?? {}) : { ...json.details, ticketBase }
   if (dueAt === undefined || value === null) throw corrupt('a record of a schedule log is malformed')
   return { kind: 'add', message: { dueAt, name, key, value, details }, sequence }
 }

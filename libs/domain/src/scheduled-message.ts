@@ -37,6 +37,8 @@ export interface ScheduledDetails extends Expiry {
   readonly isKeyFreed?: true | undefined
   /** The ticket that the message's source chose. */
   readonly ticket?: string | undefined
+  /** The base of the job's ticket. It needs the feature `ticketBases`. */
+  readonly ticketBase?: number | undefined
   /** The job's ticket, once it has been moved or cancelled. */
   readonly firstTicket?: string | undefined
   /** The sequence with which the job was published, once it has been moved. */

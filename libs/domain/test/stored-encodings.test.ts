@@ -1,8 +1,10 @@
 /* Released versions have stored these values, so they must never change. See `docs/internals/versioning.md`. */
 import { expect, test } from '@jest/globals'
+import { delayedTicket, positionOfTicket, ticketBaseOf } from '../src/delayed-ticket.js'
 import { keylessTicketsFor, ticketSpan, topicTicketHashes } from '../src/keyless-tickets.js'
 import { markLogEpoch, newLogEpoch } from '../src/log-epoch.js'
 import { receiptHeader, ticketJobId } from '../src/receipt-id.js'
+import { scheduleEntryOf, scheduleRecord, TICKET_BASE_BYTES } from '../src/schedule-entry.js'
 
 const NOW = 1_800_000_000_000
 const UUID = '0f8fad5b-d9cb-469f-a165-70867728950e'
@@ -39,3 +41,24 @@ test('a receipt id is the text of the header sluice.receipt', () => {
     value: Buffer.from(`ticket:${UUID}:order-7`),
   })
 })
+
+test("a delayed job's ticket adds its base to its sequence", () => {
+  const base = ticketBaseOf('seed')
+  expect(delayedTicket(7, NOW, base)).toBe(`132966902268167.${NOW}`)
+  const positionOf = (ticket: string) => positionOfTicket(ticket, [base + 1e12, 0, base])
+  expect(positionOf(delayedTicket(7, NOW, base))).toEqual({ base, key: [NOW, 7] })
+  expect(positionOf(delayedTicket(7, NOW))).toEqual({ base: 0, key: [NOW, 7] })
+})
+
+test.each([{}, { partition: 1 }])(
+  'a ticket base adds a constant size to an entry with the details %j',
+  (details) => {
+    const message = { dueAt: NOW, name: undefined, key: null, value: Buffer.from('m'), details }
+    const based = { ...message, details: { ...details, ticketBase: 1e14 } }
+    const [plain, record] = [message, based].map((one) => scheduleRecord({ kind: 'add', message: one }, NOW))
+    const [before, after] = [plain!, record!].map(({ headers }) => Buffer.from(headers[0]!.value!).toString())
+    expect(after).toBe(`${before!.slice(0, -1)},"ticketBase":100000000000000}`)
+    expect(after!.length - before!.length).toBe(TICKET_BASE_BYTES)
+    expect(scheduleEntryOf(record!)).toEqual({ kind: 'add', message: based })
+  },
+)

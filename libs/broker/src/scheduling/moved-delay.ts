@@ -36,6 +36,6 @@ export function moveOf(
   if (details.dedupKey === undefined || details.isKeyFreed) return { entries, keys: [] }
   const keyHash = dedupKeyHash(details.dedupKey)
   // The receipt of a duplicate has the position that the key had at the time.
-  const tickets = [ticketHash(keyHash, delayedTicket(message.sequence, message.dueAt))]
+  const tickets = [ticketHash(keyHash, delayedTicket(message.sequence, message.dueAt, details.ticketBase))]
   return { entries, keys: [{ first: first + 1, keyHash, hold: { dueAt, isMoved: true }, tickets }] }
 }

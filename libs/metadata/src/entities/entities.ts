@@ -134,6 +134,8 @@ export interface TopicInfo {
   readonly formerDeadLetterTopics?: readonly TopicName[]
   /** The number of seeks in closing partitions, which fences their removal. */
   readonly closingSeekCount?: number
+  /** The bases that the tickets of a schedule log can have, oldest first. New messages get the last one. */
+  readonly ticketBases?: readonly number[]
 }
 
 export interface ProducerInfo {

@@ -41,6 +41,7 @@ import { createGroupLog, noteRemovedGroups, noteTransactionChange } from './grou
 import { changeSettings, raiseFeatureLevel } from './settings-commands.js'
 import { type LazySnapshot, lazySnapshotOf, type MetadataSnapshot, restored, snapshotOf } from './snapshot.js'
 import { ClusterTables } from './tables.js'
+import { NO_TICKET_BASES } from './ticket-bases.js'
 import { abandonTakeover, beginTakeover } from './takeover-commands.js'
 import { successorOf, successorsOf } from './takeovers.js'
 import type { ClientIndex } from './topic-actors.js'
@@ -140,6 +141,11 @@ export class MetadataState {
 
   scheduleLog(topic: string): PartitionInfo | undefined {
     return this.#tables.topics.get(scheduleLogOf(topic))?.partitions[0]
+  }
+
+  /** Returns the bases that the tickets of a topic's delayed jobs can have, oldest first. The list is never empty. */
+  ticketBases(topic: string): readonly number[] {
+    return this.#tables.topics.get(scheduleLogOf(topic))?.ticketBases ?? NO_TICKET_BASES
   }
 
   /** Returns all topics, including the internal ones. */

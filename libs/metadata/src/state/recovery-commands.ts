@@ -4,6 +4,7 @@ import { type BrokerInfo, isLeaving, type PartitionInfo, type RecoveryInfo } fro
 import { forceReplicas } from '../entities/replica-move.js'
 import { type MetadataOutcome, rejected } from './outcome.js'
 import type { ClusterTables } from './tables.js'
+import { renewTicketBases } from './ticket-bases.js'
 import type { CommandOf } from '../command/command.js'
 
 /** Maximum number of forced recoveries. Their records are kept permanently, and each requires an operator. */
@@ -49,7 +50,9 @@ export function beginRecovery(tables: ClusterTables, command: CommandOf<'begin-r
     brokers.push(evicted)
   }
   if (command.skipsIds) skipIds(tables, lost.length === 0 ? IDS_SKIPPED_BY_RESTORE : IDS_SKIPPED)
-  return { result: { planId }, changes: { brokers, auditEvents } }
+  // A schedule log that has lost its last entries assigns their sequences again.
+  const topics = renewTicketBases(tables, `recovery ${planId} ${at}`)
+  return { result: { planId }, changes: { brokers, topics, auditEvents } }
 }
 
 /** A partition that has reached the command's move id is left unchanged, so the command is safe to retry. */

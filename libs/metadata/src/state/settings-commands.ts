@@ -3,6 +3,7 @@ import { FIRST_FEATURES, supports } from '../entities/feature-level.js'
 import { withoutNulls } from '../entities/topic-settings.js'
 import { type MetadataOutcome, rejected } from './outcome.js'
 import type { ClusterTables } from './tables.js'
+import { renewTicketBases } from './ticket-bases.js'
 import type { CommandOf } from '../command/command.js'
 
 /** Raises the feature level if every broker supports it. Dead brokers count too, because they may return. */
@@ -23,7 +24,10 @@ export function raiseFeatureLevel(
   tables.settings = { ...tables.settings, featureLevel: command.level, ...raisedAt }
   const reason = `from ${featureLevel} to ${command.level}`
   const raised = tables.record(command, 'feature-level-raised', 'cluster', reason)
-  return { result: { featureLevel: command.level }, changes: { auditEvents: [raised] } }
+  const topics = hasFeature(featureLevel, 'ticketBases')
+    ? []
+    : renewTicketBases(tables, `raise ${command.at}`)
+  return { result: { featureLevel: command.level }, changes: { topics, auditEvents: [raised] } }
 }
 
 export function changeSettings(

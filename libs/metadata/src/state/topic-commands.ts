@@ -4,6 +4,7 @@ import { isClosing, nextToClose, openPartitions } from '../entities/topic-partit
 import { type MetadataOutcome, rejected, topicNotFound } from './outcome.js'
 import { endMoves } from './replica-commands.js'
 import type { ClusterTables } from './tables.js'
+import { withFirstTicketBase } from './ticket-bases.js'
 import { noBrokerTakesReplicas, tooFewBrokers } from './too-few-brokers.js'
 import { withTopicChange } from './topic-change.js'
 import type { CommandOf } from '../command/command.js'
@@ -229,8 +230,9 @@ export function createScheduleLog(
   if (known === undefined && !command.createsTopic) return topicNotFound(command.topic)
   const topic =
     known ?? tables.newTopic(command.topic as TopicName, 1, tables.settings.replicationFactor, command.at)
-  const log = topic && tables.newTopic(name, 1, topic.replicationFactor, command.at)
-  if (topic === undefined || log === undefined) return noBrokerTakesReplicas(tables)
+  const created = topic && tables.newTopic(name, 1, topic.replicationFactor, command.at)
+  if (topic === undefined || created === undefined) return noBrokerTakesReplicas(tables)
+  const log = withFirstTicketBase(tables, created)
   const topics = known === undefined ? [topic, log] : [log]
   const auditEvents =
     known === undefined ? [tables.topicCreated(command, topic, 'a schedule was set for it')] : []

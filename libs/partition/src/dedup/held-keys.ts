@@ -113,7 +113,7 @@ export class HeldKeys {
       const row = this.#rows.get(hash)
       if (row === undefined) continue
       this.#set({ ...row, isCancelled: true })
-      // The next message with the key replaces the row.
+      // The next message with the key replaces the row. A row has no ticket base, so this ticket is only a position.
       const { offset, at, appendedAt } = row
       this.tickets.add({
         hash: ticketHash(hash, delayedTicket(offset, at)),

@@ -8,6 +8,8 @@ import {
   delayedTicket,
   hasFeature,
   logTicketHash,
+  positionOfTicket,
+  type ScheduledKey,
   scheduledKeyOfTicket,
   scheduledName,
   ticketHash,
@@ -59,7 +61,10 @@ const KEYS_AT_ONCE = 1000
 /** The leader reads their whole messages. */
 const DELAYED_AT_ONCE = 100
 const FOLLOWED_MOVES_MAX = 100
+const KEY_LOOKUPS_MAX = 5
 const REFRESH_MS = 500
+/** A higher sequence suggests that the ticket's base is not in the metadata yet. */
+const LIKELY_SEQUENCE_MAX = 1e11
 const UNKNOWN: KeyTarget = { kind: 'unknown' }
 
 /** Finds jobs by their dedup keys and tickets. Lookups that start in one turn of the event loop share their RPCs. */
@@ -102,12 +107,56 @@ export class JobKeys {
   }
 
   async #findById(topic: string, { key, ticket }: KeyedJobId): Promise<KeyTarget> {
-    if (ticket === undefined) return this.#lookUp(topic, dedupKeyHash(key), 'key')
+    if (ticket === undefined) return this.#findKey(topic, key)
+    const wasKnown = this.#knowsForm(topic, ticket)
     const job = await this.#findTicket(topic, key, ticket)
-    if (job.kind !== 'unknown' || this.#hasKeylessTickets()) return job
+    if (job.kind !== 'unknown' || wasKnown) return job
     // The level may just have been raised.
     await endedWithin([this.#parts.metadata.refresh().catch(() => undefined)], REFRESH_MS)
-    return this.#hasKeylessTickets() ? this.#findTicket(topic, key, ticket) : job
+    return this.#knowsForm(topic, ticket) ? this.#findTicket(topic, key, ticket) : job
+  }
+
+  #knowsForm(topic: string, ticket: string): boolean {
+    const sequence = positionOfTicket(ticket, this.#bases(topic))?.key[1] ?? 0
+    return this.#hasKeylessTickets() && sequence <= LIKELY_SEQUENCE_MAX
+  }
+
+  #bases(topic: string): readonly number[] {
+    return this.#parts.metadata.state.ticketBases(topic)
+  }
+
+  /** @throws BrokerError OVERLOADED */
+  async #findKey(topic: string, key: string): Promise<KeyTarget> {
+    for (let count = 0; count < KEY_LOOKUPS_MAX; count++) {
+      const job = await this.#lookUp(topic, dedupKeyHash(key), 'key')
+      if (!('ticket' in job)) return job
+      const base = await this.#baseOf(topic, key, job, this.#bases(topic).at(-1)!)
+      if (base !== undefined) return withBase(job, base)
+    }
+    throw jobChanged()
+  }
+
+  /**
+   * Returns the ticket base of the job in a dedup key's row, which has only its position. Returns `undefined` if the job has
+   * just been moved or released.
+   * @param assumed the result for a cancelled job whose position is not its ticket, because it was moved before
+   */
+  async #baseOf(topic: string, label: string, job: DelayedJob, assumed: number): Promise<number | undefined> {
+    const bases = this.#bases(topic)
+    if (bases.length === 1) return bases[0]
+    const key = [job.deliverAt, job.offset] as const
+    if (job.kind === 'delayed') {
+      const log = await this.scheduleLog(topic)
+      const query = { kind: 'waiting', from: key, countMax: 1, lookup: { omitsValue: true } } as const
+      const page = log && (await this.#parts.partitions.listScheduled(log.groupId, query, TIME))
+      const message = page?.messages[0]
+      return message && (message.details.ticketBase ?? 0)
+    }
+    for (const base of bases.toReversed()) {
+      const { ticket } = withBase(job, base)
+      if ((await this.#follow(topic, { ticket, label, key })).kind !== 'unknown') return base
+    }
+    return assumed
   }
 
   /**
@@ -146,11 +195,10 @@ export class JobKeys {
   }
 
   #findTicket(topic: string, key: string, ticket: string): Promise<KeyTarget> {
-    const logged = scheduledKeyOfTicket(ticket)
-    if (logged === undefined) return this.#findFromSource(topic, key, ticket)
+    if (scheduledKeyOfTicket(ticket) === undefined) return this.#findFromSource(topic, key, ticket)
     if (key !== '') return this.#findDelayed(topic, key, ticket)
     return this.#hasKeylessTickets()
-      ? this.#follow(topic, { ticket, label: '', key: logged })
+      ? this.#follow(topic, { ticket, label: '', key: positionOfTicket(ticket, this.#bases(topic))!.key })
       : this.#findWaiting(topic, ticket)
   }
 
@@ -158,14 +206,25 @@ export class JobKeys {
   async #findFromSource(topic: string, label: string, ticket: string): Promise<KeyTarget> {
     const keyed =
       label === '' ? UNKNOWN : await this.#lookUp(topic, ticketHash(dedupKeyHash(label), ticket), 'ticket')
-    if ('ticket' in keyed) return this.#findDelayed(topic, label, keyed.ticket)
+    if ('ticket' in keyed) return this.#findPosition(topic, label, keyed)
     if (keyed.kind === 'stored' || !this.#hasKeylessTickets()) return keyed
     const logged = await this.#logged.find(topic, logTicketHash('delayed', ticket))
     // A job can be moved beyond the expiry of that ticket.
     if (logged === undefined)
       return (await this.#findInTopic(topic, ticket)) ?? this.#follow(topic, { ticket, label })
     const job = await this.#follow(topic, { ticket, label, key: [logged.deliverAt, logged.offset] })
-    return job.kind === 'unknown' ? { ...job, loggedAs: logged.ticket } : job
+    return job.kind === 'unknown'
+      ? { ...job, loggedAs: withBase(logged, this.#bases(topic).at(-1)!).ticket }
+      : job
+  }
+
+  /** Finds the job that has had this position, whatever its ticket base. */
+  async #findPosition(topic: string, label: string, position: DelayedJob): Promise<KeyTarget> {
+    for (const base of this.#bases(topic).toReversed()) {
+      const job = await this.#findDelayed(topic, label, withBase(position, base).ticket)
+      if (job.kind !== 'unknown') return job
+    }
+    return UNKNOWN
   }
 
   /** A job leaves the schedule log only after its ticket is stored, so this order cannot miss it. */
@@ -224,9 +283,9 @@ export class JobKeys {
     const keyHash = dedupKeyHash(label)
     // Only the receipt of a duplicate of a moved job has to follow the later moves one by one.
     for (let ticket = first, moveCount = 0; moveCount <= FOLLOWED_MOVES_MAX; moveCount++) {
-      const newest = await this.#lookUp(topic, keyHash, 'key')
+      const newest = await this.#findKey(topic, label)
       if ('ticket' in newest && newest.ticket === ticket) return newest
-      const key = scheduledKeyOfTicket(ticket)!
+      const { base, key } = positionOfTicket(ticket, this.#bases(topic))!
       const canFollow = moveCount === 0 && this.#hasKeylessTickets()
       // The label is then probably a schedule id, and the next lookup would read every partition's database.
       const followsFirst = canFollow && newest.kind === 'unknown'
@@ -238,10 +297,28 @@ export class JobKeys {
         const followed = await this.#follow(topic, { ticket, label, key })
         if (followed.kind !== 'unknown') return followed
       }
-      if (!isMoved) return job
-      ticket = job.ticket
+      if (job.kind === 'stored') return job
+      if (base === undefined) break
+      if (!isMoved) return this.#findCancelledKey(topic, label, { base, key }, job)
+      ticket = withBase(job, base).ticket
     }
     return UNKNOWN
+  }
+
+  /**
+   * A cancelled dedup key leaves a ticket without a base.
+   * @param found the result for the ticket with its base
+   */
+  async #findCancelledKey(
+    topic: string,
+    label: string,
+    { base, key: [dueAt, sequence] }: { readonly base: number; readonly key: ScheduledKey },
+    found: KeyTarget,
+  ): Promise<KeyTarget> {
+    const hash = ticketHash(dedupKeyHash(label), delayedTicket(sequence, dueAt))
+    const job = base === 0 ? found : await this.#lookUp(topic, hash, 'ticket')
+    if (!('ticket' in job) || job.offset !== sequence) return UNKNOWN
+    return (await this.#baseOf(topic, label, job, base)) === base ? withBase(job, base) : UNKNOWN
   }
 
   #lookUp(topic: string, hash: string, kind: 'key' | 'ticket'): Promise<KeyTarget> {
@@ -312,6 +389,11 @@ export function jobChanged(): BrokerError {
   })
 }
 
+function withBase(job: DelayedJob, base: number): DelayedJob {
+  return { ...job, ticket: delayedTicket(job.offset, job.deliverAt, base) }
+}
+
+/** The ticket lacks its base. */
 function delayedTarget({
   isHeld,
   offset,

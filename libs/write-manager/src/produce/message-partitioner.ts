@@ -3,7 +3,7 @@ import { BrokerError, DEDUP_ENTRY_BYTES, dedupKeyHash, type KeyHold, type Record
 import { runAtOnce } from '@sluice/foundation'
 import type { PartitionInfo, TopicInfo } from '@sluice/metadata'
 import { delayStartOf } from './delays/delay-start.js'
-import { delayedRecordOf } from './delays/scheduled-record.js'
+import { delayedRecordOf, ticketBaseBytesOf } from './delays/scheduled-record.js'
 import { recordOf, sizeOfRecord } from './message-record.js'
 import type { PlacedPart, PublishContext } from './part.js'
 import {
@@ -184,7 +184,8 @@ export class MessagePartitioner {
     let shared: PartitionInfo | undefined
     for (const [index, message] of request.messages.entries()) {
       const record = storedRecordOf(message, context)
-      const sizeBytes = sizeOfRecord(record)
+      // The parts determine the idempotency keys, so a retry after a raise of the feature level must get the same ones.
+      const sizeBytes = sizeOfRecord(record) - ticketBaseBytesOf(message, context)
       const partition =
         pinnedPartitionOf(message, record, context) ??
         (shared ??= this.#chooser.roundRobin(topic, { sizeBytes, now }, this.#load))

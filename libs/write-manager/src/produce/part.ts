@@ -19,6 +19,8 @@ export interface PublishContext {
   readonly clock: Clock
   /** The partition for delayed messages, if the request has any, or if they may hold its dedup keys. */
   readonly scheduleLog: PartitionInfo | undefined
+  /** The base of new tickets in that log. The records and the response must agree on it, even if it changes meanwhile. */
+  readonly ticketBase: number
   /** Set if a timestamp is out of bounds. The request then succeeds only if an earlier attempt has stored it. */
   readonly timestampRejection: BrokerError | undefined
 }

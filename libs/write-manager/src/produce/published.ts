@@ -50,7 +50,7 @@ export function publishedOf(
 
 /** Describes a message that is delayed, or is the duplicate of one that waits in the schedule log. */
 function scheduledOf(
-  { request, scheduleLog, clock, cluster }: PublishContext,
+  { request, scheduleLog, ticketBase, clock, cluster }: PublishContext,
   { delay, dedupKey }: MessageInput,
   stored: StoredPart,
   position: Position,
@@ -69,7 +69,7 @@ function scheduledOf(
       stored.partition !== scheduleLog
     )
       return { ...delayed, ...duplicate }
-    const ticket = delayedTicket(position.offset, delayed.deliver_at)
+    const ticket = delayedTicket(position.offset, delayed.deliver_at, ticketBase)
     return {
       ...delayed,
       job_id: formatJobId({ kind: 'key', key: delay!.scheduleId ?? '', ticket }, request.topic),
@@ -81,7 +81,7 @@ function scheduledOf(
   if (stored.partition !== scheduleLog)
     return { deliver_at: dueAt, ...position, timestamp: dueAt, ...duplicate }
   const id = formatJobId(
-    { kind: 'key', key: dedupKey, ticket: delayedTicket(position.offset, dueAt) },
+    { kind: 'key', key: dedupKey, ticket: delayedTicket(position.offset, dueAt, ticketBase) },
     request.topic,
   )
   return { deliver_at: dueAt, schedule_id: undefined, job_id: id, ...duplicate }

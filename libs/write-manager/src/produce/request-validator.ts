@@ -147,6 +147,7 @@ export class RequestValidator {
       jumpMs,
       clock,
       scheduleLog,
+      ticketBase: scheduleLog === undefined ? 0 : metadata.state.ticketBases(topic.name).at(-1)!,
       timestampRejection: timestampRejection(request, topic, now, jumpMs),
     }
   }

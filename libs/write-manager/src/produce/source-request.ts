@@ -13,6 +13,7 @@ import type { BatchAccumulators } from './batching/batch-accumulators.js'
 import type { DedupKeyGuard } from './dedup/dedup-key-guard.js'
 import { supersedes } from './dedup/late-jobs.js'
 import { delayStartOf } from './delays/delay-start.js'
+import { ticketBaseBytesOf } from './delays/scheduled-record.js'
 import { keyIdentityOf, storedRecordOf } from './message-partitioner.js'
 import { sizeOfRecord } from './message-record.js'
 import {
@@ -106,8 +107,8 @@ function divide(context: PublishContext): { readonly parts: readonly SourcePart[
     contents.set(partition, content)
     content.records.push(record)
     content.indexes.push(index)
-    // The receipt id must not push a request over the limit that it met at a lower feature level.
-    sizeBytes += sizeOfRecord(plain)
+    // The receipt id and the ticket base must not push a request over the limit that it met at a lower feature level.
+    sizeBytes += sizeOfRecord(plain) - ticketBaseBytesOf(message, context)
   }
   if (sizeBytes > SOURCE_BYTES_MAX && request.messages.length > 1)
     throw new BrokerError(

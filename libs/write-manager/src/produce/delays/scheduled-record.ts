@@ -5,6 +5,7 @@ import {
   type ScheduledMessage,
   scheduledName,
   scheduleRecord,
+  TICKET_BASE_BYTES,
 } from '@sluice/domain'
 import type { TopicInfo } from '@sluice/metadata'
 import { bytesOf } from '../message-record.js'
@@ -14,7 +15,7 @@ import { delayStartOf } from './delay-start.js'
 
 /** Converts a delayed message or a cancellation to a record of its topic's schedule log. */
 export function delayedRecordOf(message: MessageInput, context: PublishContext): RecordData {
-  const { request, topic, now } = context
+  const { request, topic, now, ticketBase } = context
   const { scheduleId, cancels } = message.delay!
   const keyHash = message.dedupKey === undefined ? undefined : dedupKeyHash(message.dedupKey)
   const id = keyHash ?? scheduleId
@@ -27,9 +28,17 @@ export function delayedRecordOf(message: MessageInput, context: PublishContext):
     keyHash,
   })
   const { clockOffsetMs } = request
-  const details =
-    message.timestamp === undefined ? scheduled.details : { ...scheduled.details, clockOffsetMs }
+  const details = {
+    ...scheduled.details,
+    clockOffsetMs: message.timestamp === undefined ? undefined : clockOffsetMs,
+    ticketBase: ticketBase === 0 ? undefined : ticketBase,
+  }
   return scheduleRecord({ kind: 'add', message: { ...scheduled, details } }, startedAt)
+}
+
+/** Returns the part of a record's size that a lower feature level would not have written. */
+export function ticketBaseBytesOf({ delay }: MessageInput, { ticketBase }: PublishContext): number {
+  return delay === undefined || delay.cancels === true || ticketBase === 0 ? 0 : TICKET_BASE_BYTES
 }
 
 /** Converts a client's message to one that waits until `dueAt`. @throws BrokerError INVALID_REQUEST */

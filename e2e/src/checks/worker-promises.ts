@@ -10,6 +10,9 @@ export const WORKER_PROMISES = {
   stopDuringOutage: 'A worker can stop within 30 seconds while the cluster is unreachable.',
   longJob: 'A job that outlasts its lease runs once.',
   timeLimit: 'An attempt fails at its time limit, and the job is retried.',
+  errorAfterNack: 'An error that a handler raises after a nack without one is stored with the job.',
+  timeoutAfterNack: 'A timeout after a nack is reported, and is stored with the job.',
+  hooks: 'The hooks for completed and failed jobs follow the stored outcome, and a stop waits for them.',
   order: 'In key order, the jobs of a key run one at a time and in order, also after a failure.',
   lastAttempt: 'A handler can tell the last attempt.',
   isolation: 'After a kill, a last attempt runs alone.',
@@ -26,6 +29,7 @@ export interface WorkerKind {
 }
 
 const ONE_TOPIC = 'run one worker for each topic'
+const NO_NACK = 'respond with an error status'
 const BY_CONCURRENCY = 'give the urgent topic a worker of its own'
 
 /** Each worker lists every promise itself, so that a new worker or promise with a missing entry does not compile. */
@@ -43,6 +47,9 @@ export const WORKER_KINDS = {
       stopDuringOutage: true,
       longJob: true,
       timeLimit: true,
+      errorAfterNack: true,
+      timeoutAfterNack: true,
+      hooks: true,
       order: true,
       lastAttempt: true,
       isolation: true,
@@ -63,6 +70,9 @@ export const WORKER_KINDS = {
       stopDuringOutage: true,
       longJob: true,
       timeLimit: true,
+      errorAfterNack: true,
+      timeoutAfterNack: true,
+      hooks: true,
       order: true,
       lastAttempt: true,
       isolation: true,
@@ -83,6 +93,9 @@ export const WORKER_KINDS = {
       stopDuringOutage: true,
       longJob: true,
       timeLimit: true,
+      errorAfterNack: true,
+      timeoutAfterNack: true,
+      hooks: true,
       order: true,
       lastAttempt: true,
       isolation: true,
@@ -103,6 +116,9 @@ export const WORKER_KINDS = {
       stopDuringOutage: true,
       longJob: true,
       timeLimit: true,
+      errorAfterNack: NO_NACK,
+      timeoutAfterNack: NO_NACK,
+      hooks: 'consume the dead-letter topic for failed jobs',
       order: true,
       lastAttempt: true,
       isolation: true,

@@ -76,7 +76,7 @@ test.each(GUIDES)(
     for (const [file, text] of examples) writeFileSync(path.join(cwd, file), text)
     const command = [PYTHON, '-m', 'mypy', '--strict', ...examples.keys()]
     expect(await programs.run(command, { cwd, env: { PYTHONPATH: packages } })).toContain(
-      'no issues found in 5',
+      `no issues found in ${examples.size}`,
     )
   },
 )
@@ -97,7 +97,9 @@ test.each(GUIDES)("the $name guide's examples do what it says", async ({ example
     if (text.includes('sluice.work(')) started.set(file, program)
     else await program.succeeded()
   }
-  expect([...started.keys()]).toEqual(['worker.py', 'audit.py'])
+  expect([...started.keys()]).toEqual(
+    ['worker.py', 'hooks.py', 'audit.py'].filter((file) => examples.has(file)),
+  )
   for (const worker of started.values()) expect(await worker.kill('SIGTERM')).toBe(0)
   expect(started.get('audit.py')!.output).toBe('audited acme\n')
 

@@ -90,9 +90,9 @@ type ClientErrorCode =
   | 'QUEUE_FULL'
   /** A handler ran for longer than `handlerTimeoutMs`. */
   | 'HANDLER_TIMEOUT'
-  /** `aroundHandler` returned without calling `run()`, or threw an error of its own after calling it. */
+  /** `aroundHandler` returned without calling `run()`, or threw an error of its own after calling it. Also an error in `onCompleted` or `onFailed`. */
   | 'HOOK_FAILED'
-  /** From `run()` in `aroundHandler`: the message was nacked without an error. */
+  /** From `run()` in `aroundHandler`, and in `onFailed`: the message was nacked without an error. */
   | 'NACKED'
   /** From `run()` in `aroundHandler`: the message was released, which uses no attempt. */
   | 'RELEASED'

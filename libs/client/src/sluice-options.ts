@@ -1,4 +1,5 @@
 import type { AroundHandler } from './consume/handler-hook.js'
+import type { Message } from './consume/message.js'
 import { MESSAGES_MAX } from './consume/options.js'
 import { isName } from './database/outbox-table.js'
 import { hasTransaction } from './database/transaction-guard.js'
@@ -53,6 +54,16 @@ export interface SluiceOptions {
    */
   readonly aroundHandler?: AroundHandler | undefined
   /**
+   * Called with the handler's result once the cluster has confirmed that a job of `work()` or `workBatch()` is completed. A
+   * stopping worker awaits it. Its error goes to the worker's `onError`, and does not affect the job.
+   */
+  readonly onCompleted?: ((message: Message, result: unknown) => unknown) | undefined
+  /**
+   * Like `onCompleted`, for every failed attempt that the cluster has confirmed. `message.isLastAttempt` is true if no retry
+   * follows. It is not called for a job that fails without a handler, as after a crash.
+   */
+  readonly onFailed?: ((message: Message, error: unknown) => unknown) | undefined
+  /**
    * The correction to add to this machine's clock, as an NTP client reports it: −86,400,000 to 86,400,000 milliseconds.
    * The cluster applies it to messages that have a `timestamp`, for consumers that read in timestamp order. Default 0.
    */
@@ -96,6 +107,8 @@ const CHECKS: Readonly<Record<keyof SluiceOptions, Check>> = {
   producers: mustBe('an object that maps topics to ids from createProducer()', isProducerMap),
   headers: ofType('function'),
   aroundHandler: ofType('function'),
+  onCompleted: ofType('function'),
+  onFailed: ofType('function'),
   clockOffsetMs: number(-CLOCK_OFFSET_MS_MAX, CLOCK_OFFSET_MS_MAX),
   caFile: ofType('string'),
   proxy: checkProxy,

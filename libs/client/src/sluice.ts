@@ -153,7 +153,7 @@ export class Sluice {
     this.#requests = new ClusterRequests(parseAddresses(addresses, fixedKey), checked)
     this.#jobs = new JobClient(this.#requests, timeoutMs)
     this.#edits = new EditQueue(timeoutMs)
-    this.#consumers = new OpenConsumers(this.#requests, timeoutMs, checked.aroundHandler)
+    this.#consumers = new OpenConsumers(this.#requests, timeoutMs, checked)
     this.#outboxes = new OutboxClient(this.#requests, checked)
     this.#publisher = new Publisher({
       options: checked,

@@ -206,6 +206,25 @@ describe('aroundHandler', () => {
     ])
   })
 
+  test.each<[string, AroundHandler]>([
+    ['fails', boom],
+    ['nacks', (message) => message.nack()],
+    ['releases', (message) => message.release({ delayMs: 50 })],
+  ])('keeps the followers of an ordered message that it %s from the handler', async (_, hook) => {
+    await start((message, run) => (message.offset === 1 ? hook : observe)(message, run), 4, {
+      order: 'partition',
+    })
+    const handled: number[] = []
+    void sluice.workBatch('t', { ...options, order: 'partition' }, (messages) => {
+      handled.push(...messages.map(({ offset }) => offset))
+    })
+    expect(await settled()).toContainEqual(
+      expect.objectContaining({ action: 'release', ack_ids: ['2', '3'] }),
+    )
+    const released = { error: { code: 'RELEASED' } }
+    expect([handled, outcomes.slice(2)]).toMatchObject([[0], [released, released]])
+  })
+
   test('must be a function', async () => {
     await start()
     expect(() => new Sluice(stub.url, { aroundHandler: {} as never })).toThrow(
@@ -229,6 +248,17 @@ describe('a nack', () => {
     const [nack, ...others] = await settled()
     expect(nack).toMatchObject({ action: 'nack', delay_ms: 70, error: 'boom', stack: error.stack })
     expect([nack!['dead_letter'], others, errors]).toEqual([undefined, [], [error]])
+  })
+
+  test.each([{}, { error: 'busy' }])('with %j does not hide a later timeout from onError', async (nack) => {
+    await start()
+    void sluice.work(
+      't',
+      { ...options, handlerTimeoutMs: 1 },
+      nackThen(nack, () => forever),
+    )
+    expect(await settled()).toMatchObject([{ action: 'nack' }])
+    expect(errors).toMatchObject([{ code: 'HANDLER_TIMEOUT' }])
   })
 
   test('keeps its own error', async () => {

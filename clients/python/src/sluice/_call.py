@@ -117,7 +117,7 @@ class Call:
         except (TypeError, ValueError) as error:
             # A failed attempt would repeat work that has succeeded.
             result = Result.invalid(str(error))
-        self._settlements.add(delivery, ACK, result)
+        self._settlements.add(delivery, ACK, result, value)
 
     def _fail(self, deliveries: Sequence[Delivery], error: BaseException) -> None:
         # Raising is how a handler stops when it is asked to.
@@ -126,7 +126,7 @@ class Call:
             log.error("The handler failed for job %s%s.", deliveries[0].job_id, others, exc_info=error)
         settlement = nack_for(error)
         for delivery in deliveries:
-            self._settlements.add(delivery, settlement)
+            self._settlements.add(delivery, settlement, None, error)
 
 
 def _items_of(value: object) -> Sequence[object]:

@@ -25,6 +25,7 @@ from ._job_context import JobContexts
 from ._json import to_json
 from ._message import Message
 from ._outbox import Outbox
+from ._outcome_hooks import OnCompleted, OnFailed, check_callbacks
 from ._outgoing import OutgoingMessage, PublishOptions, check_headers, encode_value, prepare
 from ._publishing import publish
 from ._receipt import Receipt
@@ -74,6 +75,8 @@ class Sluice:
         outgoing_headers: Callable[[], Mapping[str, str]] | None = None,
         outbox: str | None = None,
         around_handler: AroundHandler | None = None,
+        on_completed: OnCompleted | None = None,
+        on_failed: OnFailed | None = None,
     ) -> None:
         """
         :param url: A load balancer, or several for failover.
@@ -91,6 +94,11 @@ class Sluice:
         :param outbox: The name of the outbox, for applications that share a database.
         :param around_handler: Returns a context manager for a message, in which its handler runs. It sees the
             handler's exception, but cannot suppress it. A batch runs within those of all its messages.
+        :param on_completed: Called with a message and its handler's result, once the cluster has confirmed
+            that the job is completed. It can be an `async def`. A stopping worker waits for it, and its
+            exception is logged.
+        :param on_failed: Like `on_completed`, with the exception of every failed attempt that the cluster has
+            confirmed. `message.is_last_attempt` is true if no retry follows.
         """
         urls = url if isinstance(url, list | tuple) else [url]
         if not urls:
@@ -108,6 +116,7 @@ class Sluice:
         if startup_timeout is not None:
             startup = to_seconds(startup_timeout, "startup_timeout", 0.001, math.inf)
         self._around_handler = check_hook(around_handler)
+        self._callbacks = check_callbacks(on_completed, on_failed)
         self._requests = Requests(self._endpoints, AccessKey(key), seconds, startup, self._encoding)
         self._outbox = Outbox(None if outbox is None else checks.resource_name(outbox, "outbox"))
         self._workers: set[Worker] = set()
@@ -346,6 +355,7 @@ class Sluice:
                     handler,
                     options,
                     self._work,
+                    self._callbacks,
                 )
             )
             return handler
@@ -357,7 +367,8 @@ class Sluice:
             raise RuntimeError("This would block the running event loop. Use work_async or work_batch_async.")
         handler = with_hook(handler, self._around_handler)
         place = place or functools.partial(in_this_process, contexts=JobContexts())
-        self._run(self._add(Worker(self._requests, settings, place(handler, settings.concurrency))))
+        runner = place(handler, settings.concurrency)
+        self._run(self._add(Worker(self._requests, settings, runner, self._callbacks)))
 
     async def _work_async(self, settings: WorkerSettings, handler: Handler) -> None:
         if not is_async(handler):
@@ -366,7 +377,7 @@ class Sluice:
         connections = await AsyncConnections.for_caller()
         loop = asyncio.get_running_loop()
         runner = in_this_process(handler, settings.concurrency, JobContexts(), loop, connections)
-        worker = self._add(Worker(self._requests, settings, runner))
+        worker = self._add(Worker(self._requests, settings, runner, self._callbacks))
         await run_in_thread(lambda: self._run(worker), worker.stop)
 
     def _add(self, worker: Worker) -> Worker:

@@ -22,7 +22,7 @@ class Delivery:
     """
     The state of one attempt at a message. The worker's lock guards it.
 
-        open --> settled: an ack, nack or release is queued or sent
+        open --> settled: an ack, nack or release is pending, queued or sent
           `----> lost: the lease has expired, and nothing is sent
     """
 
@@ -36,6 +36,7 @@ class Delivery:
         "is_watched",
         "job_id",
         "last_from",
+        "outcome",
         "progress",
         "sent_progress",
         "settlement",
@@ -59,6 +60,8 @@ class Delivery:
             self.last_from = time.monotonic() + (fields["expires_in_ms"] - fields["retry_delay_ms"]) / 1000
         self.state: Literal["open", "settled", "lost"] = "open"
         self.settlement: Settlement | None = None
+        #: The handler's result or error, if the client has a hook for it.
+        self.outcome: object = None
         #: The monotonic time at which the lease may expire.
         self.expires_at = expires_at
         #: The monotonic time from which the job must not start.

@@ -22,7 +22,9 @@ class Extender(Protocol):
 
 
 class Settler(Protocol):
-    def add(self, delivery: Delivery, settlement: Settlement, result: Result | None = None) -> None: ...
+    def add(
+        self, delivery: Delivery, settlement: Settlement, result: Result | None = None, outcome: object = None
+    ) -> None: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,14 +113,14 @@ class Message(Content):
     def ack(self, *, result: object = _NO_RESULT) -> None:
         """Finishes the message before the handler returns, which lets the next one with its key start."""
         encoded = None if result is _NO_RESULT else Result.of(result, self._owner.encoding)
-        self._owner.settlements.add(self._delivery, ACK, encoded)
+        self._owner.settlements.add(self._delivery, ACK, encoded, None if encoded is None else result)
 
     def nack(self, error: BaseException | str | None = None, *, delay: Duration | None = None) -> None:
         """Fails the attempt. `delay` replaces the group's retry delay."""
         if not isinstance(error, BaseException | str | None):
             raise TypeError(f"error must be an exception or a str, not {error!r}")
         delay_ms = None if delay is None else to_ms(delay, "delay", high=DAY)
-        self._owner.settlements.add(self._delivery, nack_for(error, delay_ms))
+        self._owner.settlements.add(self._delivery, nack_for(error, delay_ms), None, error)
 
     def release(self, *, delay: Duration = 0) -> None:
         """Requeues the message, or postpones it by `delay`, without using an attempt."""

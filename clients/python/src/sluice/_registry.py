@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from ._outcome_hooks import OutcomeCallbacks
 from ._requests import Requests
 from ._runners import Handler, PlaceHandler
 from ._work_options import WorkerSettings, WorkOptions
@@ -26,6 +27,7 @@ class Registration:
     options: WorkOptions
     #: Runs a worker of the client that has registered it.
     work: Work
+    callbacks: OutcomeCallbacks | None
 
     @property
     def signature(self) -> tuple[str, int | None, bool]:

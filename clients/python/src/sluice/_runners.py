@@ -49,6 +49,10 @@ class Runner(ABC):
     def open(self, spawn: Spawn) -> None:
         return
 
+    def place_hooks(self, hook: Handler, concurrency: int) -> CreateRunner:
+        """Chooses where `on_completed` and `on_failed` run. It follows `open`, without the lock."""
+        return in_this_process(hook, concurrency, JobContexts())
+
     def cancel(self, call: Call) -> None:
         return
 
@@ -126,6 +130,9 @@ class ThreadRunner(Runner):
     def start(self, call: Call) -> None:
         self._calls.put(call)
 
+    def place_hooks(self, hook: Handler, concurrency: int) -> CreateRunner:
+        return in_this_process(hook, concurrency, self._contexts)
+
     def replace_hung(self, count: int, spawn: Spawn) -> None:
         while len(self._threads) < self._concurrency + count:
             self._threads.append(spawn("handler", self._serve))
@@ -181,6 +188,10 @@ class LoopRunner(Runner):
 
     def start(self, call: Call) -> None:
         self._loop.result().call_soon_threadsafe(self._create_task, call, context=self._contexts.create())
+
+    def place_hooks(self, hook: Handler, concurrency: int) -> CreateRunner:
+        """An async hook shares the handlers' loop, to which the application's connections belong."""
+        return in_this_process(hook, concurrency, self._contexts, self._loop.result(), self._connections)
 
     def cancel(self, call: Call) -> None:
         # A closed loop has no tasks to cancel.

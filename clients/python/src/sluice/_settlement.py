@@ -23,6 +23,10 @@ class Settlement(NamedTuple):
     dead_letter: bool | None = None
 
     @property
+    def is_bare_nack(self) -> bool:
+        return self.action == "nack" and self.error is None
+
+    @property
     def report(self) -> str:
         """The error with its stack, for the log."""
         return f"{self.error}\n{self.stack or ''}".rstrip()

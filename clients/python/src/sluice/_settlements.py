@@ -11,6 +11,8 @@ from ._errors import SluiceError, log
 from ._interrupt import Interrupt
 from ._json import join_object, to_json
 from ._leases import Leases
+from ._outcome_hooks import OutcomeHooks
+from ._pending_nacks import PendingNack
 from ._settlement import Result, Settlement
 from ._work_options import MESSAGES_MAX
 
@@ -34,14 +36,21 @@ class _Lane:
         self.queued = threading.Condition(lock)
         #: The key also says whether the entries have results, because a request stores all outcomes or none.
         self.queues: dict[tuple[Settlement, bool], list[_Entry]] = {}
+        self.pending: dict[Delivery, PendingNack] = {}
 
 
 class Settlements:
     """Sends acks, nacks and releases. Those that accumulate during one request are batched into the next."""
 
     def __init__(
-        self, consumer: Consumer, leases: Leases, lock: threading.RLock, on_sent: Callable[[], None]
+        self,
+        consumer: Consumer,
+        leases: Leases,
+        lock: threading.RLock,
+        on_sent: Callable[[], None],
+        hooks: OutcomeHooks | None,
     ) -> None:
+        self._hooks = hooks
         self._consumer = consumer
         self._leases = leases
         self._on_sent = on_sent
@@ -56,10 +65,18 @@ class Settlements:
         #: The monotonic time at which the newest was queued.
         self.added_at = 0.0
 
-    def add(self, delivery: Delivery, settlement: Settlement, result: Result | None = None) -> None:
-        """Does nothing if the delivery is already settled or lost."""
+    def add(
+        self, delivery: Delivery, settlement: Settlement, result: Result | None = None, outcome: object = None
+    ) -> None:
+        """
+        `outcome` is the handler's result or error.
+
+        If the delivery is already settled or lost, it only adds an error to a pending nack.
+        """
         with self._lock:
             if delivery.state != "open":
+                if settlement.error is not None and self._send_pending(delivery, settlement):
+                    delivery.outcome = outcome
                 return
             delivery.state = "settled"
             if delivery.may_have_stopped and settlement.action != "release" and not settlement.dead_letter:
@@ -72,13 +89,28 @@ class Settlements:
                 result = None
             elif result is None and delivery.progress is not None:
                 result = Result()
+            if self._hooks is not None:
+                delivery.outcome = None if settlement is SHUTDOWN else outcome
+                if settlement.action == "ack" and result is None and self._hooks.needs_attempt(delivery):
+                    result = Result()
+            if settlement.action != "nack":
+                self._enqueue(self._ordinary, delivery, settlement, result)
+                return
             is_exhausted = delivery.count >= self._consumer.max_deliveries
-            is_final = settlement.action == "nack" and (is_exhausted or settlement.dead_letter)
-            lane = self._final if is_final else self._ordinary
-            lane.queues.setdefault((settlement, result is not None), []).append((delivery, result))
-            self.count += 1
-            self.added_at = time.monotonic()
-            lane.queued.notify()
+            lane = self._final if is_exhausted or settlement.dead_letter else self._ordinary
+            if settlement.is_bare_nack:
+                lane.pending[delivery] = PendingNack.of(
+                    delivery, settlement.delay_ms, is_exhausted=is_exhausted
+                )
+                lane.queued.notify()
+            else:
+                self._enqueue(lane, delivery, settlement, None)
+
+    def finish(self, deliveries: Sequence[Delivery]) -> None:
+        """Sends the pending nacks of a handler that has ended. It needs the lock."""
+        if self._ordinary.pending or self._final.pending:
+            for delivery in deliveries:
+                self._send_pending(delivery, None)
 
     def close(self) -> None:
         """Abandons what has not been sent."""
@@ -94,12 +126,39 @@ class Settlements:
     def run_final(self) -> None:
         self._drain(self._final)
 
+    def _enqueue(
+        self, lane: _Lane, delivery: Delivery, settlement: Settlement, result: Result | None
+    ) -> None:
+        lane.queues.setdefault((settlement, result is not None), []).append((delivery, result))
+        self.count += 1
+        self.added_at = time.monotonic()
+        lane.queued.notify()
+
+    def _send_pending(self, delivery: Delivery, failure: Settlement | None) -> bool:
+        """Returns whether the delivery had a pending nack."""
+        for lane in (self._ordinary, self._final):
+            if (pending := lane.pending.pop(delivery, None)) is not None:
+                delivery.settlement = pending.finish(failure)
+                self._enqueue(lane, delivery, delivery.settlement, None)
+                return True
+        return False
+
+    def _send_due(self, lane: _Lane) -> float | None:
+        """Returns the seconds until the lane's next pending nack is due."""
+        now = time.monotonic()
+        for delivery in [delivery for delivery, pending in lane.pending.items() if pending.due_at <= now]:
+            self._send_pending(delivery, None)
+        return min((pending.due_at - now for pending in lane.pending.values()), default=None)
+
     def _drain(self, lane: _Lane) -> None:
         while True:
             with self._lock:
-                lane.queued.wait_for(lambda: lane.queues or self._is_closed)
                 if self._is_closed:
                     return
+                seconds = self._send_due(lane) if lane.pending else None
+                if not lane.queues:
+                    lane.queued.wait(seconds)
+                    continue
                 key = next(iter(lane.queues))
                 entries = lane.queues.pop(key)
             self._settle(key[0], entries)
@@ -131,6 +190,8 @@ class Settlements:
             except SluiceError as error:
                 if error.code not in _REJECTIONS or not any(result and result.json for _, result in entries):
                     _report(settlement, entries, error)
+                    if self._hooks is not None:
+                        self._hooks.confirm(settlement, _accepted(entries, error), None)
                     return
                 if len(entries) == 1:
                     self._send(settlement, [(entries[0][0], Result.invalid(error.message))])
@@ -156,7 +217,9 @@ class Settlements:
         # During an outage, the timeouts of the queued requests must not add up.
         timeout = max(self.added_at + requests.timeout - sent_at, min(requests.timeout, _TIMEOUT_SECONDS_MIN))
         path = f"/consumer/{action}"
-        requests.send("POST", path, join_object(members), timeout=timeout, interrupt=self._interrupt)
+        response = requests.send(
+            "POST", path, join_object(members), timeout=timeout, interrupt=self._interrupt
+        )
         for delivery, result in entries:
             if result and result.problem:
                 log.error("Job %s has completed without its result: %s", delivery.job_id, result.problem)
@@ -164,6 +227,16 @@ class Settlements:
             is_final = delivery.count >= self._consumer.max_deliveries
             if action == "ack" and is_final and delivery.expires_at <= sent_at:
                 log.warning("Job %s outlasted its last lease, and may be a dead letter.", delivery.job_id)
+        if self._hooks is not None:
+            self._hooks.confirm(settlement, entries, set(response.get("final", ())))
+
+
+def _accepted(entries: Sequence[_Entry], error: SluiceError) -> Sequence[_Entry]:
+    """Returns the entries for which a failed request has taken effect."""
+    if error.code != "LEASE_EXPIRED" or "ack_ids" not in error.response:
+        return ()
+    rejected = set(error.response["ack_ids"])
+    return [entry for entry in entries if entry[0].ack_id not in rejected]
 
 
 def _report(settlement: Settlement, entries: Sequence[_Entry], error: SluiceError) -> None:

@@ -9,13 +9,14 @@ from collections.abc import Callable, Sequence
 from ._call import Call
 from ._consumer import Consumer
 from ._delivery import Delivery, StopReason
-from ._errors import SluiceError, log
+from ._errors import HandlerTimeout, SluiceError, log
 from ._fetcher import Claim, Fetched, Fetcher
 from ._forced_exit import limit_exit_time
 from ._interrupt import Interrupted
 from ._late_calls import LateCalls
 from ._leases import Leases
 from ._message import Message, MessageOwner
+from ._outcome_hooks import OutcomeCallbacks, OutcomeHooks
 from ._prefetch import Prefetch
 from ._requests import Requests
 from ._runners import CreateRunner
@@ -35,6 +36,8 @@ _GATHER_SECONDS = 0.001
 #: After the shutdown timeout: how long handlers have to release their messages, and the requests to complete.
 _RELEASE_SECONDS = 1
 _FLUSH_SECONDS = 5
+#: How long the hooks have after that.
+_HOOK_SECONDS = 2
 #: How long a runner has to kill its calls, and to end their database sessions.
 _KILL_SECONDS = 15
 #: Without a shutdown timeout: how long a stop waits for an unavailable cluster. Kubernetes allows 30 s.
@@ -60,6 +63,7 @@ class Worker:
         requests: Requests,
         settings: WorkerSettings,
         create_runner: CreateRunner,
+        callbacks: OutcomeCallbacks | None,
         slots: Slots | None = None,
     ) -> None:
         """`slots` are shared with the workers of other topics."""
@@ -72,7 +76,12 @@ class Worker:
         self._consumer = Consumer(requests, settings)
         self._fetcher = Fetcher(self._consumer)
         self._leases = Leases(self._consumer, lock)
-        self._settlements = Settlements(self._consumer, self._leases, lock, self._changed.notify_all)
+        self._hooks: OutcomeHooks | None = None
+        if callbacks is not None:
+            self._hooks = OutcomeHooks(callbacks, self._consumer, lock, self._changed.notify_all)
+        self._settlements = Settlements(
+            self._consumer, self._leases, lock, self._changed.notify_all, self._hooks
+        )
         self._owner = MessageOwner(settings.topic, lock, self._leases, self._settlements, requests.encoding)
         self._prefetch = Prefetch(settings.prefetch)
         self._may_prefetch = False
@@ -102,6 +111,8 @@ class Worker:
             self._leases.interrupt.set()
             self._settlements.close()
             self._late_calls.close()
+            if self._hooks is not None:
+                self._hooks.close()
             self._runner.close()
             self.ended.set()
         if self._has_hung:
@@ -129,6 +140,8 @@ class Worker:
 
     def _supervise(self) -> None:
         self._runner.open(self._spawn)
+        if self._hooks is not None:
+            self._hooks.open(self._runner, self._owner, self._spawn)
         self._spawn("leases", self._leases.run)
         self._spawn("settlements", self._settlements.run)
         self._spawn("final-nacks", self._settlements.run_final)
@@ -143,6 +156,9 @@ class Worker:
         def have_handlers_ended() -> bool:
             return all(call.is_abandoned and not self._is_killable(call) for call in self._calls)
 
+        def have_hooks_ended() -> bool:
+            return self._hooks is None or not self._hooks.count
+
         def is_done(patience: float) -> bool:
             is_flushed = not fetching.is_alive() and not self._settlements.count
             until = max(stopped_at + patience, self._settlements.added_at + _FLUSH_SECONDS)
@@ -150,9 +166,8 @@ class Worker:
 
         def has_waited_enough() -> bool:
             deadline = min(self._deadlines.copy())
-            return time.monotonic() >= deadline or is_done(
-                _OUTAGE_SECONDS if deadline == math.inf else math.inf
-            )
+            patience = _OUTAGE_SECONDS if deadline == math.inf else math.inf
+            return time.monotonic() >= deadline or (is_done(patience) and have_hooks_ended())
 
         self.stop()
         self._fetcher.interrupt.set()
@@ -174,6 +189,7 @@ class Worker:
                 else:
                     self._abandon(call, "shutdown", RELEASE if call.started_at is None else SHUTDOWN)
         self._watch_until(lambda: is_done(_FLUSH_SECONDS), _KILL_SECONDS + _FLUSH_SECONDS)
+        self._watch_until(have_hooks_ended, _HOOK_SECONDS)
         if count := self._settlements.count:
             log.warning("The worker stopped before it had settled %d messages.", count)
 
@@ -204,7 +220,7 @@ class Worker:
         if is_overdue and not call.is_abandoned:
             nack = timeout_nack(timeout, call.stack)
             log.error("Job %s has failed. %s", call.deliveries[0].job_id, nack.report)
-            self._abandon(call, "timeout", nack)
+            self._abandon(call, "timeout", nack, HandlerTimeout(nack.error))
         for delivery in call.deliveries:
             # A handler that cannot stop keeps its message, because the cluster may accept a late ack.
             can_stop = delivery.is_watched or self._runner.can_cancel
@@ -243,10 +259,12 @@ class Worker:
         else:
             self._runner.replace_hung(len(self._hung), self._spawn)
 
-    def _abandon(self, call: Call, reason: StopReason, settlement: Settlement) -> None:
+    def _abandon(
+        self, call: Call, reason: StopReason, settlement: Settlement, error: BaseException | None = None
+    ) -> None:
         call.is_abandoned = True
         for delivery in call.deliveries:
-            self._settlements.add(delivery, settlement)
+            self._settlements.add(delivery, settlement, None, error)
             delivery.stop(reason)
 
     def _fetch_until_stopped(self) -> None:
@@ -278,6 +296,8 @@ class Worker:
         # With a single attempt, a crash would dead-letter the finished messages whose acks are not confirmed.
         unsettled_max = 0 if self._consumer.max_deliveries == 1 else concurrency * batch_size
         if self._settlements.count > unsettled_max or self._runner.starved_at is not None:
+            return 0
+        if self._hooks is not None and self._hooks.count + self._settlements.count >= self._hooks.backlog_max:
             return 0
         return max(concurrency - len(self._calls), 0)
 
@@ -343,6 +363,7 @@ class Worker:
                 self._release(call.deliveries)
             else:
                 self._prefetch.finished(call.started_at)
+                self._settlements.finish(call.deliveries)
             self._calls.discard(call)
             self._hung.discard(call)
             self._changed.notify_all()

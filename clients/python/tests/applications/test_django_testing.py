@@ -32,7 +32,11 @@ from django.db import connection, transaction
 from sluice import Sluice
 from .models import Note
 
-sluice = Sluice(os.environ["CLOSED_URL"], key=lambda: 1 / 0, outbox="shop")
+def on_completed(message, result):
+    if message.text == "hooked":
+        Note.objects.create(text=f"{message.topic} completed with {result}")
+
+sluice = Sluice(os.environ["CLOSED_URL"], key=lambda: 1 / 0, outbox="shop", on_completed=on_completed)
 
 @sluice.handler("notes", backoff=3600, max_deliveries=2, results=True, start="latest")
 def note(message):
@@ -113,6 +117,12 @@ def test_jobs_and_their_jobs_run(sluice_jobs, commits, round):
     assert sluice.job(receipt).result(timeout=60) == "test"
     with transaction.atomic():
         sluice.publish("notes", "left for the next test", transaction=connection)
+
+@both_modes
+def test_a_hook_uses_the_database_of_the_test(sluice_jobs, commits):
+    sluice.publish("copies", "hooked")
+    sluice_jobs.run()
+    assert texts() == ["hooked", "copies completed with None"]
 
 def test_a_failed_job_fails_the_test(sluice_jobs, db):
     Note.objects.create(text="a")
@@ -209,7 +219,7 @@ def run_pytest(tmp_path, file, **variables):
 
 def test_views_and_jobs_are_tested_together(tmp_path, closed_url):
     output = run_pytest(tmp_path, "test_shop.py", CLOSED_URL=closed_url)
-    assert "13 passed, 1 error in" in output, output
+    assert "15 passed, 1 error in" in output, output
     assert "ERROR at teardown of test_escaping" in output
     assert "django_db(transaction=True)" in output
     assert "being accessed by other users" not in output

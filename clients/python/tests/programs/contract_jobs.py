@@ -4,6 +4,7 @@ import json
 import os
 import select
 from contextlib import closing
+from functools import partial
 from http.client import HTTPConnection
 from urllib.parse import urlsplit
 
@@ -11,12 +12,11 @@ from sluice import Sluice
 
 PLAN = json.loads(os.environ["PLAN"])
 OPTIONS = {"handler_timeout": PLAN["timeLimitMs"] / 1000} if "timeLimitMs" in PLAN else {}
-sluice = Sluice(PLAN["url"])
 
 
-def handle(message):
+def post(name, message):
     job = {
-        "message": message.text,
+        "message": name,
         "delivery_count": message.delivery_count,
         "is_last_attempt": message.is_last_attempt,
     }
@@ -25,8 +25,22 @@ def handle(message):
         while not select.select([connection.sock], [], [], 0.05)[0]:
             if message.stopping:
                 return
-        assert connection.getresponse().status == 204
+        assert connection.getresponse().status == 204, "The endpoint has failed."
 
+
+def handle(message):
+    if message.text.endswith("nacked"):
+        message.nack()
+    post(message.text, message)
+
+
+def hook(event, message, _):
+    post(f"{message.text} {event}: {sluice.job(message.job_id).status().state}", message)
+    sluice.publish(f"{message.topic}-events", event)
+
+
+HOOKS = {f"on_{event}": partial(hook, event) for event in ("completed", "failed") if "hasHooks" in PLAN}
+sluice = Sluice(PLAN["url"], **HOOKS)
 
 if __name__ == "__main__":
     sluice.work(PLAN["topics"][0], handle, concurrency=PLAN["concurrency"], **OPTIONS)

@@ -284,3 +284,19 @@ def test_prefetched_jobs_are_released_behind_a_slow_one(sluice, topic, start, tm
     until(lambda: count("active") == 1)
     (tmp_path / "proceed").touch()
     assert [job.result(LIMIT)[1] for job in jobs] == [1] * len(jobs)
+
+
+def test_the_hooks_receive_what_a_process_has_returned_or_raised(start, submit, tmp_path):
+    (tmp_path / "hooked.py").symlink_to(PROGRAMS / "hooked_jobs.py")
+    jobs = [submit(text) for text in ("crashes", "raises", "returns", "unpicklable", "unrestorable")]
+    command = start(modules=("hooked",))
+    for job in jobs:
+        status_once(job, lambda status: status.state in ("completed", "failed"))
+    command.terminate()
+    assert sorted(line for line in output_of(command, 0).splitlines() if line.startswith("hook ")) == [
+        "hook crashes SluiceError True NACKED: The process exited with code 7.",
+        "hook raises KeyError True 'a'",
+        "hook returns {7}",
+        "hook unpicklable None",
+        "hook unrestorable SluiceError True NACKED: Unrestorable: a b",
+    ]

@@ -1,4 +1,5 @@
-/** Starts each kind of worker as the manual shows it. Its handler posts the job to an endpoint, and ends with the response. */
+/** Starts each kind of worker as the manual shows it. Its handler posts the job to an endpoint, and ends with the response.
+ * It first nacks a job whose name ends with `nacked`. */
 import path from 'node:path'
 import type { WORKER_KINDS } from '../../../src/checks/worker-promises.js'
 import { CLI } from '../../../src/harness/cli-program.js'
@@ -12,6 +13,8 @@ export interface WorkerPlan {
   readonly concurrency: number
   readonly isStrict?: true
   readonly timeLimitMs?: number
+  /** The hooks read the job's state, and run a job of their own at the endpoint, such as `slow completed: completed`. */
+  readonly hasHooks?: true
 }
 
 export type Adapter = (plan: WorkerPlan) => {
@@ -23,15 +26,24 @@ const PROGRAMS = path.join(CLIENT, 'tests/programs')
 
 const NODE_WORKER = `
   import { Sluice } from '@sluice/client'
-  const { url, endpoint, topics, concurrency, isStrict, timeLimitMs } = JSON.parse(process.env.PLAN)
-  const sluice = new Sluice(url)
+  const { url, endpoint, topics, concurrency, isStrict, timeLimitMs, hasHooks } = JSON.parse(process.env.PLAN)
+  const post = (name, message, signal) => {
+    const job = { message: name, delivery_count: message.deliveryCount, is_last_attempt: message.isLastAttempt }
+    const headers = { 'content-type': 'application/json', connection: 'close' }
+    return fetch(endpoint, { method: 'POST', headers, body: JSON.stringify(job), signal })
+  }
+  const hook = (event) => async (message) => {
+    const { state } = await sluice.job(message).status()
+    await post(message.text + ' ' + event + ': ' + state, message)
+    await sluice.publish(message.topic + '-events', event)
+  }
+  const sluice = new Sluice(url, hasHooks ? { onCompleted: hook('completed'), onFailed: hook('failed') } : {})
   process.once('SIGTERM', () => void sluice.close({ timeoutMs: 15_000 }))
   const weights = Object.fromEntries(topics.map((topic, index) => [topic, isStrict ? topics.length - index : 1]))
   await sluice.work(weights, { concurrency, strict: isStrict, handlerTimeoutMs: timeLimitMs }, async (message) => {
-    const job = { message: message.text, delivery_count: message.deliveryCount, is_last_attempt: message.isLastAttempt }
-    const headers = { 'content-type': 'application/json', connection: 'close' }
-    const response = await fetch(endpoint, { method: 'POST', headers, body: JSON.stringify(job), signal: message.signal })
-    if (!response.ok) throw new Error('failed')
+    if (message.text.endsWith('nacked')) message.nack()
+    const response = await post(message.text, message, message.signal)
+    if (!response.ok) throw new Error('The endpoint has failed.')
   })`
 
 /** @param client the folder of a Python client */

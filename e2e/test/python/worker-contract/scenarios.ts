@@ -149,6 +149,44 @@ export const SCENARIOS: Readonly<Record<WorkerPromise, (stage: Stage) => Promise
     await stage.until(() => stage.attempts.every(({ hasEnded }) => hasEnded))
   },
 
+  async errorAfterNack(stage) {
+    await stage.open({ max_deliveries: 1 })
+    stage.startWorker()
+    await stage.publish('slow nacked')
+    const nacked = await stage.started('slow nacked')
+    nacked.end('failed')
+    expect(await stage.outcomesOf(['slow nacked'])).toEqual(['failed'])
+    expect((await stage.job('slow nacked').status()).error).toContain('The endpoint has failed.')
+  },
+
+  async timeoutAfterNack(stage) {
+    await stage.open({ max_deliveries: 1 })
+    const worker = stage.startWorker({ timeLimitMs: 500 })
+    await stage.publish('slow nacked')
+    expect(await stage.outcomesOf(['slow nacked'])).toEqual(['failed'])
+    expect((await stage.job('slow nacked').status()).error).toContain('still running after')
+    await stage.until(() => worker.output.includes('still running after'))
+  },
+
+  async hooks(stage) {
+    await stage.open({ max_deliveries: 1 })
+    const worker = stage.startWorker({ hasHooks: true })
+    await stage.publish('slow bad')
+    const bad = await stage.started('slow bad')
+    bad.end('failed')
+    const onFailed = await stage.started('slow bad failed: failed')
+    onFailed.end()
+    await stage.publish('slow good')
+    const good = await stage.started('slow good')
+    const stopped = worker.kill('SIGTERM')
+    good.end()
+    const onCompleted = await stage.started('slow good completed: completed')
+    await stage.letReact()
+    onCompleted.end()
+    expect(await stopped).toBe(0)
+    expect([onFailed.isLast, await stage.events()]).toEqual([true, ['failed', 'completed']])
+  },
+
   async order(stage) {
     await stage.open({ order: 'key' })
     stage.startWorker({ concurrency: 2 })

@@ -114,6 +114,14 @@ export class Stage {
     return this.#jobs.get(name)!
   }
 
+  /** The values that the workers' hooks have published. */
+  async events(): Promise<string[]> {
+    const values: string[] = []
+    for await (const { text } of this.#sluice.subscribe(`${this.topics[0]}-events`, { follow: false }))
+      values.push(text)
+    return values
+  }
+
   async switchGroup(action: 'pause' | 'resume'): Promise<void> {
     for (const [topic, consumer_id] of this.#consumerIds)
       await this.#sluice.request('POST', `/consumer/${action}`, { topic, consumer_id })

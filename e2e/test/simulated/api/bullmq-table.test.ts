@@ -267,15 +267,24 @@ const ROWS: Record<string, () => Promise<readonly [observed: unknown, promised: 
   async 'the events `completed` and `failed`'() {
     const events: string[] = []
     sluice = connect({
-      aroundHandler: ({ text }, call) =>
-        call().then(
-          () => events.push(`${text} completed`),
-          () => events.push(`${text} failed`),
-        ),
+      onCompleted: ({ text }, result) => events.push(`${text} completed with ${String(result)}`),
+      onFailed: ({ text, isLastAttempt }) => events.push(`${text} failed, last: ${isLastAttempt}`),
     })
     for (const value of ['a', 'b']) await add(value)
-    await run({ maxDeliveries: 1 }, ({ text }) => text === 'a' || fail())
-    return [events, ['a completed', 'b failed']]
+    await run({ maxDeliveries: 2, retryDelayMs: 100 }, ({ text }) => text === 'a' || fail())
+    return [events.sort(), ['a completed with true', 'b failed, last: false', 'b failed, last: true']]
+  },
+  async '`QueueEvents`, and `failed` for a stalled job'() {
+    await queue.create({ leaseMs: 3000, maxDeliveries: 1 })
+    const job = await add('stalled')
+    await (await joinGroup(sluice, topic)).take()
+    await run({}, undefined, 8000)
+    const letters: string[] = []
+    for await (const { text } of sluice.subscribe(`${topic}.dead`, { follow: false })) letters.push(text)
+    return [
+      [await job.result().catch((error: unknown) => error), letters],
+      [expect.objectContaining({ code: 'JOB_FAILED' }), ['stalled']],
+    ]
   },
   async 'stalled jobs, `lockDuration`'() {
     await queue.create({ leaseMs: 3000 })

@@ -13,6 +13,7 @@ import { type JobReportOptions, JobReports } from './job-reports.js'
 import { finalLeaseExpired, leaseExpired, Leases } from './leases.js'
 import type { NackOptions } from './message.js'
 import type { ConsumerOptions } from './options.js'
+import { type OutcomeCallbacks, OutcomeHooks } from './outcome-hooks.js'
 import { PendingNacks } from './pending-nacks.js'
 import { PrefetchChecks } from './prefetch-checks.js'
 import type { MessageFields } from './received-message.js'
@@ -30,6 +31,9 @@ export interface ConsumerParts {
   readonly onSkipped: ConsumerOptions['onSkipped']
   /** Called when the cluster may redeliver messages that user code has finished with. */
   readonly onLost: ((error: SluiceError) => void) | undefined
+  readonly hooks?:
+    | { readonly callbacks: OutcomeCallbacks; readonly onError: (error: SluiceError) => void }
+    | undefined
   /** Set if the consumer shares its handlers with the consumers of other topics. */
   readonly pool?: { readonly isolation: Isolation; readonly onChange: () => void } | undefined
   readonly throttle?: Throttle | undefined
@@ -54,6 +58,7 @@ export class Consumer implements DeliveryOwner {
   readonly #leases: Leases | undefined
   readonly #checks: PrefetchChecks | undefined
   readonly #settlements: Settlements
+  readonly #hooks: OutcomeHooks | undefined
   readonly #pendingNacks = new PendingNacks((delivery, failure, delayMs) => {
     this.#leases!.delete(delivery)
     this.#sendNack(delivery, failure, delayMs)
@@ -118,8 +123,10 @@ export class Consumer implements DeliveryOwner {
     this.#isolation = pool?.isolation ?? new Isolation(() => this.#wake())
     this.#isolation.add(this.#workload)
     this.#fetches = this.#createFetchLoop()
+    this.#hooks = this.#createHooks()
     const settling: SettlementsParts = {
       jobs,
+      hooks: this.#hooks,
       registration,
       signal,
       onLost: (error) => this.report(() => parts.onLost?.(error)),
@@ -331,7 +338,7 @@ export class Consumer implements DeliveryOwner {
   }
 
   /**
-   * Stops fetching, waits until the running handlers have finished and their acks and nacks are sent, and leaves the
+   * Stops fetching, waits until the running handlers have finished, their acks and nacks are sent and their hooks have run, and leaves the
    * consumer group.
    */
   close(): Promise<void> {
@@ -375,7 +382,7 @@ export class Consumer implements DeliveryOwner {
   }
 
   async #close(): Promise<void> {
-    while (this.#held.running.size > 0 || !this.isQuiet) await this.#change()
+    while (this.#held.running.size > 0 || !this.isQuiet || this.#hooks?.isIdle === false) await this.#change()
     this.#leases?.close()
     await leave(this.registration)
   }
@@ -416,6 +423,19 @@ export class Consumer implements DeliveryOwner {
     })
   }
 
+  #createHooks(): OutcomeHooks | undefined {
+    const { hooks, capacity } = this.#parts
+    if (hooks === undefined) return undefined
+    return new OutcomeHooks({
+      callbacks: hooks.callbacks,
+      capacity,
+      jobs: this.jobs,
+      signal: this.#cancelling.signal,
+      onError: (error) => this.report(() => hooks.onError(error)),
+      onChange: () => this.#wake(),
+    })
+  }
+
   #createSurplus(settling: SettlementsParts): Surplus | undefined {
     const { isGroup, leases } = this.registration
     if (!isGroup || leases?.isLegacy !== false || this.#parts.capacity.prefetch === 'fixed') return undefined
@@ -440,12 +460,14 @@ export class Consumer implements DeliveryOwner {
       !this.hasPrefetched &&
       this.registration.isGroup &&
       this.#parts.pool === undefined &&
+      this.#hooks === undefined &&
       this.deliveriesMax > 1 &&
       this.#policy.isFollowing
     )
   }
 
   #freeCount(offeredCount = this.#offeredCount): number {
+    if (this.#hooks?.isBacklogged === true) return 0
     if (this.#settlements.isBacklogged || !this.#isolation.mayStart(this.#workload)) return 0
     const { capacity, throttle } = this.#parts
     const freeCount = Math.max(capacity.concurrency - this.runningCount, 0)

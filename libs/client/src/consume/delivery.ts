@@ -61,6 +61,8 @@ export class Delivery implements MessageDelivery {
   returned: unknown
   /** The first error that the handler threw or nacked the message with, or that aborted its signal. */
   thrown: { readonly error: unknown } | undefined
+  /** Whether the worker has reported an error of this attempt to `onError`. */
+  isReported = false
   /** Called when the consumer stops waiting for the handler. */
   onAbandoned: (() => void) | undefined
   /** Sent again before the ack, nack or release. */

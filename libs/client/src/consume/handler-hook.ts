@@ -17,6 +17,7 @@ export interface HookParts {
   /** Limits the time that the hooks take before or after the handler. Returns a function that stops the timeout. */
   readonly startTimeout: () => () => void
   readonly fail: (delivery: Delivery, error: unknown) => void
+  readonly release: (delivery: Delivery) => void
   /** Called with the error of a hook that no longer affects its attempt. */
   readonly onError: (error: SluiceError) => void
 }
@@ -34,6 +35,7 @@ export async function handleWithHook(batch: Batch, parts: HookParts): Promise<vo
   const handle = async (): Promise<void> => {
     await decided
     stopTimeout()
+    for (const delivery of batch) if (delivery.followsFailure) parts.release(delivery)
     const running = batch.filter(({ state }) => state === 'running')
     for (const delivery of running) {
       delivery.isAckDeferred = false
@@ -99,13 +101,13 @@ function outcomeOf(delivery: Delivery): unknown {
   return returned === UNMATCHED ? undefined : returned
 }
 
-function notAcknowledged({ state, message }: Delivery): SluiceError {
+export function notAcknowledged({ state, message }: Delivery): SluiceError {
   const details = { retriable: false, outcome: 'no' } as const
   return state === 'released'
     ? new SluiceError('RELEASED', `Job ${message.jobId} was released, which uses no attempt.`, details)
     : new SluiceError('NACKED', `Job ${message.jobId} was nacked.`, details)
 }
 
-function hookFailed(text: string, cause?: unknown): SluiceError {
+export function hookFailed(text: string, cause?: unknown): SluiceError {
   return new SluiceError('HOOK_FAILED', text, { retriable: false, outcome: 'no', cause })
 }

@@ -1,4 +1,5 @@
 import { JobRequests, jobsUnsupported, WATCHED_JOBS_MAX } from '../jobs/job-requests.js'
+import type { JobFields } from '../jobs/job-status.js'
 import type { RequestOptions } from '../requests/cluster-requests.js'
 import { textBody } from '../requests/request.js'
 import { SluiceError } from '../sluice-error.js'
@@ -78,7 +79,11 @@ export class JobReports {
   }
 
   /** Acknowledges deliveries that have results. */
-  ack(deliveries: readonly Delivery[], fields: object, onLost: (error: unknown) => void): Promise<void> {
+  ack(
+    deliveries: readonly Delivery[],
+    fields: object,
+    onLost: (error: unknown, part: readonly Delivery[]) => void,
+  ): Promise<void> {
     const { registration, signal } = this.#parts
     const post = (part: readonly Delivery[], values: string): Promise<void> =>
       this.#post(
@@ -94,14 +99,14 @@ export class JobReports {
       onRejected: (delivery, problem) => {
         delivery.result = unstorable(problem)
         this.#reportResult(delivery)
-        return post([delivery], resultFields([delivery])).catch(onLost)
+        return post([delivery], resultFields([delivery])).catch((error: unknown) => onLost(error, [delivery]))
       },
       onError: async (error, part) => {
         if (isUnsupported(error)) {
           for (const delivery of part)
             if (delivery.result !== NO_RESULT) this.#report(jobsUnsupported(error), delivery)
-          await post(part, '').catch(onLost)
-        } else onLost(error)
+          await post(part, '').catch((second: unknown) => onLost(second, part))
+        } else onLost(error, part)
       },
     })
   }
@@ -148,6 +153,16 @@ export class JobReports {
       }
     }
     return cancelled
+  }
+
+  /** Returns undefined if the job's status cannot be read. */
+  statusOf({ message }: Delivery): Promise<JobFields | undefined> {
+    const { registration, signal } = this.#parts
+    const { requests, identity, group, timeoutMs } = registration
+    const jobs = new JobRequests(requests, { topic: identity.topic_name, group: group! })
+    return jobs
+      .status(message.jobId, { deadline: performance.now() + timeoutMs, signal })
+      .catch(() => undefined)
   }
 
   /** `values` has further fields as JSON, each with a comma before it. */

@@ -13,7 +13,7 @@ export type JobValue =
 /** The hidden option in which a typed topic passes its result schema to a consumer. */
 export const RESULT_SCHEMA = Symbol('result schema')
 
-/** Makes the cluster store the outcome of a job that has progress but no result. */
+/** Makes the cluster store the outcome of a job that has no result. */
 export const NO_RESULT: JobValue = { json: '', bytes: 0 }
 
 const RESULT_BYTES_MAX = 64 * 1024

@@ -5,12 +5,17 @@ import { Consumer, type ConsumerParts } from './consumer.js'
 import { endsWithin } from './ends-within.js'
 import type { AroundHandler } from './handler-hook.js'
 import type { ConsumerOptions } from './options.js'
+import type { OutcomeCallbacks } from './outcome-hooks.js'
 import { register } from './registration.js'
 
 export interface OpenRequest extends Omit<ConsumerParts, 'onSkipped' | 'jobOptions'> {
   readonly topic: string
   readonly options: ConsumerOptions &
     ConsumerParts['jobOptions'] & { readonly signal?: AbortSignal | undefined }
+}
+
+interface Hooks extends OutcomeCallbacks {
+  readonly aroundHandler?: AroundHandler | undefined
 }
 
 interface Entry {
@@ -30,13 +35,16 @@ const LOOP_WAIT_MS = 4000
 /** Tracks the workers and `subscribe()` loops of one client, from their registration until they have closed. */
 export class OpenConsumers {
   readonly aroundHandler: AroundHandler | undefined
+  /** Undefined if the client has neither hook. */
+  readonly outcomeCallbacks: OutcomeCallbacks | undefined
   readonly #requests: ClusterRequests
   readonly #timeoutMs: number
   readonly #entries = new Set<Entry>()
   #isClosing = false
 
-  constructor(requests: ClusterRequests, timeoutMs: number, aroundHandler?: AroundHandler) {
-    this.aroundHandler = aroundHandler
+  constructor(requests: ClusterRequests, timeoutMs: number, hooks: Hooks) {
+    this.aroundHandler = hooks.aroundHandler
+    this.outcomeCallbacks = (hooks.onCompleted ?? hooks.onFailed) === undefined ? undefined : hooks
     this.#requests = requests
     this.#timeoutMs = timeoutMs
   }
@@ -45,7 +53,7 @@ export class OpenConsumers {
     return this.#isClosing
   }
 
-  /** True when `close` was called, and no handler or loop body can run any more. */
+  /** True when `close` was called, and no handler, hook or loop body can run any more. */
   get isClosed(): boolean {
     return this.#isClosing && this.#entries.size === 0
   }

@@ -10,11 +10,13 @@ import { extensionsOf } from './leases.js'
 import { FALLBACK_DELAY_MS } from './message-options.js'
 import { postWithNewerFields } from './newer-fields.js'
 import { MESSAGES_MAX } from './options.js'
+import type { OutcomeHooks } from './outcome-hooks.js'
 import type { Registration } from './registration.js'
 
 export interface SettlementsParts {
   readonly registration: Registration
   readonly jobs: JobReports
+  readonly hooks: OutcomeHooks | undefined
   readonly signal: AbortSignal
   /**
    * Called when an ack, nack or release request has failed permanently. Its messages are redelivered when their leases
@@ -75,6 +77,7 @@ export class Settlements {
   }
 
   ack(delivery: Delivery): void {
+    this.#parts.hooks?.expectAck(delivery)
     // The cluster remembers an inbox's last ack.
     const logEpoch = delivery.isAckDeferred ? delivery.logEpoch : undefined
     if (hasProgress(delivery)) delivery.result ??= NO_RESULT
@@ -110,6 +113,7 @@ export class Settlements {
     const isLast =
       delivery.isRedelivered === false || delivery.isLastWith(delayMs) || failure?.isUnrecoverable === true
     delivery.isRedelivered = !isLast
+    this.#parts.hooks?.expectNack(delivery, failure)
     if (isLast || delivery.canExpire)
       delivery.nacked = new Promise((resolve) => this.#awaited.set(delivery, resolve))
     const fields = { error: failure?.error, delay_ms: delayMs }
@@ -138,7 +142,10 @@ export class Settlements {
     })
   }
 
-  readonly #lose = (error: unknown): void => this.#parts.onLost(asSluiceError(error))
+  readonly #lose = (error: unknown, deliveries: readonly Delivery[]): void => {
+    this.#parts.hooks?.reject(deliveries, error)
+    this.#parts.onLost(asSluiceError(error))
+  }
 
   readonly #sendAck: Send = (deliveries) => this.#post('ack', deliveries)
 
@@ -151,7 +158,7 @@ export class Settlements {
       if (error instanceof SluiceError && error.response['field'] === 'may_wait') {
         this.#acceptsMayWait = false
         for (const delivery of deliveries) this.ack(delivery)
-      } else this.#lose(error)
+      } else this.#lose(error, deliveries)
     }
     this.#hasDeferredAck = false
     if (this.isIdle) this.#parts.onIdle()
@@ -198,7 +205,12 @@ export class Settlements {
     while (queue.length > 0) {
       const deliveries = this.#dequeue(queue)
       if (deliveries.some(hasProgress)) await this.#sendLastProgress(deliveries.filter(hasProgress))
-      await send(deliveries).catch(this.#lose)
+      try {
+        await send(deliveries)
+        this.#parts.hooks?.confirm(deliveries)
+      } catch (error) {
+        this.#lose(error, deliveries)
+      }
     }
     this.#queues.delete(kind)
     if (!this.isSending) this.#parts.onIdle()

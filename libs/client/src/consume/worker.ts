@@ -175,6 +175,7 @@ function withHook(handle: Handle, hook: AroundHandler, { options, inbox }: Job):
       // Without an inbox, the handler's timeout includes the hooks.
       startTimeout: () => (inbox === undefined ? () => undefined : startTimeout(batch)),
       fail: (delivery, error) => fail(consumer, delivery, error, options),
+      release: (delivery) => consumer.release(delivery),
       onError: (error) => consumer.report(() => (options.onError ?? printHookError)(error)),
     })
 }
@@ -259,6 +260,10 @@ async function open(
         options,
         capacity,
         onLost,
+        hooks: consumers.outcomeCallbacks && {
+          callbacks: consumers.outcomeCallbacks,
+          onError: options.onError ?? printHookError,
+        },
         pool,
         throttle: options[THROTTLE],
       })
@@ -280,7 +285,9 @@ async function open(
 function failTimedOut(consumer: Consumer, batch: Batch, { handlerTimeoutMs, onError }: WorkOptions): void {
   const text = `The handler was still running after ${handlerTimeoutMs} ms.`
   const error = new SluiceError('HANDLER_TIMEOUT', text, { retriable: true, outcome: 'unknown' })
-  const unfinished = batch.filter(({ state }) => state === 'running')
+  const unfinished = batch.filter(
+    ({ state, isReported }) => state === 'running' || (state === 'nacked' && !isReported),
+  )
   consumer.abandon(batch, error)
   for (const delivery of unfinished) report(consumer, delivery, error, onError)
 }
@@ -296,10 +303,12 @@ function fail(consumer: Consumer, delivery: Delivery, error: unknown, { onError 
 /** If the job may have ended, `onError` waits for the nack's response, so that a fallback finds the job failed and its key free. */
 function report(
   consumer: Consumer,
-  { message, nacked }: Delivery,
+  delivery: Delivery,
   error: unknown,
   onError: WorkOptions['onError'],
 ): void {
+  const { message, nacked } = delivery
+  delivery.isReported = true
   const call = (): void => consumer.report(() => (onError ?? printError)(error, message))
   if (nacked === undefined || !onError) call()
   else void nacked.then(call)

@@ -22,6 +22,7 @@ from .._errors import SluiceError, log
 from .._job_context import JobContexts
 from .._job_threads import unfinished_work
 from .._message import Message, MessageOwner
+from .._outcome_hooks import OutcomeCallbacks, Pickled
 from .._registry import Registration
 from .._runners import LoopRunner, run_call
 from .._settlement import RELEASE, Result, Settlement
@@ -70,6 +71,10 @@ class _Uplink:
     def __init__(self, pipe: Connection) -> None:
         self.lock = threading.RLock()
         self.extensions: queue.SimpleQueue[tuple[SluiceError | None, bool]] = queue.SimpleQueue()
+        #: The hooks of the current call's client.
+        self.callbacks: OutcomeCallbacks | None = None
+        #: The current call's deliveries to whose nacks the supervisor can still add an error.
+        self.bare_nacks: set[Delivery] = set()
         self._extending = threading.Lock()
         self._pipe = pipe
         self._pid = os.getpid()
@@ -90,10 +95,18 @@ class _Uplink:
                 self.send(kind, delivery.ack_id, *arguments)
             return is_open
 
-    def add(self, delivery: Delivery, settlement: Settlement, result: Result | None = None) -> None:
+    def add(
+        self, delivery: Delivery, settlement: Settlement, result: Result | None = None, outcome: object = None
+    ) -> None:
+        is_hooked = outcome is not None and self.callbacks is not None and self.callbacks.of(settlement)
+        arguments = (settlement, result, Pickled(outcome) if is_hooked else None)
         with self.lock:
-            if self.send_if_open("settle", delivery, settlement, result, delivery.is_watched):
+            if self.send_if_open("settle", delivery, *arguments, delivery.is_watched):
                 delivery.state = "settled"
+                if settlement.is_bare_nack:
+                    self.bare_nacks.add(delivery)
+            elif settlement.error is not None and delivery in self.bare_nacks:
+                self.send("settle", delivery.ack_id, *arguments, delivery.is_watched)
 
     def extend(self, deliveries: Sequence[Delivery], seconds: float) -> None:
         (delivery,) = deliveries
@@ -179,6 +192,7 @@ class _Server:
         messages = [Message(delivery.fields, delivery, owner) for delivery in deliveries]
         self._deliveries = {delivery.ack_id: delivery for delivery in deliveries}
         self._current = handler
+        uplink.callbacks = handler.callbacks
         self._call = Call(messages, deliveries, handler.settings, owner)
         uplink.send("began")
         if handler.is_async:
@@ -217,6 +231,8 @@ class _Server:
         if call.started_at is None:
             for delivery in call.deliveries:
                 self._uplink.add(delivery, RELEASE)
+        with self._uplink.lock:
+            self._uplink.bare_nacks.clear()
         self._uplink.send("ended", resident_bytes() if self._reports_memory else 0)
 
 

@@ -61,7 +61,9 @@ def _create_worker(handler: Registration, pool: Pool) -> Worker:
     prefetch = pool.options.prefetch if concurrency == size else 0
     # The pool enforces the timeout, because it has to kill the handler before the nack frees its key.
     settings = replace(handler.settings, concurrency=concurrency, handler_timeout=None, prefetch=prefetch)
-    return Worker(handler.requests, settings, partial(PoolRunner, pool, handler), pool.slots)
+    return Worker(
+        handler.requests, settings, partial(PoolRunner, pool, handler), handler.callbacks, pool.slots
+    )
 
 
 class _Supervisor:

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 from .._call import Call
-from .._errors import SluiceError, log
+from .._errors import HandlerTimeout, SluiceError, log
 from .._message import MessageOwner
 from .._registry import Registration
 from .._settlement import RELEASE, nack_for, timeout_nack
@@ -99,7 +99,7 @@ class RemoteCall:
         return False
 
     def _apply(self, child: Child, kind: str, ack_id: str, arguments: list[Any]) -> None:
-        # A child sends nothing for a settled delivery, and settles all of them before its call ends.
+        # A child settles all deliveries before its call ends, and sends nothing for them afterwards.
         delivery = self._deliveries[ack_id]
         if kind == "extend":
             failure = None
@@ -116,9 +116,9 @@ class RemoteCall:
             elif kind == "progress":
                 delivery.report(*arguments)
             elif kind == "settle" and not self._is_overdue:
-                settlement, result, is_watched = arguments
+                settlement, result, outcome, is_watched = arguments
                 delivery.is_watched |= is_watched
-                self._owner.settlements.add(delivery, settlement, result)
+                self._owner.settlements.add(delivery, settlement, result, outcome)
 
     def _forward_stops(self, child: Child) -> None:
         is_overdue, is_cancelled = self._is_overdue, self.call.is_cancelled
@@ -159,5 +159,6 @@ class RemoteCall:
         if settlement.error:
             job_id = self.call.deliveries[0].job_id
             log.error("Process %d has ended during job %s. %s", child.pid, job_id, settlement.report)
+        error = HandlerTimeout(settlement.error) if is_overdue else None
         for delivery in self.call.deliveries:
-            self._owner.settlements.add(delivery, settlement)
+            self._owner.settlements.add(delivery, settlement, None, error)

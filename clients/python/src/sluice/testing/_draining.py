@@ -60,7 +60,7 @@ class _TestThread(Runner):
     def __init__(self, transactions: Sequence[Any]) -> None:
         self._transactions = transactions
         self._contexts = JobContexts()
-        self._calls: queue.SimpleQueue[Call | None] = queue.SimpleQueue()
+        self._calls: queue.SimpleQueue[tuple[_TestThread, Call] | None] = queue.SimpleQueue()
         self._interrupt: KeyboardInterrupt | None = None
         self._handler: Handler
         self._on_end: Callable[[Call], None]
@@ -78,17 +78,22 @@ class _TestThread(Runner):
         return create
 
     def start(self, call: Call) -> None:
-        self._calls.put(call)
+        self._calls.put((self, call))
+
+    def place_hooks(self, hook: Handler, concurrency: int) -> CreateRunner:
+        hooks = _TestThread(self._transactions)
+        hooks._calls = self._calls
+        return hooks.place(hook, concurrency)
 
     def close(self) -> None:
         self._calls.put(None)
 
     def serve_then(self, finish: Callable[[], None]) -> None:
-        for call in iter(self._calls.get, None):
-            run_call(self._handle, call, self._contexts.create(), owns_connections=False)
-            self._on_end(call)
-            if self._interrupt is not None:
-                raise self._interrupt
+        for runner, call in iter(self._calls.get, None):
+            run_call(runner._handle, call, self._contexts.create(), owns_connections=False)
+            runner._on_end(call)
+            if runner._interrupt is not None:
+                raise runner._interrupt
         finish()
 
     def _handle(self, argument: Any) -> object:

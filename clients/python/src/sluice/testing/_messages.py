@@ -47,7 +47,9 @@ class _Recorder:
     def __init__(self, message: TestMessage) -> None:
         self._message = message
 
-    def add(self, delivery: Delivery, settlement: Settlement, result: Result | None = None) -> None:
+    def add(
+        self, delivery: Delivery, settlement: Settlement, result: Result | None = None, outcome: object = None
+    ) -> None:
         if delivery.state != "open":
             return
         delivery.state = "settled"

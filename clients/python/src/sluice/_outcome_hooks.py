@@ -1,0 +1,224 @@
+"""Calls `on_completed` and `on_failed` for the acks and nacks that the cluster has confirmed."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import math
+import pickle
+import threading
+import time
+from collections import deque
+from collections.abc import Callable, Collection
+from dataclasses import dataclass
+from typing import Any
+
+from ._call import Call
+from ._consumer import Consumer
+from ._delivery import Delivery
+from ._errors import SluiceError, log
+from ._job import Job
+from ._message import Message, MessageOwner
+from ._runners import Runner, Spawn, is_async
+from ._settlement import Result, Settlement
+from ._work_options import WorkerSettings
+
+OnCompleted = Callable[[Message, Any], object]
+OnFailed = Callable[[Message, BaseException], object]
+
+#: Lets a single fast handler continue while a hook runs.
+_BACKLOG_MIN = 100
+_THREADS_MAX = 32
+
+
+@dataclass(frozen=True, slots=True)
+class OutcomeCallbacks:
+    on_completed: OnCompleted | None
+    on_failed: OnFailed | None
+
+    def of(self, settlement: Settlement) -> Callable[[Message, Any], object] | None:
+        return {"ack": self.on_completed, "nack": self.on_failed}.get(settlement.action)
+
+
+def check_callbacks(on_completed: OnCompleted | None, on_failed: OnFailed | None) -> OutcomeCallbacks | None:
+    """Returns `None` if the client has neither hook."""
+    for name, hook in (("on_completed", on_completed), ("on_failed", on_failed)):
+        try:
+            if hook is not None:
+                is_async(hook)
+        except TypeError:
+            raise TypeError(f"{name} must be a function or an async def, not {hook!r}") from None
+    return None if on_completed is None and on_failed is None else OutcomeCallbacks(on_completed, on_failed)
+
+
+class Pickled:
+    """A result or an error from a child process. One that pickle cannot restore must not break the pipe."""
+
+    def __init__(self, value: object) -> None:
+        try:
+            self._bytes = pickle.dumps(value)
+        except Exception:
+            self._bytes = b""
+
+    def load(self, job_id: str) -> object:
+        try:
+            return pickle.loads(self._bytes)
+        except Exception:
+            log.warning("The result or error of job %s cannot be pickled, so its hook lacks it.", job_id)
+            return None
+
+
+class OutcomeHooks:
+    """The hooks of one worker. They have their own runners, so that they occupy no handler's slot."""
+
+    def __init__(
+        self,
+        callbacks: OutcomeCallbacks,
+        consumer: Consumer,
+        lock: threading.RLock,
+        on_change: Callable[[], None],
+    ) -> None:
+        self._callbacks = callbacks
+        self._consumer = consumer
+        self._lock = lock
+        self._on_change = on_change
+        #: By whether the hook is an `async def`.
+        self._runners: dict[bool, Runner] = {}
+        self._queue: deque[_HookCall] = deque()
+        self._running_count = 0
+        self._running_max = consumer.settings.concurrency * (consumer.settings.batch_size or 1)
+        self._owner: MessageOwner
+
+    @property
+    def count(self) -> int:
+        """The number of hooks that are queued or running."""
+        return len(self._queue) + self._running_count
+
+    @property
+    def backlog_max(self) -> int:
+        return max(2 * self._running_max, _BACKLOG_MIN)
+
+    def open(self, handlers: Runner, owner: MessageOwner, spawn: Spawn) -> None:
+        self._owner = owner
+        hooks = (self._callbacks.on_completed, self._callbacks.on_failed)
+        for is_awaited in {is_async(hook) for hook in hooks if hook is not None}:
+            create = handlers.place_hooks(
+                _await_hook if is_awaited else _call_hook, min(self._running_max, _THREADS_MAX)
+            )
+            self._runners[is_awaited] = create(self._on_end, owner)
+            self._runners[is_awaited].open(spawn)
+
+    def close(self) -> None:
+        with self._lock:
+            if self.count:
+                log.warning("The worker stopped before the hooks of %d jobs had finished.", self.count)
+            self._queue.clear()
+        for runner in self._runners.values():
+            runner.close()
+
+    def needs_attempt(self, delivery: Delivery) -> bool:
+        """Whether the ack needs a result, so that the cluster stores its attempt for `_has_decided`."""
+        is_contested = delivery.count > 1 or delivery.expires_at <= time.monotonic()
+        return is_contested and self._callbacks.on_completed is not None
+
+    def confirm(
+        self,
+        settlement: Settlement,
+        entries: Collection[tuple[Delivery, Result | None]],
+        final: Collection[str] | None,
+    ) -> None:
+        """Needs no lock. `final` has the ack ids that get no retry, or is `None` if the response lacks it."""
+        if (hook := self._callbacks.of(settlement)) is None:
+            return
+        now = time.monotonic()
+        for delivery, result in entries:
+            if settlement.action == "nack":
+                if delivery.stop_reason == "cancelled":
+                    continue
+                is_final = settlement.dead_letter or delivery.count >= self._consumer.max_deliveries
+                is_final = is_final or (delivery.is_last if final is None else delivery.ack_id in final)
+                delivery.last_from = -math.inf if is_final else math.inf
+            if delivery.expires_at <= now and not self._has_decided(delivery, settlement, result):
+                log.warning("The lease of job %s had expired, so its hook is not called.", delivery.job_id)
+                continue
+            with self._lock:
+                self._queue.append(
+                    _HookCall(hook, delivery, settlement, self._consumer.settings, self._owner)
+                )
+                self._start_queued()
+
+    def _has_decided(self, delivery: Delivery, settlement: Settlement, result: Result | None) -> bool:
+        """
+        The cluster also confirms an ack or nack for a job that another worker has finished, or that the
+        expired lease has failed. The job's status tells whether this attempt's outcome is the stored one.
+        """
+        settings = self._consumer.settings
+        job = Job(self._consumer.requests, topic=settings.topic, group=settings.group, id=delivery.job_id)
+        try:
+            status = job.status()
+        except SluiceError:
+            return False
+        is_own = status.attempts == delivery.count
+        if settlement.action == "ack":
+            return status.state == "completed" and (is_own or (status.attempts == 0 and result is None))
+        if status.state == "failed":
+            return is_own and settlement.error in (None, status.error)
+        return status.state in ("waiting", "retrying", "active")
+
+    def _start_queued(self) -> None:
+        while self._queue and self._running_count < self._running_max:
+            call = self._queue.popleft()
+            self._running_count += 1
+            self._runners[is_async(call.hook)].start(call)
+
+    def _on_end(self, _: Call) -> None:
+        with self._lock:
+            self._running_count -= 1
+            self._start_queued()
+            self._on_change()
+
+
+class _HookCall(Call):
+    """A call whose outcome is only logged."""
+
+    def __init__(
+        self,
+        hook: Callable[[Message, Any], Any],
+        delivery: Delivery,
+        settlement: Settlement,
+        settings: WorkerSettings,
+        owner: MessageOwner,
+    ) -> None:
+        self._message = Message(delivery.fields, delivery, owner)
+        super().__init__([self._message], [delivery], settings, owner)
+        self.hook = hook
+        self._settlement = settlement
+        self.argument: Any = self._invoke
+
+    def begin(self, task: asyncio.Task[Any] | None = None) -> bool:
+        return True
+
+    def returned(self, value: object) -> None:
+        if inspect.iscoroutine(value):
+            value.close()
+            self.raised(TypeError("The hook returned a coroutine. Declare it with async def."))
+
+    def raised(self, error: BaseException) -> None:
+        name = "on_completed" if self._settlement.action == "ack" else "on_failed"
+        log.error("%s failed for job %s, which is not affected.", name, self._message.job_id, exc_info=error)
+
+    def _invoke(self) -> Any:
+        job_id, outcome = self._message.job_id, self.deliveries[0].outcome
+        if isinstance(outcome, Pickled):
+            outcome = outcome.load(job_id)
+        if self._settlement.action == "nack" and not isinstance(outcome, BaseException):
+            outcome = SluiceError("NACKED", self._settlement.error or f"Job {job_id} was nacked.")
+        return self.hook(self._message, outcome)
+
+
+def _call_hook(invoke: Callable[[], object]) -> object:
+    return invoke()
+
+
+async def _await_hook(invoke: Callable[[], Any]) -> object:
+    return await invoke()

@@ -1,0 +1,204 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals'
+import {
+  type Handler,
+  Sluice,
+  type SluiceOptions,
+  UnrecoverableError,
+  type WorkOptions,
+} from '@sluice/client'
+import { delay } from '@sluice/foundation'
+import { until } from '@sluice/foundation/testing'
+import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+
+const BOOM = new Error('boom')
+const forever = new Promise<never>(() => undefined)
+
+let cluster: SupervisedCluster
+let clients: Sluice[]
+let sluice: Sluice
+let topic: string
+let topicCount = 0
+/** The calls of the hooks. */
+let events: unknown[][]
+let errors: unknown[]
+
+beforeAll(async () => {
+  cluster = await SupervisedCluster.start()
+})
+afterAll(() => cluster.destroy())
+beforeEach(() => {
+  clients = []
+  events = []
+  errors = []
+  topic = `hooks-${++topicCount}`
+  sluice = connect({
+    onCompleted: ({ text }, result) => events.push(['completed', text, result]),
+    onFailed: ({ text, isLastAttempt }, error) => events.push(['failed', text, error, isLastAttempt]),
+  })
+})
+afterEach(() => Promise.all(clients.map((client) => client.close({ timeoutMs: 0 }))))
+
+function connect(options: SluiceOptions = {}): Sluice {
+  clients.push(new Sluice(cluster.simulated.url, { onRetry: () => undefined, ...options }))
+  return clients.at(-1)!
+}
+
+function boom(): never {
+  throw BOOM
+}
+
+function work(options: WorkOptions, handler: Handler): void {
+  void sluice.work(topic, { onError: (error) => void errors.push(error), ...options }, handler)
+}
+
+const eventually = (isMet: () => boolean | Promise<boolean>): Promise<void> => until(isMet, 120_000)
+const unique = (dedupKey: string) => ({ dedupKey, dedupUntil: 'finished' }) as const
+const values = (length: number) => Array.from({ length }, (_, value) => ({ value }))
+const withCode = (code: string): unknown => expect.objectContaining({ code })
+
+test('a hook can publish the successor of a unique job, and discard a failed job', async () => {
+  const discarded: string[] = []
+  sluice = connect({
+    onCompleted: ({ text, dedupKey }) => text === 'first' && sluice.publish(topic, 'next', unique(dedupKey!)),
+    async onFailed(message) {
+      if (message.text === 'fails') await sluice.publish(topic, 'fallback', unique(message.dedupKey!))
+      else discarded.push((await sluice.job(message).discard()).state)
+    },
+  })
+  await sluice.queue(topic).create({ maxDeliveries: 1 })
+  const ran: string[] = []
+  work({ onError: () => undefined }, ({ text }) => {
+    ran.push(text)
+    if (text === 'fails' || text === 'is removed') boom()
+  })
+  for (const step of ['first', 'fails', 'is removed'])
+    for (let i = 0; i < 10; i++) await sluice.publish(topic, step, unique(`${step} ${i}`))
+  await eventually(() => ran.length === 50 && discarded.length === 10)
+  expect(ran.filter((text) => text === 'next' || text === 'fallback')).toHaveLength(20)
+  expect(new Set(discarded)).toEqual(new Set(['unknown']))
+})
+
+test.each<[string, Handler, unknown[][]]>([
+  ['returns', () => 7, [['completed', 'a', 7]]],
+  ['acks with a result', (message) => (message.ack({ result: [7] }), boom()), [['completed', 'a', [7]]]],
+  [
+    'throws',
+    boom,
+    [
+      ['failed', 'a', BOOM, false],
+      ['failed', 'a', BOOM, true],
+    ],
+  ],
+  [
+    'nacks once',
+    (message) => (message.deliveryCount === 1 ? message.nack() : 7),
+    [
+      ['failed', 'a', withCode('NACKED'), false],
+      ['completed', 'a', 7],
+    ],
+  ],
+  [
+    'cannot recover',
+    () => Promise.reject(new UnrecoverableError()),
+    [['failed', 'a', expect.any(UnrecoverableError), true]],
+  ],
+  [
+    'times out',
+    () => forever,
+    [
+      ['failed', 'a', withCode('HANDLER_TIMEOUT'), false],
+      ['failed', 'a', withCode('HANDLER_TIMEOUT'), true],
+    ],
+  ],
+  ['postpones its job', (message) => message.release({ delayMs: 3_600_000 }), []],
+  [
+    'stops for a cancellation',
+    async (message) => {
+      await sluice.job(message).cancel()
+      await message.extend()
+    },
+    [],
+  ],
+])('the hooks of a handler that %s', async (_, handler, expected) => {
+  await sluice.publish(topic, 'a')
+  work({ maxDeliveries: 2, retryDelayMs: 100, handlerTimeoutMs: 1000 }, handler)
+  await delay(5000)
+  expect(events).toEqual(expected)
+})
+
+test('each message of a batch has its own outcome', async () => {
+  await sluice.createTopic(topic, { partitions: 1 })
+  await sluice.publishAll(topic, values(2))
+  void sluice.workBatch(topic, { maxDeliveries: 2, retryDelayMs: 60_000, onError: () => undefined }, () => [
+    7,
+    BOOM,
+  ])
+  await eventually(() => events.length === 2)
+  expect(events.sort()).toEqual([
+    ['completed', '0', 7],
+    ['failed', '1', BOOM, false],
+  ])
+})
+
+test("a hook's error is reported, and changes no outcome", async () => {
+  sluice = connect({ onCompleted: boom, onFailed: () => Promise.reject(BOOM) })
+  const jobs = [sluice.job(await sluice.publish(topic, 'a')), sluice.job(await sluice.publish(topic, 'b'))]
+  work({ maxDeliveries: 1 }, (message) => message.text === 'a' || message.nack())
+  await eventually(() => errors.length === 2)
+  expect(errors).toMatchObject(jobs.map(() => ({ code: 'HOOK_FAILED', cause: BOOM })))
+  expect(await Promise.all(jobs.map(async (job) => (await job.status()).state))).toEqual([
+    'completed',
+    'failed',
+  ])
+})
+
+test("a hook does not inherit a handler's async context", async () => {
+  const storage = new AsyncLocalStorage<string>()
+  sluice = connect({ onCompleted: () => events.push([storage.getStore()]) })
+  await sluice.publish(topic, 'a')
+  work({}, (message) => storage.run('handler', () => message.ack()))
+  await eventually(() => events.length === 1)
+  expect(events).toEqual([[undefined]])
+})
+
+test('slow hooks hold back the handlers, and run within the concurrency', async () => {
+  let resume!: () => void
+  const resumed = new Promise<void>((resolve) => (resume = resolve))
+  sluice = connect({ onCompleted: () => (events.push([]), resumed) })
+  await sluice.publishAll(topic, values(300))
+  let handledCount = 0
+  work({ concurrency: 2 }, () => handledCount++)
+  await delay(10_000)
+  expect(events).toHaveLength(2)
+  expect([100, 101]).toContain(handledCount)
+  resume()
+  await eventually(() => events.length === 300)
+  expect(handledCount).toBe(300)
+})
+
+test('close() waits for a hook, which can still publish and discard', async () => {
+  sluice = connect({
+    async onFailed(message) {
+      await delay(5000)
+      const { duplicate } = await sluice.publish(topic, 'fallback', unique('a'))
+      events.push([duplicate === true, (await sluice.job(message).discard()).state])
+    },
+  })
+  await sluice.publish(topic, 'a', unique('a'))
+  await new Promise<void>((started) => work({ maxDeliveries: 1 }, () => (started(), delay(1000).then(boom))))
+  await sluice.close()
+  expect([events, errors]).toEqual([[[false, 'unknown']], [BOOM]])
+})
+
+test('close() with a timeout does not wait for a hook that hangs', async () => {
+  sluice = connect({ onCompleted: () => (events.push([]), forever) })
+  await sluice.publish(topic, 'a')
+  work({}, () => undefined)
+  await eventually(() => events.length === 1)
+  await expect(sluice.close({ timeoutMs: 100 })).resolves.toBeUndefined()
+})
+
+test.each(['onCompleted', 'onFailed'])('%s must be a function', (name) => {
+  expect(() => connect({ [name]: 'log' })).toThrow(`${name} must be a function`)
+})

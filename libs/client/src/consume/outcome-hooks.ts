@@ -1,0 +1,162 @@
+import { AsyncResource } from 'node:async_hooks'
+import { isCode, SluiceError } from '../sluice-error.js'
+import { UNMATCHED } from './batch-results.js'
+import type { Delivery } from './delivery.js'
+import type { Failure } from './failure.js'
+import type { Capacity } from './fetch-policy.js'
+import { hookFailed, notAcknowledged } from './handler-hook.js'
+import type { JobReports } from './job-reports.js'
+import { NO_RESULT } from './job-values.js'
+import type { Message } from './message.js'
+
+export interface OutcomeCallbacks {
+  readonly onCompleted?: ((message: Message, result: unknown) => unknown) | undefined
+  readonly onFailed?: ((message: Message, error: unknown) => unknown) | undefined
+}
+
+interface OutcomeHooksParts {
+  readonly callbacks: OutcomeCallbacks
+  readonly capacity: Pick<Capacity, 'concurrency' | 'batchSize'>
+  readonly jobs: Pick<JobReports, 'statusOf'>
+  /** Aborts when the consumer stops waiting for user code. */
+  readonly signal: AbortSignal
+  readonly onError: (error: SluiceError) => void
+  /** Called when an outcome has left the backlog. */
+  readonly onChange: () => void
+}
+
+type Outcome =
+  | { readonly kind: 'completed'; readonly result: unknown }
+  | { readonly kind: 'failed'; readonly failure: Failure | undefined }
+
+interface Confirmed {
+  readonly delivery: Delivery
+  readonly outcome: Outcome
+  /** Whether the lease may have expired before the cluster's response. */
+  readonly isLate: boolean
+}
+
+/** Lets a single fast handler continue during the round trips of its acks. */
+const BACKLOG_MIN = 100
+
+/** Calls `onCompleted` and `onFailed` for the acks and nacks of one consumer that the cluster has confirmed. */
+export class OutcomeHooks {
+  readonly #parts: OutcomeHooksParts
+  /** Jobs share requests, so a hook would otherwise inherit the async context of another job. */
+  readonly #context = new AsyncResource('SluiceHook')
+  readonly #unconfirmed = new Map<Delivery, Outcome>()
+  readonly #queue: Confirmed[] = []
+  #runningCount = 0
+
+  constructor(parts: OutcomeHooksParts) {
+    this.#parts = parts
+    parts.signal.addEventListener('abort', parts.onChange)
+  }
+
+  /** Whether a closing consumer has no hook to wait for. */
+  get isIdle(): boolean {
+    return this.#runningCount === 0 || this.#parts.signal.aborted
+  }
+
+  /** Whether handlers must wait for the hooks. */
+  get isBacklogged(): boolean {
+    const count = this.#unconfirmed.size + this.#queue.length + this.#runningCount
+    return count >= Math.max(2 * this.#runningMax, BACKLOG_MIN)
+  }
+
+  /** Call it before the ack is queued. */
+  expectAck(delivery: Delivery): void {
+    if (this.#parts.callbacks.onCompleted === undefined) return
+    this.#unconfirmed.set(delivery, { kind: 'completed', result: resultOf(delivery) })
+    // With a result, the cluster stores which attempt has completed the job. See `#hasDecided`.
+    if (delivery.message.deliveryCount > 1 || delivery.expiresAt <= performance.now())
+      delivery.result ??= NO_RESULT
+  }
+
+  expectNack(delivery: Delivery, failure: Failure | undefined): void {
+    // A nack also ends a cancelled job, and replaces a release on an old cluster.
+    const hasFailed = delivery.state === 'nacked' && delivery.cancellation === undefined
+    if (hasFailed && this.#parts.callbacks.onFailed !== undefined)
+      this.#unconfirmed.set(delivery, { kind: 'failed', failure })
+  }
+
+  /** Starts the hooks of a request that has succeeded. */
+  confirm(deliveries: readonly Delivery[]): void {
+    const now = performance.now()
+    for (const delivery of deliveries) {
+      const outcome = this.#unconfirmed.get(delivery)
+      if (outcome === undefined) continue
+      this.#unconfirmed.delete(delivery)
+      this.#queue.push({ delivery, outcome, isLate: delivery.expiresAt <= now })
+    }
+    this.#startQueued()
+  }
+
+  /** Drops the hooks of a request that has failed, except for the messages for which it took effect. */
+  reject(deliveries: readonly Delivery[], error: unknown): void {
+    const ackIds = isCode(error, 'LEASE_EXPIRED') ? (error as SluiceError).response['ack_ids'] : undefined
+    if (Array.isArray(ackIds)) {
+      const rejected = new Set<unknown>(ackIds)
+      this.confirm(deliveries.filter(({ ackId }) => !rejected.has(ackId)))
+    }
+    for (const delivery of deliveries) this.#unconfirmed.delete(delivery)
+    this.#parts.onChange()
+  }
+
+  get #runningMax(): number {
+    return this.#parts.capacity.concurrency * this.#parts.capacity.batchSize
+  }
+
+  #startQueued(): void {
+    while (this.#queue.length > 0 && this.#runningCount < this.#runningMax && !this.#parts.signal.aborted) {
+      const confirmed = this.#queue.shift()!
+      this.#runningCount++
+      void this.#context
+        .runInAsyncScope(() => this.#run(confirmed))
+        .then(() => {
+          this.#runningCount--
+          this.#startQueued()
+          this.#parts.onChange()
+        })
+    }
+  }
+
+  /** Never rejects. */
+  async #run({ delivery, outcome, isLate }: Confirmed): Promise<void> {
+    const { callbacks, onError } = this.#parts
+    const { onCompleted, onFailed } = callbacks
+    const { message } = delivery
+    const name = outcome.kind === 'completed' ? 'onCompleted' : 'onFailed'
+    try {
+      if (isLate && !(await this.#hasDecided(delivery, outcome))) {
+        const text = `The lease of job ${message.jobId} had expired, so ${name} is not called.`
+        onError(new SluiceError('LEASE_EXPIRED', text, { retriable: false, outcome: 'unknown' }))
+      } else if (outcome.kind === 'completed') await onCompleted!(message, outcome.result)
+      else await onFailed!(message, (delivery.thrown ?? { error: notAcknowledged(delivery) }).error)
+    } catch (error) {
+      onError(hookFailed(`${name} failed for job ${message.jobId}, which is not affected.`, error))
+    }
+  }
+
+  /**
+   * The cluster also confirms an ack or nack for a job that another worker has finished, or that the expired lease has
+   * failed. The job's status tells whether this attempt's outcome is the stored one.
+   */
+  async #hasDecided(delivery: Delivery, outcome: Outcome): Promise<boolean> {
+    const status = await this.#parts.jobs.statusOf(delivery)
+    if (status === undefined) return false
+    const { state, attempts, error } = status
+    const isOwn = attempts === delivery.message.deliveryCount
+    if (outcome.kind === 'completed')
+      return state === 'completed' && (isOwn || (attempts === 0 && delivery.result === undefined))
+    if (state === 'failed') return isOwn && (outcome.failure === undefined || error === outcome.failure.error)
+    return state === 'waiting' || state === 'retrying' || state === 'active'
+  }
+}
+
+/** Returns the handler's return value, or else the result that it has passed to `ack()`. */
+function resultOf({ returned, result }: Delivery): unknown {
+  if (returned !== undefined) return returned === UNMATCHED ? undefined : returned
+  const json = result?.json ?? ''
+  return json === '' ? undefined : (JSON.parse(json) as unknown)
+}

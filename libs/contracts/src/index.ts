@@ -203,6 +203,7 @@ export type {
   TakeoverProgress,
   TakeoverRequest,
 } from './rpc/jobs.js'
+export { CLAIM_MS } from './rpc/jobs.js'
 export type {
   CancelForGroupCall,
   CancelledSelection,

@@ -179,6 +179,8 @@ export const FEATURE_LEVELS = {
   retriableExpiry: 10,
   /** The tickets of delayed jobs differ between schedule logs, and after a restore. */
   ticketBases: 10,
+  /** A partition records in bitmaps which failures were discarded, have lost their dead letters, or are being republished. */
+  recordedDiscards: 10,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

@@ -326,6 +326,8 @@ export class LeaderProjection {
     const removes = (operation: CursorOperation): boolean => {
       if (operation.consumerId !== consumerId) return false
       if (operation.kind === 'set') return operation.offset <= offset
+      if (operation.kind === 'mark-failure')
+        return operation.mark !== 'claimed' && operation.offset === offset
       return (
         (operation.kind === 'redrive' || operation.kind === 'drop-outcome') && operation.offset === offset
       )

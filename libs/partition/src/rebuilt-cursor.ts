@@ -9,6 +9,7 @@ import {
   pageStartOf,
 } from './consumer/outcome-line.js'
 import { CancelledOffsets as OffsetSet } from './outcomes/cancelled-offsets.js'
+import { OutcomePages } from './outcomes/outcome-pages.js'
 import { RebuiltSegments } from './outcomes/outcome-segments.js'
 import {
   byState,
@@ -18,6 +19,7 @@ import {
   type OutcomeRemoval,
   storedSizeOf,
 } from './outcomes/outcome-window.js'
+import { lowestBitOf } from './outcomes/page-bits.js'
 import type { CursorRow } from './rows.js'
 
 /** A consumer's rows in the tables next to its cursor. Each is `undefined` if it may be incomplete. */
@@ -56,6 +58,9 @@ export class RebuiltCursor {
     if (!this.#hasResidentOutcomes) this.#cancelled.load(pages)
     else for (const { text } of pages) for (const outcome of decodeOutcomes(text)) this.#noteEnded(outcome)
     for (const lease of leases) this.#addLease(lease)
+    for (const { from, marks } of pages)
+      for (let ended = (marks?.discarded ?? 0) | (marks?.dropped ?? 0); ended !== 0; ended &= ended - 1)
+        this.#finished.add(from + lowestBitOf(ended))
   }
 
   /** Adds stored outcomes. They can include expired ones, so one call must have all those of an offset. */
@@ -112,7 +117,7 @@ export class RebuiltCursor {
     const keptTo = this.#finishedTo > cursor ? this.#finishedTo : 0
     return {
       knownFrom: Math.max(cursor, keptTo),
-      outcomes: this.#cancelled.pages(),
+      outcomes: this.#pagesBefore(cursor),
       outcomeLog: {
         keptFrom: byState(() => FIRST_OUTCOME_SEQUENCE),
         next: this.#next,
@@ -123,6 +128,14 @@ export class RebuiltCursor {
         keptTo,
       },
     }
+  }
+
+  /** The jobs from the cursor on are replayed, so they lose their marks, as after a seek. */
+  #pagesBefore(cursor: number): readonly OutcomePage[] {
+    const pages = new OutcomePages()
+    pages.load([...(this.#rows.pages ?? []), ...this.#cancelled.pages()])
+    pages.changeMarks(cursor, Infinity, (marks) => marks.delete(cursor, Infinity))
+    return pages.all()
   }
 
   #addLease(lease: Lease): void {

@@ -53,7 +53,7 @@ export interface CursorRow {
   /** From feature level 7 on. */
   readonly outcomeLog?: OutcomeSummary
   /**
-   * The cancelled offsets if there is an `outcomeLog`, and otherwise the outcomes: all pages in a snapshot, and the changed
+   * The cancelled offsets and the failure marks if there is an `outcomeLog`, and otherwise the outcomes: all pages in a snapshot, and the changed
    * ones in a flush. `removedLeases: 'all'` also deletes the stored pages.
    */
   readonly outcomes?: readonly OutcomePage[]

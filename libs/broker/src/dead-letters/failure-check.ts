@@ -16,7 +16,7 @@ import type { PartitionLeader } from '../replica/partition-replica.js'
 import { replicaRulesOf } from '../replica/replica-rules.js'
 import type { IndexedLetter } from './dead-letter-index.js'
 import type { FailureLettersParts } from './failure-letters.js'
-import { LetterVerdicts } from './letter-verdicts.js'
+import { dropFailure, LetterVerdicts } from './letter-verdicts.js'
 import { OutcomeReads } from '../jobs/outcome-reads.js'
 
 /** Failures per page, and so the number of concurrent proposals. */
@@ -160,9 +160,7 @@ export class FailureCheck {
             gone.push(offset)
         }
         from = page.next
-        return Promise.all(
-          gone.map((offset) => leader.updateConsumer({ kind: 'drop-outcome', consumerId, offset })),
-        )
+        return Promise.all(gone.map((offset) => dropFailure(leader, consumerId, offset)))
       })
     }
     return liveFrom
@@ -199,7 +197,7 @@ export class FailureCheck {
         { offset, attemptAt: 0 },
         (verdict) => (leader.proposedLeases(id).outcomeLog === undefined ? 'unknown' : verdict.kind),
       )
-      if (kind !== 'unknown') return kind === 'stale'
+      if (kind !== 'unknown' && kind !== 'dropped') return kind === 'stale' || kind === 'discarded'
     }
     return false
   }
@@ -218,13 +216,21 @@ export class FailureCheck {
     if (offset >= leases.cursor && !leases.isCancelled(offset)) return 'open'
     const first = await verdicts.judge(job, (verdict) => verdict)
     if (first.kind === 'open' || first.lease !== undefined) return 'open'
+    // Without its message, the mark is all that identifies a discarded job.
+    if (first.kind === 'discarded' && first.timestamp === undefined) return 'stale'
     const record = first.kind === 'failed' ? undefined : await this.#recordOf(verdicts, letter, task)
     if (record === undefined) return 'unchanged'
-    if (first.kind === 'stale' || (await this.#isStaleInPredecessor(letter))) return 'stale'
+    if (first.kind === 'stale' || first.kind === 'discarded' || (await this.#isStaleInPredecessor(letter)))
+      return 'stale'
     await verdicts.judge(job, async ({ kind, timestamp }) => {
       const removedTo = leader.proposedLeases(consumerId).outcomeLog?.summary.removedTo ?? 0
-      // A discard may have removed the dead letter since it was read. The first outcome of a log is preceded by a removal.
-      if (kind !== 'unknown' || timestamp === undefined || removedTo > Math.max(this.#sequenceEnd, 1)) return
+      // A redrive may have removed the dead letter since it was read. The first outcome of a log is preceded by a removal.
+      if (
+        (kind !== 'unknown' && kind !== 'dropped') ||
+        timestamp === undefined ||
+        removedTo > Math.max(this.#sequenceEnd, 1)
+      )
+        return
       leader.openOutcomeLog(consumerId)
       const lastError = hasFeature(leader.replica.featureLevel, 'expiryErrors')
         ? headerTextOf(record, DEAD_LETTER_HEADERS.lastError)?.slice(0, LEASE_ERROR_MAX)

@@ -1,8 +1,9 @@
 import type { ResolvedFailure, ResolveFailuresRequest } from '@sluice/contracts'
-import { FilterMatcher, type LeaseTerms, requireFeature } from '@sluice/domain'
+import { FilterMatcher, hasFeature, type LeaseTerms, requireFeature } from '@sluice/domain'
 import { Task } from '@sluice/foundation'
 import {
   CONSUMER_LEASE_BYTES_MAX,
+  type FailureMark,
   isFailure,
   type JobMessage,
   type Lease,
@@ -23,13 +24,23 @@ import { tallyRetry } from '../jobs/retry-tallies.js'
 type Letter = ResolveFailuresRequest['letters'][number]
 type Terms = Pick<LeaseTerms, 'order' | 'keyRateLimit' | 'deliveriesMax' | 'filter'>
 
+const ENDINGS = ['discarded', 'dropped'] as const
+
+interface ResolveRules {
+  /** Runs in the same turn of the event loop as each proposal, and throws to prevent it. */
+  readonly check?: () => void
+  /** Returns false once every claim has expired. */
+  readonly hasLiveClaims?: () => boolean
+}
+
 /** What a partition knows about the job of a dead letter. */
 interface LetterVerdict {
   /**
    * A job is `open` while it waits or runs again. Its dead letter is `stale` only once the job has completed, was
-   * cancelled, or has failed again, because a seek can still pass an open job.
+   * cancelled, or has failed again, because a seek can still pass an open job. A `foreign` dead letter is that of a lost
+   * message, whose offset another job has now.
    */
-  readonly kind: 'failed' | 'open' | 'stale' | 'unknown'
+  readonly kind: 'failed' | 'open' | 'stale' | 'discarded' | 'dropped' | 'unknown' | 'foreign'
   readonly message: JobMessage | undefined
   /** The job's timestamp, unless neither its message nor its outcome is stored. */
   readonly timestamp: number | undefined
@@ -81,14 +92,16 @@ export class LetterVerdicts {
           attemptAt: startedAt,
           lease,
         })
+      // After a forced recovery or a restore, another message can have the offset.
+      if (job.timestamp !== undefined && job.timestamp !== (timestamp ?? job.timestamp))
+        return use({ kind: 'foreign', message: undefined, timestamp: undefined, attemptAt: 0 })
+      const mark = ENDINGS.find((one) => proposed.hasMark(offset, one))
+      if (mark !== undefined) return use({ ...job, kind: mark })
       if (job.timestamp === undefined) {
         // Compaction can remove the message of a job that still blocks its key.
         const [lease] = proposed.within(offset, offset + 1)
         return use({ ...job, kind: 'unknown', lease: lease?.state === 'parked' ? lease : undefined })
       }
-      // After a forced recovery or a restore, another message can have the offset.
-      if (job.timestamp !== (timestamp ?? job.timestamp))
-        return use({ kind: 'unknown', message: undefined, timestamp: undefined, attemptAt: 0 })
       // A seek cannot replay a job without a message.
       if (
         message === undefined &&
@@ -117,15 +130,15 @@ export class LetterVerdicts {
     return own === null || value === null ? own === value : Buffer.compare(own, value) === 0
   }
 
-  /** @param check is called in the same turn of the event loop as each proposal, and throws to prevent it */
   async resolve(
-    { action, letters, reportsReplays, tallyId }: Omit<ResolveFailuresRequest, 'consumerId'>,
-    check?: () => void,
+    { action, letters, reportsReplays, reportsEndings, tallyId }: Omit<ResolveFailuresRequest, 'consumerId'>,
+    { check, hasLiveClaims }: ResolveRules = {},
   ): Promise<readonly ResolvedFailure[]> {
     const { replica } = this.#leader
     const task = new Task('resolution of dead letters', { owner: replica.info.topic })
     const ascending = letters.toSorted((a, b) => a.offset - b.offset)
-    if (action !== 'check') await checkRemovable(replica, this.#consumerId, pagesAround(ascending))
+    if (action !== 'check' && action !== 'claim')
+      await checkRemovable(replica, this.#consumerId, pagesAround(ascending))
     await confirmConsumer(this.#leader, this.#consumerId)
     const proposals: Promise<unknown>[] = []
     const outcomes = new Map<Letter, ResolvedFailure>()
@@ -140,9 +153,11 @@ export class LetterVerdicts {
       const outcome = await this.judge(letter, (verdict) => {
         check?.()
         if (reportsReplays === true && this.#awaitsReplay(letter, verdict)) return 'replayed'
+        if (action === 'discard') return this.#discard(letter, verdict, hasLiveClaims?.() === true, propose)
         return this.#resolve(action, letter, verdict, propose)
       })
-      outcomes.set(letter, outcome)
+      const isEnding = outcome === 'discarded' || outcome === 'dropped'
+      outcomes.set(letter, isEnding && reportsEndings !== true ? 'stale' : outcome)
     }
     await Promise.all([...proposals, confirmConsumer(this.#leader, this.#consumerId)])
     return letters.map((letter) => outcomes.get(letter)!)
@@ -165,6 +180,8 @@ export class LetterVerdicts {
   ): ResolvedFailure {
     if (kind === 'stale' || kind === 'open') return 'stale'
     const [leader, consumerId] = [this.#leader, this.#consumerId]
+    if (kind === 'dropped' && leader.proposedLeases(consumerId).hasMark(offset, 'claimed')) return 'stale'
+    if (kind === 'discarded' || kind === 'dropped') return kind
     if (action === 'redrive') {
       const leases = leader.proposedLeases(consumerId)
       if (message === undefined || offset < leases.logStart) return 'deleted'
@@ -184,13 +201,56 @@ export class LetterVerdicts {
       propose(acknowledge(leader, this.#reader, { consumerId, messages, discards: true }))
     } else if (action === 'drop' && kind === 'failed' && lease === undefined) {
       leader.openOutcomeLog(consumerId)
-      propose(leader.updateConsumer({ kind: 'drop-outcome', consumerId, offset }))
-    }
+      propose(dropFailure(leader, consumerId, offset))
+    } else if (action === 'claim' && kind !== 'foreign') propose(this.#mark(offset, 'claimed'))
     return 'done'
+  }
+
+  /** Unblocks the job and records its discard in one turn of the event loop, so that no retry comes between them. */
+  #discard(
+    { offset }: Letter,
+    { kind, lease, timestamp = 0 }: LetterVerdict,
+    hasLiveClaims: boolean,
+    propose: (decided: Promise<unknown>) => void,
+  ): ResolvedFailure {
+    if (kind === 'foreign') return 'done'
+    if (kind === 'open' || kind === 'stale') return 'stale'
+    if (kind === 'discarded') return kind
+    const [leader, consumerId] = [this.#leader, this.#consumerId]
+    const leases = leader.proposedLeases(consumerId)
+    if (leases.hasMark(offset, 'claimed')) {
+      if (kind === 'dropped') return 'stale'
+      if (hasLiveClaims) return 'claimed'
+    }
+    leader.openOutcomeLog(consumerId)
+    const proposals: Promise<unknown>[] = []
+    if (lease !== undefined) {
+      const messages = [{ requestId: lease.requestId, from: offset, to: offset + 1 }]
+      // Without an outcome, the ack would make every earlier job `unknown`.
+      const finished = { at: leases.now, jobs: [{ offset, timestamp, isError: false, text: '' }] }
+      proposals.push(leader.updateConsumer({ kind: 'acknowledge', consumerId, messages, finished }))
+    }
+    propose(Promise.all([...proposals, this.#mark(offset, 'discarded')]))
+    return 'done'
+  }
+
+  #mark(offset: number, mark: FailureMark): Promise<unknown> {
+    const consumerId = this.#consumerId
+    this.#leader.openOutcomeLog(consumerId)
+    return this.#leader.updateConsumer({ kind: 'mark-failure', consumerId, offset, mark })
   }
 
   /** At feature level 4, only its delivery count marked a lease for the move to the dead-letter topic. */
   #isDead(lease: Lease): lease is LeaseRange {
     return lease.state !== 'blocked' && (isFailure(lease) || lease.deliveries > this.#terms.deliveriesMax)
   }
+}
+
+/** Ends a failure whose dead letter is gone. */
+export function dropFailure(leader: PartitionLeader, consumerId: number, offset: number): Promise<unknown> {
+  return leader.updateConsumer(
+    hasFeature(leader.replica.featureLevel, 'recordedDiscards')
+      ? { kind: 'mark-failure', consumerId, offset, mark: 'dropped' }
+      : { kind: 'drop-outcome', consumerId, offset },
+  )
 }

@@ -1,8 +1,9 @@
-import type {
-  FindLettersRequest,
-  FoundLetter,
-  ResolvedFailure,
-  ResolveFailuresRequest,
+import {
+  CLAIM_MS,
+  type FindLettersRequest,
+  type FoundLetter,
+  type ResolvedFailure,
+  type ResolveFailuresRequest,
 } from '@sluice/contracts'
 import {
   BrokerError,
@@ -53,8 +54,10 @@ interface Checked {
 
 /** A partition during one term in which this broker leads it. */
 interface Term {
-  /** Counts redrives and seeks. */
+  /** Counts redrives, discards and seeks, which can make dead letters stale. */
   reopenCount: number
+  /** When the latest claim expires, on the monotonic clock. At first, it covers those of earlier leaders. */
+  claimedUntilMs: number
   pausedUntilMs: number
   readonly open: OpenFailures
   checked?: Checked | undefined
@@ -86,12 +89,13 @@ export class StoredFailures {
     return findLetters(this.#parts, leader, request, terms)
   }
 
-  /** @throws BrokerError OVERLOADED for a redrive to a group that another is taking over, and may have copied already */
+  /** @throws BrokerError OVERLOADED for a redrive or a discard in a group that another is taking over, and may have copied already */
   async resolve(
     leader: PartitionLeader,
     request: ResolveFailuresRequest,
     terms: LeaseTerms,
   ): Promise<readonly ResolvedFailure[]> {
+    if (request.action === 'discard' || request.action === 'claim') return this.#mark(leader, request, terms)
     const { reader, source } = this.#parts
     const verdicts = new LetterVerdicts(leader, reader, request.consumerId, terms)
     // After a discard, the dead letter of an earlier failure would make the job failed again.
@@ -99,14 +103,59 @@ export class StoredFailures {
       await this.#checkNow(leader)
     if (request.action !== 'redrive') return verdicts.resolve(request)
     await source.refresh()
-    return verdicts.resolve(request, () => {
-      if (isReplaced(source.state, request.consumerId))
-        throw new BrokerError(
-          'OVERLOADED',
-          `a new group is taking over the jobs of group ${source.state.consumer(request.consumerId)!.groupName!}; retry when it has started, or resume the old group`,
-          { component: 'broker' },
-        )
+    return verdicts.resolve(request, {
+      check() {
+        if (isReplaced(source.state, request.consumerId))
+          throw takenOver(source.state.consumer(request.consumerId)!)
+      },
     })
+  }
+
+  /** Discards or claims jobs, first in the groups that have taken them over, because a redrive would reopen them there. */
+  async #mark(
+    leader: PartitionLeader,
+    request: ResolveFailuresRequest,
+    terms: LeaseTerms,
+  ): Promise<readonly ResolvedFailure[]> {
+    const { reader, source, clock } = this.#parts
+    const { action, consumerId } = request
+    const term = this.#termOf(leader)
+    await source.refresh()
+    const successorsNow = (): readonly ConsumerInfo[] =>
+      isReplaced(source.state, consumerId)
+        ? source.state.successorsOf(source.state.consumer(consumerId)!)
+        : []
+    const successors = successorsNow()
+    const rules = {
+      hasLiveClaims: () => clock.monotonic() < term.claimedUntilMs,
+      check: () => {
+        const known = successors.filter((successor) => activeTermsOf(successor) !== undefined)
+        if (successorsNow().some(({ id }) => !known.some((one) => one.id === id)))
+          throw takenOver(source.state.consumer(consumerId)!)
+        if (action === 'claim') term.claimedUntilMs = clock.monotonic() + CLAIM_MS
+        else {
+          // The check removes the dead letter if the read manager does not.
+          term.reopenCount++
+          this.#pending.add(leader)
+        }
+      },
+    }
+    const rejected = new Map<ResolveFailuresRequest['letters'][number], ResolvedFailure>()
+    let { letters } = request
+    for (const { id, leases } of successors) {
+      const verdicts = new LetterVerdicts(leader, reader, id, leases!)
+      const results = await verdicts.resolve({ ...request, letters, tallyId: undefined }, rules)
+      for (const [i, result] of results.entries())
+        if (result !== 'done' && !(action === 'discard' && result === 'discarded'))
+          rejected.set(letters[i]!, result)
+      letters = letters.filter((letter) => !rejected.has(letter))
+    }
+    const results = await new LetterVerdicts(leader, reader, consumerId, terms).resolve(
+      { ...request, letters },
+      rules,
+    )
+    let next = 0
+    return request.letters.map((letter) => rejected.get(letter) ?? results[next++]!)
   }
 
   /** Returns a function that tells whether the ack of a job must store an outcome, or `undefined` if none must. */
@@ -299,7 +348,12 @@ export class StoredFailures {
     const known = this.#terms.get(leader)
     if (known !== undefined) return known
     const open = new OpenFailures(leader, () => this.#mayHaveLetters(leader))
-    const term: Term = { reopenCount: 0, pausedUntilMs: 0, open }
+    const term: Term = {
+      reopenCount: 0,
+      claimedUntilMs: this.#parts.clock.monotonic() + CLAIM_MS,
+      pausedUntilMs: 0,
+      open,
+    }
     leader.projection.onReopen(() => {
       term.reopenCount++
       if (hasFeature(leader.replica.featureLevel, 'storedFailures')) this.#pending.add(leader)
@@ -325,6 +379,14 @@ export class StoredFailures {
       (consumer) => activeTermsOf(consumer) !== undefined,
     )
   }
+}
+
+function takenOver({ groupName }: ConsumerInfo): BrokerError {
+  return new BrokerError(
+    'OVERLOADED',
+    `a new group is taking over the jobs of group ${groupName!}; retry when it has started, or resume the old group`,
+    { component: 'broker' },
+  )
 }
 
 /** Returns a text that changes with each new failure, and is empty if there are none. */

@@ -40,6 +40,7 @@ export async function countJobs(
   const ackedFrom = Math.min(Math.max(leases.knownFrom, logStart), cursor)
   const hasUncounted = inferredFrom(leases, 'completed') < ackedFrom
   const cancelledAcked = outcomeLog && outcomeLog.cancelled.countFrom(ackedFrom) - cancelledAheadCount
+  const endedCount = outcomeLog?.marks?.countEnded(ackedFrom, cursor) ?? 0
 
   const outcomes = new OutcomeReads(leader, consumerId, task)
   const keptTo = outcomeLog?.summary.keptTo ?? 0
@@ -52,6 +53,7 @@ export async function countJobs(
     unfinished -
     cancellingAheadCount +
     parked +
+    endedCount +
     countAcked(failed) +
     (cancelledAcked ?? countAcked(cancelled))
   // After an incomplete count, any job may have failed or been cancelled.

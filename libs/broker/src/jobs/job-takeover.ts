@@ -108,7 +108,7 @@ export class JobTakeover {
     // By this state a later leader notices the takeover, even if there is no job to copy.
     this.#leader.openOutcomeLog(consumerId)
     const { projection } = this.#leader
-    const { cursor } = old
+    const { cursor, logStart } = old
     // A position before the log start makes the new group report the deleted messages.
     const start = Math.min(
       projection.unread(predecessorId).position,
@@ -138,6 +138,7 @@ export class JobTakeover {
       isPastCursor ? { from: old.firstCancelledNotIn(this.#own), to: Infinity } : { from, to: unfinished.to },
     )
     if (isPastCursor) {
+      if (from <= logStart) this.#inheritMarks(0, cursor)
       for (const job of ended.jobs) if (job.state === 'cancelled') this.#cancel(job)
       if (forgottenTo > 0) this.#propose({ kind: 'forget-cancelled', consumerId, before: forgottenTo })
       return ended.to === Infinity
@@ -145,6 +146,7 @@ export class JobTakeover {
     const { runs, end = ended.to } = await this.#runsOf(unfinished.offsets.filter((one) => one < ended.to))
     if (this.#task.isDue(runs.length + ended.jobs.length)) await this.#task.yield()
     const jobs = ended.jobs.filter(({ offset }) => this.#own.cursor <= offset && offset < end)
+    this.#inheritMarks(from <= logStart ? 0 : from, end)
     // A job can only be cancelled before the cursor has passed it, and its failure only be restored afterwards.
     for (const job of jobs) if (job.state === 'cancelled') this.#cancel(job)
     for (const run of runs) this.#setAside(run)
@@ -231,6 +233,17 @@ export class JobTakeover {
     const earlier = { attempts, startedAt, text, worker, progress }
     this.#propose({ kind: 'cancel', consumerId, offset, timestamp, at: finishedAt, earlier })
     if (!this.#own.isFinished(offset, undefined)) throw notCopied(this.#leader)
+  }
+
+  /** Call it before the cursor passes the jobs, so that a repeated step copies their marks again. */
+  #inheritMarks(from: number, to: number): void {
+    const { consumerId, predecessorId } = this.#request
+    const all = this.#leader.proposedLeases(predecessorId).outcomeLog?.marks?.pages(from, to) ?? []
+    for (let at = 0; at < all.length; at += STEP.operationsMax) {
+      const pages = all.slice(at, at + STEP.operationsMax)
+      this.#propose({ kind: 'inherit-marks', consumerId, pages })
+      if (this.#own.outcomeLog?.marks?.pageAt(pages.at(-1)!.from) === undefined) throw notCopied(this.#leader)
+    }
   }
 
   /** If this operation is lost, `StoredFailures` restores the failure from its dead letter. */

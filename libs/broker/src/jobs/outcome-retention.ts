@@ -6,6 +6,7 @@ import type { Logger } from 'pino'
 import { evictResident, RESIDENT_OUTCOME_BYTES_MAX } from '../delivery/compat/resident-eviction.js'
 import { dropAbandoned } from '../delivery/lease-cleanup.js'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
+import { MarkRetention } from './mark-retention.js'
 
 /** Pages of 32 offsets that have a cancelled job, per consumer and partition. They take about 20 MB. */
 export const CANCELLED_PAGES_MAX = 250_000
@@ -47,6 +48,7 @@ type Eviction = Omit<NonNullable<BrokerStats['evictedResults']>[number], 'ageMs'
 export class OutcomeRetention {
   readonly #parts: OutcomeRetentionParts
   readonly #holders = new Set<PartitionReplica>()
+  readonly #marks = new MarkRetention()
   /** The latest eviction by size, by consumer id. */
   readonly #evictions = new Map<number, Eviction>()
   /** Set while the disk is full: the size beyond which results must not grow. */
@@ -125,6 +127,9 @@ export class OutcomeRetention {
       evictResident(leader, consumerId, { before, bytesMax: residentBytes })
       this.#expire(leader, consumerId, { before, diskBytes })
       forgetCancelled(leader, consumerId)
+      const isChecked = (): boolean => this.#parts.liveFailuresFrom(leader, consumerId, before) !== undefined
+      const forgetting = this.#marks.next(leader, consumerId, isChecked)
+      if (forgetting !== undefined) propose(leader, forgetting)
       if (leader.proposedLeases(consumerId).hasExpiredRevoked)
         propose(leader, { kind: 'forget-revoked', consumerId, at: appendTime })
     }

@@ -11,6 +11,8 @@ const UPKEEP: ReadonlySet<CursorOperation['kind']> = new Set([
   'open-outcome-log',
   'expire-outcomes',
   'forget-cancelled',
+  'forget-marks',
+  'inherit-marks',
   'forget-revoked',
 ])
 

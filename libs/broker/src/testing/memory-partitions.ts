@@ -59,6 +59,7 @@ export class MemoryPartitions {
     // Redrives, discards and seeks use no other parts. Dead letters are not indexed.
     const failureParts = {
       reader,
+      clock: systemClock,
       letters: { topicsOf: () => [] },
       source: { state, refresh: () => Promise.resolve() },
     }

@@ -202,29 +202,45 @@ const jobPage = json.object({
 })
 export type JobPage = json.Of<typeof jobPage>
 
+/** How long a claim holds off discards, from the time at which it is proposed. */
+export const CLAIM_MS = 60_000
+
 const resolveFailuresRequest = json.object({
   consumerId: json.natural,
   /**
    * `redrive` redelivers the jobs with fresh attempts, `unblock` frees their key or partition, and `check` changes nothing.
-   * `drop` makes them `unknown`, once their dead letters have been removed.
+   * `drop` makes them `unknown`, once their dead letters have been removed. With the feature `recordedDiscards`, `discard`
+   * unblocks them and ends their failures first, and `claim` prevents that for `CLAIM_MS`, while they are republished.
    */
-  action: json.oneOf('redrive', 'unblock', 'check', 'drop'),
+  action: json.oneOf('redrive', 'unblock', 'check', 'drop', 'discard', 'claim'),
   /** Allows the result `replayed`. Since version 0.7.0. */
   reportsReplays: json.optional(json.boolean),
+  /** Allows the results `discarded` and `dropped`, which are otherwise `stale`. Since version 0.9.0. */
+  reportsEndings: json.optional(json.boolean),
   /** The job of each dead letter, the time of the attempt that it records or 0, and the job's timestamp if that is known. */
   letters: json.array(
     json.object({ offset: json.natural, attemptAt: json.natural, timestamp: json.optional(json.natural) }),
   ),
-  /** With `redrive`, counts the redelivered jobs for RETRY_TALLY. */
+  /** Counts the changed jobs for RETRY_TALLY. */
   tallyId: json.optional(json.natural),
 })
 export type ResolveFailuresRequest = json.Of<typeof resolveFailuresRequest>
 
 /**
  * A dead letter is `replayed` if its job waits because of a seek, and `stale` if the job has otherwise been reopened since.
- * The others are as for RESOLVE_DEAD.
+ * It is `discarded` after an earlier discard, and `dropped` if its failure has ended because it was missing. A discard returns
+ * `claimed` while the dead letter is being republished. The others are as for RESOLVE_DEAD.
  */
-const resolvedFailure = json.oneOf('done', 'replayed', 'stale', 'deleted', 'full')
+const resolvedFailure = json.oneOf(
+  'done',
+  'replayed',
+  'stale',
+  'deleted',
+  'full',
+  'discarded',
+  'dropped',
+  'claimed',
+)
 export type ResolvedFailure = json.Of<typeof resolvedFailure>
 
 const foundLetter = json.object({

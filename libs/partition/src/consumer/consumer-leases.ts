@@ -1,4 +1,5 @@
 import type { ResidentOutcomes } from '../compat/job-outcomes.js'
+import type { FailureMark } from '../outcomes/failure-marks.js'
 import type { OutcomeLog } from '../outcomes/outcome-log.js'
 import { fairKeyOf } from './fair-keys.js'
 import type { KeyedLeases, LeaseIndex } from './lease-index.js'
@@ -83,11 +84,13 @@ export class ConsumerLeases {
     return this.#table.residentOutcomes
   }
 
-  get outcomeLog(): Pick<OutcomeLog, 'summary' | 'knownFrom' | 'cancelled' | 'mayHave'> | undefined {
+  get outcomeLog():
+    | Pick<OutcomeLog, 'summary' | 'knownFrom' | 'cancelled' | 'marks' | 'mayHave'>
+    | undefined {
     return this.#table.outcomeLog
   }
 
-  /** `isKnown` is true from this offset on. */
+  /** `isKnown` is true from this offset on, except for the jobs whose failures are marked as ended. */
   get knownFrom(): number {
     const { outcomes, outcomeLog } = this.#table
     return Math.max(outcomes?.knownFrom ?? Infinity, outcomeLog?.summary.skipped.at(-1)?.[1] ?? 0)
@@ -101,6 +104,10 @@ export class ConsumerLeases {
   isCancelled(offset: number): boolean {
     const [found] = this.#table.outcomes?.cancelledIn(offset, offset + 1) ?? []
     return found !== undefined
+  }
+
+  hasMark(offset: number, mark: FailureMark): boolean {
+    return this.#table.outcomeLog?.marks?.has(offset, mark) === true
   }
 
   /** The first cancelled offset after the cursor, or infinity. A lease of new messages must end there. */

@@ -199,9 +199,17 @@ export class Consumer {
         if (operation.offset < Math.max(cursor, table.outcomeLog?.summary.keptTo ?? 0))
           table.outcomeLog?.drop(operation.offset)
         return this.#outcome(true)
+      case 'mark-failure':
+        return this.#outcome(table.markFailure(operation, Math.max(cursor, logStart)))
+      case 'inherit-marks':
+        table.outcomeLog?.inheritMarks(operation.pages)
+        return this.#outcome(true)
+      case 'forget-marks':
+        table.outcomeLog?.forgetMarks(Math.min(operation.before, Math.max(cursor, logStart)))
+        return this.#outcome(true)
       case 'restore-failure':
         if (operation.offset < cursor)
-          table.outcomeLog?.add({ ...operation, state: 'failed', worker: '', progress: '' })
+          table.outcomeLog?.restoreFailure({ ...operation, state: 'failed', worker: '', progress: '' })
         return this.#outcome(true)
       case 'forget-cancelled':
         table.outcomeLog?.forgetCancelled(Math.min(operation.before, cursor), logStart)

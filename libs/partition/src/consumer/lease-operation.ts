@@ -1,4 +1,5 @@
 import type { OutcomeSequence } from '@sluice/domain'
+import type { FailureMark, MarkPage } from '../outcomes/failure-marks.js'
 import type { FinalState, OffsetRange } from '../outcomes/outcome-window.js'
 import type { Cancellation, Isolation } from './lease.js'
 import type { JobOutcome } from './outcome-line.js'
@@ -143,8 +144,14 @@ export type LeaseOperation = { readonly consumerId: number } & (
   /** Makes the consumer keep its outcomes in an `OutcomeLog`. The following operations need one. */
   | { readonly kind: 'open-outcome-log' }
   | { readonly kind: 'expire-outcomes'; readonly state: FinalState; readonly before: OutcomeSequence }
-  /** Makes a completed or failed job `unknown`. */
+  /** Makes a completed or failed job `unknown`, below the feature `recordedDiscards`. */
   | { readonly kind: 'drop-outcome'; readonly offset: number }
+  /** Only a claim applies to a job that still has a lease. */
+  | { readonly kind: 'mark-failure'; readonly offset: number; readonly mark: FailureMark }
+  /** Adds the marks of the group that this one takes over. */
+  | { readonly kind: 'inherit-marks'; readonly pages: readonly MarkPage[] }
+  /** `before` is an offset. */
+  | { readonly kind: 'forget-marks'; readonly before: number }
   /** Makes an `unknown` job failed, because its dead letter is stored. */
   | ({ readonly kind: 'restore-failure' } & Pick<
       JobOutcome,

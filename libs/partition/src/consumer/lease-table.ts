@@ -1,5 +1,6 @@
 import { invariant } from '@sluice/foundation'
 import { JobOutcomes } from '../compat/job-outcomes.js'
+import type { FailureMark } from '../outcomes/failure-marks.js'
 import { OutcomeLog } from '../outcomes/outcome-log.js'
 import type { OffsetRange, OutcomeChange } from '../outcomes/outcome-window.js'
 import type { TrackedOutcomes } from '../outcomes/tracked-outcomes.js'
@@ -240,6 +241,18 @@ export class LeaseTable extends LeaseRanges {
     }
     this.outcomes?.remove(offset)
     this.add(ready(offset, offset + 1, key))
+  }
+
+  /** Returns false, without a change, if the job is not finished. */
+  markFailure(
+    { offset, mark }: { readonly offset: number; readonly mark: FailureMark },
+    cursor: number,
+  ): boolean {
+    const log = this.outcomeLog
+    if (log === undefined || offset >= Math.max(cursor, log.summary.keptTo)) return false
+    if (mark !== 'claimed' && this.index.within(offset, offset + 1).length > 0) return false
+    log.mark(offset, mark)
+    return true
   }
 
   /** Cancels a message that the cursor has passed, unless it is finished. */

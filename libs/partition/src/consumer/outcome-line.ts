@@ -17,6 +17,18 @@ export interface OutcomePage {
   readonly from: number
   /** In a flush, an empty text deletes the page. */
   readonly text: string
+  /** From feature level 10 on. Absent if no bit is set. */
+  readonly marks?: MarkBits
+}
+
+/** Bit n stands for the page's offset `from + n`. */
+export interface MarkBits {
+  /** A discard has ended the job's failure, so its dead letter must be removed. */
+  readonly discarded: number
+  /** The failure has ended because its dead letter was gone. If that reappears, the failure is restored. */
+  readonly dropped: number
+  /** A redrive has begun to republish the job's dead letter. */
+  readonly claimed: number
 }
 
 export const pageStartOf = (offset: number): number => offset - (offset % PAGE_OFFSETS)

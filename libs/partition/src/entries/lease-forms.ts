@@ -1,4 +1,5 @@
 import type { Feature, OutcomeSequence } from '@sluice/domain'
+import { FAILURE_MARKS } from '../outcomes/failure-marks.js'
 import { FINAL_STATES, type OffsetRange } from '../outcomes/outcome-window.js'
 import {
   appendOffsets,
@@ -531,6 +532,52 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
       feature: 'storedFailures',
       write: ({ offset }) => [offset],
       read: (reader, consumerId) => ({ kind: 'drop-outcome', consumerId, offset: reader.number() }),
+    },
+  ],
+  'mark-failure': [
+    {
+      opcode: 124,
+      feature: 'recordedDiscards',
+      write: ({ offset, mark }) => [offset, FAILURE_MARKS.indexOf(mark)],
+      read: (reader, consumerId) => ({
+        kind: 'mark-failure',
+        consumerId,
+        offset: reader.number(),
+        mark: FAILURE_MARKS[reader.number()] ?? reader.reject('has an unknown mark'),
+      }),
+    },
+  ],
+  'inherit-marks': [
+    {
+      opcode: 125,
+      feature: 'recordedDiscards',
+      write: ({ pages }) => [
+        pages.length,
+        ...pages.flatMap(({ from, discarded, dropped, claimed }) => [
+          from,
+          discarded >>> 0,
+          dropped >>> 0,
+          claimed >>> 0,
+        ]),
+      ],
+      read(reader, consumerId) {
+        const bits = (): number => reader.number() | 0
+        const pages = reader.list(() => ({
+          from: reader.number(),
+          discarded: bits(),
+          dropped: bits(),
+          claimed: bits(),
+        }))
+        return { kind: 'inherit-marks', consumerId, pages }
+      },
+    },
+  ],
+  'forget-marks': [
+    {
+      opcode: 126,
+      feature: 'recordedDiscards',
+      write: ({ before }) => [before],
+      read: (reader, consumerId) => ({ kind: 'forget-marks', consumerId, before: reader.number() }),
     },
   ],
   'restore-failure': [

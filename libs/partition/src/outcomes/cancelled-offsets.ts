@@ -1,5 +1,6 @@
 import { type OutcomePage, PAGE_OFFSETS, pageStartOf } from '../consumer/outcome-line.js'
 import { PairTree } from '../consumer/pair-tree.js'
+import { bitCountOf, bitsWithin, lowestBitOf } from './page-bits.js'
 
 /** Bit n stands for the offset `from + n`. At least one is set. */
 interface Page {
@@ -28,7 +29,7 @@ export class CancelledOffsets {
   next(from: number): number {
     if (this.#pageCount === 0 || from === Infinity) return Infinity
     const start = pageStartOf(from)
-    const bits = this.#bitsAt(start) & (-1 << (from - start))
+    const bits = this.bitsAt(start) & (-1 << (from - start))
     const page = bits === 0 ? this.#pages.atOrAfter(start + PAGE_OFFSETS, 0) : { from: start, bits }
     return page === undefined ? Infinity : page.from + lowestBitOf(page.bits)
   }
@@ -48,7 +49,7 @@ export class CancelledOffsets {
   /** Like `next`, but skips the offsets of another set. */
   nextNotIn(other: CancelledOffsets, from: number): number {
     for (const page of this.#pages.values(pageStartOf(from))) {
-      const bits = page.bits & ~other.#bitsAt(page.from) & (-1 << Math.max(from - page.from, 0))
+      const bits = page.bits & ~other.bitsAt(page.from) & (-1 << Math.max(from - page.from, 0))
       if (bits !== 0) return page.from + lowestBitOf(bits)
     }
     return Infinity
@@ -61,7 +62,7 @@ export class CancelledOffsets {
   countFrom(from: number): number {
     let count = 0
     for (const page of this.#pages.values(pageStartOf(from)))
-      for (let bits = page.bits & (-1 << Math.max(from - page.from, 0)); bits !== 0; bits &= bits - 1) count++
+      count += bitCountOf(page.bits & bitsWithin(page.from, from, Infinity))
     return count
   }
 
@@ -74,15 +75,12 @@ export class CancelledOffsets {
 
   add(offset: number): void {
     const from = pageStartOf(offset)
-    this.#set(from, this.#bitsAt(from) | (1 << (offset - from)))
+    this.#set(from, this.bitsAt(from) | (1 << (offset - from)))
   }
 
   delete(from: number, to: number): void {
-    for (const page of this.#pages.collect(pageStartOf(from), to)) {
-      const before = page.from < from ? ~(-1 << (from - page.from)) : 0
-      const after = to < page.from + PAGE_OFFSETS ? -1 << (to - page.from) : 0
-      this.#set(page.from, page.bits & (before | after))
-    }
+    for (const page of this.#pages.collect(pageStartOf(from), to))
+      this.#set(page.from, page.bits & ~bitsWithin(page.from, from, to))
   }
 
   load(pages: readonly OutcomePage[]): void {
@@ -106,18 +104,14 @@ export class CancelledOffsets {
     this.#changed = undefined
   }
 
-  #bitsAt(from: number): number {
+  bitsAt(from: number): number {
     return this.#pages.get(from, 0)?.bits ?? 0
   }
 
   #set(from: number, bits: number): void {
-    this.#pageCount += Number(bits !== 0) - Number(this.#bitsAt(from) !== 0)
+    this.#pageCount += Number(bits !== 0) - Number(this.bitsAt(from) !== 0)
     this.#changed?.add(from)
     if (bits === 0) this.#pages.delete(from, 0)
     else this.#pages.set(from, 0, { from, bits })
   }
-}
-
-function lowestBitOf(bits: number): number {
-  return 31 - Math.clz32(bits & -bits)
 }

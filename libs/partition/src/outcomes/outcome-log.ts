@@ -2,7 +2,9 @@ import { FIRST_OUTCOME_SEQUENCE, OUTCOME_SEQUENCES_END, type OutcomeSequence } f
 import { checkDerived, invariant } from '@sluice/foundation'
 import type { LeaseRange } from '../consumer/lease.js'
 import type { JobOutcome, OutcomePage } from '../consumer/outcome-line.js'
-import { CancelledOffsets } from './cancelled-offsets.js'
+import type { CancelledOffsets } from './cancelled-offsets.js'
+import type { FailureMark, FailureMarks, MarkPage } from './failure-marks.js'
+import { OutcomePages } from './outcome-pages.js'
 import { cutAt, type Segment, withOutcome } from './outcome-segments.js'
 import {
   byState,
@@ -22,7 +24,7 @@ const SKIPPED_RANGES_MAX = 64
 /** The outcomes that a seek drops, whether or not it clears cancellations. */
 const REPLAYED_STATES = ['completed', 'failed'] as const
 
-/** The stored form of an `OutcomeLog`, apart from `knownFrom` and the cancelled offsets. */
+/** The stored form of an `OutcomeLog`, apart from `knownFrom` and its pages. */
 export interface OutcomeSummary extends OutcomeWindow {
   /** The sequence number after the latest removal, or 0. */
   readonly removedTo: OutcomeSequence
@@ -49,11 +51,12 @@ const EMPTY: OutcomeSummary = {
 
 /**
  * The replicated state of one consumer's outcomes in one partition (ADR 52). It numbers each outcome and removal, hands
- * it over for storage, and keeps only a summary and the cancelled offsets. Nothing in it depends on flushes.
+ * it over for storage, and keeps only a summary, the cancelled offsets and the failure marks. Nothing in it depends on flushes.
  * `docs/internals/jobs.md` defines its watermarks.
  */
 export class OutcomeLog implements TrackedOutcomes {
   readonly #record: (change: OutcomeChange) => void
+  readonly #pages: OutcomePages
   readonly #cancelled: CancelledOffsets
   #summary: OutcomeSummary
   #knownFrom: number
@@ -64,7 +67,8 @@ export class OutcomeLog implements TrackedOutcomes {
   /** Copies `source` in constant time. */
   constructor(record: (change: OutcomeChange) => void, source?: OutcomeLog) {
     this.#record = record
-    this.#cancelled = new CancelledOffsets(source ? source.#cancelled : undefined)
+    this.#pages = new OutcomePages(source ? source.#pages : undefined)
+    this.#cancelled = this.#pages.cancelled
     this.#summary = source ? source.#summary : EMPTY
     this.#knownFrom = source ? source.#knownFrom : 0
     this.#aheadFrom = source ? source.#aheadFrom : 0
@@ -76,14 +80,18 @@ export class OutcomeLog implements TrackedOutcomes {
   }
 
   get pageCount(): number {
-    return this.#cancelled.pageCount
+    return this.#pages.count
   }
 
   get cancelled(): Pick<CancelledOffsets, 'next' | 'pageCount' | 'endOfPages' | 'countFrom'> {
     return this.#cancelled
   }
 
-  /** From this offset on, a stored message that is finished, not skipped and has no outcome was acknowledged by a worker. */
+  get marks(): Omit<FailureMarks, 'add' | 'addPage' | 'delete' | 'takeChanges' | 'touchAll'> | undefined {
+    return this.#pages.marks
+  }
+
+  /** From this offset on, a stored message that is finished, not skipped or marked, and has no outcome was acknowledged by a worker. */
   get knownFrom(): number {
     return this.#knownFrom
   }
@@ -104,12 +112,14 @@ export class OutcomeLog implements TrackedOutcomes {
   get isEmpty(): boolean {
     if (this.revoked !== undefined) return false
     const { completed, failed, cancelled } = this.#summary.segments
-    return completed.length + failed.length + cancelled.length + this.#cancelled.pageCount === 0
+    return completed.length + failed.length + cancelled.length + this.#pages.count === 0
   }
 
   isKnown(offset: number): boolean {
     return (
-      offset >= this.#knownFrom && !this.#summary.skipped.some(([from, to]) => from <= offset && offset < to)
+      offset >= this.#knownFrom &&
+      this.#pages.marks?.hasEnded(offset) !== true &&
+      !this.#summary.skipped.some(([from, to]) => from <= offset && offset < to)
     )
   }
 
@@ -149,8 +159,10 @@ export class OutcomeLog implements TrackedOutcomes {
     // The database may have outcomes of a deleted consumer with this id.
     if (this.#summary.next === 0) this.#remove(0, Infinity, FINAL_STATES)
     // Another leader may still have had a message that was compacted, and delivered it.
-    else if (outcome.offset < this.#summary.keptTo)
+    else if (outcome.offset < this.#summary.keptTo) {
       this.#remove(outcome.offset, outcome.offset + 1, FINAL_STATES)
+      this.#clearEnding(outcome.offset)
+    }
     const { offset, at, timestamp, state, attempts, text, worker, progress, startedAt, lastError } = outcome
     const {
       keptFrom,
@@ -180,7 +192,7 @@ export class OutcomeLog implements TrackedOutcomes {
     if (revoked !== undefined) this.setRevoked(revoked)
     this.#record(logged)
     if (state !== 'cancelled') return
-    this.#cancelled.add(offset)
+    this.#pages.addCancelled(offset)
     if (isAhead) this.#aheadCount++
     else this.#aheadFrom = Math.max(this.#aheadFrom, offset + 1)
   }
@@ -199,7 +211,7 @@ export class OutcomeLog implements TrackedOutcomes {
 
   /** Makes the cursor skip a job that is still being cancelled, and so has no outcome yet. */
   markAhead(offset: number): void {
-    this.#cancelled.add(offset)
+    this.#pages.addCancelled(offset)
     this.#aheadCount++
   }
 
@@ -207,20 +219,48 @@ export class OutcomeLog implements TrackedOutcomes {
   unmark(offset: number): boolean {
     const isAhead = this.nextAhead(offset) === offset
     if (isAhead) this.#aheadCount--
-    this.#cancelled.delete(offset, offset + 1)
+    this.#pages.deleteCancelled(offset, offset + 1)
     return isAhead
   }
 
   remove(offset: number): void {
-    this.#cancelled.delete(offset, offset + 1)
+    this.#pages.deleteCancelled(offset, offset + 1)
+    this.#clearEnding(offset)
     if (this.mayHave(offset, offset + 1, FINAL_STATES)) this.#remove(offset, offset + 1, FINAL_STATES)
   }
 
-  /** Makes a finished job `unknown`, unless it was cancelled. */
+  /** Makes a finished job `unknown`, unless it was cancelled. From feature level 10 on, `mark` does that. */
   drop(offset: number): void {
     if (this.#cancelled.next(offset) === offset) return
     this.remove(offset)
     this.#skip([[offset, offset + 1]])
+  }
+
+  /** Any mark but `claimed` makes a finished job `unknown`. A cancelled or discarded job does not change. */
+  mark(offset: number, mark: FailureMark): void {
+    if (this.#cancelled.next(offset) === offset || this.marks?.has(offset, 'discarded') === true) return
+    if (mark !== 'claimed') this.remove(offset)
+    this.#pages.changeMarks(offset, offset + 1, (marks) => {
+      if (mark === 'discarded') marks.delete(offset, offset + 1)
+      marks.add(offset, mark)
+    })
+  }
+
+  /** Makes an `unknown` job failed, unless it was discarded. */
+  restoreFailure(outcome: JobOutcome): void {
+    if (this.marks?.has(outcome.offset, 'discarded') === true) return
+    this.#clearEnding(outcome.offset)
+    this.add(outcome)
+  }
+
+  inheritMarks(pages: readonly MarkPage[]): void {
+    for (const page of pages)
+      this.#pages.changeMarks(page.from, page.from + 1, (marks) => marks.addPage(page))
+  }
+
+  forgetMarks(before: number): void {
+    this.#deleteMarks(0, before)
+    this.raiseKnownFrom(before)
   }
 
   /** Expires the segments that begin before the sequence number `before`. */
@@ -239,14 +279,14 @@ export class OutcomeLog implements TrackedOutcomes {
 
   /** @param before must not be after the cursor */
   forgetCancelled(before: number, logStart: number): void {
-    this.#cancelled.delete(0, before)
+    this.#pages.deleteCancelled(0, before)
     this.raiseKnownFrom(before)
     if (before > Math.max(logStart, this.#summary.forgottenTo))
       this.#summary = { ...this.#summary, forgottenTo: before }
   }
 
   /**
-   * Moves the cursor to `offset`. The jobs from there on lose their outcomes, and stay cancelled unless that is cleared.
+   * Moves the cursor to `offset`. The jobs from there on lose their outcomes and marks, and stay cancelled unless that is cleared.
    * @param unfinished the jobs that the consumer has not finished
    * @param gaps offsets from `offset` on that have no message to replay, and keep their results and failures
    */
@@ -275,8 +315,9 @@ export class OutcomeLog implements TrackedOutcomes {
     // Passing the gaps would raise it too.
     this.#knownFrom = Math.max(Math.min(this.#knownFrom, offset), gapsEnd)
     this.#skip([...skipped, ...unfinished].map(([from, to]) => [from, Math.min(to, offset)]))
-    if (clearsCancellations) this.#cancelled.delete(offset, Infinity)
-    this.#cancelled.touchAll()
+    if (clearsCancellations) this.#pages.deleteCancelled(offset, Infinity)
+    this.#deleteMarks(offset, Infinity)
+    this.#pages.touchAll()
     this.placeCursor(offset)
   }
 
@@ -287,7 +328,7 @@ export class OutcomeLog implements TrackedOutcomes {
 
   load(summary: OutcomeSummary, pages: readonly OutcomePage[], cursor: number): void {
     this.#summary = summary
-    this.#cancelled.load(pages)
+    this.#pages.load(pages)
     this.placeCursor(cursor)
   }
 
@@ -297,11 +338,11 @@ export class OutcomeLog implements TrackedOutcomes {
   }
 
   pages(): readonly OutcomePage[] {
-    return this.#cancelled.pages()
+    return this.#pages.all()
   }
 
   takeChanges(): readonly OutcomePage[] {
-    return this.#cancelled.takeChanges()
+    return this.#pages.takeChanges()
   }
 
   copy(record: (change: OutcomeChange) => void): OutcomeLog {
@@ -312,8 +353,8 @@ export class OutcomeLog implements TrackedOutcomes {
     const cancelled = this.#cancelled
     checkDerived(
       'the counts of cancelled offsets',
-      [this.#aheadCount, this.nextAhead(), cancelled.pageCount],
-      [cancelled.countFrom(cursor), cancelled.next(cursor), cancelled.pages().length],
+      [this.#aheadCount, this.nextAhead(), cancelled.pageCount, this.pageCount],
+      [cancelled.countFrom(cursor), cancelled.next(cursor), cancelled.pages().length, this.pages().length],
     )
     this.#checkOffsets(cursor)
     this.#checkSequences()
@@ -350,6 +391,15 @@ export class OutcomeLog implements TrackedOutcomes {
     const next = (sequence + 1) as OutcomeSequence
     this.#summary = { ...this.#summary, next, removedTo: next }
     this.#record({ sequence, from, to, states, ...(gaps && { gaps }) })
+  }
+
+  /** A claim stays, because its redrive may still publish the copy. */
+  #clearEnding(offset: number): void {
+    if (this.marks?.hasEnded(offset) === true) this.#deleteMarks(offset, offset + 1, ['discarded', 'dropped'])
+  }
+
+  #deleteMarks(from: number, to: number, only?: readonly FailureMark[]): void {
+    if (this.marks !== undefined) this.#pages.changeMarks(from, to, (marks) => marks.delete(from, to, only))
   }
 
   #skip(ranges: readonly OffsetRange[]): void {

@@ -91,7 +91,15 @@ export interface Tables {
     state: string
     lease: string
   }
-  job_outcomes: { group_id: number; consumer_id: number; first_offset: number; outcomes: string }
+  job_outcomes: {
+    group_id: number
+    consumer_id: number
+    first_offset: number
+    outcomes: string
+    discarded: Generated<number>
+    dropped: Generated<number>
+    claimed: Generated<number>
+  }
   metadata_state: {
     single: boolean
     applied_index: number

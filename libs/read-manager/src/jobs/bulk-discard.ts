@@ -1,5 +1,6 @@
 import type { DiscardJobsRequest, JobReport, ResponseOf } from '@sluice/contracts'
 import { searchesContent } from '@sluice/domain'
+import { JobClaimed } from '../redrive/job-claimed.js'
 import { type BulkChange, changeJobs, hasMessage, ignoring } from './bulk-changes.js'
 import { allEnded, type BulkParts, type BulkRun, commandEach, openWalk } from './bulk-page.js'
 import { bulkResponse } from './bulk-response.js'
@@ -39,7 +40,8 @@ async function discardEach(
   scopeOf: Parameters<BulkChange['apply']>[1],
 ): ReturnType<BulkChange['apply']> {
   const { parts, owners, walk, checkScope } = run
-  const skip = ignoring('GROUP_MISMATCH')
+  const skip = (error: unknown): undefined =>
+    error instanceof JobClaimed ? undefined : ignoring('GROUP_MISMATCH')(error)
   const withLookups = (some: readonly JobReport[]): ReturnType<BulkChange['apply']> =>
     commandEach(
       run,

@@ -10,9 +10,11 @@ import {
 import { afterChange, BrokerError, type FilterJson, FilterMatcher, hasFeature } from '@sluice/domain'
 import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
 import { DeadLetterLog } from '../redrive/dead-letter-log.js'
+import { JobClaimed } from '../redrive/job-claimed.js'
 import type { RedriveParts } from '../redrive/redrive-parts.js'
 import { CallBatches, RESPONSE_STEPS } from './call-batches.js'
 import { findEachLetter } from './compat/each-letter.js'
+import { discardUnrecorded } from './compat/unrecorded-discard.js'
 import type { JobDirectory, StoredJob } from './job-directory.js'
 import { filtersOf, findOwners, type JobOwner } from './job-owners.js'
 import { missingMessageText } from './missing-message.js'
@@ -75,7 +77,7 @@ export class FailedJobs {
     (failures) => {
       const [{ partition, consumerId, action, tallyId }] = failures
       const letters = failures.map(({ position: { offset }, attemptAt }) => ({ offset, attemptAt }))
-      const request = { consumerId, action, letters, tallyId }
+      const request = { consumerId, action, letters, tallyId, reportsEndings: true }
       return this.#parts.leaseClient.resolveFailures(partition.groupId, request, this.#parts)
     },
   )
@@ -172,14 +174,16 @@ export class FailedJobs {
         `in ${job.partition.name}, the group has reached its limit of unfinished jobs; let its workers finish some`,
         { outcome: 'no' },
       )
+    // If such a dead letter is stored after all, its failure is restored.
+    if (outcome === 'dropped') return false
     await afterChange(this.#removals.call(String(partition.groupId), letter))
     return outcome === 'done'
   }
 
   /**
-   * Unblocks a failed job's key or partition, removes its dead letter, and then ends its failure. In another order, the dead
-   * letter would restore the failure. Returns false if the job is no longer failed.
-   * @throws BrokerError FORBIDDEN, GROUP_MISMATCH
+   * Records a failed job's discard, which unblocks its key or partition, and then removes its dead letter. Returns false if
+   * the job is no longer failed.
+   * @throws BrokerError FORBIDDEN, GROUP_MISMATCH, OVERLOADED
    */
   async discard(
     { owners, predecessors, failedIn }: DiscardGroups,
@@ -193,15 +197,30 @@ export class FailedJobs {
     const { partition, attemptAt } = letter
     checkScope('admin', partition.topic)
     if (predecessors.length > 0) await this.#checkOwner(owners, letter)
-    if ((await this.#resolve({ ...failure, action: 'unblock', attemptAt })) !== 'done') return false
-    await afterChange(this.#discards.call(String(partition.groupId), letter))
-    const outcome = await afterChange(this.#resolve({ ...failure, action: 'drop', attemptAt, tallyId }))
+    const resolve = (action: Resolution['action']): Promise<ResolvedFailure> =>
+      this.#resolve({ ...failure, action, attemptAt, tallyId: action === 'unblock' ? undefined : tallyId })
+    const removeLetter = (): Promise<void> =>
+      afterChange(this.#discards.call(String(partition.groupId), letter))
+    const outcome = await (this.#areRecorded ? discardRecorded : discardUnrecorded)(resolve, removeLetter)
+    if (outcome === undefined) return false
     // The job would inherit the failure of a predecessor, which a search for the removed dead letter ends.
     for (const { id } of predecessors) {
       const inherited = { ...job, consumerId: id }
       await afterChange(this.#searches.call(keyOf(inherited), inherited))
     }
     return outcome === 'done'
+  }
+
+  /** Returns true if a job that has just become `unknown` was discarded or has lost its dead letter, and was not republished. */
+  async confirmDiscard({ id }: ConsumerInfo, job: StoredJob): Promise<boolean> {
+    if (!this.#areRecorded) return true
+    // A dead letter of the earliest attempt is stale if the job has failed again.
+    const outcome = await this.#resolve({ ...job, consumerId: id, action: 'discard', attemptAt: 1 })
+    return outcome === 'done' || outcome === 'discarded'
+  }
+
+  get #areRecorded(): boolean {
+    return hasFeature(this.#parts.metadata.state.settings.featureLevel, 'recordedDiscards')
   }
 
   /** After a split, every successor has the failures whose messages were deleted. Only the dead letter shows whose job it is. */
@@ -220,6 +239,18 @@ export class FailedJobs {
     const { action, tallyId = '' } = resolution
     return this.#resolutions.call(`${keyOf(resolution)}/${action}/${tallyId}`, resolution)
   }
+}
+
+/** Returns `undefined` if nothing has changed, because the job is no longer failed. */
+async function discardRecorded(
+  resolve: (action: 'discard') => Promise<ResolvedFailure>,
+  removeLetter: () => Promise<void>,
+): Promise<ResolvedFailure | undefined> {
+  const outcome = await resolve('discard')
+  if (outcome === 'claimed') throw new JobClaimed()
+  if (outcome !== 'done' && outcome !== 'discarded') return undefined
+  await removeLetter()
+  return outcome
 }
 
 function keyOf({ partition, consumerId }: Failure): string {

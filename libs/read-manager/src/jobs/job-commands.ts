@@ -237,10 +237,10 @@ export class JobCommands {
     const isDiscarded = await failedJobs.discard(groups, job, checkScope, scope)
     const { report: after } = await afterChange(statusOf())
     // If the dead letter was already gone, the search for it has ended the failure.
-    return {
-      discarded: isDiscarded || after.state === 'unknown',
-      job: storedJobView(request, job.partition, after),
-    }
+    const discarded =
+      isDiscarded ||
+      (after.state === 'unknown' && (await afterChange(failedJobs.confirmDiscard(groups.failedIn, job))))
+    return { discarded, job: storedJobView(request, job.partition, after) }
   }
 
   #ownerOf(owners: readonly JobOwner[], job: StoredJob): Promise<JobOwner> {

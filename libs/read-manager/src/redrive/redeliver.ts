@@ -1,7 +1,8 @@
-import type { ResolvedFailure, ResolveFailuresRequest } from '@sluice/contracts'
+import { CLAIM_MS, type ResolvedFailure, type ResolveFailuresRequest } from '@sluice/contracts'
 import { BrokerError, type GroupId, hasFeature } from '@sluice/domain'
 import { messageHeaders } from '../leases/dead-letter-headers.js'
 import { storeMoved } from '../leases/message-mover.js'
+import type { Letter } from './dead-letter-log.js'
 import type { RedriveParts } from './redrive-parts.js'
 import { type Original, type RedriveRouter, type Route, skip } from './redrive-router.js'
 
@@ -19,27 +20,36 @@ export async function redeliver(
   const routes = planned.map((route) => {
     const outcome = route.kind === 'reopen' ? outcomes.get(route.original) : 'done'
     if (outcome === 'done' || outcome === 'stale') return route
-    if (outcome === 'replayed') return skipReplayed(route)
     if (outcome === 'deleted') return router.routeWithoutOriginal(route.letter)
-    return skip(
-      route.letter,
-      'OVERLOADED',
-      'belongs to a group with too many unfinished messages. Retry when the group has caught up.',
+    return (
+      withheld(route.letter, outcome) ??
+      skip(
+        route.letter,
+        'OVERLOADED',
+        'belongs to a group with too many unfinished messages. Retry when the group has caught up.',
+      )
     )
   })
   return republish(parts, router, routes)
 }
 
-/** Another seek can still pass the job, which then needs its dead letter. */
-function skipReplayed({ letter }: Route): Route {
-  return skip(
-    letter,
-    'INVALID_REQUEST',
-    'needs no redrive, because a seek is already replaying its job. It is removed when the job has run.',
-  )
+/** Returns the route of a dead letter whose job must not be redelivered, or else `undefined`. */
+function withheld(letter: Letter, outcome: ResolvedFailure | undefined): Route | undefined {
+  if (outcome === 'discarded') return { letter, kind: 'remove' }
+  // If the dead letter is stored after all, its failure is restored.
+  if (outcome === 'dropped')
+    return skip(letter, 'OFFSET_OUT_OF_RANGE', 'was deleted, and its job is no longer failed.')
+  // Another seek can still pass the job, which then needs its dead letter.
+  if (outcome === 'replayed')
+    return skip(
+      letter,
+      'INVALID_REQUEST',
+      'needs no redrive, because a seek is already replaying its job. It is removed when the job has run.',
+    )
+  return undefined
 }
 
-/** A stale dead letter is not republished, because its job has already been reopened. */
+/** Claims each job first, so that either a discard or the copy wins. */
 async function republish(
   parts: RedriveParts,
   router: RedriveRouter,
@@ -48,29 +58,70 @@ async function republish(
   const originals = routes.map((route) =>
     route.kind === 'republish' ? router.originalOf(route.letter) : undefined,
   )
-  const replaced = originals.filter((original) => original !== undefined)
-  const outcomes = await resolveOriginals(parts, 'check', replaced)
-  const taken = routes.map((route, i): Route => {
-    const original = originals[i]
-    if (original !== undefined && outcomes.get(original) === 'replayed') return skipReplayed(route)
-    return original !== undefined && outcomes.get(original) === 'stale'
-      ? { letter: route.letter, kind: 'reopen', original }
-      : route
-  })
-  for (const route of taken) {
-    if (route.kind !== 'republish') continue
-    const { partition, record } = route.letter
-    const { timestamp, key, value, offset } = record
-    await storeMoved(parts, {
-      source: { raftGroupId: partition.groupId, offset },
-      mover: 'redrive',
-      target: route.target.groupId,
-      record: { timestamp, key, value, headers: messageHeaders(record) },
-    })
-  }
+  const claims = new Claims(
+    parts,
+    originals.filter((original) => original !== undefined),
+  )
+  const taken: Route[] = []
+  for (const [i, route] of routes.entries())
+    taken.push(route.kind === 'republish' ? await publishCopy(parts, route, originals[i], claims) : route)
   // A parked original would block its copy forever.
-  await resolveOriginals(parts, 'unblock', replaced)
+  const replaced = originals.filter((_, i) => taken[i]!.kind === 'republish')
+  await resolveOriginals(
+    parts,
+    'unblock',
+    replaced.filter((original) => original !== undefined),
+  )
   return taken
+}
+
+/** A stale dead letter is not republished, because its job has already been reopened. */
+async function publishCopy(
+  parts: RedriveParts,
+  route: Extract<Route, { kind: 'republish' }>,
+  original: Original | undefined,
+  claims: Claims,
+): Promise<Route> {
+  const { letter, target } = route
+  const outcome = original && (await claims.take(original))
+  if (outcome === 'stale') return { letter, kind: 'reopen', original: original! }
+  const other = withheld(letter, outcome)
+  if (other !== undefined) return other
+  const { timestamp, key, value, offset } = letter.record
+  await storeMoved(parts, {
+    source: { raftGroupId: letter.partition.groupId, offset },
+    mover: 'redrive',
+    target: target.groupId,
+    record: { timestamp, key, value, headers: messageHeaders(letter.record) },
+  })
+  return route
+}
+
+/** Claims the jobs of one step together, and renews the claims of those that are left if the step is slow. */
+class Claims {
+  readonly #parts: RedriveParts
+  readonly #left: Set<Original>
+  #outcomes: ReadonlyMap<Original, ResolvedFailure> = new Map()
+  #renewAtMs = -Infinity
+
+  constructor(parts: RedriveParts, originals: readonly Original[]) {
+    this.#parts = parts
+    this.#left = new Set(originals)
+  }
+
+  async take(original: Original): Promise<ResolvedFailure> {
+    const { clock, metadata } = this.#parts
+    if (clock.monotonic() >= this.#renewAtMs) {
+      // The rest of the claim's time is for storing the copy.
+      this.#renewAtMs = clock.monotonic() + CLAIM_MS / 4
+      const canClaim = hasFeature(metadata.state.settings.featureLevel, 'recordedDiscards')
+      this.#outcomes = await resolveOriginals(this.#parts, canClaim ? 'claim' : 'check', [...this.#left])
+      if (clock.monotonic() >= this.#renewAtMs + CLAIM_MS / 4)
+        throw new BrokerError('TIMEOUT', 'Reserving the failed jobs for the redrive took too long. Retry it.')
+    }
+    this.#left.delete(original)
+    return this.#outcomes.get(original)!
+  }
 }
 
 /** Ends the failures of jobs whose dead letters have been removed. If that fails, their leaders do so within seconds. */
@@ -102,7 +153,13 @@ export async function resolveOriginals(
       attemptAt,
       ...(timestamp !== undefined && { timestamp }),
     }))
-    const results = await resolve(parts, raftGroupId, { consumerId, action, letters, reportsReplays: true })
+    const results = await resolve(parts, raftGroupId, {
+      consumerId,
+      action,
+      letters,
+      reportsReplays: true,
+      reportsEndings: true,
+    })
     for (const [i, original] of batch.entries()) outcomes.set(original, results[i]!)
   }
   return outcomes
@@ -117,7 +174,7 @@ async function resolve(
   if (hasFeature(metadata.state.settings.featureLevel, 'storedFailures'))
     return leaseClient.resolveFailures(raftGroupId, request, parts)
   const { consumerId, action, letters } = request
-  if (action === 'check' || action === 'drop') return letters.map(() => 'done')
+  if (action !== 'redrive' && action !== 'unblock') return letters.map(() => 'done')
   const offsets = letters.map(({ offset }) => offset)
   return leaseClient.resolveDead(
     raftGroupId,

@@ -23,11 +23,13 @@ export interface Original extends Origin {
 
 /**
  * The action that a redrive takes for a dead letter: make the original message available to its consumer again
- * (`reopen`), publish a copy to the original topic (`republish`), or leave it (`skip`).
+ * (`reopen`), publish a copy to the original topic (`republish`), only remove it because its job was
+ * discarded (`remove`), or leave it (`skip`).
  */
 export type Route = { readonly letter: Letter } & (
   | { readonly kind: 'reopen'; readonly original: Original }
   | { readonly kind: 'republish'; readonly target: PartitionInfo }
+  | { readonly kind: 'remove' }
   /** The error is built on demand, because only the first is reported and capturing a stack is costly. */
   | { readonly kind: 'skip'; readonly reason: () => BrokerError }
 )

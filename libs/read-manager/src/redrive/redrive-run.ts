@@ -60,6 +60,12 @@ export class RedriveRun {
     this.#count(route!)
     if (isDryRun) return
     await remove()
+    if (route!.kind === 'remove')
+      throw new BrokerError(
+        'OFFSET_OUT_OF_RANGE',
+        `The message at offset ${offset} of ${letter.partition.name} has been discarded.`,
+        { field: 'offset' },
+      )
     await this.#dropRepublished([route!])
   }
 
@@ -186,7 +192,7 @@ export class RedriveRun {
     if (route.kind === 'skip') {
       this.counts.skipped += count
       this.counts.skipReason ??= route.reason()
-    } else this.counts.moved += count
+    } else if (route.kind !== 'remove') this.counts.moved += count
     if (route.kind === 'republish') this.counts.republished += count
   }
 

@@ -1,9 +1,11 @@
 import { topicNotFound } from '@sluice/broker-client'
 import type { DeadLetterPosition, DiscardRequest, RedriveRequest } from '@sluice/contracts'
-import { BrokerError, hasFeature, requireFeature, type TopicName } from '@sluice/domain'
+import { afterChange, BrokerError, hasFeature, requireFeature, type TopicName } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
+import { discardLetterFirst } from './compat/letter-first.js'
 import { DeadLetterLog } from './dead-letter-log.js'
-import { dropFailures, resolveOriginals } from './redeliver.js'
+import { JobClaimed } from './job-claimed.js'
+import { resolveOriginals } from './redeliver.js'
 import type { CheckOrigin, RedriveParts } from './redrive-parts.js'
 import { RedriveRouter } from './redrive-router.js'
 import { type RedriveCounts, RedriveRun } from './redrive-run.js'
@@ -59,7 +61,7 @@ export class Redrive {
     return { ...run.counts, left, hint }
   }
 
-  /** Unblocks the original's key or partition, removes the dead letter, and then ends the job's failure. */
+  /** Records the job's discard, which unblocks its key or partition, and then removes the dead letter. */
   async discard(request: DiscardRequest, checkOrigin: CheckOrigin): Promise<Left> {
     const log = await this.#logAt(await this.#currentPartitions(request.topic), request)
     const { letter, remove } = await log.find(request.offset)
@@ -68,9 +70,17 @@ export class Redrive {
     if (rejection !== undefined) throw rejection()
     const original = router.originalOf(letter)
     const originals = original === undefined ? [] : [original]
-    await resolveOriginals(this.#parts, 'unblock', originals)
-    await remove()
-    await dropFailures(this.#parts, originals)
+    if (hasFeature(this.#parts.metadata.state.settings.featureLevel, 'recordedDiscards')) {
+      const [outcome] = (await resolveOriginals(this.#parts, 'discard', originals)).values()
+      if (outcome === 'claimed') throw new JobClaimed()
+      await afterChange(remove())
+      if (outcome === 'stale')
+        throw new BrokerError(
+          'OFFSET_OUT_OF_RANGE',
+          `The job of the message at offset ${request.offset} of ${letter.partition.name} was not discarded, because it has already been redelivered.`,
+          { field: 'offset' },
+        )
+    } else await discardLetterFirst(this.#parts, originals, remove)
     return { left: await this.#count(request.topic) }
   }
 

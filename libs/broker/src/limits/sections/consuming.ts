@@ -9,6 +9,7 @@ import {
   REVOKED_LEASES_MAX,
 } from '@sluice/partition'
 import { REPLAY_GAPS_MAX, REPLAY_SEARCH_BYTES_MAX } from '../../delivery/replay-gaps.js'
+import { MARK_KEPT_MS, MARKED_PAGES_MAX } from '../../jobs/mark-retention.js'
 import { CANCELLED_PAGES_MAX } from '../../jobs/outcome-retention.js'
 import { CANCELLABLE_SPAN, CANCELLED_AHEAD_MAX } from '../../jobs/job-cancellation.js'
 import { WATCHED_JOBS_MAX } from '../../replica/job-watchers.js'
@@ -96,6 +97,12 @@ export const CONSUMING: readonly Limit[] = [
     max: CANCELLED_PAGES_MAX,
     removedBy: 'Retention of their messages, or a seek with `clear_cancellations`',
     atLimit: 'The oldest are forgotten, and a seek to them needs `clear_cancellations`.',
+  },
+  {
+    what: 'Pages of 32 offsets with a discarded job or a deleted dead letter, per group and partition',
+    max: MARKED_PAGES_MAX,
+    removedBy: `Retention of their messages, after ${MARK_KEPT_MS / 60_000} minutes, or a seek that replays them`,
+    atLimit: 'The oldest are forgotten, and earlier jobs without a result become `unknown`.',
   },
   {
     what: 'Cancelled jobs that a group has not reached, per partition',

@@ -7,6 +7,7 @@ import {
   isBlank,
   lastOffsetOfDedupKeys,
   type Lease,
+  type OutcomePage,
   mapParts,
   type PartDeltas,
   type PartName,
@@ -206,9 +207,9 @@ function writeCursor(
   if (removedLeases !== 'all') for (const from of removedLeases) transaction.delete(leases, from)
   for (const lease of checkUpsertedOnce(row.leases ?? [], ({ from }) => from))
     transaction.set(leases, lease.from, JSON.stringify(lease))
-  for (const { from, text } of row.outcomes ?? [])
-    if (text === '') transaction.delete(outcomes, from)
-    else transaction.set(outcomes, from, text)
+  for (const page of row.outcomes ?? [])
+    if (page.text === '') transaction.delete(outcomes, page.from)
+    else transaction.set(outcomes, page.from, JSON.stringify(page))
 }
 
 function readCursor({ cursor, leases, outcomes }: ConsumerRows): CursorRow {
@@ -217,7 +218,7 @@ function readCursor({ cursor, leases, outcomes }: ConsumerRows): CursorRow {
     ...row,
     ...(leases.size > 0 && { leases: inKeyOrder(leases).map(([, json]) => JSON.parse(json) as Lease) }),
     ...(row.knownFrom !== undefined && {
-      outcomes: inKeyOrder(outcomes).map(([from, text]) => ({ from, text })),
+      outcomes: inKeyOrder(outcomes).map(([, json]) => JSON.parse(json) as OutcomePage),
     }),
   }
 }

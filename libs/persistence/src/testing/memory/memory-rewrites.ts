@@ -1,5 +1,5 @@
 import type { Clock } from '@sluice/foundation'
-import type { Lease, PartitionSnapshot } from '@sluice/partition'
+import type { Lease, OutcomePage, PartitionSnapshot } from '@sluice/partition'
 import { isRestoring, RESTORING_INDEX } from '../../connection/restoring-index.js'
 import type { Salvage } from '../../damage/database-damage.js'
 import {
@@ -89,7 +89,9 @@ export function memoryRewrites(transact: Transact, clock: Clock): Stores['rewrit
             const leases = read('consumer_leases', stored?.leases)?.map(
               ([, text]) => JSON.parse(text) as Lease,
             )
-            const pages = read('job_outcomes', stored?.outcomes)?.map(([from, text]) => ({ from, text }))
+            const pages = read('job_outcomes', stored?.outcomes)?.map(
+              ([, text]) => JSON.parse(text) as OutcomePage,
+            )
             return [id, { leases, pages }]
           }),
         )

@@ -1,0 +1,63 @@
+import type { FailureMarks, LeaseOperation } from '@sluice/partition'
+import type { PartitionLeader } from '../replica/partition-replica.js'
+
+/** Pages of 32 offsets that have a failure mark, per consumer and partition. */
+export const MARKED_PAGES_MAX = 250_000
+/** How long a mark outlasts its message, for a redrive that has already read the dead letter. */
+export const MARK_KEPT_MS = 10 * 60_000
+
+/** A consumer's marks and the log start at one append time. */
+interface Sample {
+  readonly at: number
+  readonly logStart: number
+  readonly marks: FailureMarks
+}
+
+/** Decides when failure marks are forgotten: some time after their messages, or beyond the limit. */
+export class MarkRetention {
+  /** By consumer id. */
+  readonly #samples = new WeakMap<PartitionLeader, Map<number, Sample>>()
+
+  /**
+   * Returns the operation that is due, if any.
+   * @param isChecked returns true if no discarded job has a dead letter left
+   */
+  next(leader: PartitionLeader, consumerId: number, isChecked: () => boolean): LeaseOperation | undefined {
+    const { outcomeLog, logStart, cursor } = leader.proposedLeases(consumerId)
+    const marks = outcomeLog?.marks
+    if (marks === undefined) return undefined
+    const excessCount = marks.pageCount - MARKED_PAGES_MAX
+    const before =
+      excessCount > 0
+        ? Math.min(marks.endOfPages(excessCount), cursor)
+        : this.#obsoleteTo(leader, consumerId, { marks, logStart })
+    if (before <= marks.first || !(excessCount > 0 || isChecked())) return undefined
+    this.#samples.get(leader)?.delete(consumerId)
+    return { kind: 'forget-marks', consumerId, before }
+  }
+
+  #obsoleteTo(
+    leader: PartitionLeader,
+    consumerId: number,
+    {
+      marks,
+      logStart,
+    }: {
+      readonly marks: Pick<FailureMarks, 'first' | 'firstAddedSince' | 'copy'>
+      readonly logStart: number
+    },
+  ): number {
+    if (marks.first >= logStart) return 0
+    const samples = this.#samples.get(leader) ?? new Map<number, Sample>()
+    const sample = samples.get(consumerId)
+    const at = leader.replica.appendTime
+    if (sample !== undefined) {
+      if (at - sample.at < MARK_KEPT_MS) return 0
+      const to = marks.firstAddedSince(sample.marks, sample.logStart)
+      if (to > marks.first) return to
+    }
+    for (const id of samples.keys()) if (!leader.replica.committed.jobConsumers.has(id)) samples.delete(id)
+    this.#samples.set(leader, samples.set(consumerId, { at, logStart, marks: marks.copy() }))
+    return 0
+  }
+}

@@ -1,0 +1,92 @@
+import type { OutcomePage } from '../consumer/outcome-line.js'
+import { CancelledOffsets } from './cancelled-offsets.js'
+import { FailureMarks } from './failure-marks.js'
+
+/** A consumer's cancelled offsets and failure marks, which share its rows of the table `job_outcomes`. */
+export class OutcomePages {
+  readonly #cancelled: CancelledOffsets
+  #marks: FailureMarks | undefined
+  /** The pages that have both. */
+  #sharedCount: number
+
+  /** Copies `source` in constant time. */
+  constructor(source?: OutcomePages) {
+    this.#cancelled = new CancelledOffsets(source ? source.#cancelled : undefined)
+    this.#marks = source ? source.#marks?.copy() : undefined
+    this.#sharedCount = source ? source.#sharedCount : 0
+  }
+
+  /** Only this class may change them, and the marks. */
+  get cancelled(): CancelledOffsets {
+    return this.#cancelled
+  }
+
+  /** `undefined` until the first mark. */
+  get marks(): FailureMarks | undefined {
+    return this.#marks
+  }
+
+  get count(): number {
+    return this.#cancelled.pageCount + (this.#marks?.pageCount ?? 0) - this.#sharedCount
+  }
+
+  addCancelled(offset: number): void {
+    this.#change(offset, offset + 1, () => this.#cancelled.add(offset))
+  }
+
+  deleteCancelled(from: number, to: number): void {
+    this.#change(from, to, () => this.#cancelled.delete(from, to))
+  }
+
+  /** @param change must change only the pages that overlap [from, to) */
+  changeMarks(from: number, to: number, change: (marks: FailureMarks) => void): void {
+    const marks = (this.#marks ??= new FailureMarks())
+    this.#change(from, to, () => change(marks))
+  }
+
+  load(pages: readonly OutcomePage[]): void {
+    this.#cancelled.load(pages)
+    for (const { from, marks } of pages)
+      if (marks !== undefined) this.changeMarks(from, from + 1, (all) => all.addPage({ ...marks, from }))
+  }
+
+  all(): readonly OutcomePage[] {
+    const marked = this.#marks?.pages().map(({ from }) => from)
+    return this.#join(this.#cancelled.pages(), marked)
+  }
+
+  /** The first call returns all pages. */
+  takeChanges(): readonly OutcomePage[] {
+    return this.#join(this.#cancelled.takeChanges(), this.#marks?.takeChanges())
+  }
+
+  /** Makes the next `takeChanges` return all pages. */
+  touchAll(): void {
+    this.#cancelled.touchAll()
+    this.#marks?.touchAll()
+  }
+
+  #join(cancelled: readonly OutcomePage[], marked: Iterable<number> | undefined): readonly OutcomePage[] {
+    if (marked === undefined) return cancelled
+    const starts = new Set([...cancelled.map(({ from }) => from), ...marked])
+    return [...starts].sort((a, b) => a - b).map((from) => this.#pageAt(from))
+  }
+
+  #pageAt(from: number): OutcomePage {
+    const bits = this.#cancelled.bitsAt(from)
+    const page = this.#marks?.pageAt(from)
+    if (page === undefined) return { from, text: bits === 0 ? '' : String(bits) }
+    const { discarded, dropped, claimed } = page
+    return { from, text: String(bits), marks: { discarded, dropped, claimed } }
+  }
+
+  #change(from: number, to: number, change: () => void): void {
+    this.#sharedCount -= this.#countShared(from, to)
+    change()
+    this.#sharedCount += this.#countShared(from, to)
+  }
+
+  #countShared(from: number, to: number): number {
+    return this.#marks?.pages(from, to).filter((page) => this.#cancelled.bitsAt(page.from) !== 0).length ?? 0
+  }
+}

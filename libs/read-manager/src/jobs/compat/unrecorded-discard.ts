@@ -1,0 +1,15 @@
+import type { ResolvedFailure } from '@sluice/contracts'
+import { afterChange } from '@sluice/domain'
+
+/**
+ * Discards a failed job below the feature `recordedDiscards`. In another order, the dead letter would restore the failure.
+ * @returns `undefined` if nothing has changed, because the job is no longer failed
+ */
+export async function discardUnrecorded(
+  resolve: (action: 'unblock' | 'drop') => Promise<ResolvedFailure>,
+  removeLetter: () => Promise<void>,
+): Promise<ResolvedFailure | undefined> {
+  if ((await resolve('unblock')) !== 'done') return undefined
+  await removeLetter()
+  return afterChange(resolve('drop'))
+}

@@ -124,3 +124,46 @@ test('from level 9 on, retention deletes the jobs that 0.7.0 has expired, but no
   await setRetention()
   await stores(['failed'])
 }, 240_000)
+
+test('the discards and cancellations of 0.8.0 stay, and from level 10 on, a discard changes no other job', async () => {
+  const postgresUrl = process.env['SLUICE_TEST_POSTGRES_URL'] ?? ''
+  const cluster = await MixedCluster.start(releasedBuild('0.8.0'), postgresUrl, 1)
+  closers.add('cluster', () => cluster.destroy())
+  const sluice = new Sluice(`http://127.0.0.1:${cluster.loadBalancer.plan.port}`, { timeoutMs: WAIT_MS })
+  closers.add('client', () => sluice.close())
+  const stores = (query: string, rows: readonly object[]) =>
+    eventually(async () => expect(await cluster.query(1, query)).toEqual(rows), WAIT_MS)
+  await sluice.createTopic('bills', { partitions: 1 })
+  await sluice.queue('bills').create({ maxDeliveries: 1 })
+  const states = Array.from({ length: 160 }, (_, i): string => (i % 2 === 0 ? 'completed' : 'failed'))
+  const jobs = (await Promise.all(states.map((state) => sluice.publish('bills', state)))).map((receipt) => sluice.job(receipt))
+  const keepsStates = () =>
+    eventually(async () => expect(await Promise.all(jobs.map(async (job) => (await job.status()).state))).toEqual(states), WAIT_MS)
+  const discard = async (offset: number): Promise<void> => {
+    expect(await jobs[offset]!.discard()).toMatchObject({ discarded: true })
+    states[offset] = 'unknown'
+  }
+  await jobs[4]!.cancel()
+  states[4] = 'cancelled'
+  const stop = new AbortController()
+  const working = sluice.work('bills', { concurrency: 50, signal: stop.signal }, async (message) => {
+    if (message.text === 'failed') await message.nack()
+  })
+  await keepsStates()
+  stop.abort()
+  await working
+  await discard(1)
+  await stores('SELECT outcomes FROM job_outcomes', [{ outcomes: '16' }])
+
+  const restart = async (): Promise<void> => {
+    await Promise.all(cluster.processes().map((one) => one.stop('SIGKILL')))
+    await cluster.up(currentBuild())
+    await keepsStates()
+  }
+  await restart()
+  await discard(3)
+  await eventually(() => sluice.request('PATCH', '/settings', { feature_level: 10 }), WAIT_MS)
+  for (let offset = 5; offset < jobs.length; offset += 2) await discard(offset)
+  await stores('SELECT outcomes FROM job_outcomes WHERE discarded < 0 ORDER BY first_offset', ['16', '0', '0', '0', '0'].map((outcomes) => ({ outcomes })))
+  await restart()
+}, 240_000)

@@ -243,6 +243,16 @@ const LEASES_OF_LEVEL_9: typeof LEASES_OF_LEVEL_6 = [
     },
   ],
 ]
+const LEASES_OF_LEVEL_10: typeof LEASES_OF_LEVEL_6 = [
+  ['7c030500', { kind: 'mark-failure', consumerId: 3, offset: 5, mark: 'discarded' }],
+  ['7c030501', { kind: 'mark-failure', consumerId: 3, offset: 5, mark: 'dropped' }],
+  ['7c030502', { kind: 'mark-failure', consumerId: 3, offset: 5, mark: 'claimed' }],
+  [
+    '7d030120ffffffff0f0204',
+    { kind: 'inherit-marks', consumerId: 3, pages: [{ from: 32, discarded: -1, dropped: 2, claimed: 4 }] },
+  ],
+  ['7e0305', { kind: 'forget-marks', consumerId: 3, before: 5 }],
+]
 const ALL_LEASES = [
   ...LEASES,
   ...LEASES_OF_LEVEL_5,
@@ -250,6 +260,7 @@ const ALL_LEASES = [
   ...LEASES_OF_LEVEL_7,
   ...LEASES_OF_LEVEL_8,
   ...LEASES_OF_LEVEL_9,
+  ...LEASES_OF_LEVEL_10,
 ]
 const ID = ids.requestId
 const WIDE_ID = `03000000${ID}`
@@ -349,7 +360,7 @@ const GOLDEN: readonly Golden[] = [
     command: { kind: 'compact', batch: batch() },
     encoded: () => encodeCompacted(batch()),
   },
-  ...[LEASES_OF_LEVEL_5, LEASES_OF_LEVEL_6, LEASES_OF_LEVEL_7, LEASES_OF_LEVEL_8, LEASES_OF_LEVEL_9].flatMap(
+  ...[LEASES_OF_LEVEL_5, LEASES_OF_LEVEL_6, LEASES_OF_LEVEL_7, LEASES_OF_LEVEL_8, LEASES_OF_LEVEL_9, LEASES_OF_LEVEL_10].flatMap(
     (samples, i) =>
       samples.map(([hex, operation]): Golden => ({
         kind: 10,

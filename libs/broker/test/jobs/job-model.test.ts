@@ -18,6 +18,8 @@ interface Job {
   mayHaveExpired?: boolean
   /** Its cancellation has reinstated a lease that a seek had ended. */
   isReinstated?: boolean
+  /** How its failure has ended. */
+  ending?: 'discarded' | 'dropped'
 }
 
 const isOpen = ({ state }: Job): boolean => !['completed', 'failed', 'cancelled', 'unknown'].includes(state)
@@ -49,7 +51,8 @@ class Model {
     if (roll < 8 || this.jobs.length === 0) return this.#publish()
     if (roll < 30) return this.#lease()
     if (roll < 32) return this.#settleRevoked()
-    if (roll < 66) return this.#settle(this.#below(6))
+    if (roll < 62) return this.#settle(this.#below(6))
+    if (roll < 66) return this.#endFailure()
     if (roll < 68) return this.#queue.store()
     if (roll < 70) return this.#seek()
     if (roll < 82) return this.#cancel(this.#recentOffset())
@@ -64,9 +67,10 @@ class Model {
     partition.checkConsistency()
     for (const { offset, state, result, attempts, worker } of await this.#queue.statuses()) {
       const job = this.jobs[offset]!
-      if (state === 'unknown' && job.mayBeUnknown === true) this.jobs[offset] = { state, attempts: 0 }
+      if (state === 'unknown' && job.mayBeUnknown === true && job.ending === undefined) this.jobs[offset] = { state, attempts: 0 }
       else assert.deepEqual({ offset, state, result }, { offset, state: job.state, result: job.result })
       if (isOpen(job) || state === 'failed') assert.equal(attempts, job.attempts)
+      if (job.ending !== undefined) assert.deepEqual(await this.#queue.resolve('redrive', offset), [job.ending])
       if (state === 'active') assert.equal(worker, 'mill')
     }
     assert.equal(
@@ -164,6 +168,15 @@ class Model {
     const isRedriven = state === 'failed' && offset >= partition.replica.logStart
     assert.equal(await this.#queue.retry(offset), isRedriven || state === 'retrying')
     if (isRedriven) this.jobs[offset] = { state: 'waiting', attempts: 0 }
+  }
+
+  async #endFailure(): Promise<void> {
+    const failed = [...this.jobs.keys()].filter((offset) => this.jobs[offset]!.state === 'failed')
+    if (failed.length === 0) return this.#settle(5)
+    const offset = failed[this.#below(failed.length)]!
+    const isDiscard = this.#below(3) > 0
+    assert.deepEqual(await this.#queue.resolve(isDiscard ? 'discard' : 'drop', offset), ['done'])
+    this.jobs[offset] = { state: 'unknown', attempts: 0, ending: isDiscard ? 'discarded' : 'dropped' }
   }
 
   async #expire(): Promise<void> {

@@ -1,5 +1,6 @@
-import type { JobReport, LeasedRange, LeaseRequest, LeaseResponse, Settlement } from '@sluice/contracts'
+import type { JobReport, LeasedRange, LeaseRequest, LeaseResponse, ResolvedFailure, ResolveFailuresRequest, Settlement } from '@sluice/contracts'
 import { encodeRecordBatch, type LeaseOrder, OUTCOME_SEQUENCES_END } from '@sluice/domain'
+import { LetterVerdicts } from '../../src/dead-letters/letter-verdicts.js'
 import { OutcomeRetention } from '../../src/jobs/outcome-retention.js'
 import { LIMITS, requestId, type SingleReplica } from '../single-replica.js'
 
@@ -96,6 +97,17 @@ export class JobQueue {
   async retry(offset: number): Promise<boolean> {
     const request = { ...this.job(offset), redrives: true }
     return (await this.#partition.jobs().retry(request, { order: this.#order })).isRetried
+  }
+
+  /** Claims never expire. */
+  resolve(action: ResolveFailuresRequest['action'], ...offsets: number[]): Promise<readonly ResolvedFailure[]> {
+    const { replica, reader } = this.#partition
+    const terms = { order: this.#order, deliveriesMax: DELIVERIES_MAX }
+    const letters = offsets.map((offset) => ({ offset, attemptAt: 0 }))
+    return new LetterVerdicts(replica.leader(), reader, this.consumerId, terms).resolve(
+      { action, letters, reportsEndings: true },
+      { hasLiveClaims: () => true },
+    )
   }
 
   async seek(offset: number, clearsCancellations = false): Promise<void> {

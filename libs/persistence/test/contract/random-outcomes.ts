@@ -34,6 +34,8 @@ export async function changeOutcomes(stores: Stores, random: Random): Promise<vo
         apply({ kind: 'acknowledge', consumerId, messages: [leased], finished: { at, jobs } })
       }
     }
+    for (const mark of ['discarded', 'dropped', 'claimed'] as const)
+      apply({ kind: 'mark-failure', consumerId, offset: random.below(cursor()), mark })
     const offset = random.below(cursor())
     apply(
       pick<Parameters<typeof encodeLease>[0]>(random, [

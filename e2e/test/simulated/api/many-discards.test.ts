@@ -1,0 +1,66 @@
+import { afterAll, expect, test } from '@jest/globals'
+import { Sluice } from '@sluice/client'
+import { Closers } from '@sluice/foundation'
+import { eventually } from '@sluice/foundation/testing'
+import { SimulatedBackups } from '../../../src/simulation/simulated-backups.js'
+import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { currentWorld } from '../../../src/simulation/world/world.js'
+import { joinGroup } from './group-member.js'
+
+const WAIT_MS = 600_000
+const DISCARD_COUNT = 100_000
+const topic = 'invoices'
+
+const closers = new Closers()
+afterAll(() => closers.closeAll())
+
+test('100,000 scattered discards leave every other job completed, also after a restart and a restore', async () => {
+  const cluster = await SupervisedCluster.start()
+  closers.add('cluster', () => cluster.destroy())
+  const sluice = new Sluice(cluster.simulated.url, { timeoutMs: WAIT_MS })
+  closers.add('client', () => sluice.close({ timeoutMs: 0 }))
+  await sluice.createTopic(topic, { partitions: 1 })
+  const member = await joinGroup(sluice, topic, { deliveries_max: 1 })
+  await sluice.publishAll(topic, Array.from({ length: 2 * DISCARD_COUNT }, (_, i) => ({ value: i % 2 === 0 ? 'good' : 'bad' })))
+  const completedIds: string[] = []
+  while (completedIds.length < DISCARD_COUNT) {
+    const jobs = await member.take()
+    const [good, bad] = ['good', 'bad'].map((text) => jobs.filter(({ message }) => message === text))
+    if (good!.length > 0) await member.settle('ack', good!)
+    if (bad!.length > 0) await member.settle('nack', bad!)
+    completedIds.push(...good!.map(({ job_id }) => job_id))
+  }
+  let discardedCount = 0
+  await eventually(async () => {
+    discardedCount += (await sluice.discardJobs(topic, { all: true })).discarded
+    expect(discardedCount).toBe(DISCARD_COUNT)
+  }, WAIT_MS)
+
+  const expectStates = async (): Promise<void> => {
+    const none = { count: 0, accuracy: 'exact' }
+    await eventually(
+      async () =>
+        expect(await sluice.countJobs(topic)).toMatchObject({
+          completed: { count: DISCARD_COUNT, accuracy: 'exact' },
+          failed: none,
+          waiting: none,
+        }),
+      WAIT_MS,
+    )
+    const listed: string[] = []
+    for (let after = ''; ; ) {
+      const page = await sluice.request('GET', `/topics/${topic}/jobs?state=completed&limit=1000${after}`)
+      listed.push(...(page['jobs'] as { job_id: string }[]).map(({ job_id }) => job_id))
+      if (page['next'] === undefined) break
+      after = `&after=${encodeURIComponent(page['next'] as string)}`
+    }
+    expect(listed).toEqual(completedIds)
+  }
+  await expectStates()
+  cluster.losePower()
+  await cluster.up()
+  await expectStates()
+  const backups = new SimulatedBackups(currentWorld(), cluster.simulated)
+  await backups.restore(await backups.take())
+  await expectStates()
+}, 1_800_000)

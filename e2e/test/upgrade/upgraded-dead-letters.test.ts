@@ -136,9 +136,15 @@ test('the discards and cancellations of 0.8.0 stay, and from level 10 on, a disc
   await sluice.createTopic('bills', { partitions: 1 })
   await sluice.queue('bills').create({ maxDeliveries: 1 })
   const states = Array.from({ length: 160 }, (_, i): string => (i % 2 === 0 ? 'completed' : 'failed'))
-  const jobs = (await Promise.all(states.map((state) => sluice.publish('bills', state)))).map((receipt) => sluice.job(receipt))
+  const jobs = (await Promise.all(states.map((state) => sluice.publish('bills', state)))).map((receipt) =>
+    sluice.job(receipt),
+  )
   const keepsStates = () =>
-    eventually(async () => expect(await Promise.all(jobs.map(async (job) => (await job.status()).state))).toEqual(states), WAIT_MS)
+    eventually(
+      async () =>
+        expect(await Promise.all(jobs.map(async (job) => (await job.status()).state))).toEqual(states),
+      WAIT_MS,
+    )
   const discard = async (offset: number): Promise<void> => {
     expect(await jobs[offset]!.discard()).toMatchObject({ discarded: true })
     states[offset] = 'unknown'
@@ -164,6 +170,9 @@ test('the discards and cancellations of 0.8.0 stay, and from level 10 on, a disc
   await discard(3)
   await eventually(() => sluice.request('PATCH', '/settings', { feature_level: 10 }), WAIT_MS)
   for (let offset = 5; offset < jobs.length; offset += 2) await discard(offset)
-  await stores('SELECT outcomes FROM job_outcomes WHERE discarded < 0 ORDER BY first_offset', ['16', '0', '0', '0', '0'].map((outcomes) => ({ outcomes })))
+  await stores(
+    'SELECT outcomes FROM job_outcomes WHERE discarded < 0 ORDER BY first_offset',
+    ['16', '0', '0', '0', '0'].map((outcomes) => ({ outcomes })),
+  )
   await restart()
 }, 240_000)

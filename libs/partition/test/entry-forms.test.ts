@@ -360,19 +360,25 @@ const GOLDEN: readonly Golden[] = [
     command: { kind: 'compact', batch: batch() },
     encoded: () => encodeCompacted(batch()),
   },
-  ...[LEASES_OF_LEVEL_5, LEASES_OF_LEVEL_6, LEASES_OF_LEVEL_7, LEASES_OF_LEVEL_8, LEASES_OF_LEVEL_9, LEASES_OF_LEVEL_10].flatMap(
-    (samples, i) =>
-      samples.map(([hex, operation]): Golden => ({
-        kind: 10,
-        level: 5 + i,
-        hex: `0a${hex}`,
-        command: { kind: 'cursors', operations: [operation] },
-        encoded: () => encodeLease(operation),
-      })),
+  ...[
+    LEASES_OF_LEVEL_5,
+    LEASES_OF_LEVEL_6,
+    LEASES_OF_LEVEL_7,
+    LEASES_OF_LEVEL_8,
+    LEASES_OF_LEVEL_9,
+    LEASES_OF_LEVEL_10,
+  ].flatMap((samples, i) =>
+    samples.map(([hex, operation]): Golden => ({
+      kind: 10,
+      level: 5 + i,
+      hex: `0a${hex}`,
+      command: { kind: 'cursors', operations: [operation] },
+      encoded: () => encodeLease(operation),
+    })),
   ),
   {
     kind: 10,
-    level: 9,
+    level: 10,
     hex: `0a${ALL_LEASES.map(([hex]) => hex).join('')}`,
     command: { kind: 'cursors', operations: ALL_LEASES.map(([, operation]) => operation) },
     encoded: () => joinLeases(ALL_LEASES.map(([, operation]) => encodeLease(operation))),

@@ -21,7 +21,10 @@ test('100,000 scattered discards leave every other job completed, also after a r
   closers.add('client', () => sluice.close({ timeoutMs: 0 }))
   await sluice.createTopic(topic, { partitions: 1 })
   const member = await joinGroup(sluice, topic, { deliveries_max: 1 })
-  await sluice.publishAll(topic, Array.from({ length: 2 * DISCARD_COUNT }, (_, i) => ({ value: i % 2 === 0 ? 'good' : 'bad' })))
+  await sluice.publishAll(
+    topic,
+    Array.from({ length: 2 * DISCARD_COUNT }, (_, i) => ({ value: i % 2 === 0 ? 'good' : 'bad' })),
+  )
   const completedIds: string[] = []
   while (completedIds.length < DISCARD_COUNT) {
     const jobs = await member.take()
@@ -48,7 +51,7 @@ test('100,000 scattered discards leave every other job completed, also after a r
       WAIT_MS,
     )
     const listed: string[] = []
-    for (let after = ''; ; ) {
+    for (let after = ''; ;) {
       const page = await sluice.request('GET', `/topics/${topic}/jobs?state=completed&limit=1000${after}`)
       listed.push(...(page['jobs'] as { job_id: string }[]).map(({ job_id }) => job_id))
       if (page['next'] === undefined) break

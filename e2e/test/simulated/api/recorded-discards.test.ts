@@ -35,7 +35,9 @@ const becomes = (read: () => unknown, expected: unknown) =>
   eventually(async () => expect(await read()).toEqual(expected), WAIT_MS)
 const countOf = async (state: 'failed' | 'waiting') => (await sluice.countJobs(topic))[state].count
 const textsOf = async (name: string) =>
-  ((await sluice.request('GET', `/topics/${name}/messages`))['messages'] as { message: string }[]).map(({ message }) => message)
+  ((await sluice.request('GET', `/topics/${name}/messages`))['messages'] as { message: string }[]).map(
+    ({ message }) => message,
+  )
 const redrive = (fields: object) => sluice.request('POST', `/topics/${topic}.dead/redrive`, fields)
 const stateOf = async (id: string) => (await sluice.job(id).status()).state
 
@@ -58,7 +60,12 @@ async function finish(count: number, isFailed = (_offset: number) => true) {
 async function resolve(consumerId: unknown, action: 'discard' | 'claim' | 'redrive', offset: number) {
   await brokers.metadata.refresh()
   const { groupId } = brokers.metadata.state.partitionsOf(topic)[0]!
-  const request = { consumerId: Number(consumerId), action, letters: [{ offset, attemptAt: 0 }], reportsEndings: true }
+  const request = {
+    consumerId: Number(consumerId),
+    action,
+    letters: [{ offset, attemptAt: 0 }],
+    reportsEndings: true,
+  }
   return (await brokers.leaseClient.resolveFailures(groupId, request, { timeoutMs: WAIT_MS }))[0]
 }
 
@@ -66,20 +73,23 @@ test.each([
   ['reopens', {}, false],
   ['republishes', { to: 'topic' }, false],
   ['republishes deleted messages', {}, true],
-])('a redrive that %s does not run the jobs that were discarded after it read them', async (_, fields, isDeleted) => {
-  const { member, ids } = await finish(20)
-  if (isDeleted) {
-    await sluice.request('PATCH', `/topics/${topic}`, { retention_ms: 1000 })
-    await becomes(() => textsOf(topic), [])
-    await sluice.request('PATCH', `/topics/${topic}`, { retention_ms: 3_600_000 })
-  }
-  const redriving = redrive({ group: 'workers', rate: 2, ...fields })
-  await eventually(async () => expect(await countOf('waiting')).toBeGreaterThan(0), WAIT_MS)
-  await sluice.request('POST', `/topics/${topic}.dead/discard`, { offset: 10 })
-  for (const id of ids.slice(11)) expect(await sluice.job(id).discard()).toMatchObject({ discarded: true })
-  expect(await redriving).toMatchObject({ moved: 10, left: 0 })
-  expect((await member.drain()).flat()).toEqual(Array.from({ length: 10 }, (_, i) => String(i)))
-})
+])(
+  'a redrive that %s does not run the jobs that were discarded after it read them',
+  async (_, fields, isDeleted) => {
+    const { member, ids } = await finish(20)
+    if (isDeleted) {
+      await sluice.request('PATCH', `/topics/${topic}`, { retention_ms: 1000 })
+      await becomes(() => textsOf(topic), [])
+      await sluice.request('PATCH', `/topics/${topic}`, { retention_ms: 3_600_000 })
+    }
+    const redriving = redrive({ group: 'workers', rate: 2, ...fields })
+    await eventually(async () => expect(await countOf('waiting')).toBeGreaterThan(0), WAIT_MS)
+    await sluice.request('POST', `/topics/${topic}.dead/discard`, { offset: 10 })
+    for (const id of ids.slice(11)) expect(await sluice.job(id).discard()).toMatchObject({ discarded: true })
+    expect(await redriving).toMatchObject({ moved: 10, left: 0 })
+    expect((await member.drain()).flat()).toEqual(Array.from({ length: 10 }, (_, i) => String(i)))
+  },
+)
 
 test.each(['retry', 'republish'])('beside a %s, a job is either discarded or runs', async (rival) => {
   const { member, ids } = await finish(30)
@@ -106,7 +116,9 @@ test.each([
   const { ids } = await finish(200, (offset) => offset % 2 === 1)
   await end()
   await becomes(() => countOf('failed'), 0)
-  expect(await Promise.all(ids.map(stateOf))).toEqual(ids.map((_, i) => (i % 2 === 1 ? 'unknown' : 'completed')))
+  expect(await Promise.all(ids.map(stateOf))).toEqual(
+    ids.map((_, i) => (i % 2 === 1 ? 'unknown' : 'completed')),
+  )
   expect((await sluice.countJobs(topic)).completed).toEqual({ count: 100, accuracy: 'exact' })
 })
 

@@ -51,7 +51,10 @@ test('PostgreSQL keeps the marks beside the cancellations of their page, until a
   await queue.resolve('claim', 3)
   await queue.store()
   const stored = () =>
-    partition.database.selectFrom('job_outcomes').select(['outcomes', 'discarded', 'dropped', 'claimed']).execute()
+    partition.database
+      .selectFrom('job_outcomes')
+      .select(['outcomes', 'discarded', 'dropped', 'claimed'])
+      .execute()
   expect(await stored()).toEqual([{ outcomes: '16', discarded: 2, dropped: 4, claimed: 8 }])
   await queue.restart()
   expect(await queue.states()).toBe('completed unknown unknown failed cancelled')
@@ -81,7 +84,9 @@ test('a mark outlasts its message, and is kept until its dead letter is known to
   await finish('fffc')
   await queue.resolve('discard', 0, 2)
   let isChecked = false
-  const retention = queue.retention({ liveFailuresFrom: () => (isChecked ? logOf().summary.keptFrom.failed : undefined) })
+  const retention = queue.retention({
+    liveFailuresFrom: () => (isChecked ? logOf().summary.keptFrom.failed : undefined),
+  })
   const firstAfter = async (ms: number): Promise<number> => {
     partition.clock.advance(ms)
     await queue.enforce(retention)
@@ -101,7 +106,12 @@ test('beyond the limit, the oldest marks are forgotten, and their jobs do not lo
   await queue.resolve('discard', 0)
   const { consumerId } = queue
   const leader = partition.replica.leader()
-  const pages = Array.from({ length: MARKED_PAGES_MAX }, (_, i) => ({ from: (i + 1) * PAGE_OFFSETS, discarded: 1, dropped: 0, claimed: 0 }))
+  const pages = Array.from({ length: MARKED_PAGES_MAX }, (_, i) => ({
+    from: (i + 1) * PAGE_OFFSETS,
+    discarded: 1,
+    dropped: 0,
+    claimed: 0,
+  }))
   await leader.updateConsumer({ kind: 'inherit-marks', consumerId, pages })
   await queue.enforceRetention()
   expect([logOf().marks!.pageCount, await queue.states()]).toEqual([MARKED_PAGES_MAX, 'unknown'])

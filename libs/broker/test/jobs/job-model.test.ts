@@ -67,10 +67,12 @@ class Model {
     partition.checkConsistency()
     for (const { offset, state, result, attempts, worker } of await this.#queue.statuses()) {
       const job = this.jobs[offset]!
-      if (state === 'unknown' && job.mayBeUnknown === true && job.ending === undefined) this.jobs[offset] = { state, attempts: 0 }
+      if (state === 'unknown' && job.mayBeUnknown === true && job.ending === undefined)
+        this.jobs[offset] = { state, attempts: 0 }
       else assert.deepEqual({ offset, state, result }, { offset, state: job.state, result: job.result })
       if (isOpen(job) || state === 'failed') assert.equal(attempts, job.attempts)
-      if (job.ending !== undefined) assert.deepEqual(await this.#queue.resolve('redrive', offset), [job.ending])
+      if (job.ending !== undefined)
+        assert.deepEqual(await this.#queue.resolve('redrive', offset), [job.ending])
       if (state === 'active') assert.equal(worker, 'mill')
     }
     assert.equal(

@@ -1,4 +1,12 @@
-import type { JobReport, LeasedRange, LeaseRequest, LeaseResponse, ResolvedFailure, ResolveFailuresRequest, Settlement } from '@sluice/contracts'
+import type {
+  JobReport,
+  LeasedRange,
+  LeaseRequest,
+  LeaseResponse,
+  ResolvedFailure,
+  ResolveFailuresRequest,
+  Settlement,
+} from '@sluice/contracts'
 import { encodeRecordBatch, type LeaseOrder, OUTCOME_SEQUENCES_END } from '@sluice/domain'
 import { LetterVerdicts } from '../../src/dead-letters/letter-verdicts.js'
 import { OutcomeRetention } from '../../src/jobs/outcome-retention.js'
@@ -100,7 +108,10 @@ export class JobQueue {
   }
 
   /** Claims never expire. */
-  resolve(action: ResolveFailuresRequest['action'], ...offsets: number[]): Promise<readonly ResolvedFailure[]> {
+  resolve(
+    action: ResolveFailuresRequest['action'],
+    ...offsets: number[]
+  ): Promise<readonly ResolvedFailure[]> {
     const { replica, reader } = this.#partition
     const terms = { order: this.#order, deliveriesMax: DELIVERIES_MAX }
     const letters = offsets.map((offset) => ({ offset, attemptAt: 0 }))

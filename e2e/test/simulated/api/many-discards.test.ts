@@ -35,7 +35,7 @@ test('100,000 scattered discards leave every other job completed, also after a r
   }
   let discardedCount = 0
   await eventually(async () => {
-    discardedCount += (await sluice.discardJobs(topic, { all: true })).discarded
+    discardedCount += (await sluice.queue(topic).discardJobs({ all: true })).discarded
     expect(discardedCount).toBe(DISCARD_COUNT)
   }, WAIT_MS)
 

@@ -109,7 +109,7 @@ test.each(['retry', 'republish'])('beside a %s, a job is either discarded or run
 })
 
 test.each([
-  ['discards', () => sluice.discardJobs(topic, { all: true })],
+  ['discards', () => sluice.queue(topic).discardJobs({ all: true })],
   ['deleted dead letters', () => sluice.request('PATCH', `/topics/${topic}.dead`, { retention_ms: 1000 })],
   ['republished dead letters', () => redrive({ to: 'topic' })],
 ])('100 scattered %s leave the other jobs completed', async (_, end) => {
@@ -141,9 +141,9 @@ test('the leader removes the dead letter of a recorded discard, also after a pow
 test('the claim of a redrive that has crashed holds off discards only until it expires', async () => {
   const { member } = await finish(2)
   await resolve(member.consumer_id, 'claim', 0)
-  expect(await sluice.discardJobs(topic, { all: true })).toMatchObject({ discarded: 1, skipped: 1 })
+  expect(await sluice.queue(topic).discardJobs({ all: true })).toMatchObject({ discarded: 1, skipped: 1 })
   await delay(CLAIM_MS)
-  expect(await sluice.discardJobs(topic, { all: true })).toMatchObject({ discarded: 1, skipped: 0 })
+  expect(await sluice.queue(topic).discardJobs({ all: true })).toMatchObject({ discarded: 1, skipped: 0 })
 })
 
 test('a discard holds in the group that takes over, also if it reaches the old group later', async () => {

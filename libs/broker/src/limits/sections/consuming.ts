@@ -99,7 +99,7 @@ export const CONSUMING: readonly Limit[] = [
     atLimit: 'The oldest are forgotten, and a seek to them needs `clear_cancellations`.',
   },
   {
-    what: 'Pages of 32 offsets with a discarded job or a deleted dead letter, per group and partition',
+    what: 'Blocks of 32 offsets with a discarded job or a deleted dead letter, per group and partition',
     max: MARKED_PAGES_MAX,
     removedBy: `Retention of their messages, after ${MARK_KEPT_MS / 60_000} minutes, or a seek that replays them`,
     atLimit: 'The oldest are forgotten, and earlier jobs without a result become `unknown`.',

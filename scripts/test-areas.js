@@ -121,6 +121,7 @@ export const MEDIUM = [
   'libs/broker/test/delivery/aborted-messages.test.ts',
   'libs/broker/test/delivery/message-leases.test.ts',
   'libs/broker/test/delivery/subscriptions.test.ts',
+  'libs/broker/test/jobs/failure-marks.test.ts',
   'libs/broker/test/jobs/finish-ranking.test.ts',
   'libs/broker/test/jobs/follower-backpressure.test.ts',
   'libs/broker/test/jobs/job-scan.test.ts',

@@ -73,13 +73,13 @@ export class Redrive {
     if (hasFeature(this.#parts.metadata.state.settings.featureLevel, 'recordedDiscards')) {
       const [outcome] = (await resolveOriginals(this.#parts, 'discard', originals)).values()
       if (outcome === 'claimed') throw new JobClaimed()
-      await afterChange(remove())
       if (outcome === 'stale')
         throw new BrokerError(
           'OFFSET_OUT_OF_RANGE',
           `The job of the message at offset ${request.offset} of ${letter.partition.name} was not discarded, because it has already been redelivered.`,
-          { field: 'offset' },
+          { field: 'offset', outcome: 'no' },
         )
+      await afterChange(remove())
     } else await discardLetterFirst(this.#parts, originals, remove)
     return { left: await this.#count(request.topic) }
   }

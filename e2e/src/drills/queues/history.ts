@@ -26,6 +26,8 @@ export interface Track {
   state: JobState
   /** The job did not reach its final state before this time. */
   unfinishedAt: number
+  /** Whether retention has rightly deleted its message. A longer retention does not bring that back. */
+  isDeleted: boolean
   /** The attempts since the latest observation. */
   attempts: Attempt[]
   /** The start of the first command that may have retried it, which removes its deadline. */
@@ -98,6 +100,7 @@ export function newTrack(service: Service, job: Job): Track {
     service,
     state: job.dueAt === undefined ? 'waiting' : 'delayed',
     unfinishedAt: job.sentAt,
+    isDeleted: false,
     attempts: [],
     retriedAt: Infinity,
     promotedAt: Infinity,

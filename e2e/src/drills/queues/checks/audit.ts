@@ -7,6 +7,7 @@ import { checkAttempts } from './attempts.js'
 import { checkConfirmations, checkDiscardTotal } from './confirmations.js'
 import { checkLists } from './lists.js'
 import { checkPause } from './pauses.js'
+import { isPastRetention } from './retention.js'
 import { checkTransition } from './transitions.js'
 
 const LOOKUPS = 8
@@ -25,6 +26,7 @@ export async function audit(run: QueueRun): Promise<void> {
     checkService(run, observation)
     for (const [track, state] of observation.states) {
       if (isUnfinished(state)) track.unfinishedAt = observation.startedAt
+      track.isDeleted = !observation.lists[1].has(track.job.name) && isPastRetention(run, track, state)
       track.state = state
       track.attempts = []
     }

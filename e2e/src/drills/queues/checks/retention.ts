@@ -7,7 +7,7 @@ const RESULT_RETENTION_MS = 86_400_000
 
 /** Returns whether a job in this state may have been kept for as long as its group has asked. */
 export function isPastRetention(run: QueueRun, track: Track, state: JobState): boolean {
-  return track.unfinishedAt + keptMs(run, track, state) <= Date.now()
+  return track.isDeleted || track.unfinishedAt + keptMs(run, track, state) <= Date.now()
 }
 
 /** A group without a `retentionAckedMs` of its own is subject to that of the other. */

@@ -395,6 +395,15 @@ program
   .action(runs(() => import('./benchmarks/bulk-cancel.js')))
 
 program
+  .command('bulk-promote')
+  .summary('the time to promote a queue of delayed jobs')
+  .description(
+    'Promotes all delayed jobs of a topic in a single process. Exits with 1 below 100,000 jobs per minute.',
+  )
+  .option('--jobs <number>', 'number of delayed jobs', parseWhole(10_000), 100_000)
+  .action(runs(() => import('./benchmarks/bulk-promote.js')))
+
+program
   .command('kept-results')
   .summary('memory use with millions of stored results')
   .description(

@@ -46,6 +46,7 @@ export type {
   BulkCancelOptions,
   BulkDiscardOptions,
   BulkJobsOptions,
+  BulkPromoteOptions,
   BulkRetryOptions,
   CancelledJobs,
   DiscardedJobs,

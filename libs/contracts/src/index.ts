@@ -14,6 +14,7 @@ export { scheduledContentOf } from './scheduled-content.js'
 export type { CancelJobRequest } from './api/cancel-job.js'
 export type { CancelJobsRequest } from './api/cancel-jobs.js'
 export type { DiscardJobsRequest } from './api/discard-jobs.js'
+export type { PromoteJobsRequest } from './api/promote-jobs.js'
 export type { RetryJobsRequest } from './api/retry-jobs.js'
 export { type BulkCursor, formatBulkCursor, type JobRange } from './api/shared/bulk-cursor.js'
 export type { BulkJobsRequest } from './api/shared/bulk-jobs.js'
@@ -209,6 +210,9 @@ export type {
   CancelledSelection,
   CancelRangeRequest,
   CancelSelectedCall,
+  EndBackoffsRequest,
+  PromotedSelection,
+  PromoteSelectedCall,
 } from './rpc/bulk-jobs.js'
 export type {
   ActivityReport,

@@ -12,6 +12,7 @@ const SELECTIONS: Readonly<Record<string, object | undefined>> = {
   [API.cancelJobs.path]: { all: true },
   [API.retryJobs.path]: { all: true },
   [API.discardJobs.path]: { all: true },
+  [API.promoteJobs.path]: { all: true },
   [API.deleteClients.path]: { type: 'consumer' },
 }
 

@@ -181,6 +181,8 @@ export const FEATURE_LEVELS = {
   ticketBases: 10,
   /** A partition records in bitmaps which failures were discarded, have lost their dead letters, or are being republished. */
   recordedDiscards: 10,
+  /** The cluster promotes jobs in bulk, and can end a backoff without removing the job's deadline. */
+  bulkPromotion: 10,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

@@ -118,7 +118,8 @@ function suits({ group, ackIds }: KnownConsumer, path: string): boolean {
   if (SETTLING.test(path)) return ackIds.length > 0
   if (path.startsWith('/consumer/') || path === '/size') return true
   return (
-    group !== undefined && /\/(jobs?|cancel-jobs|retry-jobs|discard-jobs|keys|groups|messages)\b/.test(path)
+    group !== undefined &&
+    /\/(jobs?|cancel-jobs|retry-jobs|discard-jobs|promote-jobs|keys|groups|messages)\b/.test(path)
   )
 }
 

@@ -59,7 +59,7 @@ function published(
 
 /** A filter cannot change, so `alterGroup` names a group that does not exist. */
 function filterLists(
-  operation: 'registerConsumer' | 'alterGroup' | 'cancelJobs' | 'retryJobs' | 'discardJobs',
+  operation: 'registerConsumer' | 'alterGroup' | 'cancelJobs' | 'retryJobs' | 'discardJobs' | 'promoteJobs',
 ): Readonly<Record<string, ListContents>> {
   const of = (filterOf: (values: readonly string[]) => object): ListContents => {
     const content = (valueOf: (n: number) => string): Content => ({
@@ -307,8 +307,10 @@ export const LIST_CONTENTS: Readonly<Record<string, ListContents>> = {
   ...filterLists('cancelJobs'),
   ...filterLists('retryJobs'),
   ...filterLists('discardJobs'),
+  ...filterLists('promoteJobs'),
   'cancelJobs states': stateContents(['delayed', 'waiting', 'active', 'retrying']),
   'retryJobs states': stateContents(['retrying', 'failed']),
+  'promoteJobs states': stateContents(['delayed', 'retrying']),
   'discardJobs states': stateContents(['failed']),
   'acknowledge ack_ids': ackIdContents({}),
   'nack ack_ids': ackIdContents(

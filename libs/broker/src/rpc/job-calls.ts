@@ -1,6 +1,7 @@
 import type { FindLettersRequest, FoundLetter } from '@sluice/contracts'
 import type { RpcCaller } from '@sluice/rpc'
 import { confirmAll } from '../delivery/consumer-state.js'
+import { endBackoffs } from '../jobs/backoff-promotion.js'
 import { JobTakeover } from '../jobs/job-takeover.js'
 import { findOriginals } from '../jobs/original-jobs.js'
 import { PartitionJobs } from '../jobs/partition-jobs.js'
@@ -38,6 +39,10 @@ export const JOB_HANDLERS = handlers({
     withJobs(parts, call, (jobs) =>
       jobs.retry(call.request, termsOf(parts, call.raftGroupId, call.request.consumerId)),
     ),
+  END_BACKOFFS(parts, { raftGroupId, request }) {
+    const leader = leaderOf(parts, raftGroupId)
+    return readingState(parts, leader.replica, () => endBackoffs(leader, request))
+  },
   LIST_JOBS: (parts, call, caller) =>
     withJobs(parts, call, (jobs) => jobs.list({ ...call.request, states: [call.request.state] }), caller),
   SCAN_JOBS: (parts, call, caller) => withJobs(parts, call, (jobs) => jobs.list(call.request), caller),

@@ -23,6 +23,8 @@ export const SCHEDULE_HANDLERS = handlers({
   DELAYED_END: (parts, { raftGroupId }) => reading(() => schedulerOf(parts, raftGroupId).sequenceEnd()),
   CANCEL_SELECTED: (parts, { raftGroupId, request }, { signal }) =>
     reading(() => schedulerOf(parts, raftGroupId).delayed.cancelSelected(request, signal)),
+  PROMOTE_SELECTED: (parts, { raftGroupId, request }, { signal }) =>
+    reading(() => schedulerOf(parts, raftGroupId).delayed.promoteSelected(request, signal)),
   CANCEL_FOR_GROUP: (parts, { raftGroupId, request }, { signal }) =>
     reading(() => schedulerOf(parts, raftGroupId).delayed.cancelForGroup(request, signal)),
   FIND_DELAYED: (parts, { raftGroupId, request }, { signal }) =>

@@ -7,38 +7,26 @@ import type {
 } from '@sluice/contracts'
 import {
   CANCELLED_FROM,
-  cancelledAtFor,
   delayedMatcher,
   type FilterJson,
-  firstSequenceOf,
   lastOfFullPage,
-  type ScheduledKey,
   type ScheduleEntry,
-  SearchMatcher,
   topicOfScheduleLog,
 } from '@sluice/domain'
 import { type IndexedMessage, scheduledKeyOf } from '@sluice/partition'
 import { findWaiting } from './delayed-jobs.js'
-import { missedMoves } from './missed-moves.js'
+import { isCancelledFor, PAGE_MESSAGES_MAX, selectDelayed } from './delayed-selection.js'
 import { partialCancellation } from './partial-cancellation.js'
 import type { ScheduleTurn } from './schedule-turn.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 
 type Matcher = (message: IndexedMessage) => boolean
 
-interface Candidates extends Pick<CancelledSelection, 'checkedTo' | 'next'> {
-  readonly candidates: readonly IndexedMessage[]
-}
-
 interface OwnCancellation {
   readonly jobs: readonly IndexedMessage[]
   readonly others: readonly Matcher[]
   readonly consumerIds: readonly number[]
 }
-
-const PAGE_MESSAGES_MAX = 500
-/** Pages of newer messages that one call passes. Producers wait before they have added as many, so an operation ends. */
-const PASSED_PAGES_MAX = 32
 
 /** Cancels a key's matching delayed messages in one page of the index, with one record batch. */
 export async function cancelPage(
@@ -89,18 +77,10 @@ export async function cancelSelected(
   parts: SchedulingParts,
   call: CancelSelectedCall,
 ): Promise<CancelledSelection> {
-  const matcherOf = (filter: string | null | undefined): Matcher =>
-    delayedMatcher(call.key, (filter ?? undefined) as FilterJson | undefined)
-  const [owners, others] = [call.owners.map(matcherOf), receiversOf(call)]
-  const search = new SearchMatcher(call)
-  const { candidates, ...position } = await (call.keys === undefined
-    ? nextCandidates(turn, parts, call)
-    : namedCandidates(turn, parts, call))
+  const others = receiversOf(call)
+  const { selected: found, ...position } = await selectDelayed(turn, parts, call)
   const matching = turn.withoutReplaced(
-    candidates
-      .filter((message) => search.matchesDelayed(message))
-      .filter((message) => owners.some((matches) => matches(message)))
-      .filter((message) => call.isForAllGroups || !isCancelledFor(message, call.lineages?.own)),
+    found.filter((message) => call.isForAllGroups || !isCancelledFor(message, call.lineages?.own)),
   )
   const { consumerIds, countMax } = call
   const cancelled = matching
@@ -126,30 +106,6 @@ export async function cancelSelected(
     skipped: selected.length - cancelled.length,
     sharing: others.flatMap((matches, index) => (selected.some(matches) ? index : [])),
   }
-}
-
-async function nextCandidates(
-  turn: ScheduleTurn,
-  parts: SchedulingParts,
-  call: CancelSelectedCall,
-): Promise<Candidates> {
-  const { moved, checkedTo } = await missedMoves(turn, parts, call)
-  const { page, next } =
-    checkedTo < turn.state.indexedTo ? { page: [], next: call.from } : await olderPage(turn, parts, call)
-  return { candidates: [...moved, ...page], checkedTo, next }
-}
-
-async function namedCandidates(
-  turn: ScheduleTurn,
-  parts: SchedulingParts,
-  { keys = [], from, checkedTo }: CancelSelectedCall,
-): Promise<Candidates> {
-  const found = await findWaiting(
-    turn,
-    parts,
-    keys.map((key) => ({ key })),
-  )
-  return { candidates: [...new Set(found)].filter((job) => job !== undefined), checkedTo, next: from }
 }
 
 /** Commits the first calls as one batch, and returns for each whether its job was waiting at its key. */
@@ -185,30 +141,6 @@ function receiversOf({
     const matches = delayedMatcher(undefined, (filter ?? undefined) as FilterJson | undefined)
     return (message) => matches(message) && !isCancelledFor(message, lineages?.others[i])
   })
-}
-
-function isCancelledFor({ details }: IndexedMessage, lineage: readonly number[] | undefined): boolean {
-  return cancelledAtFor(details.cancelledFor, lineage) !== undefined
-}
-
-async function olderPage(
-  turn: ScheduleTurn,
-  { messages }: SchedulingParts,
-  { from, sequenceEnd }: CancelSelectedCall,
-): Promise<{ readonly page: readonly IndexedMessage[]; readonly next: ScheduledKey | undefined }> {
-  let next: ScheduledKey | undefined = from
-  for (let count = 0; count < PASSED_PAGES_MAX && next !== undefined; count++) {
-    const all = await messages.waiting(turn.state, {
-      from: next,
-      until: CANCELLED_FROM - 1,
-      countMax: PAGE_MESSAGES_MAX,
-    })
-    const last: IndexedMessage | undefined = lastOfFullPage(all, PAGE_MESSAGES_MAX)
-    next = last && [last.dueAt, last.sequence + 1]
-    const page = all.filter((message) => firstSequenceOf(message) < sequenceEnd)
-    if (page.length > 0 || turn.delaysRelease) return { page, next }
-  }
-  return { page: [], next }
 }
 
 /** Cancels jobs for some consumers, and removes the messages that no other one will receive. */

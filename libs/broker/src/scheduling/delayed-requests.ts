@@ -5,6 +5,8 @@ import type {
   CancelledSelection,
   CancelSelectedCall,
   KeyedJob,
+  PromotedSelection,
+  PromoteSelectedCall,
   RpcRequest,
   RpcResponse,
   ScheduledPage,
@@ -31,6 +33,7 @@ import {
   type WantedJob,
   withCancelledFor,
 } from './delayed-jobs.js'
+import { promoteSelected } from './delayed-promotion.js'
 import type { ScheduleIndex } from './schedule-index.js'
 import { type RunTurn, ScheduleTurn } from './schedule-turn.js'
 import { listScheduled } from './scheduled-list.js'
@@ -71,6 +74,7 @@ export class DelayedRequests {
   readonly #groupCancellations: TurnBatcher<CancelForGroupCall, boolean>
   readonly #lists: WaitableTurns
   readonly #bulkCancellations: WaitableTurns
+  readonly #promotions: WaitableTurns
 
   constructor(log: Log, parts: SchedulingParts) {
     this.#log = log
@@ -96,6 +100,7 @@ export class DelayedRequests {
     )
     this.#lists = new WaitableTurns('list of delayed jobs', name, runConfirmed)
     this.#bulkCancellations = new WaitableTurns('cancellation of delayed jobs', name, runConfirmed)
+    this.#promotions = new WaitableTurns('promotion of delayed jobs', name, runConfirmed)
   }
 
   /** If a job is not found, its release or cancellation has stored its ticket. */
@@ -148,6 +153,12 @@ export class DelayedRequests {
 
   cancelSelected(call: CancelSelectedCall, signal?: AbortSignal): Promise<CancelledSelection> {
     return this.#cancelPage((turn) => cancelSelected(turn, this.#parts, call), call, signal)
+  }
+
+  async promoteSelected(call: PromoteSelectedCall, signal?: AbortSignal): Promise<PromotedSelection> {
+    const page = await this.#promotions.run((turn) => promoteSelected(turn, this.#parts, call), signal)
+    this.#log.wake()
+    return page
   }
 
   /** Returns false if the job was not waiting. @throws BrokerError JOB_LIMIT */

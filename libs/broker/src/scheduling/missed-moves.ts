@@ -5,6 +5,10 @@ import { type IndexedMessage, scheduledKeyOf } from '@sluice/partition'
 import type { ScheduleTurn } from './schedule-turn.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 
+type Position = Pick<CancelSelectedCall, 'from' | 'sequenceEnd' | 'checkedTo'> & {
+  readonly dueAfter?: number
+}
+
 const PAGE = { bytesMax: 512 * 1024, messagesMax: 2000 }
 const PAGES_MAX = 16
 
@@ -15,7 +19,7 @@ const PAGES_MAX = 16
 export async function missedMoves(
   turn: ScheduleTurn,
   { reader, messages }: SchedulingParts,
-  call: CancelSelectedCall,
+  call: Position,
 ): Promise<{ readonly moved: readonly IndexedMessage[]; readonly checkedTo: number }> {
   const { state, movesEnd } = turn
   const { replica } = turn.leader
@@ -41,14 +45,14 @@ export async function missedMoves(
 
 function missedJobOf(
   record: StoredRecord,
-  { from, sequenceEnd }: CancelSelectedCall,
+  { from, sequenceEnd, dueAfter = -Infinity }: Position,
 ): IndexedMessage | undefined {
   const entry = scheduleEntryOf(record)
   if (entry.kind !== 'add') return undefined
   const { message, sequence = record.offset } = entry
   const wasMovedSince = (message.details.firstSequence ?? sequence) < sequenceEnd && sequence >= sequenceEnd
   const isPassed = (message.dueAt - from[0] || sequence - from[1]) < 0
-  return wasMovedSince && isPassed ? { ...message, sequence } : undefined
+  return wasMovedSince && isPassed && message.dueAt > dueAfter ? { ...message, sequence } : undefined
 }
 
 function fillsPage(jobs: readonly IndexedMessage[]): boolean {

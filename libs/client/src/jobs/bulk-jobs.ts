@@ -26,15 +26,12 @@ const CRITERIA = {
   text: ofType('string'),
   search: ofType('string'),
 }
-const SELECTION_CHECKS = {
+const CHECKS = {
   ...CRITERIA,
   group: ofType('string'),
   all: boolean,
   limit: integer(1, 10 ** 15 - 1),
   signal: abortSignal,
-}
-const CHECKS = {
-  ...SELECTION_CHECKS,
   states: mustBe('an array of job states', Array.isArray),
   dryRun: boolean,
   onProgress: ofType('function'),
@@ -48,7 +45,7 @@ const HINTS = hintsFor({
 })
 export const checkRetryOptions = checker('retryJobs()', CHECKS, HINTS, rejectUnknownOptions)
 export const checkDiscardOptions = checker('discardJobs()', CHECKS, HINTS, rejectUnknownOptions)
-export const checkPromoteJobsOptions = checker('promoteJobs()', SELECTION_CHECKS, {}, rejectUnknownOptions)
+export const checkPromoteJobsOptions = checker('promoteJobs()', CHECKS, HINTS, rejectUnknownOptions)
 export const checkCancelOptions = checker(
   'cancelJobs()',
   { ...CHECKS, delayed: boolean, forAllGroups: boolean },
@@ -143,7 +140,7 @@ export function checkSelection(options: JobSelection & { readonly states?: unkno
     )
 }
 
-function fieldsOf(
+export function fieldsOf(
   options: Omit<BulkJobsOptions<string, never>, 'onProgress'>,
 ): Readonly<Record<string, unknown>> {
   const { all, key, filter, dedupKey, text, search, states, dryRun } = options
@@ -167,7 +164,7 @@ function explainOldCluster(cause: unknown): never {
   throw new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause })
 }
 
-function countOf(reply: Reply, field: string): number {
+export function countOf(reply: Reply, field: string): number {
   return (reply[field] ?? 0) as number
 }
 

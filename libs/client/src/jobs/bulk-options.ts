@@ -12,7 +12,7 @@ export interface JobSelection extends Pick<JobListOptions, 'filter' | 'dedupKey'
   readonly signal?: AbortSignal | undefined
 }
 
-/** The options that `cancelJobs()`, `retryJobs()` and `discardJobs()` share. */
+/** The options that `cancelJobs()`, `retryJobs()`, `discardJobs()` and `promoteJobs()` share. */
 export interface BulkJobsOptions<State, Counts> extends JobSelection, JobOptions {
   /** Selects only the jobs that are in one of these states when the operation reaches them. */
   readonly states?: readonly State[]
@@ -43,6 +43,9 @@ export type BulkRetryOptions = BulkJobsOptions<'retrying' | 'failed', RetriedJob
 
 /** The options of `discardJobs()`. */
 export type BulkDiscardOptions = Omit<BulkJobsOptions<'failed', DiscardedJobs>, 'group'>
+
+/** The options of `promoteJobs()`. `states`, `dryRun`, `onProgress` and `cursor` need feature level 10. */
+export type BulkPromoteOptions = Omit<BulkJobsOptions<'delayed' | 'retrying', PromotedJobs>, 'group'>
 
 /** The result of `cancelJobs()`. */
 export interface CancelledJobs {

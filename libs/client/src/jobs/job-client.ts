@@ -20,6 +20,7 @@ import {
 import type {
   BulkCancelOptions,
   BulkDiscardOptions,
+  BulkPromoteOptions,
   BulkRetryOptions,
   CancelledJobs,
   DiscardedJobs,
@@ -178,7 +179,7 @@ export class JobClient {
     return discardJobs(await this.#prepareBulk(target, options), options, this.#options)
   }
 
-  async promoteMany(target: Topics, options: JobSelection & JobOptions): Promise<PromotedJobs> {
+  async promoteMany(target: Topics, options: BulkPromoteOptions & JobOptions): Promise<PromotedJobs> {
     checkPromoteJobsOptions(options)
     return promoteJobs(await this.#prepareBulk(target, options), options, this.#options)
   }

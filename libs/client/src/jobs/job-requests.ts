@@ -144,6 +144,15 @@ export class JobRequests {
     return recent('Discarding jobs', sent, '0.8.0')
   }
 
+  promoteMany(fields: object, options: RequestOptions): Promise<Reply> {
+    const sent = this.#requests.post(
+      this.#topicPath('promote-jobs'),
+      { group: this.group, ...fields },
+      options,
+    )
+    return recent('A promotion with states, dryRun, onProgress or cursor', sent, '0.9.0')
+  }
+
   async watch(
     watched: readonly { readonly id: string; readonly version?: string | undefined }[],
     options: RequestOptions,

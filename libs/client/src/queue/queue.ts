@@ -2,10 +2,10 @@ import type { ConsumerOptions, GroupOptions } from '../consume/options.js'
 import type {
   BulkCancelOptions,
   BulkDiscardOptions,
+  BulkPromoteOptions,
   BulkRetryOptions,
   CancelledJobs,
   DiscardedJobs,
-  JobSelection,
   PromotedJobs,
   RetriedJobs,
 } from '../jobs/bulk-options.js'
@@ -57,5 +57,5 @@ export interface Queue {
   /** Removes the selected failed jobs, with their dead letters. */
   discardJobs(options: BulkDiscardOptions): Promise<DiscardedJobs>
   /** Ends the backoff of the selected retrying jobs, and makes the selected delayed jobs due, for every group. */
-  promoteJobs(options: JobSelection): Promise<PromotedJobs>
+  promoteJobs(options: BulkPromoteOptions): Promise<PromotedJobs>
 }

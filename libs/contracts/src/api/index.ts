@@ -81,6 +81,7 @@ import { removeBrokerByBody } from './remove-broker-by-body.js'
 import { resumeConsumer } from './resume-consumer.js'
 import { getDelayedMessage } from './get-delayed-message.js'
 import { promoteJob } from './promote-job.js'
+import { promoteJobs } from './promote-jobs.js'
 import { rescheduleJob } from './reschedule-job.js'
 import { retryJob } from './retry-job.js'
 import { retryJobs } from './retry-jobs.js'
@@ -167,6 +168,7 @@ export const API = {
   cancelJobs,
   retryJobs,
   discardJobs,
+  promoteJobs,
   redrive,
   discard,
   listBrokers,

@@ -43,7 +43,7 @@ const cancelForGroupCall = json.object({
 })
 export type CancelForGroupCall = json.Of<typeof cancelForGroupCall>
 
-const cancelSelectedCall = json.object({
+const DELAYED_PAGE = {
   ...SELECTION,
   /** The due time and the sequence at which the page starts. */
   from: json.pair(json.number, json.number),
@@ -52,16 +52,20 @@ const cancelSelectedCall = json.object({
   /** The log has been searched for moved jobs up to this offset. */
   checkedTo: json.natural,
   owners: groupFilters,
+  /** Selects at most this many, and returns their `keys`. Like the next field, it needs the feature `cancelSearch`. */
+  countMax: json.optional(json.positive),
+  /** Examines only these jobs, and does not advance. */
+  keys: json.optional(delayedKeys),
+}
+
+const cancelSelectedCall = json.object({
+  ...DELAYED_PAGE,
   others: groupFilters,
   /** Also cancels the messages that one of the `others` would receive. */
   isForAllGroups: json.boolean,
   lineages: json.optional(lineages),
   /** Cancels those messages for these consumers alone, instead of skipping them. */
   consumerIds: json.optional(consumerIds),
-  /** Cancels at most this many, and returns their `keys`. Like the next field, it needs the feature `cancelSearch`. */
-  countMax: json.optional(json.positive),
-  /** Examines only these jobs, and does not advance. */
-  keys: json.optional(delayedKeys),
 })
 export type CancelSelectedCall = json.Of<typeof cancelSelectedCall>
 
@@ -76,6 +80,33 @@ const cancelledSelection = json.object({
   next: json.optional(json.pair(json.number, json.number)),
 })
 export type CancelledSelection = json.Of<typeof cancelledSelection>
+
+const promoteSelectedCall = json.object({
+  ...DELAYED_PAGE,
+  /** The `own` of `lineages`. A job that one of them has cancelled is not promoted. */
+  lineage: consumerIds,
+  /** All calls of one operation share it. */
+  tallyId: json.natural,
+})
+export type PromoteSelectedCall = json.Of<typeof promoteSelectedCall>
+
+const promotedSelection = json.object({
+  promoted: json.natural,
+  /** The jobs that this leader has promoted with the `tallyId`, also in calls whose response was lost. */
+  tally: json.natural,
+  checkedTo: json.natural,
+  keys: json.optional(delayedKeys),
+  next: json.optional(json.pair(json.number, json.number)),
+})
+export type PromotedSelection = json.Of<typeof promotedSelection>
+
+const endBackoffsRequest = json.object({
+  consumerId: json.natural,
+  offsets: json.array(json.natural),
+  /** Counts the jobs for RETRY_TALLY. */
+  tallyId: json.optional(json.natural),
+})
+export type EndBackoffsRequest = json.Of<typeof endBackoffsRequest>
 
 /** Managers send these from the feature `bulkSelection` on. */
 export const BULK_JOB_RPCS = {
@@ -108,6 +139,20 @@ export const BULK_JOB_RPCS = {
     retry: 'idempotent',
     request: cancelForGroupCall,
     response: json.boolean,
+  }),
+  /** Makes the next selected messages of a schedule log due. It needs the feature `bulkPromotion`, like END_BACKOFFS. */
+  PROMOTE_SELECTED: partitionRpc({
+    method: 486,
+    retry: 'idempotent',
+    request: promoteSelectedCall,
+    response: promotedSelection,
+  }),
+  /** Returns the offsets of the jobs that were in a backoff. Unlike after RETRY_JOB, their deadlines still apply. */
+  END_BACKOFFS: partitionRpc({
+    method: 487,
+    retry: 'idempotent',
+    request: endBackoffsRequest,
+    response: json.array(json.natural),
   }),
   /** Like `JOBS_END`, for a schedule log. Every job that it releases afterwards carries its sequence. */
   DELAYED_END: partitionRpc({

@@ -3,6 +3,7 @@ import type { BrokerError } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
 import { type BulkRun, type CancelCounts, searchOf } from './bulk-page.js'
 import { cancelDelayedOfKey } from './compat/delayed-of-key.js'
+import { walkDelayed } from './delayed-walk.js'
 import { denialOf } from './job-commands.js'
 import {
   ANY_READER,
@@ -14,9 +15,6 @@ import {
 } from './other-groups.js'
 
 type Run = BulkRun<CancelJobsRequest>
-
-/** The delayed jobs that one cursor names. */
-const NAMED_MAX = 500
 
 /** Cancels the next selected delayed jobs. That needs the scope `publish` only if it removes one. */
 export async function cancelDelayedJobs(run: Run, counts: CancelCounts): Promise<void> {
@@ -35,8 +33,8 @@ async function cancelSelected(
   log: PartitionInfo,
   denial: BrokerError | undefined,
 ): Promise<void> {
-  const { parts, request, owners, walk } = run
-  const { isDryRun, isForAllGroups, isForOwnGroup = false } = request
+  const { parts, request, owners } = run
+  const { isForAllGroups, isForOwnGroup = false } = request
   const readers = await readersOf(run, denial === undefined)
   const { places, ...audience } = audienceOf(owners, readers)
   const rejection = isForOwnGroup ? undefined : denial
@@ -48,34 +46,20 @@ async function cancelSelected(
     consumerIds: isForOwnGroup ? owners.map(({ consumer }) => consumer.id) : undefined,
   }
   const sharing = new Set<number>()
-  while (walk.delayed !== undefined && (await walk.pace())) {
-    const { keys, ...position } = walk.delayed
-    // Under a limit, a request cancels only the jobs that its cursor names, so that sending it again cancels no others.
-    const isNaming = walk.left !== undefined && keys === undefined && !isDryRun
-    const countMax =
-      keys === undefined && walk.left !== undefined
-        ? Math.min(walk.left, isNaming ? NAMED_MAX : Infinity)
-        : undefined
-    const isCounting = isDryRun || isNaming || rejection !== undefined
-    const step = { ...call, ...position, keys, countMax, isDryRun: isCounting }
-    const page = await walk.track(
-      parts.partitions.cancelSelected(log.groupId, step, parts),
-      ({ cancelled }) => !isCounting && cancelled > 0,
-    )
-    if (rejection !== undefined && page.cancelled > 0) throw rejection
-    const taken = walk.take(page.keys ?? [])
-    if (isNaming && taken.length > 0) {
-      // The position stays, so that a job is found again if it moves or becomes due before the next request.
-      walk.delayed = { ...position, keys: taken }
-      break
-    }
-    counts.cancelled += page.cancelled
-    if (keys === undefined) counts.skipped += page.skipped
-    for (const index of page.sharing) sharing.add(index)
-    counts.sharing = readers.flatMap(({ group }, i) => (sharing.has(places[i]!) ? (group ?? []) : [])).sort()
-    if (page.next === undefined) await walk.endDelayed()
-    else walk.delayed = { ...position, from: page.next, checkedTo: page.checkedTo }
-  }
+  await walkDelayed(run, rejection, {
+    async send(step) {
+      const page = await parts.partitions.cancelSelected(log.groupId, { ...call, ...step }, parts)
+      return { ...page, count: page.cancelled }
+    },
+    add(page, { keys }) {
+      counts.cancelled += page.cancelled
+      if (keys === undefined) counts.skipped += page.skipped
+      for (const index of page.sharing) sharing.add(index)
+      counts.sharing = readers
+        .flatMap(({ group }, i) => (sharing.has(places[i]!) ? (group ?? []) : []))
+        .sort()
+    },
+  })
 }
 
 /** Removing a message takes it from later groups too, which a key without the scope `publish` must not do. */

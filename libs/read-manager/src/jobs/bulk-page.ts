@@ -45,9 +45,13 @@ export const JOBS_AT_ONCE = 128
 export const PAGE_JOBS_MAX = 1000
 
 /** @throws BrokerError INVALID_REQUEST, UNSUPPORTED_VERSION */
-export async function openWalk(parts: BulkParts, request: BulkJobsRequest): Promise<BulkWalk> {
+export async function openWalk(
+  parts: BulkParts,
+  request: BulkJobsRequest,
+  Bounded = BulkWalk,
+): Promise<BulkWalk> {
   const partitions = await parts.directory.freshPartitions(request.topic)
-  const Walk = isUnbounded(request, parts.metadata.state.settings.featureLevel) ? UnboundedWalk : BulkWalk
+  const Walk = isUnbounded(request, parts.metadata.state.settings.featureLevel) ? UnboundedWalk : Bounded
   const walk = new Walk(parts, request, partitions)
   await walk.start()
   return walk

@@ -1,4 +1,4 @@
-import { BrokerError } from '@sluice/domain'
+import { afterChange, BrokerError } from '@sluice/domain'
 import type { BulkRun } from './bulk-page.js'
 import type { BulkWalk } from './bulk-walk.js'
 
@@ -26,4 +26,15 @@ export async function bulkResponse<Counts extends object>(
     throw new BrokerError(code, message, { component, field, outcome: 'unknown', progress, cause })
   }
   return { ...countsOf(), ...(request.isDryRun && { dry_run: true }), ...walk.rest }
+}
+
+/**
+ * Only a finished takeover matters. Until then, the leader rejects the retry of a failed job, and copies have no backoff.
+ * Its error has no cursor, because the whole request must be sent again.
+ */
+export async function checkTakeovers({ parts, owners, walk }: BulkRun): Promise<void> {
+  for (const { consumer } of owners.filter(({ isReplaced }) => !isReplaced)) {
+    const checked = parts.jobDirectory.pendingSuccessors(consumer)
+    await (walk.mayHaveChanged ? afterChange(checked) : checked)
+  }
 }

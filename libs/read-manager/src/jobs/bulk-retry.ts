@@ -1,8 +1,7 @@
 import type { JobReport, ResponseOf, RetryJobsRequest } from '@sluice/contracts'
-import { afterChange } from '@sluice/domain'
 import { type BulkChange, changeJobs, hasMessage, ignoring } from './bulk-changes.js'
 import { allEnded, type BulkParts, type BulkRun, commandEach, openWalk } from './bulk-page.js'
-import { bulkResponse } from './bulk-response.js'
+import { bulkResponse, checkTakeovers } from './bulk-response.js'
 import { checkFailureScopes, type CheckScope } from './job-commands.js'
 import { checkJobFilter } from './job-filter.js'
 
@@ -38,17 +37,6 @@ export async function retryJobs(
     )
   } finally {
     await checkTakeovers(run)
-  }
-}
-
-/**
- * Only a finished takeover matters. Until then, the leader rejects the retry of a failed job, and copies have no backoff.
- * Its error has no cursor, because the whole request must be sent again.
- */
-async function checkTakeovers({ parts, owners, walk }: BulkRun): Promise<void> {
-  for (const { consumer } of owners.filter(({ isReplaced }) => !isReplaced)) {
-    const checked = parts.jobDirectory.pendingSuccessors(consumer)
-    await (walk.mayHaveChanged ? afterChange(checked) : checked)
   }
 }
 

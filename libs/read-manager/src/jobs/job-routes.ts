@@ -10,6 +10,7 @@ import type { ConsumerDirectory } from '../consumer-directory.js'
 import { callerOf } from '../http-request.js'
 import { cancelJobs } from './bulk-cancellation.js'
 import { discardJobs } from './bulk-discard.js'
+import { promoteJobs } from './bulk-promotion.js'
 import { retryJobs } from './bulk-retry.js'
 import { promoteJob, readDelayedMessage, rescheduleJob } from './delayed-commands.js'
 import { withDelayedKey } from './delayed-jobs.js'
@@ -49,6 +50,7 @@ export function addJobRoutes(app: FastifyInstance, { cluster, ...shared }: JobRo
   serve(app, API.cancelJobs, (request, http) => cancelJobs(bulkParts, request, scopeCheckOf(http)))
   serve(app, API.retryJobs, (request, http) => retryJobs(bulkParts, request, scopeCheckOf(http)))
   serve(app, API.discardJobs, (request, http) => discardJobs(bulkParts, request, scopeCheckOf(http)))
+  serve(app, API.promoteJobs, (request, http) => promoteJobs(bulkParts, request, scopeCheckOf(http)))
   serve(app, API.getJob, async (request, http, reply) => {
     const job = await withDelayedKey(parts, await statuses.status(request, callerOf(reply)))
     const detailed = await failedJobs.withDeadLetter(request, job, scopeCheckOf(http))

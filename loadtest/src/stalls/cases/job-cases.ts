@@ -146,6 +146,12 @@ const bulk: readonly StallCase[] = [
     http(`discardJobs: all ${name}`, data, { group, all: true }, 'discarded', { ...ALL, ...ALONE }),
     http(`discardJobs: ${name} by key`, data, byKey, 'discarded'),
   ]),
+  ...each({ retrying, delayed }, (name, data) => [
+    http(`promoteJobs: all ${name}`, data, { group, all: true, states: [name] }, 'promoted', {
+      ...ALL,
+      ...ALONE,
+    }),
+  ]),
   http('discardJobs: dry run', STORED.failed, { group, all: true, dry_run: true }, 'discarded', ALL),
   ...(
     [

@@ -38,6 +38,9 @@ export const SEARCHED_JOB_COMMANDS: Commands = {
   cancelSearchedJobs: (swarm, target) => changeMany(swarm, target, 'cancelJobs', { delayed: false }),
 
   retrySearchedJobs: (swarm, target) => changeMany(swarm, target, 'retryJobs', {}),
+
+  promoteSearchedJobs: (swarm, target) =>
+    hasFeature(swarm.featureLevel, 'bulkPromotion') ? promoteMany(swarm, target) : undefined,
 }
 
 function searchIn(swarm: Swarm, target: Target): Search {
@@ -90,6 +93,35 @@ function changeMany(swarm: Swarm, target: Target, operation: keyof typeof COUNTS
           else if (state === 'unknown') recordDiscard(target, message)
         }
       }
+    },
+  }
+}
+
+function promoteMany(swarm: Swarm, target: Target): Action {
+  const { topic, group } = target
+  const { fields, messages } = searchIn(swarm, target)
+  const address = { topic: topic.name, group: group.name }
+  const request = {
+    ...address,
+    ...fields,
+    ...(swarm.chance(0.3) && { limit: pick(swarm.random, [1, 2]) }),
+    ...(swarm.chance(0.3) && { states: [pick(swarm.random, ['delayed', 'retrying'])] }),
+    ...(swarm.chance(0.2) && { dry_run: true }),
+  }
+  const delayedNames = async (): Promise<readonly (string | undefined)[]> => {
+    const { jobs } = await swarm.request('listJobs', { ...address, state: 'delayed', limit: 1000 })
+    return jobs.filter(({ deliver_at: dueAt }) => dueAt! > Date.now()).map((job) => job.message_preview)
+  }
+  return {
+    scope: { groups: familyOf(topic, group.id), messages },
+    async run() {
+      const [before, startedAt] = [await delayedNames(), Date.now()]
+      let { next } = await swarm.send('promoteJobs', request, { topic: topic.name })
+      while (next !== undefined) next = (await swarm.request('promoteJobs', { ...request, after: next })).next
+      const left = await delayedNames()
+      for (const message of messages)
+        if (before.includes(message.name) && !left.includes(message.name))
+          message.dueAt = Math.min(message.dueAt, startedAt)
     },
   }
 }

@@ -95,6 +95,7 @@ export const USAGES: Readonly<Partial<Record<OperationId, Usage | string>>> = {
   },
   retryJobs: { sets: BULK_FIELDS },
   discardJobs: { sets: BULK_FIELDS },
+  promoteJobs: { sets: BULK_FIELDS },
   redrive: { options: ['redrive'], sets: ['partition', 'offset'] },
   discard: { sets: ['partition', 'offset'] },
   changeSettings: {

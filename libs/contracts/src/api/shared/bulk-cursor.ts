@@ -32,8 +32,10 @@ export interface BulkCursor {
         readonly from: ScheduledKey
         readonly sequenceEnd: number
         readonly checkedTo: number
-        /** Under a limit, the jobs that the next request cancels. */
+        /** Under a limit, the jobs that the next request changes. */
         readonly keys?: readonly ScheduledKey[] | undefined
+        /** Identifies a promotion to the log's leader, and tells how much of that leader's tally has been reported. */
+        readonly tally?: { readonly id: number; readonly count: number } | undefined
       }
     | undefined
   /** The end of the page that the next request changes, and the latest attempt of its jobs before any of them was changed. */
@@ -70,8 +72,9 @@ export const BULK_CURSOR: ValueType<BulkCursor | JobCursor> = {
 /** The selection comes last, so that a truncated cursor is rejected. */
 export function formatBulkCursor({ selection, delayed, page, left, ranges }: BulkCursor): string {
   const { tally } = page ?? {}
+  const delayedTally = delayed?.tally ? [delayed.tally.id, delayed.tally.count] : []
   const parts = [
-    delayed ? [...delayed.from, delayed.sequenceEnd, delayed.checkedTo] : [],
+    delayed ? [...delayed.from, delayed.sequenceEnd, delayed.checkedTo, ...delayedTally] : [],
     page ? [page.to, page.attemptAt] : [],
     ...ranges.map(({ partition, from, to, delayedBefore = 0 }) => [partition, from, to, delayedBefore]),
     ...(tally
@@ -92,17 +95,13 @@ function parseBulkCursor(text: string): BulkCursor {
   const [delayed, page, ...ranges] = text.slice(1).split('_')
   const [selection] = numbersOf(ranges.pop() ?? '', 1)
   const [left, ...names] = ranges.at(-1)?.startsWith(LIMIT_PREFIX) === true ? parseLimit(ranges.pop()!) : []
-  const [dueAt, sequence, sequenceEnd, checkedTo] = delayed ? numbersOf(delayed, 4) : []
   const tally =
     ranges.at(-1)?.startsWith(`${NO_PARTITION}-`) === true ? parseTally(ranges.splice(-2)) : undefined
   const [pageEnd, attemptAt] = page ? numbersOf(page, 2) : []
   return {
     kind: 'bulk',
     selection: selection!,
-    delayed:
-      sequenceEnd === undefined
-        ? undefined
-        : { from: [dueAt!, sequence!], sequenceEnd, checkedTo: checkedTo!, keys: keysOf(names) },
+    delayed: delayed ? parseDelayed(delayed, page ? [] : names) : undefined,
     page:
       attemptAt === undefined
         ? undefined
@@ -117,6 +116,20 @@ function parseBulkCursor(text: string): BulkCursor {
         delayedBefore: delayedBefore === 0 ? undefined : delayedBefore,
       }
     }),
+  }
+}
+
+function parseDelayed(part: string, names: readonly number[]): BulkCursor['delayed'] {
+  const [dueAt, sequence, sequenceEnd, checkedTo, id, count] = numbersOf(
+    part,
+    part.split('-').length === 6 ? 6 : 4,
+  )
+  return {
+    from: [dueAt!, sequence!],
+    sequenceEnd: sequenceEnd!,
+    checkedTo: checkedTo!,
+    keys: keysOf(names),
+    ...(id !== undefined && { tally: { id, count: count! } }),
   }
 }
 

@@ -1,0 +1,125 @@
+import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals'
+import { type Queue, Sluice } from '@sluice/client'
+import { delay } from '@sluice/foundation'
+import { eventually } from '@sluice/foundation/testing'
+import { DEFAULT_SETTINGS, FEATURES } from '@sluice/metadata'
+import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { joinGroup } from './group-member.js'
+
+const HOUR_MS = 3_600_000
+const WAIT_MS = 120_000
+
+let cluster: SupervisedCluster
+let sluice: Sluice
+let topic: string
+let queue: Queue
+let group: Awaited<ReturnType<typeof joinGroup>>
+let topicCount = 0
+
+const countOf = async (state: 'delayed' | 'failed') => (await queue.countJobs())[state].count
+const step = (fields: object) =>
+  sluice.request('POST', `/topics/${topic}/promote-jobs`, { all: true, ...fields })
+
+/** Publishes jobs in the reverse of their due order, and returns their values in due order. */
+async function addDelayed(length: number): Promise<readonly string[]> {
+  const jobs = Array.from({ length }, (_, i) => ({
+    value: `job ${i}`,
+    deliverAt: Date.now() + HOUR_MS + i * 1000,
+  }))
+  await sluice.publishAll(topic, jobs.toReversed())
+  return jobs.map(({ value }) => value)
+}
+
+async function addRetrying(options = {}): Promise<void> {
+  await sluice.publish(topic, 'retrying', options)
+  await group.settle('nack', await group.take(), { delay_ms: 30_000 })
+}
+
+async function drain(): Promise<readonly string[]> {
+  await delay(2000)
+  return (await group.drain()).flat()
+}
+
+beforeAll(async () => {
+  Object.assign(DEFAULT_SETTINGS, { featureLevel: 9 })
+  cluster = await SupervisedCluster.start().finally(() =>
+    Object.assign(DEFAULT_SETTINGS, { featureLevel: FEATURES.max }),
+  )
+  sluice = new Sluice(cluster.simulated.url, { timeoutMs: WAIT_MS })
+})
+afterAll(async () => {
+  await sluice.close({ timeoutMs: 0 })
+  await cluster.destroy()
+})
+beforeEach(async () => {
+  topic = `promoted-${++topicCount}`
+  await sluice.createTopic(topic, { partitions: 1 })
+  group = await joinGroup(sluice, topic)
+  queue = sluice.queue(topic)
+})
+
+const raiseLevel = () => sluice.request('PATCH', '/settings', { feature_level: FEATURES.max })
+
+test('below feature level 10, the client promotes each job, and rejects the newer options', async () => {
+  await addRetrying()
+  await addDelayed(2)
+  await expect(queue.promoteJobs({ all: true, dryRun: true })).rejects.toMatchObject({
+    code: 'UNSUPPORTED_VERSION',
+    outcome: 'no',
+  })
+  expect(await queue.promoteJobs({ all: true })).toEqual({ promoted: 3 })
+  expect(await drain()).toHaveLength(3)
+})
+
+test('a promoted job keeps its deadline', async () => {
+  await raiseLevel()
+  const expiresAt = Date.now() + 60_000
+  await addRetrying({ expiresAt })
+  await sluice.publish(topic, 'delayed', { expiresAt, delayMs: 50_000 })
+  expect(await queue.promoteJobs({ all: true })).toEqual({ promoted: 2 })
+  await delay(61_000)
+  expect(await drain()).toEqual([])
+  await eventually(async () => expect(await countOf('failed')).toBe(2), WAIT_MS)
+})
+
+test('a promotion takes states, a dry run and a limit, which goes to the retrying jobs first', async () => {
+  await raiseLevel()
+  await addRetrying()
+  await addDelayed(4)
+  await sluice.schedule(topic, 'yearly', { cron: '@yearly' }, 'tick')
+  for (const [states, promoted] of [
+    [['retrying'], 1],
+    [['delayed'], 4],
+    [['delayed', 'retrying'], 5],
+  ] as const)
+    expect(await queue.promoteJobs({ all: true, states, dryRun: true })).toEqual({ promoted })
+  expect(await drain()).toEqual([])
+  expect(await queue.promoteJobs({ all: true, limit: 3 })).toEqual({ promoted: 3 })
+  expect(await drain()).toEqual(['retrying', 'job 0', 'job 1'])
+  expect(await queue.promoteJobs({ text: 'job 3' })).toEqual({ promoted: 1 })
+  expect(await drain()).toEqual(['job 3'])
+})
+
+test('a resent request has the same count, and newer jobs stay delayed', async () => {
+  await raiseLevel()
+  const values = await addDelayed(3)
+  const { promoted, next: after } = await step({})
+  expect(promoted).toBe(0)
+  await sluice.publish(topic, 'newer', { delayMs: HOUR_MS })
+  for (let attempt = 0; attempt < 2; attempt++)
+    expect(await step({ after })).toEqual({ status: 'success', promoted: 3 })
+  await expect(queue.cancelJobs({ all: true, cursor: after as string })).rejects.toThrow(
+    'to the same request',
+  )
+  expect(await drain()).toEqual(values)
+})
+
+test('a promotion keeps the due order and its count while the read managers crash', async () => {
+  await raiseLevel()
+  const values = await addDelayed(3000)
+  const promoting = queue.promoteJobs({ all: true })
+  while ((await queue.countJobs()).waiting.count === 0);
+  for (const process of cluster.processes()) if (process.kind === 'read-manager') cluster.kill(process)
+  expect(await promoting).toEqual({ promoted: values.length })
+  expect(await drain()).toEqual(values)
+})

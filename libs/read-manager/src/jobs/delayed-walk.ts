@@ -1,0 +1,51 @@
+import type { CancelledSelection, CancelSelectedCall } from '@sluice/contracts'
+import type { BrokerError } from '@sluice/domain'
+import type { BulkRun } from './bulk-page.js'
+
+type Step = Pick<CancelSelectedCall, 'from' | 'sequenceEnd' | 'checkedTo' | 'keys' | 'countMax' | 'isDryRun'>
+
+interface DelayedPage extends Pick<CancelledSelection, 'checkedTo' | 'keys' | 'next'> {
+  /** The number of jobs that the step has changed, or would change. */
+  readonly count: number
+}
+
+interface DelayedChange<Page> {
+  send(step: Step): Promise<Page>
+  /** Counts a page, once the walk has the position after it. */
+  add(page: Page, step: Step): void
+}
+
+/** The delayed jobs that one cursor names. */
+const NAMED_MAX = 500
+
+/**
+ * Cancels or promotes the next delayed jobs, a page at a time.
+ * @param rejection is thrown instead of changing a job
+ */
+export async function walkDelayed<Page extends DelayedPage>(
+  { request: { isDryRun }, walk }: BulkRun,
+  rejection: BrokerError | undefined,
+  change: DelayedChange<Page>,
+): Promise<void> {
+  while (walk.delayed !== undefined && (await walk.pace())) {
+    const { keys, tally, ...position } = walk.delayed
+    // Under a limit, a request changes only the jobs that its cursor names, so that sending it again changes no others.
+    const isNaming = walk.left !== undefined && keys === undefined && !isDryRun
+    const countMax =
+      keys === undefined && walk.left !== undefined
+        ? Math.min(walk.left, isNaming ? NAMED_MAX : Infinity)
+        : undefined
+    const step = { ...position, keys, countMax, isDryRun: isDryRun || isNaming || rejection !== undefined }
+    const page = await walk.track(change.send(step), ({ count }) => !step.isDryRun && count > 0)
+    if (rejection !== undefined && page.count > 0) throw rejection
+    const taken = walk.take(page.keys ?? [])
+    if (isNaming && taken.length > 0) {
+      // The position stays, so that a job is found again if it moves or becomes due before the next request.
+      walk.delayed = { ...position, tally, keys: taken }
+      break
+    }
+    if (page.next === undefined) await walk.endDelayed()
+    else walk.delayed = { ...position, tally, from: page.next, checkedTo: page.checkedTo }
+    change.add(page, step)
+  }
+}

@@ -91,7 +91,7 @@ def check_against_the_api(request):
 
 def test_every_group_setting_of_the_api_is_an_option():
     fields = body_fields(API["paths"]["/consumer/register"]["post"]).keys()
-    others = {"topic", "topic_name", "ack", "ephemeral", "deliveries_max"}
+    others = {"topic", "topic_name", "ack", "ephemeral", "deliveries_max", "other_topics"}
     assert {field.removesuffix("_ms") for field in fields - others} <= WorkOptions.__annotations__.keys()
 
 

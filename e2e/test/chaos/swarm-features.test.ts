@@ -11,7 +11,7 @@ test('the combination test uses every operation and field, or says why not', () 
 
 test.each([
   ['createTopic', topicSettings()],
-  ['registerConsumer', groupSettings()],
+  ['createQueue', groupSettings()],
 ] as const)('the fields of %s include every declared setting', (id, settings) => {
   const names = Object.entries(API[id].request.bodies![0]!.fields).flatMap(([name, { aliases }]) => [
     name,

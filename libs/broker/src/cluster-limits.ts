@@ -4,6 +4,7 @@ import {
   type MetadataResult,
   type MetadataState,
   openPartitions,
+  topicsToCreate,
 } from '@sluice/metadata'
 import type { EnvReader } from '@sluice/service'
 
@@ -57,7 +58,20 @@ export function readClusterLimits(reader: EnvReader): ClusterLimits {
 }
 
 /** Returns what a command would add to the metadata. The group log is exempt, because all Kafka groups depend on it. */
-export function growthOf(state: MetadataState, command: MetadataCommand): Growth | undefined {
+export function growthsOf(state: MetadataState, command: MetadataCommand): readonly Growth[] {
+  if (command.kind !== 'create-queue') {
+    const growth = growthOf(state, command)
+    return growth === undefined ? [] : [growth]
+  }
+  const { topics, groupName } = command
+  const growths: readonly Growth[] = [
+    ['partitions', [...topicsToCreate(state, command).values()].reduce((sum, count) => sum + count, 0)],
+    ['groups', topics.filter(({ topic }) => state.consumerOfGroup(topic, groupName) === undefined).length],
+  ]
+  return growths.filter(([, count]) => count > 0)
+}
+
+function growthOf(state: MetadataState, command: MetadataCommand): Growth | undefined {
   const lacks = (topic: string): boolean => state.topic(topic) === undefined
   if (command.kind === 'create-topic' && lacks(command.topic)) return ['partitions', command.partitions]
   if (command.kind === 'register-producer' && lacks(command.topic)) return ['partitions', 1]
@@ -86,7 +100,11 @@ export function registrationRoom({ counts }: MetadataState, max: number, isEphem
 
 /** Dead-letter topics may exceed the partition limit by a tenth, because a failed message is unfinished until it has one. */
 export function deadLetterRoom(state: MetadataState, command: MetadataCommand, max: number): number {
-  return command.kind === 'create-topic' && state.isDeadLetterTopic(command.topic) ? Math.ceil(max / 10) : 0
+  const addsOnlyThose =
+    command.kind === 'create-queue'
+      ? command.topics.every(({ topic }) => state.topic(topic) !== undefined)
+      : command.kind === 'create-topic' && state.isDeadLetterTopic(command.topic)
+  return addsOnlyThose ? Math.ceil(max / 10) : 0
 }
 
 export function limitRejection(state: MetadataState, resource: Resource, max: number): MetadataResult {

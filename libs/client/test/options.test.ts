@@ -30,7 +30,7 @@ test.each([{ maxDeliveries: 3 }, { deliveriesMax: 3 }, { maxDeliveries: 3, deliv
   },
 )
 
-test('every group setting has an option, which is validated and sent as its API field', async () => {
+test('every group setting that a worker can set has an option, which is validated and sent as its API field', async () => {
   const options: SubscribeOptions = {
     autoOffsetReset: 'none',
     leaseMs: 1000,
@@ -51,7 +51,7 @@ test('every group setting has an option, which is validated and sent as its API 
     expiredRetentionMs: 9500,
   }
   const body = await registrationWith(options)
-  const settings = groupSettings()
+  const settings = groupSettings().filter(({ needsAdmin }) => needsAdmin !== true)
   expect(Object.keys(options)).toHaveLength(settings.length)
   for (const [i, [name, value]] of Object.entries(options).entries()) {
     const { field, type } = settings[i]!

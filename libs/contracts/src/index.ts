@@ -256,3 +256,5 @@ export type { CertificateExpiry, ProcessReport, StallReport } from './rpc/proces
 export { adminKeyStatement, type PeersView, type ReachResponse, type RemovalView } from './peers.js'
 export { lostMessagesAdvice, lostSchedulesAdvice, lostStateAdvice } from './rpc/damage.js'
 export { keepJobValueDigits } from './parsers/job-values.js'
+export type { CreateQueueRequest } from './api/create-queue.js'
+export type { QueueRequest } from './api/shared/queue.js'

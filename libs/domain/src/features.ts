@@ -183,6 +183,10 @@ export const FEATURE_LEVELS = {
   recordedDiscards: 10,
   /** The cluster promotes jobs in bulk, and can end a backoff without removing the job's deadline. */
   bulkPromotion: 10,
+  /** A group has its own retentions, and a topic records which of its retentions are its own, and which are defaults. */
+  groupRetention: 10,
+  /** One command creates, pauses or resumes a group in several topics, and a topic that joins a paused queue is paused. */
+  queueCommands: 10,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

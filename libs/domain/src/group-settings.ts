@@ -28,6 +28,8 @@ interface Definition {
   readonly level: number
   /** The orders that permit the setting. The default is all of them. */
   readonly orders?: readonly LeaseOrder[]
+  /** The setting changes a topic's retention, so a worker cannot set it when it joins. */
+  readonly needsAdmin?: true
   /** The key in `LeaseTerms.retry`, if the value is stored there. */
   readonly retryKey?: 'delayMs' | 'growth' | 'delayMsMax' | 'jitter'
   /** The field in the HTTP API and the audit trail. */
@@ -212,6 +214,26 @@ export const GROUP_SETTINGS = {
     response:
       'How long the dead letter of an expired job is kept, in milliseconds. Absent if there is no limit.',
     flag: ['--expired-retention <time>', 'how long the dead letter of an expired job is kept, such as 1d'],
+  },
+  retentionAckedMs: {
+    type: { kind: 'ms', min: 1, max: Number.MAX_SAFE_INTEGER },
+    level: FEATURE_LEVELS.groupRetention,
+    needsAdmin: true,
+    field: 'retention_acked_ms',
+    request:
+      "With `ack: each`: how long the topic keeps a message after every consumer has finished it, in milliseconds. The longest period of any group, or of the topic itself, applies. It removes a retention that the topic took from the cluster's default, and needs the scope `admin` for the topic.",
+    response: 'How long the group needs a finished message, in milliseconds. Absent if it has set no period.',
+    flag: ['--retention-acked <time>', 'how long the group needs a finished message, such as 1h'],
+  },
+  deadLetterRetentionMs: {
+    type: { kind: 'ms', min: 1, max: Number.MAX_SAFE_INTEGER },
+    level: FEATURE_LEVELS.groupRetention,
+    needsAdmin: true,
+    field: 'dead_letter_retention_ms',
+    request:
+      "With `ack: each`: how long the group's failed jobs and their dead letters are kept, in milliseconds. It deletes no dead letter of another group, and needs the scope `admin` for the dead-letter topic.",
+    response: "How long the group's dead letters are kept, in milliseconds. Absent if it has set no period.",
+    flag: ['--dead-letter-retention <time>', "how long the group's dead letters are kept, such as 7d"],
   },
 } as const satisfies Record<string, Definition>
 

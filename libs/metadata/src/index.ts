@@ -83,7 +83,7 @@ export { takeoverConflict } from './state/takeover-conflicts.js'
 export { removalFence } from './compat/closing-seek.js'
 export { commandsBeforeDeletion, dependentPredecessor } from './state/compat/deleted-group.js'
 export {
-  expiredRetentionMsOf,
+  letterRetentionMsOf,
   checkNotReplaced,
   consumerIdOfGroup,
   isPartlyReplaced,
@@ -92,3 +92,4 @@ export {
   ownersOf,
   sharesOf,
 } from './state/replaced-groups.js'
+export { replacedQueueText, topicsToCreate } from './state/queue-commands.js'

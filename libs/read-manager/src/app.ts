@@ -25,6 +25,7 @@ import { addJobRoutes } from './jobs/job-routes.js'
 import { GroupNotFound } from './group-not-found.js'
 import { GroupTakeovers } from './group-takeovers.js'
 import { KafkaGroupChanges } from './kafka-group-changes.js'
+import { Queues } from './queues.js'
 import { KafkaGroups } from './kafka-groups.js'
 import { KafkaTransactions } from './kafka-transactions.js'
 import { KafkaNamesakes } from './kafka-namesakes.js'
@@ -152,6 +153,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
         consumeService,
         offsets,
         groups,
+        queues: new Queues({ ...shared, offsets, groups, namesakes, takeovers }),
         keyBacklogs: new KeyBacklogs(shared),
         kafkaChanges: new KafkaGroupChanges(shared),
         kafkaGroups: new KafkaGroups(shared),

@@ -30,7 +30,7 @@ import { type LeftBehind, leftBehindText } from './jobs/left-behind.js'
 import type { KafkaNamesakes, Warnings } from './kafka-namesakes.js'
 import type { MemberPartitions } from './leases/member-partitions.js'
 
-interface GroupRegistration extends RegisterConsumerRequest {
+export interface GroupRegistration extends RegisterConsumerRequest {
   readonly groupName: string
   readonly host: string | undefined
 }
@@ -50,7 +50,7 @@ interface Joined {
 }
 
 /** A client does not retry a takeover after these errors. */
-const FINAL_REJECTIONS: readonly BrokerError['code'][] = ['GROUP_LIMIT', 'GROUP_MISMATCH', 'JOB_LIMIT']
+export const FINAL_REJECTIONS: readonly BrokerError['code'][] = ['GROUP_LIMIT', 'GROUP_MISMATCH', 'JOB_LIMIT']
 
 /** A group is a named consumer that all of its members share. */
 export class ConsumerGroups {
@@ -91,12 +91,15 @@ export class ConsumerGroups {
    * @throws BrokerError TOPIC_NOT_FOUND, GROUP_MISMATCH, INVALID_REQUEST, UNSUPPORTED_VERSION
    */
   async join(registration: GroupRegistration, by: string): Promise<Joined> {
-    const { topic, groupName, ack, settings } = registration
+    const { topic, groupName, settings } = registration
     await this.#metadata.refresh()
+    if (registration.otherTopics !== undefined)
+      requireFeature(this.#metadata.state.settings.featureLevel, 'queueCommands', 'other_topics', {
+        field: 'other_topics',
+      })
     const known = this.#metadata.state.consumerOfGroup(topic, groupName)
     const [consumer, warnings] = known === undefined ? await this.#start(registration) : [known, []]
-    if (ack !== consumer.ack) throw ackMismatch(consumer, ack)
-    checkChange(consumer, settings)
+    checkJoin(consumer, registration)
     const [changed] = changedSettings(consumer, this.#completed(consumer, settings))
     if (changed !== undefined) {
       if (!hasFeature(this.#metadata.state.settings.featureLevel, 'consumerChanges'))
@@ -112,12 +115,12 @@ export class ConsumerGroups {
     return {
       consumerId: consumer.id,
       ...(warnings.length > 0 && { warnings }),
-      ...(registration.start?.kind === 'group' && (await this.#takeoverReport(consumer))),
+      ...(registration.start?.kind === 'group' && (await this.takeoverReport(consumer))),
     }
   }
 
   /** Every member receives this report, because the response to the first one can be lost. */
-  async #takeoverReport(consumer: ConsumerInfo): Promise<Omit<Joined, 'consumerId'>> {
+  async takeoverReport(consumer: ConsumerInfo): Promise<Omit<Joined, 'consumerId'>> {
     const first = consumer.predecessors?.[0]
     const predecessor = first && this.#metadata.state.consumer(first.id)
     if (predecessor === undefined) return {}
@@ -168,11 +171,11 @@ export class ConsumerGroups {
    */
   async alter(
     { groupName, topic, settings }: AlterGroupRequest,
-    { by, authorize }: { readonly by: string; readonly authorize: (topic: TopicName) => void },
+    { by, authorize }: { readonly by: string; readonly authorize: (consumer: ConsumerInfo) => void },
   ): Promise<readonly ConsumerInfo[]> {
     const consumers = await this.#consumersOf(groupName, topic)
     for (const consumer of consumers) {
-      authorize(consumer.topic)
+      authorize(consumer)
       checkChange(consumer, settings)
     }
     for (const [i, consumer] of consumers.entries())
@@ -351,10 +354,17 @@ export class ConsumerGroups {
   }
 
   /** The group name is assigned last, so that other members find the consumer only once it is at its start position. */
-  async #name({ topic, groupName }: GroupRegistration, id: ConsumerId): Promise<ConsumerInfo> {
+  async #name({ topic, groupName, otherTopics }: GroupRegistration, id: ConsumerId): Promise<ConsumerInfo> {
     try {
       await this.#metadata.propose(
-        { kind: 'name-consumer', at: this.#clock.now(), id, topic, groupName },
+        {
+          kind: 'name-consumer',
+          at: this.#clock.now(),
+          id,
+          topic,
+          groupName,
+          ...(otherTopics && { otherTopics }),
+        },
         { timeoutMs: this.#timeoutMs, retriable: true },
       )
     } catch (error) {
@@ -370,6 +380,12 @@ export class ConsumerGroups {
       })
     return consumer
   }
+}
+
+/** @throws BrokerError GROUP_MISMATCH, INVALID_REQUEST */
+export function checkJoin(consumer: ConsumerInfo, { ack, settings }: GroupRegistration): void {
+  if (ack !== consumer.ack) throw ackMismatch(consumer, ack)
+  checkChange(consumer, settings)
 }
 
 /**

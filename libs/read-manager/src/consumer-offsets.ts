@@ -35,7 +35,7 @@ import {
 import type { ConsumerDirectory, ConsumerIdentity } from './consumer-directory.js'
 
 /** How long a pause waits for the other read managers to stop delivering. It is usually enough, but no guarantee. */
-const PAUSE_PROPAGATION_MS = 50
+export const PAUSE_PROPAGATION_MS = 50
 
 const EARLIEST = { kind: 'earliest' } as const
 

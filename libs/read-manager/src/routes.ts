@@ -26,6 +26,7 @@ import type { KeyBacklogs } from './jobs/key-backlogs.js'
 import type { MemberPartitions } from './leases/member-partitions.js'
 import type { MessageSettlement } from './leases/message-settlement.js'
 import type { SharedPermits } from './jobs/shared-permits.js'
+import type { Queues } from './queues.js'
 import type { Redrive } from './redrive/redrive.js'
 import { callerOf, requestFactsOf, streamClientOf } from './http-request.js'
 import { settlementHandlers } from './settlement-handlers.js'
@@ -36,6 +37,7 @@ export interface RouteParts {
   readonly consumeService: ConsumeService
   readonly offsets: ConsumerOffsets
   readonly groups: ConsumerGroups
+  readonly queues: Queues
   readonly keyBacklogs: KeyBacklogs
   readonly kafkaGroups: KafkaGroups
   readonly kafkaChanges: KafkaGroupChanges
@@ -61,6 +63,7 @@ export function addRoutes(app: FastifyInstance, parts: RouteParts): void {
   addLeaseRoutes(app, parts)
   addDeadLetterRoutes(app, parts)
   addGroupRoutes(app, parts)
+  addQueueRoutes(app, parts)
   addKafkaGroupRoutes(app, parts)
   addTransactionRoutes(app, parts)
   addStreamRoute(app, parts)
@@ -93,6 +96,7 @@ function addConsumeRoutes(
   serve(app, API.registerConsumer, async (registration, http) => {
     const { topic, topicField, groupName, ack, settings } = registration
     checkDeadLetterTopic(topic, settings, keyHolderOf(http))
+    for (const other of registration.otherTopics ?? []) checkScope('consume', other, keyHolderOf(http))
     const host = clientHostOf(http.headers)
     const { consumerId, ...details } =
       groupName === undefined
@@ -179,6 +183,56 @@ function checkDeadLetterTopic(
     checkScope('publish', deadLetterTopic, caller)
 }
 
+/** A retention needs the scope that changing it on the topic does. @throws BrokerError FORBIDDEN */
+function checkGroupChange(
+  { topic, leases }: Pick<ConsumerInfo, 'topic' | 'leases'>,
+  settings: GroupSettingsChange,
+  caller: Caller | undefined,
+): void {
+  checkScope('consume', topic, caller)
+  checkDeadLetterTopic(topic, settings, caller)
+  if (settings.retentionAckedMs !== undefined) checkScope('admin', topic, caller)
+  if (settings.deadLetterRetentionMs !== undefined)
+    checkScope('admin', settings.deadLetterTopic ?? leases?.deadLetterTopic ?? `${topic}.dead`, caller)
+}
+
+function addQueueRoutes(app: FastifyInstance, { queues, groups }: RouteParts): void {
+  serve(app, API.createQueue, async (request, http) => {
+    const caller = keyHolderOf(http)
+    const creation = { ...request, host: clientHostOf(http.headers), by: askerOf(http) }
+    const { groups: created, warnings } = await queues.create(creation, (topic, { exists, group }) => {
+      checkGroupChange(group ?? { topic }, request.settings, caller)
+      if (!exists) checkScope('admin', topic, caller)
+    })
+    return {
+      group: request.groupName,
+      topics: created.map((consumer) => consumerView(consumer, groups)),
+      ...(warnings.length > 0 && { warnings }),
+      message: `Queue ${request.groupName} is ready`,
+    }
+  })
+
+  const pauseView = (group: string, paused: boolean) => ({
+    group,
+    paused,
+    message: `Queue ${group} is ${paused ? 'paused' : 'not paused'}`,
+  })
+  for (const operation of [API.pauseQueue, API.resumeQueue])
+    serve(app, operation, async (queue, http) => {
+      for (const topic of queue.topics) checkScope('consume', topic, keyHolderOf(http))
+      const isPaused = operation === API.pauseQueue
+      await queues.setPaused(queue, isPaused)
+      return pauseView(queue.groupName, isPaused)
+    })
+
+  serve(app, API.getQueueStatus, async (queue, http) => {
+    const caller = keyHolderOf(http)
+    if (caller?.grants.allow('view', []) === false)
+      for (const topic of queue.topics) checkScope('consume', topic, caller)
+    return pauseView(queue.groupName, await queues.isPaused(queue))
+  })
+}
+
 function addStreamRoute(app: FastifyInstance, { streams, guarded }: RouteParts): void {
   serve(app, API.stream, async (request, http, reply) => {
     const lastEventId = http.headers['last-event-id']?.toString()
@@ -241,10 +295,7 @@ function addGroupRoutes(app: FastifyInstance, { groups, kafkaGroups }: RoutePart
 
   serve(app, API.alterGroup, async (change, http) => {
     const caller = keyHolderOf(http)
-    const authorize = (topic: string): void => {
-      checkScope('consume', topic, caller)
-      checkDeadLetterTopic(topic, change.settings, caller)
-    }
+    const authorize = (group: ConsumerInfo): void => checkGroupChange(group, change.settings, caller)
     const topics = (await groups.alter(change, { by: askerOf(http), authorize })).map((consumer) =>
       consumerView(consumer, groups),
     )

@@ -48,6 +48,19 @@ const INPUTS: Record<Exclude<keyof Values, 'order' | 'filter'>, Input> = {
     warning: 'The dead letters of jobs that expired longer ago are deleted. Other dead letters are kept.',
     appliesTo: ({ ack }) => ack === 'each',
   },
+  retention_acked_ms: {
+    label: 'Retention of finished messages (ms)',
+    format: duration,
+    warning:
+      'Messages that every group finished longer ago are deleted, unless another group needs them longer.',
+    appliesTo: ({ ack }) => ack === 'each',
+  },
+  dead_letter_retention_ms: {
+    label: 'Retention of failed jobs (ms)',
+    format: duration,
+    warning: "This group's jobs that failed longer ago are deleted, with their dead letters.",
+    appliesTo: ({ ack }) => ack === 'each',
+  },
   auto_offset_reset: { label: 'Auto offset reset', choices: ['earliest', 'none'] },
 }
 

@@ -27,6 +27,7 @@ export interface ListContents {
   >
 }
 
+const QUEUE = { group: 'queued', ack: 'each' }
 const KIB = 1024
 const MIB = 1024 * KIB
 
@@ -59,7 +60,14 @@ function published(
 
 /** A filter cannot change, so `alterGroup` names a group that does not exist. */
 function filterLists(
-  operation: 'registerConsumer' | 'alterGroup' | 'cancelJobs' | 'retryJobs' | 'discardJobs' | 'promoteJobs',
+  operation:
+    | 'registerConsumer'
+    | 'createQueue'
+    | 'alterGroup'
+    | 'cancelJobs'
+    | 'retryJobs'
+    | 'discardJobs'
+    | 'promoteJobs',
 ): Readonly<Record<string, ListContents>> {
   const of = (filterOf: (values: readonly string[]) => object): ListContents => {
     const content = (valueOf: (n: number) => string): Content => ({
@@ -67,6 +75,8 @@ function filterLists(
       async build(target, count) {
         const filter = filterOf(times(count, valueOf))
         if (operation === 'alterGroup') return { params: { group: 'missing' }, body: { filter } }
+        if (operation === 'createQueue')
+          return { body: { topic: (await target.producer()).topic, group: randomUUID(), filter } }
         if (operation !== 'registerConsumer')
           return { params: { topic: await target.jobs() }, body: { filter, dry_run: true } }
         return { body: { topic: (await target.producer()).topic, ack: 'each', filter } }
@@ -105,6 +115,21 @@ function otherTopics(topicCount: number): Content {
       const topics = times(count, (n) => consumers[n % topicCount]!.topic)
       return { body: { ...consumers[0], per_second: 1, other_topics: topics } }
     },
+  }
+}
+
+function queueContents(fields: object = {}): ListContents {
+  const ofQueue = (topicCount: number): Content => ({
+    build: async (target, count) => {
+      const consumers = await target.groupInTopics(topicCount, QUEUE)
+      const topics = times(count, (n) => consumers[n % topicCount]!.topic)
+      return { body: { topic: consumers[0]!.topic, group: QUEUE.group, other_topics: topics, ...fields } }
+    },
+  })
+  return {
+    floodCount: 18_000,
+    responseBytesMax: 64 * KIB,
+    contents: { distinct: ofQueue(99), repeated: ofQueue(1) },
   }
 }
 
@@ -303,6 +328,7 @@ export const LIST_CONTENTS: Readonly<Record<string, ListContents>> = {
     body: { cron: '@yearly', message: '', headers },
   })),
   ...filterLists('registerConsumer'),
+  ...filterLists('createQueue'),
   ...filterLists('alterGroup'),
   ...filterLists('cancelJobs'),
   ...filterLists('retryJobs'),
@@ -329,6 +355,11 @@ export const LIST_CONTENTS: Readonly<Record<string, ListContents>> = {
     responseBytesMax: KIB,
     contents: { distinct: otherTopics(99), repeated: otherTopics(1) },
   },
+  'registerConsumer other_topics': queueContents({ ack: 'each' }),
+  'createQueue other_topics': queueContents(),
+  'pauseQueue other_topics': queueContents(),
+  'resumeQueue other_topics': queueContents(),
+  'getQueueStatus other_topics': queueContents(),
   'acknowledge results': jobValueContents('results'),
   'acknowledge result_errors': jobValueContents('result_errors'),
   'extend progress': jobValueContents('progress'),

@@ -79,14 +79,69 @@ describe('create()', () => {
     expect(await queue.discardJobs({ all: true })).toMatchObject({ discarded: 2 })
   })
 
-  test("does not shorten the retention of another group's failed jobs", async () => {
-    const [billing, mail] = ['billing', 'mail'].map((group) => sluice.queue(high, { group }))
-    await billing!.create({ deadLetterRetentionMs: 2 * HOUR })
-    await expect(mail!.create({ deadLetterRetentionMs: HOUR })).rejects.toThrow('failed jobs of other groups')
-    expect(await sluice.describeTopic(`${high}.dead`)).toMatchObject({ retentionMs: 2 * HOUR })
-    await mail!.create({ deadLetterRetentionMs: 2 * HOUR })
-    await mail!.create({ deadLetterRetentionMs: HOUR, deadLetterTopic: `${high}-mail` })
-    await billing!.create({ deadLetterRetentionMs: HOUR })
+  test('changes nothing if one of the topics rejects it', async () => {
+    await sluice.queue(low).create({ order: 'key' })
+    await expect(queue.create({ order: 'fair', deadLetterRetentionMs: HOUR })).rejects.toMatchObject({
+      code: 'GROUP_MISMATCH',
+    })
+    for (const topic of [high, `${high}.dead`, `${low}.dead`])
+      await expect(sluice.describeTopic(topic)).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' })
+  })
+
+  test('gives every topic the order of the call that wins a race', async () => {
+    await sluice.createTopic(low)
+    const reversed = sluice.queue({ [low]: 8, [high]: 1 })
+    const results = await Promise.allSettled([
+      queue.create({ order: 'key' }),
+      reversed.create({ order: 'fair' }),
+    ])
+    expect(results.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected'])
+    const order = results[0].status === 'fulfilled' ? 'key' : 'fair'
+    expect(await sluice.request('GET', '/groups/workers').then(({ topics }) => topics)).toEqual(
+      expect.arrayContaining(
+        [high, low].map((topic) =>
+          expect.objectContaining({ topic, settings: expect.objectContaining({ order }) }),
+        ),
+      ),
+    )
+  })
+
+  test('starts a new group at the given position', async () => {
+    await add('ab')
+    await queue.create({ from: 'latest' })
+    await add('cd')
+    await queue.create({ from: 'latest' })
+    expect(await run()).toBe('dc')
+  })
+
+  test('needs the scope admin only to create a topic or to set a retention', async () => {
+    const { key } = await sluice.request('POST', '/access-keys', {
+      scopes: [`consume:${high}`, `consume:${low}`],
+    })
+    const consumer = new Sluice(cluster.simulated.url, { key: key as string })
+    const forbidden = { code: 'FORBIDDEN' }
+    await sluice.createTopic(high)
+    await expect(consumer.queue(topics).create()).rejects.toMatchObject(forbidden)
+    await sluice.createTopic(low)
+    await consumer.queue(topics).create({ maxDeliveries: 2 })
+    for (const options of [{ retentionAckedMs: 1 }, { deadLetterRetentionMs: 1 }])
+      await expect(consumer.queue(topics).create(options)).rejects.toMatchObject(forbidden)
+    const change = { topic: high, retention_acked_ms: 1 }
+    await expect(consumer.request('PATCH', '/groups/workers', change)).rejects.toMatchObject(forbidden)
+    await sluice.queue(`${low}-foreign`).create()
+    const wider = consumer.queue({ [high]: 2, [`${low}-foreign`]: 1 })
+    for (const method of ['create', 'pause', 'resume', 'isPaused'] as const)
+      await expect(wider[method]()).rejects.toMatchObject(forbidden)
+    await consumer.close()
+  })
+
+  test('is not needed to pause the topic that a worker adds to a paused queue', async () => {
+    await sluice.queue(high).create()
+    await sluice.queue(high).pause()
+    await add('ab')
+    expect([await run(), await queue.isPaused()]).toEqual(['', true])
+    await queue.resume()
+    expect(await run()).toBe('ba')
   })
 
   test('pauses a topic that is added to a paused queue', async () => {
@@ -117,6 +172,12 @@ describe('create()', () => {
 })
 
 describe('pause()', () => {
+  test('and resume() leave all topics in the same state when they race', async () => {
+    await queue.create()
+    await Promise.all(Array.from({ length: 100 }, (_, i) => (i % 2 === 0 ? queue.pause() : queue.resume())))
+    expect(await sluice.queue(high).isPaused()).toBe(await sluice.queue(low).isPaused())
+  })
+
   test('needs only the scope consume, and affects no other group', async () => {
     await queue.create()
     const keyFor = async (scope: string): Promise<Sluice> => {

@@ -7,6 +7,7 @@ import {
   type KafkaAddress,
   type MetadataCommand,
   type MetadataState,
+  topicsToCreate,
 } from '@sluice/metadata'
 import type { BrokerAddress } from '../broker-address.js'
 import type { BrokerConfig } from '../config.js'
@@ -60,8 +61,12 @@ export function lacksKafkaAddresses(
  * @throws BrokerError NO_QUORUM
  */
 export function checkRacksAreKnown(state: MetadataState, command: MetadataCommand, now: number): void {
-  if (command.kind !== 'create-topic' && command.kind !== 'register-producer') return
-  if (state.topic(command.topic) !== undefined) return
+  const createsTopic =
+    command.kind === 'create-queue'
+      ? topicsToCreate(state, command).size > 0
+      : (command.kind === 'create-topic' || command.kind === 'register-producer') &&
+        state.topic(command.topic) === undefined
+  if (!createsTopic) return
   const brokers = state.brokers()
   const asked = command.kind === 'create-topic' ? command.replicationFactor : undefined
   if (brokers.length <= (asked ?? state.settings.replicationFactor)) return

@@ -3,7 +3,7 @@ import {
   type ClusterLimits,
   deadLetterRoom,
   type Growth,
-  growthOf,
+  growthsOf,
   limitRejection,
   registrationRoom,
 } from '../cluster-limits.js'
@@ -39,6 +39,12 @@ export class MetadataAdmission {
   }
 
   propose(command: MetadataCommand): Promise<Decision> {
+    if (command.kind === 'create-queue') {
+      const state = this.#log.state()
+      const count = command.topics.filter(({ topic }) => state.topic(topic) === undefined).length
+      if (count > registrationRoom(state, this.#limits.registrations, false))
+        return this.#reject('registrations')
+    }
     if (command.kind !== 'register-producer' && command.kind !== 'register-consumer')
       return this.#admit(command)
     const room = registrationRoom(this.#log.state(), this.#limits.registrations, command.isEphemeral === true)
@@ -52,12 +58,15 @@ export class MetadataAdmission {
 
   #admit(command: MetadataCommand): Promise<Decision> {
     const state = this.#log.state()
-    const growth = growthOf(state, command)
-    if (growth === undefined) return this.#log.append(command)
-    const [resource, count] = growth
-    const max = this.#limits[resource]
-    const room = max + deadLetterRoom(state, command, max) - state.counts[resource]
-    if (count + this.#reserved[resource] <= room) return this.#appendReserving(command, growth)
+    const growths = growthsOf(state, command)
+    if (growths.length === 0) return this.#log.append(command)
+    const excess = growths.find(([resource, count]) => {
+      const max = this.#limits[resource]
+      const extra = resource === 'partitions' ? deadLetterRoom(state, command, max) : 0
+      return state.counts[resource] + this.#reserved[resource] + count > max + extra
+    })
+    if (excess === undefined) return this.#appendReserving(command, ...growths)
+    const [resource] = excess
     // The commands in flight may add less than they reserved, or the very topic that this one needs.
     if (this.#reserved[resource] > 0) return this.#settled.then(() => this.#admit(command))
     const eviction = resource === 'accessKeys' ? evictionOf(state, command.at) : undefined
@@ -82,9 +91,11 @@ export class MetadataAdmission {
     return created
   }
 
-  #appendReserving(command: MetadataCommand, [resource, count]: Growth): Promise<Decision> {
-    this.#reserved[resource] += count
-    const decision = this.#log.append(command).finally(() => (this.#reserved[resource] -= count))
+  #appendReserving(command: MetadataCommand, ...growths: readonly Growth[]): Promise<Decision> {
+    for (const [resource, count] of growths) this.#reserved[resource] += count
+    const decision = this.#log.append(command).finally(() => {
+      for (const [resource, count] of growths) this.#reserved[resource] -= count
+    })
     this.#settled = Promise.allSettled([this.#settled, decision]).then(() => undefined)
     return decision
   }

@@ -1,6 +1,6 @@
 import { BrokerError, type Origin, originOf, readBatchHeader, recordSteps } from '@sluice/domain'
 import { type Clock, expiryTime, Task } from '@sluice/foundation'
-import { ERASED_RUNS_MAX, erasedOf, expiredRetentionMsOf, type MetadataState } from '@sluice/metadata'
+import { ERASED_RUNS_MAX, erasedOf, letterRetentionMsOf, type MetadataState } from '@sluice/metadata'
 import { arrivalOf, BatchCompactor } from '@sluice/partition'
 import type { DeadLetterIndex } from '../dead-letters/dead-letter-index.js'
 import { removeLetters, type StaleLetterParts } from '../dead-letters/stale-letters.js'
@@ -15,7 +15,7 @@ interface ExpiredRetentionParts extends StaleLetterParts {
   readonly replicas: ReadonlyMap<number, PartitionReplica>
   readonly readBatches: ReadBatches
   readonly clock: Clock
-  /** A batch is kept for this long, because it holds the idempotency keys of its moves. */
+  /** `expired_retention_ms` keeps a batch for this long, because it holds the idempotency keys of its moves. */
   readonly periodMsMin: number
 }
 
@@ -34,7 +34,7 @@ interface Pass {
   arrivedAt: number
 }
 
-interface ExpiredLetter {
+interface Letter {
   readonly offset: number
   readonly origin: Origin
 }
@@ -50,7 +50,7 @@ const RUNS_MAX = ERASED_RUNS_MAX - 1024
 const NO_KEYS = { offsetOf: () => undefined }
 
 /**
- * Enforces `expired_retention_ms` in the dead-letter partitions that this broker leads. It removes dead letters as a discard
+ * Enforces `expired_retention_ms` and `dead_letter_retention_ms` in the dead-letter partitions that this broker leads. It removes dead letters as a discard
  * does, which keeps all counts exact. Those behind an older dead letter are also compacted away, to free their space.
  */
 export class ExpiredRetention {
@@ -83,16 +83,24 @@ export class ExpiredRetention {
     const rules = new Map<number, Rules>()
     for (const { name: topic } of state.topics()) {
       const consumers = Array.from(state.consumersOf(topic), (id) => state.consumer(id)!)
-      const periodsMs = consumers.flatMap(({ leases }) => leases?.expiredRetentionMs ?? [])
-      if (periodsMs.length === 0) continue
+      const expiredMs = consumers.flatMap(({ leases }) => this.#atLeastMin(leases?.expiredRetentionMs) ?? [])
+      const failedMs = consumers.flatMap(({ leases }) => leases?.deadLetterRetentionMs ?? [])
+      if (expiredMs.length + failedMs.length === 0) continue
       const version = consumers
         .filter(({ leases, groupName }) => (groupName ?? leases?.expiredRetentionMs) !== undefined)
-        .map(({ id, leases, isPaused }) => [id, leases?.expiredRetentionMs, isPaused].join())
-      for (const { groupId } of letters.topicsOf({ topic }).flatMap(({ partitions }) => partitions)) {
-        const own = rules.get(groupId) ?? { periodsMs: new Set(), version: '' }
-        for (const periodMs of periodsMs) own.periodsMs.add(periodMs)
-        own.version += `${version.join(' ')} `
-        rules.set(groupId, own)
+        .map(({ id, leases, isPaused }) =>
+          [id, leases?.expiredRetentionMs, leases?.deadLetterRetentionMs, isPaused].join(),
+        )
+      for (const { settings, partitions } of letters.topicsOf({ topic })) {
+        // The topic's retention enforces its own period more cheaply.
+        const shorterMs = failedMs.filter((periodMs) => periodMs < (settings.retentionMs ?? Infinity))
+        const periodsMs = [...expiredMs, ...shorterMs]
+        for (const { groupId } of periodsMs.length === 0 ? [] : partitions) {
+          const own = rules.get(groupId) ?? { periodsMs: new Set(), version: '' }
+          for (const periodMs of periodsMs) own.periodsMs.add(periodMs)
+          own.version += `${version.join(' ')} ${shorterMs.length} `
+          rules.set(groupId, own)
+        }
       }
     }
     this.#known = { state, version: state.topicsVersion, rules }
@@ -114,7 +122,7 @@ export class ExpiredRetention {
     for (let count = 0; count < passes.length && canRewrite(replica); count++) {
       const pass = passes.shift()!
       passes.push(pass)
-      const periodMs = Math.max(pass.periodMs, this.#parts.periodMsMin)
+      const { periodMs } = pass
       const arrivedBy = (expiryTime(this.#parts.clock, periodMs) ?? -Infinity) - periodMs
       if (Math.max(pass.next, replica.logStart) < stableEndOf(replica) && pass.arrivedAt <= arrivedBy)
         await rewrite(replica, () => this.#advance(leader, pass, arrivedBy, signal))
@@ -132,7 +140,7 @@ export class ExpiredRetention {
     for await (const page of stablePages(replica, this.#parts.readBatches, from)) {
       const young = page.find(({ bytes, end }) => end > pass.next && arrivalOf(bytes) > arrivedBy)
       const old = young === undefined ? page : page.slice(0, page.indexOf(young))
-      const letters = await task.run(expiredLettersOf(old, pass.next))
+      const letters = await task.run(lettersOf(old, pass.next))
       const due = old.map((batch, i) => ({ ...batch, expired: this.#dueOffsets(letters[i]!, pass) }))
       if (!(await this.#delete(leader, due, task))) return
       pass.next = due.at(-1)?.end ?? pass.next
@@ -142,11 +150,20 @@ export class ExpiredRetention {
   }
 
   /** The removal must be proposed in the same turn, because a period can be raised. */
-  #dueOffsets(letters: readonly ExpiredLetter[], { periodMs }: Pass): readonly number[] {
+  #dueOffsets(letters: readonly Letter[], { periodMs }: Pass): readonly number[] {
+    return letters.filter(({ origin }) => this.#periodMsOf(origin) <= periodMs).map(({ offset }) => offset)
+  }
+
+  #periodMsOf(origin: Origin): number {
     const { state } = this.#parts.source
-    return letters
-      .filter(({ origin }) => (expiredRetentionMsOf(state, origin) ?? Infinity) <= periodMs)
-      .map(({ offset }) => offset)
+    const expiredMs =
+      origin.hasExpired === true ? letterRetentionMsOf(state, origin, 'expiredRetentionMs') : undefined
+    const failedMs = letterRetentionMsOf(state, origin, 'deadLetterRetentionMs')
+    return Math.min(this.#atLeastMin(expiredMs) ?? Infinity, failedMs ?? Infinity)
+  }
+
+  #atLeastMin(periodMs: number | undefined): number | undefined {
+    return periodMs === undefined ? undefined : Math.max(periodMs, this.#parts.periodMsMin)
   }
 
   /** Returns false if some of the dead letters, or their bytes, must stay for now. */
@@ -170,19 +187,16 @@ export class ExpiredRetention {
   }
 }
 
-/** Returns the dead letters of expired jobs in each batch that ends after `from`. */
-function* expiredLettersOf(
-  batches: readonly StoredBatch[],
-  from: number,
-): Generator<number, readonly ExpiredLetter[][]> {
-  const lists: ExpiredLetter[][] = []
+/** Returns the dead letters in each batch that ends after `from`. */
+function* lettersOf(batches: readonly StoredBatch[], from: number): Generator<number, readonly Letter[][]> {
+  const lists: Letter[][] = []
   for (const { bytes, end, isAborted } of batches) {
-    const letters: ExpiredLetter[] = []
+    const letters: Letter[] = []
     lists.push(letters)
     if (isAborted || end <= from) continue
     yield* recordSteps(bytes, (record) => {
       const origin = originOf(record, false)
-      if (origin?.hasExpired === true) letters.push({ offset: record.offset, origin })
+      if (origin !== undefined) letters.push({ offset: record.offset, origin })
     })
   }
   return lists

@@ -10,6 +10,7 @@ import { register } from './registration.js'
 
 export interface OpenRequest extends Omit<ConsumerParts, 'onSkipped' | 'jobOptions'> {
   readonly topic: string
+  readonly otherTopics?: readonly string[]
   readonly options: ConsumerOptions &
     ConsumerParts['jobOptions'] & { readonly signal?: AbortSignal | undefined }
 }
@@ -63,13 +64,13 @@ export class OpenConsumers {
    * @returns undefined if the client was closed, or the user's signal aborted, before the registration completed
    * @throws SluiceError
    */
-  async open({ kind, topic, options, ...parts }: OpenRequest): Promise<Consumer | undefined> {
+  async open({ kind, topic, otherTopics, options, ...parts }: OpenRequest): Promise<Consumer | undefined> {
     if (this.#isClosing) return undefined
     const stopping = new AbortController()
     const { signal } = stopping
     const unlisten = options.signal && onAbort(options.signal, () => stopping.abort())
     const opening = register(
-      { requests: this.#requests, timeoutMs: this.#timeoutMs, topic, options },
+      { requests: this.#requests, timeoutMs: this.#timeoutMs, topic, otherTopics, options },
       signal,
     ).then(
       (registration) =>

@@ -8,6 +8,7 @@ import { registerEphemeral } from '../requests/register-ephemeral.js'
 import { millisecondsOf } from '../publish/outgoing-message.js'
 import { isCode, SluiceError } from '../sluice-error.js'
 import { warnOnce } from '../unknown-options.js'
+import { withOtherTopics } from './compat/other-topics.js'
 import type { ConsumerIdentity } from './consumer-identity.js'
 import { type AbortableOptions, EphemeralConsumer, type EphemeralTerms } from './ephemeral-consumer.js'
 import type { ConsumerOptions, WorkOptions } from './options.js'
@@ -56,6 +57,8 @@ export interface RegistrationRequest {
   readonly timeoutMs: number
   readonly topic: string
   readonly options: ConsumerOptions & Pick<WorkOptions, 'results' | 'onError'>
+  /** The worker's other topics, from which a new group takes the queue's pause. */
+  readonly otherTopics?: readonly string[] | undefined
   /** The request only creates the group, so it waits for the cluster no longer than the creation of a topic does. */
   readonly isSetup?: boolean
 }
@@ -81,7 +84,7 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
     topic_name: topic,
     start: from === undefined ? undefined : startOf(from),
     auto_offset_reset: offsetResetOf(options.autoOffsetReset),
-    ...(hasLeases ? groupFields(options) : {}),
+    ...(hasLeases ? { group, ack: 'each', ...groupFields(options) } : {}),
   }
   const nextOptions = (): AbortableOptions => {
     const deadline = performance.now() + timeoutMs
@@ -92,12 +95,16 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
   const requestOptions = nextOptions()
   if (options.results === true)
     await requireJobs(new JobRequests(requests, { topic, group: group! }), requestOptions)
+  const join = (given: RequestOptions): Promise<Reply> =>
+    withOtherTopics(request.otherTopics ?? [], (fields) =>
+      requests.post('consumer/register', { ...body, ...fields }, given),
+    )
   const post = (): Promise<Reply> =>
     group === undefined
       ? registerStandalone(requests, { fields: body, hasLeases }, requestOptions)
       : isGroupStart(from)
-        ? registerSuccessor(requests, body, nextOptions)
-        : requests.post('consumer/register', body, requestOptions)
+        ? registerSuccessor(() => join(nextOptions()))
+        : join(requestOptions)
   const response = await post().catch(async (error: unknown) => {
     checkSupported(error, options)
     if (from === 'kafka' || isGroupStart(from)) throw error
@@ -178,7 +185,7 @@ async function requireJobs(jobs: JobRequests, options: RequestOptions): Promise<
   })
 }
 
-function emitWarnings(response: Reply): void {
+export function emitWarnings(response: Reply): void {
   const warnings = response['warnings'] as readonly { code: string; message: string }[] | undefined
   for (const { code, message } of warnings ?? [])
     process.emitWarning(message, { type: 'SluiceWarning', code: `SLUICE_${code}` })
@@ -255,11 +262,9 @@ function leaseSettingsOf(reported: ReportedSettings | undefined, options: Consum
 }
 
 /** Settings that the user did not pass are omitted, so that they keep the group's values. */
-function groupFields(options: ConsumerOptions): object {
+export function groupFields(options: ConsumerOptions): object {
   const hasBackoff = Boolean(options.backoffMs)
   return {
-    group: options.group,
-    ack: 'each',
     order: options.order,
     window_ms: options.windowMs,
     lease_ms: options.leaseMs,
@@ -285,7 +290,7 @@ function isOffset(from: Start | undefined): from is { readonly offset: number } 
   return typeof from === 'object' && 'offset' in from
 }
 
-function startOf(from: Start): string | number | object {
+export function startOf(from: Start): string | number | object {
   if (typeof from === 'string') return from
   if (isGroupStart(from)) return { group: from.group }
   return isOffset(from) ? 'earliest' : millisecondsOf(from)

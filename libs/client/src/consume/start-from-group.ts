@@ -1,4 +1,3 @@
-import type { ClusterRequests, RequestOptions } from '../requests/cluster-requests.js'
 import type { Reply } from '../requests/request.js'
 import { isCode, SluiceError } from '../sluice-error.js'
 import { warnOnce } from '../unknown-options.js'
@@ -11,14 +10,10 @@ export function isGroupStart(from: unknown): from is { readonly group: string } 
  * Joins a group that starts where another one is. It waits for as long as that group has running jobs: the cluster holds each
  * request for a while before it reports them.
  */
-export async function registerSuccessor(
-  requests: ClusterRequests,
-  body: object,
-  nextOptions: () => RequestOptions,
-): Promise<Reply> {
+export async function registerSuccessor(send: () => Promise<Reply>): Promise<Reply> {
   for (;;)
     try {
-      return await requests.post('consumer/register', body, nextOptions())
+      return await send()
     } catch (error) {
       if (isOlderCluster(error)) {
         const text =

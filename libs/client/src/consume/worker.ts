@@ -257,6 +257,7 @@ async function open(
       const consumer = await consumers.open({
         kind: 'worker',
         topic,
+        otherTopics: [...weights.keys()].filter((other) => other !== topic),
         options,
         capacity,
         onLost,

@@ -14,9 +14,9 @@ import type { JobStatus } from '../jobs/job-status.js'
 
 /** The options of `queue.create()`. A setting that you omit keeps its value. */
 export interface QueueOptions extends GroupOptions, Pick<ConsumerOptions, 'from'> {
-  /** Deletes a job's message this long after every group has finished it, in milliseconds, but by default no sooner than ten minutes after. */
+  /** Deletes a job's message this long after every group has finished it, in milliseconds, but by default no sooner than ten minutes after. If another group or the topic itself has a longer period, that one applies. */
   readonly retentionAckedMs?: number | undefined
-  /** Deletes a failed job and its dead letter this long after the failure, in milliseconds. It is the `retentionMs` of the dead-letter topic, and cannot be shortened here if another group shares that topic. */
+  /** Deletes a failed job and its dead letter this long after the failure, in milliseconds. From feature level 10 on, it applies only to this group, even if others share its dead-letter topic. */
   readonly deadLetterRetentionMs?: number | undefined
 }
 

@@ -2,7 +2,7 @@ import { BrokerError, type GroupSettingsChange, type TopicName } from '@sluice/d
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import { List, Strict, Success } from '../definition/response.js'
-import { consumerSettingFields, settingsChangeOf } from './shared/consumer-settings.js'
+import { groupSettingFields, settingsChangeOf } from './shared/consumer-settings.js'
 import { groupInTopic, GroupName, groupParams, optionalTopicName } from './shared/group.js'
 
 export interface AlterGroupRequest {
@@ -23,13 +23,13 @@ export const alterGroup = defineOperation({
   description:
     'Changes the settings of a consumer group for all its members. Omitted settings keep their current values, and the group keeps its position.',
   request: validated(
-    { params: groupParams, body: { topic_name: optionalTopicName, ...consumerSettingFields } },
+    { params: groupParams, body: { topic_name: optionalTopicName, ...groupSettingFields } },
     (values): AlterGroupRequest => {
       const settings = settingsChangeOf(values)
       if (Object.values(settings).every((value) => value === undefined))
         throw new BrokerError(
           'INVALID_REQUEST',
-          `the request changes nothing; set one of ${Object.keys(consumerSettingFields).join(', ')}`,
+          `the request changes nothing; set one of ${Object.keys(groupSettingFields).join(', ')}`,
         )
       return { groupName: values.group, topic: values.topic_name?.topic, settings }
     },

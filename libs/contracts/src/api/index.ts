@@ -46,6 +46,10 @@ import { lag } from './lag.js'
 import { leave } from './leave.js'
 import { pauseCommits } from './pause-commits.js'
 import { resumeCommits } from './resume-commits.js'
+import { createQueue } from './create-queue.js'
+import { pauseQueue } from './pause-queue.js'
+import { resumeQueue } from './resume-queue.js'
+import { getQueueStatus } from './get-queue-status.js'
 import { takePermits } from './take-permits.js'
 import { listAccessKeys } from './list-access-keys.js'
 import { listAuditEvents } from './list-audit-events.js'
@@ -153,6 +157,10 @@ export const API = {
   abortTransaction,
   freeTransactionalId,
   leave,
+  createQueue,
+  pauseQueue,
+  resumeQueue,
+  getQueueStatus,
   takePermits,
   getJob,
   getJobData,

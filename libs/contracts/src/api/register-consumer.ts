@@ -1,4 +1,4 @@
-import { BrokerError, type GroupSettingsChange } from '@sluice/domain'
+import { BrokerError, type GroupSettingsChange, type TopicName as Topic } from '@sluice/domain'
 import Type from 'typebox'
 import { optional, withDefault } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
@@ -23,6 +23,7 @@ import {
 import { type ConsumerStart, position } from './shared/consumer.js'
 import { GroupName, LeftBehind } from './shared/group.js'
 import { ephemeralField } from './shared/health.js'
+import { OTHER_TOPICS } from './shared/queue.js'
 import { topicNameField, type TopicRequest } from './shared/topic.js'
 
 interface GroupStart {
@@ -32,7 +33,7 @@ interface GroupStart {
 
 const POSITION = position(['earliest', 'latest', 'kafka'])
 
-const START: ValueType<NonNullable<RegisterConsumerRequest['start']>> = {
+export const START: ValueType<NonNullable<RegisterConsumerRequest['start']>> = {
   schema: {
     anyOf: [
       ...(POSITION.schema['anyOf'] as readonly object[]),
@@ -51,6 +52,18 @@ const START: ValueType<NonNullable<RegisterConsumerRequest['start']>> = {
   },
 }
 
+export const StartWarnings = Type.Optional(
+  List(
+    Strict({
+      code: Text(
+        '`KAFKA_GROUP_REPLAY`: the request had no `start`, and the group replays messages that the Kafka group with its name has consumed. `MESSAGES_SKIPPED`: messages were deleted before that Kafka group consumed them. `JOBS_LEFT_BEHIND`: the group to start from has jobs that no new group matches. `JOBS_RERUN`: a deleted group had already taken over some of the same jobs.',
+      ),
+      message: Text('The warning, for a log.'),
+    }),
+    'Warnings about the start position of the group.',
+  ),
+)
+
 export interface RegisterConsumerRequest extends TopicRequest {
   readonly start: ConsumerStart | { readonly kind: 'kafka' } | GroupStart | undefined
   readonly ack: 'auto' | 'manual' | 'each'
@@ -58,6 +71,7 @@ export interface RegisterConsumerRequest extends TopicRequest {
   readonly settings: GroupSettingsChange
   /** If absent, the client gets a consumer id of its own. */
   readonly groupName: string | undefined
+  readonly otherTopics?: readonly Topic[]
 }
 
 export const registerConsumer = defineOperation({
@@ -88,11 +102,17 @@ export const registerConsumer = defineOperation({
           'The acknowledgement mode. `auto`: delivering a message acknowledges it. `manual`: messages are redelivered, to every worker, until their offset is acknowledged. `each`: every message is leased to one worker at a time until it is acknowledged.',
         ),
         ephemeral: ephemeralField,
+        other_topics: optional(
+          OTHER_TOPICS,
+          "With `group`: the worker's other topics, each of which needs the `consume` scope. A new group starts paused if it is paused in all of those that have it. It needs feature level 10.",
+        ),
         ...consumerSettingFields,
       },
     },
     (values): RegisterConsumerRequest => {
-      const { topic_name, group, start, ack, ephemeral } = values
+      const { topic_name, group, start, ack, ephemeral, other_topics: otherTopics } = values
+      if (otherTopics !== undefined && group === undefined)
+        throw new BrokerError('INVALID_REQUEST', 'other_topics needs a group', { field: 'other_topics' })
       if (ephemeral && group !== undefined)
         throw new BrokerError(
           'INVALID_REQUEST',
@@ -113,7 +133,15 @@ export const registerConsumer = defineOperation({
         )
       const settings = settingsChangeOf(values)
       if (ack !== 'each') checkSettings(settings, { topic: topic_name.topic })
-      return { ...topic_name, start, ack, settings, groupName: group, isEphemeral: ephemeral }
+      return {
+        ...topic_name,
+        start,
+        ack,
+        settings,
+        groupName: group,
+        isEphemeral: ephemeral,
+        ...(otherTopics && { otherTopics }),
+      }
     },
   ),
   response: Success({
@@ -139,17 +167,7 @@ export const registerConsumer = defineOperation({
     ),
     left_behind: LeftBehind,
     settings: Type.Optional(EffectiveSettings),
-    warnings: Type.Optional(
-      List(
-        Strict({
-          code: Text(
-            '`KAFKA_GROUP_REPLAY`: the request had no `start`, and the group replays messages that the Kafka group with its name has consumed. `MESSAGES_SKIPPED`: messages were deleted before that Kafka group consumed them. `JOBS_LEFT_BEHIND`: the group to start from has jobs that no new group matches. `JOBS_RERUN`: a deleted group had already taken over some of the same jobs.',
-          ),
-          message: Text('The warning, for a log.'),
-        }),
-        'Warnings about the start position of the group.',
-      ),
-    ),
+    warnings: StartWarnings,
     ephemeral: Type.Optional(
       Strict(
         {

@@ -81,7 +81,7 @@ export const recoveredPartition = object({
   loss: text,
 })
 
-const filter: Reader<FilterJson> = (value, field) => toFilterJson(JSON.parse(text(value, field)))
+export const filter: Reader<FilterJson> = (value, field) => toFilterJson(JSON.parse(text(value, field)))
 
 const requiredTerms = {
   leaseMs: positive,

@@ -16,6 +16,7 @@ import {
   consumerStart,
   expirySettings,
   featureRange,
+  filter,
   leaseTerms,
   mark,
   moveOrder,
@@ -63,6 +64,7 @@ function command<S extends Shape>(
   return { read: object(shape), levelOf: (fields) => Math.max(level, laterLevel?.(fields) ?? 0) }
 }
 
+const groupName = named('group', toConsumerGroupName)
 const move = { groupId: positive, moveId: positive }
 /** The client's IP address. Every broker ignores it without the feature `clientHosts`, so it needs no level. */
 const host = optional(text)
@@ -181,11 +183,38 @@ export const COMMAND_SCHEMAS = {
 
   // The commands on registered clients are idempotent.
   /** If the group already has a consumer, the new one is removed, which is safe because no client knows its id yet. */
-  'name-consumer': command(LEVELS.consumerGroups, {
-    id: positive,
-    topic,
-    groupName: named('group', toConsumerGroupName),
+  'name-consumer': command(
+    LEVELS.consumerGroups,
+    {
+      id: positive,
+      topic,
+      groupName,
+      /** The queue's other topics. If the queue is paused, the new group is too. */
+      otherTopics: optional(listOf(topic)),
+    },
+    ({ otherTopics }) => ifSet(otherTopics, LEVELS.queueCommands),
+  ),
+  /** Creates or changes a group in all of the topics, or in none. */
+  'create-queue': command(LEVELS.queueCommands, {
+    groupName,
+    topics: listOf(
+      object({
+        topic,
+        /** A consumer at its start position, which becomes the group unless the topic has one. */
+        preparedId: optional(positive),
+        /** The group's settings in a topic that the command may create. */
+        newTerms: optional(leaseTerms),
+      }),
+    ),
+    start: consumerStart,
+    change: consumerChange,
+    /** The fixed settings that an existing group must have. */
+    order: optional(text),
+    filter: optional(filter),
+    host,
   }),
+  /** Pauses or resumes a group in all of the topics, or in none. */
+  'pause-queue': command(LEVELS.queueCommands, { groupName, topics: listOf(topic), isPaused: isTrue }),
   'alter-consumer': command(
     LEVELS.consumerChanges,
     { id: positive, topic, change: consumerChange },

@@ -126,6 +126,10 @@ export interface TopicInfo {
   readonly growthMax?: number
   /** Set while the retention settings are those that the topic took from the cluster. */
   readonly hasDefaultRetention?: true
+  /** The retention settings that are still the cluster's defaults, after a change of another one. */
+  readonly defaultRetentionKeys?: readonly RetentionKey[]
+  /** The topic's own values of the settings that groups extend. `null` means that it has none. */
+  readonly ownRetention?: { readonly [Key in 'retentionMs' | 'retentionAckedMs']?: number | null }
   /** Set once Kafka clients use the topic. They address partitions by position, so none can be closed. */
   readonly fixedPartitions?: true
   /** The Kafka configuration entries that `settings` does not hold, by name. `topicRulesOf` reads the enforced ones. */

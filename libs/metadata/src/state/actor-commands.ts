@@ -1,15 +1,20 @@
-import { type ConsumerId, hasFeature, type ProducerId, type TopicName } from '@sluice/domain'
+import { type ConsumerId, hasFeature, type LeaseTerms, type ProducerId, type TopicName } from '@sluice/domain'
 import type { CommandOf, MetadataCommand } from '../command/command.js'
 import type { AuditEvent } from '../entities/audit-trail.js'
-import { changedSettings, withConsumerChange } from '../entities/consumer-settings.js'
+import { changedSettings, type ConsumerChange, withConsumerChange } from '../entities/consumer-settings.js'
 import type { ConsumerInfo, HealthCheck, TopicInfo } from '../entities/entities.js'
-import { type Change, type MetadataOutcome, rejected, topicNotFound } from './outcome.js'
+import { applyGroupRetentions, protectLetters, withoutDefaultRetention } from './group-retention.js'
+import { type Change, merged, type MetadataOutcome, rejected, topicNotFound } from './outcome.js'
 import type { ClusterTables } from './tables.js'
-import { commitTakeover, recordDeadLetterTopic, recordDeletedGroups, withPause } from './takeover-commands.js'
+import {
+  commitTakeover,
+  mayTakeOver,
+  recordDeadLetterTopic,
+  recordDeletedGroups,
+  withPause,
+} from './takeover-commands.js'
 import { predecessorsAfter, successorsOf } from './takeovers.js'
 import { noBrokerTakesReplicas } from './too-few-brokers.js'
-import { RETENTION_FIELDS } from '../entities/topic-settings.js'
-import { withTopicChange } from './topic-change.js'
 
 /** A limit for each consumer group. The oldest address is dropped first. */
 const HOSTS_MAX = 20
@@ -61,7 +66,7 @@ export function registerConsumer(
     ack: command.ack,
     ...(command.isEphemeral && { isEphemeral: command.isEphemeral }),
     autoOffsetReset: command.autoOffsetReset ?? 'earliest',
-    ...(command.leases === undefined ? {} : { leases: command.leases }),
+    ...(command.leases === undefined ? {} : { leases: withRetentionsOf(predecessor, command.leases) }),
     ...(predecessor && { predecessors: predecessorsAfter(predecessor, tables.settings.featureLevel) }),
     ...firstHost(tables, command.host),
     createdAt: command.at,
@@ -74,6 +79,16 @@ export function registerConsumer(
       topics: keepDeadLetters(tables, consumer),
       healthChecks: [tables.health.registered('consumer', consumer.id, command.at)],
     },
+  }
+}
+
+/** A group that replaces another keeps its retentions, unless it has its own. */
+function withRetentionsOf(predecessor: ConsumerInfo | undefined, terms: LeaseTerms): LeaseTerms {
+  const { retentionAckedMs, deadLetterRetentionMs } = { ...predecessor?.leases, ...terms }
+  return {
+    ...terms,
+    ...(retentionAckedMs !== undefined && { retentionAckedMs }),
+    ...(deadLetterRetentionMs !== undefined && { deadLetterRetentionMs }),
   }
 }
 
@@ -115,19 +130,49 @@ export function deregister(tables: ClusterTables, command: CommandOf<'deregister
 
 /** If the group already has a consumer, removes the new one and returns the existing one's id. */
 export function nameConsumer(tables: ClusterTables, command: CommandOf<'name-consumer'>): MetadataOutcome {
+  const { topic, groupName, otherTopics = [] } = command
+  const isKnown = tables.consumers.ofGroup(topic, groupName) !== undefined
+  const outcome = assignName(tables, command, isQueuePaused(tables, groupName, otherTopics))
+  if (!isKnown) return outcome
+  // The removed consumer had no retention, which may have lifted that of the dead-letter topic.
+  const topics = applyGroupRetentions(tables, [tables.consumers.ofGroup(topic, groupName)!])
+  return { ...outcome, changes: merged([outcome.changes, { topics }]) }
+}
+
+/** Returns true if some of the topics have the group, and an operator has paused it in all of those. */
+export function isQueuePaused(
+  { consumers }: ClusterTables,
+  groupName: string,
+  topics: readonly string[],
+): boolean {
+  const groups = topics.flatMap((topic) => consumers.ofGroup(topic, groupName) ?? [])
+  const isHeld = ({ id, topic, isPaused, takeoverAttemptAt }: ConsumerInfo): boolean =>
+    isPaused === true && takeoverAttemptAt === undefined && successorsOf(consumers, topic, id).length === 0
+  return groups.length > 0 && groups.every(isHeld)
+}
+
+export function takeoverRejected(groupName: string): MetadataOutcome {
+  return rejected(
+    'GROUP_MISMATCH',
+    `Group ${groupName} cannot start from a group that was just resumed, deleted or taken over.`,
+    'start',
+  )
+}
+
+/** Like `nameConsumer`, but leaves the retentions to the caller. */
+export function assignName(
+  tables: ClusterTables,
+  command: Pick<CommandOf<'name-consumer'>, 'id' | 'topic' | 'groupName'>,
+  isPaused: boolean,
+): MetadataOutcome {
   const { id, topic, groupName } = command
   const consumer = tables.consumers.get(id)
   const known = tables.consumers.ofGroup(topic, groupName)
   if (known === undefined) {
     if (consumer?.topic !== topic) return notRegistered('consumer', command, consumer)
+    if (consumer.start === 'group' && !mayTakeOver(tables, consumer)) return takeoverRejected(groupName)
     const replaced = consumer.start === 'group' ? commitTakeover(tables, consumer) : []
-    if (replaced === undefined)
-      return rejected(
-        'GROUP_MISMATCH',
-        `Group ${groupName} cannot start from a group that was just resumed, deleted or taken over.`,
-        'start',
-      )
-    const named = { ...consumer, groupName }
+    const named = { ...consumer, groupName, ...(isPaused && { isPaused }) }
     delete named.isEphemeral
     tables.consumers.put(named)
     return { result: { consumerId: id }, changes: { consumers: [named, ...replaced] } }
@@ -143,10 +188,25 @@ export function alterConsumer(tables: ClusterTables, command: CommandOf<'alter-c
   const { id, topic, change } = command
   const consumer = tables.consumers.get(id)
   if (consumer?.topic !== topic) return notRegistered('consumer', command, consumer)
+  const changes = changeConsumer(tables, command, consumer, change)
+  const affectsRetention = change.retentionAckedMs ?? change.deadLetterRetentionMs ?? change.deadLetterTopic
+  const topics =
+    affectsRetention === undefined ? [] : applyGroupRetentions(tables, [tables.consumers.get(id)!])
+  return { result: {}, changes: merged([changes, { topics }]) }
+}
+
+/** Leaves the consumer's retentions to the caller. */
+export function changeConsumer(
+  tables: ClusterTables,
+  command: MetadataCommand,
+  consumer: ConsumerInfo,
+  change: ConsumerChange,
+): Change {
+  const { id, topic } = consumer
   const settings = changedSettings(consumer, change).map(
     ({ field, from, to }) => `${field} from ${from} to ${to}`,
   )
-  if (settings.length === 0) return { result: {}, changes: {} }
+  if (settings.length === 0) return {}
   const changed = withConsumerChange(consumer, change)
   tables.consumers.put(changed)
   const reason = `group ${consumer.groupName ?? id} of topic ${topic}: ${settings.join(', ')}`
@@ -155,7 +215,7 @@ export function alterConsumer(tables: ClusterTables, command: CommandOf<'alter-c
     ...recordFormerDeadLetterTopic(tables, consumer, changed),
     ...keepDeadLetters(tables, changed),
   ]
-  return { result: {}, changes: { consumers: [changed], topics, auditEvents: [event] } }
+  return { consumers: [changed], topics, auditEvents: [event] }
 }
 
 export function pauseConsumer(tables: ClusterTables, command: CommandOf<'pause-consumer'>): MetadataOutcome {
@@ -253,15 +313,13 @@ function statusChanged(
 }
 
 /**
- * Removes the default retention from a topic that was created before a consumer named it as its dead-letter topic.
+ * Removes the retention that a consumer's dead-letter topic took from the cluster's default, or from other groups.
  * @returns the changed topics
  */
-function keepDeadLetters(tables: ClusterTables, { leases }: ConsumerInfo): TopicInfo[] {
-  const topic = leases && tables.topics.get(leases.deadLetterTopic)
-  if (topic?.hasDefaultRetention !== true) return []
-  const changed = withTopicChange(topic, {
-    settings: Object.fromEntries(RETENTION_FIELDS.map((field) => [field, null])),
-  })
+function keepDeadLetters(tables: ClusterTables, consumer: ConsumerInfo): TopicInfo[] {
+  const topic = consumer.leases && tables.topics.get(consumer.leases.deadLetterTopic)
+  if (topic?.hasDefaultRetention !== true) return protectLetters(tables, consumer)
+  const changed = withoutDefaultRetention(topic)
   tables.topics.set(topic.name, changed)
   return [changed]
 }

@@ -34,6 +34,7 @@ import {
 import { eraseMessages } from './erase-message.js'
 import { addBroker, bootstrap, changeBroker, updateBroker } from './broker-commands.js'
 import { type MetadataResult, type MetadataOutcome, rejected } from './outcome.js'
+import { createQueue, pauseQueue } from './queue-commands.js'
 import { beginRecovery, endRecovery, recoverPartitions } from './recovery-commands.js'
 import { removeClients } from './remove-clients.js'
 import { changePlan, changeReplicas } from './replica-commands.js'
@@ -258,7 +259,7 @@ export class MetadataState {
 
   /** Returns the number of consumers that have this dead-letter topic. */
   countDeadLetterUsers(topic: string): number {
-    return this.#tables.consumers.countDeadLetterUsers(topic)
+    return this.#tables.consumers.deadLetterUsersOf(topic).size
   }
 
   consumer(id: number): ConsumerInfo | undefined {
@@ -423,6 +424,10 @@ export class MetadataState {
         return resumeUnreplaced(this.#tables, command)
       case 'pause-consumer':
         return pauseConsumer(this.#tables, command)
+      case 'create-queue':
+        return createQueue(this.#tables, command)
+      case 'pause-queue':
+        return pauseQueue(this.#tables, command)
       case 'begin-takeover':
         return beginTakeover(this.#tables, command)
       case 'abandon-takeover':

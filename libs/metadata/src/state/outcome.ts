@@ -21,6 +21,19 @@ export interface MetadataOutcome {
   readonly changes: Change
 }
 
+/** Combines the changes of successive steps. The last version of a topic or consumer counts. */
+export function merged(steps: readonly Change[]): Change {
+  const all: Record<string, unknown[]> = {}
+  for (const step of steps)
+    for (const [table, rows] of Object.entries(step)) (all[table] ??= []).push(...rows)
+  const { topics = [], consumers = [], ...rest } = all as Change
+  return {
+    ...rest,
+    topics: [...new Map(topics.map((topic) => [topic.name, topic])).values()],
+    consumers: [...new Map(consumers.map((consumer) => [consumer.id, consumer])).values()],
+  }
+}
+
 export function rejected(code: ErrorCode, message: string, field?: string): MetadataOutcome {
   return {
     result: { error: { code, message, outcome: 'no', ...(field === undefined ? {} : { field }) } },

@@ -1,6 +1,7 @@
 import { hasFeature, type TopicName } from '@sluice/domain'
 import type { CommandOf } from '../command/command.js'
 import type { ConsumerInfo, TopicInfo } from '../entities/entities.js'
+import { retainFinished } from './group-retention.js'
 import { type Change, type MetadataOutcome, rejected } from './outcome.js'
 import type { ClusterTables } from './tables.js'
 import { takeoverConflict } from './takeover-conflicts.js'
@@ -62,22 +63,30 @@ export function withPause(consumer: ConsumerInfo, isPaused: boolean): ConsumerIn
   return changed
 }
 
-/** Returns the changed predecessor, or `undefined` if the consumer may not take over. */
-export function commitTakeover(
+export function mayTakeOver(
   { consumers, settings }: ClusterTables,
-  { id: takerId, topic, predecessors: [first] = [], leases }: ConsumerInfo,
-): readonly ConsumerInfo[] | undefined {
+  { topic, predecessors: [first] = [], leases }: ConsumerInfo,
+): boolean {
   const predecessor = first && consumers.get(first.id)
-  if (predecessor === undefined) return undefined
+  if (predecessor === undefined) return false
   const shares = sharesAmong(successorsOf(consumers, topic, predecessor.id), predecessor.id)
-  if (!hasFeature(settings.featureLevel, 'groupSplits')) return shares.length === 0 ? [] : undefined
+  if (!hasFeature(settings.featureLevel, 'groupSplits')) return shares.length === 0
   const groups = {
     settings,
     consumer: (id: number) => consumers.get(id),
     successorsOf: ({ id }: { readonly id: number }) => successorsOf(consumers, topic, id),
   }
+  return takeoverConflict(groups, predecessor, leases?.filter) === undefined
+}
+
+/** Returns the changed predecessor. The caller checks `mayTakeOver` first. */
+export function commitTakeover(
+  { consumers, settings }: ClusterTables,
+  { id: takerId, predecessors, leases }: ConsumerInfo,
+): readonly ConsumerInfo[] {
+  if (!hasFeature(settings.featureLevel, 'groupSplits')) return []
+  const predecessor = consumers.get(predecessors![0]!.id)!
   const filter = leases?.filter
-  if (takeoverConflict(groups, predecessor, filter) !== undefined) return undefined
   const takers = [...(predecessor.takers ?? []), { id: takerId, ...(filter && { filter }) }].slice(
     -TAKERS_MAX,
   )
@@ -86,7 +95,7 @@ export function commitTakeover(
   return [replaced]
 }
 
-/** Records what the successors of deleted groups still need: their dead-letter topics and filters. */
+/** Records what the successors of deleted groups still need: their dead-letter topics and filters. Their retention ends. */
 export function recordDeletedGroups(tables: ClusterTables, deleted: readonly ConsumerInfo[]): Change {
   if (!hasFeature(tables.settings.featureLevel, 'groupSplits')) return {}
   const topics = new Map<string, TopicInfo>()
@@ -106,6 +115,9 @@ export function recordDeletedGroups(tables: ClusterTables, deleted: readonly Con
       consumers.set(changed.id, changed)
     }
   }
+  const retained = deleted.filter(({ leases }) => leases?.retentionAckedMs !== undefined)
+  for (const name of new Set(retained.map(({ topic }) => topic)))
+    for (const changed of retainFinished(tables, name)) topics.set(name, changed)
   return { topics: [...topics.values()], consumers: [...consumers.values()] }
 }
 

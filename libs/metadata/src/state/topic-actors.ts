@@ -25,8 +25,8 @@ export class TopicActors<T extends TopicActor> {
   readonly #byGroup = new Map<string, number>()
   readonly #ephemeral = new Set<number>()
   readonly #awaitingTakeover = new Set<number>()
-  /** The number of consumers that use each dead-letter topic. */
-  readonly #deadLetterUsers = new Map<string, number>()
+  /** The ids of the consumers that use each dead-letter topic. */
+  readonly #deadLetterUsers = new Map<string, Set<number>>()
 
   get ephemeral(): ReadonlySet<number> {
     return this.#ephemeral
@@ -57,8 +57,8 @@ export class TopicActors<T extends TopicActor> {
     return this.#deadLetterUsers.has(topic)
   }
 
-  countDeadLetterUsers(topic: string): number {
-    return this.#deadLetterUsers.get(topic) ?? 0
+  deadLetterUsersOf(topic: string): ReadonlySet<number> {
+    return this.#deadLetterUsers.get(topic) ?? NO_IDS
   }
 
   snapshot(): Iterable<T> {
@@ -85,8 +85,10 @@ export class TopicActors<T extends TopicActor> {
 
   put(actor: T): void {
     // A consumer never gains or loses its lease settings.
-    if (actor.leases !== undefined) this.#countUser(this.get(actor.id)?.leases, -1)
-    this.#countUser(actor.leases, 1)
+    if (actor.leases !== undefined) {
+      this.#removeUser(actor.id, this.get(actor.id)?.leases)
+      addTo(this.#deadLetterUsers, { id: actor.id, topic: actor.leases.deadLetterTopic })
+    }
     this.#byId.put(actor)
     if (actor.isEphemeral) this.#ephemeral.add(actor.id)
     else this.#ephemeral.delete(actor.id)
@@ -112,15 +114,12 @@ export class TopicActors<T extends TopicActor> {
     return ids
   }
 
-  #countUser(leases: TopicActor['leases'], change: 1 | -1): void {
-    if (leases === undefined) return
-    const count = (this.#deadLetterUsers.get(leases.deadLetterTopic) ?? 0) + change
-    if (count === 0) this.#deadLetterUsers.delete(leases.deadLetterTopic)
-    else this.#deadLetterUsers.set(leases.deadLetterTopic, count)
+  #removeUser(id: number, leases: TopicActor['leases']): void {
+    if (leases !== undefined) removeFrom(this.#deadLetterUsers, { id, topic: leases.deadLetterTopic })
   }
 
   #forget({ id, topic, groupName, leases }: T): void {
-    this.#countUser(leases, -1)
+    this.#removeUser(id, leases)
     this.#byId.delete(id)
     this.#ephemeral.delete(id)
     this.#awaitingTakeover.delete(id)
@@ -131,7 +130,7 @@ export class TopicActors<T extends TopicActor> {
 
 const NO_IDS: ReadonlySet<number> = new Set()
 
-function addTo(byTopic: Map<string, Set<number>>, { id, topic }: TopicActor): void {
+function addTo(byTopic: Map<string, Set<number>>, { id, topic }: Pick<TopicActor, 'id' | 'topic'>): void {
   const ids = byTopic.get(topic)
   if (ids === undefined) byTopic.set(topic, new Set([id]))
   else ids.add(id)

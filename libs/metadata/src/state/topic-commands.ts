@@ -1,6 +1,7 @@
 import { scheduleLogOf, type TopicName } from '@sluice/domain'
 import type { Removal } from '../entities/entities.js'
 import { isClosing, nextToClose, openPartitions } from '../entities/topic-partitions.js'
+import { recordOwnRetention, retainNewTopic } from './group-retention.js'
 import { type MetadataOutcome, rejected, topicNotFound } from './outcome.js'
 import { endMoves } from './replica-commands.js'
 import type { ClusterTables } from './tables.js'
@@ -29,10 +30,11 @@ export function createTopic(tables: ClusterTables, command: CommandOf<'create-to
     command,
   )
   if (topic === undefined) return noBrokerTakesReplicas(tables)
+  retainNewTopic(tables, topic.name)
   return {
     result: { topic: topic.name, partitions: topic.partitions.map((partition) => partition.name) },
     changes: {
-      topics: [topic],
+      topics: [tables.topics.get(topic.name)!],
       partitions: [...topic.partitions],
       auditEvents: [tables.topicCreated(command, topic, 'asked for')],
     },
@@ -51,6 +53,8 @@ export function alterTopic(tables: ClusterTables, command: CommandOf<'alter-topi
   if (log !== undefined && log.replicationFactor !== replicationFactor)
     topics.push({ ...log, replicationFactor })
   for (const altered of topics) tables.topics.set(altered.name, altered)
+  recordOwnRetention(tables, topic, command.settings)
+  topics[0] = tables.topics.get(topic.name)!
   const event = tables.record(command, 'topic-changed', `topic/${topic.name}`, changeText(command))
   return { result: { topic: topic.name }, changes: { topics, auditEvents: [event] } }
 }

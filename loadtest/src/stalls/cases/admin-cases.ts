@@ -67,6 +67,7 @@ const deadProducers: Fixture = async (site, requestCount) => {
   return data
 }
 
+const byQueue = (index: number, { topic }: Data): Fields => ({ topic, group: `${topic}-${index}` })
 const byTransaction = (index: number, { ids }: Data): Fields => ({ transactional_id: ids[index] })
 
 export const ADMIN_CASES: readonly StallCase[] = [
@@ -109,6 +110,21 @@ export const ADMIN_CASES: readonly StallCase[] = [
     (index, { topic }) => ({ topic, group: `${topic}-${index}`, max_deliveries: 9 }),
     'topics',
   ),
+  http(
+    'createQueue',
+    empty,
+    (_index, _, site) => ({
+      topic: site.newTopicName(),
+      group: 'workers',
+      retention_acked_ms: 3_600_000,
+      dead_letter_retention_ms: 3_600_000,
+    }),
+    'topics',
+    TOPIC_BURST,
+  ),
+  http('getQueueStatus', sharedGroups, byQueue, 'group'),
+  http('pauseQueue', sharedGroups, byQueue, 'paused'),
+  http('resumeQueue', sharedGroups, byQueue, 'paused=false'),
   http('getTopicGroup', sharedGroups, (index, { topic }) => ({ group: `${topic}-${index}` }), 'consumer_id'),
   http('getGroup', sharedGroups, (index, { topic }) => ({ group: `${topic}-${index}` }), 'topics'),
   http('listGroups', populated, {}, 'groups'),

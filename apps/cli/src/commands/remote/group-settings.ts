@@ -3,9 +3,10 @@ import { type Command, InvalidArgumentError, Option } from 'commander'
 import { parseDuration, parseWhole } from './quantity.js'
 import type { SettingFlags } from './topic-flags.js'
 
-const SETTINGS = groupSettings(['windowMs', 'autoOffsetReset']).flatMap(({ type, field, flag }) =>
-  flag === undefined ? [] : { type, field, flag },
+const SETTINGS = groupSettings(['windowMs', 'autoOffsetReset']).flatMap(({ flag, ...setting }) =>
+  flag === undefined ? [] : { ...setting, flag },
 )
+export const WORKER_SETTINGS = SETTINGS.filter(({ needsAdmin }) => needsAdmin !== true)
 
 export function withGroupSettings(
   command: Command,

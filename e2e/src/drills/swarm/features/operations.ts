@@ -39,6 +39,7 @@ const BULK_FIELDS = [
 const NO_JOBS = 'It changes no job.'
 const KAFKA =
   'It concerns Kafka groups or open transactions, which have no jobs. The scenario `transactions` covers them.'
+const QUEUES = 'The scenario `queues` covers it, through the queue handle and its workers.'
 const REPLICAS = 'It moves replicas or leaders, which the scenario `chaos` covers.'
 const BACKUP = 'The command `backUp` sends it through the code of `sluice backup`.'
 const IDLE =
@@ -65,7 +66,7 @@ export const USAGES: Readonly<Partial<Record<OperationId, Usage | string>>> = {
   pauseSchedule: {},
   resumeSchedule: {},
   deleteSchedule: {},
-  registerConsumer: { options: ['group', 'consumer'], sets: ['group'] },
+  registerConsumer: { options: ['group', 'consumer'], sets: ['group'], omits: { other_topics: QUEUES } },
   consumeByBody: {
     options: ['consume'],
     sets: ['max_messages', 'member'],
@@ -82,7 +83,11 @@ export const USAGES: Readonly<Partial<Record<OperationId, Usage | string>>> = {
   pauseConsumer: {},
   resumeConsumer: { sets: ['keep_replacement'] },
   deregisterConsumer: { sets: ['discard_jobs'] },
-  alterGroup: { options: ['group'] },
+  alterGroup: { options: ['group'], omits: { retention_acked_ms: QUEUES, dead_letter_retention_ms: QUEUES } },
+  createQueue: QUEUES,
+  pauseQueue: QUEUES,
+  resumeQueue: QUEUES,
+  getQueueStatus: NO_JOBS,
   watchJobs: { sets: ['group', 'jobs'], omits: { wait_ms: NO_JOBS } },
   cancelJob: { sets: ['group', 'for_all_groups'] },
   promoteJob: { sets: ['group'] },

@@ -51,9 +51,17 @@ export const RATE: ValueType<number> = {
 }
 
 /** These fields have no default, because an absent field keeps the group's current value. */
-export const consumerSettingFields: Fields = Object.fromEntries(
-  SETTINGS.map((setting) => withCurrentName(setting.field, optional(valueTypeOf(setting), setting.request))),
-)
+export const groupSettingFields = fieldsOf(SETTINGS)
+/** The settings that a consumer can specify when it registers. */
+export const consumerSettingFields = fieldsOf(SETTINGS.filter(({ needsAdmin }) => needsAdmin !== true))
+
+function fieldsOf(settings: readonly GroupSetting[]): Fields {
+  return Object.fromEntries(
+    settings.map((setting) =>
+      withCurrentName(setting.field, optional(valueTypeOf(setting), setting.request)),
+    ),
+  )
+}
 
 export function settingsChangeOf(values: ValuesOf<Fields>): GroupSettingsChange {
   return Object.fromEntries(SETTINGS.map(({ key, field }) => [key, values[currentNameOf(field)]]))

@@ -1,5 +1,5 @@
 import { DEAD_LETTER_HEADERS } from '@sluice/domain'
-import { expiredRetentionMsOf, hasRetention, type MetadataState, ownersOf } from '@sluice/metadata'
+import { hasRetention, letterRetentionMsOf, type MetadataState, ownersOf } from '@sluice/metadata'
 import type { ExpiredLetters } from '../dead-letter-owners.js'
 import { namesText } from './affected-topics.js'
 import { counted, durationText, numberText } from './amount-text.js'
@@ -56,7 +56,11 @@ export function expiredLetterProblem(
   letters: readonly ExpiredLetters[],
 ): Problem | undefined {
   if (hasRetention(state.topic(topic)?.settings ?? {})) return undefined
-  const kept = letters.filter((one) => expiredRetentionMsOf(state, one) === undefined)
+  const kept = letters.filter(
+    (one) =>
+      (letterRetentionMsOf(state, one, 'expiredRetentionMs') ??
+        letterRetentionMsOf(state, one, 'deadLetterRetentionMs')) === undefined,
+  )
   const count = kept.reduce((sum, one) => sum + one.count, 0)
   const bytes = kept.reduce((sum, one) => sum + one.bytes, 0)
   if (count < EXPIRED_MIN.count && bytes < EXPIRED_MIN.bytes) return undefined

@@ -3,7 +3,7 @@ import { GROUP_SETTINGS } from '@sluice/domain'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { type CommandLog, commandLog } from '../command-log.js'
 import { filterOption } from '../filter-option.js'
-import { withGroupSettings } from '../group-settings.js'
+import { withGroupSettings, WORKER_SETTINGS } from '../group-settings.js'
 import { interruption, type MessageContext } from '../message-context.js'
 import { type MetricsFlags, serveMetrics, withMetricsOptions } from '../metrics-server.js'
 import { countUpTo, parseDuration } from '../quantity.js'
@@ -81,7 +81,7 @@ export function addForwardCommand(program: Command, context: MessageContext): vo
       (text) => parseFrom(text, context.clock.now()),
     )
   remoteCommand<ForwardFlags, [string]>(
-    withMetricsOptions(withGroupSettings(command)),
+    withMetricsOptions(withGroupSettings(command, WORKER_SETTINGS)),
     context,
     (sluice, flags, topic) => {
       if (flags.metricsPort === undefined && command.getOptionValueSource('metricsHost') === 'cli')

@@ -1,0 +1,139 @@
+import { afterEach, expect, test } from '@jest/globals'
+import { type Queue, Sluice } from '@sluice/client'
+import { delay } from '@sluice/foundation'
+import { DEFAULT_SETTINGS, FEATURES } from '@sluice/metadata'
+import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { joinGroup } from './group-member.js'
+
+const HOUR = 3_600_000
+const SHORT_MS = 10_000
+/** Covers the short period, a flush and a few checks. */
+const DELETION_MS = 30_000
+
+let cluster: SupervisedCluster
+let sluice: Sluice
+let billing: Queue
+let mail: Queue
+
+afterEach(async () => {
+  await sluice.close({ timeoutMs: 0 })
+  await cluster.destroy()
+})
+
+async function start(featureLevel: number = FEATURES.max): Promise<void> {
+  Object.assign(DEFAULT_SETTINGS, { featureLevel })
+  const env = { BROKER_RETENTION_CHECK_MS: '2000' }
+  cluster = await SupervisedCluster.start({ brokers: 1, env }).finally(() =>
+    Object.assign(DEFAULT_SETTINGS, { featureLevel: FEATURES.max }),
+  )
+  sluice = new Sluice(cluster.simulated.url)
+  billing = sluice.queue('orders', { group: 'billing' })
+  mail = sluice.queue('orders', { group: 'mail' })
+}
+
+const publish = (topic = 'orders') => sluice.publishAll(topic, [{ value: 'a' }, { value: 'b' }])
+const failedOf = async (queue: Queue) => (await queue.countJobs()).failed.count
+
+async function failAll(...queues: readonly Queue[]): Promise<void> {
+  for (const { group } of queues) {
+    const member = await joinGroup(sluice, 'orders', { group, max_deliveries: 1 })
+    await member.settle('nack', await member.take())
+  }
+  await delay(2000)
+  for (const queue of queues) expect(await failedOf(queue)).toBe(2)
+}
+
+/** Returns a topic's `retentionMs` and `retentionAckedMs`. */
+async function retentionsOf(topic: string): Promise<readonly unknown[]> {
+  const { retentionMs, retentionAckedMs } = await sluice.describeTopic(topic)
+  return [retentionMs ?? undefined, retentionAckedMs]
+}
+
+test("a queue removes the cluster's default retention from a new or existing topic, but not the topic's own", async () => {
+  await start()
+  await sluice.request('PATCH', '/settings', { default_retention: { retention_ms: SHORT_MS } })
+  const create = (topic: string) => sluice.queue(topic).create({ retentionAckedMs: HOUR })
+  await create('created')
+  await sluice.createTopic('own', { retentionMs: SHORT_MS })
+  const topics = ['created', 'published', 'resized', 'own', 'confirmed']
+  for (const topic of topics) await publish(topic)
+  await sluice.alterTopic('resized', { retentionBytes: 2 ** 30 })
+  await sluice.alterTopic('confirmed', { retentionMs: SHORT_MS })
+  for (const topic of topics) await create(topic)
+  await delay(DELETION_MS)
+  const counts = await Promise.all(topics.map((topic) => sluice.countJobs(topic)))
+  expect(counts.map(({ waiting }) => waiting.count)).toEqual([2, 2, 2, 0, 0])
+  expect(await sluice.request('GET', '/topics/resized')).toMatchObject({ retention_bytes: 2 ** 30 })
+  await sluice.queue('plain').create()
+  expect(await retentionsOf('plain')).toEqual([SHORT_MS, undefined])
+})
+
+test('a topic keeps finished messages for the longest period of its groups and itself', async () => {
+  await start()
+  const hours = async () => (await sluice.describeTopic('orders')).retentionAckedMs! / HOUR
+  await billing.create({ retentionAckedMs: 720 * HOUR })
+  await mail.create({ retentionAckedMs: HOUR })
+  await sluice.queue('orders', { group: 'audit' }).create()
+  expect(await hours()).toBe(720)
+  await sluice.alterTopic('orders', { retentionAckedMs: 2 * HOUR })
+  expect(await hours()).toBe(720)
+  await sluice.request('PATCH', '/groups/billing', { retention_acked_ms: 5 * HOUR })
+  expect(await hours()).toBe(5)
+  const { consumer_id } = await sluice.request('GET', '/topics/orders/groups/billing')
+  await sluice.request('POST', '/consumer/deregister', { topic: 'orders', consumer_id })
+  expect(await hours()).toBe(2)
+  await sluice.request('PATCH', '/topics/orders', { retention_acked_ms: null })
+  expect(await retentionsOf('orders')).toEqual([undefined, undefined])
+  await mail.create({ retentionAckedMs: HOUR })
+  expect(await hours()).toBe(1)
+})
+
+test.each([
+  { name: 'a longer period', options: { deadLetterRetentionMs: HOUR }, topicMs: HOUR },
+  { name: 'no period', options: {}, topicMs: undefined },
+  { name: 'moved on', options: { deadLetterRetentionMs: HOUR, deadLetterTopic: 'own' }, topicMs: HOUR },
+])(
+  "a group's retention deletes its own failed jobs, but not those of a group that has $name",
+  async ({ options, topicMs }) => {
+    await start()
+    await mail.create({ deadLetterRetentionMs: SHORT_MS })
+    expect(await retentionsOf('orders.dead')).toEqual([SHORT_MS, undefined])
+    await publish()
+    await failAll(billing, mail)
+    await billing.create(options)
+    await mail.create({ deadLetterRetentionMs: SHORT_MS })
+    await delay(DELETION_MS)
+    expect([await failedOf(billing), await failedOf(mail)]).toEqual([2, 0])
+    expect(await retentionsOf('orders.dead')).toEqual([topicMs, undefined])
+    expect(await billing.retryJobs({ all: true })).toMatchObject({ retried: 2 })
+  },
+)
+
+test('a group that replaces another keeps its retentions', async () => {
+  await start()
+  await billing.create({ retentionAckedMs: HOUR, deadLetterRetentionMs: HOUR })
+  await mail.create({ from: { group: 'billing' } })
+  expect(await sluice.request('GET', '/topics/orders/groups/mail')).toMatchObject({
+    settings: { retention_acked_ms: HOUR, dead_letter_retention_ms: HOUR },
+  })
+  expect(await retentionsOf('orders.dead')).toEqual([HOUR, undefined])
+})
+
+test('below level 10, the retentions are those of the topics, and the client pauses a queue in steps', async () => {
+  await start(9)
+  await billing.create({ retentionAckedMs: HOUR, deadLetterRetentionMs: 2 * HOUR })
+  await expect(mail.create({ deadLetterRetentionMs: HOUR })).rejects.toThrow('failed jobs of other groups')
+  expect([await retentionsOf('orders'), await retentionsOf('orders.dead')]).toEqual([
+    [undefined, HOUR],
+    [2 * HOUR, undefined],
+  ])
+  await billing.pause()
+  const topics = { orders: 2, refunds: 1 }
+  const wider = sluice.queue(topics, { group: 'billing' })
+  await wider.create()
+  expect(await wider.isPaused()).toBe(true)
+  await wider.resume()
+  await publish('refunds')
+  const stop = new AbortController()
+  await sluice.work(topics, { group: 'billing', signal: stop.signal }, () => stop.abort())
+})

@@ -1,0 +1,59 @@
+import { optional } from '../definition/fields.js'
+import { defineOperation } from '../definition/operation.js'
+import { validated } from '../definition/request.js'
+import { List, Strict, Success } from '../definition/response.js'
+import { invalidField } from '../request-fields.js'
+import { type RegisterConsumerRequest, START, StartWarnings } from './register-consumer.js'
+import { groupSettingFields, settingsChangeOf } from './shared/consumer-settings.js'
+import { groupInTopic, GroupName } from './shared/group.js'
+import { EXAMPLE_QUEUE, queueFields, queueOf, type QueueRequest } from './shared/queue.js'
+
+export type CreateQueueRequest = QueueRequest & Pick<RegisterConsumerRequest, 'start' | 'settings'>
+
+export const createQueue = defineOperation({
+  method: 'POST',
+  path: '/queue/create',
+  servedBy: 'read-manager',
+  scopes: ['consume:{topic}'],
+  retry: 'idempotent',
+  tag: 'Consumer groups',
+  summary: 'Create or change a queue',
+  description:
+    'Creates a consumer group with `ack: each` in all of the topics atomically, and applies the given settings where it exists. Creating a missing topic needs the scope `admin` for it. A topic that joins a paused queue is paused. It needs feature level 10.',
+  request: validated(
+    {
+      body: {
+        ...queueFields,
+        start: optional(
+          START,
+          'Where the group starts in a topic that lacks it, as in `POST /consumer/register`.',
+        ),
+        ...groupSettingFields,
+      },
+    },
+    (values): CreateQueueRequest => {
+      const { start, group } = values
+      if (start?.kind === 'group' && start.groupName === group)
+        throw invalidField('start', `must name another group than ${group}`)
+      return { ...queueOf(values), start, settings: settingsChangeOf(values) }
+    },
+  ),
+  response: Success({
+    group: GroupName,
+    topics: List(Strict(groupInTopic), "The group's settings in each topic."),
+    warnings: StartWarnings,
+  }),
+  example: { body: { ...EXAMPLE_QUEUE, retention_acked_ms: 3_600_000 } },
+  errors: [
+    'TOPIC_NOT_FOUND',
+    'GROUP_MISMATCH',
+    'GROUP_NOT_FOUND',
+    'GROUP_NOT_EMPTY',
+    'OFFSET_OUT_OF_RANGE',
+    'GROUP_LIMIT',
+    'JOB_LIMIT',
+    'REGISTRATION_LIMIT',
+    'PARTITION_LIMIT',
+    'NOT_ENOUGH_BROKERS',
+  ],
+})

@@ -1,0 +1,155 @@
+import { type TopicName, withFirstDelay } from '@sluice/domain'
+import type { CommandOf } from '../command/command.js'
+import type { ConsumerInfo } from '../entities/entities.js'
+import {
+  assignName,
+  changeConsumer,
+  isQueuePaused,
+  pauseConsumer,
+  registerConsumer,
+  takeoverRejected,
+} from './actor-commands.js'
+import { applyGroupRetentions } from './group-retention.js'
+import type { MetadataState } from './metadata-state.js'
+import { type Change, merged, type MetadataOutcome, rejected, topicNotFound } from './outcome.js'
+import type { ClusterTables } from './tables.js'
+import { mayTakeOver } from './takeover-commands.js'
+import { successorsOf } from './takeovers.js'
+import { noBrokerTakesReplicas } from './too-few-brokers.js'
+
+type Creation = CommandOf<'create-queue'>
+type Member = Creation['topics'][number]
+
+/** The most partitions with which a request may create a topic. */
+const PARTITIONS_MAX = 64
+
+/** Returns the partition count of each topic that the command would create. */
+export function topicsToCreate(
+  state: Pick<MetadataState, 'topic' | 'consumerOfGroup'>,
+  { topics, groupName, change }: Creation,
+): ReadonlyMap<string, number> {
+  const counts = new Map<string, number>()
+  for (const { topic } of topics) if (state.topic(topic) === undefined) counts.set(topic, 1)
+  if (change.deadLetterRetentionMs === undefined) return counts
+  for (const { topic } of topics) {
+    const current = state.consumerOfGroup(topic, groupName)?.leases?.deadLetterTopic
+    const name = change.deadLetterTopic ?? current ?? `${topic}.dead`
+    if (counts.has(name) || state.topic(name) !== undefined) continue
+    // The first failure would also give it as many partitions as its source has.
+    counts.set(name, Math.min(state.topic(topic)?.partitions.length ?? 1, PARTITIONS_MAX))
+  }
+  return counts
+}
+
+/** Every check comes before the first change. With the result `isStale`, nothing has changed, and the proposer starts again. */
+export function createQueue(tables: ClusterTables, command: Creation): MetadataOutcome {
+  const { consumers } = tables
+  const { groupName, topics } = command
+  if (!topics.every((member) => isCurrent(tables, command, member)))
+    return { result: { isStale: true }, changes: {} }
+  for (const { topic, preparedId } of topics) {
+    if (preparedId === undefined || consumers.ofGroup(topic, groupName) !== undefined) continue
+    const prepared = consumers.get(preparedId)!
+    if (prepared.start === 'group' && !mayTakeOver(tables, prepared)) return takeoverRejected(groupName)
+  }
+  const missing = topicsToCreate(
+    {
+      topic: (name) => tables.topics.get(name),
+      consumerOfGroup: (topic) => consumers.ofGroup(topic, groupName),
+    },
+    command,
+  )
+  if (missing.size > 0 && tables.placeable().length === 0) return noBrokerTakesReplicas(tables)
+
+  const names = topics.map(({ topic }) => topic)
+  const isPaused = isQueuePaused(tables, groupName, names)
+  const steps = [
+    ...Array.from(missing, ([name, partitionCount]) => addTopic(tables, command, name, partitionCount)),
+    ...topics.flatMap((member) => join(tables, command, member, isPaused)),
+  ]
+  const groups = names.map((topic) => consumers.ofGroup(topic, groupName)!)
+  return { result: {}, changes: merged([...steps, { topics: applyGroupRetentions(tables, groups) }]) }
+}
+
+/** Returns false if the topic or its group has changed in a way that the proposer has not checked or prepared. */
+function isCurrent(
+  { topics, consumers }: ClusterTables,
+  { groupName, order, filter }: Creation,
+  { topic, preparedId, newTerms }: Member,
+): boolean {
+  const known = consumers.ofGroup(topic, groupName)
+  if (known === undefined)
+    return topics.has(topic)
+      ? preparedId !== undefined && consumers.get(preparedId)?.topic === topic
+      : newTerms !== undefined
+  if (known.leases === undefined) return false
+  const { order: ownOrder = 'any', filter: ownFilter } = known.leases
+  return (order ?? ownOrder) === ownOrder && (filter ?? ownFilter) === ownFilter
+}
+
+/** A topic that gets a retention from the queue takes none from the cluster's default. */
+function addTopic(tables: ClusterTables, command: Creation, name: string, partitionCount: number): Change {
+  const { replicationFactor } = tables.settings
+  const isSource = command.topics.some(({ topic }) => topic === name)
+  const hasRetention = !isSource || command.change.retentionAckedMs !== undefined
+  const change = hasRetention ? { settings: { retentionMs: null } } : {}
+  const topic = tables.newTopic(name as TopicName, partitionCount, replicationFactor, command.at, change)!
+  const event = tables.topicCreated(command, topic, `queue ${command.groupName} needs it`)
+  return { topics: [topic], partitions: [...topic.partitions], auditEvents: [event] }
+}
+
+function join(
+  tables: ClusterTables,
+  command: Creation,
+  member: Member,
+  isPaused: boolean,
+): readonly Change[] {
+  const { groupName, change, at, start, host } = command
+  const { topic, preparedId, newTerms } = member
+  const known = tables.consumers.ofGroup(topic, groupName)
+  const name = (id: number): Change => assignName(tables, { id, topic, groupName }, isPaused).changes
+  const named = preparedId === undefined ? [] : [name(preparedId)]
+  if (known !== undefined)
+    return [...named, changeConsumer(tables, command, known, withFirstDelay(change, known.leases!.retry))]
+  if (preparedId !== undefined) return named
+  const { changes } = registerConsumer(tables, {
+    kind: 'register-consumer',
+    at,
+    topic,
+    start,
+    ack: 'each',
+    leases: newTerms!,
+    autoOffsetReset: change.autoOffsetReset ?? 'earliest',
+    ...(host !== undefined && { host }),
+  })
+  return [changes, name(changes.consumers![0]!.id)]
+}
+
+export function pauseQueue(tables: ClusterTables, command: CommandOf<'pause-queue'>): MetadataOutcome {
+  const { groupName, topics, isPaused, at } = command
+  const groups: ConsumerInfo[] = []
+  for (const topic of topics) {
+    if (!tables.topics.has(topic)) return topicNotFound(topic)
+    const group = tables.consumers.ofGroup(topic, groupName)
+    if (group === undefined)
+      return rejected('GROUP_NOT_FOUND', `topic ${topic} has no group ${groupName}`, 'group')
+    const successors = group.isPaused === true ? successorsOf(tables.consumers, topic, group.id) : []
+    if (successors.length > 0)
+      return rejected('GROUP_MISMATCH', replacedQueueText(group, successors), 'group')
+    groups.push(group)
+  }
+  const steps = groups.map(
+    ({ id, topic }) => pauseConsumer(tables, { kind: 'pause-consumer', at, id, topic, isPaused }).changes,
+  )
+  return { result: {}, changes: merged(steps) }
+}
+
+/** A replaced group is always paused, but its jobs run, so neither its pause nor a change of it means anything. */
+export function replacedQueueText(
+  { topic, groupName }: ConsumerInfo,
+  successors: readonly ConsumerInfo[],
+): string {
+  const names = successors.flatMap((successor) => successor.groupName ?? [])
+  const replacement = names.length === 0 ? 'is being replaced' : `has been replaced by ${names.join(', ')}`
+  return `In topic ${topic}, group ${groupName!} ${replacement}. Use the new group's name.`
+}

@@ -16,8 +16,11 @@ const kindsOf = (label: string) => [{}, { scheduleId: `named ${label}` }, { dedu
 const closers = new Closers()
 let cluster: MixedCluster
 let sluice: Client.Sluice
-const oldJobs: { readonly step: (typeof STEPS)[number]; readonly job: Client.Job; readonly kind: object }[] =
-  []
+const oldJobs: {
+  readonly step: (typeof STEPS)[number]
+  readonly job: Client.Job
+  readonly kind: { readonly scheduleId?: string; readonly dedupKey?: string }
+}[] = []
 
 async function connect(version: Release['version']): Promise<Client.Sluice> {
   const library = path.join(releasedBuild(version).root, 'libs/client/dist/index.js')

@@ -10,12 +10,15 @@ import { currentWorld } from '../../../src/simulation/world/world.js'
 const WAIT_MS = 60_000
 const DAY_MS = 86_400_000
 const OLD_FORM = /^ticket:\d{1,3}\./
-const KINDS = [
+interface Kind {
+  readonly kind: string
+  readonly options: (label: string) => { readonly scheduleId?: string; readonly dedupKey?: string }
+}
+const KINDS: readonly Kind[] = [
   { kind: 'plain', options: () => ({}) },
   { kind: 'named', options: (label: string) => ({ scheduleId: label }) },
   { kind: 'keyed', options: (label: string) => ({ dedupKey: label }) },
 ]
-type Kind = (typeof KINDS)[number]
 const LABELS = ['waits', 'runs', 'moves', 'is cancelled'] as const
 type Ids = Record<(typeof LABELS)[number], string>
 

@@ -109,6 +109,21 @@ test.each([
   },
 )
 
+test("with a single group, alterTopic() replaces the queue's retentions in both directions", async () => {
+  await start()
+  await billing.create({ retentionAckedMs: 720 * HOUR, deadLetterRetentionMs: SHORT_MS })
+  await sluice.alterTopic('orders', { retentionAckedMs: HOUR })
+  await sluice.alterTopic('orders.dead', { retentionMs: HOUR })
+  await publish()
+  await failAll(billing)
+  await delay(DELETION_MS)
+  expect([await retentionsOf('orders'), await retentionsOf('orders.dead'), await failedOf(billing)]).toEqual([
+    [undefined, HOUR],
+    [HOUR, undefined],
+    2,
+  ])
+})
+
 test('a group that replaces another keeps its retentions', async () => {
   await start()
   await billing.create({ retentionAckedMs: HOUR, deadLetterRetentionMs: HOUR })

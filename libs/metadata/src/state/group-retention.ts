@@ -82,6 +82,37 @@ function earlierLetterTopicsOf({ name, formerDeadLetterTopics = [] }: TopicInfo)
 }
 
 /**
+ * Removes the period of a topic's only group if a request sets the topic's own, because no other group needs protection.
+ * @returns the changed consumers
+ */
+export function overrideOnlyGroup(
+  tables: ClusterTables,
+  name: string,
+  { retentionAckedMs, retentionMs }: TopicSettingsChange = {},
+): ConsumerInfo[] {
+  if (!hasFeature(tables.settings.featureLevel, 'groupRetention')) return []
+  const remove = (
+    ids: Iterable<number>,
+    key: 'retentionAckedMs' | 'deadLetterRetentionMs',
+  ): ConsumerInfo[] => {
+    const [group, other] = Array.from(ids, (id) => tables.consumers.get(id)!).filter(
+      ({ groupName, leases }) => groupName !== undefined && leases !== undefined,
+    )
+    if (group?.leases?.[key] === undefined || other !== undefined) return []
+    const { [key]: _, ...leases } = group.leases
+    const changed = { ...group, leases }
+    tables.consumers.put(changed)
+    return [changed]
+  }
+  return [
+    ...(retentionAckedMs === undefined ? [] : remove(tables.consumers.of(name), 'retentionAckedMs')),
+    ...(retentionMs === undefined
+      ? []
+      : remove(letterOwnersOf(tables, [name]).get(name)!, 'deadLetterRetentionMs')),
+  ]
+}
+
+/**
  * Records a request's retention settings as the topic's own, and extends them for its groups. `null` turns a retention off
  * until a group sets it again.
  * @param before the topic without the change, which the tables already have

@@ -1,7 +1,7 @@
 import { scheduleLogOf, type TopicName } from '@sluice/domain'
 import type { Removal } from '../entities/entities.js'
 import { isClosing, nextToClose, openPartitions } from '../entities/topic-partitions.js'
-import { recordOwnRetention, retainNewTopic } from './group-retention.js'
+import { overrideOnlyGroup, recordOwnRetention, retainNewTopic } from './group-retention.js'
 import { type MetadataOutcome, rejected, topicNotFound } from './outcome.js'
 import { endMoves } from './replica-commands.js'
 import type { ClusterTables } from './tables.js'
@@ -53,10 +53,12 @@ export function alterTopic(tables: ClusterTables, command: CommandOf<'alter-topi
   if (log !== undefined && log.replicationFactor !== replicationFactor)
     topics.push({ ...log, replicationFactor })
   for (const altered of topics) tables.topics.set(altered.name, altered)
+  const consumers = overrideOnlyGroup(tables, topic.name, command.settings)
   recordOwnRetention(tables, topic, command.settings)
   topics[0] = tables.topics.get(topic.name)!
   const event = tables.record(command, 'topic-changed', `topic/${topic.name}`, changeText(command))
-  return { result: { topic: topic.name }, changes: { topics, auditEvents: [event] } }
+  const changes = { topics, ...(consumers.length > 0 && { consumers }), auditEvents: [event] }
+  return { result: { topic: topic.name }, changes }
 }
 
 export function closePartition(

@@ -153,6 +153,7 @@ export default {
               'expect',
               'assert.*',
               'assertLossless',
+              'expectApart',
               'expectBroken',
               'expectCommitted',
               'expectDamage',

@@ -152,8 +152,8 @@ test('the discards and cancellations of 0.8.0 stay, and from level 10 on, a disc
   await jobs[4]!.cancel()
   states[4] = 'cancelled'
   const stop = new AbortController()
-  const working = sluice.work('bills', { concurrency: 50, signal: stop.signal }, async (message) => {
-    if (message.text === 'failed') await message.nack()
+  const working = sluice.work('bills', { concurrency: 50, signal: stop.signal }, (message) => {
+    if (message.text === 'failed') message.nack()
   })
   await keepsStates()
   stop.abort()

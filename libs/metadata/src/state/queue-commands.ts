@@ -1,6 +1,6 @@
 import { type TopicName, withFirstDelay } from '@sluice/domain'
 import type { CommandOf } from '../command/command.js'
-import type { ConsumerInfo } from '../entities/entities.js'
+import type { ConsumerInfo, TopicInfo } from '../entities/entities.js'
 import {
   assignName,
   changeConsumer,
@@ -10,7 +10,6 @@ import {
   takeoverRejected,
 } from './actor-commands.js'
 import { applyGroupRetentions } from './group-retention.js'
-import type { MetadataState } from './metadata-state.js'
 import { type Change, merged, type MetadataOutcome, rejected, topicNotFound } from './outcome.js'
 import type { ClusterTables } from './tables.js'
 import { mayTakeOver } from './takeover-commands.js'
@@ -20,12 +19,17 @@ import { noBrokerTakesReplicas } from './too-few-brokers.js'
 type Creation = CommandOf<'create-queue'>
 type Member = Creation['topics'][number]
 
+interface QueueLookups {
+  topic(name: string): TopicInfo | undefined
+  consumerOfGroup(topic: string, groupName: string): ConsumerInfo | undefined
+}
+
 /** The most partitions with which a request may create a topic. */
 const PARTITIONS_MAX = 64
 
 /** Returns the partition count of each topic that the command would create. */
 export function topicsToCreate(
-  state: Pick<MetadataState, 'topic' | 'consumerOfGroup'>,
+  state: QueueLookups,
   { topics, groupName, change }: Creation,
 ): ReadonlyMap<string, number> {
   const counts = new Map<string, number>()

@@ -33,6 +33,15 @@ test('a test message has the given properties, and derives the others', async ()
   await expect(message.extend()).rejects.toThrow('lost')
 })
 
+test('a test message records a reused progress object as it was at each call', () => {
+  const message = createTestMessage('')
+  const progress = { page: 1 }
+  message.progress(progress)
+  progress.page++
+  message.progress(progress)
+  expect(message.progressValues).toEqual([{ page: 1 }, { page: 2 }])
+})
+
 test.each<[object, (message: Message) => void]>([
   [{ kind: 'ack' }, (message) => message.ack()],
   [{ kind: 'ack', result: 0 }, (message) => message.ack({ result: 0 })],

@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer'
+import { encodeProgress } from '../consume/job-values.js'
 import type { Message, NackOptions } from '../consume/message.js'
 import { type MessageDelivery, type MessageFields, ReceivedMessage } from '../consume/received-message.js'
 import { encodeMessage } from '../publish/outgoing-message.js'
@@ -133,7 +134,9 @@ class RecordedDelivery implements MessageDelivery {
   }
 
   progress(value: unknown): void {
-    if (this.settlement === undefined) this.progressValues.push(value)
+    if (this.settlement !== undefined) return
+    const { json = '' } = encodeProgress(value)
+    this.progressValues.push(json === '' ? value : JSON.parse(json))
   }
 
   ack(): void {

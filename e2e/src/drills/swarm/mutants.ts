@@ -24,7 +24,7 @@ export const SWARM_MUTANTS: readonly SwarmMutant[] = [
     bug: "Cancelling a key's jobs deletes delayed messages that the group's filter rejects.",
     changes: [
       {
-        file: 'libs/broker/dist/scheduling/delayed-cancellation.js',
+        file: 'libs/broker/dist/scheduling/delayed-selection.js',
         find: 'owners.some((matches) => matches(message))',
         replace: 'true',
       },

@@ -168,7 +168,7 @@ export class ReaderSession {
       WORKER_OUTPUT_TIMEOUT_MS,
       () => `${file} printed fewer than ${lineCount} lines:\n${stdout}`,
     )
-    expect(stdout).not.toBe('')
+    if (stdout === '') throw new Error(`${file} exited without output: ${await problem}`)
     // The order of messages from different partitions varies.
     if (shown.length > 0) expect(stdout.trimEnd().split('\n').sort()).toEqual([...shown].sort())
   }

@@ -2,13 +2,13 @@ import { optional, required, withDefault } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import { Count, Success } from '../definition/response.js'
-import { converted, integer } from '../definition/value-types.js'
+import { converted, integer, list, NAME } from '../definition/value-types.js'
 import { CONSUMED_MESSAGES_MAX } from '../parsers/consume-request.js'
 import { invalidField } from '../request-fields.js'
 import { RATE } from './shared/consumer-settings.js'
 import { CONSUMER_ERRORS, consumerFields, consumerOf, EXAMPLE_CONSUMER } from './shared/consumer.js'
-import { OTHER_TOPICS } from './shared/queue.js'
 
+const OTHER_TOPICS_MAX = 99
 const PERMITS = integer({ min: 0, max: CONSUMED_MESSAGES_MAX })
 const POSITIVE_RATE = converted(RATE, (rate, field) => {
   if (rate === 0) throw invalidField(field, 'must be above 0')
@@ -31,7 +31,7 @@ export const takePermits = defineOperation({
       body: {
         ...consumerFields,
         other_topics: optional(
-          OTHER_TOPICS,
+          list(NAME, OTHER_TOPICS_MAX),
           "The worker's other topics. Each needs the consumer's group, and the `consume` scope.",
         ),
         per_second: required(POSITIVE_RATE, 'The limit, in messages per second. It must be above 0.'),

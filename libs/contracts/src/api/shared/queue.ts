@@ -6,8 +6,7 @@ import { list, NAME } from '../../definition/value-types.js'
 import { GroupName } from './group.js'
 import { topicNameField } from './topic.js'
 
-/** A worker's other topics. It sends them for each of its topics, so there can be fewer than in a queue. */
-export const OTHER_TOPICS = list(NAME, 99)
+export const OTHER_TOPICS = list(NAME, 999)
 
 export interface QueueRequest {
   readonly groupName: string
@@ -17,10 +16,7 @@ export interface QueueRequest {
 
 export const queueFields = {
   topic_name: topicNameField(),
-  other_topics: optional(
-    list(NAME, 999),
-    "The queue's other topics. Each needs the same scopes as the first.",
-  ),
+  other_topics: optional(OTHER_TOPICS, "The queue's other topics. Each needs the same scopes as the first."),
   group: required(NAME, 'Name of the consumer group.'),
 }
 

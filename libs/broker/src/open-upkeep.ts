@@ -1,6 +1,6 @@
 import { RESULT_RETENTION_MS_DEFAULT, type TopicSettings } from '@sluice/domain'
 import { expiryAgeMs } from '@sluice/foundation'
-import { hasRetention, isHolder, type MetadataState } from '@sluice/metadata'
+import { hasRetention, isHolder, type MetadataState, settingsForTrimming } from '@sluice/metadata'
 import { retentionStart } from '@sluice/persistence'
 import type { RaftGroupId } from '@sluice/raft'
 import { OutcomeRetention } from './jobs/outcome-retention.js'
@@ -99,7 +99,10 @@ export function openUpkeep(needs: Needs): Upkeep {
   })
   const retention = new Retention({
     replicas: () => retentionSweep.nextRound(),
-    settingsOf,
+    settingsOf: (name) => {
+      const topic = needs.metadata.source.state.topic(name)
+      return topic === undefined ? {} : settingsForTrimming(topic)
+    },
     refresh,
     startOf: (groupId, limits) => retentionStart(stores.batches, groupId, limits),
     tidy: () => reclamation.tidy(),

@@ -33,7 +33,9 @@ export {
 } from './entities/topic-rules.js'
 export {
   dedupWindowMsOf,
+  groupLetterRetentionMsOf,
   hasRetention,
+  settingsForTrimming,
   tombstoneRetentionMsOf,
   messageBytesMaxOf,
 } from './entities/topic-settings.js'

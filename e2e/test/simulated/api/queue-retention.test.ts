@@ -124,6 +124,54 @@ test("with a single group, alterTopic() replaces the queue's retentions in both 
   ])
 })
 
+test("the periods of a topic's only group replace the topic's own, until a second group joins", async () => {
+  await start()
+  await sluice.createTopic('orders', { retentionAckedMs: 720 * HOUR })
+  await sluice.createTopic('orders.dead', { retentionMs: HOUR })
+  const periods = async () => [(await retentionsOf('orders'))[1], (await retentionsOf('orders.dead'))[0]]
+  await billing.create({ retentionAckedMs: HOUR, deadLetterRetentionMs: SHORT_MS })
+  expect(await periods()).toEqual([HOUR, SHORT_MS])
+  await publish()
+  await failAll(billing)
+  await delay(DELETION_MS)
+  expect(await failedOf(billing)).toBe(0)
+  await joinGroup(sluice, 'orders', { group: 'mail' })
+  expect(await periods()).toEqual([720 * HOUR, HOUR])
+})
+
+test.each(['before', 'after'])(
+  "a group's retention spares the jobs that are published to its dead-letter topic %s its failures",
+  async (time) => {
+    await start()
+    await billing.create({ deadLetterTopic: 'reviews', deadLetterRetentionMs: SHORT_MS })
+    await publish()
+    if (time === 'before') await publish('reviews')
+    await failAll(billing)
+    if (time === 'after') await publish('reviews')
+    await delay(DELETION_MS)
+    expect(await failedOf(billing)).toBe(0)
+    const reviews = sluice.queue('reviews')
+    await reviews.create()
+    const previews = []
+    for await (const job of reviews.jobs({ state: 'waiting' })) previews.push(job.messagePreview)
+    expect(previews).toEqual(['a', 'b'])
+  },
+)
+
+test("a deleted group's dead letters are deleted after its period", async () => {
+  await start()
+  await billing.create({ deadLetterRetentionMs: SHORT_MS })
+  await publish()
+  await failAll(billing)
+  const { consumer_id } = await sluice.request('GET', '/topics/orders/groups/billing')
+  await sluice.request('POST', '/consumer/deregister', { topic: 'orders', consumer_id })
+  const letters = sluice.queue('orders.dead')
+  await letters.create()
+  expect((await letters.countJobs()).waiting.count).toBe(2)
+  await delay(DELETION_MS)
+  expect((await letters.countJobs()).waiting.count).toBe(0)
+})
+
 test('a group that replaces another keeps its retentions', async () => {
   await start()
   await billing.create({ retentionAckedMs: HOUR, deadLetterRetentionMs: HOUR })

@@ -1,6 +1,14 @@
 import { BrokerError, type Origin, originOf, readBatchHeader, recordSteps } from '@sluice/domain'
 import { type Clock, expiryTime, Task } from '@sluice/foundation'
-import { ERASED_RUNS_MAX, erasedOf, letterRetentionMsOf, type MetadataState } from '@sluice/metadata'
+import {
+  ERASED_RUNS_MAX,
+  erasedOf,
+  groupLetterRetentionMsOf,
+  letterRetentionMsOf,
+  type MetadataState,
+  settingsForTrimming,
+  type TopicInfo,
+} from '@sluice/metadata'
 import { arrivalOf, BatchCompactor } from '@sluice/partition'
 import type { DeadLetterIndex } from '../dead-letters/dead-letter-index.js'
 import { removeLetters, type StaleLetterParts } from '../dead-letters/stale-letters.js'
@@ -81,27 +89,35 @@ export class ExpiredRetention {
     const { state } = source
     if (this.#known?.state === state && this.#known.version === state.topicsVersion) return this.#known.rules
     const rules = new Map<number, Rules>()
-    for (const { name: topic } of state.topics()) {
+    const add = (letterTopic: TopicInfo, periodsMs: readonly number[], version: string): void => {
+      // The topic's own retention enforces a period more cheaply.
+      const trimmedMs = settingsForTrimming(letterTopic).retentionMs ?? Infinity
+      const shorterMs = periodsMs.filter((periodMs) => periodMs < trimmedMs)
+      for (const { groupId } of shorterMs.length === 0 ? [] : letterTopic.partitions) {
+        const own = rules.get(groupId) ?? { periodsMs: new Set(), version: '' }
+        for (const periodMs of shorterMs) own.periodsMs.add(periodMs)
+        own.version += `${version} ${shorterMs.join()} `
+        rules.set(groupId, own)
+      }
+    }
+    for (const info of state.topics()) {
+      const { name: topic } = info
+      const longestMs = groupLetterRetentionMsOf(info)
+      if (longestMs !== undefined) add(info, [longestMs], '')
       const consumers = Array.from(state.consumersOf(topic), (id) => state.consumer(id)!)
-      const expiredMs = consumers.flatMap(({ leases }) => this.#atLeastMin(leases?.expiredRetentionMs) ?? [])
-      const failedMs = consumers.flatMap(({ leases }) => leases?.deadLetterRetentionMs ?? [])
-      if (expiredMs.length + failedMs.length === 0) continue
+      const periodsMs = consumers
+        .flatMap(({ leases }) => [
+          this.#atLeastMin(leases?.expiredRetentionMs),
+          leases?.deadLetterRetentionMs,
+        ])
+        .filter((periodMs) => periodMs !== undefined)
+      if (periodsMs.length === 0) continue
       const version = consumers
         .filter(({ leases, groupName }) => (groupName ?? leases?.expiredRetentionMs) !== undefined)
         .map(({ id, leases, isPaused }) =>
           [id, leases?.expiredRetentionMs, leases?.deadLetterRetentionMs, isPaused].join(),
         )
-      for (const { settings, partitions } of letters.topicsOf({ topic })) {
-        // The topic's retention enforces its own period more cheaply.
-        const shorterMs = failedMs.filter((periodMs) => periodMs < (settings.retentionMs ?? Infinity))
-        const periodsMs = [...expiredMs, ...shorterMs]
-        for (const { groupId } of periodsMs.length === 0 ? [] : partitions) {
-          const own = rules.get(groupId) ?? { periodsMs: new Set(), version: '' }
-          for (const periodMs of periodsMs) own.periodsMs.add(periodMs)
-          own.version += `${version.join(' ')} ${shorterMs.length} `
-          rules.set(groupId, own)
-        }
-      }
+      for (const letterTopic of letters.topicsOf({ topic })) add(letterTopic, periodsMs, version.join(' '))
     }
     this.#known = { state, version: state.topicsVersion, rules }
     return rules
@@ -141,7 +157,7 @@ export class ExpiredRetention {
       const young = page.find(({ bytes, end }) => end > pass.next && arrivalOf(bytes) > arrivedBy)
       const old = young === undefined ? page : page.slice(0, page.indexOf(young))
       const letters = await task.run(lettersOf(old, pass.next))
-      const due = old.map((batch, i) => ({ ...batch, expired: this.#dueOffsets(letters[i]!, pass) }))
+      const due = old.map((batch, i) => ({ ...batch, expired: this.#dueOffsets(replica, letters[i]!, pass) }))
       if (!(await this.#delete(leader, due, task))) return
       pass.next = due.at(-1)?.end ?? pass.next
       pass.arrivedAt = young === undefined ? 0 : arrivalOf(young.bytes)
@@ -150,8 +166,13 @@ export class ExpiredRetention {
   }
 
   /** The removal must be proposed in the same turn, because a period can be raised. */
-  #dueOffsets(letters: readonly Letter[], { periodMs }: Pass): readonly number[] {
-    return letters.filter(({ origin }) => this.#periodMsOf(origin) <= periodMs).map(({ offset }) => offset)
+  #dueOffsets(replica: PartitionReplica, letters: readonly Letter[], { periodMs }: Pass): readonly number[] {
+    const topic = this.#parts.source.state.topic(replica.info.topic)
+    // It also covers the dead letters of deleted groups.
+    const longestMs = (topic && groupLetterRetentionMsOf(topic)) ?? Infinity
+    const due =
+      longestMs <= periodMs ? letters : letters.filter(({ origin }) => this.#periodMsOf(origin) <= periodMs)
+    return due.map(({ offset }) => offset)
   }
 
   #periodMsOf(origin: Origin): number {

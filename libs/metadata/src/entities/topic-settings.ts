@@ -63,6 +63,19 @@ export function hasRetention(settings: TopicSettings): boolean {
   return RETENTION_FIELDS.some((field) => field !== 'retentionAckedMs' && settings[field] !== undefined)
 }
 
+/** The retention that a dead-letter topic has from its groups. It applies only to dead letters. */
+export function groupLetterRetentionMsOf({ settings, ownRetention }: TopicInfo): number | undefined {
+  return ownRetention?.retentionMs === undefined ? undefined : settings.retentionMs
+}
+
+/** Returns the settings for deleting messages of any kind. Groups can only extend the topic's own `retentionMs`. */
+export function settingsForTrimming({ settings, ownRetention }: TopicInfo): TopicSettings {
+  const ownMs = ownRetention?.retentionMs
+  if (ownMs === undefined || settings.retentionMs === undefined) return settings
+  const { retentionMs, ...others } = settings
+  return ownMs === null ? others : { ...others, retentionMs: Math.max(ownMs, retentionMs) }
+}
+
 export function dedupWindowMsOf(settings: TopicSettings): number {
   return settings.dedupWindowMs ?? DEDUP_WINDOW_MS
 }

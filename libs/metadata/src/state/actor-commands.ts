@@ -131,11 +131,11 @@ export function deregister(tables: ClusterTables, command: CommandOf<'deregister
 /** If the group already has a consumer, removes the new one and returns the existing one's id. */
 export function nameConsumer(tables: ClusterTables, command: CommandOf<'name-consumer'>): MetadataOutcome {
   const { topic, groupName, otherTopics = [] } = command
-  const isKnown = tables.consumers.ofGroup(topic, groupName) !== undefined
   const outcome = assignName(tables, command, isQueuePaused(tables, groupName, otherTopics))
-  if (!isKnown) return outcome
-  // The removed consumer had no retention, which may have lifted that of the dead-letter topic.
-  const topics = applyGroupRetentions(tables, [tables.consumers.ofGroup(topic, groupName)!])
+  const group = tables.consumers.ofGroup(topic, groupName)
+  // A second group brings back the topic's own retention, and a removed consumer may have lifted that of the dead letters.
+  const topics = group === undefined ? [] : applyGroupRetentions(tables, [group])
+  if (topics.length === 0) return outcome
   return { ...outcome, changes: merged([outcome.changes, { topics }]) }
 }
 

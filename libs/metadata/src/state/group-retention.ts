@@ -1,6 +1,6 @@
 import { hasFeature, type RetentionKey, type TopicSettingsChange } from '@sluice/domain'
 import type { ConsumerInfo, TopicInfo } from '../entities/entities.js'
-import { RETENTION_FIELDS, withSettingsChange } from '../entities/topic-settings.js'
+import { groupLetterRetentionMsOf, RETENTION_FIELDS, withSettingsChange } from '../entities/topic-settings.js'
 import type { ClusterTables } from './tables.js'
 
 // A topic's `settings` hold the retention in effect, so that no reader has to know about groups. The functions here derive
@@ -14,7 +14,8 @@ export function applyGroupRetentions(tables: ClusterTables, groups: readonly Con
   const letterTopics = new Set<string>()
   for (const { topic, leases } of groups) {
     if (leases === undefined) continue
-    if (leases.retentionAckedMs !== undefined) changed.push(...retainFinished(tables, topic))
+    const ownMs = tables.topics.get(topic)!.ownRetention?.retentionAckedMs
+    if (typeof (leases.retentionAckedMs ?? ownMs) === 'number') changed.push(...retainFinished(tables, topic))
     if (leases.deadLetterRetentionMs !== undefined)
       for (const name of [leases.deadLetterTopic, ...earlierLetterTopicsOf(tables.topics.get(topic)!)])
         letterTopics.add(name)
@@ -25,24 +26,27 @@ export function applyGroupRetentions(tables: ClusterTables, groups: readonly Con
 /** Keeps the retention that other groups have put on a consumer's dead-letter topic from deleting its dead letters. */
 export function protectLetters(tables: ClusterTables, { leases }: ConsumerInfo): TopicInfo[] {
   const topic = leases && tables.topics.get(leases.deadLetterTopic)
-  const isFromGroups = topic?.ownRetention?.retentionMs === null && topic.settings.retentionMs !== undefined
-  return isFromGroups ? retainLetters(tables, [topic.name]) : []
+  return topic !== undefined && groupLetterRetentionMsOf(topic) !== undefined
+    ? retainLetters(tables, [topic.name])
+    : []
 }
 
-/** Gives a topic the longest `retentionAckedMs`. A group without one has no say, and the last group's value outlives it. */
+/**
+ * Gives a topic the longest `retentionAckedMs` of its groups and itself, or that of its only group. A group without one has
+ * no say, and the last group's value outlives it.
+ */
 export function retainFinished(tables: ClusterTables, name: string): TopicInfo[] {
-  const periodsMs = Array.from(tables.consumers.of(name), (id) => tables.consumers.get(id)!).flatMap(
-    ({ groupName, leases }) => (groupName === undefined ? [] : (leases?.retentionAckedMs ?? [])),
-  )
+  const groups = groupsAmong(tables, tables.consumers.of(name))
+  const periodsMs = groups.flatMap(({ leases }) => leases!.retentionAckedMs ?? [])
   if (periodsMs.length === 0) return []
   const topic = withoutDefaultRetention(tables.topics.get(name)!)
-  const periodMs = longest(periodsMs, ownOf(topic, 'retentionAckedMs'))
+  const periodMs = longest(periodsMs, groups.length === 1 ? null : ownOf(topic, 'retentionAckedMs'))
   return store(tables, topic, 'retentionAckedMs', periodMs)
 }
 
 /**
- * Gives dead-letter topics a `retentionMs` that deletes no dead letter before its group's period ends. Brokers delete those
- * with a shorter period individually. For a consumer without a period, only the topic's own retention is a limit.
+ * Gives dead-letter topics a `retentionMs` that deletes no dead letter before its group's period ends. For a consumer
+ * without a period, only the topic's own retention is a limit. The period of a topic's only owner replaces that limit.
  */
 function retainLetters(tables: ClusterTables, names: readonly string[]): TopicInfo[] {
   return [...letterOwnersOf(tables, names)].flatMap(([name, ids]) => {
@@ -55,7 +59,8 @@ function retainLetters(tables: ClusterTables, names: readonly string[]): TopicIn
     if (topic.settings.retentionMs === undefined && !tables.consumers.sendDeadLettersTo(name)) return []
     const ownMs = ownOf(topic, 'retentionMs')
     const isUnlimited = ownMs === null && periodsMs.length < owners.length
-    return store(tables, topic, 'retentionMs', isUnlimited ? null : longest(periodsMs, ownMs))
+    const periodMs = owners.length === 1 && periodsMs.length === 1 ? periodsMs[0]! : longest(periodsMs, ownMs)
+    return store(tables, topic, 'retentionMs', isUnlimited ? null : periodMs)
   })
 }
 
@@ -95,9 +100,7 @@ export function overrideOnlyGroup(
     ids: Iterable<number>,
     key: 'retentionAckedMs' | 'deadLetterRetentionMs',
   ): ConsumerInfo[] => {
-    const [group, other] = Array.from(ids, (id) => tables.consumers.get(id)!).filter(
-      ({ groupName, leases }) => groupName !== undefined && leases !== undefined,
-    )
+    const [group, other] = groupsAmong(tables, ids)
     if (group?.leases?.[key] === undefined || other !== undefined) return []
     const { [key]: _, ...leases } = group.leases
     const changed = { ...group, leases }
@@ -149,6 +152,13 @@ export function withoutDefaultRetention(topic: TopicInfo): TopicInfo {
   const { hasDefaultRetention, defaultRetentionKeys, ...rest } = topic
   if (hasDefaultRetention === undefined && defaultRetentionKeys === undefined) return topic
   return withSettingsChange(rest, Object.fromEntries(defaultKeysOf(topic).map((key) => [key, null])))
+}
+
+/** Returns the named groups with per-message acknowledgement. */
+function groupsAmong({ consumers }: ClusterTables, ids: Iterable<number>): readonly ConsumerInfo[] {
+  return Array.from(ids, (id) => consumers.get(id)!).filter(
+    ({ groupName, leases }) => groupName !== undefined && leases !== undefined,
+  )
 }
 
 function defaultKeysOf(topic: TopicInfo): readonly RetentionKey[] {

@@ -7,7 +7,7 @@ import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js
 import { currentWorld } from '../../../src/simulation/world/world.js'
 import { joinGroup } from './group-member.js'
 
-const WAIT_MS = 600_000
+const WAIT_MS = 300_000
 const DISCARD_COUNT = 100_000
 const topic = 'invoices'
 

@@ -146,6 +146,7 @@ export class ClusterMember {
       removal,
       reopen,
       liveFailuresFrom: (leader, consumerId, before) => failures.liveFrom(leader, consumerId, before),
+      claimedFrom: (leader, consumerId) => failures.claimedFrom(leader, consumerId),
     })
     this.forced = new ForcedRecovery({
       ...parts,

@@ -49,6 +49,7 @@ interface Needs extends Pick<
   readonly removal: Pick<ReplicaRemoval, 'add' | 'finishedCount'>
   readonly reopen: (replica: PartitionReplica) => void
   readonly liveFailuresFrom: StoredFailures['liveFrom']
+  readonly claimedFrom: StoredFailures['claimedFrom']
 }
 
 export interface Upkeep {
@@ -148,6 +149,7 @@ export function openUpkeep(needs: Needs): Upkeep {
       logger: logger.child({ part: 'outcome-retention' }),
       isOpen: (replica) => partitions.replicas.get(replica.info.groupId) === replica,
       liveFailuresFrom: needs.liveFailuresFrom,
+      claimedFrom: needs.claimedFrom,
       isMetadataRecent: () => recentRefresh.check(),
       retentionMsOf(consumerId) {
         const terms = needs.metadata.source.state.consumer(consumerId)?.leases

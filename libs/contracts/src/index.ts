@@ -204,7 +204,6 @@ export type {
   TakeoverProgress,
   TakeoverRequest,
 } from './rpc/jobs.js'
-export { CLAIM_MS } from './rpc/jobs.js'
 export type {
   CancelForGroupCall,
   CancelledSelection,

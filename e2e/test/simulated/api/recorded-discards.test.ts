@@ -1,10 +1,10 @@
 import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals'
 import type { ClusterClient } from '@sluice/broker-client'
 import { Sluice } from '@sluice/client'
-import { CLAIM_MS } from '@sluice/contracts'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { currentWorld } from '../../../src/simulation/world/world.js'
 import { connectToBrokers } from '../../operating/replica-mover.js'
 import { joinGroup } from './group-member.js'
 
@@ -138,12 +138,76 @@ test('the leader removes the dead letter of a recorded discard, also after a pow
   await becomes(() => textsOf(`${topic}.dead`), ['0'])
 })
 
-test('the claim of a redrive that has crashed holds off discards only until it expires', async () => {
+test('the jobs of a redrive that stalls between two copies are not discarded, however long it stalls', async () => {
+  const { member } = await finish(20)
+  const [stalled, other] = cluster.simulated.readManagers
+  const [redriver, operator] = [new Sluice(stalled!.url), new Sluice(other!.url)]
+  const redriving = Promise.allSettled([
+    redriver.request('POST', `/topics/${topic}.dead/redrive`, { to: 'topic' }),
+  ])
+  while ((await textsOf(topic)).length === 20) await delay(1)
+  stalled!.pause()
+  currentWorld().skip(120_000)
+  await delay(3000)
+  const counts = await operator.queue(topic).discardJobs({ all: true })
+  stalled!.resume()
+  await redriving
+  await cluster.simulated.untilReady()
+  await redrive({ to: 'topic' })
+  await Promise.all([redriver.close(), operator.close()])
+  expect(counts).toMatchObject({ discarded: 0, skipped: 20 })
+  expect((await member.drain()).flat()).toEqual(Array.from({ length: 20 }, (_, i) => String(i)))
+})
+
+test('the claim of a crashed redrive outlasts a restart and its message, until the redrive is repeated', async () => {
   const { member } = await finish(2)
+  const discardAll = () => sluice.queue(topic).discardJobs({ all: true })
   await resolve(member.consumer_id, 'claim', 0)
-  expect(await sluice.queue(topic).discardJobs({ all: true })).toMatchObject({ discarded: 1, skipped: 1 })
-  await delay(CLAIM_MS)
-  expect(await sluice.queue(topic).discardJobs({ all: true })).toMatchObject({ discarded: 1, skipped: 0 })
+  expect(await discardAll()).toMatchObject({ discarded: 1, skipped: 1 })
+  await sluice.request('PATCH', `/topics/${topic}`, { retention_ms: 1000 })
+  await becomes(() => textsOf(topic), [])
+  await sluice.request('PATCH', `/topics/${topic}`, { retention_ms: 3_600_000 })
+  cluster.losePower()
+  await cluster.up()
+  await delay(10_000)
+  // Other marks are forgotten 10 minutes after their messages.
+  currentWorld().skip(11 * 60_000)
+  await delay(10_000)
+  expect(await discardAll()).toMatchObject({ discarded: 0, skipped: 1 })
+  expect(await redrive({ to: 'topic' })).toMatchObject({ moved: 1, left: 0 })
+  expect([await member.drain(), await countOf('failed')]).toEqual([[['0']], 0])
+})
+
+test('the discard of a dead letter fails if its job was redelivered first', async () => {
+  const { member } = await finish(1)
+  expect(await resolve(member.consumer_id, 'redrive', 0)).toBe('done')
+  await expect(sluice.request('POST', `/topics/${topic}.dead/discard`, { offset: 0 })).rejects.toMatchObject({
+    code: 'OFFSET_OUT_OF_RANGE',
+    outcome: 'no',
+    message: expect.stringContaining('has already been redelivered'),
+  })
+  expect(await member.drain()).toEqual([['0']])
+})
+
+const SPLIT = [{ key: 'good' }, { key: 'wrong' }]
+test.each([
+  ['a group', [], false],
+  ['a replaced group', [undefined], false],
+  ['a split group', SPLIT, false],
+  ['a group that was split without the messages', SPLIT, true],
+])('overlapping bulk discards in %s count each job once', async (_, filters, isDeleted) => {
+  await finish(40)
+  if (isDeleted) {
+    await sluice.request('PATCH', `/topics/${topic}`, { retention_ms: 1000 })
+    await becomes(() => textsOf(topic), [])
+  }
+  for (const [i, filter] of filters.entries())
+    await joinGroup(sluice, topic, { group: `${topic}-${i}`, start: { group: 'workers' }, filter })
+  const results = await Promise.all(
+    [0, 0, 2, 5, 10].map((ms) => delay(ms).then(() => sluice.queue(topic).discardJobs({ all: true }))),
+  )
+  expect(results.reduce((sum, { discarded }) => sum + discarded, 0)).toBe(40)
+  expect(await textsOf(`${topic}.dead`)).toEqual([])
 })
 
 test('a discard holds in the group that takes over, also if it reaches the old group later', async () => {

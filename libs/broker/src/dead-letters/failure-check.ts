@@ -30,6 +30,8 @@ export interface CheckResult {
   readonly open: ReadonlySet<number>
   /** The lowest sequence number of a failure that has a dead letter, or infinity. */
   readonly liveFrom: OutcomeSequence
+  /** The lowest offset of a claimed job that has a dead letter, or infinity. */
+  readonly claimedFrom: number
   /** False if the check must be repeated. */
   readonly isComplete: boolean
 }
@@ -87,15 +89,19 @@ export class FailureCheck {
       if (outcome === 'repeat') isComplete = false
       if (outcome === 'stale' || outcome === 'repeat') judgedCount++
     }
+    const proposed = this.#leader.proposedLeases(id)
+    let claimedFrom = Infinity
     for (const letter of own) {
       if (task.isDue()) await task.yield()
+      if (proposed.hasMark(letter.originalOffset, 'claimed'))
+        claimedFrom = Math.min(claimedFrom, letter.originalOffset)
       const last = newest.get(letter.originalOffset)!
       if (!staleJobs.has(letter.originalOffset) && letter.attemptAt === last.attemptAt) continue
       if (!isOwned(letter)) continue
       if (letter === last || (await this.#recordOf(verdicts, letter, task)) !== undefined) stale.push(letter)
     }
     await confirmConsumer(this.#leader, id)
-    return { stale, open, liveFrom, isComplete: isComplete && judgedCount < JUDGED_MAX }
+    return { stale, open, liveFrom, claimedFrom, isComplete: isComplete && judgedCount < JUDGED_MAX }
   }
 
   /** Finds the consumer's dead letters. Both maps have the newest one of each job, by the job's offset. */

@@ -26,13 +26,6 @@ type Terms = Pick<LeaseTerms, 'order' | 'keyRateLimit' | 'deliveriesMax' | 'filt
 
 const ENDINGS = ['discarded', 'dropped'] as const
 
-interface ResolveRules {
-  /** Runs in the same turn of the event loop as each proposal, and throws to prevent it. */
-  readonly check?: () => void
-  /** Returns false once every claim has expired. */
-  readonly hasLiveClaims?: () => boolean
-}
-
 /** What a partition knows about the job of a dead letter. */
 interface LetterVerdict {
   /**
@@ -130,9 +123,10 @@ export class LetterVerdicts {
     return own === null || value === null ? own === value : Buffer.compare(own, value) === 0
   }
 
+  /** @param check runs in the same turn of the event loop as each proposal, and throws to prevent it */
   async resolve(
     { action, letters, reportsReplays, reportsEndings, tallyId }: Omit<ResolveFailuresRequest, 'consumerId'>,
-    { check, hasLiveClaims }: ResolveRules = {},
+    check?: () => void,
   ): Promise<readonly ResolvedFailure[]> {
     const { replica } = this.#leader
     const task = new Task('resolution of dead letters', { owner: replica.info.topic })
@@ -153,7 +147,7 @@ export class LetterVerdicts {
       const outcome = await this.judge(letter, (verdict) => {
         check?.()
         if (reportsReplays === true && this.#awaitsReplay(letter, verdict)) return 'replayed'
-        if (action === 'discard') return this.#discard(letter, verdict, hasLiveClaims?.() === true, propose)
+        if (action === 'discard') return this.#discard(letter, verdict, propose)
         return this.#resolve(action, letter, verdict, propose)
       })
       const isEnding = outcome === 'discarded' || outcome === 'dropped'
@@ -210,7 +204,6 @@ export class LetterVerdicts {
   #discard(
     { offset }: Letter,
     { kind, lease, timestamp = 0 }: LetterVerdict,
-    hasLiveClaims: boolean,
     propose: (decided: Promise<unknown>) => void,
   ): ResolvedFailure {
     if (kind === 'foreign') return 'done'
@@ -218,10 +211,7 @@ export class LetterVerdicts {
     if (kind === 'discarded') return kind
     const [leader, consumerId] = [this.#leader, this.#consumerId]
     const leases = leader.proposedLeases(consumerId)
-    if (leases.hasMark(offset, 'claimed')) {
-      if (kind === 'dropped') return 'stale'
-      if (hasLiveClaims) return 'claimed'
-    }
+    if (leases.hasMark(offset, 'claimed')) return kind === 'dropped' ? 'stale' : 'claimed'
     leader.openOutcomeLog(consumerId)
     const proposals: Promise<unknown>[] = []
     if (lease !== undefined) {

@@ -1,9 +1,8 @@
-import {
-  CLAIM_MS,
-  type FindLettersRequest,
-  type FoundLetter,
-  type ResolvedFailure,
-  type ResolveFailuresRequest,
+import type {
+  FindLettersRequest,
+  FoundLetter,
+  ResolvedFailure,
+  ResolveFailuresRequest,
 } from '@sluice/contracts'
 import {
   BrokerError,
@@ -19,8 +18,9 @@ import type { ConsumerLeases } from '@sluice/partition'
 import { LetterVerdicts } from './letter-verdicts.js'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import { isSparse, type LetterView } from './dead-letter-index.js'
-import { FailureCheck } from './failure-check.js'
+import { type CheckResult, FailureCheck } from './failure-check.js'
 import { type FailureLettersParts, findLetters } from './failure-letters.js'
+import { markInLineage } from './lineage-marks.js'
 import { OpenFailures } from './open-failures.js'
 import { removeStale, type StaleLetterParts } from './stale-letters.js'
 
@@ -46,7 +46,7 @@ interface Checked {
   /** By consumer id. `failures` changes with each new failure. */
   readonly consumers: Map<
     number,
-    { readonly liveFrom: OutcomeSequence; readonly failures: string; readonly hasStale: boolean }
+    Pick<CheckResult, 'liveFrom' | 'claimedFrom'> & { readonly failures: string; readonly hasStale: boolean }
   >
   /** Some stale dead letters were found, and may be left. */
   hasStale: boolean
@@ -54,10 +54,10 @@ interface Checked {
 
 /** A partition during one term in which this broker leads it. */
 interface Term {
-  /** Counts redrives, discards and seeks, which can make dead letters stale. */
+  /** Counts the redrives, discards, claims and seeks, each of which outdates a check. */
   reopenCount: number
-  /** When the latest claim expires, on the monotonic clock. At first, it covers those of earlier leaders. */
-  claimedUntilMs: number
+  /** The latest discard or claim in a replaced group. They take turns, so that one of them wins in all successors. */
+  lastMarking: Promise<unknown>
   pausedUntilMs: number
   readonly open: OpenFailures
   checked?: Checked | undefined
@@ -103,22 +103,20 @@ export class StoredFailures {
       await this.#checkNow(leader)
     if (request.action !== 'redrive') return verdicts.resolve(request)
     await source.refresh()
-    return verdicts.resolve(request, {
-      check() {
-        if (isReplaced(source.state, request.consumerId))
-          throw takenOver(source.state.consumer(request.consumerId)!)
-      },
+    return verdicts.resolve(request, () => {
+      if (isReplaced(source.state, request.consumerId))
+        throw takenOver(source.state.consumer(request.consumerId)!)
     })
   }
 
-  /** Discards or claims jobs, first in the groups that have taken them over, because a redrive would reopen them there. */
+  /** Discards or claims jobs. */
   async #mark(
     leader: PartitionLeader,
     request: ResolveFailuresRequest,
     terms: LeaseTerms,
   ): Promise<readonly ResolvedFailure[]> {
-    const { reader, source, clock } = this.#parts
-    const { action, consumerId } = request
+    const { reader, source } = this.#parts
+    const { consumerId } = request
     const term = this.#termOf(leader)
     await source.refresh()
     const successorsNow = (): readonly ConsumerInfo[] =>
@@ -126,36 +124,24 @@ export class StoredFailures {
         ? source.state.successorsOf(source.state.consumer(consumerId)!)
         : []
     const successors = successorsNow()
-    const rules = {
-      hasLiveClaims: () => clock.monotonic() < term.claimedUntilMs,
-      check: () => {
-        const known = successors.filter((successor) => activeTermsOf(successor) !== undefined)
-        if (successorsNow().some(({ id }) => !known.some((one) => one.id === id)))
-          throw takenOver(source.state.consumer(consumerId)!)
-        if (action === 'claim') term.claimedUntilMs = clock.monotonic() + CLAIM_MS
-        else {
-          // The check removes the dead letter if the read manager does not.
-          term.reopenCount++
-          this.#pending.add(leader)
-        }
-      },
+    const check = (): void => {
+      const known = successors.filter((successor) => activeTermsOf(successor) !== undefined)
+      if (successorsNow().some(({ id }) => !known.some((one) => one.id === id)))
+        throw takenOver(source.state.consumer(consumerId)!)
+      // The next check of failures finds the claims, and removes a discarded job's dead letter if the read manager does not.
+      term.reopenCount++
+      this.#pending.add(leader)
     }
-    const rejected = new Map<ResolveFailuresRequest['letters'][number], ResolvedFailure>()
-    let { letters } = request
-    for (const { id, leases } of successors) {
-      const verdicts = new LetterVerdicts(leader, reader, id, leases!)
-      const results = await verdicts.resolve({ ...request, letters, tallyId: undefined }, rules)
-      for (const [i, result] of results.entries())
-        if (result !== 'done' && !(action === 'discard' && result === 'discarded'))
-          rejected.set(letters[i]!, result)
-      letters = letters.filter((letter) => !rejected.has(letter))
-    }
-    const results = await new LetterVerdicts(leader, reader, consumerId, terms).resolve(
-      { ...request, letters },
-      rules,
-    )
-    let next = 0
-    return request.letters.map((letter) => rejected.get(letter) ?? results[next++]!)
+    const resolverOf = (id: number, own: LeaseTerms) => (part: ResolveFailuresRequest) =>
+      new LetterVerdicts(leader, reader, id, own).resolve(part, check)
+    if (successors.length === 0) return resolverOf(consumerId, terms)(request)
+    const run = (): Promise<readonly ResolvedFailure[]> =>
+      markInLineage(
+        request,
+        successors.map(({ id, leases }) => resolverOf(id, leases!)),
+        resolverOf(consumerId, terms),
+      )
+    return (term.lastMarking = term.lastMarking.then(run, run))
   }
 
   /** Returns a function that tells whether the ack of a job must store an outcome, or `undefined` if none must. */
@@ -187,6 +173,12 @@ export class StoredFailures {
     if (checked.hasStale) return undefined
     const known = checked.consumers.get(consumerId)
     return known?.failures === failures ? known.liveFrom : FIRST_OUTCOME_SEQUENCE
+  }
+
+  /** Returns the lowest offset of a claimed job that may have a dead letter. It is current whenever `liveFrom` is defined. */
+  claimedFrom(leader: PartitionLeader, consumerId: number): number {
+    if (!this.#mayHaveLetters(leader)) return Infinity
+    return this.#termOf(leader).checked?.consumers.get(consumerId)?.claimedFrom ?? 0
   }
 
   /**
@@ -329,9 +321,14 @@ export class StoredFailures {
       let isComplete = true
       for (const { check, failures } of checks) {
         const letters = this.#parts.letters.lettersOf(views, replica.info)
-        const { stale, liveFrom, ...result } = await check.run(letters, task)
+        const { stale, liveFrom, claimedFrom, ...result } = await check.run(letters, task)
         for (const view of views) await removeStale(this.#parts, view, stale)
-        checked.consumers.set(check.consumer.id, { liveFrom, failures, hasStale: stale.length > 0 })
+        checked.consumers.set(check.consumer.id, {
+          liveFrom,
+          claimedFrom,
+          failures,
+          hasStale: stale.length > 0,
+        })
         open.set(check.consumer.id, result.open)
         checked.hasStale ||= stale.length > 0
         isComplete &&= result.isComplete || stale.length > 0
@@ -348,12 +345,7 @@ export class StoredFailures {
     const known = this.#terms.get(leader)
     if (known !== undefined) return known
     const open = new OpenFailures(leader, () => this.#mayHaveLetters(leader))
-    const term: Term = {
-      reopenCount: 0,
-      claimedUntilMs: this.#parts.clock.monotonic() + CLAIM_MS,
-      pausedUntilMs: 0,
-      open,
-    }
+    const term: Term = { reopenCount: 0, lastMarking: Promise.resolve(), pausedUntilMs: 0, open }
     leader.projection.onReopen(() => {
       term.reopenCount++
       if (hasFeature(leader.replica.featureLevel, 'storedFailures')) this.#pending.add(leader)

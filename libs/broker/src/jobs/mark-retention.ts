@@ -20,18 +20,20 @@ export class MarkRetention {
 
   /**
    * Returns the operation that is due, if any.
-   * @param isChecked returns true if no discarded job has a dead letter left
+   * @param neededFrom returns the lowest offset at which a discarded or claimed job may have a dead letter left
    */
-  next(leader: PartitionLeader, consumerId: number, isChecked: () => boolean): LeaseOperation | undefined {
+  next(leader: PartitionLeader, consumerId: number, neededFrom: () => number): LeaseOperation | undefined {
     const { outcomeLog, logStart, cursor } = leader.proposedLeases(consumerId)
     const marks = outcomeLog?.marks
     if (marks === undefined) return undefined
     const excessCount = marks.pageCount - MARKED_PAGES_MAX
-    const before =
+    const dueTo =
       excessCount > 0
         ? Math.min(marks.endOfPages(excessCount), cursor)
         : this.#obsoleteTo(leader, consumerId, { marks, logStart })
-    if (before <= marks.first || !(excessCount > 0 || isChecked())) return undefined
+    if (dueTo <= marks.first) return undefined
+    const before = excessCount > 0 ? dueTo : Math.min(dueTo, neededFrom())
+    if (before <= marks.first) return undefined
     this.#samples.get(leader)?.delete(consumerId)
     return { kind: 'forget-marks', consumerId, before }
   }

@@ -32,6 +32,8 @@ interface OutcomeRetentionParts {
     consumerId: number,
     before: number,
   ) => OutcomeSequence | undefined
+  /** See `StoredFailures.claimedFrom`. */
+  readonly claimedFrom: (leader: PartitionLeader, consumerId: number) => number
   readonly now: () => number
   readonly logger: Pick<Logger, 'warn'>
 }
@@ -127,8 +129,11 @@ export class OutcomeRetention {
       evictResident(leader, consumerId, { before, bytesMax: residentBytes })
       this.#expire(leader, consumerId, { before, diskBytes })
       forgetCancelled(leader, consumerId)
-      const isChecked = (): boolean => this.#parts.liveFailuresFrom(leader, consumerId, before) !== undefined
-      const forgetting = this.#marks.next(leader, consumerId, isChecked)
+      const forgetting = this.#marks.next(leader, consumerId, () =>
+        this.#parts.liveFailuresFrom(leader, consumerId, before) === undefined
+          ? 0
+          : this.#parts.claimedFrom(leader, consumerId),
+      )
       if (forgetting !== undefined) propose(leader, forgetting)
       if (leader.proposedLeases(consumerId).hasExpiredRevoked)
         propose(leader, { kind: 'forget-revoked', consumerId, at: appendTime })

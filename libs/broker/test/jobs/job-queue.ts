@@ -115,10 +115,11 @@ export class JobQueue {
     const { replica, reader } = this.#partition
     const terms = { order: this.#order, deliveriesMax: DELIVERIES_MAX }
     const letters = offsets.map((offset) => ({ offset, attemptAt: 0 }))
-    return new LetterVerdicts(replica.leader(), reader, this.consumerId, terms).resolve(
-      { action, letters, reportsEndings: true },
-      { hasLiveClaims: () => true },
-    )
+    return new LetterVerdicts(replica.leader(), reader, this.consumerId, terms).resolve({
+      action,
+      letters,
+      reportsEndings: true,
+    })
   }
 
   async seek(offset: number, clearsCancellations = false): Promise<void> {
@@ -146,6 +147,7 @@ export class JobQueue {
       isDiskFull: () => false,
       isOpen: () => true,
       liveFailuresFrom: () => OUTCOME_SEQUENCES_END,
+      claimedFrom: () => Infinity,
       retentionMsOf: () => Infinity,
       now: () => this.#partition.clock.now(),
       logger: { warn: () => undefined },

@@ -41,7 +41,7 @@ export const discardJobs = defineOperation({
       'Number of jobs that this request has discarded, including any earlier attempt with the same `after`.',
     ),
     skipped: Count(
-      'Number of jobs that are still failed: their message was deleted, so that only `all` selects them; their dead letter has not been stored yet; or it belongs to another group after a split.',
+      'Number of jobs that are still failed: their message was deleted, so that only `all` selects them; their dead letter has not been stored yet; a redrive has begun to republish it; or it belongs to another group after a split.',
     ),
     dry_run: DryRun,
     ...stepFields,

@@ -202,15 +202,12 @@ const jobPage = json.object({
 })
 export type JobPage = json.Of<typeof jobPage>
 
-/** How long a claim holds off discards, from the time at which it is proposed. */
-export const CLAIM_MS = 60_000
-
 const resolveFailuresRequest = json.object({
   consumerId: json.natural,
   /**
    * `redrive` redelivers the jobs with fresh attempts, `unblock` frees their key or partition, and `check` changes nothing.
    * `drop` makes them `unknown`, once their dead letters have been removed. With the feature `recordedDiscards`, `discard`
-   * unblocks them and ends their failures first, and `claim` prevents that for `CLAIM_MS`, while they are republished.
+   * unblocks them and ends their failures first, and `claim` prevents that permanently, because a copy may be published.
    */
   action: json.oneOf('redrive', 'unblock', 'check', 'drop', 'discard', 'claim'),
   /** Allows the result `replayed`. Since version 0.7.0. */
@@ -229,7 +226,7 @@ export type ResolveFailuresRequest = json.Of<typeof resolveFailuresRequest>
 /**
  * A dead letter is `replayed` if its job waits because of a seek, and `stale` if the job has otherwise been reopened since.
  * It is `discarded` after an earlier discard, and `dropped` if its failure has ended because it was missing. A discard returns
- * `claimed` while the dead letter is being republished. The others are as for RESOLVE_DEAD.
+ * `claimed` once a redrive has begun to republish the dead letter. The others are as for RESOLVE_DEAD.
  */
 const resolvedFailure = json.oneOf(
   'done',

@@ -27,7 +27,7 @@ export interface MarkBits {
   readonly discarded: number
   /** The failure has ended because its dead letter was gone. If that reappears, the failure is restored. */
   readonly dropped: number
-  /** A redrive has begun to republish the job's dead letter. */
+  /** A redrive has begun to republish the job's dead letter, so the job can no longer be discarded. */
   readonly claimed: number
 }
 

@@ -211,12 +211,15 @@ export class FailedJobs {
     return outcome === 'done'
   }
 
-  /** Returns true if a job that has just become `unknown` was discarded or has lost its dead letter, and was not republished. */
-  async confirmDiscard({ id }: ConsumerInfo, job: StoredJob): Promise<boolean> {
+  /**
+   * Returns true if a job that has just become `unknown` was discarded or has lost its dead letter, and was not republished.
+   * For a bulk operation, an earlier discard does not count: its tally has those that are its own.
+   */
+  async confirmDiscard({ id }: ConsumerInfo, job: StoredJob, { tallyId }: FailureScope): Promise<boolean> {
     if (!this.#areRecorded) return true
     // A dead letter of the earliest attempt is stale if the job has failed again.
-    const outcome = await this.#resolve({ ...job, consumerId: id, action: 'discard', attemptAt: 1 })
-    return outcome === 'done' || outcome === 'discarded'
+    const outcome = await this.#resolve({ ...job, consumerId: id, action: 'discard', attemptAt: 1, tallyId })
+    return outcome === 'done' || (outcome === 'discarded' && tallyId === undefined)
   }
 
   get #areRecorded(): boolean {

@@ -239,7 +239,8 @@ export class JobCommands {
     // If the dead letter was already gone, the search for it has ended the failure.
     const discarded =
       isDiscarded ||
-      (after.state === 'unknown' && (await afterChange(failedJobs.confirmDiscard(groups.failedIn, job))))
+      (after.state === 'unknown' &&
+        (await afterChange(failedJobs.confirmDiscard(groups.failedIn, job, scope))))
     return { discarded, job: storedJobView(request, job.partition, after) }
   }
 

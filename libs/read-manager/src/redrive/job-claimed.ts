@@ -5,7 +5,7 @@ export class JobClaimed extends BrokerError {
   constructor() {
     super(
       'OVERLOADED',
-      "A redrive is republishing the job's dead letter. If the job stays failed, discard it in a minute.",
+      'The job cannot be discarded, because a redrive has begun to republish it. If that redrive has failed, repeat it with "to": "topic".',
       { outcome: 'no' },
     )
   }

@@ -1,4 +1,4 @@
-import { CLAIM_MS, type ResolvedFailure, type ResolveFailuresRequest } from '@sluice/contracts'
+import type { ResolvedFailure, ResolveFailuresRequest } from '@sluice/contracts'
 import { BrokerError, type GroupId, hasFeature } from '@sluice/domain'
 import { messageHeaders } from '../leases/dead-letter-headers.js'
 import { storeMoved } from '../leases/message-mover.js'
@@ -58,13 +58,15 @@ async function republish(
   const originals = routes.map((route) =>
     route.kind === 'republish' ? router.originalOf(route.letter) : undefined,
   )
-  const claims = new Claims(
+  const canClaim = hasFeature(parts.metadata.state.settings.featureLevel, 'recordedDiscards')
+  const outcomes = await resolveOriginals(
     parts,
+    canClaim ? 'claim' : 'check',
     originals.filter((original) => original !== undefined),
   )
   const taken: Route[] = []
   for (const [i, route] of routes.entries())
-    taken.push(route.kind === 'republish' ? await publishCopy(parts, route, originals[i], claims) : route)
+    taken.push(route.kind === 'republish' ? await publishCopy(parts, route, originals[i], outcomes) : route)
   // A parked original would block its copy forever.
   const replaced = originals.filter((_, i) => taken[i]!.kind === 'republish')
   await resolveOriginals(
@@ -80,10 +82,10 @@ async function publishCopy(
   parts: RedriveParts,
   route: Extract<Route, { kind: 'republish' }>,
   original: Original | undefined,
-  claims: Claims,
+  outcomes: ReadonlyMap<Original, ResolvedFailure>,
 ): Promise<Route> {
   const { letter, target } = route
-  const outcome = original && (await claims.take(original))
+  const outcome = original && outcomes.get(original)
   if (outcome === 'stale') return { letter, kind: 'reopen', original: original! }
   const other = withheld(letter, outcome)
   if (other !== undefined) return other
@@ -95,33 +97,6 @@ async function publishCopy(
     record: { timestamp, key, value, headers: messageHeaders(letter.record) },
   })
   return route
-}
-
-/** Claims the jobs of one step together, and renews the claims of those that are left if the step is slow. */
-class Claims {
-  readonly #parts: RedriveParts
-  readonly #left: Set<Original>
-  #outcomes: ReadonlyMap<Original, ResolvedFailure> = new Map()
-  #renewAtMs = -Infinity
-
-  constructor(parts: RedriveParts, originals: readonly Original[]) {
-    this.#parts = parts
-    this.#left = new Set(originals)
-  }
-
-  async take(original: Original): Promise<ResolvedFailure> {
-    const { clock, metadata } = this.#parts
-    if (clock.monotonic() >= this.#renewAtMs) {
-      // The rest of the claim's time is for storing the copy.
-      this.#renewAtMs = clock.monotonic() + CLAIM_MS / 4
-      const canClaim = hasFeature(metadata.state.settings.featureLevel, 'recordedDiscards')
-      this.#outcomes = await resolveOriginals(this.#parts, canClaim ? 'claim' : 'check', [...this.#left])
-      if (clock.monotonic() >= this.#renewAtMs + CLAIM_MS / 4)
-        throw new BrokerError('TIMEOUT', 'Reserving the failed jobs for the redrive took too long. Retry it.')
-    }
-    this.#left.delete(original)
-    return this.#outcomes.get(original)!
-  }
 }
 
 /** Ends the failures of jobs whose dead letters have been removed. If that fails, their leaders do so within seconds. */

@@ -1,9 +1,10 @@
-import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals'
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals'
 import { type Queue, Sluice } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { DEFAULT_SETTINGS, FEATURES } from '@sluice/metadata'
 import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { currentWorld } from '../../../src/simulation/world/world.js'
 import { joinGroup } from './group-member.js'
 
 const HOUR_MS = 3_600_000
@@ -15,8 +16,9 @@ let topic: string
 let queue: Queue
 let group: Awaited<ReturnType<typeof joinGroup>>
 let topicCount = 0
+let heals: (() => void)[] = []
 
-const countOf = async (state: 'delayed' | 'failed') => (await queue.countJobs())[state].count
+const countOf = async (state: 'waiting' | 'failed') => (await queue.countJobs())[state].count
 const step = (fields: object) =>
   sluice.request('POST', `/topics/${topic}/promote-jobs`, { all: true, ...fields })
 
@@ -33,6 +35,13 @@ async function addDelayed(length: number): Promise<readonly string[]> {
 async function addRetrying(options = {}): Promise<void> {
   await sluice.publish(topic, 'retrying', options)
   await group.settle('nack', await group.take(), { delay_ms: 30_000 })
+}
+
+/** Without latency between the brokers, a release takes no virtual time. */
+function slowReleases(): void {
+  const names = cluster.simulated.brokers.map(({ name }) => name)
+  for (const from of names)
+    for (const to of names) heals.push(currentWorld().network.impair(from, to, { delayMs: 15 }))
 }
 
 async function drain(): Promise<readonly string[]> {
@@ -56,6 +65,10 @@ beforeEach(async () => {
   await sluice.createTopic(topic, { partitions: 1 })
   group = await joinGroup(sluice, topic)
   queue = sluice.queue(topic)
+})
+afterEach(() => {
+  for (const heal of heals) heal()
+  heals = []
 })
 
 const raiseLevel = () => sluice.request('PATCH', '/settings', { feature_level: FEATURES.max })
@@ -98,6 +111,52 @@ test('a promotion takes states, a dry run and a limit, which goes to the retryin
   expect(await drain()).toEqual(['retrying', 'job 0', 'job 1'])
   expect(await queue.promoteJobs({ text: 'job 3' })).toEqual({ promoted: 1 })
   expect(await drain()).toEqual(['job 3'])
+})
+
+test.each([{}, { limit: 20 }])(
+  'the jobs of a promotion with %j are waiting once it returns',
+  async (options) => {
+    await raiseLevel()
+    slowReleases()
+    const promote = async () => {
+      await addDelayed(20)
+      expect(await queue.promoteJobs({ all: true, ...options })).toEqual({ promoted: 20 })
+    }
+    await promote()
+    expect(await queue.cancelJobs({ all: true, states: ['waiting'] })).toMatchObject({ cancelled: 20 })
+    await promote()
+    expect(await countOf('waiting')).toBe(20)
+  },
+)
+
+/** Runs overlapping reads from before 20 jobs become due until after their release, and returns the distinct results. */
+async function whileDue<Result>(read: () => Promise<Result>): Promise<ReadonlySet<Result>> {
+  const deliverAt = Date.now() + 5000
+  await sluice.publishAll(
+    topic,
+    Array.from({ length: 20 }, (_, value) => ({ value, deliverAt })),
+  )
+  slowReleases()
+  await delay(deliverAt - Date.now() - 600)
+  const reads = Array.from({ length: 40 }, (_, i) => delay(20 * i).then(read))
+  return new Set(await Promise.all(reads))
+}
+
+test('a job that becomes due is counted exactly once', async () => {
+  const counts = await whileDue(async () => {
+    const { delayed, waiting } = await queue.countJobs()
+    return `${delayed.count} delayed (${delayed.accuracy}), ${waiting.count} waiting`
+  })
+  expect(counts).toEqual(new Set(['20 delayed (exact), 0 waiting', '0 delayed (exact), 20 waiting']))
+})
+
+test('a job that becomes due is in every list', async () => {
+  const counts = await whileDue(async () => {
+    const ids = new Set<string | undefined>()
+    for await (const { receiptId } of queue.jobs()) ids.add(receiptId)
+    return ids.size
+  })
+  expect(counts).toEqual(new Set([20]))
 })
 
 test('a resent request has the same count, and newer jobs stay delayed', async () => {

@@ -23,7 +23,7 @@ export async function promoteSelected(
   turn: ScheduleTurn,
   parts: SchedulingParts,
   call: PromoteSelectedCall,
-): Promise<PromotedSelection> {
+): Promise<PromotedSelection & { readonly dueAt: number }> {
   const now = expiryTime(parts.clock)
   if (now === undefined)
     throw new BrokerError('OVERLOADED', 'the cluster time is in doubt; retry later', { component: 'broker' })
@@ -46,6 +46,7 @@ export async function promoteSelected(
     )
   return {
     ...position,
+    dueAt,
     promoted: jobs.length,
     tally: addToTally(turn.leader, call.tallyId, moves.length),
     ...(call.countMax !== undefined && { keys: jobs.map(scheduledKeyOf) }),

@@ -34,6 +34,7 @@ import {
   withCancelledFor,
 } from './delayed-jobs.js'
 import { promoteSelected } from './delayed-promotion.js'
+import type { ReleaseWaits } from './release-waits.js'
 import type { ScheduleIndex } from './schedule-index.js'
 import { type RunTurn, ScheduleTurn } from './schedule-turn.js'
 import { listScheduled } from './scheduled-list.js'
@@ -50,8 +51,9 @@ const NO_VALUE = new Uint8Array(0)
 interface Log {
   readonly replica: PartitionReplica
   readonly index: ScheduleIndex
+  readonly releases: ReleaseWaits
   wake(): void
-  awaitSent(round: ReleaseRound | undefined): Promise<void>
+  isUnsent(round: ReleaseRound | undefined): boolean
 }
 
 interface Lookup {
@@ -118,7 +120,7 @@ export class DelayedRequests {
       return { dueAt, sequence, ticket: ticketOf(message), label: labelOf(message), cancelledFor }
     })
     const jobs = await Promise.all(lookups)
-    for (const round of rounds) await this.#log.awaitSent(round)
+    for (const round of rounds) await this.#log.releases.awaitSent(round)
     return jobs
   }
 
@@ -130,11 +132,12 @@ export class DelayedRequests {
   }
 
   async list(query: ScheduledQuery, signal?: AbortSignal): Promise<ScheduledPage> {
-    const runTurn: RunTurn = (decide) => this.#lists.run(decide, signal)
+    const { index, releases } = this.#log
     const messages = await this.#lookUpListed(query, signal)
-    const page = messages === undefined ? await listScheduled(runTurn, this.#parts, query) : { messages }
-    const { waitingCount, cancelled } = this.#log.index
-    return { waitingCount, cancelledCount: cancelled.count, ...page }
+    if (messages !== undefined)
+      return { waitingCount: index.waitingCount, cancelledCount: index.cancelled.count, messages }
+    if (query.kind !== 'named' && query.includesUnsent === true) await releases.tryAwaitNewest()
+    return listScheduled((decide) => this.#lists.run(decide, signal), this.#log, this.#parts, query)
   }
 
   async move(call: MoveCall, signal?: AbortSignal): Promise<MoveResult> {
@@ -155,9 +158,15 @@ export class DelayedRequests {
     return this.#cancelPage((turn) => cancelSelected(turn, this.#parts, call), call, signal)
   }
 
+  /** A call that can be its operation's last returns once the promoted jobs are in the topic. */
   async promoteSelected(call: PromoteSelectedCall, signal?: AbortSignal): Promise<PromotedSelection> {
-    const page = await this.#promotions.run((turn) => promoteSelected(turn, this.#parts, call), signal)
+    const { dueAt, ...page } = await this.#promotions.run(
+      (turn) => promoteSelected(turn, this.#parts, call),
+      signal,
+    )
     this.#log.wake()
+    if (!call.isDryRun && (page.next === undefined || call.keys !== undefined))
+      await afterChange(this.#log.releases.awaitDue(dueAt))
     return page
   }
 
@@ -204,7 +213,7 @@ export class DelayedRequests {
       signal,
     )
     if (page.next !== undefined) return page
-    const sent = this.#log.awaitSent(round)
+    const sent = this.#log.releases.awaitSent(round)
     await (isDryRun === true ? sent : afterChange(sent))
     return page
   }

@@ -1,8 +1,9 @@
 import type { ScheduledPage, ScheduledQuery } from '@sluice/contracts'
-import { CANCELLED_FROM, lastOfFullPage, type ScheduledKey } from '@sluice/domain'
+import { CANCELLED_FROM, lastOfFullPage, type ReleaseRound, type ScheduledKey } from '@sluice/domain'
 import { type IndexedMessage, scheduledKeyOf } from '@sluice/partition'
 import { cancelledRecordOf } from './cancelled-delays.js'
 import type { GroupCancellation } from './group-cancellations.js'
+import type { ScheduleIndex } from './schedule-index.js'
 import type { RunTurn, ScheduleTurn } from './schedule-turn.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 
@@ -10,25 +11,59 @@ type WaitingQuery = Extract<ScheduledQuery, { readonly kind: 'waiting' }>
 type Listed = Pick<ScheduledPage, 'messages' | 'groupCancelledCount'>
 /** `next` is set if the page needs another turn, because the jobs that one group has cancelled are large. */
 type Part = Listed & { readonly next?: ScheduledKey }
+type View = Pick<ScheduleTurn, 'state' | 'groupCancellations'>
+
+interface Log {
+  readonly index: Pick<ScheduleIndex, 'waitingCount' | 'cancelled'>
+  isUnsent(round: ReleaseRound | undefined): boolean
+}
 
 export async function listScheduled(
   runTurn: RunTurn,
+  log: Log,
   parts: SchedulingParts,
   query: ScheduledQuery,
-): Promise<Listed> {
-  const { next, ...page } = await runTurn((turn) => readPart(turn, parts, query))
+): Promise<ScheduledPage> {
+  const { next, ...page } = await runTurn((turn) => readCounted(turn, log, parts, query))
   if (next === undefined || query.kind !== 'waiting') return page
   const countMax = query.countMax - page.messages.length
-  const rest = await listScheduled(runTurn, parts, { ...query, from: next, countMax })
+  const rest = await listScheduled(runTurn, log, parts, { ...query, from: next, countMax })
   return { ...rest, messages: [...page.messages, ...rest.messages] }
 }
 
-async function readPart(turn: ScheduleTurn, parts: SchedulingParts, query: ScheduledQuery): Promise<Part> {
+/** Reads a part and the log's counts from the same state of the index. */
+async function readCounted(
+  turn: ScheduleTurn,
+  log: Log,
+  parts: SchedulingParts,
+  query: ScheduledQuery,
+): Promise<ScheduledPage & Part> {
   const { state, groupCancellations } = turn
+  const { waitingCount, cancelled } = log.index
+  const counts = { waitingCount, cancelledCount: cancelled.count }
+  if (query.kind === 'named' || query.includesUnsent !== true || !log.isUnsent(state.round))
+    return { ...counts, ...(await readPart(turn, parts, query)) }
+  // The index keeps the messages of its newest round, but only the round has their names.
+  const { keys, names } = state.round!
+  const part = await readPart({ state: { ...state, round: undefined }, groupCancellations }, parts, query)
+  return {
+    ...counts,
+    ...part,
+    waitingCount: waitingCount + keys.length,
+    hasUnsent: true,
+    messages: part.messages.map((message) => ({
+      ...message,
+      name: message.name ?? names?.[message.sequence],
+    })),
+  }
+}
+
+async function readPart(view: View, parts: SchedulingParts, query: ScheduledQuery): Promise<Part> {
+  const { state, groupCancellations } = view
   const { messages } = parts
   if (query.kind === 'named')
     return { messages: [(await messages.named(state, [query.name])).get(query.name) ?? []].flat() }
-  if (query.kind === 'waiting' && query.isCancelled === true) return readCancelled(turn, parts, query)
+  if (query.kind === 'waiting' && query.isCancelled === true) return readCancelled(view, parts, query)
   const counts = countFieldOf(groupCancellations.forEachWaiting(state, query.lineage))
   if (query.kind === 'recurring') return { ...counts, messages: await messages.recurring(state, query) }
   return { ...counts, messages: await messages.waiting(state, { ...query, until: CANCELLED_FROM - 1 }) }
@@ -36,7 +71,7 @@ async function readPart(turn: ScheduleTurn, parts: SchedulingParts, query: Sched
 
 /** Merges a page of the records of cancelled jobs with records for the jobs that one group has cancelled. */
 async function readCancelled(
-  { state, groupCancellations }: ScheduleTurn,
+  { state, groupCancellations }: View,
   { messages }: SchedulingParts,
   { from, countMax, lineage }: WaitingQuery,
 ): Promise<Part> {

@@ -14,11 +14,13 @@ import {
   topicOfScheduleLog,
 } from '@sluice/domain'
 import { delay, endedWithin, expiryTime, laterTime, systemClock } from '@sluice/foundation'
+import type { ScheduleIndexState } from '@sluice/persistence'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import { DelayedRequests } from './delayed-requests.js'
 import { LateDelays } from './late-delays.js'
 import { LogCleaning } from './log-cleaning.js'
 import { beginRound, type OpenRound, sendRound } from './release-round.js'
+import { RELEASE_WAIT_MS, ReleaseWaits } from './release-waits.js'
 import { commitEdits, type EditResult, type ScheduleEdit } from './schedule-edits.js'
 import { ScheduleIndex } from './schedule-index.js'
 import { CORRECTION_MS_MIN } from './schedule-transitions.js'
@@ -37,7 +39,6 @@ const RETRY_MS = 250
 /** Producers wait while this many entries are not indexed, because an unindexed message cannot be released on time. */
 const INDEX_LAG_MAX = 10_000
 const INDEX_WAIT_MS = 2000
-const RELEASE_WAIT_MS = 2000
 
 /**
  * Runs one replica of a schedule log. Every replica keeps an index by due time, so that any can take over at once. The
@@ -48,6 +49,7 @@ export class Scheduler {
   readonly replica: PartitionReplica
   readonly index: ScheduleIndex
   readonly lateDelays: LateDelays
+  readonly releases: ReleaseWaits
   readonly delayed: DelayedRequests
   readonly #parts: SchedulingParts
   readonly #cleaning: LogCleaning
@@ -82,6 +84,7 @@ export class Scheduler {
     this.replica = replica
     this.index = new ScheduleIndex(replica, parts)
     this.lateDelays = new LateDelays(replica, parts, (decide) => this.#turn(decide))
+    this.releases = new ReleaseWaits(this, parts.clock)
     this.delayed = new DelayedRequests(this, parts)
     this.#cleaning = new LogCleaning(this, parts)
     this.#parts = parts
@@ -193,12 +196,12 @@ export class Scheduler {
         { component: 'broker', outcome: 'no' },
       )
     const { round: indexed } = await this.#indexedState.ask()
-    await this.awaitSent(indexed)
+    await this.releases.awaitSent(indexed)
     if (indexed?.hasSequences === true) return replica.nextOffset
     await this.#turn(async (turn) => {
       const { round } = turn.state
       if (round?.hasSequences === true) return
-      if (this.#isUnsent(round))
+      if (this.isUnsent(round))
         throw new BrokerError('NOT_LEADER', `the leader of ${replica.info.name} has changed`)
       await turn.appendAs('cancellations', [{ kind: 'round', round: turn.nextRound([], round?.at ?? 0) }])
     })
@@ -218,29 +221,14 @@ export class Scheduler {
     return (await this.#edits.add({ ...call, kind: 'run' })).isChanged
   }
 
-  /**
-   * Waits until the messages of an indexed round are in the topic. Until then, they can be neither found nor cancelled. It
-   * needs no turn, because a round that is sent or followed by another stays complete.
-   * @throws BrokerError NOT_LEADER, OVERLOADED
-   */
-  async awaitSent(round: ReleaseRound | undefined): Promise<void> {
-    if (round === undefined) return
-    const { clock } = this.#parts
-    const deadline = clock.monotonic() + RELEASE_WAIT_MS
-    for (;;) {
-      // An index that is being rebuilt has an earlier round, and the same messages can be repeated in a later one.
-      const indexed = this.index.state?.round
-      const newest = indexed !== undefined && indexed.position > round.position ? indexed : round
-      if (!this.#isUnsent(newest) || newest.keys[0]![1] !== round.keys[0]?.[1]) return
-      if (!this.replica.isLeading) throw this.replica.notLeader()
-      if (clock.monotonic() >= deadline)
-        throw new BrokerError(
-          'OVERLOADED',
-          `${this.replica.info.name} is still releasing due messages; retry with backoff`,
-          { component: 'broker' },
-        )
-      await delay(ROUND_GAP_MS)
-    }
+  /** True if the round has messages that may not be in the topic yet. */
+  isUnsent(round: ReleaseRound | undefined): boolean {
+    return round !== undefined && round.keys.length > 0 && round.token !== this.#sentToken
+  }
+
+  /** Returns the state of the index once it has every committed entry. @throws BrokerError NOT_LEADER */
+  async indexedState(): Promise<ScheduleIndexState> {
+    return this.index.currentState ?? this.#indexedState.ask()
   }
 
   async close(): Promise<void> {
@@ -277,7 +265,7 @@ export class Scheduler {
     this.#watchClock()
     if (this.#correctedTo !== undefined || index.doubted.needsCorrection) return 0
     if (index.cancelled.needsUpkeep) return 0
-    if (this.#isUnsent(index.state.round) || this.#shouldComplete(now)) return 0
+    if (this.isUnsent(index.state.round) || this.#shouldComplete(now)) return 0
     return Math.min(index.earliestDueAt, this.#cleaning.dueAt) - now
   }
 
@@ -335,7 +323,7 @@ export class Scheduler {
     const now = expiryTime(clock)
     if (now !== undefined && this.#cleaning.dueAt <= now)
       await this.#turn(async (turn) => {
-        if (!this.#isUnsent(turn.state.round)) await this.#cleaning.step(turn, now)
+        if (!this.isUnsent(turn.state.round)) await this.#cleaning.step(turn, now)
       }, 'release')
     return isFull
   }
@@ -366,7 +354,7 @@ export class Scheduler {
     const { messages, clock } = this.#parts
     const { state } = turn
     const { round } = state
-    if (this.#isUnsent(round)) return { round: round!, messages: await messages.withKeys(state, round!.keys) }
+    if (this.isUnsent(round)) return { round: round!, messages: await messages.withKeys(state, round!.keys) }
     // Whatever follows may be rejected, and the last round must not stay open until then.
     if (this.replica.shortage !== undefined && (round?.keys.length ?? 0) > 0)
       return beginRound(turn, [], round!.at)
@@ -392,10 +380,6 @@ export class Scheduler {
       await turn.append([
         { kind: 'round', round: turn.nextRound(round.keys, this.#parts.clock.now(), round) },
       ])
-  }
-
-  #isUnsent(round: OpenRound['round'] | undefined): boolean {
-    return round !== undefined && round.keys.length > 0 && round.token !== this.#sentToken
   }
 
   #shouldComplete(now: number): boolean {

@@ -647,6 +647,29 @@ describe('concurrent requests about delayed jobs', () => {
   })
 })
 
+test('while a release is stalled, a list of jobs has its messages, and a promotion does not succeed', async () => {
+  const list = () =>
+    scheduler.delayed.list({ kind: 'waiting', from: [0, 0], countMax: 10, includesUnsent: true })
+  const call = {
+    from: [0, 0],
+    sequenceEnd: 1,
+    checkedTo: 1,
+    owners: [null],
+    lineage: [],
+    tallyId: 1,
+  } as const
+  const promote = () => scheduler.delayed.promoteSelected({ ...call, isDryRun: false })
+  onSend = () => Promise.reject(new BrokerError('OVERLOADED', 'the partition is full'))
+  await add(messageOf('a', now + HOUR_MS, 'da'))
+  await expect(promote()).rejects.toMatchObject({ code: 'OVERLOADED', outcome: 'unknown' })
+  await until(async () => expect(await waiting()).toEqual([]))
+  expect(await list()).toMatchObject({ waitingCount: 1, hasUnsent: true, messages: [{ name: 'da' }] })
+  onSend = (send) => send()
+  expect(await promote()).toMatchObject({ promoted: 0, tally: 1 })
+  expect(released()).toEqual(['a'])
+  expect(await list()).toEqual({ waitingCount: 0, cancelledCount: 0, messages: [] })
+})
+
 test('a release does not wait for log cleaning, which keeps the messages of an unsent round', async () => {
   await add(messageOf('later', now + 2 * HOUR_MS))
   await add(...Array.from({ length: 20 }, (_, n) => messageOf(String(n), now)))

@@ -55,6 +55,12 @@ export type RecordRunCall = json.Of<typeof recordRunCall>
 /** Finds a job that has been moved from the key in the same request. Brokers before 0.8.0 ignore it. */
 const movedJob = json.optional(json.object({ ticket: json.string, label: json.string }))
 
+/**
+ * Waits briefly for the release in flight, and treats its messages as waiting if it continues. Every message that the page
+ * omits as released is then in the topic. Brokers before 0.9.0 ignore it.
+ */
+const includesUnsent = json.optional(json.boolean)
+
 /** Selects all messages by due time, the recurring ones by id, or the one with a name. */
 const query = json.union(
   json.object({
@@ -67,6 +73,7 @@ const query = json.union(
     lineage: json.optional(json.array(json.natural)),
     /** Selects only the job at `from`. Brokers before 0.8.0 ignore it, and return the first message from there on. */
     lookup: json.optional(json.object({ job: movedJob, omitsValue: json.boolean })),
+    includesUnsent,
   }),
   json.object({
     kind: json.oneOf('recurring'),
@@ -74,6 +81,7 @@ const query = json.union(
     countMax: json.number,
     keyId: json.optional(json.string),
     lineage: json.optional(json.array(json.natural)),
+    includesUnsent,
   }),
   json.object({ kind: json.oneOf('named'), name: json.string }),
 )
@@ -85,6 +93,8 @@ export interface ScheduledPage {
   readonly cancelledCount?: number | undefined
   /** The part of `waitingCount` that is cancelled for the query's `lineage`. */
   readonly groupCancelledCount?: number | undefined
+  /** True if `includesUnsent` has added messages, some of which may already be in the topic. */
+  readonly hasUnsent?: boolean | undefined
   readonly messages: readonly (ScheduledMessage & { readonly sequence: number })[]
 }
 
@@ -108,6 +118,7 @@ const base64Page = jsonResponse(
     waitingCount: json.number,
     cancelledCount: json.optional(json.number),
     groupCancelledCount: json.optional(json.number),
+    hasUnsent: json.optional(json.boolean),
     messages: json.array(base64Message),
   }),
 )

@@ -65,6 +65,7 @@ export class CancelledDelays {
       kind: 'waiting',
       from: [CANCELLED_TO, 0],
       countMax: 1,
+      includesUnsent: true,
       isCancelled: true,
       lineage: lineageOfAll(this.#owners),
     } as const

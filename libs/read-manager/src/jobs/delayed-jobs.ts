@@ -144,13 +144,19 @@ interface Search {
   readonly countMax: number
 }
 
-/** `next` is set if a limit has ended the search. */
+interface Found extends Pick<ScheduledPage, 'hasUnsent'> {
+  readonly found: ScheduledPage['messages']
+  /** Set if a limit has ended the search. */
+  readonly next?: ScheduledKey
+}
+
 export async function search(
   parts: SearchParts,
   log: PartitionInfo,
   { from, wanted = {}, filters, lineage, countMax, isCancelled }: Search,
-): Promise<{ readonly found: ScheduledPage['messages']; readonly next?: ScheduledKey }> {
+): Promise<Found> {
   const found = []
+  let hasUnsent = false
   const isJob = anyMatcher(wanted.key, filters)
   const matcher = searchesContent(wanted) ? new SearchMatcher(wanted) : undefined
   let pageSize =
@@ -163,10 +169,13 @@ export async function search(
       kind: 'waiting',
       from: next,
       countMax: pageSize,
+      includesUnsent: true,
       isCancelled,
       ...(isCancelled && { lineage }),
     } as const
-    const { messages } = await parts.partitions.listScheduled(log.groupId, query, parts)
+    const page = await parts.partitions.listScheduled(log.groupId, query, parts)
+    const { messages } = page
+    hasUnsent ||= page.hasUnsent === true
     for (const message of messages.filter(isJob)) {
       if (matcher?.matchesDelayed(message) === false) continue
       if (cancelledAtFor(message.details.cancelledFor, lineage) !== undefined) continue
@@ -174,7 +183,7 @@ export async function search(
       found.push(message)
     }
     const last = lastOfFullPage(messages, pageSize)
-    if (last === undefined) return { found }
+    if (last === undefined) return { found, hasUnsent }
     next = [last.dueAt, last.sequence + 1]
     pageSize = READ.messagesMax
   }
@@ -274,22 +283,30 @@ export async function countDelayedJobs(
   if (log === undefined) return { count: 0, accuracy: 'exact' }
   const lineage = lineageOfAll(owners)
   if (filters !== undefined) {
-    const { found, next } = await search(parts, log, {
+    const { found, next, hasUnsent } = await search(parts, log, {
       from: [0, 0],
       filters,
       lineage,
       countMax: Infinity,
     })
-    return { count: found.length, accuracy: next === undefined ? 'exact' : 'at_least' }
+    const accuracy = hasUnsent === true ? 'estimate' : 'exact'
+    return { count: found.length, accuracy: next === undefined ? accuracy : 'at_least' }
   }
-  const query = { kind: 'recurring', after: '', countMax: READ.messagesMax, lineage } as const
+  const query = {
+    kind: 'recurring',
+    after: '',
+    countMax: READ.messagesMax,
+    lineage,
+    includesUnsent: true,
+  } as const
   const {
     waitingCount,
     groupCancelledCount = 0,
+    hasUnsent = false,
     messages,
   } = await parts.partitions.listScheduled(log.groupId, query, parts)
   return {
     count: Math.max(waitingCount - groupCancelledCount - messages.length, 0),
-    accuracy: lastOfFullPage(messages, query.countMax) === undefined ? 'exact' : 'estimate',
+    accuracy: !hasUnsent && lastOfFullPage(messages, query.countMax) === undefined ? 'exact' : 'estimate',
   }
 }

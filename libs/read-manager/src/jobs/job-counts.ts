@@ -1,10 +1,9 @@
 import type { PartitionClient } from '@sluice/broker-client'
 import type { JobCount, JobCounts, JobGroup } from '@sluice/contracts'
 import type { ConsumerInfo } from '@sluice/metadata'
-import { CancelledDelays } from './cancelled-delays.js'
-import { countDelayedJobs } from './delayed-jobs.js'
 import { type JobListParts, listJobs } from './job-list.js'
 import { countLeftBehind, type LeftBehindParts } from './left-behind.js'
+import { withScheduleCounts } from './schedule-counts.js'
 
 interface JobCountsParts extends JobListParts, LeftBehindParts {
   readonly metadata: JobListParts['metadata']
@@ -28,15 +27,19 @@ export async function countJobs(
   const isSparse = settings.retentionByKey === true || settings.retentionAckedMs !== undefined
   const countsOf = ({ id: consumerId }: ConsumerInfo): Promise<JobCounts>[] =>
     partitions.map(({ groupId }) => parts.partitions.countJobs(groupId, { consumerId, isSparse }, parts))
-  const [delayed, withdrawn, own, earlier, left] = await Promise.all([
-    countDelayedJobs(parts, owners),
-    new CancelledDelays(parts, owners).count(),
-    Promise.all(running.flatMap(countsOf)),
-    Promise.all([...predecessors.values()].flatMap(countsOf)),
-    Promise.all(
-      owners.filter(({ isReplaced }) => isReplaced).map(({ consumer }) => countLeftBehind(parts, consumer)),
-    ),
-  ])
+  const {
+    delayed,
+    withdrawn,
+    stored: [own, earlier, left],
+  } = await withScheduleCounts(parts, owners, () =>
+    Promise.all([
+      Promise.all(running.flatMap(countsOf)),
+      Promise.all([...predecessors.values()].flatMap(countsOf)),
+      Promise.all(
+        owners.filter(({ isReplaced }) => isReplaced).map(({ consumer }) => countLeftBehind(parts, consumer)),
+      ),
+    ]),
+  )
   const sum = (state: keyof JobCounts, all = own): JobCount => totalOf(all.map((counts) => counts[state]))
   const withLeft = (state: 'waiting' | 'failed', taken: JobCount): JobCount =>
     totalOf([

@@ -4,7 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from sluice import HandlerTimeout, Sluice, UnrecoverableError
+from sluice import HandlerTimeout, JobError, Sluice, UnrecoverableError
 from sluice._delivery import Delivery
 from sluice._pending_nacks import PendingNack
 
@@ -79,6 +79,21 @@ def test_close_waits_for_a_hook_which_can_publish_and_discard(url, sluice, topic
     client.close()
     assert events == [(False, True)]
     worker.result(LIMIT)
+
+
+def test_a_message_refers_to_the_job_of_its_own_group(url, sluice, topic, workers):
+    def on_failed(message, _):
+        other = client.job(message, group="workers")
+        events.append((message.group, client.job(message).discard(), other.status().state))
+
+    job, events = sluice.job(sluice.publish(topic, "a")), []
+    workers.start(lambda message: message.nack(), max_deliveries=1)
+    client = Sluice(url, on_failed=on_failed)
+    with pytest.raises(JobError):
+        job.result(LIMIT)
+    with Workers(client, topic) as billing:
+        billing.start(lambda message: message.nack(), group="billing", max_deliveries=1)
+        assert until(lambda: events) == [("billing", True, "failed")]
 
 
 def test_the_error_of_a_hook_is_logged_and_changes_no_outcome(url, sluice, topic, caplog):

@@ -378,7 +378,7 @@ export class Sluice {
   }
 
   /**
-   * Returns a handle that reads and changes one job. It does not contact the cluster.
+   * Returns a handle that reads and changes one job. It does not contact the cluster. For a received message, the group defaults to `message.group`.
    * @throws SluiceError INVALID_REQUEST for a malformed id
    */
   job<Result = unknown>(reference: JobReference, options: JobOptions = {}): Job<Result> {

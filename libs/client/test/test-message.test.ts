@@ -6,6 +6,7 @@ test('a test message is a first attempt whose value is encoded as by publish()',
   const message = createTestMessage({ id: 7 })
   expect([message.json(), message.text]).toEqual([{ id: 7 }, '{"id":7}'])
   expect(message).toMatchObject({ topic: 'test', partition: 'test.1', deliveryCount: 1, headers: {} })
+  expect(message.group).toBe('workers')
   expect([message.isLastAttempt, message.settlement, 'key' in message]).toEqual([false, undefined, false])
   expect(createTestMessage(Buffer.from('hi')).text).toBe('hi')
   expect(() => createTestMessage(Buffer.of(255)).text).toThrow('is not UTF-8')
@@ -14,6 +15,7 @@ test('a test message is a first attempt whose value is encoded as by publish()',
 test('a test message has the given properties, and derives the others', async () => {
   const properties = {
     topic: 'mail',
+    group: 'billing',
     partition: 'mail.2',
     offset: 3,
     timestamp: 4,

@@ -301,11 +301,14 @@ class Sluice:
         """Like `handler`, for the handlers of `work_batch`."""
         return self._register(topic, options, _check_batch_size(batch_size, "batch_size"))
 
-    def job(self, reference: Receipt | str, *, topic: str | None = None, group: str | None = None) -> Job:
+    def job(
+        self, reference: Receipt | Message | str, *, topic: str | None = None, group: str | None = None
+    ) -> Job:
         """
-        Refers to a job by its receipt or id, without a request. `key:<dedup key>` and tickets need a `topic`.
+        Refers to a job by its receipt, message or id, without a request. `key:<dedup key>` and tickets need a
+        `topic`.
 
-        The `group` defaults to the receipt's `dedup_group`, or else to `workers`.
+        The `group` defaults to the message's group, the receipt's `dedup_group`, or else to `workers`.
         """
         return locate_job(self._open_requests(), reference, topic, group)
 

@@ -18,6 +18,7 @@ from ._content import Content
 from ._errors import SluiceError
 from ._interrupt import Interrupt
 from ._json import to_json
+from ._message import Message
 from ._receipt import Receipt
 from ._requests import Requests
 from ._time import Duration, optional_time, to_epoch_ms, to_ms, to_seconds
@@ -337,14 +338,14 @@ class _ResultWait:
 
 def locate_job(requests: Requests, reference: object, topic: str | None, group: str | None) -> Job:
     topics = {topic}
-    if isinstance(reference, Receipt):
+    if isinstance(reference, Receipt | Message):
         if reference.job_id is None:
             raise ValueError("Below feature level 8, a delayed message has a job id only with a dedup_key")
         topics.add(reference.topic)
         group = reference.group if group is None else group
         reference = reference.job_id
     if not isinstance(reference, str):
-        raise TypeError(f"job() takes a Receipt or a job id, not {reference!r}")
+        raise TypeError(f"job() takes a Receipt, a Message or a job id, not {reference!r}")
     if position := _POSITION_ID.fullmatch(reference):
         topics.add(position[1])
     elif keyed := _KEYED_ID.fullmatch(reference):

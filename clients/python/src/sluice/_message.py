@@ -32,6 +32,7 @@ class MessageOwner:
     """The parts of a worker that its messages use."""
 
     topic: str
+    group: str
     lock: threading.RLock
     leases: Extender
     settlements: Settler
@@ -58,6 +59,11 @@ class Message(Content):
     @property
     def topic(self) -> str:
         return self._owner.topic
+
+    @property
+    def group(self) -> str:
+        """The consumer group that has received the message. `job(message)` refers to this group's job."""
+        return self._owner.group
 
     @property
     def partition(self) -> str:

@@ -82,7 +82,9 @@ class Worker:
         self._settlements = Settlements(
             self._consumer, self._leases, lock, self._changed.notify_all, self._hooks
         )
-        self._owner = MessageOwner(settings.topic, lock, self._leases, self._settlements, requests.encoding)
+        self._owner = MessageOwner(
+            settings.topic, settings.group, lock, self._leases, self._settlements, requests.encoding
+        )
         self._prefetch = Prefetch(settings.prefetch)
         self._may_prefetch = False
         self._late_calls = LateCalls(self._leases, self._on_checked)

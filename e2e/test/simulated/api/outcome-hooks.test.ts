@@ -79,6 +79,23 @@ test('a hook can publish the successor of a unique job, and discard a failed job
   expect(new Set(discarded)).toEqual(new Set(['unknown']))
 })
 
+test("job(message) refers to the job of the message's group, unless another is passed", async () => {
+  const receipt = await sluice.publish(topic, 'a')
+  work({ maxDeliveries: 1 }, boom)
+  await eventually(() => events.length === 1)
+  sluice = connect({
+    async onFailed(message) {
+      const { group, discarded } = await sluice.job(message).discard()
+      const other = await sluice.job(message, { group: 'workers' }).status()
+      events.push([message.group, group, discarded, other.state])
+    },
+  })
+  work({ group: 'billing', maxDeliveries: 1 }, boom)
+  await eventually(() => events.length === 2)
+  expect(events[1]).toEqual(['billing', 'billing', true, 'failed'])
+  expect(await sluice.job(receipt, { group: 'billing' }).status()).toMatchObject({ state: 'unknown' })
+})
+
 test.each<[string, Handler, unknown[][]]>([
   ['returns', () => 7, [['completed', 'a', 7]]],
   ['acks with a result', (message) => (message.ack({ result: [7] }), boom()), [['completed', 'a', [7]]]],

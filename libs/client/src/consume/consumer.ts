@@ -49,6 +49,7 @@ const RELEASE_MS_MAX = 1000
  */
 export class Consumer implements DeliveryOwner {
   readonly topic: string
+  readonly group: string | undefined
   readonly closed: Promise<void>
   readonly registration: Registration
   readonly jobs: JobReports
@@ -86,6 +87,7 @@ export class Consumer implements DeliveryOwner {
     const { capacity, pool } = parts
     setMaxListeners(0, signal)
     this.topic = registration.identity.topic_name
+    this.group = registration.group
     this.registration = registration
     this.#parts = parts
     this.#policy = new FetchPolicy(capacity, registration)

@@ -15,6 +15,7 @@ type DeliveryState = 'prefetched' | 'running' | 'acked' | 'nacked' | 'released' 
 
 export interface DeliveryOwner {
   readonly topic: string
+  readonly group: string | undefined
   /** The group's limit, as of the latest fetch. */
   readonly deliveriesMax: number
   readonly jobs: { setResult(delivery: Delivery, value: unknown): void }
@@ -90,6 +91,10 @@ export class Delivery implements MessageDelivery {
 
   get topic(): string {
     return this.#owner.topic
+  }
+
+  get group(): string | undefined {
+    return this.#owner.group
   }
 
   get isLastAttempt(): boolean {

@@ -52,6 +52,8 @@ export interface MessageHeader {
 export interface Message {
   /** The name of the message's topic. */
   readonly topic: string
+  /** The consumer group that has received the message, if any. `sluice.job(message)` refers to this group's job. */
+  readonly group?: string | undefined
   /** The name of the message's partition, such as `orders.1`. */
   readonly partition: string
   /** The position of the message in its partition. */

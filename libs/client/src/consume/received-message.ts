@@ -33,6 +33,7 @@ export interface MessageFields {
 
 export interface MessageDelivery {
   readonly topic: string
+  readonly group: string | undefined
   /** Undefined without per-message acknowledgement. */
   readonly ackId: string | undefined
   readonly signal: AbortSignal
@@ -81,6 +82,16 @@ export class ReceivedMessage implements Message {
     this.#receiptId = fields.receipt_id
     this.#value = fields.message ?? Buffer.from(fields.message_base64 ?? '', 'base64')
     this.#delivery = delivery
+  }
+
+  /** Not an own property, which would change the copies and the JSON of a message in released programs. */
+  get group(): string | undefined {
+    return this.#delivery.group
+  }
+
+  /** Released programs can add a property of this name. */
+  set group(value: string | undefined) {
+    Object.defineProperty(this, 'group', { value, writable: true, enumerable: true, configurable: true })
   }
 
   get jobId(): string {

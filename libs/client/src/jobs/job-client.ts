@@ -81,7 +81,7 @@ export class JobClient {
   job(reference: unknown, options: JobOptions, typed?: TypedTopic): Job {
     checkJobOptions(options)
     const { topic, id } = locateJob(reference, typed?.name)
-    // A status from `jobs()` names its group, and so does a receipt with a `dedupGroup`.
+    // A received message and a status from `jobs()` name their group, and so does a receipt with a `dedupGroup`.
     const group = options.group ?? (reference as JobOptions).group ?? DEFAULT_GROUP
     const requests = new JobRequests(this.#requests, { topic, group })
     let currentId = id

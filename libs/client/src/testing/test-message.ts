@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer'
 import { encodeProgress } from '../consume/job-values.js'
 import type { Message, NackOptions } from '../consume/message.js'
+import { DEFAULT_GROUP } from '../consume/options.js'
 import { type MessageDelivery, type MessageFields, ReceivedMessage } from '../consume/received-message.js'
 import { encodeMessage } from '../publish/outgoing-message.js'
 import { checkPublishOptions, PUBLISH_OPTIONS } from '../publish/publish-options.js'
@@ -9,6 +10,7 @@ import { abortSignal, checker, integer, ofType, oneOf } from '../value-checks.js
 
 type Settable =
   | 'topic'
+  | 'group'
   | 'partition'
   | 'offset'
   | 'timestamp'
@@ -23,7 +25,7 @@ type Settable =
   | 'isLate'
   | 'signal'
 
-/** The properties of a test message. By default, it is the first attempt at offset 0 of the topic `test`. */
+/** The properties of a test message. By default, it is the first attempt at offset 0 of the topic `test`, in the group `workers`. */
 export type TestMessageOptions = { readonly [Name in Settable]?: Message[Name] | undefined }
 
 /** A call of `ack`, `nack` or `release`. A `retryAfter` is converted to `delayMs`. */
@@ -49,6 +51,7 @@ const checkOptions = checker(
   METHOD,
   {
     topic: ofType('string'),
+    group: ofType('string'),
     partition: ofType('string'),
     offset: position,
     timestamp: position,
@@ -115,6 +118,7 @@ function asReceived(data: string | Uint8Array): string | Buffer {
 
 class RecordedDelivery implements MessageDelivery {
   readonly topic: string
+  readonly group: string
   readonly ackId = 'test'
   readonly signal: AbortSignal
   readonly isLastAttempt: boolean
@@ -123,8 +127,9 @@ class RecordedDelivery implements MessageDelivery {
   settlement: Settlement | undefined
   #result: unknown
 
-  constructor({ topic, signal, isLastAttempt }: TestMessageOptions) {
+  constructor({ topic, group, signal, isLastAttempt }: TestMessageOptions) {
     this.topic = topic ?? 'test'
+    this.group = group ?? DEFAULT_GROUP
     this.signal = signal ?? new AbortController().signal
     this.isLastAttempt = isLastAttempt ?? false
   }

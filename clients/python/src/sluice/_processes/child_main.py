@@ -187,7 +187,8 @@ class _Server:
 
     def _start(self, handler: Registration, received: Sequence[tuple[Mapping[str, Any], bool]]) -> None:
         uplink = self._uplink
-        owner = MessageOwner(handler.settings.topic, uplink.lock, uplink, uplink, handler.requests.encoding)
+        topic, group = handler.settings.topic, handler.settings.group
+        owner = MessageOwner(topic, group, uplink.lock, uplink, uplink, handler.requests.encoding)
         deliveries = [_RemoteDelivery(fields, last_from, uplink) for fields, last_from in received]
         messages = [Message(delivery.fields, delivery, owner) for delivery in deliveries]
         self._deliveries = {delivery.ack_id: delivery for delivery in deliveries}

@@ -16,6 +16,7 @@ from .._encoding import Encoding
 from .._message import Message, MessageOwner
 from .._outgoing import OutgoingMessage, encode_value
 from .._settlement import Result, Settlement
+from .._work_options import DEFAULT_GROUP
 
 _offsets = itertools.count()
 
@@ -25,9 +26,11 @@ class TestMessage(Message):
 
     __test__ = False
 
-    def __init__(self, topic: str, fields: Mapping[str, Any], delivery: Delivery, encoding: Encoding) -> None:
+    def __init__(
+        self, topic: str, group: str, fields: Mapping[str, Any], delivery: Delivery, encoding: Encoding
+    ) -> None:
         recorder = _Recorder(self)
-        owner = MessageOwner(topic, threading.RLock(), recorder, recorder, encoding)
+        owner = MessageOwner(topic, group, threading.RLock(), recorder, recorder, encoding)
         super().__init__(fields, delivery, owner)
         #: Which of these methods the handler has called first.
         self.settled: Literal["ack", "nack", "release"] | None = None
@@ -66,6 +69,7 @@ def make_message(
     value: object,
     *,
     topic: str = "test",
+    group: str = DEFAULT_GROUP,
     key: str | bytes | UUID | None = None,
     headers: Mapping[str, str] | None = None,
     dedup_key: str | UUID | None = None,
@@ -103,4 +107,5 @@ def make_message(
             except UnicodeDecodeError:
                 fields[f"{name}_base64"] = b64encode(fields.pop(name)).decode()
     max_deliveries = delivery_count if is_last_attempt else delivery_count + 1
-    return TestMessage(topic, fields, Delivery(fields, math.inf, 0, max_deliveries), encoding)
+    delivery = Delivery(fields, math.inf, 0, max_deliveries)
+    return TestMessage(topic, checks.resource_name(group, "group"), fields, delivery, encoding)

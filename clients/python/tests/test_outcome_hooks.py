@@ -81,6 +81,37 @@ def test_close_waits_for_a_hook_which_can_publish_and_discard(url, sluice, topic
     worker.result(LIMIT)
 
 
+def test_a_hook_can_close_its_client(url, sluice, topic):
+    events = []
+    client = Sluice(url, on_completed=lambda *_: events.append(client.close()))
+    sluice.publish(topic, "a")
+    in_thread(client.work, topic, lambda _: None).result(LIMIT)
+    assert events == [None]
+
+
+def test_a_job_whose_retry_would_miss_its_deadline_is_last_only_once_it_has_failed(url, sluice, topic):
+    def on_failed(message, _):
+        events.append((message.text, message.is_last_attempt, sluice.job(message).status().state))
+
+    def handle(message):
+        if message.text == "publishes":
+            sluice.publish(topic, "expires", expires_in=3)
+        else:
+            message.nack()
+
+    events = []
+    cancelled = sluice.job(sluice.publish(topic, "is cancelled", expires_in=600))
+    outlasting = sluice.job(sluice.publish(topic, "outlasts", expires_in=600))
+    sluice.publish(topic, "publishes")
+    with Workers(Sluice(url, on_failed=on_failed), topic) as workers:
+        workers.start(handle, retry_delay=3600)
+        assert until(lambda: events) == [("expires", True, "failed")]
+        until(lambda: cancelled.status().state == outlasting.status().state == "retrying")
+        cancelled.cancel()
+        until(lambda: len(events) == 2)
+    assert events[1:] == [("is cancelled", False, "cancelled"), ("outlasts", False, "retrying")]
+
+
 def test_a_message_refers_to_the_job_of_its_own_group(url, sluice, topic, workers):
     def on_failed(message, _):
         other = client.job(message, group="workers")

@@ -59,8 +59,8 @@ export interface SluiceOptions {
    */
   readonly onCompleted?: ((message: Message, result: unknown) => unknown) | undefined
   /**
-   * Like `onCompleted`, for every failed attempt that the cluster has confirmed. `message.isLastAttempt` is true if no retry
-   * follows. It is not called for a job that fails without a handler, as after a crash.
+   * Like `onCompleted`, for every failed attempt that the cluster has confirmed. `message.isLastAttempt` is true if the job
+   * has failed permanently. It is not called for a job that fails without a handler, as after a crash.
    */
   readonly onFailed?: ((message: Message, error: unknown) => unknown) | undefined
   /**

@@ -532,7 +532,7 @@ export class Sluice {
   /**
    * Shuts down gracefully: stops fetching, releases prefetched messages, waits for running handlers and loop bodies,
    * which may still publish, stops outbox relays, and flushes the publish queue. A handler must not await `close()` without a `timeoutMs`,
-   * because it would wait for itself.
+   * because it would wait for itself. `onCompleted` and `onFailed` may await it.
    */
   async close(options: CloseOptions = {}): Promise<void> {
     const timeoutMs = closeTimeoutOf(options)

@@ -98,7 +98,7 @@ class Sluice:
             that the job is completed. It can be an `async def`. A stopping worker waits for it, and its
             exception is logged.
         :param on_failed: Like `on_completed`, with the exception of every failed attempt that the cluster has
-            confirmed. `message.is_last_attempt` is true if no retry follows.
+            confirmed. `message.is_last_attempt` is true if the job has failed permanently.
         """
         urls = url if isinstance(url, list | tuple) else [url]
         if not urls:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import functools
 import inspect
 import math
 import pickle
@@ -17,6 +18,7 @@ from ._call import Call
 from ._consumer import Consumer
 from ._delivery import Delivery
 from ._errors import SluiceError, log
+from ._expiry_waits import ExpiryWaits
 from ._job import Job
 from ._message import Message, MessageOwner
 from ._runners import Runner, Spawn, is_async
@@ -85,6 +87,7 @@ class OutcomeHooks:
         #: By whether the hook is an `async def`.
         self._runners: dict[bool, Runner] = {}
         self._queue: deque[_HookCall] = deque()
+        self._expiry_waits = ExpiryWaits(consumer, lock)
         self._running_count = 0
         self._running_max = consumer.settings.concurrency * (consumer.settings.batch_size or 1)
         self._owner: MessageOwner
@@ -93,6 +96,11 @@ class OutcomeHooks:
     def count(self) -> int:
         """The number of hooks that are queued or running."""
         return len(self._queue) + self._running_count
+
+    @property
+    def unfinished_count(self) -> int:
+        """Unlike `count`, it includes the hooks that wait for their job's deadline."""
+        return self.count + len(self._expiry_waits)
 
     @property
     def backlog_max(self) -> int:
@@ -107,11 +115,18 @@ class OutcomeHooks:
             )
             self._runners[is_awaited] = create(self._on_end, owner)
             self._runners[is_awaited].open(spawn)
+        if self._callbacks.on_failed is not None:
+            spawn("expiry-waits", self._expiry_waits.run)
+
+    def stop(self) -> None:
+        """Starts the hooks that wait for their job's deadline, which can be hours away."""
+        self._expiry_waits.stop()
 
     def close(self) -> None:
         with self._lock:
-            if self.count:
-                log.warning("The worker stopped before the hooks of %d jobs had finished.", self.count)
+            if count := self.unfinished_count:
+                log.warning("The worker stopped before the hooks of %d jobs had finished.", count)
+            self._expiry_waits.close()
             self._queue.clear()
         for runner in self._runners.values():
             runner.close()
@@ -132,20 +147,30 @@ class OutcomeHooks:
             return
         now = time.monotonic()
         for delivery, result in entries:
-            if settlement.action == "nack":
-                if delivery.stop_reason == "cancelled":
-                    continue
-                is_final = settlement.dead_letter or delivery.count >= self._consumer.max_deliveries
-                is_final = is_final or (delivery.is_last if final is None else delivery.ack_id in final)
-                delivery.last_from = -math.inf if is_final else math.inf
+            is_nack = settlement.action == "nack"
+            if is_nack and delivery.stop_reason == "cancelled":
+                continue
             if delivery.expires_at <= now and not self._has_decided(delivery, settlement, result):
                 log.warning("The lease of job %s had expired, so its hook is not called.", delivery.job_id)
                 continue
-            with self._lock:
-                self._queue.append(
-                    _HookCall(hook, delivery, settlement, self._consumer.settings, self._owner)
-                )
-                self._start_queued()
+            call = _HookCall(hook, delivery, settlement, self._consumer.settings, self._owner)
+            if not is_nack:
+                self._enqueue(call)
+            elif settlement.dead_letter or delivery.count >= self._consumer.max_deliveries:
+                self._enqueue_failure(call, is_last=True)
+            elif delivery.is_last if final is None else delivery.ack_id in final:
+                self._expiry_waits.add(delivery, functools.partial(self._enqueue_failure, call))
+            else:
+                self._enqueue_failure(call, is_last=False)
+
+    def _enqueue_failure(self, call: _HookCall, is_last: bool) -> None:
+        call.deliveries[0].last_from = -math.inf if is_last else math.inf
+        self._enqueue(call)
+
+    def _enqueue(self, call: _HookCall) -> None:
+        with self._lock:
+            self._queue.append(call)
+            self._start_queued()
 
     def _has_decided(self, delivery: Delivery, settlement: Settlement, result: Result | None) -> bool:
         """

@@ -159,7 +159,7 @@ class Worker:
             return all(call.is_abandoned and not self._is_killable(call) for call in self._calls)
 
         def have_hooks_ended() -> bool:
-            return self._hooks is None or not self._hooks.count
+            return self._hooks is None or not self._hooks.unfinished_count
 
         def is_done(patience: float) -> bool:
             is_flushed = not fetching.is_alive() and not self._settlements.count
@@ -172,6 +172,8 @@ class Worker:
             return time.monotonic() >= deadline or (is_done(patience) and have_hooks_ended())
 
         self.stop()
+        if self._hooks is not None:
+            self._hooks.stop()
         self._fetcher.interrupt.set()
         with self._changed:
             self._changed.notify_all()

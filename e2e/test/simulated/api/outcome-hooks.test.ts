@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals'
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals'
 import {
   type Handler,
   Sluice,
@@ -206,6 +206,54 @@ test('close() waits for a hook, which can still publish and discard', async () =
   await new Promise<void>((started) => work({ maxDeliveries: 1 }, () => (started(), delay(1000).then(boom))))
   await sluice.close()
   expect([events, errors]).toEqual([[[false, 'unknown']], [BOOM]])
+})
+
+test('hooks can await close(), which still waits for the handlers and the other hooks', async () => {
+  sluice = connect({
+    async onCompleted({ text }) {
+      await delay(100)
+      await (text === 'slow' ? sluice.publish(`${topic}-next`, 'b') : sluice.close())
+      events.push([text])
+    },
+  })
+  await sluice.createTopic(topic, { partitions: 1 })
+  await sluice.publishAll(topic, [{ value: 'slow' }, { value: 'closes' }, { value: 'closes' }])
+  work({ concurrency: 2 }, ({ text }) => delay(text === 'slow' ? 5000 : 0))
+  await eventually(() => events.length === 3)
+  expect([events.flat(), errors]).toEqual([['slow', 'closes', 'closes'], []])
+})
+
+describe('if the retry would miss the deadline', () => {
+  /** Resolves once the jobs have been nacked. */
+  async function failBeforeDeadline(count: number, expiresInMs: number): Promise<string[]> {
+    sluice = connect({
+      onFailed: async (message, error) =>
+        events.push([error, message.isLastAttempt, (await sluice.job(message).status()).state]),
+    })
+    const messages = values(count).map((message) => ({ ...message, expiresInMs }))
+    const ids = await sluice.publishAll(topic, messages, { jobIds: true })
+    work({ retryDelayMs: 3_600_000, concurrency: 10 }, boom)
+    await eventually(() => errors.length === count)
+    return ids
+  }
+
+  test('onFailed runs once the job has expired, and holds back no handler meanwhile', async () => {
+    await failBeforeDeadline(120, 10_000)
+    expect(events).toEqual([])
+    await eventually(() => events.length === 120)
+    expect(events).toEqual(values(120).map(() => [BOOM, true, 'failed']))
+  })
+
+  test('onFailed reports no last attempt for a job that is cancelled, or outlasts its worker', async () => {
+    const [id] = await failBeforeDeadline(2, 600_000)
+    await sluice.job(id!).cancel()
+    await eventually(() => events.length === 1)
+    await sluice.close()
+    expect(events).toEqual([
+      [BOOM, false, 'cancelled'],
+      [BOOM, false, 'retrying'],
+    ])
+  })
 })
 
 test('close() with a timeout does not wait for a hook that hangs', async () => {

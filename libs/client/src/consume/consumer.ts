@@ -347,8 +347,13 @@ export class Consumer implements DeliveryOwner {
     this.stop()
     this.#phase = 'closing'
     this.#releasePrefetched(() => true)
+    this.#hooks?.close()
     this.#beginClosing()
     return this.closed
+  }
+
+  stopAwaitingCallingHook(): void {
+    this.#hooks?.stopAwaitingCaller()
   }
 
   /** Closes without waiting for user code: the signals of running messages abort, and those that it does not release are nacked. */

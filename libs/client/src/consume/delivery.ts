@@ -105,14 +105,17 @@ export class Delivery implements MessageDelivery {
   /** Returns true if no attempt would follow a nack that is sent now. @param delayMs replaces the group's retry delay */
   isLastWith(delayMs: number | undefined): boolean {
     if (this.ackId === undefined || this.cancellation !== undefined) return true
-    if (this.message.deliveryCount >= this.#owner.deliveriesMax) return true
-    return this.slackMsWith(delayMs) <= 0
+    return !this.hasAttemptsLeft || this.slackMsWith(delayMs) <= 0
   }
 
   /** Returns the time between the retry of a nack that is sent now and the job's deadline, or `Infinity` without one. */
   slackMsWith(delayMs: number | undefined): number {
     if (this.#expiry === undefined) return Infinity
     return this.#expiry.deadline - performance.now() - (delayMs ?? this.#expiry.retryDelayMs)
+  }
+
+  get hasAttemptsLeft(): boolean {
+    return this.message.deliveryCount < this.#owner.deliveriesMax
   }
 
   get canExpire(): boolean {

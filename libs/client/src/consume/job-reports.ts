@@ -53,6 +53,12 @@ export class JobReports {
     return group !== undefined && lineage !== undefined
   }
 
+  /** Only a consumer with a group may use them. */
+  get requests(): JobRequests {
+    const { requests, identity, group } = this.#parts.registration
+    return new JobRequests(requests, { topic: identity.topic_name, group: group! })
+  }
+
   setResult(delivery: Delivery, value: unknown): void {
     if (delivery.state === 'running')
       delivery.result ??= encodeResult(value, this.#parts.options[RESULT_SCHEMA])
@@ -134,9 +140,7 @@ export class JobReports {
 
   /** Returns those of the deliveries whose jobs are known to be cancelled. */
   async findCancelled(deliveries: readonly Delivery[]): Promise<readonly Delivery[]> {
-    const { requests, identity, group } = this.#parts.registration
     if (!this.areCancellable) return []
-    const jobs = new JobRequests(requests, { topic: identity.topic_name, group: group! })
     const options = {
       deadline: performance.now() + CANCELLED_CHECK_MS,
       signal: AbortSignal.timeout(CANCELLED_CHECK_MS),
@@ -145,7 +149,7 @@ export class JobReports {
     for (const left = new Set(deliveries); left.size > 0;) {
       const part = [...left].slice(0, WATCHED_JOBS_MAX)
       const ids = part.map(({ message }) => ({ id: message.jobId }))
-      const changes = await jobs.watch(ids, options).catch(() => [])
+      const changes = await this.requests.watch(ids, options).catch(() => [])
       if (changes.length === 0) break
       for (const { index, job } of changes) {
         left.delete(part[index]!)
@@ -158,10 +162,8 @@ export class JobReports {
   /** Returns undefined if the job's status cannot be read. */
   statusOf({ message }: Delivery): Promise<JobFields | undefined> {
     const { registration, signal } = this.#parts
-    const { requests, identity, group, timeoutMs } = registration
-    const jobs = new JobRequests(requests, { topic: identity.topic_name, group: group! })
-    return jobs
-      .status(message.jobId, { deadline: performance.now() + timeoutMs, signal })
+    return this.requests
+      .status(message.jobId, { deadline: performance.now() + registration.timeoutMs, signal })
       .catch(() => undefined)
   }
 

@@ -113,6 +113,7 @@ async function closeEntry(entry: Entry, timeoutMs: number | undefined): Promise<
   entry.stopping.abort()
   const consumer = await entry.consumer
   if (consumer === undefined) return
+  consumer.stopAwaitingCallingHook()
   const waitMs = timeoutMs ?? (entry.kind === 'loop' ? LOOP_WAIT_MS : Number.POSITIVE_INFINITY)
   if (await endsWithin(consumer.closed, waitMs)) return
   // The loop keeps its message, and acknowledges it if it ever continues.

@@ -1,7 +1,8 @@
-import { AsyncResource } from 'node:async_hooks'
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { isCode, SluiceError } from '../sluice-error.js'
 import { UNMATCHED } from './batch-results.js'
 import type { Delivery } from './delivery.js'
+import { ExpiryWaits } from './expiry-waits.js'
 import type { Failure } from './failure.js'
 import type { Capacity } from './fetch-policy.js'
 import { hookFailed, notAcknowledged } from './handler-hook.js'
@@ -17,7 +18,7 @@ export interface OutcomeCallbacks {
 interface OutcomeHooksParts {
   readonly callbacks: OutcomeCallbacks
   readonly capacity: Pick<Capacity, 'concurrency' | 'batchSize'>
-  readonly jobs: Pick<JobReports, 'statusOf'>
+  readonly jobs: Pick<JobReports, 'statusOf' | 'requests'>
   /** Aborts when the consumer stops waiting for user code. */
   readonly signal: AbortSignal
   readonly onError: (error: SluiceError) => void
@@ -25,9 +26,10 @@ interface OutcomeHooksParts {
   readonly onChange: () => void
 }
 
+/** `mayExpire`: the job has attempts left, so only its deadline can make this one the last. */
 type Outcome =
   | { readonly kind: 'completed'; readonly result: unknown }
-  | { readonly kind: 'failed'; readonly failure: Failure | undefined }
+  | { readonly kind: 'failed'; readonly failure: Failure | undefined; readonly mayExpire: boolean }
 
 interface Confirmed {
   readonly delivery: Delivery
@@ -39,6 +41,9 @@ interface Confirmed {
 /** Lets a single fast handler continue during the round trips of its acks. */
 const BACKLOG_MIN = 100
 
+/** Identifies the call of a hook within that call. */
+const currentCall = new AsyncLocalStorage<symbol>()
+
 /** Calls `onCompleted` and `onFailed` for the acks and nacks of one consumer that the cluster has confirmed. */
 export class OutcomeHooks {
   readonly #parts: OutcomeHooksParts
@@ -46,21 +51,23 @@ export class OutcomeHooks {
   readonly #context = new AsyncResource('SluiceHook')
   readonly #unconfirmed = new Map<Delivery, Outcome>()
   readonly #queue: Confirmed[] = []
-  #runningCount = 0
+  readonly #running = new Set<symbol>()
+  readonly #expiryWaits: ExpiryWaits
 
   constructor(parts: OutcomeHooksParts) {
     this.#parts = parts
+    this.#expiryWaits = new ExpiryWaits(parts.jobs.requests)
     parts.signal.addEventListener('abort', parts.onChange)
   }
 
   /** Whether a closing consumer has no hook to wait for. */
   get isIdle(): boolean {
-    return this.#runningCount === 0 || this.#parts.signal.aborted
+    return this.#running.size === 0 || this.#parts.signal.aborted
   }
 
   /** Whether handlers must wait for the hooks. */
   get isBacklogged(): boolean {
-    const count = this.#unconfirmed.size + this.#queue.length + this.#runningCount
+    const count = this.#unconfirmed.size + this.#queue.length + this.#running.size
     return count >= Math.max(2 * this.#runningMax, BACKLOG_MIN)
   }
 
@@ -76,8 +83,9 @@ export class OutcomeHooks {
   expectNack(delivery: Delivery, failure: Failure | undefined): void {
     // A nack also ends a cancelled job, and replaces a release on an old cluster.
     const hasFailed = delivery.state === 'nacked' && delivery.cancellation === undefined
-    if (hasFailed && this.#parts.callbacks.onFailed !== undefined)
-      this.#unconfirmed.set(delivery, { kind: 'failed', failure })
+    if (!hasFailed || this.#parts.callbacks.onFailed === undefined) return
+    const mayExpire = delivery.canExpire && delivery.hasAttemptsLeft && failure?.isUnrecoverable !== true
+    this.#unconfirmed.set(delivery, { kind: 'failed', failure, mayExpire })
   }
 
   /** Starts the hooks of a request that has succeeded. */
@@ -87,9 +95,10 @@ export class OutcomeHooks {
       const outcome = this.#unconfirmed.get(delivery)
       if (outcome === undefined) continue
       this.#unconfirmed.delete(delivery)
-      this.#queue.push({ delivery, outcome, isLate: delivery.expiresAt <= now })
+      const confirmed = { delivery, outcome, isLate: delivery.expiresAt <= now }
+      if (confirmed.isLate || !awaitsExpiry(confirmed)) this.#enqueue(confirmed)
+      else this.#expiryWaits.add(delivery.message.jobId, () => this.#enqueue(confirmed))
     }
-    this.#startQueued()
   }
 
   /** Drops the hooks of a request that has failed, except for the messages for which it took effect. */
@@ -103,31 +112,52 @@ export class OutcomeHooks {
     this.#parts.onChange()
   }
 
+  /** Starts the hooks that wait for their job's deadline, which can be hours away. */
+  close(): void {
+    this.#expiryWaits.close()
+  }
+
+  /** If one of these hooks is the caller, it counts as finished, so that it can await the consumer's end. */
+  stopAwaitingCaller(): void {
+    const call = currentCall.getStore()
+    if (call !== undefined) this.#finish(call)
+  }
+
   get #runningMax(): number {
     return this.#parts.capacity.concurrency * this.#parts.capacity.batchSize
   }
 
+  #enqueue(confirmed: Confirmed): void {
+    this.#queue.push(confirmed)
+    this.#startQueued()
+  }
+
   #startQueued(): void {
-    while (this.#queue.length > 0 && this.#runningCount < this.#runningMax && !this.#parts.signal.aborted) {
+    while (this.#queue.length > 0 && this.#running.size < this.#runningMax && !this.#parts.signal.aborted) {
       const confirmed = this.#queue.shift()!
-      this.#runningCount++
+      const call = Symbol()
+      this.#running.add(call)
       void this.#context
-        .runInAsyncScope(() => this.#run(confirmed))
-        .then(() => {
-          this.#runningCount--
-          this.#startQueued()
-          this.#parts.onChange()
-        })
+        .runInAsyncScope(() => currentCall.run(call, () => this.#run(confirmed)))
+        .then(() => this.#finish(call))
     }
   }
 
+  #finish(call: symbol): void {
+    if (!this.#running.delete(call)) return
+    this.#startQueued()
+    this.#parts.onChange()
+  }
+
   /** Never rejects. */
-  async #run({ delivery, outcome, isLate }: Confirmed): Promise<void> {
+  async #run(confirmed: Confirmed): Promise<void> {
+    const { delivery, outcome, isLate } = confirmed
     const { callbacks, onError } = this.#parts
     const { onCompleted, onFailed } = callbacks
     const { message } = delivery
     const name = outcome.kind === 'completed' ? 'onCompleted' : 'onFailed'
     try {
+      if (awaitsExpiry(confirmed) && !(await this.#hasFailed(delivery))) delivery.isRedelivered = true
       if (isLate && !(await this.#hasDecided(delivery, outcome))) {
         const text = `The lease of job ${message.jobId} had expired, so ${name} is not called.`
         onError(new SluiceError('LEASE_EXPIRED', text, { retriable: false, outcome: 'unknown' }))
@@ -136,6 +166,13 @@ export class OutcomeHooks {
     } catch (error) {
       onError(hookFailed(`${name} failed for job ${message.jobId}, which is not affected.`, error))
     }
+  }
+
+  /** Retention can delete an expired job at once. After a manual retry, another attempt can fail the job. */
+  async #hasFailed(delivery: Delivery): Promise<boolean> {
+    const { state, error, attempts } = (await this.#parts.jobs.statusOf(delivery)) ?? {}
+    const isOwn = error === 'expired' || attempts === delivery.message.deliveryCount
+    return state === 'unknown' || (state === 'failed' && isOwn)
   }
 
   /**
@@ -152,6 +189,11 @@ export class OutcomeHooks {
     if (state === 'failed') return isOwn && (outcome.failure === undefined || error === outcome.failure.error)
     return state === 'waiting' || state === 'retrying' || state === 'active'
   }
+}
+
+/** Whether the nack was final, but has left the job unfinished until its deadline. */
+function awaitsExpiry({ delivery, outcome }: Confirmed): boolean {
+  return outcome.kind === 'failed' && outcome.mayExpire && delivery.isLastAttempt
 }
 
 /** Returns the handler's return value, or else the result that it has passed to `ack()`. */

@@ -1,4 +1,4 @@
-import type { JobState, QueueOptions } from '@sluice/client'
+import type { JobState, JobStatus, QueueOptions } from '@sluice/client'
 
 /* All times are wall-clock times, which agree in all processes of this scenario. */
 
@@ -36,10 +36,20 @@ export interface Track {
   promotedAt: number
 }
 
-interface Attempt {
+export interface Attempt {
   readonly at: number
   readonly receiptId: string
   readonly succeeds: boolean
+  readonly hooks: HookCall[]
+}
+
+export interface HookCall {
+  readonly name: 'onCompleted' | 'onFailed'
+  readonly deliveryCount: number
+  readonly isLastAttempt: boolean
+  /** The job's status as the hook has read it, unless that request has failed. */
+  readonly status: JobStatus | undefined
+  readonly endedAt: number
 }
 
 /** An application with a consumer group of its own. */

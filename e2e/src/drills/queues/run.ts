@@ -1,11 +1,11 @@
-import { type Queue, Sluice, SluiceError } from '@sluice/client'
+import { type Message, type Queue, Sluice, SluiceError, type SluiceOptions } from '@sluice/client'
 import { delay, type Random } from '@sluice/foundation'
 import { SimulatedBackups } from '../../simulation/simulated-backups.js'
 import type { SimulatedCluster } from '../../simulation/simulated-cluster.js'
 import type { World } from '../../simulation/world/world.js'
 import { pick } from '../pick.js'
 import { Finding, Journal } from '../swarm/journal.js'
-import type { Call, Confirmation, Intent, Job, Service } from './history.js'
+import type { Attempt, Call, Confirmation, HookCall, Intent, Job, Service } from './history.js'
 
 /** The shorter one ends during most crashes. */
 const COMMAND_TIMEOUTS_MS = [1500, 60_000]
@@ -30,6 +30,7 @@ export class QueueRun {
   readonly jobsById = new Map<string, Job>()
   /** The messages that a worker has received although they are not in `jobs`. */
   readonly strayNames: string[] = []
+  readonly attempts = new WeakMap<Message, Attempt>()
   /** The calls that have ended since the latest observation. */
   calls: Call[] = []
   /** The start of the first crash since the latest observation. */
@@ -72,7 +73,10 @@ export class QueueRun {
   /** Runs an action with new clients, which remember no deleted topic and no lost connection. */
   async connected<Result>(action: () => Promise<Result>): Promise<Result> {
     const timeoutMs = pick(this.random, COMMAND_TIMEOUTS_MS)
-    this.client = new Sluice(this.cluster.url, { onRetry() {} })
+    this.client = new Sluice(this.cluster.url, {
+      onRetry() {},
+      ...(this.enabled.has('hooks') && this.#hooks()),
+    })
     this.operator = new Sluice(this.cluster.url, { timeoutMs, onRetry() {} })
     const result = await action()
     await Promise.all([this.client.close(), this.operator.close()])
@@ -107,6 +111,21 @@ export class QueueRun {
   /** Like `call`, for a command whose response confirms no jobs. */
   send(intent: Intent, send: () => Promise<unknown>): Promise<void> {
     return this.call(intent, () => send().then(() => ({})))
+  }
+
+  #hooks(): SluiceOptions {
+    const record = (name: HookCall['name']) => async (message: Message) => {
+      const { deliveryCount, isLastAttempt } = message
+      const status = await this.client
+        .job(message)
+        .status()
+        .catch(() => undefined)
+      this.journal.add({ message: message.text }, `${message.group}: ${name} finds it ${status?.state}`)
+      this.attempts
+        .get(message)
+        ?.hooks.push({ name, deliveryCount, isLastAttempt, status, endedAt: Date.now() })
+    }
+    return { onCompleted: record('onCompleted'), onFailed: record('onFailed') }
   }
 
   #isExpected({ effect, topics, rejections = [] }: Intent, { code }: SluiceError): boolean {

@@ -11,6 +11,7 @@ export const SERVICE_FEATURES = [
   'deadLetterTopic',
   'retryDelayMs',
   'changeOptions',
+  'hooks',
 ]
 export const LEASE_MS = 3000
 /** The first passes in any jump in time, and the last in none. */
@@ -69,11 +70,14 @@ export async function work(
 ): Promise<void> {
   const { group, topics, tracks } = service
   const { retentionAckedMs: _acked, deadLetterRetentionMs: _deadLetter, ...settings } = service.options
-  const handle = async ({ text: name, receiptId }: Message): Promise<void> => {
+  const handle = async (message: Message): Promise<void> => {
+    const { text: name, receiptId } = message
     const job = run.jobs.get(name)
     if (job === undefined) return void run.strayNames.push(name)
     const succeeds = isRepaired || !job.isFaulty || run.chance(0.2)
-    tracks.get(job)!.attempts.push({ at: Date.now(), receiptId, succeeds })
+    const attempt = { at: Date.now(), receiptId, succeeds, hooks: [] }
+    tracks.get(job)!.attempts.push(attempt)
+    run.attempts.set(message, attempt)
     run.journal.add(
       { message: name },
       `${group}: an attempt starts, and will ${succeeds ? 'succeed' : 'fail'}`,

@@ -5,6 +5,7 @@ import { type Observation, observe, valueOf } from '../observation.js'
 import type { QueueRun } from '../run.js'
 import { checkAttempts } from './attempts.js'
 import { checkConfirmations, checkDiscardTotal } from './confirmations.js'
+import { checkHooks } from './hooks.js'
 import { checkLists } from './lists.js'
 import { checkPause } from './pauses.js'
 import { isPastRetention } from './retention.js'
@@ -50,6 +51,7 @@ function checkService(run: QueueRun, observation: Observation): void {
     track.unfinishedAt = track.attempts.at(-1)?.at ?? track.unfinishedAt
     checkTransition(run, track, state)
     checkAttempts(run, track)
+    checkHooks(run, track)
   }
   checkPause(run.calls, observation)
   checkLists(run, observation)

@@ -5,7 +5,7 @@ import { jobFinding } from './job-finding.js'
 import { isPastRetention } from './retention.js'
 
 /** A job can expire this long before its deadline. */
-const EARLY_EXPIRY_MS = 200
+export const EARLY_EXPIRY_MS = 200
 
 /** Every change of a job's state needs a cause: an attempt, a command that names the job, or a time that has passed. */
 export function checkTransition(run: QueueRun, track: Track, state: JobState): void {

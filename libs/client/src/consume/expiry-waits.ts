@@ -18,7 +18,10 @@ export class ExpiryWaits {
 
   /** Calls `onEnd` once the job has finished, or earlier if the wait cannot continue. */
   add(id: string, onEnd: () => void): void {
-    if (this.#isClosed || this.#endings.size >= WAITS_MAX) return onEnd()
+    if (this.#isClosed || this.#endings.size >= WAITS_MAX) {
+      onEnd()
+      return
+    }
     let version: string | undefined
     const end = (): void => {
       this.#endings.delete(end)

@@ -61,7 +61,7 @@ export interface CancelJobsOptions extends KeyJobsOptions {
 
 /**
  * The number of jobs in each state. It is `at_least` if there are too many to count, or some are from before a seek, a discard or a
- * group's replacement. It is an `estimate` if offsets may lack a message.
+ * group's replacement. It is an `estimate` if offsets may lack a message, or while delayed jobs keep becoming due.
  */
 export type JobCounts = Readonly<
   Record<

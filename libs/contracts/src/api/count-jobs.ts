@@ -10,7 +10,7 @@ const StateCount = Strict(
     count: Count('Number of jobs in the state.'),
     accuracy: Type.Enum(['exact', 'at_least', 'estimate'], {
       description:
-        '`at_least` if there are too many stored outcomes to count, or too many messages to compare with a filter. `estimate` if the count is derived from offsets that may have no message, as with compaction or `retention_acked_ms`. Finished jobs are also counted inexactly until a replaced group is deleted.',
+        '`at_least` if there are too many stored outcomes to count, or too many messages to compare with a filter. `estimate` if the count is derived from offsets that may have no message, as with compaction or `retention_acked_ms`, and for delayed jobs while they keep becoming due. Finished jobs are also counted inexactly until a replaced group is deleted.',
     }),
   },
   { title: 'JobCount' },

@@ -2,6 +2,7 @@ import { findMutant, type Mutant } from '../chaos/mutant.js'
 import { MUTANTS } from '../chaos/mutants.js'
 import { TRANSACTION_MUTANTS } from '../chaos/transaction-mutants.js'
 import { MUTANTS as MODEL_MUTANTS } from '../model/mutants.js'
+import { QUEUE_MUTANTS } from '../queues/mutants.js'
 import { REGRESSIONS } from '../scenarios/mutants.js'
 import { SWARM_MUTANTS } from '../swarm/mutants.js'
 import type { ScenarioName } from './scenarios.js'
@@ -43,6 +44,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   'gives-ids-twice': 2,
   'believes-incomplete-state': 3,
   'rewrite-drops-pending-offsets': 1,
+  'deletes-other-groups-failures': 3,
 }
 
 /** A light load rarely reaches these bugs, so they need other faults or more episodes. */
@@ -62,6 +64,7 @@ export const SIMULATED_MUTANTS: readonly SimulatedMutant[] = [
   })),
   ...MODEL_MUTANTS.map((mutant) => ({ ...mutant, scenario: 'model' as const })),
   ...SWARM_MUTANTS.map((mutant) => ({ ...mutant, scenario: 'swarm' as const, episodes: 12 })),
+  ...QUEUE_MUTANTS.map((mutant) => ({ ...mutant, scenario: 'queues' as const, episodes: 4 })),
   ...REGRESSIONS,
 ].map((mutant) => ({ faults: [], seed: SEEDS[mutant.id] ?? 1, ...mutant }))
 

@@ -1,6 +1,6 @@
 import type { Mutant } from '../chaos/mutant.js'
 
-interface SwarmMutant extends Omit<Mutant, 'faults'> {
+export interface SwarmMutant extends Omit<Mutant, 'faults'> {
   /** The hunt enables only these options and commands, so that it does not depend on a rare seed. */
   readonly features: readonly string[]
 }

@@ -1,0 +1,30 @@
+import type { SwarmMutant } from '../swarm/mutants.js'
+
+export const QUEUE_MUTANTS: readonly SwarmMutant[] = [
+  {
+    id: 'discard-is-not-recorded',
+    bug: 'A discard only removes the dead letter, so a redrive that has already read it runs the job.',
+    changes: [
+      {
+        file: 'libs/broker/dist/dead-letters/letter-verdicts.js',
+        find: "this.#mark(offset, 'discarded')",
+        replace: "leader.updateConsumer({ kind: 'drop-outcome', consumerId, offset })",
+      },
+    ],
+    features: ['redrive', 'discardJobs', 'job.discard'],
+    caughtBy: ['false-discard', 'job-rerun'],
+  },
+  {
+    id: 'deletes-other-groups-failures',
+    bug: "A group's dead-letter retention also deletes the failed jobs of a group that keeps them longer.",
+    changes: [
+      {
+        file: 'libs/broker/dist/retention/expired-retention.js',
+        find: 'this.#periodMsOf(origin) <= periodMs',
+        replace: 'true',
+      },
+    ],
+    features: ['deadLetterRetentionMs', 'jumpInTime'],
+    caughtBy: ['job-forgotten'],
+  },
+]

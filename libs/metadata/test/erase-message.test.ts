@@ -87,3 +87,17 @@ test('the number of runs is bounded, and depends on the messages that are left',
     [start + 32, start + 6400, 2 ** 32 - 1],
   ])
 })
+
+test('either a discard or a redrive claims a dead letter, also after the log start has passed it', () => {
+  const { state, groupId, eraseAll } = withTopic()
+  const claim = (isDiscard: boolean, offsets: readonly number[]) =>
+    state.apply(state.version + 1, { kind: 'claim-letters', at: 1, groupId, offsets, logStart: 0, isDiscard })
+      .result
+  expect(claim(true, [1])).toEqual({ lost: [] })
+  expect(claim(false, [1, 2, 3])).toEqual({ lost: [1] })
+  eraseAll([2])
+  expect([claim(true, [1, 2, 3, 4]), claim(false, [2, 3, 4])]).toEqual([{ lost: [2, 3] }, { lost: [4] }])
+  eraseAll([], 100)
+  expect(state.partition('dead', 1)).toMatchObject({ erasedRuns: [], claims: { from: 100, runs: [] } })
+  expect([claim(true, [3]), claim(false, [4])]).toEqual([{ lost: [3] }, { lost: [4] }])
+})

@@ -189,6 +189,24 @@ test('the discard of a dead letter fails if its job was redelivered first', asyn
   expect(await member.drain()).toEqual([['0']])
 })
 
+test("a deleted group's dead letter is either discarded or republished", async () => {
+  const { member } = await finish(150)
+  await sluice.request('POST', '/consumer/deregister', { topic, consumer_id: member.consumer_id })
+  const redriving = redrive({ to: 'topic', rate: 50 })
+  while ((await sluice.listOffsets(topic))[0]!.end === 150) await delay(1)
+  const discards = await Promise.allSettled(
+    Array.from({ length: 150 }, (_, offset) =>
+      sluice.request('POST', `/topics/${topic}.dead/discard`, { offset }),
+    ),
+  )
+  const { moved } = await redriving
+  const kept = discards.flatMap(({ status }, offset) => (status === 'rejected' ? String(offset) : []))
+  const successor = await joinGroup(sluice, topic, { group: 'successor' })
+  expect((await successor.drain()).flat().slice(150)).toEqual(kept)
+  expect(moved).toBe(kept.length)
+  expect(kept.length).toBeLessThan(150)
+})
+
 const SPLIT = [{ key: 'good' }, { key: 'wrong' }]
 test.each([
   ['a group', [], false],

@@ -150,6 +150,13 @@ export const COMMAND_SCHEMAS = {
     offsets: listOf(natural),
     logStart: natural,
   }),
+  /** Decides between a discard and a copy of dead letters whose group has been deleted. */
+  'claim-letters': command(LEVELS.recordedDiscards, {
+    groupId: positive,
+    offsets: listOf(natural),
+    logStart: natural,
+    isDiscard: isTrue,
+  }),
 
   'register-producer': command(
     1,

@@ -82,6 +82,11 @@ export interface PartitionInfo {
   readonly erased?: readonly number[]
   /** Replaces `erased` with the feature `erasedRuns`. Read both with `erasedOf`. */
   readonly erasedRuns?: readonly ErasedRun[]
+  /**
+   * The dead letters without a job that a redrive has begun to republish. Claims and erased offsets before `from` are
+   * forgotten, because those messages have been deleted.
+   */
+  readonly claims?: { readonly from: number; readonly runs: readonly ErasedRun[] }
   readonly createdAt: number
 }
 

@@ -1,5 +1,5 @@
 import type { PartitionInfo } from '../entities/entities.js'
-import { ErasedOffsets } from '../entities/erased-offsets.js'
+import { ErasedOffsets, type ErasedRun } from '../entities/erased-offsets.js'
 import { type MetadataOutcome, rejected } from './outcome.js'
 import type { ClusterTables } from './tables.js'
 import type { CommandOf } from '../command/command.js'
@@ -29,17 +29,49 @@ export function eraseMessages(
 ): MetadataOutcome {
   const { groupId, logStart } = command
   const partition = tables.partitions.get(groupId)
-  if (partition === undefined)
-    return rejected('PARTITION_NOT_FOUND', `no partition has Raft group id ${groupId}`, 'partition')
+  if (partition === undefined) return partitionNotFound(groupId)
   if (command.kind === 'erase-message' && partition.erasedRuns === undefined)
     return eraseListed(tables, partition, command)
   const offsets = command.kind === 'erase-message' ? [command.offset] : command.offsets
-  const { runs } = erasedOf(partition).with(offsets).from(logStart)
-  if (runs.length > ERASED_RUNS_MAX)
+  const changed = withErased(partition, offsets, logStart)
+  if (changed.erasedRuns.length > ERASED_RUNS_MAX)
     return limitReached(partition, `${ERASED_RUNS_MAX} ranges with individually deleted messages`)
-  const changed = { ...partition, erasedRuns: runs }
-  delete changed.erased
   return replace(tables, partition, changed)
+}
+
+/**
+ * Erases dead letters unless a redrive has claimed them, or claims them for a redrive unless they are erased. The result
+ * lists the offsets for which the other has come first, and those that have been deleted.
+ */
+export function claimLetters(tables: ClusterTables, command: CommandOf<'claim-letters'>): MetadataOutcome {
+  const { groupId, offsets, isDiscard } = command
+  const partition = tables.partitions.get(groupId)
+  if (partition === undefined) return partitionNotFound(groupId)
+  const from = Math.max(command.logStart, partition.claims?.from ?? 0)
+  const [claimed, erased] = [new ErasedOffsets(partition.claims?.runs), erasedOf(partition)]
+  const isLost = (offset: number): boolean =>
+    offset < from || (claimed.has(offset) ? isDiscard : !isDiscard && erased.has(offset))
+  const won = offsets.filter((offset) => !isLost(offset))
+  const claims = { from, runs: claimed.with(isDiscard ? [] : won).runs }
+  const changed = withErased({ ...partition, claims }, isDiscard ? won : [], from)
+  // A discard of the oldest dead letter needs one more run until the log start passes it.
+  if (Math.max(changed.claims!.runs.length, changed.erasedRuns.length) > ERASED_RUNS_MAX + 1)
+    return limitReached(partition, `${ERASED_RUNS_MAX} ranges with individually deleted messages`)
+  return { ...replace(tables, partition, changed), result: { lost: offsets.filter(isLost) } }
+}
+
+function withErased(
+  partition: PartitionInfo,
+  offsets: readonly number[],
+  logStart: number,
+): PartitionInfo & { readonly erasedRuns: readonly ErasedRun[] } {
+  const { erased: _, claims, ...others } = partition
+  const from = Math.max(logStart, claims?.from ?? 0)
+  return {
+    ...others,
+    erasedRuns: erasedOf(partition).with(offsets).from(logStart).runs,
+    ...(claims && { claims: { from, runs: new ErasedOffsets(claims.runs).from(from).runs } }),
+  }
 }
 
 function eraseListed(
@@ -65,4 +97,8 @@ function limitReached({ name }: PartitionInfo, limit: string): MetadataOutcome {
     `partition ${name} has reached its limit of ${limit}: redrive or discard its oldest dead letters first`,
     'offset',
   )
+}
+
+function partitionNotFound(groupId: number): MetadataOutcome {
+  return rejected('PARTITION_NOT_FOUND', `no partition has Raft group id ${groupId}`, 'partition')
 }

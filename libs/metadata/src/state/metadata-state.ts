@@ -31,7 +31,7 @@ import {
   registerConsumer,
   registerProducer,
 } from './actor-commands.js'
-import { eraseMessages } from './erase-message.js'
+import { claimLetters, eraseMessages } from './erase-message.js'
 import { addBroker, bootstrap, changeBroker, updateBroker } from './broker-commands.js'
 import { type MetadataResult, type MetadataOutcome, rejected } from './outcome.js'
 import { createQueue, pauseQueue } from './queue-commands.js'
@@ -406,6 +406,8 @@ export class MetadataState {
       case 'erase-message':
       case 'erase-messages':
         return eraseMessages(this.#tables, command)
+      case 'claim-letters':
+        return claimLetters(this.#tables, command)
       case 'register-producer':
         return registerProducer(this.#tables, command)
       case 'register-consumer':

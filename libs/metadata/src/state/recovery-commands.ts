@@ -79,7 +79,8 @@ export function recoverPartitions(
     const partition = tables.partitions.get(groupId)
     if (partition === undefined || partition.moveId >= moveId) continue
     const target = { replicas: replicas as readonly BrokerId[], moveId }
-    const forced = forceReplicas(partition, target, (id) => tables.lost.has(id))
+    // The partition can lose its tail, and then reuses those offsets.
+    const { claims: _, ...forced } = forceReplicas(partition, target, (id) => tables.lost.has(id))
     tables.replacePartition(partition, forced)
     partitions.push(forced)
     const subject = `partition/${partition.name}`

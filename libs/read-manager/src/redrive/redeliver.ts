@@ -3,6 +3,7 @@ import { BrokerError, type GroupId, hasFeature } from '@sluice/domain'
 import { messageHeaders } from '../leases/dead-letter-headers.js'
 import { storeMoved } from '../leases/message-mover.js'
 import type { Letter } from './dead-letter-log.js'
+import { claimLetters } from './letter-claims.js'
 import type { RedriveParts } from './redrive-parts.js'
 import { type Original, type RedriveRouter, type Route, skip } from './redrive-router.js'
 
@@ -64,9 +65,16 @@ async function republish(
     canClaim ? 'claim' : 'check',
     originals.filter((original) => original !== undefined),
   )
+  const jobless = routes.flatMap(({ kind, letter }, i) =>
+    canClaim && kind === 'republish' && originals[i] === undefined ? letter : [],
+  )
+  const gone = await claimLetters(parts, jobless, { isDiscard: false })
   const taken: Route[] = []
-  for (const [i, route] of routes.entries())
-    taken.push(route.kind === 'republish' ? await publishCopy(parts, route, originals[i], outcomes) : route)
+  for (const [i, route] of routes.entries()) {
+    if (gone.has(route.letter)) taken.push({ letter: route.letter, kind: 'remove' })
+    else if (route.kind !== 'republish') taken.push(route)
+    else taken.push(await publishCopy(parts, route, originals[i], outcomes))
+  }
   // A parked original would block its copy forever.
   const replaced = originals.filter((_, i) => taken[i]!.kind === 'republish')
   await resolveOriginals(

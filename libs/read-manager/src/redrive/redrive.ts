@@ -5,6 +5,7 @@ import type { PartitionInfo } from '@sluice/metadata'
 import { discardLetterFirst } from './compat/letter-first.js'
 import { DeadLetterLog } from './dead-letter-log.js'
 import { JobClaimed } from './job-claimed.js'
+import { claimLetters } from './letter-claims.js'
 import { resolveOriginals } from './redeliver.js'
 import type { CheckOrigin, RedriveParts } from './redrive-parts.js'
 import { RedriveRouter } from './redrive-router.js'
@@ -73,6 +74,13 @@ export class Redrive {
     if (hasFeature(this.#parts.metadata.state.settings.featureLevel, 'recordedDiscards')) {
       const [outcome] = (await resolveOriginals(this.#parts, 'discard', originals)).values()
       if (outcome === 'claimed') throw new JobClaimed()
+      const jobless = original === undefined ? [letter] : []
+      if ((await claimLetters(this.#parts, jobless, { isDiscard: true })).size > 0)
+        throw new BrokerError(
+          'OFFSET_OUT_OF_RANGE',
+          `The message at offset ${request.offset} of ${letter.partition.name} was not discarded, because it has been deleted, or a redrive has begun to republish it. If that redrive has failed, repeat it.`,
+          { field: 'offset', outcome: 'no' },
+        )
       if (outcome === 'stale')
         throw new BrokerError(
           'OFFSET_OUT_OF_RANGE',

@@ -1,6 +1,5 @@
-import { EXPIRED_AT_ONCE, type ExpiryParts, marginMsAfter, planExpiry } from './job-expiry.js'
-import type { Step } from './lease-step.js'
-import type { LeasedMessages } from './leased-messages.js'
+import { EXPIRED_AT_ONCE, marginMsAfter, planExpiry } from './job-expiry.js'
+import type { PassParts, Step } from './lease-step.js'
 
 /** The messages that a request's first expiry examines. The number grows while most of them are overdue. */
 const EXAMINED_MIN = 32
@@ -9,20 +8,18 @@ const YIELDS_MAX = 4
 
 /** The steps of a lease request that has reached overdue jobs. They do not count towards its limits. */
 export class ExpiryPass {
-  readonly #parts: ExpiryParts
-  readonly #leased: LeasedMessages
+  readonly #parts: PassParts
   #messagesMax = EXAMINED_MIN
   #examinedSinceYield = 0
   #yields = 0
 
-  constructor(parts: ExpiryParts, leased: LeasedMessages) {
+  constructor(parts: PassParts) {
     this.#parts = parts
-    this.#leased = leased
   }
 
   /** @param overdue in ascending order @throws BrokerError OVERLOADED */
   step(overdue: readonly number[]): Step {
-    const leased = this.#leased
+    const { leased } = this.#parts
     const { messagesMax } = EXPIRED_AT_ONCE
     let expiredTo = 0
     for (const offset of overdue) {

@@ -1,14 +1,11 @@
-import type { LeaseRequest } from '@sluice/contracts'
-import { type Available, availableOf, type ConsumerLeases, type Lease, type Turn } from '@sluice/partition'
-import type { PartitionLeader } from '../replica/partition-replica.js'
+import { availableOf, type ConsumerLeases, type Lease, type Turn } from '@sluice/partition'
 import { undecidedIn } from './batch-deadlines.js'
 import { confirmConsumer } from './consumer-state.js'
-import type { MessageReader } from './filtered-reader.js'
 import type { KeyQueue } from './key-queue.js'
 import { lastAttemptOf } from './last-attempts.js'
-import type { Step } from './lease-step.js'
-import type { LeasedMessages } from './leased-messages.js'
+import type { OrderPass, PassParts, Step } from './lease-step.js'
 import type { MessageRange } from './gaps.js'
+import type { RangePass } from './range-pass.js'
 
 /** How often one request waits for filing. It then chooses among the keys that are known so far. */
 const FILINGS_MAX = 16
@@ -19,20 +16,6 @@ const LOADS = { atOnce: 8, roundsMax: 4 } as const
 /** How many lease operations of one request may find only offsets that compaction has removed. */
 const EMPTY_LEASES_MAX = 100
 
-export interface TurnPassParts {
-  readonly leader: PartitionLeader
-  readonly reader: MessageReader
-  readonly queue: KeyQueue
-  readonly request: LeaseRequest
-  readonly leased: LeasedMessages
-  /** Leases messages that were delivered before, with the rules for last attempts and dead letters. */
-  readonly redeliver: (messages: Available, leases: ConsumerLeases, now: number) => Step
-  /** Takes the ascending offsets of overdue jobs. They use neither their keys' turns nor their permits. */
-  readonly expire: (overdue: readonly number[]) => Step
-  /** Counts the keys that lose their turns because a job's expiry is undecided. */
-  readonly skipUndecided: (count: number) => Step
-}
-
 /** Consecutive offsets. `rank` is the position of the earliest turn among them. */
 interface Run {
   readonly from: number
@@ -41,8 +24,10 @@ interface Run {
 }
 
 /** The steps of a lease request whose consumer's keys take turns. */
-export class TurnPass {
-  readonly #parts: TurnPassParts
+export class TurnPass implements OrderPass {
+  readonly #parts: PassParts
+  readonly #ranges: RangePass
+  readonly #queue: KeyQueue
   /** The offsets of the redeliveries that this request has leased or deferred. */
   readonly #tried = new Set<number>()
   /** The keys that wait for a job whose expiry is undecided. */
@@ -51,12 +36,15 @@ export class TurnPass {
   #loadRounds = 0
   #emptyLeases = 0
 
-  constructor(parts: TurnPassParts) {
+  constructor(parts: PassParts, ranges: RangePass, queue: KeyQueue) {
     this.#parts = parts
+    this.#ranges = ranges
+    this.#queue = queue
   }
 
   step(): Step {
-    const { leader, queue, request, leased, redeliver } = this.#parts
+    const { leader, request, leased } = this.#parts
+    const queue = this.#queue
     if (leased.liveCount >= request.messagesMax) return 'done'
     const filed = leased.count === 0 && this.#filings < FILINGS_MAX ? queue.file() : undefined
     if (filed !== undefined && queue.unfiledCount > 0) {
@@ -70,7 +58,7 @@ export class TurnPass {
     if (now >= leased.expiresAt) return 'done'
     const leases = queue.update(now)
     const dead = leases.nextDead(request.deliveriesMax)
-    if (dead !== undefined) return redeliver(dead, leases, now)
+    if (dead !== undefined) return this.#ranges.lease(dead, leases, now)
     const outOfTurn = leases.nextUnkeyed() ?? this.#isolated(leases)
     if (outOfTurn !== undefined && !this.#tried.has(outOfTurn.from))
       return this.#redeliver(outOfTurn, leases, now)
@@ -85,30 +73,36 @@ export class TurnPass {
     return turns.length > 0 ? this.#leaseFiled(turns, leases, now) : this.#end()
   }
 
+  /** The operation that leases turns reports no deleted messages, so those get a response of their own. */
+  canReportDeleted(): boolean {
+    return false
+  }
+
   #isSkipped({ from }: Lease): boolean {
     return this.#tried.has(from) || from < this.#parts.leader.projection.logStart
   }
 
   /** An idle worker may have drained for a last attempt that must run alone, so it receives that out of turn. */
   #isolated(leases: ConsumerLeases): Lease | undefined {
-    const { leader, queue, request, leased } = this.#parts
+    const { leader, request, leased } = this.#parts
     if (request.hasOthers || leased.count > 0) return undefined
     let count = 0
     for (const lease of leases.keyed.failed()) {
       const attempt = lastAttemptOf(leader.replica, request, availableOf(lease).earlier)
       if (attempt === undefined || ++count > TURNS_MAX) break
-      if (attempt === 'alone' && !this.#isSkipped(lease) && queue.rotation.allows(lease.key!)) return lease
+      if (attempt === 'alone' && !this.#isSkipped(lease) && this.#queue.rotation.allows(lease.key!))
+        return lease
     }
     return undefined
   }
 
   #redeliver(lease: Lease, leases: ConsumerLeases, now: number): Step {
-    const { queue, leased, redeliver } = this.#parts
+    const { leased } = this.#parts
     const countBefore = leased.liveCount
-    const step = redeliver(availableOf(lease), leases, now)
+    const step = this.#ranges.lease(availableOf(lease), leases, now)
     if (typeof step === 'string') this.#tried.add(lease.from)
     if (leased.liveCount > countBefore && lease.key !== undefined)
-      queue.rotation.served(lease.key, leases.keyed)
+      this.#queue.rotation.served(lease.key, leases.keyed)
     return step
   }
 
@@ -137,19 +131,22 @@ export class TurnPass {
   }
 
   #lease(turns: readonly Turn[], ranges: readonly MessageRange[], leases: ConsumerLeases, now: number): Step {
-    const { queue, leased, expire } = this.#parts
+    const { leased } = this.#parts
     let overdue: number[] | undefined
     for (const range of ranges) {
       const offset = leased.firstOverdue(range)
       if (offset !== undefined) (overdue ??= []).push(offset)
     }
+    // Overdue jobs use neither their keys' turns nor their permits.
     if (overdue !== undefined)
-      return this.#avoidUndecided(turns, ranges, leases, now) ?? expire(overdue.sort((a, b) => a - b))
+      return (
+        this.#avoidUndecided(turns, ranges, leases, now) ?? this.#ranges.expire(overdue.sort((a, b) => a - b))
+      )
     const countBefore = leased.count
     const gaps = leased.leaseFiled(ranges, now)
     for (const { key, offset } of turns)
       if (!gaps.some(({ from, to }) => from <= offset && offset < to))
-        queue.rotation.served(key, leases.keyed)
+        this.#queue.rotation.served(key, leases.keyed)
     if (leased.count > countBefore) return 'continue'
     if (++this.#emptyLeases < EMPTY_LEASES_MAX) return leased.committed().then(() => 'continue')
     leased.hasMore = leased.count === 0
@@ -163,7 +160,7 @@ export class TurnPass {
     leases: ConsumerLeases,
     now: number,
   ): Step | undefined {
-    const { leader, skipUndecided } = this.#parts
+    const { leader } = this.#parts
     const undecided = new Set(ranges.flatMap((range) => Array.from(undecidedIn(range, leader.replica.clock))))
     const first = turns.findIndex(({ offset }) => undecided.has(offset))
     if (first === -1) return undefined
@@ -171,7 +168,7 @@ export class TurnPass {
     const firstOffsets = new Map(turns.toReversed().map(({ key, offset }) => [key, offset]))
     const held = [...firstOffsets].filter(([, offset]) => undecided.has(offset))
     for (const [key] of held) (this.#heldKeys ??= new Set()).add(key)
-    return skipUndecided(held.length)
+    return this.#ranges.afterUndecided(held.length)
   }
 
   async #load(runs: readonly Run[]): Promise<'continue'> {
@@ -194,9 +191,9 @@ export class TurnPass {
   }
 
   #end(): Step {
-    const { leader, queue, request, leased } = this.#parts
+    const { leader, request, leased } = this.#parts
     if (leased.count > 0 || leased.lastWaits) return 'done'
-    leased.hasMore = queue.unfiledCount > 0
+    leased.hasMore = this.#queue.unfiledCount > 0
     // No message was available once the operations in flight, which this waits for, were committed.
     return leased.hasMore ? 'done' : confirmConsumer(leader, request.consumerId).then(() => 'done')
   }

@@ -1,0 +1,175 @@
+import { isAbortedGap, RECORDS_BYTES_MAX } from '@sluice/domain'
+import { invariant } from '@sluice/foundation'
+import { type Available, type ConsumerLeases, isDead } from '@sluice/partition'
+import { undecidedIn } from './batch-deadlines.js'
+import { confirmEmpty } from './consumer-state.js'
+import { ExpiryPass } from './expiry-pass.js'
+import { GAPS_PER_REQUEST, type MessageRange } from './gaps.js'
+import { canExpire, EXPIRED_AT_ONCE } from './job-expiry.js'
+import { lastAttemptOf } from './last-attempts.js'
+import type { Next, PassParts, Step } from './lease-step.js'
+import { PAGES_PER_READ } from './partition-reader.js'
+
+/** Dead letters per response. */
+const DEAD_MAX = 100
+/** The same for expired jobs, whose dead letters are stored in one batch. */
+const EXPIRED_MAX = 1000
+/** How often one request skips messages whose last attempt must run alone, or whose expiry is undecided. */
+const DEFERRED_MAX = 1000
+
+interface Run {
+  readonly to: number
+  readonly keys?: readonly number[]
+}
+
+/**
+ * The steps of a lease request that lease the consecutive messages which its order has chosen. They apply the rules that
+ * all orders share: the response's limits, last attempts, dead letters, deadlines and gaps.
+ */
+export class RangePass {
+  readonly #parts: PassParts
+  #expiry: ExpiryPass | undefined
+  #expiredTo = 0
+  #loads = 0
+  #gaps = 0
+  #deferred = 0
+  #deferredTo = 0
+  #hasUndecided = false
+
+  constructor(parts: PassParts) {
+    this.#parts = parts
+  }
+
+  /** The end of the expired jobs that this request has leased. */
+  get expiredTo(): number {
+    return this.#expiredTo
+  }
+
+  /** A search in offset order continues here. Available messages before it were skipped. */
+  get deferredTo(): number {
+    return this.#deferredTo
+  }
+
+  get hasDeferred(): boolean {
+    return this.#deferred > 0
+  }
+
+  /** True if the request has skipped a job whose expiry is undecided. */
+  get hasUndecided(): boolean {
+    return this.#hasUndecided
+  }
+
+  /**
+   * Leases a prefix of the messages, or else loads, defers or expires the first ones.
+   * @param run with per-key ordering: the end offset of the new messages to lease, and their key hashes if they have
+   * keys
+   */
+  lease({ from, to, earlier }: Available, leases: ConsumerLeases, now: number, run?: Run): Step {
+    const { leader, reader, request, leased } = this.#parts
+    const { deliveriesMax, messagesMax, hasOthers, order } = request
+    const dead = isDead(earlier, deliveriesMax)
+    const isAlone = lastAttemptOf(leader.replica, request, earlier) === 'alone'
+    const hasExpired = earlier?.hasExpired === true
+    // Messages for the dead-letter topic are not sent to the client, so they do not count towards its limit.
+    const room = dead
+      ? (hasExpired ? EXPIRED_MAX : DEAD_MAX) - leased.deadCount
+      : messagesMax - leased.liveCount
+    if (room <= 0) return 'done'
+    if (isAlone && (leased.liveCount > 0 || hasOthers)) {
+      leased.lastWaits = true
+      this.#deferredTo = to
+      const { defersLast = false } = request
+      return defersLast && order !== 'partition' && ++this.#deferred < DEFERRED_MAX ? 'continue' : 'done'
+    }
+    const bounds = {
+      messagesMax: Math.min(isAlone ? 1 : room, to - from),
+      bytesMax: request.bytesMax - leased.bytes,
+      // At the cursor, the limit counts messages rather than offsets, because compaction leaves gaps.
+      end: earlier === undefined ? (run?.to ?? leases.nextCancelled) : to,
+      withProposed: leader.projection,
+    }
+    const { range, missing } = reader.peek(leader.replica, from, bounds)
+    if (missing !== undefined && this.#loads >= PAGES_PER_READ && range === undefined && leased.count > 0)
+      return 'done'
+    if (missing !== undefined && (range === undefined || this.#loads < PAGES_PER_READ))
+      return this.load(missing)
+    invariant(range !== undefined, 'the next offset to lease is in the partition')
+    const overdue = canExpire(earlier, deliveriesMax) ? leased.firstOverdue(range) : undefined
+    if (overdue === from)
+      return order !== 'partition' && undecidedIn(range, leader.replica.clock).has(from)
+        ? this.#skipUndecided({ from, to: Math.min(to, bounds.end), earlier }, run?.keys)
+        : this.expire([from])
+    if (overdue !== undefined)
+      return this.lease({ from, to: overdue, earlier }, leases, now, { ...run, to: overdue })
+    if (leased.count > 0 && leased.bytes + (range.batches[0]?.length ?? 0) > RECORDS_BYTES_MAX) return 'done'
+    leased.lease(range, { earlier, now, skipped: leases.skipped, keys: run?.keys })
+    if (hasExpired) this.#expiredTo = range.to
+    if (range.count === 0) return this.#afterGap(range)
+    // Filling a large response to its limit would cut a batch in two, and both parts would have to be re-encoded.
+    const isLarge = run === undefined && leased.bytes * 2 > request.bytesMax
+    if (earlier === undefined && isLarge) return 'done'
+    const blocksPartition = dead && !hasExpired && order === 'partition' && request.parksDead === true
+    return isAlone || blocksPartition ? 'done' : 'continue'
+  }
+
+  /** Ends a request that finds no further message. An empty response is first confirmed against committed state. */
+  end(): Step {
+    const { leader, request, leased } = this.#parts
+    if (leased.count > 0 || this.hasDeferred) return 'done'
+    return confirmEmpty(leader, request.consumerId).then((isEmpty) => (isEmpty ? 'done' : 'continue'))
+  }
+
+  /** @param overdue the offsets of overdue jobs, in ascending order */
+  expire(overdue: readonly number[]): Step {
+    this.#expiry ??= new ExpiryPass(this.#parts)
+    return this.#expiry.step(overdue)
+  }
+
+  /** Counts the ranges or keys that were skipped because a job's expiry is undecided. */
+  afterUndecided(count: number): Next {
+    this.#hasUndecided = true
+    this.#deferred += count
+    return this.#deferred < DEFERRED_MAX ? 'continue' : 'done'
+  }
+
+  async load(offset: number): Promise<Next> {
+    const { leader, reader } = this.#parts
+    this.#loads++
+    await reader.load(leader.replica, offset)
+    return 'continue'
+  }
+
+  /** Leaves the leading jobs whose expiry is undecided waiting. They still block their keys. */
+  #skipUndecided({ from, to: end, earlier }: Available, hashes: Run['keys']): Next {
+    const { leader, reader, request, leased } = this.#parts
+    const { consumerId } = request
+    const bounds = { ...EXPIRED_AT_ONCE, end, isWhole: true, withProposed: leader.projection }
+    const { range } = reader.peek(leader.replica, from, bounds)
+    const undecided = range && undecidedIn(range, leader.replica.clock)
+    let to = from + 1
+    while (to < end && undecided?.has(to) === true) to++
+    if (earlier === undefined) {
+      const keys = hashes?.slice(0, to - from).map((key, i) => ({ key, offsets: [from + i] }))
+      const passed = { consumerId, from, to }
+      leased.propose(
+        keys === undefined ? { kind: 'set-aside', ...passed } : { kind: 'block', ...passed, keys },
+      )
+      // Raft has rejected the proposal, which the end of the request reports.
+      if (leader.proposedLeases(consumerId).cursor < to) return 'done'
+    }
+    this.#deferredTo = to
+    return this.afterUndecided(1)
+  }
+
+  #afterGap({ from, batches, isLongGap = false }: MessageRange): Step {
+    const { leader, request, leased } = this.#parts
+    // If Raft has rejected the proposal, the next step would find the same gap. The end of the request reports the error.
+    if (leader.proposedLeases(request.consumerId).next(from).from === from) return 'done'
+    if (!isLongGap && !batches.some(isAbortedGap)) return 'continue'
+    // A filter's scan of many messages must not delay the broker's other partitions, so this yields after each.
+    if (++this.#gaps < GAPS_PER_REQUEST)
+      return isLongGap ? leased.committed().then(() => 'continue') : 'continue'
+    leased.hasMore = leased.count === 0
+    return 'done'
+  }
+}

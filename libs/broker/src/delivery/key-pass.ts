@@ -1,3 +1,4 @@
+import { invariant } from '@sluice/foundation'
 import type { Available, ConsumerLeases } from '@sluice/partition'
 import { KeyRuns } from './key-runs.js'
 import { skipsOfBlock } from './lease-cleanup.js'
@@ -79,6 +80,7 @@ export class KeyPass extends OffsetPass {
           to: keys.runAt(from, to).to,
           key: keys.keyAt(from)!,
         } as const)
+    invariant(operation.to > from, 'blocking a message moves the cursor')
     const gaps = keys.gapsWithin(from, operation.to)
     leased.propose(
       gaps.length === 0 ? operation : { ...operation, ...skipsOfBlock(leader, consumerId, gaps) },
@@ -105,7 +107,8 @@ export class KeyPass extends OffsetPass {
       withProposed: leader.projection,
     }
     const { range, missing } = reader.peek(leader.replica, from, bounds)
-    if (range === undefined) return this.ranges.load(missing!)
-    return (this.#keys = new KeyRuns(range))
+    if (range !== undefined) return (this.#keys = new KeyRuns(range))
+    invariant(missing !== undefined, 'the next offset to lease is in the partition')
+    return this.ranges.load(missing)
   }
 }

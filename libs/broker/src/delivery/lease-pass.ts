@@ -1,6 +1,6 @@
 import type { LeaseResponse, LeaseRequest } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { processLocal, TurnBudget } from '@sluice/foundation'
+import { invariant, processLocal, TurnBudget } from '@sluice/foundation'
 import type { ConsumerLeases } from '@sluice/partition'
 import type { ConsumerFilters } from './consumer-filters.js'
 import { confirmedLeases } from './consumer-state.js'
@@ -84,6 +84,11 @@ export class LeasePass {
     } finally {
       await leased.committed()
     }
+    invariant(
+      leased.liveCount <= request.messagesMax,
+      'a response has at most the requested number of messages',
+    )
+    invariant(!leased.hasMore || leased.count === 0, 'only an empty response reports an unfinished search')
     const response = leased.toResponse()
     // The skipped jobs are still available, so a long poll would repeat an empty request without pause.
     if (

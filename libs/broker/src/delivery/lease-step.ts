@@ -7,6 +7,7 @@ import type { LeasedMessages } from './leased-messages.js'
 export type Next = 'continue' | 'done'
 /** The result of one step of a lease request. It is a promise only if the step had to wait. */
 export type Step = Next | Promise<Next>
+
 /** What all steps of one lease request share. */
 export interface PassParts {
   readonly leader: PartitionLeader

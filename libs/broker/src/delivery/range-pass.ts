@@ -94,6 +94,7 @@ export class RangePass {
     if (missing !== undefined && (range === undefined || this.#loads < PAGES_PER_READ))
       return this.load(missing)
     invariant(range !== undefined, 'the next offset to lease is in the partition')
+    invariant(range.to <= bounds.end, 'a lease ends within the chosen messages')
     const overdue = canExpire(earlier, deliveriesMax) ? leased.firstOverdue(range) : undefined
     if (overdue === from)
       return order !== 'partition' && undecidedIn(range, leader.replica.clock).has(from)

@@ -1,4 +1,5 @@
 import asyncio
+import math
 import threading
 from unittest.mock import Mock
 
@@ -94,17 +95,22 @@ def test_a_job_whose_retry_would_miss_its_deadline_is_last_only_once_it_has_fail
         events.append((message.text, message.is_last_attempt, sluice.job(message).status().state))
 
     def handle(message):
-        if message.text == "publishes":
-            sluice.publish(topic, "expires", expires_in=3)
-        else:
-            message.nack()
+        handled.append(message.text)
+        message.nack()
 
-    events = []
+    def expire(seconds):
+        """Returns whether the job has started, which on a busy machine can take longer than its deadline."""
+        job = sluice.job(sluice.publish(topic, "expires", expires_in=seconds))
+        until(lambda: job.status().state == "failed")
+        return "expires" in handled
+
+    events, handled = [], []
     cancelled = sluice.job(sluice.publish(topic, "is cancelled", expires_in=600))
     outlasting = sluice.job(sluice.publish(topic, "outlasts", expires_in=600))
-    sluice.publish(topic, "publishes")
     with Workers(Sluice(url, on_failed=on_failed), topic) as workers:
         workers.start(handle, retry_delay=3600)
+        until(lambda: len(handled) == 2)
+        assert any(expire(seconds) for seconds in (1, 2, 4, 8, 16, 32))
         assert until(lambda: events) == [("expires", True, "failed")]
         until(lambda: cancelled.status().state == outlasting.status().state == "retrying")
         cancelled.cancel()
@@ -198,6 +204,42 @@ def test_a_late_ack_has_a_hook_only_if_it_has_completed_the_job(proxy, sluice, t
     client.close()
     worker.result(LIMIT)
     assert (events, len(proxy.sent("/consumer/ack"))) == ([] if has_rival else [("a", 7)], 1)
+
+
+def test_the_status_read_of_a_late_ack_delays_no_other_ack(proxy, sluice, topic, monkeypatch):
+    def hold(request):
+        resumed.wait(2 * LIMIT)
+        return request.forward()
+
+    resumed, events = threading.Event(), []
+    # For the hooks, every lease has expired.
+    monkeypatch.setattr("sluice._outcome_hooks.time", Mock(monotonic=lambda: math.inf))
+    proxy.rules["?group=workers"] = hold
+    sluice.publish(topic, "a")
+    with Workers(recording(proxy.url, events), topic) as workers:
+        workers.start(lambda _: None)
+        until(lambda: proxy.sent("?group=workers"))
+        sluice.job(sluice.publish(topic, "b")).result(LIMIT)
+        assert events == []
+        resumed.set()
+        until(lambda: len(events) == 2)
+    assert events == [("a", None), ("b", None)]
+
+
+def test_a_hook_that_waits_for_a_thread_does_not_start_after_a_forced_stop(url, sluice, topic, caplog):
+    def on_completed(message, _):
+        started.append(message)
+        resumed.wait(LIMIT)
+
+    resumed, handled, started = threading.Event(), [], []
+    sluice.publish_all(topic, range(33))
+    with Workers(Sluice(url, on_completed=on_completed), topic) as workers:
+        workers.start(lambda messages: handled.extend(messages), batch_size=33)
+        until(lambda: len(handled) == 33 and len(started) == 32)
+    assert "The worker stopped before the hooks of 33 jobs had finished." in caplog.text
+    resumed.set()
+    until(lambda: not any(topic in thread.name for thread in threading.enumerate()))
+    assert len(started) == 32
 
 
 @on_loop

@@ -336,6 +336,11 @@ class _ResultWait:
         return status.state == "completed"
 
 
+def read_status(job: Job, interrupt: Interrupt) -> JobStatus:
+    """Like `Job.status`, but another thread can end the request."""
+    return _status_of(job._get(job.id, interrupt=interrupt))
+
+
 def locate_job(requests: Requests, reference: object, topic: str | None, group: str | None) -> Job:
     topics = {topic}
     if isinstance(reference, Receipt | Message):

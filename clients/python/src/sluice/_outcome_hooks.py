@@ -19,7 +19,7 @@ from ._consumer import Consumer
 from ._delivery import Delivery
 from ._errors import SluiceError, log
 from ._expiry_waits import ExpiryWaits
-from ._job import Job
+from ._late_outcomes import LateOutcomes
 from ._message import Message, MessageOwner
 from ._runners import Runner, Spawn, is_async
 from ._settlement import Result, Settlement
@@ -88,6 +88,8 @@ class OutcomeHooks:
         self._runners: dict[bool, Runner] = {}
         self._queue: deque[_HookCall] = deque()
         self._expiry_waits = ExpiryWaits(consumer, lock)
+        self._late_outcomes = LateOutcomes(consumer, lock, on_change)
+        self._closed = threading.Event()
         self._running_count = 0
         self._running_max = consumer.settings.concurrency * (consumer.settings.batch_size or 1)
         self._owner: MessageOwner
@@ -103,6 +105,11 @@ class OutcomeHooks:
         return self.count + len(self._expiry_waits)
 
     @property
+    def unchecked_count(self) -> int:
+        """The number of late outcomes that wait for their job's status. Neither other count includes them."""
+        return len(self._late_outcomes)
+
+    @property
     def backlog_max(self) -> int:
         return max(2 * self._running_max, _BACKLOG_MIN)
 
@@ -115,6 +122,7 @@ class OutcomeHooks:
             )
             self._runners[is_awaited] = create(self._on_end, owner)
             self._runners[is_awaited].open(spawn)
+        spawn("late-outcomes", self._late_outcomes.run)
         if self._callbacks.on_failed is not None:
             spawn("expiry-waits", self._expiry_waits.run)
 
@@ -124,15 +132,17 @@ class OutcomeHooks:
 
     def close(self) -> None:
         with self._lock:
-            if count := self.unfinished_count:
+            self._closed.set()
+            if count := self.unfinished_count + self.unchecked_count:
                 log.warning("The worker stopped before the hooks of %d jobs had finished.", count)
+            self._late_outcomes.close()
             self._expiry_waits.close()
             self._queue.clear()
         for runner in self._runners.values():
             runner.close()
 
     def needs_attempt(self, delivery: Delivery) -> bool:
-        """Whether the ack needs a result, so that the cluster stores its attempt for `_has_decided`."""
+        """Whether the ack needs a result, so that the cluster stores its attempt for `LateOutcomes`."""
         is_contested = delivery.count > 1 or delivery.expires_at <= time.monotonic()
         return is_contested and self._callbacks.on_completed is not None
 
@@ -147,21 +157,25 @@ class OutcomeHooks:
             return
         now = time.monotonic()
         for delivery, result in entries:
-            is_nack = settlement.action == "nack"
-            if is_nack and delivery.stop_reason == "cancelled":
+            if settlement.action == "nack" and delivery.stop_reason == "cancelled":
                 continue
-            if delivery.expires_at <= now and not self._has_decided(delivery, settlement, result):
-                log.warning("The lease of job %s had expired, so its hook is not called.", delivery.job_id)
-                continue
-            call = _HookCall(hook, delivery, settlement, self._consumer.settings, self._owner)
-            if not is_nack:
-                self._enqueue(call)
-            elif settlement.dead_letter or delivery.count >= self._consumer.max_deliveries:
-                self._enqueue_failure(call, is_last=True)
-            elif delivery.is_last if final is None else delivery.ack_id in final:
-                self._expiry_waits.add(delivery, functools.partial(self._enqueue_failure, call))
+            call = _HookCall(hook, delivery, settlement, self._consumer.settings, self._owner, self._closed)
+            schedule = functools.partial(self._schedule, call, settlement, final)
+            if delivery.expires_at <= now:
+                self._late_outcomes.add(delivery, settlement, result, schedule)
             else:
-                self._enqueue_failure(call, is_last=False)
+                schedule()
+
+    def _schedule(self, call: _HookCall, settlement: Settlement, final: Collection[str] | None) -> None:
+        delivery = call.deliveries[0]
+        if settlement.action != "nack":
+            self._enqueue(call)
+        elif settlement.dead_letter or delivery.count >= self._consumer.max_deliveries:
+            self._enqueue_failure(call, is_last=True)
+        elif delivery.is_last if final is None else delivery.ack_id in final:
+            self._expiry_waits.add(delivery, functools.partial(self._enqueue_failure, call))
+        else:
+            self._enqueue_failure(call, is_last=False)
 
     def _enqueue_failure(self, call: _HookCall, is_last: bool) -> None:
         call.deliveries[0].last_from = -math.inf if is_last else math.inf
@@ -172,26 +186,8 @@ class OutcomeHooks:
             self._queue.append(call)
             self._start_queued()
 
-    def _has_decided(self, delivery: Delivery, settlement: Settlement, result: Result | None) -> bool:
-        """
-        The cluster also confirms an ack or nack for a job that another worker has finished, or that the
-        expired lease has failed. The job's status tells whether this attempt's outcome is the stored one.
-        """
-        settings = self._consumer.settings
-        job = Job(self._consumer.requests, topic=settings.topic, group=settings.group, id=delivery.job_id)
-        try:
-            status = job.status()
-        except SluiceError:
-            return False
-        is_own = status.attempts == delivery.count
-        if settlement.action == "ack":
-            return status.state == "completed" and (is_own or (status.attempts == 0 and result is None))
-        if status.state == "failed":
-            return is_own and settlement.error in (None, status.error)
-        return status.state in ("waiting", "retrying", "active")
-
     def _start_queued(self) -> None:
-        while self._queue and self._running_count < self._running_max:
+        while self._queue and self._running_count < self._running_max and not self._closed.is_set():
             call = self._queue.popleft()
             self._running_count += 1
             self._runners[is_async(call.hook)].start(call)
@@ -213,15 +209,18 @@ class _HookCall(Call):
         settlement: Settlement,
         settings: WorkerSettings,
         owner: MessageOwner,
+        closed: threading.Event,
     ) -> None:
         self._message = Message(delivery.fields, delivery, owner)
         super().__init__([self._message], [delivery], settings, owner)
         self.hook = hook
         self._settlement = settlement
+        self._closed = closed
         self.argument: Any = self._invoke
 
     def begin(self, task: asyncio.Task[Any] | None = None) -> bool:
-        return True
+        """A call can still wait in its runner when the worker stops."""
+        return not self._closed.is_set()
 
     def returned(self, value: object) -> None:
         if inspect.iscoroutine(value):

@@ -136,6 +136,11 @@ class Worker:
     def has_joined(self) -> bool:
         return bool(self._consumer.identity)
 
+    @property
+    def _unconfirmed_count(self) -> int:
+        """The number of settlements that still need a response from the cluster."""
+        return self._settlements.count + (0 if self._hooks is None else self._hooks.unchecked_count)
+
     def _on_signal(self) -> None:
         self.stop(0 if self._was_signalled else None)
         self._was_signalled = True
@@ -162,7 +167,7 @@ class Worker:
             return self._hooks is None or not self._hooks.unfinished_count
 
         def is_done(patience: float) -> bool:
-            is_flushed = not fetching.is_alive() and not self._settlements.count
+            is_flushed = not fetching.is_alive() and not self._unconfirmed_count
             until = max(stopped_at + patience, self._settlements.added_at + _FLUSH_SECONDS)
             return have_handlers_ended() and (is_flushed or time.monotonic() >= until)
 
@@ -301,7 +306,7 @@ class Worker:
         unsettled_max = 0 if self._consumer.max_deliveries == 1 else concurrency * batch_size
         if self._settlements.count > unsettled_max or self._runner.starved_at is not None:
             return 0
-        if self._hooks is not None and self._hooks.count + self._settlements.count >= self._hooks.backlog_max:
+        if self._hooks is not None and self._hooks.count + self._unconfirmed_count >= self._hooks.backlog_max:
             return 0
         return max(concurrency - len(self._calls), 0)
 

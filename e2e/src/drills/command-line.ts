@@ -1,4 +1,6 @@
+import { FEATURES } from '@sluice/metadata'
 import { InvalidArgumentError } from 'commander'
+import { RELEASES } from '../harness/mixed/build.js'
 
 const FAULTS_SHOWN_MAX = 100
 
@@ -13,6 +15,10 @@ export const parseCount = numberParser('a non-negative integer', (n) => Number.i
 export const parsePositive = numberParser('a positive integer', (n) => Number.isSafeInteger(n) && n > 0)
 export const parseDuration = numberParser('a non-negative number', (n) => n >= 0)
 export const parseBrokers = numberParser('3 or 5', (n) => n === 3 || n === 5)
+export const parseFeatureLevel = numberParser(
+  `an integer from ${RELEASES[0].featureLevel} to ${FEATURES.max}`,
+  (n) => Number.isInteger(n) && n >= RELEASES[0].featureLevel && n <= FEATURES.max,
+)
 
 export function say(text: string): void {
   console.log(`${(performance.now() / 1000).toFixed(1).padStart(7)} s  ${text}`)

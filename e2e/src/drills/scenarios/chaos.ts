@@ -1,4 +1,5 @@
 import { FEATURES } from '@sluice/metadata'
+import { RELEASES } from '../../harness/mixed/build.js'
 import type { World } from '../../simulation/world/world.js'
 import { BurstPacer } from '../../workload/pacer.js'
 import { LOW_LIMITS } from '../chaos/chaos-cluster.js'
@@ -15,7 +16,9 @@ import { BackupOperator } from './backup-operator.js'
 const KIB = 1024
 const MIB = 1024 * KIB
 const BROKER_COUNTS = [3, 3, 3, 5]
-const LEVELS_BEHIND = [0, 0, 0, 1, 2, 3]
+const RAISE_COUNTS = [0, 0, 0, 1, 2, 3]
+/** Every nth seed starts at the feature level of a release, in round-robin order. */
+const RELEASED_LEVEL_EVERY = 5
 const KINDS_AT_HIGHEST_LEVEL = ALL_FAULT_KINDS.filter((kind) => kind !== 'level-raised')
 /** Each seed draws one value of each setting. A light load must reach the low ones. */
 const SETTINGS = {
@@ -45,6 +48,28 @@ function transactionMix({ random }: World): WorkloadMix {
   return { ...drawMix(random), clients: ['transactions'], hasLongTransactions: true }
 }
 
+/**
+ * Returns the feature level at which a run starts, and how often the run raises it.
+ * @param drawnRaises undefined if the run's faults do not include `level-raised`
+ */
+function planLevels(
+  { seed, faults, featureLevel: chosen }: ScenarioContext,
+  drawnRaises: number | undefined,
+): { readonly featureLevel: number; readonly raises: number } {
+  if (drawnRaises === undefined || (chosen !== undefined && faults === ''))
+    return { featureLevel: chosen ?? FEATURES.max, raises: 0 }
+  // A run that names the fault must start below the highest level.
+  const raises = faults === '' ? drawnRaises : Math.max(1, drawnRaises)
+  const featureLevel = chosen ?? Math.min(releasedLevelOf(seed) ?? FEATURES.max, FEATURES.max - raises)
+  return { featureLevel, raises: Math.min(raises, FEATURES.max - featureLevel) }
+}
+
+/** It uses no random number, so the seed's other draws do not depend on it. */
+function releasedLevelOf(seed: number): number | undefined {
+  if (seed % RELEASED_LEVEL_EVERY !== 0) return undefined
+  return RELEASES[(seed / RELEASED_LEVEL_EVERY) % RELEASES.length]!.featureLevel
+}
+
 async function runChaos(
   world: World,
   context: ScenarioContext,
@@ -58,11 +83,12 @@ async function runChaos(
   const env = Object.fromEntries(
     Object.entries(SETTINGS).map(([name, values]) => [name, String(draw(values))]),
   )
-  // A run that names the fault must start below the highest level.
-  const raisesMin = faults === '' ? 0 : 1
-  const raises = kinds.includes('level-raised') ? Math.max(raisesMin, draw(LEVELS_BEHIND)) : 0
+  const { featureLevel, raises } = planLevels(
+    context,
+    kinds.includes('level-raised') ? draw(RAISE_COUNTS) : undefined,
+  )
   const brokers = context.brokers ?? draw(BROKER_COUNTS)
-  const options = { brokers, featureLevel: FEATURES.max - raises, env: { ...LOW_LIMITS, ...env } }
+  const options = { brokers, featureLevel, env: { ...LOW_LIMITS, ...env } }
   say(JSON.stringify({ ...options, ...mix }))
   const episodes = planSimulatedEpisodes({
     random: world.newRandom(),

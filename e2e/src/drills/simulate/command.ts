@@ -1,6 +1,6 @@
 import { Command, Option } from 'commander'
 import { ALL_FAULT_KINDS, parseFaultKinds } from '../chaos/fault.js'
-import { parseBrokers, parseCount, parseDuration, parsePositive } from '../command-line.js'
+import { parseBrokers, parseCount, parseDuration, parseFeatureLevel, parsePositive } from '../command-line.js'
 import { QUEUE_FEATURES } from '../queues/scenario.js'
 import { parseMachineFaults } from '../scenarios/degraded/machine-faults.js'
 import { SWARM_FEATURES } from '../swarm/scenario.js'
@@ -40,6 +40,11 @@ export const simulateCommand = new Command('simulate')
     'with the scenarios swarm and queues, use only these options and commands (default: the seed decides)',
   )
   .option('--brokers <count>', '3 or 5 (default: the seed decides)', parseBrokers)
+  .option(
+    '--feature-level <level>',
+    'with the scenario chaos, stay at this feature level unless --faults selects level-raised (default: the seed decides)',
+    parseFeatureLevel,
+  )
   .option('--trace <file>', 'write every event to this file, and save the logs of passing seeds too')
   .option('--coverage <file>', 'with the scenario swarm, accumulate the covered pairs in this file')
   .option('--mutant <id>', 'inject a known bug')
@@ -56,6 +61,7 @@ export const simulateCommand = new Command('simulate')
       'faults',
       'features',
       'brokers',
+      'featureLevel',
       'trace',
       'mutant',
     ]),
@@ -76,6 +82,8 @@ async function run(flags: Flags): Promise<number> {
     simulateCommand.error(`error: the scenario ${flags.scenario} chooses its own faults; remove --faults`)
   if (flags.coverage !== undefined && flags.scenario !== 'swarm')
     simulateCommand.error('error: only the scenario swarm covers pairs; remove --coverage')
+  if (flags.featureLevel !== undefined && flags.scenario !== 'chaos')
+    simulateCommand.error('error: only the scenario chaos takes a feature level; remove --feature-level')
   const known = FEATURES[flags.scenario] ?? []
   if (flags.features !== undefined && known.length === 0)
     simulateCommand.error('error: only the scenarios swarm and queues have features; remove --features')

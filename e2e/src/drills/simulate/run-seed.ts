@@ -57,9 +57,19 @@ export function replayArguments({
   faults,
   features,
   brokers,
+  featureLevel,
   mutant,
 }: SeedSettings): string[] {
-  const flags = Object.entries({ scenario, seed, episodes, faults, features, brokers, mutant })
+  const flags = Object.entries({
+    scenario,
+    seed,
+    episodes,
+    faults,
+    features,
+    brokers,
+    'feature-level': featureLevel,
+    mutant,
+  })
   return [
     'simulate',
     ...flags.flatMap(([name, value = '']) => (value === '' ? [] : [`--${name}`, String(value)])),

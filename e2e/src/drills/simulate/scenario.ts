@@ -11,6 +11,8 @@ export interface ScenarioSettings {
   readonly features?: string | undefined
   /** By default, the seed decides. */
   readonly brokers?: number | undefined
+  /** The level at which the cluster of the scenario `chaos` starts. It is raised only if `faults` selects `level-raised`. */
+  readonly featureLevel?: number | undefined
   readonly mutant?: string | undefined
 }
 

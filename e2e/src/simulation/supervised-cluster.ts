@@ -2,7 +2,7 @@ import { decodeRecords, readBatchHeader } from '@sluice/domain'
 import type { MemoryDatabase } from '@sluice/persistence/testing'
 import { Cluster, type ClusterProcess, type ClusterShape } from '../harness/cluster.js'
 import type { SimulatedBroker } from './simulated-broker.js'
-import { SimulatedCluster } from './simulated-cluster.js'
+import { SimulatedCluster, type SimulatedClusterOptions } from './simulated-cluster.js'
 import type { SimulatedService } from './simulated-service.js'
 import { currentWorld } from './world/world.js'
 
@@ -10,6 +10,8 @@ import { currentWorld } from './world/world.js'
 const CLIENT_LATENCY_MS = 5
 
 type Named = Pick<ClusterProcess, 'name'>
+
+export type SupervisedShape = ClusterShape & Pick<SimulatedClusterOptions, 'separateHosts' | 'featureLevel'>
 
 export interface StoredRow {
   readonly offset: number
@@ -43,8 +45,8 @@ export class SupervisedCluster extends Cluster {
   static readonly start = async ({
     brokers = 3,
     env = {},
-    separateHosts = false,
-  }: ClusterShape & { readonly separateHosts?: boolean } = {}): Promise<SupervisedCluster> => {
+    ...options
+  }: SupervisedShape = {}): Promise<SupervisedCluster> => {
     const simulated = await SimulatedCluster.start(currentWorld(), {
       brokers,
       writeManagers: Number(env['SLUICE_WRITE_MANAGER_COUNT'] ?? 1),
@@ -52,7 +54,7 @@ export class SupervisedCluster extends Cluster {
       loadBalancers: Number(env['SLUICE_LOAD_BALANCER_COUNT'] ?? 1),
       env: env as Record<string, string>,
       kafka: true,
-      separateHosts,
+      ...options,
     })
     return new SupervisedCluster(simulated, Number(env['SLUICE_RESTART_DELAY_MS'] ?? 1000))
   }

@@ -1,27 +1,17 @@
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals'
-import { type OutgoingMessage, Sluice, type SluiceError } from '@sluice/client'
+import { expect, test } from '@jest/globals'
+import type { OutgoingMessage, Sluice, SluiceError } from '@sluice/client'
 import { eventually } from '@sluice/foundation/testing'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, connect, sluice, topic, useCluster } from '../fixture.js'
 import { joinGroup } from './group-member.js'
+import { countOf } from './queries.js'
 
 const ADMIN_KEY = 'x'.repeat(40)
 const WAIT_MS = 120_000
 const HOUR_MS = 3_600_000
 
-let cluster: SupervisedCluster
-let clients: Sluice[] = []
-let sluice: Sluice
-let topic: string
-let topicCount = 0
-
-function connect(key: string, timeoutMs = WAIT_MS): Sluice {
-  clients.push(new Sluice(cluster.simulated.url, { key, timeoutMs, onRetry() {} }))
-  return clients.at(-1)!
-}
-
 async function connectWorker(...topics: readonly string[]): Promise<Sluice> {
   const scopes = topics.map((name) => `consume:${name}`)
-  return connect((await sluice.request('POST', '/access-keys', { scopes }))['key'] as string)
+  return connect({ key: (await sluice.request('POST', '/access-keys', { scopes }))['key'] as string })
 }
 
 const add = (length: number, options: Omit<OutgoingMessage, 'value'> = {}) =>
@@ -34,20 +24,12 @@ const errorOf = (sent: Promise<unknown>) =>
     () => Promise.reject(new Error('the operation has succeeded')),
     (error: unknown) => error as SluiceError,
   )
-const countOf = async (state: 'failed' | 'cancelled') => (await sluice.countJobs(topic))[state].count
 
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ env: { SLUICE_ADMIN_KEY: ADMIN_KEY } })
-})
-afterAll(() => cluster.destroy())
-beforeEach(async () => {
-  sluice = connect(ADMIN_KEY)
-  topic = `errors-${++topicCount}`
-  await sluice.createTopic(topic, { partitions: 2 })
-})
-afterEach(async () => {
-  for (const client of clients) await client.close({ timeoutMs: 0 })
-  clients = []
+useCluster({
+  env: { SLUICE_ADMIN_KEY: ADMIN_KEY },
+  client: { timeoutMs: WAIT_MS, onRetry() {} },
+  clientPerTest: true,
+  topics: { prefix: 'errors', partitions: 2 },
 })
 
 test('if one topic rejects a cancellation, the error counts the jobs of the other, and its cursor resumes', async () => {
@@ -103,7 +85,7 @@ test('if the cluster stops between two requests, the error has the counts and a 
   stopping.abort()
   await working
   const error = await errorOf(
-    connect(ADMIN_KEY, 8000)
+    connect({ timeoutMs: 8000 })
       .queue(topic)
       .discardJobs({ all: true, onProgress: ({ discarded }) => discarded > 0 && cluster.down() }),
   )

@@ -1,23 +1,19 @@
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals'
-import { type BulkCancelOptions, type OutgoingMessage, Sluice } from '@sluice/client'
+import { beforeEach, expect, test } from '@jest/globals'
+import type { BulkCancelOptions, OutgoingMessage } from '@sluice/client'
 import { isJoined } from '@sluice/domain'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { SimulatedBackups } from '../../../src/simulation/simulated-backups.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
 import { GroupClients } from '../../kafka/group-clients.js'
 import { sluice as runSluice } from '../command.js'
+import { cluster, sluice, topic, useCluster } from '../fixture.js'
+import { counts } from './queries.js'
 
 const WAIT_MS = 120_000
 const JOIN_AFTER_MS = 600_000
 const LATER = { delayMs: 3_600_000 }
 const NEWS = { headers: { type: 'news' } }
-
-let cluster: SupervisedCluster
-let sluice: Sluice
-let topic: string
-let topicCount = 0
 
 const register = (group: string, more = {}) =>
   sluice.request('POST', '/consumer/register', { topic, group, ack: 'each', ...more })
@@ -29,12 +25,6 @@ const add = (
   sluice.publishAll(
     topic,
     Array.from({ length }, () => ({ value, ...options })),
-  )
-const counts = async (group = 'workers') =>
-  Object.fromEntries(
-    Object.entries(await sluice.countJobs(topic, { group })).flatMap(([state, { count }]) =>
-      count > 0 ? [[state, count]] : [],
-    ),
   )
 const reaches = (expected: Record<string, number>) =>
   eventually(async () => expect(await counts()).toEqual(expected), WAIT_MS)
@@ -49,23 +39,19 @@ async function drain(): Promise<string[]> {
   return texts
 }
 
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({
-    env: {
-      BROKER_RETENTION_CHECK_MS: '10000',
-      BROKER_JOIN_BATCHES_AFTER_MS: String(JOIN_AFTER_MS),
-      SLUICE_DEAD_AFTER_MS: '3600000',
-    },
-  })
+useCluster({
+  env: {
+    BROKER_RETENTION_CHECK_MS: '10000',
+    BROKER_JOIN_BATCHES_AFTER_MS: String(JOIN_AFTER_MS),
+    SLUICE_DEAD_AFTER_MS: '3600000',
+  },
+  client: { timeoutMs: WAIT_MS },
+  clientPerTest: true,
+  topics: { prefix: 'bulk', partitions: 2 },
 })
-afterAll(() => cluster.destroy())
 beforeEach(async () => {
-  sluice = new Sluice(`http://127.0.0.1:${cluster.port}`, { timeoutMs: WAIT_MS })
-  topic = `bulk-${++topicCount}`
-  await sluice.createTopic(topic, { partitions: 2 })
   await register('workers', { max_deliveries: 1 })
 })
-afterEach(() => sluice.close({ timeoutMs: 0 }))
 
 test('a cursor is rejected after a restore', async () => {
   await add(5000, { partition: 1 })

@@ -1,24 +1,19 @@
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals'
-import { type Queue, Sluice } from '@sluice/client'
+import { beforeEach, expect, test } from '@jest/globals'
+import type { Queue } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { DEFAULT_SETTINGS, FEATURES } from '@sluice/metadata'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { FEATURES } from '@sluice/metadata'
 import { currentWorld } from '../../../src/simulation/world/world.js'
+import { cluster, onCleanup, sluice, topic, useCluster } from '../fixture.js'
 import { joinGroup } from './group-member.js'
+import { countOf } from './queries.js'
 
 const HOUR_MS = 3_600_000
 const WAIT_MS = 120_000
 
-let cluster: SupervisedCluster
-let sluice: Sluice
-let topic: string
 let queue: Queue
 let group: Awaited<ReturnType<typeof joinGroup>>
-let topicCount = 0
-let heals: (() => void)[] = []
 
-const countOf = async (state: 'waiting' | 'failed') => (await queue.countJobs())[state].count
 const step = (fields: object) =>
   sluice.request('POST', `/topics/${topic}/promote-jobs`, { all: true, ...fields })
 
@@ -41,7 +36,7 @@ async function addRetrying(options = {}): Promise<void> {
 function slowReleases(): void {
   const names = cluster.simulated.brokers.map(({ name }) => name)
   for (const from of names)
-    for (const to of names) heals.push(currentWorld().network.impair(from, to, { delayMs: 15 }))
+    for (const to of names) onCleanup(currentWorld().network.impair(from, to, { delayMs: 15 }))
 }
 
 async function drain(): Promise<readonly string[]> {
@@ -49,26 +44,10 @@ async function drain(): Promise<readonly string[]> {
   return (await group.drain()).flat()
 }
 
-beforeAll(async () => {
-  Object.assign(DEFAULT_SETTINGS, { featureLevel: 9 })
-  cluster = await SupervisedCluster.start().finally(() =>
-    Object.assign(DEFAULT_SETTINGS, { featureLevel: FEATURES.max }),
-  )
-  sluice = new Sluice(cluster.simulated.url, { timeoutMs: WAIT_MS })
-})
-afterAll(async () => {
-  await sluice.close({ timeoutMs: 0 })
-  await cluster.destroy()
-})
+useCluster({ featureLevel: 9, client: { timeoutMs: WAIT_MS }, topics: { prefix: 'promoted', partitions: 1 } })
 beforeEach(async () => {
-  topic = `promoted-${++topicCount}`
-  await sluice.createTopic(topic, { partitions: 1 })
   group = await joinGroup(sluice, topic)
   queue = sluice.queue(topic)
-})
-afterEach(() => {
-  for (const heal of heals) heal()
-  heals = []
 })
 
 const raiseLevel = () => sluice.request('PATCH', '/settings', { feature_level: FEATURES.max })

@@ -1,32 +1,20 @@
 /** One test for each row of the table "Job schedulers" in docs/guides/migrating.md. */
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
+import { expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { sluice, useCluster } from '../fixture.js'
+import { messagesOf } from './queries.js'
 
 const WAIT_MS = 120_000
 const EVERY_MS = 1000
 /** Every tick is published, even one that is late. */
 const INTERVAL = { every: EVERY_MS, missed: 'all' } as const
 
-let cluster: SupervisedCluster
-let sluice: Sluice
-
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ brokers: 1 })
-  sluice = new Sluice(cluster.simulated.url)
-})
-afterAll(async () => {
-  await sluice.close()
-  await cluster.destroy()
-})
+useCluster({ brokers: 1 })
 
 /** Returns the planned times of the ticks that the topic has now. */
 async function ticksOf(topic: string): Promise<number[]> {
-  const times = []
-  for await (const { headers } of sluice.subscribe(topic, { follow: false }))
-    times.push(Date.parse(headers['scheduled-at']!))
+  const times = (await messagesOf(topic)).map(({ headers }) => Date.parse(headers['scheduled-at']!))
   return times.sort((a, b) => a - b)
 }
 

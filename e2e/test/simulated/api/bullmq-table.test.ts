@@ -1,48 +1,38 @@
 // Each row of the BullMQ table in the migration guide has a case here, which is named after its first cell.
 import { readFileSync } from 'node:fs'
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals'
+import { beforeEach, expect, test } from '@jest/globals'
 import {
   type DelayOptions,
   type Handler,
   type JobListOptions,
   type Message,
   type Queue,
-  Sluice,
-  type SluiceOptions,
+  type Sluice,
   UnrecoverableError,
   type WorkOptions,
 } from '@sluice/client'
 import { delay } from '@sluice/foundation'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, connect, useCluster } from '../fixture.js'
 import { joinGroup } from './group-member.js'
+import { nonZero, previewsOf } from './queries.js'
 
 const HOUR = 3_600_000
 const textOf = (page: string): string => readFileSync(new URL(`../../../../${page}`, import.meta.url), 'utf8')
 
-let cluster: SupervisedCluster
-let clients: Sluice[]
 let sluice: Sluice
 let topic: string
 let queue: Queue
 let topicCount = 0
 
-beforeAll(async () => {
-  const env = { BROKER_RETENTION_CHECK_MS: '500', BROKER_RETENTION_ACKED_MS_MIN: '1000' }
-  cluster = await SupervisedCluster.start({ env })
+useCluster({
+  env: { BROKER_RETENTION_CHECK_MS: '500', BROKER_RETENTION_ACKED_MS_MIN: '1000' },
+  client: { onRetry: () => undefined },
 })
-afterAll(() => cluster.destroy())
 beforeEach(() => {
-  clients = []
   sluice = connect()
   topic = `bull-${++topicCount}`
   queue = sluice.queue(topic)
 })
-afterEach(() => Promise.all(clients.map((client) => client.close({ timeoutMs: 0 }))))
-
-function connect(options: SluiceOptions = {}): Sluice {
-  clients.push(new Sluice(cluster.simulated.url, { onRetry: () => undefined, ...options }))
-  return clients.at(-1)!
-}
 
 function fail(): never {
   throw new Error('failed')
@@ -69,17 +59,9 @@ async function run(options: WorkOptions = {}, handler?: Handler, forMs = 2000): 
 
 const textsOf = (messages: readonly Message[]): string[] => messages.map(({ text }) => text)
 
-async function listed(options: JobListOptions = {}): Promise<unknown[]> {
-  const values = []
-  for await (const job of queue.jobs(options)) values.push(job.messagePreview)
-  return values
-}
+const listed = (options: JobListOptions = {}) => previewsOf(queue.jobs(options))
 
-/** Returns the counts that are not 0. */
-async function counts(): Promise<Record<string, number>> {
-  const all = Object.entries(await queue.countJobs()).map(([state, { count }]) => [state, count] as const)
-  return Object.fromEntries(all.filter(([, count]) => count > 0))
-}
+const counts = async () => nonZero(await queue.countJobs())
 
 async function addFailed(...values: string[]) {
   const jobs = []

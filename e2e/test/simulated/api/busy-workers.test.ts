@@ -1,24 +1,13 @@
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals'
+import { describe, expect, test } from '@jest/globals'
 import { type BatchOptions, type Message, Sluice, type WorkOptions } from '@sluice/client'
 import { deferred } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
+import { cluster, sluice, useCluster } from '../fixture.js'
 
 const WAIT_MS = 60_000
 
-let cluster: SupervisedCluster
-let url: string
-let sluice: Sluice
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ brokers: 1 })
-  url = `http://127.0.0.1:${cluster.port}`
-  sluice = new Sluice(url)
-})
-afterAll(async () => {
-  await sluice.close({ timeoutMs: 0 })
-  await cluster.destroy()
-})
+useCluster({ brokers: 1 })
 
 const numbers = (count: number): number[] => Array.from({ length: count }, (_, i) => i)
 
@@ -98,8 +87,10 @@ describe('a crash', () => {
       if (waitsForFlaky || !worker.isAlive) await deferred().promise
     }
     const working = worker.run(() =>
-      new Sluice(url).workBatch(topics, { ...options, onError: () => undefined }, (messages) =>
-        messages.map(handle),
+      new Sluice(cluster.simulated.url).workBatch(
+        topics,
+        { ...options, onError: () => undefined },
+        (messages) => messages.map(handle),
       ),
     )
     await expect(working).rejects.toThrow('worker has exited')
@@ -165,7 +156,7 @@ describe('under a shared rate limit', () => {
     options: BatchOptions & { sharedRateLimit: number; batchSize: number },
     count: number,
   ): Promise<Message[][]> {
-    const clients = numbers(3).map(() => new Sluice(url))
+    const clients = numbers(3).map(() => new Sluice(cluster.simulated.url))
     const batches: Message[][] = []
     const excess: number[] = []
     const done = deferred<undefined>()

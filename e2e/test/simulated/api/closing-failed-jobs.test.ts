@@ -1,16 +1,11 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, useCluster } from '../fixture.js'
 
 const LIMIT_MS = 60_000
 
-let cluster: SupervisedCluster
-
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ env: { SLUICE_CLOSED_PARTITION_GRACE_MS: '1000' } })
-})
-afterAll(() => cluster.destroy())
+useCluster({ env: { SLUICE_CLOSED_PARTITION_GRACE_MS: '1000' } })
 
 const closingOf = async (topic: string) => (await cluster.api.must('GET', `/topics/${topic}`))['closing']
 

@@ -1,7 +1,8 @@
-import { afterEach, expect, test } from '@jest/globals'
+import { expect, test } from '@jest/globals'
 import { until } from '@sluice/foundation/testing'
 import { sluice } from '../command.js'
-import { type StoredRow, SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import type { StoredRow } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, useCluster } from '../fixture.js'
 
 const LIMIT_MS = 120_000
 const TOPIC = 'table'
@@ -10,22 +11,16 @@ const PER_REQUEST = 50
 /** Messages are compacted when they are ten minutes old. */
 const LATER_MS = 11 * 60_000
 
-let cluster: SupervisedCluster | undefined
-
-afterEach(async () => {
-  await cluster?.destroy()
-  cluster = undefined
-})
-
-function rowsOf(running: SupervisedCluster, broker: number): readonly StoredRow[] {
-  return running.storedMessages(broker, TOPIC).get(`${TOPIC}.1`) ?? []
+function rowsOf(broker: number): readonly StoredRow[] {
+  return cluster.storedMessages(broker, TOPIC).get(`${TOPIC}.1`) ?? []
 }
 
-async function replicasOf(running: SupervisedCluster): Promise<readonly number[]> {
-  return (await running.replicas()).get(`${TOPIC}.1`) ?? []
+async function replicasOf(): Promise<readonly number[]> {
+  return (await cluster.replicas()).get(`${TOPIC}.1`) ?? []
 }
 
-async function readAll({ api }: SupervisedCluster): Promise<readonly StoredRow[]> {
+async function readAll(): Promise<readonly StoredRow[]> {
+  const { api } = cluster
   const call = { consumer_id: await api.registerConsumer(TOPIC), topic_name: TOPIC, max_messages: 100 }
   const read: StoredRow[] = []
   for (;;) {
@@ -36,18 +31,19 @@ async function readAll({ api }: SupervisedCluster): Promise<readonly StoredRow[]
   }
 }
 
+useCluster({
+  brokers: 4,
+  env: {
+    BROKER_RETENTION_CHECK_MS: '200',
+    // The consumer must read the compacted batches, not the original ones in memory.
+    BROKER_RECENT_BYTES: '0',
+    // The clock jump in this test must not make clients or brokers look dead.
+    SLUICE_DEAD_AFTER_MS: '3600000',
+  },
+})
+
 test('the newest message of every key survives compaction while brokers crash, restart and join', async () => {
-  const running = (cluster = await SupervisedCluster.start({
-    brokers: 4,
-    env: {
-      BROKER_RETENTION_CHECK_MS: '200',
-      // The consumer must read the compacted batches, not the original ones in memory.
-      BROKER_RECENT_BYTES: '0',
-      // The clock jump in this test must not make clients or brokers look dead.
-      SLUICE_DEAD_AFTER_MS: '3600000',
-    },
-  }))
-  const { api } = running
+  const { api } = cluster
   await api.must('POST', '/topics', { topic_name: TOPIC, partitions: 1, retention_by_key: true })
   const producer = await api.registerProducer(TOPIC)
   const newest = new Map<string, string>()
@@ -68,8 +64,8 @@ test('the newest message of every key survives compaction while brokers crash, r
     let found: readonly (readonly StoredRow[])[] = []
     return until(
       async () => {
-        const replicas = await replicasOf(running)
-        found = replicas.map((id) => rowsOf(running, id))
+        const replicas = await replicasOf()
+        found = replicas.map((id) => rowsOf(id))
         const [first] = found
         const isSame = found.every((rows) => JSON.stringify(rows) === JSON.stringify(first))
         return found.length === 3 && isSame && first!.length <= most
@@ -80,38 +76,38 @@ test('the newest message of every key survives compaction while brokers crash, r
   }
 
   await update(60)
-  for (const service of running.simulated.services) service.clockOffsetMs = LATER_MS
+  for (const service of cluster.simulated.services) service.clockOffsetMs = LATER_MS
   // A cluster on one host accepts a jump at once only when it starts.
-  await running.down()
-  await running.up()
+  await cluster.down()
+  await cluster.up()
   // A follower dies before anything is compacted, and the leader while it compacts.
-  const leader = await running.leaderOf(`${TOPIC}.1`)
-  const replicas = await replicasOf(running)
-  const follower = running
+  const leader = await cluster.leaderOf(`${TOPIC}.1`)
+  const replicas = await replicasOf()
+  const follower = cluster
     .processes()
     .find(({ kind, id }) => kind === 'broker' && id !== leader.id && replicas.includes(id))!
-  running.kill(follower)
+  cluster.kill(follower)
   await update(20)
   await until(
-    () => rowsOf(running, leader.id).length < count / 2,
+    () => rowsOf(leader.id).length < count / 2,
     LIMIT_MS,
     () => 'nothing is compacted',
   )
-  running.kill(leader)
+  cluster.kill(leader)
   await update(20)
   await compacted(count / 2)
 
   // A new broker copies the compacted partition.
   expect((await api.raw('DELETE', `/broker/${follower.id}`, undefined)).status).toBe(200)
   await until(
-    async () => !(await replicasOf(running)).includes(follower.id),
+    async () => !(await replicasOf()).includes(follower.id),
     LIMIT_MS,
     () => `broker ${follower.id} keeps its replica`,
   )
   await update(1)
   await compacted(count / 2)
 
-  const read = await readAll(running)
+  const read = await readAll()
   expect(read.length).toBeLessThanOrEqual(count / 2 + PER_REQUEST)
   const offsets = read.map(({ offset }) => offset)
   expect(offsets.map(String)).toEqual(read.map(({ value }) => value))
@@ -121,15 +117,13 @@ test('the newest message of every key survives compaction while brokers crash, r
   let passedOver: readonly StoredRow[] = []
   await until(
     async () => {
-      const stored = rowsOf(running, (await replicasOf(running))[0]!)
+      const stored = rowsOf((await replicasOf())[0]!)
       passedOver = stored.filter(({ offset }) => !offsets.includes(offset))
       return passedOver.length === 0
     },
     LIMIT_MS,
     () => `the consumer did not get ${JSON.stringify(passedOver)}`,
   )
-  const addresses = (await replicasOf(running)).map(
-    (id) => `127.0.0.1:${running.simulated.brokers[id - 1]!.port}`,
-  )
-  expect(await sluice(['verify', '--broker', ...addresses], running)).toMatchObject({ code: 0 })
+  const addresses = (await replicasOf()).map((id) => `127.0.0.1:${cluster.simulated.brokers[id - 1]!.port}`)
+  expect(await sluice(['verify', '--broker', ...addresses], cluster)).toMatchObject({ code: 0 })
 })

@@ -1,18 +1,7 @@
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { describe, expect, test } from '@jest/globals'
+import { cluster, useCluster } from '../fixture.js'
 
-let cluster: SupervisedCluster
-
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({
-    brokers: 3,
-    env: { SLUICE_PARTITION_MESSAGES_MAX: '300' },
-  })
-})
-
-afterAll(async () => {
-  await cluster.destroy()
-})
+useCluster({ brokers: 3, env: { SLUICE_PARTITION_MESSAGES_MAX: '300' } })
 
 test('8 clients of one consumer share 2000 messages, with no duplicate and no early empty response', async () => {
   const { api } = cluster

@@ -1,16 +1,12 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { expect, test } from '@jest/globals'
 import { until } from '@sluice/foundation/testing'
 import type { Reply } from '../../../src/harness/api.js'
 import { sluice } from '../command.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, useCluster } from '../fixture.js'
 
 type Fields = Record<string, unknown>
 
-let cluster: SupervisedCluster
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ brokers: 1 })
-})
-afterAll(() => cluster.destroy())
+useCluster({ brokers: 1 })
 
 /** A topic with two partitions and the messages a, b and c in the first. Its group has the name of the topic. */
 async function createTopic(topic: string) {

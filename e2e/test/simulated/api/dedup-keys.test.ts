@@ -1,22 +1,14 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
-import { type Message, type Published, type PublishOptions, Sluice } from '@sluice/client'
+import { expect, test } from '@jest/globals'
+import { type Published, type PublishOptions, Sluice } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
 import { acknowledgedInEachDatabase } from '../../../src/checks/databases.js'
 import { FAULT_SETTINGS } from '../../../src/harness/fault-settings.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
+import { cluster, sluice, useCluster } from '../fixture.js'
+import { messagesOf } from './queries.js'
 
-let cluster: SupervisedCluster
-let sluice: Sluice
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ env: FAULT_SETTINGS })
-  sluice = new Sluice(`http://127.0.0.1:${cluster.port}`)
-})
-afterAll(async () => {
-  await sluice.close()
-  await cluster.destroy()
-})
+useCluster({ env: FAULT_SETTINGS })
 
 async function publishAnew(topic: string, value: string, options: PublishOptions): Promise<Published> {
   const client = new Sluice(`http://127.0.0.1:${cluster.port}`)
@@ -25,12 +17,6 @@ async function publishAnew(topic: string, value: string, options: PublishOptions
   } finally {
     await client.close()
   }
-}
-
-async function messagesOf(topic: string): Promise<readonly Message[]> {
-  const messages: Message[] = []
-  for await (const message of sluice.subscribe(topic, { follow: false })) messages.push(message)
-  return messages
 }
 
 test('a dedup key counts across producers, message keys and added partitions, and consumers read it', async () => {

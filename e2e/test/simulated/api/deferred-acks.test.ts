@@ -1,27 +1,19 @@
-import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
+import { afterEach, beforeAll, expect, jest, test } from '@jest/globals'
 import { deferred, delay } from '@sluice/foundation'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
+import { cluster, sluice, useCluster } from '../fixture.js'
 
 // All durations are in virtual time, on a network without jitter. A request needs 5 ms to reach the cluster.
 const DEFERRED_MS = 25
 const ARRIVED_MS = 9
 
-let cluster: SupervisedCluster
-let sluice: Sluice
 let topicCount = 0
 
-beforeAll(async () => {
+beforeAll(() => {
   currentWorld().network.random.next = () => 0.5
-  cluster = await SupervisedCluster.start({ env: { SLUICE_READ_MANAGER_COUNT: '1' } })
-  sluice = new Sluice(`http://127.0.0.1:${cluster.port}`, { timeoutMs: 120_000 })
 })
+useCluster({ env: { SLUICE_READ_MANAGER_COUNT: '1' }, client: { timeoutMs: 120_000 } })
 afterEach(() => void jest.restoreAllMocks())
-afterAll(async () => {
-  await sluice.close()
-  await cluster.destroy()
-})
 
 async function durationOf(action: Promise<unknown>): Promise<number> {
   const startedMs = performance.now()

@@ -1,26 +1,21 @@
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals'
-import { type Job, type JobListOptions, type JobStatus, Sluice, type SluiceError } from '@sluice/client'
+import { expect, test } from '@jest/globals'
+import type { Job, SluiceError } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, connect, sluice, useCluster } from '../fixture.js'
+import { listed } from './queries.js'
 
 const ADMIN_KEY = 'x'.repeat(40)
 const WAIT_MS = 60_000
 const DAY_MS = 86_400_000
 const KINDS = [{}, { scheduleId: 's' }, { dedupKey: 'd' }]
 
-let cluster: SupervisedCluster
-let sluice: Sluice
-const connect = (key: string) => new Sluice(`http://127.0.0.1:${cluster.port}`, { key, timeoutMs: WAIT_MS })
-
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ brokers: 3, env: { SLUICE_ADMIN_KEY: ADMIN_KEY } })
+useCluster({
+  brokers: 3,
+  env: { SLUICE_ADMIN_KEY: ADMIN_KEY },
+  client: { timeoutMs: WAIT_MS },
+  clientPerTest: true,
 })
-afterAll(() => cluster.destroy())
-beforeEach(() => {
-  sluice = connect(ADMIN_KEY)
-})
-afterEach(() => sluice.close({ timeoutMs: 0 }))
 
 const codeOf = (error: unknown) => (error as SluiceError).code
 const outcomeOf = (job: Job) => job.result({ timeoutMs: WAIT_MS }).catch(codeOf)
@@ -39,12 +34,6 @@ async function echo(topic: string): Promise<readonly string[]> {
     return text
   })
   return texts
-}
-
-async function listed(topic: string, options: JobListOptions): Promise<readonly JobStatus[]> {
-  const jobs = []
-  for await (const job of sluice.jobs(topic, options)) jobs.push(job)
-  return jobs
 }
 
 test('a loop that postpones each listed job meets it once', async () => {
@@ -93,7 +82,7 @@ test('a retry with another due time returns the original job, also after its rel
 test('publishAll() returns the id of a delayed job to a key that can only publish', async () => {
   await echo('scoped')
   const created = await sluice.request('POST', '/access-keys', { scopes: ['publish:scoped'] })
-  const writer = connect(created['key'] as string)
+  const writer = connect({ key: created['key'] as string })
   const [id] = await writer.publishAll('scoped', [{ value: 'a', delayMs: 1 }], { jobIds: true })
   await writer.close()
   expect(await outcomeOf(sluice.job({ topic: 'scoped', id: id! }))).toBe('a')
@@ -286,7 +275,7 @@ test('a move needs the scope publish, a matching filter and a valid time', async
   await register(topic, { group: 'other', filter: { key: 'other' } })
   const before = await job.status()
   const created = await sluice.request('POST', '/access-keys', { scopes: [`consume:${topic}`] })
-  const reader = connect(created['key'] as string)
+  const reader = connect({ key: created['key'] as string })
   const attempts = [
     reader.job(before).promote(),
     reader.job(before).reschedule({ delayMs: 0 }),
@@ -311,7 +300,7 @@ test('a key without the scope to publish cancels for its own group, and leaves t
   const [one] = [await add(topic, 'one', { delayMs: 10_000 }), await add(topic, 'many', { delayMs: 10_000 })]
   await register(topic)
   const created = await sluice.request('POST', '/access-keys', { scopes: [`consume:${topic}`] })
-  const narrow = connect(created['key'] as string)
+  const narrow = connect({ key: created['key'] as string })
   const job = narrow.job({ topic, id: one.id })
   expect(await job.cancel({ forAllGroups: false })).toMatchObject({ state: 'cancelled' })
   expect(await narrow.cancelJobs(topic, { all: true, forAllGroups: false })).toMatchObject({ cancelled: 1 })

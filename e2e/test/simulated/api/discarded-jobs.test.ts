@@ -1,10 +1,11 @@
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/globals'
-import { type OutgoingMessage, Sluice } from '@sluice/client'
+import { describe, expect, test } from '@jest/globals'
+import type { OutgoingMessage } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { sluice as runSluice } from '../command.js'
+import { cluster, sluice, topic, useCluster } from '../fixture.js'
 import { joinGroup } from './group-member.js'
+import { countOf, peek } from './queries.js'
 
 type Fields = Record<string, unknown>
 type Member = Awaited<ReturnType<typeof joinGroup>>
@@ -14,22 +15,10 @@ const WAIT_MS = 120_000
 const SETTLED_MS = 5000
 const COUNTS = { cancel: 'cancelled', retry: 'retried', discard: 'discarded' } as const
 
-let cluster: SupervisedCluster
-let sluice: Sluice
-let topic: string
-let topicCount = 0
-
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ env: { BROKER_RETENTION_CHECK_MS: '1000' } })
-  sluice = new Sluice(cluster.simulated.url, { timeoutMs: WAIT_MS })
-})
-afterAll(async () => {
-  await sluice.close({ timeoutMs: 0 })
-  await cluster.destroy()
-})
-beforeEach(async () => {
-  topic = `discard-${++topicCount}`
-  await sluice.createTopic(topic, { partitions: 1 })
+useCluster({
+  env: { BROKER_RETENTION_CHECK_MS: '1000' },
+  client: { timeoutMs: WAIT_MS },
+  topics: { prefix: 'discard', partitions: 1 },
 })
 
 const join = (settings: object = {}) => joinGroup(sluice, topic, { deliveries_max: 1, ...settings })
@@ -45,12 +34,6 @@ const discard = (id: string, group = 'workers') =>
   sluice.request('POST', `/topics/${topic}/jobs/${id}/discard`, { group })
 const becomes = (read: () => unknown, expected: unknown) =>
   eventually(async () => expect(await read()).toEqual(expected), WAIT_MS)
-const countOf = async (state: 'failed' | 'waiting' | 'delayed', group = 'workers') =>
-  (await sluice.countJobs(topic, { group }))[state].count
-const textsOf = async (name: string) =>
-  ((await sluice.request('GET', `/topics/${name}/messages`))['messages'] as Fields[]).map(
-    ({ message }) => message,
-  )
 
 /** Fails the available jobs, and returns their ids. */
 async function fail(member: Member, countMax = 1000, error = 'down'): Promise<readonly string[]> {
@@ -80,7 +63,7 @@ test('a discard ends a failure, removes its dead letter and unblocks its key, an
   const [id] = await fail(member, 1)
   expect(await member.take()).toEqual([])
   expect(await discard(id!)).toMatchObject({ discarded: true, job: { state: 'unknown' } })
-  expect(await textsOf(`${topic}.dead`)).toEqual([])
+  expect(await peek(`${topic}.dead`)).toEqual([])
   const [second] = await member.take()
   expect(await discard(second!.job_id)).toMatchObject({ discarded: false, job: { state: 'active' } })
   await delay(SETTLED_MS)
@@ -92,7 +75,7 @@ test('concurrent discards of 1,000 jobs all succeed', async () => {
   await add(many(1000))
   const responses = await Promise.all((await fail(member)).map((id) => discard(id)))
   expect(responses.filter(({ discarded }) => discarded === true)).toHaveLength(1000)
-  expect([await countOf('failed'), await textsOf(`${topic}.dead`)]).toEqual([0, []])
+  expect([await countOf('failed'), await peek(`${topic}.dead`)]).toEqual([0, []])
 })
 
 test('a bulk discard keeps the dead letters of other groups and topics', async () => {
@@ -106,7 +89,7 @@ test('a bulk discard keeps the dead letters of other groups and topics', async (
   expect(await run('discard', { all: true, dry_run: true })).toEqual({ count: 2, skipped: 0 })
   expect(await run('discard', { all: true }, 2)).toEqual({ count: 2, skipped: 0 })
   await delay(SETTLED_MS)
-  expect(await textsOf(shared.dead_letter_topic)).toEqual(['other', 'a', 'b'])
+  expect(await peek(shared.dead_letter_topic)).toEqual(['other', 'a', 'b'])
   expect([await countOf('failed'), await countOf('failed', 'audit')]).toEqual([0, 2])
 })
 
@@ -119,7 +102,7 @@ test('a request leaves alone the jobs that were retried after its cursor, even i
   await fail(member)
   await sluice.job(waiting!).retry()
   expect(await step('discard', { all: true, after })).toMatchObject({ discarded: 1 })
-  expect([await textsOf(`${topic}.dead`), await member.drain()]).toEqual([['again'], [['waiting']]])
+  expect([await peek(`${topic}.dead`), await member.drain()]).toEqual([['again'], [['waiting']]])
 })
 
 test("a retry's cursor does not resume a discard", async () => {
@@ -144,11 +127,11 @@ test.each([
   await fail(member)
   await add(['new'], { key: 'a' })
   await sluice.request('PATCH', `/topics/${topic}`, topicSettings)
-  await eventually(async () => expect(await textsOf(topic)).not.toContain('old'), 10 * WAIT_MS)
+  await eventually(async () => expect(await peek(topic)).not.toContain('old'), 10 * WAIT_MS)
   expect(await run('discard', { key: 'a' })).toEqual({ count: 0, skipped: 1 })
   expect(await countOf('failed')).toBe(1)
   expect(await run('discard', { all: true })).toEqual({ count: 1, skipped: 0 })
-  expect([await countOf('failed'), await textsOf(`${topic}.dead`)]).toEqual([0, []])
+  expect([await countOf('failed'), await peek(`${topic}.dead`)]).toEqual([0, []])
 })
 
 describe('after a split', () => {
@@ -165,18 +148,18 @@ describe('after a split', () => {
     await replace('a')
     expect(await discard(a!, 'a')).toMatchObject({ discarded: true, job: { state: 'unknown' } })
     expect(await run('discard', { all: true })).toEqual({ count: 1, skipped: 0 })
-    expect(await textsOf(`${topic}.dead`)).toEqual([])
+    expect(await peek(`${topic}.dead`)).toEqual([])
   })
 
   test("a part keeps another part's dead letter, although the deleted message no longer shows its owner", async () => {
     await split()
     await sluice.request('PATCH', `/topics/${topic}`, { retention_ms: 1000 })
-    await becomes(() => textsOf(topic), [])
+    await becomes(() => peek(topic), [])
     for (const type of ['a', 'b']) await replace(type)
     expect(await run('discard', { group: 'a', all: true })).toEqual({ count: 1, skipped: 1 })
-    expect(await textsOf(`${topic}.dead`)).toEqual(['b'])
+    expect(await peek(`${topic}.dead`)).toEqual(['b'])
     expect(await run('discard', { all: true })).toEqual({ count: 1, skipped: 0 })
-    expect([await countOf('failed'), await textsOf(`${topic}.dead`)]).toEqual([0, []])
+    expect([await countOf('failed'), await peek(`${topic}.dead`)]).toEqual([0, []])
   })
 })
 
@@ -227,7 +210,7 @@ test('a job that matches only after a cursor has named others does not exceed th
   await delay(SETTLED_MS)
   await expect(step('discard', { all: true, limit: 3, after })).rejects.toThrow('to the same request')
   expect(await step('discard', { all: true, limit: 2, after })).toMatchObject({ discarded: 2 })
-  expect(await textsOf(`${topic}.dead`)).toEqual(['late'])
+  expect(await peek(`${topic}.dead`)).toEqual(['late'])
 })
 
 test('a limited cancellation finds a delayed job that becomes due after a cursor has named it', async () => {
@@ -290,5 +273,5 @@ test('the CLI discards one job, and counts and asks before it discards many', as
   expect((await job('retry-all', '--text', 'job', '--limit', '1', '--yes')).output).toContain(
     'Retried 1 job.',
   )
-  expect(await textsOf(`${topic}.dead`)).toEqual(['job 4'])
+  expect(await peek(`${topic}.dead`)).toEqual(['job 4'])
 })

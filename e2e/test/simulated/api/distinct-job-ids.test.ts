@@ -1,11 +1,10 @@
 /* Every job in this file has the same due time, and most have the same sequence, so only its ticket base sets it apart. */
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals'
-import { Sluice, type SluiceError } from '@sluice/client'
+import { beforeAll, describe, expect, test } from '@jest/globals'
+import type { SluiceError } from '@sluice/client'
 import { eventually } from '@sluice/foundation/testing'
-import { DEFAULT_SETTINGS, FEATURES } from '@sluice/metadata'
 import { SimulatedBackups } from '../../../src/simulation/simulated-backups.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
+import { cluster, sluice, useCluster } from '../fixture.js'
 
 const WAIT_MS = 60_000
 const DAY_MS = 86_400_000
@@ -22,21 +21,11 @@ const KINDS: readonly Kind[] = [
 const LABELS = ['waits', 'runs', 'moves', 'is cancelled'] as const
 type Ids = Record<(typeof LABELS)[number], string>
 
-let cluster: SupervisedCluster
-let sluice: Sluice
 let deliverAt: number
 
-beforeAll(async () => {
-  Object.assign(DEFAULT_SETTINGS, { featureLevel: 9 })
-  cluster = await SupervisedCluster.start({ brokers: 1 }).finally(() =>
-    Object.assign(DEFAULT_SETTINGS, { featureLevel: FEATURES.max }),
-  )
-  sluice = new Sluice(`http://127.0.0.1:${cluster.port}`, { timeoutMs: WAIT_MS })
+useCluster({ brokers: 1, featureLevel: 9, client: { timeoutMs: WAIT_MS } })
+beforeAll(() => {
   deliverAt = Date.now() + DAY_MS
-})
-afterAll(async () => {
-  await sluice.close({ timeoutMs: 0 })
-  await cluster.destroy()
 })
 
 const jobOf = (topic: string, id: string) => sluice.job({ topic, id })

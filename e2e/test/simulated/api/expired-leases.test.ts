@@ -1,25 +1,15 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { expect, test } from '@jest/globals'
 import { Sluice } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, sluice, useCluster } from '../fixture.js'
 import { joinGroup, type Leased } from './group-member.js'
 
 const WAIT_MS = 120_000
 const LEASE_MS = 5000
 const ORDERS = ['any', 'key', 'partition', 'time', 'fair']
 
-let cluster: SupervisedCluster
-let sluice: Sluice
-
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start()
-  sluice = new Sluice(`http://127.0.0.1:${cluster.port}`, { timeoutMs: WAIT_MS })
-})
-afterAll(async () => {
-  await sluice.close({ timeoutMs: 0 })
-  await cluster.destroy()
-})
+useCluster({ client: { timeoutMs: WAIT_MS } })
 
 /** Publishes one job, and joins its group as a worker that extends no lease. */
 async function groupWithJob(topic: string, settings: object = {}, options: object = {}) {

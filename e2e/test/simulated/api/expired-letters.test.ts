@@ -1,9 +1,9 @@
-import { afterEach, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
+import { expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
-import { DEFAULT_SETTINGS, FEATURES } from '@sluice/metadata'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { FEATURES } from '@sluice/metadata'
+import { cluster, sluice, useClusterPerTest } from '../fixture.js'
 import { joinGroup } from './group-member.js'
+import { valuesOf } from './queries.js'
 
 const PERIOD_MS = 30_000
 /** Covers the move of dead letters, a flush and a few checks. */
@@ -11,20 +11,10 @@ const SETTLE_MS = 12_000
 const env = { BROKER_RETENTION_CHECK_MS: '2000', BROKER_RETENTION_ACKED_MS_MIN: String(PERIOD_MS) }
 const OVERDUE = { expiresAt: new Date('2001-01-01') }
 
-let cluster: SupervisedCluster
-let sluice: Sluice
-
-afterEach(async () => {
-  await sluice.close({ timeoutMs: 0 })
-  await cluster.destroy()
-})
+const startCluster = useClusterPerTest({ env })
 
 async function start({ brokers = 1, featureLevel = FEATURES.max, topic = {} } = {}): Promise<void> {
-  Object.assign(DEFAULT_SETTINGS, { featureLevel })
-  cluster = await SupervisedCluster.start({ brokers, env }).finally(() =>
-    Object.assign(DEFAULT_SETTINGS, { featureLevel: FEATURES.max }),
-  )
-  sluice = new Sluice(cluster.simulated.url)
+  await startCluster({ brokers, featureLevel })
   await sluice.createTopic('codes', { partitions: 1, ...topic })
 }
 
@@ -47,12 +37,6 @@ async function fail(member: Member, value = 'failed') {
   await member.settle('nack', await member.take(), { error: 'expired' })
   await delay(2000)
   return job
-}
-
-async function valuesOf(topic: string): Promise<readonly string[]> {
-  const values = []
-  for await (const { text } of sluice.subscribe(topic, { follow: false })) values.push(text)
-  return values
 }
 
 async function problems() {

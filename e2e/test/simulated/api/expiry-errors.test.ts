@@ -1,24 +1,15 @@
 import { once } from 'node:events'
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
-import { type Message, Sluice, type WorkOptions } from '@sluice/client'
+import { expect, test } from '@jest/globals'
+import type { Message, WorkOptions } from '@sluice/client'
 import { delay } from '@sluice/foundation'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, sluice, useCluster } from '../fixture.js'
 import { joinGroup, type Leased } from './group-member.js'
 
 const FIXED = { retryDelayMs: 4000, retryBackoff: 'fixed', retryJitter: false } as const
 
-let cluster: SupervisedCluster
-let sluice: Sluice
 let topicCount = 0
 
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start()
-  sluice = new Sluice(cluster.simulated.url, { timeoutMs: 60_000 })
-})
-afterAll(async () => {
-  await sluice.close({ timeoutMs: 0 })
-  await cluster.destroy()
-})
+useCluster({ client: { timeoutMs: 60_000 } })
 
 async function newTopic(): Promise<string> {
   const topic = `errors-${++topicCount}`

@@ -1,63 +1,45 @@
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals'
-import { type MessageFilter, type Published, Sluice, type WorkOptions } from '@sluice/client'
+import { afterEach, expect, test } from '@jest/globals'
+import type { MessageFilter, Published, WorkOptions } from '@sluice/client'
 import { isJoined } from '@sluice/domain'
 import { Closers, delay, SeededRandom } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import kafkajs from 'kafkajs'
 import { scrape, total } from '../../../src/harness/scrape.js'
 import { SimulatedBackups } from '../../../src/simulation/simulated-backups.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
 import { sluice as runSluice } from '../command.js'
+import { cluster, sluice, useCluster } from '../fixture.js'
+import { stateOf, valuesOf } from './queries.js'
 
 const WAIT_MS = 120_000
 const ORDERS = ['any', 'key', 'partition', 'time', 'fair'] as const
 const PAID = { headers: { type: 'paid' } }
 const JOIN_AFTER_MS = 600_000
 
-let cluster: SupervisedCluster
-let sluice: Sluice
 let closers = new Closers()
 
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({
-    env: {
-      BROKER_RETENTION_CHECK_MS: '1000',
-      BROKER_RETENTION_ACKED_MS_MIN: '0',
-      BROKER_JOIN_BATCHES_AFTER_MS: String(JOIN_AFTER_MS),
-      SLUICE_DEAD_AFTER_MS: '3600000',
-    },
-  })
-  sluice = new Sluice(`http://127.0.0.1:${cluster.port}`, { timeoutMs: WAIT_MS })
+useCluster({
+  env: {
+    BROKER_RETENTION_CHECK_MS: '1000',
+    BROKER_RETENTION_ACKED_MS_MIN: '0',
+    BROKER_JOIN_BATCHES_AFTER_MS: String(JOIN_AFTER_MS),
+    SLUICE_DEAD_AFTER_MS: '3600000',
+  },
+  client: { timeoutMs: WAIT_MS },
 })
 afterEach(async () => {
   await closers.closeAll()
   closers = new Closers()
-})
-afterAll(async () => {
-  await sluice.close({ timeoutMs: 0 })
-  await cluster.destroy()
 })
 
 const publish = (topic: string, type: string, value = type) =>
   sluice.publish(topic, value, { headers: { type } })
 const register = (topic: string, group: string, fields: object) =>
   sluice.request('POST', '/consumer/register', { topic, group, ack: 'each', ...fields })
-const stateOf = async (receipt: Published, group: string) =>
-  (await sluice.job(receipt, { group }).status()).state
 
 async function lagOf(group: string): Promise<number> {
   const { topics } = await sluice.request('GET', `/groups/${group}`)
   return (topics as { lag: number }[])[0]!.lag
-}
-
-async function drain(
-  topic: string,
-  options: Pick<WorkOptions, 'group' | 'filter' | 'from'>,
-): Promise<string[]> {
-  const texts: string[] = []
-  for await (const { text } of sluice.subscribe(topic, { ...options, follow: false })) texts.push(text)
-  return texts
 }
 
 /** Returns the values that a worker has received so far. */
@@ -82,7 +64,7 @@ test('a skipped job is unknown, cannot be cancelled, is not counted, and leaves 
   await expect(sluice.job(receipts[1]!, { group }).cancel()).rejects.toMatchObject({ code: 'JOB_UNKNOWN' })
   expect(await states()).toEqual(['waiting', 'unknown', 'waiting'])
 
-  expect(await drain(topic, { group })).toEqual(['paid', 'paid'])
+  expect(await valuesOf(topic, { group })).toEqual(['paid', 'paid'])
   cluster.kill(await cluster.leaderOf(`${topic}.1`))
   expect(await states()).toEqual(['completed', 'unknown', 'completed'])
   const jobs = await runSluice(
@@ -140,7 +122,7 @@ test('without a worker, a work queue deletes the skipped messages, and keeps the
       }),
     WAIT_MS,
   )
-  expect(await drain(topic, { group: 'queue-paid' })).toEqual(['paid'])
+  expect(await valuesOf(topic, { group: 'queue-paid' })).toEqual(['paid'])
 })
 
 test('a new group changes the filter, and takes over the unfinished jobs that it matches', async () => {
@@ -162,7 +144,7 @@ test('a new group changes the filter, and takes over the unfinished jobs that it
   })
 
   const filter = { headers: { type: ['paid', 'new'] } }
-  expect(await drain(topic, { group: 'wider', filter, from: { group: 'old' } })).toEqual([
+  expect(await valuesOf(topic, { group: 'wider', filter, from: { group: 'old' } })).toEqual([
     'paid 1',
     'new 3',
     'paid 4',
@@ -176,13 +158,13 @@ test('a dead letter that a narrower filter rejects stays, and the errors name th
   for await (const message of sluice.subscribe(topic, { group: 'wide', maxDeliveries: 1, follow: false }))
     message.nack()
   await eventually(async () => expect(await stateOf(receipt, 'wide')).toBe('failed'), WAIT_MS)
-  await drain(topic, { group: 'narrow', filter: PAID, from: { group: 'wide' } })
+  await valuesOf(topic, { group: 'narrow', filter: PAID, from: { group: 'wide' } })
 
   await expect(sluice.job(receipt, { group: 'narrow' }).retry()).rejects.toThrow("the group's filter")
   expect((await runSluice(['topic', 'redrive', `${topic}.dead`], cluster)).output).toContain(
     "the group's filter",
   )
-  expect(await drain(`${topic}.dead`, {})).toEqual(['new'])
+  expect(await valuesOf(`${topic}.dead`)).toEqual(['new'])
 })
 
 test('sluice consume filters, and sluice group describe shows the filter', async () => {

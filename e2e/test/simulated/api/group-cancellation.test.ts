@@ -1,14 +1,14 @@
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/globals'
-import { type JobListOptions, type Published, Sluice } from '@sluice/client'
+import { beforeAll, beforeEach, describe, expect, test } from '@jest/globals'
+import type { JobListOptions, Published } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { DEFAULT_SETTINGS, FEATURES } from '@sluice/metadata'
 import { SimulatedBackups } from '../../../src/simulation/simulated-backups.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
 import { GroupClients } from '../../kafka/group-clients.js'
 import { sluice as runSluice } from '../command.js'
+import { cluster, sluice, topic, useCluster } from '../fixture.js'
 import { joinGroup } from './group-member.js'
+import { counts, previewsOf } from './queries.js'
 
 type Member = Awaited<ReturnType<typeof joinGroup>>
 
@@ -19,10 +19,6 @@ const OWN = { forAllGroups: false }
 const KINDS = [{}, { scheduleId: 's' }, { dedupKey: 'd' }]
 const UNIQUE = { dedupKey: 'u', dedupUntil: 'finished', dedupGroup: 'mail' } as const
 
-let cluster: SupervisedCluster
-let sluice: Sluice
-let topic: string
-let topicCount = 0
 let mail: Member
 let billing: Member
 
@@ -43,31 +39,15 @@ const ranBy = async (member: Member) => (await member.drain()).flat()
 const due = () => delay(DELAY_MS + 5000)
 const waitingCount = async () => (await sluice.request('GET', `/topics/${topic}/scheduled`))['count']
 
-async function counts(group = 'mail') {
-  const found = Object.entries(await sluice.countJobs(topic, { group })).filter(([, { count }]) => count > 0)
-  return Object.fromEntries(found.map(([state, { count }]) => [state, count]))
-}
+const list = (options: JobListOptions) => previewsOf(sluice.jobs(topic, { group: 'mail', ...options }))
 
-async function list(options: JobListOptions) {
-  const values = []
-  for await (const job of sluice.jobs(topic, { group: 'mail', ...options })) values.push(job.messagePreview)
-  return values
-}
-
-beforeAll(async () => {
-  Object.assign(DEFAULT_SETTINGS, { featureLevel: 8 })
-  cluster = await SupervisedCluster.start({ env: { SLUICE_DEAD_AFTER_MS: '3600000' } }).finally(() =>
-    Object.assign(DEFAULT_SETTINGS, { featureLevel: FEATURES.max }),
-  )
-  sluice = new Sluice(`http://127.0.0.1:${cluster.port}`, { timeoutMs: WAIT_MS })
-})
-afterAll(async () => {
-  await sluice.close({ timeoutMs: 0 })
-  await cluster.destroy()
+useCluster({
+  env: { SLUICE_DEAD_AFTER_MS: '3600000' },
+  featureLevel: 8,
+  client: { timeoutMs: WAIT_MS },
+  topics: { prefix: 'renewals', partitions: 1 },
 })
 beforeEach(async () => {
-  topic = `renewals-${++topicCount}`
-  await sluice.createTopic(topic, { partitions: 1 })
   mail = await join('mail')
   billing = await join('billing')
 })
@@ -100,7 +80,7 @@ describe('at feature level 9', () => {
       }
       expect(await waited).toMatchObject({ code: 'JOB_CANCELLED' })
       expect(await statesOf(receipt)).toEqual(['cancelled', 'delayed'])
-      expect([await counts(), await counts('billing')]).toEqual([
+      expect([await counts('mail'), await counts('billing')]).toEqual([
         { delayed: 1, cancelled: 1 },
         { delayed: 2 },
       ])
@@ -109,7 +89,7 @@ describe('at feature level 9', () => {
 
       await due()
       expect(await statesOf(receipt)).toEqual(['cancelled', 'waiting'])
-      expect([await counts(), await list({ state: 'cancelled' })]).toEqual([
+      expect([await counts('mail'), await list({ state: 'cancelled' })]).toEqual([
         { waiting: 1, cancelled: 1 },
         ['a'],
       ])
@@ -130,7 +110,7 @@ describe('at feature level 9', () => {
         ['mail', 'billing', 'mail'].map((group) => jobOf(receipt, group).cancel(OWN)),
       ),
     )
-    expect([await counts(), await counts('billing')]).toEqual([{ cancelled: 150 }, { cancelled: 150 }])
+    expect([await counts('mail'), await counts('billing')]).toEqual([{ cancelled: 150 }, { cancelled: 150 }])
     await due()
     expect([await ranBy(mail), await ranBy(billing), await ranBy(audit)]).toEqual([[], [], values])
   })
@@ -147,9 +127,9 @@ describe('at feature level 9', () => {
     for (const receipt of [audited, other])
       for (const group of ['mail', 'billing']) await jobOf(receipt, group).cancel(OWN)
     expect(await waitingCount()).toBe(1)
-    expect([await counts(), await counts('audit')]).toEqual([{ cancelled: 2 }, { delayed: 1 }])
+    expect([await counts('mail'), await counts('audit')]).toEqual([{ cancelled: 2 }, { delayed: 1 }])
     expect(await jobOf(audited).cancel()).toMatchObject({ state: 'cancelled', otherGroups: ['audit'] })
-    expect([await waitingCount(), await counts()]).toEqual([0, { cancelled: 2 }])
+    expect([await waitingCount(), await counts('mail')]).toEqual([0, { cancelled: 2 }])
   })
 
   test.each(['plain', 'Kafka'])('a %s consumer keeps the message', async (kind) => {
@@ -198,7 +178,7 @@ describe('at feature level 9', () => {
     })
     await cluster.down()
     await cluster.up()
-    expect([await counts(), await counts('billing')]).toEqual([
+    expect([await counts('mail'), await counts('billing')]).toEqual([
       { cancelled: 2501 },
       { delayed: 2500, cancelled: 1 },
     ])
@@ -215,7 +195,10 @@ describe('at feature level 9', () => {
     await jobOf(receipt).cancel(OWN)
     await expect(jobOf(receipt).promote()).rejects.toThrow('it was cancelled')
     await jobOf(receipt, 'billing').reschedule({ delayMs: 2 * LATER.delayMs })
-    expect([await statesOf(receipt), await counts()]).toEqual([['cancelled', 'delayed'], { cancelled: 1 }])
+    expect([await statesOf(receipt), await counts('mail')]).toEqual([
+      ['cancelled', 'delayed'],
+      { cancelled: 1 },
+    ])
     await jobOf(receipt, 'billing').promote()
     await delay(3000)
     expect([await statesOf(receipt), await ranBy(mail)]).toEqual([['cancelled', 'waiting'], []])
@@ -224,7 +207,7 @@ describe('at feature level 9', () => {
   test('a replacement is a new job for every group', async () => {
     await jobOf(await publish('a', { scheduleId: 's' })).cancel(OWN)
     await publish('b', { scheduleId: 's' })
-    expect(await counts()).toEqual({ delayed: 1 })
+    expect(await counts('mail')).toEqual({ delayed: 1 })
     await due()
     expect([await ranBy(mail), await ranBy(billing)]).toEqual([['b'], ['b']])
   })
@@ -264,7 +247,7 @@ describe('at feature level 9', () => {
     await mail.send('seek', { to: 'earliest' })
     expect(await ranBy(mail)).toEqual([])
     await due()
-    expect(await counts()).toEqual({ cancelled: 2 })
+    expect(await counts('mail')).toEqual({ cancelled: 2 })
     await mail.send('seek', { to: 'earliest', clear_cancellations: true })
     expect(await ranBy(mail)).toEqual(['a'])
   })
@@ -317,7 +300,7 @@ describe('at feature level 9', () => {
       expect(
         await runSluice(['job', ...args, '--group', 'mail', '--no-for-all-groups'], cluster),
       ).toMatchObject({ code: 0 })
-    expect([await counts(), await counts('billing')]).toEqual([{ cancelled: 2 }, { delayed: 2 }])
+    expect([await counts('mail'), await counts('billing')]).toEqual([{ cancelled: 2 }, { delayed: 2 }])
   })
 
   test('a restore keeps the cancellations, also of a job that was released during the backup', async () => {
@@ -340,7 +323,7 @@ describe('at feature level 9', () => {
     expect(await statesOf(waiting)).toEqual(['cancelled', 'delayed'])
     await jobOf(waiting, 'billing').promote()
     await delay(3000)
-    expect([await ranBy(mail), await ranBy(billing), await counts()]).toEqual([
+    expect([await ranBy(mail), await ranBy(billing), await counts('mail')]).toEqual([
       [],
       ['a', 'b'],
       { cancelled: 2 },

@@ -1,40 +1,34 @@
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals'
+import { beforeAll, describe, expect, jest, test } from '@jest/globals'
 import { type Published, Sluice } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { DEFAULT_SETTINGS, FEATURES } from '@sluice/metadata'
 import { SimulatedBackups } from '../../../src/simulation/simulated-backups.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
 import { sluice as runSluice } from '../command.js'
+import { cluster, sluice, useCluster } from '../fixture.js'
 import { joinGroup, type Leased } from './group-member.js'
+import { stateOf } from './queries.js'
 
 const WAIT_MS = 60_000
 /** Long enough for several checks of failures and retention. */
 const SETTLED_MS = 6000
 
-let cluster: SupervisedCluster
-let sluice: Sluice
 let backups: SimulatedBackups
 /** Replaced at feature level 7. */
 let earlier: Awaited<ReturnType<typeof withFailures>>
 let widened: Awaited<ReturnType<typeof narrowAndWiden>>
 
+useCluster({
+  env: { BROKER_RETENTION_CHECK_MS: '500', BROKER_RETENTION_ACKED_MS_MIN: '1000' },
+  featureLevel: 7,
+  client: { timeoutMs: WAIT_MS },
+})
 beforeAll(async () => {
-  Object.assign(DEFAULT_SETTINGS, { featureLevel: 7 })
-  cluster = await SupervisedCluster.start({
-    env: { BROKER_RETENTION_CHECK_MS: '500', BROKER_RETENTION_ACKED_MS_MIN: '1000' },
-  }).finally(() => Object.assign(DEFAULT_SETTINGS, { featureLevel: FEATURES.max }))
-  sluice = new Sluice(`http://127.0.0.1:${cluster.port}`, { timeoutMs: WAIT_MS })
   backups = new SimulatedBackups(currentWorld(), cluster.simulated)
   await sluice.request('PATCH', '/settings', { dead_after_ms: { consumer: 5000 } })
   earlier = await withFailures('earlier', ['a1', 'b1'])
   await replace('earlier', 'a', 'a')
   widened = await narrowAndWiden('widened')
-})
-afterAll(async () => {
-  await sluice.close({ timeoutMs: 0 })
-  await cluster.destroy()
 })
 
 const join = (topic: string, settings?: object) => joinGroup(sluice, topic, settings)
@@ -43,8 +37,6 @@ const replace = (topic: string, group: string, type?: unknown, from = 'workers')
 /** A value's first letter is its type. */
 const publish = (topic: string, value: string, options = {}) =>
   sluice.publish(topic, value, { headers: { type: value[0]! }, ...options })
-const stateOf = async (receipt: Published, group = 'workers') =>
-  (await sluice.job(receipt, { group }).status()).state
 const run = async (...args: string[]) => (await runSluice(args, cluster)).output
 const ranBy = async (member: Awaited<ReturnType<typeof join>>) => (await member.drain()).flat().sort()
 

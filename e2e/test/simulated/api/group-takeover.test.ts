@@ -1,30 +1,18 @@
-import { afterAll, beforeAll, expect, jest, test } from '@jest/globals'
-import { type Published, Sluice } from '@sluice/client'
+import { expect, jest, test } from '@jest/globals'
 import { RPC } from '@sluice/contracts'
 import { deferred, delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { sluice as runSluice } from '../command.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, sluice, useCluster } from '../fixture.js'
 import { joinGroup, type Leased } from './group-member.js'
+import { stateOf } from './queries.js'
 
 const WAIT_MS = 120_000
 const FROM_WORKERS = { group: 'new', start: { group: 'workers' } }
 
-let cluster: SupervisedCluster
-let sluice: Sluice
-
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start()
-  sluice = new Sluice(`http://127.0.0.1:${cluster.port}`, { timeoutMs: WAIT_MS })
-})
-afterAll(async () => {
-  await sluice.close({ timeoutMs: 0 })
-  await cluster.destroy()
-})
+useCluster({ client: { timeoutMs: WAIT_MS } })
 
 const join = (topic: string, settings?: object) => joinGroup(sluice, topic, settings)
-const stateOf = async (receipt: Published, group = 'workers') =>
-  (await sluice.job(receipt, { group }).status()).state
 const keyOf = (value: string) => `key-${Number(value) % 7}`
 
 test.each([

@@ -1,11 +1,10 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
+import { expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { KafkaRouter } from '../../../src/workload/transactions/kafka-router.js'
 import { TransactionalProducer } from '../../../src/workload/transactions/producer.js'
 import { sluice as command } from '../command.js'
+import { cluster, connect, sluice, useCluster } from '../fixture.js'
 
 type Fields = Readonly<Record<string, unknown>>
 
@@ -15,19 +14,9 @@ const DAY_MS = 86_400_000
 const CONTENT = { message: '{"to":"é"}', key: 'k', headers: { name: 'welcome' } }
 const DELAYED = { delay_ms: DAY_MS }
 
-let cluster: SupervisedCluster
-let sluice: Sluice
-const connect = (key: string) => new Sluice(`http://127.0.0.1:${cluster.port}`, { key, timeoutMs: WAIT_MS })
-
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({
-    env: { SLUICE_ADMIN_KEY: ADMIN_KEY, BROKER_RETENTION_CHECK_MS: '500' },
-  })
-  sluice = connect(ADMIN_KEY)
-})
-afterAll(async () => {
-  await sluice.close({ timeoutMs: 0 })
-  await cluster.destroy()
+useCluster({
+  env: { SLUICE_ADMIN_KEY: ADMIN_KEY, BROKER_RETENTION_CHECK_MS: '500' },
+  client: { timeoutMs: WAIT_MS },
 })
 
 /** Creates a topic with one partition and a group. */
@@ -202,9 +191,9 @@ test('once retention has deleted its message, only a failed job has data, for a 
     ['consume:deleted', missing('needs the scope consume:deleted.dead')],
     ['publish:deleted', { code: 'FORBIDDEN' }],
   ] as const) {
-    const client = connect(
-      (await sluice.request('POST', '/access-keys', { scopes: [scope] }))['key'] as string,
-    )
+    const client = connect({
+      key: (await sluice.request('POST', '/access-keys', { scopes: [scope] }))['key'] as string,
+    })
     await expect(data(failed, { client })).rejects.toMatchObject(error)
     await client.close()
   }

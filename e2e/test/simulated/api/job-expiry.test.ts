@@ -1,25 +1,16 @@
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals'
-import { type JobReference, type Message, Sluice, type WorkOptions } from '@sluice/client'
+import { describe, expect, test } from '@jest/globals'
+import type { JobReference, Message, WorkOptions } from '@sluice/client'
 import { delay } from '@sluice/foundation'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
+import { cluster, sluice, useCluster } from '../fixture.js'
 
 const HOUR = 3_600_000
 const OVERDUE = { expiresAt: new Date('2001-01-01') }
 const EXPIRED = { state: 'failed', error: 'expired' }
 
-let cluster: SupervisedCluster
-let sluice: Sluice
 let topicCount = 0
 
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start()
-  sluice = new Sluice(cluster.simulated.url, { timeoutMs: 60_000 })
-})
-afterAll(async () => {
-  await sluice.close({ timeoutMs: 0 })
-  await cluster.destroy()
-})
+useCluster({ client: { timeoutMs: 60_000 } })
 
 const newTopic = () => `expiry-${++topicCount}`
 const statusOf = (job: JobReference) => sluice.job(job).status()

@@ -1,32 +1,17 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
-import { type JobListOptions, type JobStatus, Sluice } from '@sluice/client'
+import { expect, test } from '@jest/globals'
+import type { JobListOptions } from '@sluice/client'
 import type { ResponseOf } from '@sluice/contracts'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { sluice as runSluice } from '../command.js'
+import { cluster, sluice, useCluster } from '../fixture.js'
 import { joinGroup, type Leased } from './group-member.js'
+import { listed } from './queries.js'
 
 const WAIT_MS = 120_000
 const HOUR_MS = 3_600_000
 
-let cluster: SupervisedCluster
-let sluice: Sluice
-
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start()
-  sluice = new Sluice(`http://127.0.0.1:${cluster.port}`, { timeoutMs: WAIT_MS })
-})
-afterAll(async () => {
-  await sluice.close({ timeoutMs: 0 })
-  await cluster.destroy()
-})
-
-async function listed(topic: string, options: JobListOptions): Promise<JobStatus[]> {
-  const jobs: JobStatus[] = []
-  for await (const job of sluice.jobs(topic, options)) jobs.push(job)
-  return jobs
-}
+useCluster({ client: { timeoutMs: WAIT_MS } })
 
 /** Returns the job ids of each page. */
 async function pagesOf(

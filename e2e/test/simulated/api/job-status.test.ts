@@ -1,41 +1,32 @@
 import { once } from 'node:events'
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals'
+import { beforeEach, expect, test } from '@jest/globals'
 import {
   type Job,
   JobError,
-  type JobListOptions,
   type JobStatus,
   type Published,
-  Sluice,
   type SluiceError,
   type StandardSchema,
 } from '@sluice/client'
 import { deferred, delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, connect, sluice, useCluster } from '../fixture.js'
+import { listed } from './queries.js'
 
 const ADMIN_KEY = 'x'.repeat(40)
 const WAIT_MS = 30_000
 
-let cluster: SupervisedCluster
-let sluice: Sluice
 let errors: string[]
 const onError = (error: unknown): void => void errors.push((error as SluiceError).code)
-const connect = (key: string, timeoutMs?: number) =>
-  new Sluice(`http://127.0.0.1:${cluster.port}`, { key, timeoutMs })
 
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({
-    brokers: 1,
-    env: { SLUICE_ADMIN_KEY: ADMIN_KEY, BROKER_RETENTION_ACKED_MS_MIN: '0' },
-  })
+useCluster({
+  brokers: 1,
+  env: { SLUICE_ADMIN_KEY: ADMIN_KEY, BROKER_RETENTION_ACKED_MS_MIN: '0' },
+  clientPerTest: true,
 })
-afterAll(() => cluster.destroy())
 beforeEach(() => {
-  sluice = connect(ADMIN_KEY)
   errors = []
 })
-afterEach(() => sluice.close({ timeoutMs: 0 }))
 
 const add = async (topic: string, value: unknown = '') => sluice.job(await sluice.publish(topic, value))
 const addMany = (topic: string, length: number) =>
@@ -190,9 +181,9 @@ test('retry() ends a backoff, needs the scopes of a redrive for a failed job, an
     [1, 1, 2].map((partition) => sluice.publish('retries', '', { partition })),
   )
   const jobs = receipts.map((receipt) => sluice.job(receipt))
-  const reader = connect(
-    (await sluice.request('POST', '/access-keys', { scopes: ['consume:retries'] }))['key'] as string,
-  )
+  const reader = connect({
+    key: (await sluice.request('POST', '/access-keys', { scopes: ['consume:retries'] }))['key'] as string,
+  })
   let runs = 0
   void sluice.work('retries', { results: true, maxDeliveries: 2, retryDelayMs: 600_000, onError }, () => {
     if (++runs <= 6) throw new Error('broken')
@@ -236,9 +227,9 @@ test('result() waits for a dedup key to appear and become due, and cancelling a 
   expect(await sluice.job({ topic: 'keyed', dedupKey }).status()).toMatchObject({ state: 'unknown' })
   await sluice.publish('keyed', 'due', { dedupKey, delayMs: 300 })
   expect(await result).toBe('due')
-  const reader = connect(
-    (await sluice.request('POST', '/access-keys', { scopes: ['consume:keyed'] }))['key'] as string,
-  )
+  const reader = connect({
+    key: (await sluice.request('POST', '/access-keys', { scopes: ['consume:keyed'] }))['key'] as string,
+  })
   await expect(reader.job(later).cancel()).rejects.toMatchObject({ code: 'FORBIDDEN' })
   expect(await reader.job(later).status()).toMatchObject({
     state: 'delayed',
@@ -305,7 +296,7 @@ test('a wait ends at its timeout, its signal, a group that stays missing, or clo
   await expect(job.result({ signal: AbortSignal.timeout(50) })).rejects.toMatchObject({
     name: 'TimeoutError',
   })
-  const hasty = connect(ADMIN_KEY, 100)
+  const hasty = connect({ timeoutMs: 100 })
   await expect(hasty.job(job.id, { group: 'misspelt' }).result()).rejects.toMatchObject({
     code: 'GROUP_NOT_FOUND',
   })
@@ -345,7 +336,7 @@ test('a missing group is explained with the names of the others, but only to a k
   for (let n = 10; n < 22; n++) await register('named', { group: `g${n}` })
   await expect(sluice.job(receipt).status()).rejects.toThrow(/Its groups are: g10, .*, g19 and 2 more\.$/)
   const { key } = await sluice.request('POST', '/access-keys', { scopes: ['consume:named'] })
-  const limited = connect(String(key))
+  const limited = connect({ key: String(key) })
   await expect(limited.job(receipt).status()).rejects.toThrow(/first worker$/)
   await limited.close()
 })
@@ -517,12 +508,6 @@ test('new groups inherit the default retry settings, and exponential backoff get
   expect(await change({ deliveries_max: null, retry_backoff: null })).toEqual({})
 })
 
-async function listed(topic: string, options: JobListOptions): Promise<JobStatus[]> {
-  const jobs: JobStatus[] = []
-  for await (const job of sluice.jobs(topic, options)) jobs.push(job)
-  return jobs
-}
-
 test('the jobs of all partitions are listed by publish time, with their times and the start of their messages', async () => {
   await sluice.createTopic('merged', { partitions: 3 })
   await register('merged')
@@ -565,7 +550,7 @@ test('cancelling a key reaches its delayed jobs with and without an id, given th
     Array.from({ length: 1100 }, () => ({ value: '', key: 'a', delayMs })),
   )
   const { key: accessKey } = await sluice.request('POST', '/access-keys', { scopes: ['consume:tenants'] })
-  const consumer = connect(accessKey as string)
+  const consumer = connect({ key: accessKey as string })
   await expect(consumer.cancelJobs('tenants', { key: 'a' })).rejects.toMatchObject({ code: 'FORBIDDEN' })
   expect(await sluice.countJobs('tenants')).toMatchObject({ delayed: { count: 1106 }, waiting: { count: 2 } })
   expect(await consumer.cancelJobs('tenants', { key: 'a', delayed: false })).toEqual({

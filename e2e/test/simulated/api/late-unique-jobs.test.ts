@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto'
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals'
-import { type JobReference, type Message, Sluice, type WorkOptions } from '@sluice/client'
+import { describe, expect, test } from '@jest/globals'
+import type { JobReference, Message, WorkOptions } from '@sluice/client'
 import { delay } from '@sluice/foundation'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, sluice, useCluster } from '../fixture.js'
 
 const HOUR = 3_600_000
 const UNIQUE = { dedupKey: 'user-7', dedupUntil: 'finished' } as const
@@ -18,18 +18,9 @@ const DUE_TOO_LATE = {
 }
 const EXPIRED = { state: 'failed', error: 'expired' }
 
-let cluster: SupervisedCluster
-let sluice: Sluice
 let topicCount = 0
 
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start()
-  sluice = new Sluice(cluster.simulated.url, { timeoutMs: 60_000 })
-})
-afterAll(async () => {
-  await sluice.close({ timeoutMs: 0 })
-  await cluster.destroy()
-})
+useCluster({ client: { timeoutMs: 60_000 } })
 
 async function newTopic(partitions = 1): Promise<string> {
   const topic = `late-${++topicCount}`

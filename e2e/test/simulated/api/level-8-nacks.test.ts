@@ -1,23 +1,8 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
-import { DEFAULT_SETTINGS, FEATURES } from '@sluice/metadata'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { expect, test } from '@jest/globals'
+import { sluice, useCluster } from '../fixture.js'
 import { joinGroup } from './group-member.js'
 
-let cluster: SupervisedCluster
-let sluice: Sluice
-
-beforeAll(async () => {
-  Object.assign(DEFAULT_SETTINGS, { featureLevel: 8 })
-  cluster = await SupervisedCluster.start().finally(() =>
-    Object.assign(DEFAULT_SETTINGS, { featureLevel: FEATURES.max }),
-  )
-  sluice = new Sluice(cluster.simulated.url)
-})
-afterAll(async () => {
-  await sluice.close({ timeoutMs: 0 })
-  await cluster.destroy()
-})
+useCluster({ featureLevel: 8 })
 
 test('at feature level 8, a final nack waits for its dead letter', async () => {
   const job = sluice.job(await sluice.publish('exports', 'a'))

@@ -1,24 +1,17 @@
-import { afterAll, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
-import { Closers } from '@sluice/foundation'
+import { expect, test } from '@jest/globals'
 import { eventually } from '@sluice/foundation/testing'
 import { SimulatedBackups } from '../../../src/simulation/simulated-backups.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
+import { cluster, sluice, useCluster } from '../fixture.js'
 import { joinGroup } from './group-member.js'
 
 const WAIT_MS = 300_000
 const DISCARD_COUNT = 100_000
 const topic = 'invoices'
 
-const closers = new Closers()
-afterAll(() => closers.closeAll())
+useCluster({ client: { timeoutMs: WAIT_MS } })
 
 test('100,000 scattered discards leave every other job completed, also after a restart and a restore', async () => {
-  const cluster = await SupervisedCluster.start()
-  closers.add('cluster', () => cluster.destroy())
-  const sluice = new Sluice(cluster.simulated.url, { timeoutMs: WAIT_MS })
-  closers.add('client', () => sluice.close({ timeoutMs: 0 }))
   await sluice.createTopic(topic, { partitions: 1 })
   const member = await joinGroup(sluice, topic, { deliveries_max: 1 })
   await sluice.publishAll(

@@ -1,48 +1,27 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals'
-import {
-  type Handler,
-  Sluice,
-  type SluiceOptions,
-  UnrecoverableError,
-  type WorkOptions,
-} from '@sluice/client'
+import { beforeEach, describe, expect, test } from '@jest/globals'
+import { type Handler, type Sluice, UnrecoverableError, type WorkOptions } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { connect, topic, useCluster } from '../fixture.js'
 
 const BOOM = new Error('boom')
 const forever = new Promise<never>(() => undefined)
 
-let cluster: SupervisedCluster
-let clients: Sluice[]
 let sluice: Sluice
-let topic: string
-let topicCount = 0
 /** The calls of the hooks. */
 let events: unknown[][]
 let errors: unknown[]
 
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start()
-})
-afterAll(() => cluster.destroy())
+useCluster({ client: { onRetry: () => undefined }, topics: { prefix: 'hooks' } })
 beforeEach(() => {
-  clients = []
   events = []
   errors = []
-  topic = `hooks-${++topicCount}`
   sluice = connect({
     onCompleted: ({ text }, result) => events.push(['completed', text, result]),
     onFailed: ({ text, isLastAttempt }, error) => events.push(['failed', text, error, isLastAttempt]),
   })
 })
-afterEach(() => Promise.all(clients.map((client) => client.close({ timeoutMs: 0 }))))
-
-function connect(options: SluiceOptions = {}): Sluice {
-  clients.push(new Sluice(cluster.simulated.url, { onRetry: () => undefined, ...options }))
-  return clients.at(-1)!
-}
 
 function boom(): never {
   throw BOOM

@@ -1,26 +1,16 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
+import { beforeAll, expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import { ADMISSION_LIMITS } from '@sluice/service'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, sluice, useCluster } from '../fixture.js'
 
 const COUNT = 400
 
-let cluster: SupervisedCluster
-let sluice: Sluice
 let retryCount = 0
 
-const url = (): string => `http://127.0.0.1:${cluster.port}`
-
+useCluster({ client: { onRetry: () => retryCount++ } })
 beforeAll(async () => {
-  cluster = await SupervisedCluster.start()
-  sluice = new Sluice(url(), { onRetry: () => retryCount++ })
   await sluice.createTopic('jobs', { partitions: 1 })
   await sluice.request('POST', '/consumer/register', { topic: 'jobs', group: 'workers', ack: 'each' })
-})
-afterAll(async () => {
-  await sluice.close()
-  await cluster.destroy()
 })
 
 async function publish(): Promise<readonly string[]> {
@@ -40,7 +30,7 @@ test('a client that does not pace its requests is served too, beyond the limits 
   expect(COUNT).toBeGreaterThan(ADMISSION_LIMITS.loadBalancer.lane.max)
   const statuses = await Promise.all(
     (await publish()).map(async (id) => {
-      const response = await fetch(`${url()}/topics/jobs/jobs/${id}?group=workers`)
+      const response = await fetch(`${cluster.simulated.url}/topics/jobs/jobs/${id}?group=workers`)
       return ((await response.json()) as { job: { state: string } }).job.state
     }),
   )
@@ -49,7 +39,7 @@ test('a client that does not pace its requests is served too, beyond the limits 
 
 test('many awaited delayed jobs do not delay the change of a stored job in the same poll', async () => {
   const watch = async (jobs: readonly object[], wait_ms = 0) => {
-    const response = await fetch(`${url()}/topics/jobs/job-changes`, {
+    const response = await fetch(`${cluster.simulated.url}/topics/jobs/job-changes`, {
       method: 'POST',
       headers: { 'content-type': 'application/json' },
       body: JSON.stringify({ group: 'workers', jobs, wait_ms }),

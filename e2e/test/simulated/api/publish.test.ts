@@ -1,18 +1,12 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals'
 import { eventually } from '@sluice/foundation/testing'
 import { Api, type Reply } from '../../../src/harness/api.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, useCluster } from '../fixture.js'
 
 const ADMIN_KEY = 'x'.repeat(40)
 const MIB = 1024 * 1024
 
-let cluster: SupervisedCluster
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({
-    env: { SLUICE_WRITE_MANAGER_COUNT: '2', SLUICE_ADMIN_KEY: ADMIN_KEY },
-  })
-})
-afterAll(() => cluster.destroy())
+useCluster({ env: { SLUICE_WRITE_MANAGER_COUNT: '2', SLUICE_ADMIN_KEY: ADMIN_KEY } })
 
 async function asAdmin<Body>(method: string, url: string, body?: object): Promise<Body> {
   const headers = { authorization: `Bearer ${ADMIN_KEY}` }

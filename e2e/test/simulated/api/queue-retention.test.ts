@@ -1,8 +1,8 @@
-import { afterEach, expect, test } from '@jest/globals'
-import { type Queue, Sluice } from '@sluice/client'
+import { expect, test } from '@jest/globals'
+import type { Queue } from '@sluice/client'
 import { delay } from '@sluice/foundation'
-import { DEFAULT_SETTINGS, FEATURES } from '@sluice/metadata'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { FEATURES } from '@sluice/metadata'
+import { sluice, useClusterPerTest } from '../fixture.js'
 import { joinGroup } from './group-member.js'
 
 const HOUR = 3_600_000
@@ -10,23 +10,13 @@ const SHORT_MS = 10_000
 /** Covers the short period, a flush and a few checks. */
 const DELETION_MS = 30_000
 
-let cluster: SupervisedCluster
-let sluice: Sluice
 let billing: Queue
 let mail: Queue
 
-afterEach(async () => {
-  await sluice.close({ timeoutMs: 0 })
-  await cluster.destroy()
-})
+const startCluster = useClusterPerTest({ brokers: 1, env: { BROKER_RETENTION_CHECK_MS: '2000' } })
 
 async function start(featureLevel: number = FEATURES.max): Promise<void> {
-  Object.assign(DEFAULT_SETTINGS, { featureLevel })
-  const env = { BROKER_RETENTION_CHECK_MS: '2000' }
-  cluster = await SupervisedCluster.start({ brokers: 1, env }).finally(() =>
-    Object.assign(DEFAULT_SETTINGS, { featureLevel: FEATURES.max }),
-  )
-  sluice = new Sluice(cluster.simulated.url)
+  await startCluster({ featureLevel })
   billing = sluice.queue('orders', { group: 'billing' })
   mail = sluice.queue('orders', { group: 'mail' })
 }

@@ -1,30 +1,28 @@
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals'
+import { beforeEach, describe, expect, test } from '@jest/globals'
 import { type DelayOptions, type JobListOptions, type Queue, Sluice, type WorkOptions } from '@sluice/client'
 import { delay } from '@sluice/foundation'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, sluice, useCluster } from '../fixture.js'
+import { previewsOf } from './queries.js'
 
 const HOUR = 3_600_000
 const ADMIN_KEY = 'an-admin-key-that-is-long-enough-for-a-cluster'
 
-let cluster: SupervisedCluster
-let sluice: Sluice
 let high: string
 let low: string
 let topics: Record<string, number>
 let queue: Queue
 let queueCount = 0
 
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ env: { SLUICE_ADMIN_KEY: ADMIN_KEY } })
+useCluster({
+  env: { SLUICE_ADMIN_KEY: ADMIN_KEY },
+  client: { onRetry: () => undefined },
+  clientPerTest: true,
 })
-afterAll(() => cluster.destroy())
 beforeEach(() => {
-  sluice = new Sluice(cluster.simulated.url, { key: ADMIN_KEY, onRetry: () => undefined })
   ;[high, low] = [`high-${++queueCount}`, `low-${queueCount}`]
   topics = { [low]: 1, [high]: 8 }
   queue = sluice.queue(topics)
 })
-afterEach(() => sluice.close({ timeoutMs: 0 }))
 
 function fail(): never {
   throw new Error('failed')
@@ -57,11 +55,8 @@ async function run(
   return started
 }
 
-async function listed(options: JobListOptions = {}): Promise<string> {
-  let values = ''
-  for await (const job of queue.jobs(options)) values += job.messagePreview!
-  return values
-}
+const listed = async (options: JobListOptions = {}) =>
+  (await previewsOf(queue.jobs(options))).map(String).join('')
 
 describe('create()', () => {
   test('applies its settings to existing topics, and keeps the others and the pause', async () => {

@@ -1,45 +1,31 @@
-import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals'
+import { beforeAll, expect, test } from '@jest/globals'
 import type { ClusterClient } from '@sluice/broker-client'
 import { Sluice } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
 import { connectToBrokers } from '../../operating/replica-mover.js'
+import { cluster, onCleanup, sluice, topic, useCluster } from '../fixture.js'
 import { joinGroup } from './group-member.js'
+import { countOf, peek, stateOf } from './queries.js'
 
 const WAIT_MS = 120_000
 
-let cluster: SupervisedCluster
-let sluice: Sluice
 let brokers: ClusterClient
-let topic: string
-let topicCount = 0
 
+useCluster({
+  env: { BROKER_RETENTION_CHECK_MS: '1000' },
+  client: { timeoutMs: WAIT_MS },
+  topics: { prefix: 'recorded', partitions: 1 },
+})
 beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ env: { BROKER_RETENTION_CHECK_MS: '1000' } })
-  sluice = new Sluice(cluster.simulated.url, { timeoutMs: WAIT_MS })
   brokers = await connectToBrokers(cluster)
-})
-afterAll(async () => {
-  await brokers.close()
-  await sluice.close({ timeoutMs: 0 })
-  await cluster.destroy()
-})
-beforeEach(async () => {
-  topic = `recorded-${++topicCount}`
-  await sluice.createTopic(topic, { partitions: 1 })
+  onCleanup(() => brokers.close())
 })
 
 const becomes = (read: () => unknown, expected: unknown) =>
   eventually(async () => expect(await read()).toEqual(expected), WAIT_MS)
-const countOf = async (state: 'failed' | 'waiting') => (await sluice.countJobs(topic))[state].count
-const textsOf = async (name: string) =>
-  ((await sluice.request('GET', `/topics/${name}/messages`))['messages'] as { message: string }[]).map(
-    ({ message }) => message,
-  )
 const redrive = (fields: object) => sluice.request('POST', `/topics/${topic}.dead/redrive`, fields)
-const stateOf = async (id: string) => (await sluice.job(id).status()).state
 
 /** Publishes jobs whose values are their offsets, fails the selected ones, and completes the others. */
 async function finish(count: number, isFailed = (_offset: number) => true) {
@@ -79,7 +65,7 @@ test.each([
     const { member, ids } = await finish(20)
     if (isDeleted) {
       await sluice.request('PATCH', `/topics/${topic}`, { retention_ms: 1000 })
-      await becomes(() => textsOf(topic), [])
+      await becomes(() => peek(topic), [])
       await sluice.request('PATCH', `/topics/${topic}`, { retention_ms: 3_600_000 })
     }
     const redriving = redrive({ group: 'workers', rate: 2, ...fields })
@@ -116,7 +102,7 @@ test.each([
   const { ids } = await finish(200, (offset) => offset % 2 === 1)
   await end()
   await becomes(() => countOf('failed'), 0)
-  expect(await Promise.all(ids.map(stateOf))).toEqual(
+  expect(await Promise.all(ids.map((id) => stateOf(id)))).toEqual(
     ids.map((_, i) => (i % 2 === 1 ? 'unknown' : 'completed')),
   )
   expect((await sluice.countJobs(topic)).completed).toEqual({ count: 100, accuracy: 'exact' })
@@ -126,16 +112,16 @@ test('the leader removes the dead letter of a recorded discard, also after a pow
   const { member, ids } = await finish(4)
   await delay(5000)
   await resolve(member.consumer_id, 'discard', 1)
-  await becomes(() => textsOf(`${topic}.dead`), ['0', '2', '3'])
+  await becomes(() => peek(`${topic}.dead`), ['0', '2', '3'])
   await resolve(member.consumer_id, 'discard', 2)
   cluster.losePower()
   await cluster.up()
-  await becomes(() => textsOf(`${topic}.dead`), ['0', '3'])
-  expect(await Promise.all(ids.map(stateOf))).toEqual(['failed', 'unknown', 'unknown', 'failed'])
+  await becomes(() => peek(`${topic}.dead`), ['0', '3'])
+  expect(await Promise.all(ids.map((id) => stateOf(id)))).toEqual(['failed', 'unknown', 'unknown', 'failed'])
   await sluice.request('PATCH', `/topics/${topic}`, { retention_ms: 1000 })
-  await becomes(() => textsOf(topic), [])
+  await becomes(() => peek(topic), [])
   await resolve(member.consumer_id, 'discard', 3)
-  await becomes(() => textsOf(`${topic}.dead`), ['0'])
+  await becomes(() => peek(`${topic}.dead`), ['0'])
 })
 
 test('the jobs of a redrive that stalls between two copies are not discarded, however long it stalls', async () => {
@@ -145,7 +131,7 @@ test('the jobs of a redrive that stalls between two copies are not discarded, ho
   const redriving = Promise.allSettled([
     redriver.request('POST', `/topics/${topic}.dead/redrive`, { to: 'topic' }),
   ])
-  while ((await textsOf(topic)).length === 20) await delay(1)
+  while ((await peek(topic)).length === 20) await delay(1)
   stalled!.pause()
   currentWorld().skip(120_000)
   await delay(3000)
@@ -165,7 +151,7 @@ test('the claim of a crashed redrive outlasts a restart and its message, until t
   await resolve(member.consumer_id, 'claim', 0)
   expect(await discardAll()).toMatchObject({ discarded: 1, skipped: 1 })
   await sluice.request('PATCH', `/topics/${topic}`, { retention_ms: 1000 })
-  await becomes(() => textsOf(topic), [])
+  await becomes(() => peek(topic), [])
   await sluice.request('PATCH', `/topics/${topic}`, { retention_ms: 3_600_000 })
   cluster.losePower()
   await cluster.up()
@@ -217,7 +203,7 @@ test.each([
   await finish(40)
   if (isDeleted) {
     await sluice.request('PATCH', `/topics/${topic}`, { retention_ms: 1000 })
-    await becomes(() => textsOf(topic), [])
+    await becomes(() => peek(topic), [])
   }
   for (const [i, filter] of filters.entries())
     await joinGroup(sluice, topic, { group: `${topic}-${i}`, start: { group: 'workers' }, filter })
@@ -225,7 +211,7 @@ test.each([
     [0, 0, 2, 5, 10].map((ms) => delay(ms).then(() => sluice.queue(topic).discardJobs({ all: true }))),
   )
   expect(results.reduce((sum, { discarded }) => sum + discarded, 0)).toBe(40)
-  expect(await textsOf(`${topic}.dead`)).toEqual([])
+  expect(await peek(`${topic}.dead`)).toEqual([])
 })
 
 test('a discard holds in the group that takes over, also if it reaches the old group later', async () => {

@@ -1,29 +1,21 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
+import { expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import { eventually, until } from '@sluice/foundation/testing'
 import { sluice } from '../command.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
+import { cluster, sluice as client, useCluster } from '../fixture.js'
 
 type Fields = Record<string, unknown>
 
 const ADMIN_KEY = 'x'.repeat(40)
 
-let cluster: SupervisedCluster
-let client: Sluice
-beforeAll(async () => {
-  const env = {
+useCluster({
+  brokers: 1,
+  env: {
     BROKER_RETENTION_CHECK_MS: '100',
     BROKER_RETENTION_ACKED_MS_MIN: '1000',
     SLUICE_ADMIN_KEY: ADMIN_KEY,
-  }
-  cluster = await SupervisedCluster.start({ brokers: 1, env })
-  client = new Sluice(`http://127.0.0.1:${cluster.port}`, { key: ADMIN_KEY })
-})
-afterAll(async () => {
-  await client.close()
-  await cluster.destroy()
+  },
 })
 
 async function call(method: string, url: string, body?: object, key = ADMIN_KEY): Promise<Fields> {

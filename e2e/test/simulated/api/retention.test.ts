@@ -1,23 +1,16 @@
-import { afterEach, expect, test } from '@jest/globals'
+import { expect, test } from '@jest/globals'
 import { until } from '@sluice/foundation/testing'
 import { acknowledgedInEachDatabase } from '../../../src/checks/databases.js'
 import { Api } from '../../../src/harness/api.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
-
-let cluster: SupervisedCluster | undefined
-
-afterEach(async () => {
-  await cluster?.destroy()
-  cluster = undefined
-})
+import { cluster, useCluster } from '../fixture.js'
 
 const BATCH = 10
 const KEEP = 100
 const COUNT = 500
 
-async function startsOf(running: SupervisedCluster, partition: string): Promise<number[]> {
+async function startsOf(partition: string): Promise<number[]> {
   const starts: number[] = []
-  for (const broker of running.processes().filter(({ kind }) => kind === 'broker')) {
+  for (const broker of cluster.processes().filter(({ kind }) => kind === 'broker')) {
     const api = new Api(broker.port)
     const { body } = await api.get('/status').finally(() => api.close())
     const found = (body['partitions'] as { name: string; start: number }[]).find((p) => p.name === partition)
@@ -26,10 +19,10 @@ async function startsOf(running: SupervisedCluster, partition: string): Promise<
   return starts
 }
 
+useCluster({ env: { BROKER_RETENTION_CHECK_MS: '200' } })
+
 test('retention deletes messages permanently on every replica, and reports them to lagging consumers', async () => {
-  cluster = await SupervisedCluster.start({ env: { BROKER_RETENTION_CHECK_MS: '200' } })
-  const running = cluster
-  const { api } = running
+  const { api } = cluster
   const topic = await api.must('POST', '/topics', { topic_name: 'kept', retention_messages: KEEP })
   expect(topic).toMatchObject({ retention_messages: KEEP })
   expect(await api.must('GET', '/topics/kept')).toMatchObject({ retention_messages: KEEP })
@@ -53,29 +46,29 @@ test('retention deletes messages permanently on every replica, and reports them 
   const start = COUNT - KEEP
   const allStart = async (at: number): Promise<void> =>
     until(
-      async () => (await startsOf(running, 'kept.1')).every((one) => one === at),
+      async () => (await startsOf('kept.1')).every((one) => one === at),
       60_000,
       () => `the replicas do not all start at ${at}`,
     )
   await allStart(start)
-  await acknowledgedInEachDatabase(running, ['kept'], KEEP)
+  await acknowledgedInEachDatabase(cluster, ['kept'], KEEP)
 
   const jumped = await consume(slow)
   expect(jumped.body).toMatchObject({ message: `m${start}`, offset: start, skipped: { 'kept.1': start - 1 } })
   expect(await consume(strict)).toMatchObject({ status: 416, body: { code: 'OFFSET_OUT_OF_RANGE' } })
 
   // The log start offset survives a leader change and a full restart.
-  const leader = await running.leaderOf('kept.1')
-  running.kill(leader)
+  const leader = await cluster.leaderOf('kept.1')
+  cluster.kill(leader)
   await until(
     async () => (await consume(slow)).body['offset'] === start + 1,
     60_000,
     () => 'the consumer does not go on at another leader',
   )
-  running.losePower()
-  await running.up()
+  cluster.losePower()
+  await cluster.up()
   await allStart(start)
-  await acknowledgedInEachDatabase(running, ['kept'], KEEP)
+  await acknowledgedInEachDatabase(cluster, ['kept'], KEEP)
   const fresh = await api.registerConsumer('kept')
   const first = await consume(fresh, { max_messages: 1 })
   expect(first.body).toMatchObject({ count: 1, messages: [{ offset: start }] })

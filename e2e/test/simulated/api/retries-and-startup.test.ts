@@ -1,4 +1,4 @@
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals'
+import { expect, test } from '@jest/globals'
 import {
   type Message,
   Sluice,
@@ -8,19 +8,9 @@ import {
 } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, sluice, useCluster } from '../fixture.js'
 
-let cluster: SupervisedCluster
-let sluice: Sluice
-
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ brokers: 1 })
-})
-afterAll(() => cluster.destroy())
-beforeEach(() => {
-  sluice = new Sluice(cluster.simulated.url)
-})
-afterEach(() => sluice.close({ timeoutMs: 0 }))
+useCluster({ brokers: 1, clientPerTest: true })
 
 const ignore = (): void => undefined
 const fail = (): never => {

@@ -1,8 +1,8 @@
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals'
-import { type ScheduleInfo, type ScheduleOptions, Sluice } from '@sluice/client'
+import { describe, expect, test } from '@jest/globals'
+import type { ScheduleInfo, ScheduleOptions } from '@sluice/client'
 import { delay } from '@sluice/foundation'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { sluice as runSluice } from '../command.js'
+import { cluster, connect, sluice, useCluster } from '../fixture.js'
 
 const ADMIN_KEY = 'the-admin-key-of-the-tests-of-schedules'
 const HOUR = 3_600_000
@@ -22,24 +22,7 @@ const FULL = {
   value: BYTES,
 } as const
 
-let cluster: SupervisedCluster
-let sluice: Sluice
-const clients: Sluice[] = []
-
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ brokers: 1, env: { SLUICE_ADMIN_KEY: ADMIN_KEY } })
-  sluice = connect(ADMIN_KEY)
-})
-afterAll(async () => {
-  await Promise.all(clients.map((client) => client.close()))
-  await cluster.destroy()
-})
-
-function connect(key: string): Sluice {
-  const client = new Sluice(cluster.simulated.url, { key })
-  clients.push(client)
-  return client
-}
+useCluster({ brokers: 1, env: { SLUICE_ADMIN_KEY: ADMIN_KEY } })
 
 const set = (id: string, options: ScheduleOptions, value?: unknown) =>
   sluice.schedule('t', id, options, value)
@@ -142,7 +125,7 @@ test('a key that may only publish changes a schedule, and keeps its message', as
   await sluice.schedule('private', 'other', { cron: '@yearly', ...message })
   const key = await keyFor('publish:private')
   expect(await command('set private other --every 1h', key)).toMatchObject({ code: 0 })
-  expect(await connect(key).schedules('private')).toMatchObject([{ every: 3_600_000, ...message }])
+  expect(await connect({ key }).schedules('private')).toMatchObject([{ every: 3_600_000, ...message }])
 })
 
 describe('sluice schedule', () => {

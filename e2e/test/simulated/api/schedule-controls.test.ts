@@ -1,26 +1,19 @@
-import { afterEach, expect, test } from '@jest/globals'
+import { expect, test } from '@jest/globals'
 import { type ScheduleOptions, Sluice } from '@sluice/client'
 import type { ResponseOf } from '@sluice/contracts'
 import { delay } from '@sluice/foundation'
 import { SimulatedBackups } from '../../../src/simulation/simulated-backups.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
+import { cluster, sluice, useClusterPerTest } from '../fixture.js'
 
 const HOUR = 3_600_000
 const ADMIN_KEY = 'the-admin-key-of-the-tests-of-schedules'
 
-let cluster: SupervisedCluster
-let sluice: Sluice
-
-afterEach(async () => {
-  await sluice.close()
-  await cluster.destroy()
-})
+const startCluster = useClusterPerTest()
 
 async function start(brokers = 1, key?: string): Promise<void> {
   const env = { SLUICE_READ_MANAGER_COUNT: '1', ...(key !== undefined && { SLUICE_ADMIN_KEY: key }) }
-  cluster = await SupervisedCluster.start({ brokers, env })
-  sluice = new Sluice(cluster.simulated.url, { key })
+  await startCluster({ brokers, env })
 }
 
 const set = (id: string, options: ScheduleOptions) => sluice.schedule('ticks', id, options, id)

@@ -1,24 +1,15 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
-import { Sluice, type SluiceError } from '@sluice/client'
+import { expect, test } from '@jest/globals'
+import type { SluiceError } from '@sluice/client'
 import { delay } from '@sluice/foundation'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { sluice, useCluster } from '../fixture.js'
 
 const LEASE_MS = 10_000
 /** Virtual time between the two requests. It spans the move of a dead letter. */
 const GAPS_MS = [0, 3, 12, 60]
 
-let cluster: SupervisedCluster
-let sluice: Sluice
 let topicCount = 0
 
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({})
-  sluice = new Sluice(`http://127.0.0.1:${cluster.port}`)
-})
-afterAll(async () => {
-  await sluice.close()
-  await cluster.destroy()
-})
+useCluster()
 
 const ACTIONS = ['ack', 'result', 'nack', 'deadLetter', 'release', 'postpone', 'extend', 'cancel'] as const
 const RACES = ACTIONS.flatMap((first) =>

@@ -1,28 +1,20 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
-import { type JobListOptions, type PublishOptions, Sluice } from '@sluice/client'
+import { expect, test } from '@jest/globals'
+import type { JobListOptions, PublishOptions } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { scrape, total } from '../../../src/harness/scrape.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { sluice as runSluice } from '../command.js'
+import { cluster, sluice, useCluster } from '../fixture.js'
+import { listed } from './queries.js'
 
 const WAIT_MS = 120_000
 const LATER = { key: 'customer', delayMs: 3_600_000 }
 const SOON = { ...LATER, delayMs: 10_000 }
 const UNIQUE = { dedupKey: 'k', dedupUntil: 'finished' } as const
 
-let cluster: SupervisedCluster
-let sluice: Sluice
 let topicCount = 0
 
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start()
-  sluice = new Sluice(`http://127.0.0.1:${cluster.port}`, { timeoutMs: WAIT_MS })
-})
-afterAll(async () => {
-  await sluice.close({ timeoutMs: 0 })
-  await cluster.destroy()
-})
+useCluster({ client: { timeoutMs: WAIT_MS } })
 
 /** Creates a topic whose groups receive the messages that have their name as `type`. The group `audit` has no filter. */
 async function topicWith(...groups: string[]) {
@@ -48,11 +40,7 @@ async function topicWith(...groups: string[]) {
     pause: (group: string) => send('pause', group),
     publish: (type: string, options: PublishOptions = {}) =>
       sluice.publish(topic, type, { ...options, headers: { type } }),
-    list: async (group: string, state: JobListOptions['state'] = 'delayed') => {
-      const jobs = []
-      for await (const job of sluice.jobs(topic, { group, state })) jobs.push(job)
-      return jobs
-    },
+    list: (group: string, state: JobListOptions['state'] = 'delayed') => listed(topic, { group, state }),
     drain: async (group: string, { fails = false } = {}) => {
       const texts = []
       for await (const message of sluice.subscribe(topic, { group, follow: false })) {

@@ -1,17 +1,11 @@
 import { setMaxListeners } from 'node:events'
 import { delay } from '@sluice/foundation'
 import { EventStream, until } from '@sluice/foundation/testing'
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { expect, test } from '@jest/globals'
 import { StreamReaders } from '../../../src/workload/stream-readers.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, useCluster } from '../fixture.js'
 
-let cluster: SupervisedCluster
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({
-    env: { SLUICE_RESTART_DELAY_MS: '100' },
-  })
-})
-afterAll(() => cluster.destroy())
+useCluster({ env: { SLUICE_RESTART_DELAY_MS: '100' } })
 
 const MESSAGES = 600
 /** The process to kill, by the number of messages received. */

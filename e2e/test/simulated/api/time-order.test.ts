@@ -1,6 +1,6 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { expect, test } from '@jest/globals'
 import { delay, SeededRandom } from '@sluice/foundation'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, useCluster } from '../fixture.js'
 
 interface Delivered {
   /** The true creation time. */
@@ -19,11 +19,7 @@ const WINDOW_MS = 1000
 const MARGIN_MS = 100
 const TOTAL = CLOCKS_OFF_MS.length * EACH
 
-let cluster: SupervisedCluster
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ brokers: 1 })
-})
-afterAll(() => cluster.destroy())
+useCluster({ brokers: 1 })
 
 async function reader(
   topic: string,

@@ -1,32 +1,19 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
+import { expect, test } from '@jest/globals'
 import { eventually } from '@sluice/foundation/testing'
 import { sluice as runSluice } from '../command.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, sluice, useCluster } from '../fixture.js'
+import { messagesOf, stateOf } from './queries.js'
 
 const WAIT_MS = 120_000
 const UNIQUE = { dedupKey: 'k', dedupUntil: 'finished' } as const
 const LATER = { delayMs: 3_600_000 }
 const NEVER = '0 0 29 2 *'
 
-let cluster: SupervisedCluster
-let sluice: Sluice
-let url: string
 let topicCount = 0
 
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start()
-  url = `http://127.0.0.1:${cluster.port}`
-  sluice = new Sluice(url, { timeoutMs: WAIT_MS })
-})
-afterAll(async () => {
-  await sluice.close()
-  await cluster.destroy()
-})
+useCluster({ client: { timeoutMs: WAIT_MS } })
 
 const command = (...args: string[]) => runSluice(args, cluster)
-const stateOf = async (topic: string, dedupKey = 'k') =>
-  (await sluice.job({ topic, dedupKey }).status()).state
 
 async function join(topic: string, settings: object = {}) {
   const { consumer_id } = await sluice.request('POST', '/consumer/register', {
@@ -44,12 +31,6 @@ async function join(topic: string, settings: object = {}) {
   return { topic, send, settle }
 }
 
-async function readAll(topic: string) {
-  const messages = []
-  for await (const message of sluice.subscribe(topic, { follow: false })) messages.push(message)
-  return messages
-}
-
 test.each<[string, (group: Awaited<ReturnType<typeof join>>) => Promise<unknown>]>([
   ['an ack', ({ settle }) => settle('ack')],
   ['a cancellation', ({ topic }) => sluice.job({ topic, dedupKey: 'k' }).cancel()],
@@ -58,7 +39,7 @@ test.each<[string, (group: Awaited<ReturnType<typeof join>>) => Promise<unknown>
     'the last attempt',
     async ({ topic, settle }) => {
       await settle('nack')
-      await eventually(async () => expect(await stateOf(topic)).toBe('failed'), WAIT_MS)
+      await eventually(async () => expect(await stateOf({ topic, dedupKey: 'k' })).toBe('failed'), WAIT_MS)
     },
   ],
   ["the group's deletion", ({ topic, send }) => send('deregister').then(() => join(topic))],
@@ -136,16 +117,16 @@ test('a delayed message holds its key until it is cancelled, or released and fin
       duplicate: true,
     })
   expect(await sluice.job(first).status()).toMatchObject({ state: 'delayed', deliverAt: first.deliverAt })
-  expect([(await sluice.job(first).cancel()).state, await stateOf('later')]).toEqual([
-    'cancelled',
-    'cancelled',
-  ])
+  expect([
+    (await sluice.job(first).cancel()).state,
+    await stateOf({ topic: 'later', dedupKey: 'k' }),
+  ]).toEqual(['cancelled', 'cancelled'])
   for (const text of ['a', 'b', 'c']) {
     expect(await sluice.publish('later', text, { ...UNIQUE, delayMs: 0 })).not.toHaveProperty('duplicate')
     await settle('ack')
   }
-  expect(await stateOf('later')).toBe('completed')
-  expect(await readAll('later')).toMatchObject(['a', 'b', 'c'].map((text) => ({ text, dedupKey: 'k' })))
+  expect(await stateOf({ topic: 'later', dedupKey: 'k' })).toBe('completed')
+  expect(await messagesOf('later')).toMatchObject(['a', 'b', 'c'].map((text) => ({ text, dedupKey: 'k' })))
 })
 
 test('a schedule runs now once per idempotency key, and not while its previous run is unfinished', async () => {
@@ -156,7 +137,7 @@ test('a schedule runs now once per idempotency key, and not while its previous r
   expect(before).toMatchObject([{ overlap: 'skip', awaitedGroups: ['workers'] }])
   const run = async () =>
     (
-      await fetch(`${url}/topics/cron/schedules/a%2Fb/run`, {
+      await fetch(`${cluster.simulated.url}/topics/cron/schedules/a%2Fb/run`, {
         method: 'POST',
         headers: { 'idempotency-key': 'once' },
       })
@@ -172,5 +153,5 @@ test('a schedule runs now once per idempotency key, and not while its previous r
   await sluice.unschedule('cron', 'a/b')
   expect(await run()).toEqual(first)
   await expect(sluice.runSchedule('cron', 'a/b')).rejects.toMatchObject({ code: 'SCHEDULE_NOT_FOUND' })
-  expect((await readAll('cron')).map(({ headers }) => headers['schedule-id'])).toEqual(['a/b', 'a/b'])
+  expect((await messagesOf('cron')).map(({ headers }) => headers['schedule-id'])).toEqual(['a/b', 'a/b'])
 })

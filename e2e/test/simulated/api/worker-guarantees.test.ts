@@ -1,21 +1,11 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
-import { type Message, Sluice, type SubscribeOptions, UnrecoverableError } from '@sluice/client'
+import { expect, test } from '@jest/globals'
+import { UnrecoverableError } from '@sluice/client'
 import { deferred } from '@sluice/foundation'
 import { eventually, until } from '@sluice/foundation/testing'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, sluice, useCluster } from '../fixture.js'
+import { messagesOf } from './queries.js'
 
-let cluster: SupervisedCluster
-let url: string
-let sluice: Sluice
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ brokers: 1 })
-  url = `http://127.0.0.1:${cluster.port}`
-  sluice = new Sluice(url)
-})
-afterAll(async () => {
-  await sluice.close({ timeoutMs: 0 })
-  await cluster.destroy()
-})
+useCluster({ brokers: 1 })
 
 const numbers = (count: number): number[] => Array.from({ length: count }, (_, i) => i)
 const sorted = (values: Iterable<number>): number[] => [...values].sort((a, b) => a - b)
@@ -27,12 +17,6 @@ async function fill(topic: string, count: number, partitions = 1): Promise<void>
     topic,
     numbers(count).map((value) => ({ value, key: `key-${value % 5}` })),
   )
-}
-
-async function read(topic: string, options: SubscribeOptions = {}): Promise<Message[]> {
-  const messages: Message[] = []
-  for await (const message of sluice.subscribe(topic, { ...options, follow: false })) messages.push(message)
-  return messages
 }
 
 async function lagOf(group: string): Promise<number | undefined> {
@@ -85,7 +69,7 @@ test.each(['any', 'key', 'partition', 'time'] as const)(
   'follow: false reads everything with order %s',
   async (order) => {
     await fill(`all-${order}`, 60, 3)
-    const messages = await read(`all-${order}`, { group: `all-${order}`, order, aheadMax: 8 })
+    const messages = await messagesOf(`all-${order}`, { group: `all-${order}`, order, aheadMax: 8 })
     expect(sorted(messages.map((message) => message.json()))).toEqual(numbers(60))
   },
 )
@@ -99,7 +83,7 @@ test('an UnrecoverableError dead-letters at once, with the group and the stack',
   })
   await drained('hopeless')
   expect(attempts).toBe(1)
-  expect((await read('hopeless.dead')).map(({ headers }) => headers)).toMatchObject([
+  expect((await messagesOf('hopeless.dead')).map(({ headers }) => headers)).toMatchObject([
     {
       'dead-letter-error': 'no such customer',
       'dead-letter-group': 'hopeless',
@@ -131,7 +115,7 @@ test("onDeadLetter: 'block' holds up the key of a dead letter, and no other", as
     handled.push(message.json())
   })
   await until(
-    async () => (await read('blocked.dead')).length === 1,
+    async () => (await messagesOf('blocked.dead')).length === 1,
     30_000,
     () => 'no dead letter',
   )
@@ -142,7 +126,7 @@ test("onDeadLetter: 'block' holds up the key of a dead letter, and no other", as
     () => `handled ${handled.join()}`,
   )
   expect(sorted(handled)).toEqual([1, 2, 3, 4, 6, 7, 8, 9, 10])
-  await expect(read('blocked', { group: 'blocked', order: 'key' })).rejects.toMatchObject({
+  await expect(messagesOf('blocked', { group: 'blocked', order: 'key' })).rejects.toMatchObject({
     code: 'GROUP_BLOCKED',
   })
 
@@ -160,7 +144,7 @@ test('a last attempt after an ordinary failure runs beside a slow handler', asyn
   void sluice.work('shared', options, ({ text }) =>
     text === '0' ? slow.promise : Promise.reject(new Error('bad')),
   )
-  await eventually(async () => expect(await read('shared.dead')).toHaveLength(1), 30_000)
+  await eventually(async () => expect(await messagesOf('shared.dead')).toHaveLength(1), 30_000)
   slow.resolve(undefined)
   await drained('shared')
 })
@@ -226,7 +210,7 @@ test('a handler that outlasts handlerTimeoutMs fails its attempt, and frees its 
     expect(errors).toMatchObject([{ code: 'HANDLER_TIMEOUT' }, { code: 'HANDLER_TIMEOUT' }]),
   )
   expect(reasons).toEqual(errors)
-  expect(await read('hung.dead')).toMatchObject([
+  expect(await messagesOf('hung.dead')).toMatchObject([
     { headers: { 'dead-letter-error': 'The handler was still running after 100 ms.' } },
   ])
 })

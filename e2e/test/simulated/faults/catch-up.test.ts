@@ -1,11 +1,10 @@
 import { readdir } from 'node:fs/promises'
 import path from 'node:path'
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { expect, test } from '@jest/globals'
 import { Sluice } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { eventually, until } from '@sluice/foundation/testing'
 import { acknowledgedInEachDatabase } from '../../../src/checks/databases.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import {
   brokerWhere,
   createTopic,
@@ -14,13 +13,9 @@ import {
   segmentsOf,
   SMALL_LOG,
 } from '../../faults/catch-up.js'
+import { cluster, useCluster } from '../fixture.js'
 
-let cluster: SupervisedCluster
-
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ env: SMALL_LOG })
-})
-afterAll(() => cluster.destroy())
+useCluster({ env: SMALL_LOG })
 
 test('a broker that lags behind the truncated log receives a snapshot and all later entries', async () => {
   const calls = 250

@@ -1,13 +1,9 @@
-import { beforeAll, expect, test } from '@jest/globals'
+import { expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
+import { cluster, useCluster } from '../fixture.js'
 
-let cluster: SupervisedCluster
-
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ brokers: 1 })
-})
+useCluster({ brokers: 1 })
 
 test.each([
   { afterMs: 900, redelivered: 1 },

@@ -1,17 +1,10 @@
 import { randomBytes } from 'node:crypto'
-import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals'
+import { beforeEach, expect, test } from '@jest/globals'
 import { type Message, Sluice } from '@sluice/client'
 import { until } from '@sluice/foundation/testing'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, sluice, useCluster } from '../fixture.js'
 
-let cluster: SupervisedCluster
-let url: string
-let sluice: Sluice
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start()
-  url = `http://127.0.0.1:${cluster.port}`
-  sluice = new Sluice(url)
-})
+useCluster()
 beforeEach(() =>
   until(
     async () => {
@@ -25,10 +18,6 @@ beforeEach(() =>
     () => 'A broker that an earlier test killed has not recovered.',
   ),
 )
-afterAll(async () => {
-  await sluice.close()
-  await cluster.destroy()
-})
 
 test('a stalled read manager neither takes nor requeues messages that another one has since delivered', async () => {
   const { api } = cluster
@@ -127,7 +116,7 @@ test('one member reads each partition in order, while members join, leave and cr
       handled.set(partition, [...list, { member, offset }])
     }
     const options = { ...GROUP, concurrency: 8, signal: stop.signal, onError: () => undefined }
-    return { stop, working: new Sluice(url).work('entries', options, handler) }
+    return { stop, working: new Sluice(cluster.simulated.url).work('entries', options, handler) }
   }
   const skippedAhead: string[] = []
 

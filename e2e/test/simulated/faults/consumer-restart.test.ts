@@ -1,12 +1,11 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { beforeAll, expect, test } from '@jest/globals'
+import { cluster, useCluster } from '../fixture.js'
 
 interface Consumer {
   readonly consumer_id: number
   readonly topic_name: string
 }
 
-let cluster: SupervisedCluster
 let paused: Consumer
 
 async function createTopic(topic_name: string): Promise<void> {
@@ -41,13 +40,12 @@ async function consumeOneAndPause(): Promise<Consumer> {
   return consumer
 }
 
+useCluster({ brokers: 3 })
 beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ brokers: 3 })
   ;[paused] = await Promise.all([consumeOneAndPause(), consumeTwoAsGroup()])
   cluster.losePower()
   await cluster.up()
 })
-afterAll(() => cluster.destroy())
 
 test('members that only know the name of their group resume at its position after the whole cluster was killed', async () => {
   expect(await consume(await joinGroup())).toMatchObject({ message: 'three' })

@@ -1,13 +1,13 @@
-import { afterEach, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
+import { expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
 import { SimulatedBackups } from '../../../src/simulation/simulated-backups.js'
 import type { SimulatedBroker } from '../../../src/simulation/simulated-broker.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
 import { sluice as command } from '../command.js'
 import { TransactionClients } from '../kafka/transaction-clients.js'
+import { valuesOf } from '../api/queries.js'
+import { cluster, sluice as client, useClusterPerTest } from '../fixture.js'
 
 const LIMIT_MS = 10_000
 const COUNT = 30
@@ -15,20 +15,14 @@ const TEXTS = Array.from({ length: COUNT }, (_, i) => `order ${i}`)
 /** Consumers read from the database, and only the tests that want the scrub get it. */
 const ENV = { BROKER_RECENT_BYTES: '0', BROKER_REPLICA_SCRUB_MS: '3600000' }
 
-let cluster: SupervisedCluster
-let client: Sluice
 let groupId: number
 let leader: SimulatedBroker
 let followers: SimulatedBroker[]
 
-afterEach(async () => {
-  await client.close()
-  await cluster.destroy()
-})
+const startCluster = useClusterPerTest()
 
 async function start({ brokers = 3, env = {} } = {}): Promise<void> {
-  cluster = await SupervisedCluster.start({ brokers, env: { ...ENV, ...env } })
-  client = new Sluice(cluster.simulated.url)
+  await startCluster({ brokers, env: { ...ENV, ...env } })
   await client.createTopic('orders', { partitions: 1 })
   for (const text of TEXTS) await client.publish('orders', text)
   await untilStored(TEXTS)
@@ -46,11 +40,7 @@ function untilStored(texts: readonly string[], limitMs = LIMIT_MS): Promise<unkn
   return until(() => cluster.simulated.brokers.every((broker) => storedOn(broker) === texts.join()), limitMs)
 }
 
-async function consumed(): Promise<string[]> {
-  const texts: string[] = []
-  for await (const { text } of client.subscribe('orders', { follow: false })) texts.push(text)
-  return texts
-}
+const consumed = () => valuesOf('orders')
 
 async function worked(count: number): Promise<string[]> {
   const texts: string[] = []

@@ -1,24 +1,18 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
+import { expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { TransactionClients } from '../kafka/transaction-clients.js'
+import { cluster, sluice, useClusterPerTest } from '../fixture.js'
 
 const LIMIT_MS = 30_000
+const SHORT_RETENTION = { env: { BROKER_ABORTED_RETENTION_MS: '5000' } }
 
-let cluster: SupervisedCluster
-
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ env: { BROKER_ABORTED_RETENTION_MS: '5000' } })
-})
-
-afterAll(() => cluster.destroy())
+const startCluster = useClusterPerTest()
 
 test('a running broker deletes the messages of a deleted topic again after its database is rolled back', async () => {
+  await startCluster(SHORT_RETENTION)
   const { database } = cluster.simulated.brokers[0]!
   const isStored = (topic: string): boolean => cluster.storedMessages(1, topic).size > 0
-  const sluice = new Sluice(cluster.simulated.url)
   await sluice.publish('deleted', 'old')
   await sluice.publish('kept', 'old')
   await until(() => isStored('deleted') && isStored('kept'), LIMIT_MS)
@@ -35,6 +29,7 @@ test('a running broker deletes the messages of a deleted topic again after its d
 })
 
 test('a leader serves no aborted message that the rollback of its database has brought back', async () => {
+  await startCluster(SHORT_RETENTION)
   const clients = new TransactionClients(cluster)
   const [partition] = await clients.createTopic('payments')
   const producer = await clients.producer('payer')
@@ -65,8 +60,7 @@ test.each([
   ['metadata', 'is stopped'],
   ['messages', 'has crashed'],
 ])('health reports a database that loses its latest %s while its broker %s', async (lost, state) => {
-  await cluster.destroy()
-  cluster = await SupervisedCluster.start()
+  await startCluster()
   const broker = cluster.simulated.brokers[1]!
   const restart = async (meanwhile?: () => void): Promise<void> => {
     if (state === 'runs') return meanwhile?.()
@@ -76,7 +70,6 @@ test.each([
     broker.start()
     await cluster.simulated.untilReady()
   }
-  const sluice = new Sluice(cluster.simulated.url)
   await sluice.publish('orders', 'old')
   await restart()
   expect(await reportedBrokers()).toEqual([])

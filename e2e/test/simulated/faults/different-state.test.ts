@@ -1,12 +1,12 @@
-import { afterEach, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
+import { expect, test } from '@jest/globals'
+import type { Sluice } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
-import { DEFAULT_SETTINGS, FEATURES } from '@sluice/metadata'
+import { FEATURES } from '@sluice/metadata'
 import type { SimulatedBroker } from '../../../src/simulation/simulated-broker.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { TransactionClients } from '../../kafka/stored-transactions.js'
 import { sluice as command } from '../command.js'
+import { cluster, sluice as client, useClusterPerTest } from '../fixture.js'
 
 type Tables = ReturnType<SimulatedBroker['database']['snapshot']>
 type Loss = (tables: Tables) => void
@@ -17,18 +17,16 @@ const ELECTED_MS = 3000
 /** Five seconds of traffic. A comparison waits for several flushes, which take about two. */
 const PUBLISHES_MAX = 2500
 
-let cluster: SupervisedCluster
-let client: Sluice
 let retrying: ReturnType<Sluice['job']>
 
-afterEach(async () => {
-  await client.close()
-  await cluster.destroy()
-})
+const startCluster = useClusterPerTest()
 
-async function startEmpty({ brokers = 3, scrubMs = HOUR_MS } = {}): Promise<void> {
-  cluster = await SupervisedCluster.start({ brokers, env: { BROKER_REPLICA_SCRUB_MS: String(scrubMs) } })
-  client = new Sluice(cluster.simulated.url)
+async function startEmpty({
+  brokers = 3,
+  scrubMs = HOUR_MS,
+  featureLevel = FEATURES.max,
+} = {}): Promise<void> {
+  await startCluster({ brokers, featureLevel, env: { BROKER_REPLICA_SCRUB_MS: String(scrubMs) } })
   await client.createTopic('jobs', { partitions: 1, dedupWindowMs: HOUR_MS })
 }
 
@@ -170,8 +168,7 @@ test('tickets and dedup keys that one or two replicas have expired early are no 
 })
 
 test('a replica stores tickets before it learns of level 7', async () => {
-  Object.assign(DEFAULT_SETTINGS, { featureLevel: 6 })
-  await start().finally(() => Object.assign(DEFAULT_SETTINGS, { featureLevel: FEATURES.max }))
+  await start({ featureLevel: 6 })
   const broker = await brokerOf('jobs:scheduled.1', 'follower')
   const { partitions } = broker.database.snapshot()
   expect([...partitions.values()].map(({ parts }) => parts['job_tickets']!.size)).toContain(1)

@@ -1,19 +1,13 @@
-import { afterEach, expect, test } from '@jest/globals'
+import { expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import kafkajs from 'kafkajs'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { TransactionClients } from '../../kafka/stored-transactions.js'
+import { cluster, onCleanup, useClusterPerTest } from '../fixture.js'
 
 const DAY = 86_400_000
 const topic = 'orders'
 
-let cluster: SupervisedCluster
-let clients: TransactionClients
-
-afterEach(async () => {
-  clients.close()
-  await cluster.destroy()
-})
+const startCluster = useClusterPerTest()
 
 async function asAdmin<T>(use: (admin: kafkajs.Admin) => Promise<T>): Promise<T> {
   const admin = new kafkajs.Kafka({
@@ -31,8 +25,9 @@ test.each([
   'a single broker with idle clients, Kafka groups and transactional ids that restarts 30 days ahead %s',
   async (_name, ntp, isKept) => {
     const env = { ...ntp, SLUICE_READ_MANAGER_COUNT: '1', SLUICE_KAFKA_OFFSETS_RETENTION_MS: String(DAY) }
-    cluster = await SupervisedCluster.start({ brokers: 1, env })
-    clients = new TransactionClients(cluster.kafkaBrokers)
+    await startCluster({ brokers: 1, env })
+    const clients = new TransactionClients(cluster.kafkaBrokers)
+    onCleanup(() => clients.close())
     await cluster.api.must('PATCH', '/settings', {
       dead_after_ms: { producer: 30_000 },
       expire_after_ms: { producer: 60_000 },

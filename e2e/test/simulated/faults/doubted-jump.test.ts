@@ -1,30 +1,24 @@
-import { afterEach, expect, test } from '@jest/globals'
-import { type JobReference, Sluice } from '@sluice/client'
+import { expect, test } from '@jest/globals'
+import type { JobReference } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
-import { DEFAULT_SETTINGS, FEATURES } from '@sluice/metadata'
+import { FEATURES } from '@sluice/metadata'
 import kafkajs from 'kafkajs'
 import { ntpServer } from '../../../src/simulation/node/ntp.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, onCleanup, sluice, useClusterPerTest } from '../fixture.js'
 
 const HOUR = 3_600_000
 const YEAR = 365 * 24 * HOUR
 /** Longer than the minute for which a jump is in doubt. */
 const LIFETIME_MS = 90_000
 
-let cluster: SupervisedCluster
-let sluice: Sluice
 let consumer: { topic: string; consumer_id: unknown }
 
-afterEach(async () => {
-  Object.assign(ntpServer, { offsetMs: 0, respondsTo: () => true })
-  await sluice.close()
-  await cluster.destroy()
-})
+const startCluster = useClusterPerTest()
 
-async function start(brokers: number, env = {}): Promise<void> {
-  cluster = await SupervisedCluster.start({ brokers, env: { ...env, SLUICE_READ_MANAGER_COUNT: '1' } })
-  sluice = new Sluice(cluster.simulated.url)
+async function start(brokers: number, env = {}, featureLevel = FEATURES.max): Promise<void> {
+  await startCluster({ brokers, featureLevel, env: { ...env, SLUICE_READ_MANAGER_COUNT: '1' } })
+  onCleanup(() => Object.assign(ntpServer, { offsetMs: 0, respondsTo: () => true }))
   await sluice.createTopic('unique', { dedupWindowMs: LIFETIME_MS })
   for (const job of ['leased', 'failed']) await sluice.publish('jobs', job)
   const group = { topic: 'jobs', group: 'workers', ack: 'each', lease_ms: LIFETIME_MS }
@@ -250,8 +244,7 @@ test('a dedup window survives restarts far behind NTP', async () => {
 })
 
 test('below level 8, a delay with a dedup key is not moved, because 0.6.0 would report it as cancelled', async () => {
-  Object.assign(DEFAULT_SETTINGS, { featureLevel: 7 })
-  await start(1).finally(() => Object.assign(DEFAULT_SETTINGS, { featureLevel: FEATURES.max }))
+  await start(1, {}, 7)
   setClocks(YEAR)
   const job = sluice.job(await startDeadlines())
   const deliverAt = expect.closeTo(Date.now() + YEAR + LIFETIME_MS, -4)

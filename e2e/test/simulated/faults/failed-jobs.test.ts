@@ -1,6 +1,5 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { beforeAll, expect, test } from '@jest/globals'
 import type { ClusterClient } from '@sluice/broker-client'
-import { Sluice } from '@sluice/client'
 import {
   DEAD_LETTER_HEADERS,
   decodeRecords,
@@ -11,11 +10,12 @@ import {
 } from '@sluice/domain'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { createTopic, outgrowLog, SMALL_LOG } from '../../faults/catch-up.js'
 import { TransactionClients } from '../../kafka/stored-transactions.js'
 import { connectToBrokers, moveReplicas } from '../../operating/replica-mover.js'
 import { sluice as command } from '../command.js'
+import { peek } from '../api/queries.js'
+import { cluster, onCleanup, sluice, useCluster } from '../fixture.js'
 
 const WAIT_MS = 20_000
 const TIME = { timeoutMs: WAIT_MS }
@@ -26,37 +26,27 @@ interface Message {
   readonly job_id: string
 }
 
-let cluster: SupervisedCluster
-let sluice: Sluice
 let brokers: ClusterClient
 
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({
-    env: {
-      ...SMALL_LOG,
-      BROKER_RETENTION_CHECK_MS: '500',
-      BROKER_RETENTION_ACKED_MS_MIN: '1000',
-      // Consumers must read the rewritten batches, not the original ones in memory.
-      BROKER_RECENT_BYTES: '0',
-      SLUICE_DEAD_AFTER_MS: '3600000',
-    },
-  })
-  sluice = new Sluice(`http://127.0.0.1:${cluster.port}`, TIME)
-  brokers = await connectToBrokers(cluster)
+useCluster({
+  env: {
+    ...SMALL_LOG,
+    BROKER_RETENTION_CHECK_MS: '500',
+    BROKER_RETENTION_ACKED_MS_MIN: '1000',
+    // Consumers must read the rewritten batches, not the original ones in memory.
+    BROKER_RECENT_BYTES: '0',
+    SLUICE_DEAD_AFTER_MS: '3600000',
+  },
+  client: TIME,
 })
-afterAll(async () => {
-  await brokers.close()
-  await sluice.close({ timeoutMs: 0 })
-  await cluster.destroy()
+beforeAll(async () => {
+  brokers = await connectToBrokers(cluster)
+  onCleanup(() => brokers.close())
 })
 
 const becomes = (read: () => unknown, expected: unknown) =>
   eventually(async () => expect(await read()).toEqual(expected), WAIT_MS)
 const partitionOf = (topic: string) => brokers.metadata.state.partitionsOf(topic)[0]!
-const textsOf = async (topic: string) =>
-  ((await sluice.request('GET', `/topics/${topic}/messages`))['messages'] as Message[]).map(
-    ({ message }) => message,
-  )
 const failedIn = async (topic: string, group = 'workers') =>
   (
     (await sluice.request('GET', `/topics/${topic}/jobs?state=failed&group=${group}`))['jobs'] as Message[]
@@ -79,7 +69,7 @@ async function join(topic: string, settings: object = {}) {
     async fail(): Promise<string> {
       const job = (await take())!
       await settle('nack', job)
-      await becomes(() => textsOf(`${topic}.dead`), expect.arrayContaining([job.message]))
+      await becomes(() => peek(`${topic}.dead`), expect.arrayContaining([job.message]))
       await becomes(() => failedIn(topic), expect.arrayContaining([job.job_id]))
       return job.job_id
     },
@@ -111,7 +101,7 @@ test('a job that was reopened just before a power loss runs once, and loses its 
   await cluster.up()
   await group.settle('ack', (await group.take())!)
   expect(await sluice.job(ids[1]!).retry()).toMatchObject({ retried: false })
-  await becomes(() => textsOf('crash.dead'), ['a'])
+  await becomes(() => peek('crash.dead'), ['a'])
   expect([await group.drain(), await failedIn('crash')]).toEqual([[], [ids[0]]])
 })
 
@@ -133,8 +123,8 @@ test('the dead letter of a lost message is not taken for that of another job at 
   await brokers.partitions.produce(groupId, encodeRecordBatch({ records }), TIME)
   await group.send('seek', { partition: 1, offset: 1 })
   expect(await group.drain()).toEqual(['replayed'])
-  await becomes(() => textsOf('reused.dead'), expect.not.arrayContaining(['replayed']))
-  expect(await textsOf('reused.dead')).toEqual(['new', 'lost'])
+  await becomes(() => peek('reused.dead'), expect.not.arrayContaining(['replayed']))
+  expect(await peek('reused.dead')).toEqual(['new', 'lost'])
   expect(await sluice.request('POST', '/topics/reused.dead/redrive', { offset: 2 })).toMatchObject({
     republished: 1,
   })
@@ -165,11 +155,7 @@ test.each(['bulk', 'single'])(
           ).length
     await brokers.metadata.refresh()
     expect(brokers.metadata.state.version - version).toBeLessThan(40)
-    expect([retried, await failedIn(topic), await textsOf(`${topic}.dead`)]).toEqual([
-      200,
-      [keptId],
-      ['kept'],
-    ])
+    expect([retried, await failedIn(topic), await peek(`${topic}.dead`)]).toEqual([200, [keptId], ['kept']])
     const again: string[] = []
     await becomes(async () => {
       const { messages = [] } = await group.send('consume', { max_messages: 1000 })
@@ -188,9 +174,9 @@ test('a group that takes over lists and retries the failed jobs, whose messages 
   await becomes(() => failedIn('heir', 'new'), [ids[0]])
   await old.send('deregister')
   expect(await heir.drain()).toEqual(['b', 'c'])
-  await becomes(() => textsOf('heir'), ['a'])
+  await becomes(() => peek('heir'), ['a'])
   expect(await sluice.job(ids[0]!).retry()).toMatchObject({ retried: true })
-  expect([await heir.drain(), await textsOf('heir.dead')]).toEqual([['a'], []])
+  expect([await heir.drain(), await peek('heir.dead')]).toEqual([['a'], []])
 })
 
 test('a stale dead letter does not make a completed job failed in the group that takes over', async () => {
@@ -202,7 +188,7 @@ test('a stale dead letter does not make a completed job failed in the group that
   await brokers.partitions.retryJob(partitionOf('stale').groupId, job, TIME)
   await old.settle('ack', (await old.take())!)
   const heir = await join('stale', { group: 'new', start: { group: 'workers' } })
-  expect(await textsOf('stale.dead')).toEqual([])
+  expect(await peek('stale.dead')).toEqual([])
   expect(await sluice.job(id).retry()).toMatchObject({ retried: false, state: 'completed' })
   expect(await heir.drain()).toEqual([])
 })
@@ -219,7 +205,7 @@ test('a stale dead letter that is stored after a takeover is removed, and its jo
   // The write of a read manager that stalled until its lease had expired, and another had moved the job.
   const records = [withoutBatchHeaders(decodeRecords(batches[0]!)[0]!)]
   await brokers.partitions.produce(groupId, encodeRecordBatch({ records }), TIME)
-  await becomes(() => textsOf('late.dead'), [])
+  await becomes(() => peek('late.dead'), [])
   expect([(await sluice.job(id).status()).state, await failedIn('late', 'new')]).toEqual(['completed', []])
 })
 
@@ -235,7 +221,7 @@ test('a dead letter that arrives after its idempotency key may have expired is r
   await expect(brokers.partitions.produce(groupId, encodeRecordBatch({ records }), TIME)).rejects.toThrow(
     'The dead letter was sent',
   )
-  expect(await textsOf('overdue.dead')).toEqual(['a'])
+  expect(await peek('overdue.dead')).toEqual(['a'])
 })
 
 test('a replayed job keeps its dead letter through a takeover, also one with another timestamp', async () => {
@@ -252,7 +238,7 @@ test('a replayed job keeps its dead letter through a takeover, also one with ano
   const heir = await join('stamped', { group: 'new', start: { group: 'workers' } })
   await heir.settle('ack', (await heir.take())!)
   await heir.send('seek', { to: 'latest' })
-  expect([await failedIn('stamped', 'new'), await textsOf('stamped.dead')]).toEqual([[ids[1]], ['b']])
+  expect([await failedIn('stamped', 'new'), await peek('stamped.dead')]).toEqual([[ids[1]], ['b']])
 })
 
 test('an unknown job becomes failed again while its dead letter is stored, and can be retried', async () => {
@@ -271,7 +257,7 @@ test('an unknown job becomes failed again while its dead letter is stored, and c
   await becomes(() => failedIn('restored'), [id])
   expect(await sluice.job(id).status()).toMatchObject({ state: 'failed', attempts: 1 })
   expect(await sluice.job(id).retry()).toMatchObject({ retried: true })
-  expect([await group.drain(), await textsOf('restored.dead')]).toEqual([['a'], []])
+  expect([await group.drain(), await peek('restored.dead')]).toEqual([['a'], []])
 })
 
 test('a job that is retried during a takeover runs in the new group', async () => {
@@ -307,7 +293,7 @@ test('a partition whose last batch was emptied can be fetched, copied, verified 
   const group = await join(topic)
   const id = await group.fail()
   await group.drain()
-  await becomes(() => textsOf(topic), ['a'])
+  await becomes(() => peek(topic), ['a'])
   await outgrowLog(cluster, await cluster.leaderOf(`${topic}.1`), await createTopic(cluster, 'filler'), 60)
   await moveTo(3, 2)
   expect(cluster.logOf(cluster.simulated.brokers[2]!)).toContain('received a snapshot of a partition')

@@ -1,23 +1,12 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
+import { expect, test } from '@jest/globals'
 import { deferred } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { FAULT_SETTINGS } from '../../../src/harness/fault-settings.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, sluice, useCluster } from '../fixture.js'
 
 const WAIT_MS = 60_000
 
-let cluster: SupervisedCluster
-let sluice: Sluice
-
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ env: FAULT_SETTINGS })
-  sluice = new Sluice(`http://127.0.0.1:${cluster.port}`)
-})
-afterAll(async () => {
-  await sluice.close()
-  await cluster.destroy()
-})
+useCluster({ env: FAULT_SETTINGS })
 
 const jobsOf = (key: string | Uint8Array | undefined, length: number) =>
   Array.from({ length }, (_, i) => ({ key, value: String(i) }))

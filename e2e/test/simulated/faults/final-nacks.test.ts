@@ -1,33 +1,22 @@
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals'
-import { type Job, type PublishOptions, Sluice, UnrecoverableError } from '@sluice/client'
+import { describe, expect, test } from '@jest/globals'
+import { type Job, type PublishOptions, UnrecoverableError } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { joinGroup } from '../api/group-member.js'
+import { peek } from '../api/queries.js'
+import { cluster, sluice, useCluster } from '../fixture.js'
 
 const UNIQUE = { dedupKey: 'export', dedupUntil: 'finished' } as const
 const WAIT_MS = 60_000
 
-let cluster: SupervisedCluster
-let sluice: Sluice
 let topicCount = 0
 
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ env: { SLUICE_DEAD_AFTER_MS: '3600000' } })
-  sluice = new Sluice(cluster.simulated.url, { timeoutMs: WAIT_MS })
-})
-afterAll(async () => {
-  await sluice.close({ timeoutMs: 0 })
-  await cluster.destroy()
-})
+useCluster({ env: { SLUICE_DEAD_AFTER_MS: '3600000' }, client: { timeoutMs: WAIT_MS } })
 
 const becomes = (read: () => unknown, expected: unknown) =>
   eventually(async () => expect(await read()).toEqual(expected), WAIT_MS)
 const stateOf = async (job: Job) => (await job.status()).state
-const lettersOf = async (topic: string) =>
-  ((await sluice.request('GET', `/topics/${topic}.dead/messages`))['messages'] as { message: string }[]).map(
-    ({ message }) => message,
-  )
+const lettersOf = (topic: string) => peek(`${topic}.dead`)
 const redrive = (topic: string) => sluice.request('POST', `/topics/${topic}.dead/redrive`)
 const isKeyFree = async (topic: string) =>
   (await sluice.publish(topic, 'fallback', UNIQUE)).duplicate !== true

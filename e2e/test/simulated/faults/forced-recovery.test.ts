@@ -6,7 +6,6 @@ import { delay } from '@sluice/foundation'
 import { eventually, until } from '@sluice/foundation/testing'
 import { Api } from '../../../src/harness/api.js'
 import type { Ended } from '../../../src/harness/command.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import {
   addTwoBrokers,
   brokerOf,
@@ -20,17 +19,15 @@ import {
 } from '../../faults/forced-recovery.js'
 import { TransactionClients } from '../../kafka/stored-transactions.js'
 import { sluice } from '../command.js'
+import { cluster, useClusterPerTest } from '../fixture.js'
 
-let cluster: SupervisedCluster
 let folder: string
 
 beforeEach(() => {
   folder = mkdtempSync(path.join(os.tmpdir(), 'sluice-recovery-'))
 })
-afterEach(async () => {
-  rmSync(folder, { recursive: true })
-  await cluster.destroy()
-})
+afterEach(() => rmSync(folder, { recursive: true }))
+const startCluster = useClusterPerTest({ env: RECOVERY_SETTINGS })
 
 const broker = (id: number) => cluster.simulated.brokers[id - 1]!
 
@@ -93,7 +90,7 @@ async function expectFourthInEach(
 }
 
 test('after the permanent loss of three of five brokers, each partition is kept, recovered or lost according to its surviving replicas', async () => {
-  cluster = await SupervisedCluster.start({ brokers: 5, env: RECOVERY_SETTINGS })
+  await startCluster({ brokers: 5 })
   const producer = await threeInEach(10)
   const { partitions } = await viewOf(brokerOf(cluster, 1))
   const lost = [3, 4, 5]
@@ -134,7 +131,7 @@ test('after the permanent loss of three of five brokers, each partition is kept,
 })
 
 test('after the permanent loss of all bootstrap members, the brokers that joined later recover with their own data', async () => {
-  cluster = await SupervisedCluster.start({ brokers: 3, env: RECOVERY_SETTINGS })
+  await startCluster({ brokers: 3 })
   await addTwoBrokers(cluster)
   const added = [broker(4), broker(5)]
   const producer = await threeInEach(10)
@@ -187,7 +184,7 @@ test('after the permanent loss of all bootstrap members, the brokers that joined
 })
 
 test('a topic whose creation was stored but not acknowledged is kept, and needs its own plan', async () => {
-  cluster = await SupervisedCluster.start({ brokers: 3, env: RECOVERY_SETTINGS })
+  await startCluster({ brokers: 3 })
   await cluster.api.must('POST', '/topics', { topic_name: 'early' })
   let leader = 0
   let body: Record<string, unknown> = {}
@@ -222,7 +219,7 @@ test('a topic whose creation was stored but not acknowledged is kept, and needs 
 })
 
 test('a running producer cannot commit a transaction whose abort the recovery has lost', async () => {
-  cluster = await SupervisedCluster.start({ env: RECOVERY_SETTINGS })
+  await startCluster()
   const clients = new TransactionClients(cluster.kafkaBrokers)
   try {
     await cluster.api.must('POST', '/topics', { topic_name: 'orders' })
@@ -253,7 +250,7 @@ test('a running producer cannot commit a transaction whose abort the recovery ha
 })
 
 test('the plan, the recovery and the audit trail name a committed transaction that is lost in one partition', async () => {
-  cluster = await SupervisedCluster.start({ env: RECOVERY_SETTINGS })
+  await startCluster()
   const clients = new TransactionClients(cluster.kafkaBrokers)
   try {
     await cluster.api.must('POST', '/topics', { topic_name: 'orders' })

@@ -1,22 +1,18 @@
 import { rm } from 'node:fs/promises'
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { beforeAll, expect, test } from '@jest/globals'
 import { Sluice } from '@sluice/client'
 import { poll } from '../../../src/drills/chaos/poll.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
 import { sluice } from '../command.js'
+import { cluster, useCluster } from '../fixture.js'
 
 const LIMIT_MS = 60_000
 const NO_LEADER = 'Raft groups have no leader'
 
-let cluster: SupervisedCluster
-
+useCluster({ env: { SLUICE_READ_MANAGER_COUNT: '1' } })
 beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ env: { SLUICE_READ_MANAGER_COUNT: '1' } })
   await publish('before')
 })
-
-afterAll(() => cluster.destroy())
 
 async function publish(text: string): Promise<void> {
   const client = new Sluice(cluster.simulated.url, { timeoutMs: LIMIT_MS })

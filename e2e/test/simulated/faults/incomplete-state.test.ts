@@ -1,30 +1,24 @@
-import { afterEach, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
+import { expect, test } from '@jest/globals'
+import type { Sluice } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
 import { SimulatedBackups } from '../../../src/simulation/simulated-backups.js'
 import type { SimulatedBroker } from '../../../src/simulation/simulated-broker.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
 import { sluice as command } from '../command.js'
+import { cluster, sluice as client, useClusterPerTest } from '../fixture.js'
 
 const LIMIT_MS = 20_000
 const BEFORE = ['completed', 'retrying', 'cancelled']
 
-let cluster: SupervisedCluster
-let client: Sluice
 let leader: SimulatedBroker
 let groupId: number
 let jobs: ReturnType<Sluice['job']>[]
 
-afterEach(async () => {
-  await client.close()
-  await cluster.destroy()
-})
+const startCluster = useClusterPerTest()
 
 async function start(brokers: number): Promise<void> {
-  cluster = await SupervisedCluster.start({ brokers })
-  client = new Sluice(cluster.simulated.url)
+  await startCluster({ brokers })
   for (const topic of ['orders', 'other']) await client.createTopic(topic, { partitions: 1 })
   jobs = []
   for (const text of BEFORE) jobs.push(client.job(await client.publish('orders', text)))

@@ -1,22 +1,12 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
+import { expect, test } from '@jest/globals'
 import { deferred } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { FAULT_SETTINGS } from '../../../src/harness/fault-settings.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, sluice, useCluster } from '../fixture.js'
 
 const WAIT_MS = 90_000
 
-let cluster: SupervisedCluster
-let sluice: Sluice
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ env: FAULT_SETTINGS })
-  sluice = new Sluice(`http://127.0.0.1:${cluster.port}`)
-})
-afterAll(async () => {
-  await sluice.close({ timeoutMs: 0 })
-  await cluster.destroy()
-})
+useCluster({ env: FAULT_SETTINGS })
 
 test("1,000 concurrent result() calls resolve through a leader's kill, while the same client publishes and works", async () => {
   await sluice.createTopic('squares', { partitions: 3 })

@@ -1,16 +1,16 @@
-import { afterEach, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
+import { expect, test } from '@jest/globals'
 import { encodeRecordBatch, encodeSparseBatch, stampBatch, toOffset } from '@sluice/domain'
 import { delay } from '@sluice/foundation'
 import { ErrorCode, PRODUCE } from '@sluice/kafka-protocol'
-import { DEFAULT_SETTINGS, FEATURES } from '@sluice/metadata'
+import { FEATURES } from '@sluice/metadata'
 import { DedupKeys } from '@sluice/partition'
 import { digestOfBatches } from '@sluice/persistence'
 import { WireClient } from '../../../src/harness/kafka-wire-client.js'
 import { SimulatedBackups } from '../../../src/simulation/simulated-backups.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
 import { sluice as command } from '../command.js'
+import { valuesOf } from '../api/queries.js'
+import { cluster, sluice as client, useClusterPerTest } from '../fixture.js'
 
 const FLUSH_MS = 6000
 const DELAY_MS = 50_000
@@ -20,23 +20,14 @@ const REMEDIES = [
   ['--allow-incomplete', 1],
 ] as const
 
-let cluster: SupervisedCluster
-let client: Sluice
 let backups: SimulatedBackups
 let clusterCount = 0
 
-afterEach(async () => {
-  await client.close()
-  await cluster.destroy()
-})
+const startCluster = useClusterPerTest()
 
 async function start(brokers: number, featureLevel: number = FEATURES.max): Promise<void> {
-  Object.assign(DEFAULT_SETTINGS, { featureLevel })
-  cluster = await SupervisedCluster.start({ brokers }).finally(() =>
-    Object.assign(DEFAULT_SETTINGS, { featureLevel: FEATURES.max }),
-  )
+  await startCluster({ brokers, featureLevel })
   backups = new SimulatedBackups(currentWorld(), cluster.simulated, `/simulated/backups-${++clusterCount}`)
-  client = new Sluice(cluster.simulated.url)
   await client.createTopic('orders', { partitions: 1 })
   const done = new AbortController()
   const working = client.work('orders', { signal: done.signal }, () => undefined)
@@ -98,11 +89,7 @@ async function apply(remedy: (typeof REMEDIES)[number][0], topic = 'orders'): Pr
   expect(await skipLost(topic)).toMatch(/\d skipped\n.*--skip-lost succeeded/s)
 }
 
-async function consumed(): Promise<string[]> {
-  const texts: string[] = []
-  for await (const { text } of client.subscribe('orders', { follow: false })) texts.push(text)
-  return texts
-}
+const consumed = () => valuesOf('orders')
 
 const publishDelayed = (text: string) => client.publish('orders', text, { delayMs: DELAY_MS, dedupKey: text })
 

@@ -1,16 +1,10 @@
 import { rm } from 'node:fs/promises'
-import { afterAll, beforeAll, test } from '@jest/globals'
+import { test } from '@jest/globals'
 import { FAULT_SETTINGS } from '../../../src/harness/fault-settings.js'
+import { cluster, useCluster } from '../fixture.js'
 import { changeLog, expectRecovery } from './lost-log.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 
-let cluster: SupervisedCluster
-
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ env: FAULT_SETTINGS })
-})
-
-afterAll(() => cluster.destroy())
+useCluster({ env: FAULT_SETTINGS })
 
 test('a broker whose log lost its end recovers from the others, and votes again', async () => {
   await expectRecovery(cluster, 'truncated', (directory) =>

@@ -1,24 +1,16 @@
-import { afterEach, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
+import { expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { sluice as command } from '../command.js'
+import { cluster, sluice as client, useClusterPerTest } from '../fixture.js'
 
 const LIMIT_MS = 20_000
 const ONE_ROW = { bucket: 0, count: 1, digest: 1 }
 
-let cluster: SupervisedCluster
-let client: Sluice
-
-afterEach(async () => {
-  await client.close()
-  await cluster.destroy()
-})
+const startCluster = useClusterPerTest()
 
 async function start(brokers: number): Promise<void> {
-  cluster = await SupervisedCluster.start({ brokers })
-  client = new Sluice(cluster.simulated.url)
+  await startCluster({ brokers })
   await client.createTopic('orders', { partitions: 1 })
 }
 

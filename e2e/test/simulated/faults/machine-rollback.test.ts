@@ -1,34 +1,27 @@
-import { afterEach, beforeEach, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
+import { beforeEach, expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import { eventually, until } from '@sluice/foundation/testing'
 import type { SimulatedBroker } from '../../../src/simulation/simulated-broker.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
+import { cluster, sluice, useClusterPerTest } from '../fixture.js'
 
 const LIMIT_MS = 20_000
 /** Long enough for Raft groups to quiesce, and for brokers to store their peers' marks. */
 const IDLE_MS = 3000
 const DETECTED = "this broker's data was rolled back"
 
-let cluster: SupervisedCluster
-let sluice: Sluice
 let one: SimulatedBroker
 let two: SimulatedBroker
 let three: SimulatedBroker
 let acknowledged: Map<string, string[]>
 
+const startCluster = useClusterPerTest()
+
 beforeEach(async () => {
-  cluster = await SupervisedCluster.start()
+  await startCluster()
   ;[one, two, three] = cluster.simulated.brokers as [SimulatedBroker, SimulatedBroker, SimulatedBroker]
-  sluice = new Sluice(cluster.simulated.url)
   acknowledged = new Map()
   await publish('orders')
-})
-
-afterEach(async () => {
-  await sluice.close()
-  await cluster.destroy()
 })
 
 async function publish(topic: string): Promise<void> {

@@ -1,22 +1,12 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
-import { type Job, Sluice, type SluiceError } from '@sluice/client'
+import { expect, test } from '@jest/globals'
+import type { Job, SluiceError } from '@sluice/client'
 import { delay } from '@sluice/foundation'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, sluice, useCluster } from '../fixture.js'
 
 const DAY_MS = 86_400_000
 const COUNT = 300
 
-let cluster: SupervisedCluster
-let sluice: Sluice
-
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ env: { SLUICE_READ_MANAGER_COUNT: '1' } })
-  sluice = new Sluice(`http://127.0.0.1:${cluster.port}`, { timeoutMs: 60_000 })
-})
-afterAll(async () => {
-  await sluice.close({ timeoutMs: 0 })
-  await cluster.destroy()
-})
+useCluster({ env: { SLUICE_READ_MANAGER_COUNT: '1' }, client: { timeoutMs: 60_000 } })
 
 const codeOf = (error: unknown) => (error as SluiceError).code
 

@@ -1,8 +1,7 @@
-import { afterEach, describe, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
+import { describe, expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { joinGroup } from '../api/group-member.js'
+import { cluster, sluice, useClusterPerTest } from '../fixture.js'
 
 const MIB = 2 ** 20
 const HOUR_MS = 3_600_000
@@ -10,17 +9,10 @@ const CHECK_MS = 3000
 const LATER = { delayMs: HOUR_MS }
 const FULL = { code: 'OVERLOADED', message: expect.stringContaining('nearly full') }
 
-let cluster: SupervisedCluster
-let sluice: Sluice
-
-afterEach(async () => {
-  await sluice.close({ timeoutMs: 0 })
-  await cluster.destroy()
-})
+const startCluster = useClusterPerTest({ client: { timeoutMs: 8000 } })
 
 async function start(brokers: number, env = {}) {
-  cluster = await SupervisedCluster.start({ brokers, env })
-  sluice = new Sluice(cluster.simulated.url, { timeoutMs: 8000 })
+  await startCluster({ brokers, env })
   await sluice.createTopic('mails', { partitions: 1 })
   return joinGroup(sluice, 'mails')
 }

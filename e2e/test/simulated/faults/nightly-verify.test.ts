@@ -1,24 +1,14 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
+import { beforeAll, expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import { verify } from '../../../../apps/cli/src/commands/verify/verify-command.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, sluice as client, useCluster } from '../fixture.js'
 
-let cluster: SupervisedCluster
-let client: Sluice
-
+useCluster()
 beforeAll(async () => {
-  cluster = await SupervisedCluster.start()
-  client = new Sluice(cluster.simulated.url)
   await client.createTopic('orders', { partitions: 8 })
   await client.createTopic('payments', { partitions: 1 })
   await client.publish('payments', 'first')
   await delay(3000)
-})
-
-afterAll(async () => {
-  await client.close()
-  await cluster.destroy()
 })
 
 /** @param before runs before each request, which it receives as a text such as `/verify orders.1` */

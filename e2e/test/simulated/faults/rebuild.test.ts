@@ -1,9 +1,9 @@
-import { afterEach, expect, test } from '@jest/globals'
+import { expect, test } from '@jest/globals'
 import { eventually, until } from '@sluice/foundation/testing'
 import { checkLoad } from '../../../src/checks/load.js'
 import { BackgroundLoad } from '../../../src/workload/background-load.js'
 import { FAULT_SETTINGS } from '../../../src/harness/fault-settings.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, onCleanup, useCluster } from '../fixture.js'
 
 const PARTITIONS = 6
 const DEAD_AFTER_MS = 3000
@@ -14,36 +14,28 @@ interface BrokerRow {
   readonly replicas: number
 }
 
-let cluster: SupervisedCluster | undefined
-let load: BackgroundLoad | undefined
-
-afterEach(async () => {
-  await load?.stop()
-  await cluster?.destroy()
-  cluster = undefined
-  load = undefined
+useCluster({
+  brokers: 4,
+  env: { ...FAULT_SETTINGS, SLUICE_DEAD_AFTER_MS: String(DEAD_AFTER_MS) },
 })
 
 test("a dead broker's replicas are rebuilt on others, and it drops them when it returns", async () => {
-  const running = (cluster = await SupervisedCluster.start({
-    brokers: 4,
-    env: { ...FAULT_SETTINGS, SLUICE_DEAD_AFTER_MS: String(DEAD_AFTER_MS) },
-  }))
-  await running.api.must('POST', '/topics', { topic_name: 'rebuild', partitions: PARTITIONS })
-  load = await BackgroundLoad.start(running.api, 'rebuild', { paceMs: 80 })
+  await cluster.api.must('POST', '/topics', { topic_name: 'rebuild', partitions: PARTITIONS })
+  const load = await BackgroundLoad.start(cluster.api, 'rebuild', { paceMs: 80 })
+  onCleanup(() => load.stop())
   const brokers = async (): Promise<BrokerRow[]> =>
-    (await running.api.must('GET', '/brokers'))['brokers'] as BrokerRow[]
+    (await cluster.api.must('GET', '/brokers'))['brokers'] as BrokerRow[]
   await load.progress(100)
   const victim = (await brokers()).find(({ broker_id: id, replicas }) => id > 1 && replicas > 0)!.broker_id
-  const dying = running.processes().find(({ kind, id }) => kind === 'broker' && id === victim)!
+  const dying = cluster.processes().find(({ kind, id }) => kind === 'broker' && id === victim)!
 
   let rows: BrokerRow[] = []
   let plan: Record<string, unknown> = {}
-  await running.whileDown(dying, () =>
+  await cluster.whileDown(dying, () =>
     until(
       async () => {
         rows = await brokers()
-        plan = (await running.api.get('/rebalance')).body
+        plan = (await cluster.api.get('/rebalance')).body
         return rows.find((row) => row.broker_id === victim)?.replicas === 0 && plan['state'] === 'done'
       },
       60_000,
@@ -59,6 +51,6 @@ test("a dead broker's replicas are rebuilt on others, and it drops them when it 
     60_000,
     () => 'the broker does not return',
   )
-  await eventually(() => expect([...running.storedMessages(victim, 'rebuild').keys()]).toEqual([]), 60_000)
+  await eventually(() => expect([...cluster.storedMessages(victim, 'rebuild').keys()]).toEqual([]), 60_000)
   expect((await checkLoad(load)).faults).toEqual([])
 })

@@ -1,14 +1,9 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { expect, test } from '@jest/globals'
 import { killDuringRelease } from '../../../src/drills/kill-during-release.js'
 import { FAULT_SETTINGS } from '../../../src/harness/fault-settings.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, useCluster } from '../fixture.js'
 
-let cluster: SupervisedCluster
-
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ env: FAULT_SETTINGS })
-})
-afterAll(() => cluster.destroy())
+useCluster({ env: FAULT_SETTINGS })
 
 test('killing the leaders of the schedule log and of the topic during a release loses and duplicates nothing', async () => {
   // With fast disks, the release would end before the last kill.

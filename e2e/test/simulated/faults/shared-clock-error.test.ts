@@ -1,8 +1,8 @@
-import { afterEach, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
+import { expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
+import { sizeOf } from '../api/queries.js'
+import { cluster, sluice, useClusterPerTest } from '../fixture.js'
 
 const HOUR = 3_600_000
 const DAY = 24 * HOUR
@@ -10,22 +10,12 @@ const ACCEPTED_MS = 65_000
 /** The length of a dedup window, a lease and a backoff. */
 const LENGTH_MS = 10_000
 
-let cluster: SupervisedCluster
-let sluice: Sluice
 let consumer: { topic: string; consumer_id: unknown }
 
-afterEach(async () => {
-  await sluice.close()
-  await cluster.destroy()
-})
+const startCluster = useClusterPerTest({ separateHosts: true, env: { SLUICE_READ_MANAGER_COUNT: '1' } })
 
 async function start(brokers = 3): Promise<void> {
-  cluster = await SupervisedCluster.start({
-    brokers,
-    separateHosts: true,
-    env: { SLUICE_READ_MANAGER_COUNT: '1' },
-  })
-  sluice = new Sluice(cluster.simulated.url)
+  await startCluster({ brokers })
   await sluice.createTopic('jobs', { partitions: 1, dedupWindowMs: LENGTH_MS })
   await sluice.createTopic('codes', { partitions: 1, dedupWindowMs: LENGTH_MS })
   await sluice.createTopic('orders', { partitions: 3, dedupWindowMs: HOUR, retentionMs: HOUR })
@@ -52,10 +42,6 @@ async function clockProblems(): Promise<string[]> {
   return (problems as { kind: string; summary: string }[])
     .filter(({ kind }) => kind.startsWith('clock'))
     .map(({ summary }) => summary)
-}
-
-async function countOf(topic: string): Promise<number> {
-  return (await sluice.listOffsets(topic)).reduce((sum, { start, end }) => sum + end - start, 0)
 }
 
 async function isDuplicate(topic: string, dedupKey: string): Promise<boolean> {
@@ -108,7 +94,7 @@ test.each([
     setClocks(count, 0)
     await delay(5000)
     expect(await clockProblems()).toEqual([])
-    expect(await countOf('later')).toBe(0)
+    expect(await sizeOf('later')).toBe(0)
   },
 )
 
@@ -122,7 +108,7 @@ test('two brokers that restart during a jump wait for the time of a slow third o
   )
   await Promise.all([restart(1, 2), delay(3000).then(() => heals.map((heal) => heal()))])
   await delay(10_000)
-  expect(await countOf('later')).toBe(0)
+  expect(await sizeOf('later')).toBe(0)
 })
 
 test.each([
@@ -155,7 +141,7 @@ test.each([
     await delay(ACCEPTED_MS - LENGTH_MS)
     await expectLengths('corrected')
     expect(await clockProblems()).toEqual(problems)
-    expect([await isDuplicate('orders', 'old'), await countOf('orders')]).toEqual([true, 1])
+    expect([await isDuplicate('orders', 'old'), await sizeOf('orders')]).toEqual([true, 1])
     expect(await old.status()).toMatchObject({ finishedAt })
 
     await delay(LENGTH_MS)

@@ -1,8 +1,8 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { expect, test } from '@jest/globals'
 import { type Published, type PublishOptions, Sluice } from '@sluice/client'
 import { delay, systemRandom } from '@sluice/foundation'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
+import { cluster, useCluster } from '../fixture.js'
 
 // The topics have one replica per partition, so no leader can move away from the fault.
 
@@ -13,11 +13,7 @@ interface TimedPublish extends Published {
   readonly latencyMs: number
 }
 
-let cluster: SupervisedCluster
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start()
-})
-afterAll(() => cluster.destroy())
+useCluster()
 
 const FAULTS = { slow: { delayMs: 1000 }, hung: { isCut: true } }
 const ROUTES: Record<string, (i: number) => PublishOptions> = {

@@ -1,42 +1,36 @@
-import { afterEach, beforeEach, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
+import { beforeEach, expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
 import { METADATA } from '@sluice/kafka-protocol'
 import { WireClient } from '../../../src/harness/kafka-wire-client.js'
 import { scrape, total } from '../../../src/harness/scrape.js'
 import type { SimulatedBroker } from '../../../src/simulation/simulated-broker.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { logOf, TransactionClients } from '../kafka/transaction-clients.js'
+import { cluster, onCleanup, sluice, useClusterPerTest } from '../fixture.js'
 
 const RESUME_MS = 10_000
 const IDLE_MS = 6000
 const PACE_MS = 250
 const PARTITIONS = [1, 2, 3]
 
-let cluster: SupervisedCluster
-let sluice: Sluice
 let kafka: TransactionClients
 /** The first broker leads the metadata, and is the managers' source of it. */
 let sick: SimulatedBroker
 const deliveries = new Map<number, () => void>()
 let messageCount = 0
 
+const startCluster = useClusterPerTest()
+
 beforeEach(async () => {
-  cluster = await SupervisedCluster.start()
-  sluice = new Sluice(cluster.simulated.url)
+  await startCluster()
+  onCleanup(() => sluice.close({ timeoutMs: 100 }))
   kafka = new TransactionClients(cluster)
+  onCleanup(() => kafka.close())
   sick = cluster.simulated.brokers[0]!
   await sluice.createTopic('orders', { partitions: PARTITIONS.length })
   void sluice.work('orders', { concurrency: 16 }, (message) => deliveries.get(message.json<number>())?.())
   await until(async () => (await ledBy(sick)).length === 1, RESUME_MS)
   await deliver()
-})
-
-afterEach(async () => {
-  kafka.close()
-  await sluice.close({ timeoutMs: 100 })
-  await cluster.destroy()
 })
 
 /** Publishes a message to each of the partitions, and waits for the acknowledgements and the deliveries. */

@@ -1,37 +1,30 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
-import { afterEach, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
+import { expect, test } from '@jest/globals'
 import { delay, systemRandom } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import type { Ended } from '../../../src/harness/command.js'
 import type { SimulatedBroker } from '../../../src/simulation/simulated-broker.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { brokerOf, consume, numbered, produce, viewOf } from '../../faults/forced-recovery.js'
 import { sluice as run } from '../command.js'
+import { cluster, onCleanup, sluice, useClusterPerTest } from '../fixture.js'
 
 const LIMIT_MS = 60_000
 /** Long enough for brokers to store their peers' marks. */
 const APART_MS = 3000
 
-let cluster: SupervisedCluster
-let sluice: Sluice
 let folder: string
 let planCount = 0
 
+const startCluster = useClusterPerTest()
+
 async function start(brokers: number): Promise<readonly SimulatedBroker[]> {
   folder = mkdtempSync(path.join(os.tmpdir(), 'sluice-snapshots-'))
-  cluster = await SupervisedCluster.start({ brokers, env: { BROKER_RECOVERY_QUIET_MS: '2000' } })
-  sluice = new Sluice(cluster.simulated.url)
+  await startCluster({ brokers, env: { BROKER_RECOVERY_QUIET_MS: '2000' } })
+  onCleanup(() => rmSync(folder, { recursive: true }))
   return cluster.simulated.brokers
 }
-
-afterEach(async () => {
-  rmSync(folder, { recursive: true })
-  await sluice.close()
-  await cluster.destroy()
-})
 
 /** Takes a snapshot of each broker after a step, and leaves the cluster stopped and reverted. */
 async function revert(

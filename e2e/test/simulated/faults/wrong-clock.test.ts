@@ -1,25 +1,18 @@
-import { afterEach, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
+import { expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { sizeOf } from '../api/queries.js'
+import { cluster, sluice, useClusterPerTest } from '../fixture.js'
 
 const DAY = 86_400_000
 const SERVICE_LIMIT_MS = 10_000
 const DELAYED_TOPICS = ['a', 'b', 'c']
 
-let cluster: SupervisedCluster
-let sluice: Sluice
-
-afterEach(async () => {
-  await sluice.close()
-  await cluster.destroy()
-})
+const startCluster = useClusterPerTest()
 
 /** Stores what a wrong clock could delete, release or stop. */
 async function start(brokers: number): Promise<void> {
-  cluster = await SupervisedCluster.start({ brokers, env: { SLUICE_READ_MANAGER_COUNT: '1' } })
-  sluice = new Sluice(cluster.simulated.url)
+  await startCluster({ brokers, env: { SLUICE_READ_MANAGER_COUNT: '1' } })
   await sluice.createTopic('orders', { partitions: 3, retentionMs: 7 * DAY })
   await publishEverywhere()
   await sluice.publish('unique', 'first', { dedupKey: 'key' })
@@ -31,10 +24,6 @@ async function publishEverywhere(): Promise<void> {
   for (const partition of [1, 2, 3]) await sluice.publish('orders', 'order', { partition })
 }
 
-async function countOf(topic: string): Promise<number> {
-  return (await sluice.listOffsets(topic)).reduce((sum, { start, end }) => sum + end - start, 0)
-}
-
 async function leaders(): Promise<number[]> {
   const { partitions } = await sluice.request('GET', '/topics/orders/partitions')
   return (partitions as { leader: number }[]).map(({ leader }) => leader).sort()
@@ -44,17 +33,17 @@ async function leaders(): Promise<number[]> {
 async function expectUnharmed(orderCount: number): Promise<void> {
   await publishEverywhere()
   await sluice.publish(DELAYED_TOPICS[0]!, 'in an hour', { delayMs: 3_600_000 })
-  const tickCount = await countOf('ticks')
+  const tickCount = await sizeOf('ticks')
   await delay(12_000)
-  expect([5, 6, 7]).toContain((await countOf('ticks')) - tickCount)
+  expect([5, 6, 7]).toContain((await sizeOf('ticks')) - tickCount)
   const ages: number[] = []
   for await (const { timestamp } of sluice.subscribe('orders', { follow: false }))
     ages.push(Date.now() - timestamp)
   expect(ages).toHaveLength(orderCount)
   expect(ages.filter((ageMs) => ageMs < 0 || ageMs > 600_000)).toEqual([])
-  expect(await Promise.all(DELAYED_TOPICS.map(countOf))).toEqual([0, 0, 0])
+  expect(await Promise.all(DELAYED_TOPICS.map(sizeOf))).toEqual([0, 0, 0])
   await sluice.publish('unique', 'second', { dedupKey: 'key' })
-  expect(await countOf('unique')).toBe(1)
+  expect(await sizeOf('unique')).toBe(1)
 }
 
 /** Sets the clock of a machine that runs broker 1, the managers and the load balancer. */
@@ -130,16 +119,15 @@ test('a single broker ignores a short jump, and accepts one that lasts', async (
   setClock(0)
   await expectUnharmed(9)
   await cluster.simulated.setClocks(2 * DAY)
-  expect(await countOf(DELAYED_TOPICS[1]!)).toBe(1)
+  expect(await sizeOf(DELAYED_TOPICS[1]!)).toBe(1)
 
   await cluster.simulated.setClocks(0)
-  const tickCount = await countOf('ticks')
-  await eventually(async () => expect(await countOf('ticks')).toBeGreaterThan(tickCount), SERVICE_LIMIT_MS)
+  const tickCount = await sizeOf('ticks')
+  await eventually(async () => expect(await sizeOf('ticks')).toBeGreaterThan(tickCount), SERVICE_LIMIT_MS)
 })
 
 test('a consume request that went through a load balancer with a wrong clock can be retried through another', async () => {
-  cluster = await SupervisedCluster.start({ env: { SLUICE_LOAD_BALANCER_COUNT: '2' } })
-  sluice = new Sluice(cluster.simulated.url)
+  await startCluster({ env: { SLUICE_LOAD_BALANCER_COUNT: '2' } })
   const { loadBalancers } = cluster.simulated
   await sluice.publish('orders', 'order')
   const { consumer_id } = await sluice.request('POST', '/consumer/register', { topic: 'orders' })

@@ -1,21 +1,17 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { beforeAll, expect, test } from '@jest/globals'
 import { eventually } from '@sluice/foundation/testing'
 import { readAll } from '../../../src/workload/background-load.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { committed, GroupClients } from '../../kafka/group-clients.js'
+import { cluster, onCleanup, useCluster } from '../fixture.js'
 
 const LIMIT_MS = 60_000
 
-let cluster: SupervisedCluster
 let clients: GroupClients
 
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ env: { SLUICE_CLOSED_PARTITION_GRACE_MS: '0' } })
+useCluster({ env: { SLUICE_CLOSED_PARTITION_GRACE_MS: '0' } })
+beforeAll(() => {
   clients = new GroupClients(cluster)
-})
-afterAll(async () => {
-  await clients.close()
-  await cluster.destroy()
+  onCleanup(() => clients.close())
 })
 
 test('Kafka clients work while a consumer holds a closing partition, and keep their offsets when it is removed', async () => {

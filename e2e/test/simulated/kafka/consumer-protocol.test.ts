@@ -1,4 +1,4 @@
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals'
+import { afterEach, beforeAll, describe, expect, test } from '@jest/globals'
 import { delay, SeededRandom, systemClock } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import {
@@ -23,11 +23,11 @@ import {
 import kafkajs from 'kafkajs'
 import { WireClient } from '../../../src/harness/kafka-wire-client.js'
 import { scrape, total } from '../../../src/harness/scrape.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
 import { KafkaRejection, KafkaRouter } from '../../../src/workload/transactions/kafka-router.js'
 import { committed, GroupClients } from '../../kafka/group-clients.js'
 import { sluice } from '../command.js'
+import { cluster, useCluster } from '../fixture.js'
 
 type Heartbeat = Partial<RequestOf<typeof CONSUMER_GROUP_HEARTBEAT>>
 
@@ -35,7 +35,6 @@ const ADMIN_KEY = 'x'.repeat(40)
 const SESSION_MS = 6000
 
 const random = new SeededRandom(848)
-let cluster: SupervisedCluster
 const closers: (() => unknown)[] = []
 afterEach(async () => {
   for (const close of closers.splice(0)) await close()
@@ -101,12 +100,7 @@ class Member {
 }
 
 describe('a cluster of three brokers', () => {
-  beforeAll(async () => {
-    cluster = await SupervisedCluster.start({
-      env: { SLUICE_KAFKA_CONSUMER_SESSION_TIMEOUT_MS: String(SESSION_MS) },
-    })
-  })
-  afterAll(() => cluster.destroy())
+  useCluster({ env: { SLUICE_KAFKA_CONSUMER_SESSION_TIMEOUT_MS: String(SESSION_MS) } })
 
   test('an empty group changes its protocol and keeps its offsets, and all tools show it', async () => {
     const { api } = cluster
@@ -240,11 +234,10 @@ describe('a cluster with access control', () => {
   const post = async (url: string, body: object) =>
     (await cluster.api.raw('POST', url, JSON.stringify(body), { authorization: `Bearer ${ADMIN_KEY}` })).body
 
+  useCluster({ brokers: 1, env: { SLUICE_ADMIN_KEY: ADMIN_KEY } })
   beforeAll(async () => {
-    cluster = await SupervisedCluster.start({ brokers: 1, env: { SLUICE_ADMIN_KEY: ADMIN_KEY } })
     await post('/topics', { topic: 'payroll', partitions: 1 })
   })
-  afterAll(() => cluster.destroy())
 
   async function connect(groupId: string, ...scopes: string[]): Promise<WireClient> {
     const { key } = await post('/access-keys', { scopes })

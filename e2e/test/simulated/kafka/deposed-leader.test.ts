@@ -1,11 +1,11 @@
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals'
+import { afterEach, beforeAll, expect, test } from '@jest/globals'
 import { encodeRecordBatch } from '@sluice/domain'
 import { delay } from '@sluice/foundation'
 import { API_VERSIONS, ErrorCode, INIT_PRODUCER_ID, PRODUCE } from '@sluice/kafka-protocol'
 import { WireClient } from '../../../src/harness/kafka-wire-client.js'
 import type { SimulatedBroker } from '../../../src/simulation/simulated-broker.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
+import { cluster, useCluster } from '../fixture.js'
 import { logOf, TransactionClients } from './transaction-clients.js'
 
 // A paused leader reads its successor's messages and a client's request in the same turn of the event loop.
@@ -15,14 +15,12 @@ const ARRIVAL_MS = 50
 const ELECTION_MS = 2000
 const BEGIN_MS = 800
 
-let cluster: SupervisedCluster
 let clients: TransactionClients
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start()
+useCluster()
+beforeAll(() => {
   clients = new TransactionClients(cluster)
 })
 afterEach(() => clients.close())
-afterAll(() => cluster.destroy())
 
 async function leaderOf(partition: string): Promise<SimulatedBroker> {
   const { name } = await cluster.leaderOf(partition)

@@ -1,4 +1,4 @@
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals'
+import { afterEach, beforeAll, expect, test } from '@jest/globals'
 import { encodeRecordBatch } from '@sluice/domain'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
@@ -15,9 +15,9 @@ import {
 } from '@sluice/kafka-protocol'
 import { WireClient } from '../../../src/harness/kafka-wire-client.js'
 import type { SimulatedBroker } from '../../../src/simulation/simulated-broker.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
 import { transactionalBatch } from '../../../src/workload/transactions/producer.js'
+import { cluster, useCluster } from '../fixture.js'
 import { ADMIN_KEY, Keys } from './keyed-clients.js'
 
 // Every connection keeps sending to one broker, as a client with outdated metadata does.
@@ -34,18 +34,16 @@ interface Batch {
   readonly acks?: number
 }
 
-let cluster: SupervisedCluster
 let keys: Keys
 let publisherKey: string
 const opened: WireClient[] = []
 
+useCluster({ env: { SLUICE_ADMIN_KEY: ADMIN_KEY } })
 beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ env: { SLUICE_ADMIN_KEY: ADMIN_KEY } })
   keys = new Keys(cluster)
   publisherKey = await createKey('publish:*')
 })
 afterEach(() => opened.splice(0).forEach(({ socket }) => socket.destroy()))
-afterAll(() => cluster.destroy())
 
 const numbers = (length: number): number[] => Array.from({ length }, (_, i) => i)
 

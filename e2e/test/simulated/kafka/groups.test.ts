@@ -1,4 +1,4 @@
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals'
+import { afterEach, describe, expect, test } from '@jest/globals'
 import { groupLogPartitionOf } from '@sluice/contracts'
 import { GROUP_LOG } from '@sluice/domain'
 import { eventually } from '@sluice/foundation/testing'
@@ -20,12 +20,11 @@ import { sluice } from '../command.js'
 import { scrape, total } from '../../../src/harness/scrape.js'
 import { committed, GroupClients } from '../../kafka/group-clients.js'
 import { WireClient } from '../../../src/harness/kafka-wire-client.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, useCluster } from '../fixture.js'
 
 const ADMIN_KEY = 'x'.repeat(40)
 const LIMIT_MS = 60_000
 
-let cluster: SupervisedCluster
 const opened: Pick<GroupClients, 'close'>[] = []
 afterEach(() => Promise.all(opened.splice(0).map((clients) => clients.close())))
 
@@ -38,10 +37,7 @@ function open(key?: string): GroupClients {
 const soon = (check: () => unknown): Promise<unknown> => eventually(check, LIMIT_MS)
 
 describe('a cluster of three brokers', () => {
-  beforeAll(async () => {
-    cluster = await SupervisedCluster.start()
-  })
-  afterAll(() => cluster.destroy())
+  useCluster()
 
   /** Creates a topic with two partitions, and returns a function that publishes to one by its Kafka index. */
   async function createTopic(
@@ -247,14 +243,7 @@ describe('a cluster of three brokers', () => {
 })
 
 describe('a cluster with access control', () => {
-  beforeAll(async () => {
-    cluster = await SupervisedCluster.start({
-      brokers: 1,
-
-      env: { SLUICE_KAFKA_AUTO_CREATE_TOPICS: 'false', SLUICE_ADMIN_KEY: ADMIN_KEY },
-    })
-  })
-  afterAll(() => cluster.destroy())
+  useCluster({ brokers: 1, env: { SLUICE_KAFKA_AUTO_CREATE_TOPICS: 'false', SLUICE_ADMIN_KEY: ADMIN_KEY } })
 
   const post = (url: string, body: object) => send('POST', url, body)
 

@@ -1,10 +1,10 @@
 import { gzipSync } from 'node:zlib'
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { beforeAll, expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import { eventually, until } from '@sluice/foundation/testing'
 import kafkajs, { type ProducerConfig } from 'kafkajs'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
+import { cluster, useCluster } from '../fixture.js'
 import { TransactionClients } from './transaction-clients.js'
 
 // KafkaJS resends a failed request only to brokers that have not responded to the same `send()`.
@@ -16,14 +16,12 @@ const LATENCY_MS = 10
 /** A stopping broker redirects a producer once per second, which can duplicate one call each time. */
 const REDIRECTS_MAX = 5
 
-let cluster: SupervisedCluster
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ brokers: 4 })
+useCluster({ brokers: 4 })
+beforeAll(() => {
   const { network, current } = currentWorld()
   for (const { name } of cluster.simulated.brokers)
     network.impair(current.name, name, { delayMs: LATENCY_MS })
 })
-afterAll(() => cluster.destroy())
 
 /** Sends to every partition in a loop, and expects each message once and in order. */
 async function assertLossless(

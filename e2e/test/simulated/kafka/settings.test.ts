@@ -1,5 +1,4 @@
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
+import { afterEach, expect, test } from '@jest/globals'
 import { ManagerHeader } from '@sluice/contracts'
 import { type BatchInput, encodeRecordBatch, splitBatches } from '@sluice/domain'
 import { eventually } from '@sluice/foundation/testing'
@@ -13,29 +12,19 @@ import {
   PRODUCE,
 } from '@sluice/kafka-protocol'
 import { WireClient } from '../../../src/harness/kafka-wire-client.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { messagesOf } from '../api/queries.js'
+import { cluster, sluice, useCluster } from '../fixture.js'
 
 const WAIT_MS = 60_000
 const HOUR_MS = 3_600_000
 const TRANSIENT: readonly number[] = [ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.REQUEST_TIMED_OUT]
 
-let cluster: SupervisedCluster
-let sluice: Sluice
 let producerId = 0n
 const opened: WireClient[] = []
 
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({
-    env: { SLUICE_KAFKA_TRANSACTION_TIMEOUT_MS_MAX: String(HOUR_MS) },
-  })
-  sluice = new Sluice(`http://127.0.0.1:${cluster.port}`)
-})
+useCluster({ env: { SLUICE_KAFKA_TRANSACTION_TIMEOUT_MS_MAX: String(HOUR_MS) } })
 afterEach(() => {
   for (const client of opened.splice(0)) client.socket.destroy()
-})
-afterAll(async () => {
-  await sluice.close()
-  await cluster.destroy()
 })
 
 async function open(index = 0): Promise<WireClient> {
@@ -79,11 +68,7 @@ const produce = (name: string, batch: BatchInput, acks = -1) =>
     return (await (await leaderOf(name)).send(PRODUCE, 9, request)).responses[0]!.partitionResponses[0]!
   })
 
-async function timestampsOf(topic: string): Promise<number[]> {
-  const timestamps = []
-  for await (const { timestamp } of sluice.subscribe(topic, { follow: false })) timestamps.push(timestamp)
-  return timestamps
-}
+const timestampsOf = async (topic: string) => (await messagesOf(topic)).map(({ timestamp }) => timestamp)
 
 test('with LogAppendTime, all producers, retries, consumers and searches see the append time', async () => {
   const topic = 'dated'

@@ -1,40 +1,35 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { beforeAll, expect, test } from '@jest/globals'
 import type { ClusterClient } from '@sluice/broker-client'
 import { eventually } from '@sluice/foundation/testing'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { createTopic, outgrowLog, SMALL_LOG } from '../../faults/catch-up.js'
 import { TransactionClients } from '../../kafka/stored-transactions.js'
 import { connectToBrokers, moveReplicas } from '../../operating/replica-mover.js'
+import { cluster, onCleanup, useCluster } from '../fixture.js'
 
 const WAIT_MS = 120_000
 const AGE_MS = 600_000
 const TOPICS = ['compacted', 'joined']
 const COMMITTED = ['a0', 'a1', 'b0', 'b1', 'c1']
 
-let cluster: SupervisedCluster
 let clients: TransactionClients
 let brokers: ClusterClient
 
+useCluster({
+  env: {
+    ...SMALL_LOG,
+    BROKER_RETENTION_CHECK_MS: '200',
+    BROKER_JOIN_BATCHES_AFTER_MS: String(AGE_MS),
+    // Consumers must read the rewritten batches, not the original ones in memory.
+    BROKER_RECENT_BYTES: '0',
+    // The clock jump must not make brokers look dead.
+    SLUICE_DEAD_AFTER_MS: '3600000',
+  },
+})
 beforeAll(async () => {
-  cluster = await SupervisedCluster.start({
-    env: {
-      ...SMALL_LOG,
-      BROKER_RETENTION_CHECK_MS: '200',
-      BROKER_JOIN_BATCHES_AFTER_MS: String(AGE_MS),
-      // Consumers must read the rewritten batches, not the original ones in memory.
-      BROKER_RECENT_BYTES: '0',
-      // The clock jump must not make brokers look dead.
-      SLUICE_DEAD_AFTER_MS: '3600000',
-    },
-  })
   clients = new TransactionClients(cluster.kafkaBrokers)
   brokers = await connectToBrokers(cluster)
-})
-
-afterAll(async () => {
-  clients.close()
-  await brokers.close()
-  await cluster.destroy()
+  onCleanup(() => brokers.close())
+  onCleanup(() => clients.close())
 })
 
 async function moveTo(...replicas: number[]): Promise<void> {

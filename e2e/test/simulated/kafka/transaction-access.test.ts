@@ -1,10 +1,10 @@
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals'
+import { afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals'
 import type { ResponseOf } from '@sluice/contracts'
 import { eventually } from '@sluice/foundation/testing'
 import * as protocol from '@sluice/kafka-protocol'
 import { type Api, ErrorCode } from '@sluice/kafka-protocol'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import type { Identity } from '../../../src/workload/transactions/producer.js'
+import { cluster, useCluster } from '../fixture.js'
 import { ADMIN_KEY, type KeyedClient, Keys } from './keyed-clients.js'
 import { logOf } from './transaction-clients.js'
 
@@ -85,15 +85,17 @@ const REQUESTS = Object.entries(CASES).flatMap(([api, cases]) =>
   cases.map((one, i) => [api, i + 1, one] as const),
 )
 
-let cluster: SupervisedCluster
 let keys: Keys
 let idCount = 0
 
-async function start(brokers: number): Promise<void> {
-  cluster = await SupervisedCluster.start({ brokers, env: { SLUICE_ADMIN_KEY: ADMIN_KEY } })
-  keys = new Keys(cluster)
-  for (const topic of ['events', 'ledger', 'payments', 'news'])
-    await keys.http('POST', '/topics', { topic, partitions: 1 })
+function useKeyedCluster(brokers: number): void {
+  useCluster({ brokers, env: { SLUICE_ADMIN_KEY: ADMIN_KEY } })
+  beforeAll(async () => {
+    keys = new Keys(cluster)
+    for (const topic of ['events', 'ledger', 'payments', 'news'])
+      await keys.http('POST', '/topics', { topic, partitions: 1 })
+  })
+  afterEach(() => keys.close())
 }
 
 const transactions = (): Promise<ResponseOf<'listTransactions'>> => keys.http('GET', '/transactions')
@@ -139,9 +141,7 @@ test('every transactional API has a case', () => {
 })
 
 describe('one broker', () => {
-  beforeAll(() => start(1))
-  afterAll(() => cluster.destroy())
-  afterEach(() => keys.close())
+  useKeyedCluster(1)
 
   describe.each([
     { isRequired: false, transact: [] },
@@ -348,9 +348,7 @@ describe('one broker', () => {
 })
 
 describe('three brokers', () => {
-  beforeAll(() => start(3))
-  afterAll(() => cluster.destroy())
-  afterEach(() => keys.close())
+  useKeyedCluster(3)
 
   test("a new coordinator aborts a revoked key's transaction, and no other", async () => {
     const ids = Array.from({ length: 50 }, (_, i) => `job-${i}`).filter((id) => logOf(id) === logOf('job-0'))

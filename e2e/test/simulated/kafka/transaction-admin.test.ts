@@ -1,29 +1,22 @@
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
+import { afterEach, beforeAll, expect, test } from '@jest/globals'
 import { groupLogPartitionOf, type ResponseOf } from '@sluice/contracts'
 import { eventually } from '@sluice/foundation/testing'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { TransactionalProducer } from '../../../src/workload/transactions/producer.js'
 import { GroupClients } from '../../kafka/group-clients.js'
+import { valuesOf } from '../api/queries.js'
+import { cluster, sluice, useCluster } from '../fixture.js'
 import { logOf, TransactionClients } from './transaction-clients.js'
 
 const WAIT_MS = 60_000
 const IDS_MAX = 100
 
-let cluster: SupervisedCluster
-let sluice: Sluice
 let clients: GroupClients
 
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ env: { SLUICE_KAFKA_TRANSACTIONAL_IDS_MAX: String(IDS_MAX) } })
-  sluice = new Sluice(`http://127.0.0.1:${cluster.port}`)
+useCluster({ env: { SLUICE_KAFKA_TRANSACTIONAL_IDS_MAX: String(IDS_MAX) } })
+beforeAll(() => {
   clients = new GroupClients(cluster)
 })
 afterEach(() => clients.close())
-afterAll(async () => {
-  await sluice.close()
-  await cluster.destroy()
-})
 
 const list = async (query = '') =>
   (await sluice.request('GET', `/transactions?${query}`)) as ResponseOf<'listTransactions'>
@@ -33,12 +26,6 @@ const notOpen = (reason: string) => ({
   code: 'TRANSACTION_NOT_OPEN',
   message: expect.stringContaining(reason),
 })
-
-async function textsOf(topic: string): Promise<string[]> {
-  const texts = []
-  for await (const { text } of sluice.subscribe(topic, { follow: false })) texts.push(text)
-  return texts
-}
 
 /** Sums the brokers' series that match each pattern. */
 async function totalsOf(...patterns: readonly string[]): Promise<number[]> {
@@ -85,7 +72,7 @@ test('a transaction that holds up consumers is reported until an operator aborts
   await expect(abort('absent')).rejects.toMatchObject({ code: 'TRANSACTION_NOT_FOUND' })
   await expect(abort(id, 1)).rejects.toMatchObject(notOpen('different start time'))
   await abort(id, oldest.transactions[0]!.started_at)
-  expect(await textsOf('orders')).toEqual(['after'])
+  expect(await valuesOf('orders')).toEqual(['after'])
   await expect(stuck.commit()).rejects.toMatchObject({ type: 'INVALID_PRODUCER_EPOCH' })
   await young.commit()
   await expect(abort('young')).rejects.toMatchObject(notOpen('was committed'))
@@ -117,7 +104,7 @@ test('an operator frees an id once its transaction has ended, and the next produ
   const second = await free()
   expect(second).toMatchObject({ transactional_id: 'taken', producer_epoch: 0 })
   expect(second['producer_id']).not.toBe(first['producer_id'])
-  expect(await textsOf('freed')).toEqual(['taken', 'taken'])
+  expect(await valuesOf('freed')).toEqual(['taken', 'taken'])
   expect(await sluice.request('GET', '/audit-events?kind=transactional-id-freed')).toMatchObject({
     audit_events: [{ reason: 'freed "taken"' }, { reason: 'freed "taken"' }],
   })
@@ -138,7 +125,7 @@ test('of an abort and a concurrent commit, exactly one succeeds', async () => {
     expect(aborting.status).not.toBe(commit.status)
     if (commit.status === 'fulfilled') committed.push(id)
   }
-  expect(await textsOf('raced')).toEqual(committed)
+  expect(await valuesOf('raced')).toEqual(committed)
   expect([0, rounds]).not.toContain(committed.length)
 })
 
@@ -164,7 +151,7 @@ test('while a partition is down, a decided commit cannot be aborted, and an abor
   })
   await eventually(
     async () =>
-      expect([(await list()).transactions, await textsOf('single')]).toEqual([[], ['first', decided]]),
+      expect([(await list()).transactions, await valuesOf('single')]).toEqual([[], ['first', decided]]),
     WAIT_MS,
   )
 })

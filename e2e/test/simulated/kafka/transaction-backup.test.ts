@@ -1,23 +1,21 @@
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals'
+import { afterEach, beforeAll, expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import { SimulatedBackups } from '../../../src/simulation/simulated-backups.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
 import { fetchStableOffset } from '../../../src/workload/transactions/committed-reads.js'
 import type { TopicPartition } from '../../../src/workload/transactions/kafka-router.js'
 import type { TransactionalProducer } from '../../../src/workload/transactions/producer.js'
+import { cluster, useCluster } from '../fixture.js'
 import { logOf, TransactionClients } from './transaction-clients.js'
 
-let cluster: SupervisedCluster
 let clients: TransactionClients
 let backups: SimulatedBackups
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start()
+useCluster()
+beforeAll(() => {
   clients = new TransactionClients(cluster)
   backups = new SimulatedBackups(currentWorld(), cluster.simulated)
 })
 afterEach(() => clients.close())
-afterAll(() => cluster.destroy())
 
 async function write(
   producer: TransactionalProducer,

@@ -1,21 +1,20 @@
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals'
+import { afterEach, beforeAll, expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import kafkajs from 'kafkajs'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
 import { fetchStableOffset } from '../../../src/workload/transactions/committed-reads.js'
 import type { TransactionalProducer } from '../../../src/workload/transactions/producer.js'
+import { cluster, useCluster } from '../fixture.js'
 import { logOf, TransactionClients } from './transaction-clients.js'
 
 /** Every commit takes a round trip between brokers, so kills that are a round trip apart hit every step. */
 const ROUND_TRIP_MS = 20
 const LIMIT_MS = 60_000
 
-let cluster: SupervisedCluster
 let clients: TransactionClients
-beforeAll(async () => {
-  cluster = await SupervisedCluster.start()
+useCluster()
+beforeAll(() => {
   clients = new TransactionClients(cluster)
   const { brokers } = cluster.simulated
   for (const from of brokers)
@@ -26,7 +25,6 @@ afterEach(async () => {
   clients.close()
   await recovered()
 })
-afterAll(() => cluster.destroy())
 
 const recovered = () => cluster.simulated.untilReady(cluster.simulated.brokers)
 

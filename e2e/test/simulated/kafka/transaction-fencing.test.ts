@@ -1,4 +1,4 @@
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals'
+import { afterEach, beforeAll, describe, expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import {
@@ -12,11 +12,11 @@ import {
   SASL_HANDSHAKE,
 } from '@sluice/kafka-protocol'
 import { WireClient } from '../../../src/harness/kafka-wire-client.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
 import { fetchStableOffset } from '../../../src/workload/transactions/committed-reads.js'
 import { KafkaRouter } from '../../../src/workload/transactions/kafka-router.js'
 import { TransactionalProducer } from '../../../src/workload/transactions/producer.js'
+import { cluster, useCluster } from '../fixture.js'
 import { logOf, TransactionClients } from './transaction-clients.js'
 
 const ADMIN_KEY = 'x'.repeat(40)
@@ -51,7 +51,6 @@ class ProxiedRouter extends KafkaRouter {
   }
 }
 
-let cluster: SupervisedCluster
 const closers: (() => unknown)[] = []
 afterEach(() => {
   for (const close of closers.splice(0)) close()
@@ -65,12 +64,11 @@ async function connect(brokerId: number): Promise<WireClient> {
 
 describe('a cluster of four brokers', () => {
   let clients: TransactionClients
-  beforeAll(async () => {
-    cluster = await SupervisedCluster.start({ brokers: 4 })
+  useCluster({ brokers: 4 })
+  beforeAll(() => {
     clients = new TransactionClients(cluster)
   })
   afterEach(() => clients.close())
-  afterAll(() => cluster.destroy())
 
   async function proxied(id: string): Promise<readonly [TransactionalProducer, ProxiedRouter]> {
     const proxy = new ProxiedRouter(cluster.kafkaBrokers)
@@ -179,12 +177,13 @@ describe('a cluster with access control', () => {
   const post = async (url: string, body: object): Promise<Record<string, unknown>> =>
     (await cluster.api.raw('POST', url, JSON.stringify(body), { authorization: `Bearer ${ADMIN_KEY}` })).body
 
+  useCluster({
+    brokers: 1,
+    env: { SLUICE_ADMIN_KEY: ADMIN_KEY, SLUICE_KAFKA_TRANSACTION_TIMEOUT_MS_MAX: String(HOUR_MS) },
+  })
   beforeAll(async () => {
-    const env = { SLUICE_ADMIN_KEY: ADMIN_KEY, SLUICE_KAFKA_TRANSACTION_TIMEOUT_MS_MAX: String(HOUR_MS) }
-    cluster = await SupervisedCluster.start({ brokers: 1, env })
     for (const topic of ['orders', 'news']) await post('/topics', { topic, partitions: 1 })
   })
-  afterAll(() => cluster.destroy())
 
   async function login(...scopes: string[]): Promise<WireClient> {
     const key = String((await post('/access-keys', { scopes }))['key'])

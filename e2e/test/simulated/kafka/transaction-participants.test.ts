@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { beforeAll, expect, test } from '@jest/globals'
 import { crc32c } from '@node-rs/crc32'
 import { encodeRecordBatch } from '@sluice/domain'
 import { eventually } from '@sluice/foundation/testing'
@@ -16,8 +16,8 @@ import {
   TXN_OFFSET_COMMIT,
 } from '@sluice/kafka-protocol'
 import { WireClient } from '../../../src/harness/kafka-wire-client.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { committed, GroupClients } from '../../kafka/group-clients.js'
+import { cluster, onCleanup, useCluster } from '../fixture.js'
 
 interface Producer {
   readonly transactionalId: string
@@ -29,20 +29,18 @@ const ADMIN_KEY = 'x'.repeat(40)
 const [CRC_AT, ATTRIBUTES_AT] = [17, 21]
 const [TRANSACTIONAL, CONTROL] = [0b1_0000, 0b10_0000]
 
-let cluster: SupervisedCluster
 let owner: WireClient
 let kafkaJs: GroupClients
 const connections: WireClient[] = []
 
+useCluster({ brokers: 1, env: { SLUICE_ADMIN_KEY: ADMIN_KEY } })
 beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ brokers: 1, env: { SLUICE_ADMIN_KEY: ADMIN_KEY } })
   owner = await connect(ADMIN_KEY)
   kafkaJs = new GroupClients(cluster, ADMIN_KEY)
-})
-afterAll(async () => {
-  for (const { socket } of connections) socket.destroy()
-  await kafkaJs.close()
-  await cluster.destroy()
+  onCleanup(() => kafkaJs.close())
+  onCleanup(() => {
+    for (const { socket } of connections) socket.destroy()
+  })
 })
 
 async function http(method: string, url: string, body?: object): Promise<Record<string, unknown>> {

@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, expect, jest, test } from '@jest/globals'
+import { beforeAll, expect, jest, test } from '@jest/globals'
 import { Sluice } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { EventStream, eventually } from '@sluice/foundation/testing'
@@ -7,7 +7,7 @@ import kafkajs, { type Producer, type Transaction } from 'kafkajs'
 import { WireClient } from '../../../src/harness/kafka-wire-client.js'
 import { scrape, total } from '../../../src/harness/scrape.js'
 import { Link } from '../../../src/simulation/network/link.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, onCleanup, useCluster } from '../fixture.js'
 
 interface Message {
   readonly message: string
@@ -38,22 +38,18 @@ const STREAMING: Readonly<Record<string, Settings>> = {
 const WAKE_MS = 2000
 const WAIT_MS = 10_000
 
-let cluster: SupervisedCluster
 let kafka: kafkajs.Kafka
 let producer: Producer
 
+useCluster()
 beforeAll(async () => {
-  cluster = await SupervisedCluster.start()
   kafka = new kafkajs.Kafka({ brokers: cluster.kafkaBrokers, logLevel: kafkajs.logLevel.NOTHING })
   producer = kafka.producer({
     transactionalId: 'writer',
     createPartitioner: kafkajs.Partitioners.DefaultPartitioner,
   })
   await producer.connect()
-})
-afterAll(async () => {
-  await producer.disconnect()
-  await cluster.destroy()
+  onCleanup(() => producer.disconnect())
 })
 
 async function createTopic(topic: string): Promise<(message: string) => Promise<unknown>> {

@@ -1,29 +1,26 @@
-import { afterEach, expect, test } from '@jest/globals'
+import { expect, test } from '@jest/globals'
 import type { RecoveryView } from '@sluice/contracts'
 import { eventually, until } from '@sluice/foundation/testing'
 import { checkLoad } from '../../../src/checks/load.js'
 import { FAULT_SETTINGS } from '../../../src/harness/fault-settings.js'
 import type { SimulatedBroker } from '../../../src/simulation/simulated-broker.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
 import { BackgroundLoad } from '../../../src/workload/background-load.js'
+import { cluster, onCleanup, useClusterPerTest } from '../fixture.js'
 import { brokerRows, LIMIT_MS, startJoin, untilActive } from './growing-cluster.js'
 
 const PARTITIONS = 6
 const RESUME_MS = 10_000
 
-let cluster: SupervisedCluster
 let load: BackgroundLoad
 
-afterEach(async () => {
-  await load.stop()
-  await cluster.destroy()
-})
+const startEmpty = useClusterPerTest({ env: FAULT_SETTINGS })
 
 async function startCluster(brokers: number): Promise<void> {
-  cluster = await SupervisedCluster.start({ brokers, env: FAULT_SETTINGS })
+  await startEmpty({ brokers })
   await cluster.api.must('POST', '/topics', { topic_name: 'kept', partitions: PARTITIONS })
   load = await BackgroundLoad.start(cluster.api, 'kept', { lanes: 2, paceMs: 250 })
+  onCleanup(() => load.stop())
   await load.addConsumer()
 }
 

@@ -1,23 +1,22 @@
-import { afterEach, expect, test } from '@jest/globals'
+import { expect, test } from '@jest/globals'
 import { eventually } from '@sluice/foundation/testing'
 import { checkLoad } from '../../../src/checks/load.js'
 import { FAULT_SETTINGS } from '../../../src/harness/fault-settings.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { BackgroundLoad } from '../../../src/workload/background-load.js'
+import { cluster, useClusterPerTest } from '../fixture.js'
 import { brokerRows, LIMIT_MS, startJoin, untilActive } from './growing-cluster.js'
 
 const RETURN_MS = 15_000
 const at = (port: number): string => `127.0.0.1:${port}`
 
-let cluster: SupervisedCluster
 let load: BackgroundLoad
 let bootstrapCount: number
 
-afterEach(() => cluster.destroy())
+const startEmpty = useClusterPerTest({ env: FAULT_SETTINGS })
 
 async function startCluster(brokers: number, addedCount: number): Promise<void> {
   bootstrapCount = brokers
-  cluster = await SupervisedCluster.start({ brokers, env: FAULT_SETTINGS })
+  await startEmpty({ brokers })
   await cluster.api.must('POST', '/topics', { topic_name: 'kept', partitions: 3 })
   for (let i = 0; i < addedCount; i++) await startJoin(cluster)
   await untilActive(

@@ -1,28 +1,20 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
+import { beforeAll, expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import { untilLeading } from '../../../src/drills/scale/leaders.js'
 import { type Count, countOf, TrafficMeter } from '../../../src/simulation/network/traffic-meter.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
+import { cluster, sluice, useCluster } from '../fixture.js'
 
 const PARTITIONS = 60
 /** The interval of the read managers' samples. */
 const SAMPLE_MS = 10_000
 
 let meter: TrafficMeter
-let cluster: SupervisedCluster
-let sluice: Sluice
 
-beforeAll(async () => {
+beforeAll(() => {
   meter = new TrafficMeter(currentWorld().network)
-  cluster = await SupervisedCluster.start()
-  sluice = new Sluice(cluster.simulated.url)
 })
-afterAll(async () => {
-  await sluice.close()
-  await cluster.destroy()
-})
+useCluster()
 
 async function count(kind: string): Promise<Count> {
   return countOf(await meter.during(() => delay(SAMPLE_MS)), 'broker-2', kind)

@@ -1,9 +1,9 @@
-import { afterEach, expect, test } from '@jest/globals'
+import { expect, test } from '@jest/globals'
 import { eventually, until } from '@sluice/foundation/testing'
 import { checkLoad } from '../../../src/checks/load.js'
 import { BackgroundLoad } from '../../../src/workload/background-load.js'
 import { FAULT_SETTINGS } from '../../../src/harness/fault-settings.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, onCleanup, useClusterPerTest } from '../fixture.js'
 
 const PARTITIONS = 9
 /** The number of leadership checks during maintenance. Preferred leaders are restored once per second. */
@@ -18,21 +18,14 @@ interface BrokerRow {
   readonly leads_metadata: boolean | null
 }
 
-let cluster: SupervisedCluster | undefined
-let load: BackgroundLoad | undefined
-
-afterEach(async () => {
-  await load?.stop()
-  await cluster?.destroy()
-  cluster = undefined
-  load = undefined
-})
+const startCluster = useClusterPerTest({ env: FAULT_SETTINGS })
 
 test('a broker leads nothing during maintenance, even after a restart, and regains its leaderships afterwards', async () => {
-  const running = (cluster = await SupervisedCluster.start({ env: FAULT_SETTINGS }))
-  const { api } = running
+  await startCluster()
+  const { api } = cluster
   await api.must('POST', '/topics', { topic_name: 'kept', partitions: PARTITIONS })
-  load = await BackgroundLoad.start(api, 'kept', { paceMs: 50 })
+  const load = await BackgroundLoad.start(api, 'kept', { paceMs: 50 })
+  onCleanup(() => load.stop())
   const row = async (): Promise<BrokerRow> => {
     const rows = (await api.must('GET', '/brokers'))['brokers'] as BrokerRow[]
     return rows.find(({ broker_id: id }) => id === 2)!
@@ -54,15 +47,15 @@ test('a broker leads nothing during maintenance, even after a restart, and regai
     expect(await row()).toMatchObject({ state: 'maintenance', leads: 0 })
     const seen = load.count
     await until(
-      () => load!.count >= seen + 10,
+      () => load.count >= seen + 10,
       60_000,
       () => 'nothing is produced',
     )
   }
-  const killed = running.process('broker', 1)
-  running.kill(killed)
+  const killed = cluster.process('broker', 1)
+  cluster.kill(killed)
   await until(
-    async () => running.process('broker', 1).pid !== killed.pid && (await row()).leads !== null,
+    async () => cluster.process('broker', 1).pid !== killed.pid && (await row()).leads !== null,
     60_000,
     () => 'broker 2 does not come back',
   )
@@ -77,7 +70,8 @@ test('a broker leads nothing during maintenance, even after a restart, and regai
 })
 
 test('the metadata leader hands over every leadership for maintenance', async () => {
-  const { api } = (cluster = await SupervisedCluster.start({ env: FAULT_SETTINGS }))
+  await startCluster()
+  const { api } = cluster
   await api.must('POST', '/topics', { topic_name: 'kept', partitions: PARTITIONS })
   const rows = async (): Promise<BrokerRow[]> => (await api.must('GET', '/brokers'))['brokers'] as BrokerRow[]
   const leaderIds = async (): Promise<number[]> =>

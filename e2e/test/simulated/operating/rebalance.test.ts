@@ -1,9 +1,9 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { beforeAll, expect, test } from '@jest/globals'
 import { eventually, until } from '@sluice/foundation/testing'
 import { checkLoad } from '../../../src/checks/load.js'
 import { BackgroundLoad } from '../../../src/workload/background-load.js'
 import type { SimulatedBroker } from '../../../src/simulation/simulated-broker.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { cluster, onCleanup, useCluster } from '../fixture.js'
 
 const PARTITIONS = 12
 const LIMIT_MS = 90_000
@@ -26,13 +26,12 @@ interface Event {
   readonly by: string | null
 }
 
-let cluster: SupervisedCluster
 let extra: SimulatedBroker
 let load: BackgroundLoad
 
 // Four brokers, and a topic of which the fourth holds nothing. The two tests are the steps of one scenario.
+useCluster({ brokers: 3 })
 beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ brokers: 3 })
   const { api } = cluster
   extra = await cluster.startExtraBroker()
   await api.must('POST', '/broker', { port: extra.port })
@@ -45,11 +44,7 @@ beforeAll(async () => {
   await api.must('POST', '/topics', { topic_name: 'moves', partitions: PARTITIONS })
   await api.must('POST', '/broker/4/maintenance', { enabled: false })
   load = await BackgroundLoad.start(api, 'moves', { paceMs: 60 })
-})
-
-afterAll(async () => {
-  await load.stop()
-  await cluster.destroy()
+  onCleanup(() => load.stop())
 })
 
 async function brokerOf(id: number): Promise<{ state: string; replicas: number }> {

@@ -1,32 +1,27 @@
 import type { ClusterClient } from '@sluice/broker-client'
 import type { PartitionInfo } from '@sluice/metadata'
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals'
+import { afterEach, beforeAll, expect, test } from '@jest/globals'
 import { until } from '@sluice/foundation/testing'
 import { checkLoad } from '../../../src/checks/load.js'
 import { BackgroundLoad } from '../../../src/workload/background-load.js'
 import { FAULT_SETTINGS } from '../../../src/harness/fault-settings.js'
 import { connectToBrokers, moveReplicas } from '../../operating/replica-mover.js'
-import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
+import { cluster, onCleanup, useCluster } from '../fixture.js'
 
 const BROKERS = [1, 2, 3, 4, 5]
 const MOVE_LIMIT_MS = 40_000
 
-let cluster: SupervisedCluster
 let client: ClusterClient
 let load: BackgroundLoad | undefined
 
+useCluster({ brokers: BROKERS.length, env: FAULT_SETTINGS })
 beforeAll(async () => {
-  cluster = await SupervisedCluster.start({ brokers: BROKERS.length, env: FAULT_SETTINGS })
   client = await connectToBrokers(cluster)
+  onCleanup(() => client.close())
 })
 
 afterEach(() => load?.stop())
-
-afterAll(async () => {
-  await client.close()
-  await cluster.destroy()
-})
 
 const partitionsOf = (topic: string): readonly PartitionInfo[] => client.metadata.state.partitionsOf(topic)
 

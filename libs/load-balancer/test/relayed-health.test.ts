@@ -24,7 +24,11 @@ let held: (() => void)[]
 
 afterEach(() => closers.closeAll())
 
-async function watch({ isOld = false, healthTimeoutMs = 10_000 } = {}): Promise<Manager> {
+async function watch({
+  isOld = false,
+  healthTimeoutMs = 10_000,
+  onStart = (_: Manager): void => undefined,
+} = {}): Promise<Manager> {
   closers = new Closers()
   served = { isReady: true, hasAccessControl: false, isHung: false, relayed: 0, http: 0 }
   held = []
@@ -59,6 +63,7 @@ async function watch({ isOld = false, healthTimeoutMs = 10_000 } = {}): Promise<
   const limits = { connectionsMax: 1, connectTimeoutMs: 10_000, healthIntervalMs: 5, healthTimeoutMs }
   const manager = new Manager(address, limits, () => undefined, {})
   closers.add('manager', () => manager.close())
+  onStart(manager)
   manager.watch(() => 1)
   await eventually(() => expect(served.relayed).toBeGreaterThan(3))
   return manager
@@ -89,9 +94,13 @@ test('a manager that hangs is marked down', async () => {
 })
 
 test('a manager whose health checks time out stays up while it sends other responses', async () => {
-  const manager = await watch({ healthTimeoutMs: 20 })
-  const responding = setInterval(() => manager.noteResponse(), 1)
-  closers.add('responses', () => clearInterval(responding))
+  let responding: NodeJS.Timeout | undefined
+  // On a busy machine, the first checks can time out too.
+  const onStart = (started: Manager): void => {
+    responding = setInterval(() => started.noteResponse(), 1)
+    closers.add('responses', () => clearInterval(responding))
+  }
+  const manager = await watch({ healthTimeoutMs: 20, onStart })
   const { relayed } = served
   served.isHung = true
   await eventually(() => expect(served.relayed).toBeGreaterThan(relayed + 3))

@@ -1,3 +1,4 @@
+import { posix } from 'node:path'
 import { BUNDLED_DEPENDENCIES } from './scripts/jest-dependencies.js'
 import { AREAS, GATE, MEDIUM } from './scripts/test-areas.js'
 
@@ -14,19 +15,25 @@ if (!['gate', 'rest', 'release'].includes(scope))
 const inAreas = process.env.SLUICE_TEST_AREAS?.split(' ').flatMap((area) => SLOW_AREAS[area] ?? []) ?? SLOW
 const selected = scope === 'gate' ? GATE : inAreas
 
-/** Tests that fake the timers of Jest's sandbox, which a module outside it would not notice. */
+/**
+ * Tests that depend on the globals of Jest's sandbox, such as fake timers, `process` or the identity of `Object`. A module
+ * outside the sandbox would not share those.
+ */
 const SANDBOXED = [
-  'background-tasks',
-  'dead-backlogs',
-  'dead-letter-sweep',
-  'partition-flusher',
-  'removal-audit',
-  'request-memory',
-  'shared-budgets',
+  'apps/cli/test/{forward-outcomes,machine-removal}.test.ts',
+  'e2e/test/chaos/{clock,simulated-disk}.test.ts',
+  'libs/broker/test/**/{background-tasks,dead-backlogs,partition-flusher,removal-audit,request-memory,shared-budgets}.test.ts',
+  'libs/partition/test/{duplicate-window,pair-tree}.test.ts',
+  'libs/raft/test/{objects/*,wal/throttle}.test.ts',
+  'libs/read-manager/test/dead-letter-sweep.test.ts',
+  'libs/rpc/test/pending-requests.test.ts',
+  'libs/service/test/{relayed-requests,stall-watch}.test.ts',
+  'libs/{client,foundation,postgres}/test/**/*.test.ts',
+  'examples/chat/test/*.test.ts',
 ]
 
-/** The packages that take longer to load than most of their test files take to run. */
-const PACKAGES = [
+/** The packages that take longer to load than most of their slow test files take to run. */
+const SERVICES = [
   'broker',
   'broker-client',
   'contracts',
@@ -35,9 +42,9 @@ const PACKAGES = [
   'read-manager',
   'write-manager',
 ]
-const SERVICES = [`libs/{${PACKAGES.join()}}/test/**/!(${SANDBOXED.join('|')}).test.ts`]
 const isSimulated = (pattern) => pattern.startsWith('e2e/test/simulated/')
-const loadsServices = (pattern) => PACKAGES.includes(pattern.split('/')[1])
+const loadsServices = (pattern) => SERVICES.includes(pattern.split('/')[1])
+const isSandboxed = (file) => SANDBOXED.some((pattern) => posix.matchesGlob(file, pattern))
 
 /** Tests run from the sources; the processes that the end-to-end tests start run from `dist`. */
 const shared = {
@@ -96,10 +103,10 @@ const PROJECTS = [
   ['slow', selected.filter(loadsServices), services],
   ['slow', selected],
   [undefined, SLOW],
-  ['medium', MEDIUM.filter(loadsServices), services],
-  ['medium', MEDIUM],
-  ['services', SERVICES, services],
-  ['unit', ['test/**/*.test.ts']],
+  ['medium', MEDIUM.filter(isSandboxed)],
+  ['medium', MEDIUM, services],
+  ['unit', SANDBOXED],
+  ['unit', ['test/**/*.test.ts'], services],
   ['browser', scope === 'gate' ? [] : BROWSER],
 ]
 
@@ -107,11 +114,12 @@ export default {
   globalSetup: '<rootDir>/scripts/jest-global-setup.js',
   globalTeardown: '<rootDir>/scripts/jest-global-teardown.js',
   testSequencer: '<rootDir>/scripts/jest-sequencer.js',
+  reporters: ['<rootDir>/scripts/jest-slowest-files.js', 'default'],
   // For tests of whole clusters. `npm test` uses four, because its tests wait more than they compute.
   maxWorkers: 2,
   // Node never frees the ES modules of a finished test file. A worker would grow beyond a gigabyte, and need longer to exit
   // than Jest waits.
-  workerIdleMemoryLimit: '400MB',
+  workerIdleMemoryLimit: '700MB',
   // The limit ends a test that hangs. Tests that crash the log at every step take half a minute beside a cluster.
   testTimeout: 180_000,
   projects: PROJECTS.map(([displayName, files, own], at) => ({

@@ -29,7 +29,7 @@ export function useResponse<T>(
   get: (path: string) => Promise<T> = getOnce,
 ): ResponseState<T> {
   const [state, setState] = useState<State<T>>({ path, at: 0 })
-  const [turn, setTurn] = useState(0)
+  const [reloadCount, setReloadCount] = useState(0)
   useEffect(() => {
     if (path === undefined) return undefined
     let isOpen = true
@@ -53,8 +53,8 @@ export function useResponse<T>(
       window.clearTimeout(timer)
       document.removeEventListener('visibilitychange', again)
     }
-  }, [path, everyMs, get, turn])
-  const reload = useCallback(() => setTurn((before) => before + 1), [])
+  }, [path, everyMs, get, reloadCount])
+  const reload = useCallback(() => setReloadCount((before) => before + 1), [])
   // Do not show data that was loaded for the previous path.
   const { data, at, failure } = state.path === path ? state : { data: undefined, at: 0, failure: undefined }
   return { data, at, failure, reload }

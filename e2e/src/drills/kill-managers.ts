@@ -98,7 +98,7 @@ export async function runKillManagers(
     load.addLanes(2, { ...single, messagesPerCall: 5, knownBy: 'idempotency-key' })
     const stop = new AbortController()
     const registering = register(api, stop.signal)
-    const kills = await killInTurn(cluster, options, load, api.faults).finally(async () => {
+    const kills = await killSerially(cluster, options, load, api.faults).finally(async () => {
       stop.abort()
       await Promise.all([registering, load.stop()])
     })
@@ -111,7 +111,7 @@ export async function runKillManagers(
   }
 }
 
-async function killInTurn(
+async function killSerially(
   cluster: Cluster,
   { rounds, everyMs }: KillManagersOptions,
   load: BackgroundLoad,

@@ -24,7 +24,7 @@ export {
   abandonmentOf,
   DroppedRequest,
   ADMISSION_LIMITS,
-  cleanUpInTurn,
+  cleanUpInSlices,
   openAdmission,
 } from './open-admission.js'
 export { limitOperations, serve } from './serve-operation.js'

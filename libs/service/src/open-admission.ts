@@ -74,7 +74,7 @@ export function abandonmentOf(response: ServerResponse): AbortSignal {
   const abort = (): void => controller.abort(clientDisconnected())
   if (!response.destroyed)
     response.once('close', () => {
-      if (!response.writableFinished) cleanUpInTurn(abort)
+      if (!response.writableFinished) cleanUpInSlices(abort)
     })
   else if (!response.writableFinished) abort()
   return controller.signal
@@ -85,7 +85,7 @@ export function clientDisconnected(): DroppedRequest {
 }
 
 /** Ends the work for a client that has disconnected. A thousand can do so at once, so this runs in slices. */
-export function cleanUpInTurn(cleanUp: () => void): void {
+export function cleanUpInSlices(cleanUp: () => void): void {
   const task = new Task('cleanup after disconnects')
   if (task.isDue(CLEANUP_STEPS)) void task.yield().then(cleanUp)
   else cleanUp()

@@ -129,7 +129,7 @@ export function JobsPage({
   ...place
 }: JobPlace & { readonly view: string; readonly search: JobSearch | undefined }) {
   const { topic, group } = place
-  const [turn, setTurn] = useState(0)
+  const [reloadCount, setReloadCount] = useState(0)
   const maySeeGroup = useMay()('getGroup')
   // Only the first route has the lag, but it needs the scope `view`.
   const { data, reload } = useResponse<GroupDetail | OwnGroup>(
@@ -171,14 +171,14 @@ export function JobsPage({
       <FindJobs
         key={JSON.stringify([search])}
         {...place}
-        onRepeat={() => setTurn(turn + 1)}
+        onRepeat={() => setReloadCount(reloadCount + 1)}
         search={search}
       />
       {view === 'keys' ? (
         <KeyBacklogs {...place} />
       ) : view === ALL_STATES || isListedState(view) ? (
         <JobList
-          key={JSON.stringify([view, search, turn])}
+          key={JSON.stringify([view, search, reloadCount])}
           {...place}
           state={view === ALL_STATES ? undefined : view}
           search={search}

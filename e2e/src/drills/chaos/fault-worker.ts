@@ -53,7 +53,7 @@ export class FaultWorker {
           return Promise.resolve()
         }
       case 'rolling-restart':
-        return this.#restartInTurn(targets)
+        return this.#restartSerially(targets)
       case 'power-loss':
         return this.#losePower(fault)
       case 'kill-write-manager':
@@ -145,7 +145,7 @@ export class FaultWorker {
   }
 
   /** Like an operator, waits for each broker to be ready, and stops if one is not. */
-  async #restartInTurn(ids: readonly number[]): Promise<Heal> {
+  async #restartSerially(ids: readonly number[]): Promise<Heal> {
     try {
       for (const id of ids) {
         const before = this.#cluster.process('broker', id)?.pid

@@ -125,7 +125,7 @@ export class KafkaAccess {
   }
 
   /** Counts a request against the key's rate limit. Returns 0, or the milliseconds to wait before asking again. */
-  takeTurn(): number {
+  countRequest(): number {
     const caller = this.#caller
     if (caller === undefined || this.#control.admit(caller)?.rejection === undefined) return 0
     return Math.ceil(1000 / caller.key!.limit!.perSecond)

@@ -69,7 +69,7 @@ export class RequestRouter {
       )
     await this.#budget.spend(1)
     checkAdmitted(context)
-    const waitMs = context.access.takeTurn()
+    const waitMs = context.access.countRequest()
     const throttleTimeMs = waitMs === 0 ? 0 : await this.#throttle(waitMs, context)
     const { api } = handler
     noteActivity(api.name)
@@ -110,7 +110,7 @@ export class RequestRouter {
   /** Waits until the key's rate limit allows the request. Returns how long that took, in milliseconds. */
   async #throttle(firstMs: number, { access, signal }: RequestContext): Promise<number> {
     const startedMs = this.#clock.monotonic()
-    for (let waitMs = firstMs; waitMs > 0; waitMs = access.takeTurn())
+    for (let waitMs = firstMs; waitMs > 0; waitMs = access.countRequest())
       await delay(Math.min(waitMs, THROTTLE_MS_MAX), signal)
     checkAdmitted({ access })
     return Math.ceil(this.#clock.monotonic() - startedMs)

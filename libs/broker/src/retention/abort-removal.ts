@@ -79,7 +79,7 @@ export class AbortRemoval {
       this.#queue.add(replica)
       if (!canRewrite(replica) || replica.shortageFor('compaction') !== undefined) continue
       try {
-        await rewrite(replica, () => this.#takeTurn(replica, budget, signal))
+        await rewrite(replica, () => this.#removeSome(replica, budget, signal))
       } catch (err) {
         signal.throwIfAborted()
         // A leader change or an overload is routine.
@@ -101,7 +101,7 @@ export class AbortRemoval {
     )
   }
 
-  async #takeTurn(replica: PartitionReplica, budget: Budget, signal: AbortSignal): Promise<void> {
+  async #removeSome(replica: PartitionReplica, budget: Budget, signal: AbortSignal): Promise<void> {
     const leader = replica.leader()
     const { removedEnd } = replica.committed.transactions!
     const { gaps, to, wait } = await this.#scan(replica, budget, signal)

@@ -72,7 +72,7 @@ export class BatchJoining {
       this.#queue.delete(replica)
       const task = new Task(JOINING, { clock, signal })
       try {
-        const wait = await rewrite(replica, () => this.#takeTurn(replica, cutoff, task))
+        const wait = await rewrite(replica, () => this.#joinSome(replica, cutoff, task))
         if (wait !== undefined) this.#waits.set(replica, wait)
         else if (this.#mayJoin(replica)) this.#queue.add(replica)
       } catch (err) {
@@ -100,7 +100,7 @@ export class BatchJoining {
   }
 
   /** Joins some of the batches that arrived before `cutoff`. Returns `undefined` if there may be more. */
-  async #takeTurn(replica: PartitionReplica, cutoff: number, task: Task): Promise<Wait | undefined> {
+  async #joinSome(replica: PartitionReplica, cutoff: number, task: Task): Promise<Wait | undefined> {
     const { stores, clock, logger } = this.#parts
     const { groupId } = replica.info
     const leader = replica.leader()

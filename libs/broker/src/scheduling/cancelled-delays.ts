@@ -19,7 +19,7 @@ import type { SchedulingParts } from './scheduling-parts.js'
 const PAGE_RECORDS_MAX = 500
 const EXPIRY_GAP_MS = 60_000
 
-interface Turn {
+interface Decision {
   appendAs(write: 'cancellations', entries: readonly ScheduleEntry[]): Promise<void>
 }
 
@@ -94,12 +94,12 @@ export class CancelledDelays {
     return [...jobs.map((job) => additionOf(this.#recordOf(job))), ...this.#evictions(jobs.length)]
   }
 
-  async logWithdrawn(turn: Turn): Promise<void> {
+  async logWithdrawn(decision: Decision): Promise<void> {
     const records = [...this.#unlogged.values()]
     if (records.length === 0) return
     const evictions = this.#evictions(records.length)
     while (records.length > 0)
-      await turn.appendAs('cancellations', [
+      await decision.appendAs('cancellations', [
         ...records.splice(0, PAGE_RECORDS_MAX).map(additionOf),
         ...evictions.splice(0),
       ])
@@ -107,8 +107,8 @@ export class CancelledDelays {
   }
 
   /** Also removes a page of the records that are older than the longest result retention of the topic's groups. */
-  async keepUp(turn: Turn, topic: string): Promise<void> {
-    if (this.#unlogged.size > 0) return this.logWithdrawn(turn)
+  async keepUp(decision: Decision, topic: string): Promise<void> {
+    if (this.#unlogged.size > 0) return this.logWithdrawn(decision)
     const { clock, metadata } = this.#parts
     this.#expireAt = clock.monotonic() + EXPIRY_GAP_MS
     const periods = [...metadata().consumersOf(topic)]
@@ -118,7 +118,7 @@ export class CancelledDelays {
     const before = (expiryTime(clock, keptMs) ?? 0) - keptMs
     const expired = [...this.#keys.values()].filter(([dueAt]) => CANCELLED_TO - dueAt <= before)
     if (expired.length === 0) return
-    await turn.appendAs('cancellations', expired.slice(0, PAGE_RECORDS_MAX).map(removalOf))
+    await decision.appendAs('cancellations', expired.slice(0, PAGE_RECORDS_MAX).map(removalOf))
     if (expired.length > PAGE_RECORDS_MAX) this.#expireAt = 0
   }
 

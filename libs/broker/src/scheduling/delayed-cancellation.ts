@@ -17,7 +17,7 @@ import { type IndexedMessage, scheduledKeyOf } from '@sluice/partition'
 import { findWaiting } from './delayed-jobs.js'
 import { isCancelledFor, PAGE_MESSAGES_MAX, selectDelayed } from './delayed-selection.js'
 import { partialCancellation } from './partial-cancellation.js'
-import type { ScheduleTurn } from './schedule-turn.js'
+import type { ScheduleDecision } from './schedule-decision.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 
 type Matcher = (message: IndexedMessage) => boolean
@@ -30,15 +30,17 @@ interface OwnCancellation {
 
 /** Cancels a key's matching delayed messages in one page of the index, with one record batch. */
 export async function cancelPage(
-  turn: ScheduleTurn,
+  decision: ScheduleDecision,
   { messages }: SchedulingParts,
   { from, key, filter, isDryRun }: CancelDelayedCall,
 ): Promise<CancelledDelayed> {
   const query = { from, until: CANCELLED_FROM - 1, countMax: PAGE_MESSAGES_MAX }
-  const page = await messages.waiting(turn.state, query)
+  const page = await messages.waiting(decision.state, query)
   // A replacement has the same name, but may have another key or other headers.
-  const cancelled = turn.withoutReplaced(page.filter(delayedMatcher(key, filter as FilterJson | undefined)))
-  if (!isDryRun) await cancelAll(turn, cancelled)
+  const cancelled = decision.withoutReplaced(
+    page.filter(delayedMatcher(key, filter as FilterJson | undefined)),
+  )
+  if (!isDryRun) await cancelAll(decision, cancelled)
   const last = lastOfFullPage(page, PAGE_MESSAGES_MAX)
   return {
     count: cancelled.length,
@@ -49,13 +51,13 @@ export async function cancelPage(
 
 /** Commits the first calls as one batch. Each concerns only the message at its `from`. */
 export async function cancelEach(
-  turn: ScheduleTurn,
+  decision: ScheduleDecision,
   parts: SchedulingParts,
   calls: readonly CancelDelayedCall[],
 ): Promise<readonly CancelledDelayed[]> {
   const wanted = calls.map(({ from }) => ({ key: from }))
-  const found = await findWaiting(turn, parts, wanted)
-  const waiting = new Set(turn.withoutReplaced(found.filter((message) => message !== undefined)))
+  const found = await findWaiting(decision, parts, wanted)
+  const waiting = new Set(decision.withoutReplaced(found.filter((message) => message !== undefined)))
   const cancelled: IndexedMessage[] = []
   const results = found.map((message, i) => {
     const { filter, isDryRun } = calls[i]!
@@ -67,19 +69,19 @@ export async function cancelEach(
     }
     return { count: 1 }
   })
-  await cancelAll(turn, cancelled)
+  await cancelAll(decision, cancelled)
   return results
 }
 
 /** Like `cancelPage`, for the next page that has messages from before a bulk operation began. */
 export async function cancelSelected(
-  turn: ScheduleTurn,
+  decision: ScheduleDecision,
   parts: SchedulingParts,
   call: CancelSelectedCall,
 ): Promise<CancelledSelection> {
   const others = receiversOf(call)
-  const { selected: found, ...position } = await selectDelayed(turn, parts, call)
-  const matching = turn.withoutReplaced(
+  const { selected: found, ...position } = await selectDelayed(decision, parts, call)
+  const matching = decision.withoutReplaced(
     found.filter((message) => call.isForAllGroups || !isCancelledFor(message, call.lineages?.own)),
   )
   const { consumerIds, countMax } = call
@@ -95,10 +97,10 @@ export async function cancelSelected(
     ...(countMax !== undefined && { keys: cancelled.map(scheduledKeyOf) }),
   }
   if (consumerIds !== undefined) {
-    if (!call.isDryRun) await cancelOwn(turn, parts, [{ jobs: cancelled, others, consumerIds }])
+    if (!call.isDryRun) await cancelOwn(decision, parts, [{ jobs: cancelled, others, consumerIds }])
     return { ...result, skipped: 0, sharing: [] }
   }
-  if (!call.isDryRun) await cancelAll(turn, cancelled)
+  if (!call.isDryRun) await cancelAll(decision, cancelled)
   const selected =
     cancelled.length === countMax ? matching.slice(0, matching.indexOf(cancelled.at(-1)!) + 1) : matching
   return {
@@ -110,13 +112,13 @@ export async function cancelSelected(
 
 /** Commits the first calls as one batch, and returns for each whether its job was waiting at its key. */
 export async function cancelForGroups(
-  turn: ScheduleTurn,
+  decision: ScheduleDecision,
   parts: SchedulingParts,
   calls: readonly CancelForGroupCall[],
 ): Promise<readonly boolean[]> {
   const wanted = calls.map(({ key }) => ({ key }))
-  const found = await findWaiting(turn, parts, wanted)
-  const waiting = new Set(turn.withoutReplaced(found.filter((job) => job !== undefined)))
+  const found = await findWaiting(decision, parts, wanted)
+  const waiting = new Set(decision.withoutReplaced(found.filter((job) => job !== undefined)))
   const cancellations = new Map<IndexedMessage, OwnCancellation>()
   const results: boolean[] = []
   for (const [i, job] of found.entries()) {
@@ -128,7 +130,7 @@ export async function cancelForGroups(
     if (isWaiting && !isCancelledFor(job, call.lineages.own))
       cancellations.set(job, { jobs: [job], others: receiversOf(call), consumerIds: call.consumerIds })
   }
-  await cancelOwn(turn, parts, [...cancellations.values()])
+  await cancelOwn(decision, parts, [...cancellations.values()])
   return results
 }
 
@@ -145,11 +147,11 @@ function receiversOf({
 
 /** Cancels jobs for some consumers, and removes the messages that no other one will receive. */
 async function cancelOwn(
-  turn: ScheduleTurn,
+  decision: ScheduleDecision,
   { metadata, clock }: SchedulingParts,
   cancellations: readonly OwnCancellation[],
 ): Promise<void> {
-  const topic = topicOfScheduleLog(turn.leader.replica.info.topic)!
+  const topic = topicOfScheduleLog(decision.leader.replica.info.topic)!
   const canceller = { state: metadata(), topic, at: Math.round(clock.now()) }
   const unshared: IndexedMessage[] = []
   let addedCount = 0
@@ -160,9 +162,9 @@ async function cancelOwn(
     return partialCancellation(shared, { ...canceller, consumerIds })
   })
   if (unshared.length + addedCount === 0) return
-  turn.groupCancellations.checkRoom(addedCount)
-  const entries = [...removalsOf(turn, unshared), ...partial.flatMap((one) => one.entries)]
-  await turn.appendAs(
+  decision.groupCancellations.checkRoom(addedCount)
+  const entries = [...removalsOf(decision, unshared), ...partial.flatMap((one) => one.entries)]
+  await decision.appendAs(
     'cancellations',
     entries,
     undefined,
@@ -171,15 +173,18 @@ async function cancelOwn(
   )
 }
 
-async function cancelAll(turn: ScheduleTurn, cancelled: readonly IndexedMessage[]): Promise<void> {
-  if (cancelled.length > 0) await turn.appendAs('cancellations', removalsOf(turn, cancelled))
+async function cancelAll(decision: ScheduleDecision, cancelled: readonly IndexedMessage[]): Promise<void> {
+  if (cancelled.length > 0) await decision.appendAs('cancellations', removalsOf(decision, cancelled))
 }
 
-function removalsOf(turn: ScheduleTurn, cancelled: readonly IndexedMessage[]): readonly ScheduleEntry[] {
+function removalsOf(
+  decision: ScheduleDecision,
+  cancelled: readonly IndexedMessage[],
+): readonly ScheduleEntry[] {
   const entries = cancelled.map((message): ScheduleEntry =>
     message.name === undefined
       ? { kind: 'remove', key: scheduledKeyOf(message) }
       : { kind: 'cancel', name: message.name },
   )
-  return [...entries, ...turn.recordsOfCancelled(cancelled)]
+  return [...entries, ...decision.recordsOfCancelled(cancelled)]
 }

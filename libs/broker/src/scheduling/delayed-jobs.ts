@@ -9,7 +9,7 @@ import {
 } from '@sluice/domain'
 import type { IndexedMessage } from '@sluice/partition'
 import { type MovedKey, moveOf } from './moved-delay.js'
-import type { ScheduleTurn } from './schedule-turn.js'
+import type { ScheduleDecision } from './schedule-decision.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 
 /** A delayed job is looked up at `key`. If it is not there, `job` finds it by the names that a move can give it. */
@@ -28,7 +28,7 @@ export type MoveResult = RpcResponse<'MOVE_DELAYED'>
  * @returns the messages of the first jobs: all of them, unless they exceed one page
  */
 export async function findWaiting(
-  { state, leader }: ScheduleTurn,
+  { state, leader }: ScheduleDecision,
   { messages }: SchedulingParts,
   wanted: readonly WantedJob[],
 ): Promise<readonly (IndexedMessage | undefined)[]> {
@@ -74,7 +74,7 @@ export async function findWaiting(
 }
 
 /** Returns a test for the jobs that may be in the newest round. */
-export function releasingTest({ state: { round } }: ScheduleTurn): (wanted: WantedJob) => boolean {
+export function releasingTest({ state: { round } }: ScheduleDecision): (wanted: WantedJob) => boolean {
   const sequences = new Set(round?.keys.map(([, sequence]) => sequence))
   const names = new Set(Object.values(round?.names ?? {}))
   return (wanted) =>
@@ -83,14 +83,14 @@ export function releasingTest({ state: { round } }: ScheduleTurn): (wanted: Want
 }
 
 /** Adds the groups that have cancelled the jobs of held keys. A job may have moved since the index was read. */
-export function withCancelledFor(turn: ScheduleTurn, jobs: readonly KeyedJob[]): readonly KeyedJob[] {
-  let unindexed: ReturnType<ScheduleTurn['unindexed']> | undefined
+export function withCancelledFor(decision: ScheduleDecision, jobs: readonly KeyedJob[]): readonly KeyedJob[] {
+  let unindexed: ReturnType<ScheduleDecision['unindexed']> | undefined
   return jobs.map((job) => {
     if (!job.isHeld) return job
     const cancelledFor =
-      job.offset < turn.state.indexedTo
-        ? turn.groupCancellations.of(job.offset)
-        : (unindexed ??= turn.unindexed()).get(scheduledName('keyed', job.hash))?.details.cancelledFor
+      job.offset < decision.state.indexedTo
+        ? decision.groupCancellations.of(job.offset)
+        : (unindexed ??= decision.unindexed()).get(scheduledName('keyed', job.hash))?.details.cancelledFor
     return { ...job, cancelledFor }
   })
 }
@@ -100,18 +100,19 @@ export function withCancelledFor(turn: ScheduleTurn, jobs: readonly KeyedJob[]):
  * changes nothing, and has the result of its first attempt.
  */
 export async function moveWaiting(
-  turn: ScheduleTurn,
+  decision: ScheduleDecision,
   parts: SchedulingParts,
   queued: readonly MoveCall[],
 ): Promise<readonly (MoveResult | Error)[]> {
-  const found = await findWaiting(turn, parts, queued)
+  const found = await findWaiting(decision, parts, queued)
   const calls = queued.slice(0, found.length)
-  const waiting = new Set(turn.withoutReplaced(found.filter((message) => message !== undefined)))
+  const waiting = new Set(decision.withoutReplaced(found.filter((message) => message !== undefined)))
   const moves = new Map<number, { message: IndexedMessage; dueAt: number; first: number }>()
   const requestIds = new Map<string, number>()
   for (const [i, { dueAt, requestId }] of calls.entries()) {
     const message = found[i]
-    const isRetry = requestIds.has(requestId) || turn.leader.projection.keyOutcome(requestId) !== undefined
+    const isRetry =
+      requestIds.has(requestId) || decision.leader.projection.keyOutcome(requestId) !== undefined
     if (message === undefined || !waiting.has(message) || isRetry) continue
     const first = moves.get(message.sequence)?.first ?? 2 * moves.size
     moves.set(message.sequence, { message, dueAt, first })
@@ -124,8 +125,8 @@ export async function moveWaiting(
     entries.push(...move.entries)
     keys.push(...move.keys)
   }
-  if (entries.length > 0) await turn.append(entries, requestIds, keys)
-  const offsets = await turn.resolve(calls.map(({ requestId }) => requestId))
+  if (entries.length > 0) await decision.append(entries, requestIds, keys)
+  const offsets = await decision.resolve(calls.map(({ requestId }) => requestId))
   return calls.map(({ requestId }) => {
     const offset = offsets.get(requestId)
     return typeof offset === 'number' ? { sequence: offset + 1 } : (offset ?? {})

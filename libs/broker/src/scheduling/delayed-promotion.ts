@@ -5,7 +5,7 @@ import { scheduledKeyOf } from '@sluice/partition'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { isCancelledFor, selectDelayed } from './delayed-selection.js'
 import { moveOf } from './moved-delay.js'
-import type { ScheduleTurn } from './schedule-turn.js'
+import type { ScheduleDecision } from './schedule-decision.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 
 /** Per schedule log. Without its tally, a resent request counts only the jobs that it has promoted itself. */
@@ -20,7 +20,7 @@ const tallies = new WeakMap<PartitionLeader, Map<number, number>>()
  * @throws BrokerError OVERLOADED while the time is unknown
  */
 export async function promoteSelected(
-  turn: ScheduleTurn,
+  decision: ScheduleDecision,
   parts: SchedulingParts,
   call: PromoteSelectedCall,
 ): Promise<PromotedSelection & { readonly dueAt: number }> {
@@ -28,10 +28,10 @@ export async function promoteSelected(
   if (now === undefined)
     throw new BrokerError('OVERLOADED', 'the cluster time is in doubt; retry later', { component: 'broker' })
   const dueAt = Math.floor(now)
-  const { selected, ...position } = await selectDelayed(turn, parts, { ...call, dueAfter: dueAt })
+  const { selected, ...position } = await selectDelayed(decision, parts, { ...call, dueAfter: dueAt })
   // A release may have begun before the clock was set back.
-  const releasing = new Set(turn.state.round?.keys.map(([, sequence]) => sequence))
-  const jobs = turn
+  const releasing = new Set(decision.state.round?.keys.map(([, sequence]) => sequence))
+  const jobs = decision
     .withoutReplaced(
       selected.filter((job) => !releasing.has(job.sequence) && !isCancelledFor(job, call.lineage)),
     )
@@ -39,7 +39,7 @@ export async function promoteSelected(
     .slice(0, call.countMax)
   const moves = call.isDryRun ? [] : jobs.map((job, i) => moveOf(job, dueAt, 2 * i))
   if (moves.length > 0)
-    await turn.append(
+    await decision.append(
       moves.flatMap(({ entries }) => entries),
       undefined,
       moves.flatMap(({ keys }) => keys),
@@ -48,7 +48,7 @@ export async function promoteSelected(
     ...position,
     dueAt,
     promoted: jobs.length,
-    tally: addToTally(turn.leader, call.tallyId, moves.length),
+    tally: addToTally(decision.leader, call.tallyId, moves.length),
     ...(call.countMax !== undefined && { keys: jobs.map(scheduledKeyOf) }),
   }
 }

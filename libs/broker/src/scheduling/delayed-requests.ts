@@ -36,11 +36,11 @@ import {
 import { promoteSelected } from './delayed-promotion.js'
 import type { ReleaseWaits } from './release-waits.js'
 import type { ScheduleIndex } from './schedule-index.js'
-import { type RunTurn, ScheduleTurn } from './schedule-turn.js'
+import { type RunDecision, ScheduleDecision } from './schedule-decision.js'
 import { listScheduled } from './scheduled-list.js'
 import type { SchedulingParts } from './scheduling-parts.js'
-import { TurnBatcher } from './turn-batcher.js'
-import { WaitableTurns } from './waitable-turns.js'
+import { DecisionBatcher } from './decision-batcher.js'
+import { WaitableDecisions } from './waitable-decisions.js'
 
 /** In a large index, each job that is not found can cost a read, and a release waits for the whole batch. */
 const LOOKUPS_AT_ONCE = 200
@@ -69,40 +69,46 @@ interface Lookup {
 export class DelayedRequests {
   readonly #log: Log
   readonly #parts: SchedulingParts
-  readonly #lookups: TurnBatcher<WantedJob, Lookup>
-  readonly #heldLookups: TurnBatcher<() => readonly KeyedJob[], readonly KeyedJob[]>
-  readonly #moves: TurnBatcher<MoveCall, MoveResult>
-  readonly #cancellations: TurnBatcher<CancelDelayedCall, CancelledDelayed>
-  readonly #groupCancellations: TurnBatcher<CancelForGroupCall, boolean>
-  readonly #lists: WaitableTurns
-  readonly #bulkCancellations: WaitableTurns
-  readonly #promotions: WaitableTurns
+  readonly #lookups: DecisionBatcher<WantedJob, Lookup>
+  readonly #heldLookups: DecisionBatcher<() => readonly KeyedJob[], readonly KeyedJob[]>
+  readonly #moves: DecisionBatcher<MoveCall, MoveResult>
+  readonly #cancellations: DecisionBatcher<CancelDelayedCall, CancelledDelayed>
+  readonly #groupCancellations: DecisionBatcher<CancelForGroupCall, boolean>
+  readonly #lists: WaitableDecisions
+  readonly #bulkCancellations: WaitableDecisions
+  readonly #promotions: WaitableDecisions
 
   constructor(log: Log, parts: SchedulingParts) {
     this.#log = log
     this.#parts = parts
-    const runTurn: RunTurn = async (decide) => ScheduleTurn.run(log, parts, decide)
-    const runConfirmed: RunTurn = async (decide) => {
+    const runDecision: RunDecision = async (decide) => ScheduleDecision.run(log, parts, decide)
+    const runConfirmed: RunDecision = async (decide) => {
       await log.replica.confirmedLeader()
-      return runTurn(decide)
+      return runDecision(decide)
     }
     const { name } = log.replica.info
-    this.#lookups = new TurnBatcher(runConfirmed, (turn, all) => this.#lookUp(turn, all), LOOKUPS_AT_ONCE)
-    this.#heldLookups = new TurnBatcher(
-      runTurn,
-      (turn, all) => Promise.resolve(all.map((lookUp) => withCancelledFor(turn, lookUp()))),
+    this.#lookups = new DecisionBatcher(
+      runConfirmed,
+      (decision, all) => this.#lookUp(decision, all),
       LOOKUPS_AT_ONCE,
     )
-    this.#moves = new TurnBatcher(runTurn, (turn, calls) => moveWaiting(turn, parts, calls))
-    this.#cancellations = new TurnBatcher(runConfirmed, (turn, calls) => cancelEach(turn, parts, calls))
-    this.#groupCancellations = new TurnBatcher(
+    this.#heldLookups = new DecisionBatcher(
+      runDecision,
+      (decision, all) => Promise.resolve(all.map((lookUp) => withCancelledFor(decision, lookUp()))),
+      LOOKUPS_AT_ONCE,
+    )
+    this.#moves = new DecisionBatcher(runDecision, (decision, calls) => moveWaiting(decision, parts, calls))
+    this.#cancellations = new DecisionBatcher(runConfirmed, (decision, calls) =>
+      cancelEach(decision, parts, calls),
+    )
+    this.#groupCancellations = new DecisionBatcher(
       runConfirmed,
-      (turn, calls) => cancelForGroups(turn, parts, calls),
+      (decision, calls) => cancelForGroups(decision, parts, calls),
       GROUP_CANCELLATIONS_AT_ONCE,
     )
-    this.#lists = new WaitableTurns('list of delayed jobs', name, runConfirmed)
-    this.#bulkCancellations = new WaitableTurns('cancellation of delayed jobs', name, runConfirmed)
-    this.#promotions = new WaitableTurns('promotion of delayed jobs', name, runConfirmed)
+    this.#lists = new WaitableDecisions('list of delayed jobs', name, runConfirmed)
+    this.#bulkCancellations = new WaitableDecisions('cancellation of delayed jobs', name, runConfirmed)
+    this.#promotions = new WaitableDecisions('promotion of delayed jobs', name, runConfirmed)
   }
 
   /** If a job is not found, its release or cancellation has stored its ticket. */
@@ -151,17 +157,17 @@ export class DelayedRequests {
     const { featureLevel } = this.#log.replica
     requireFeature(featureLevel, 'bulkCancel', 'Cancelling delayed jobs without their dedup key')
     if (call.key === undefined) return this.#cancellations.add(call, signal)
-    return this.#cancelPage((turn) => cancelPage(turn, this.#parts, call), call, signal)
+    return this.#cancelPage((decision) => cancelPage(decision, this.#parts, call), call, signal)
   }
 
   cancelSelected(call: CancelSelectedCall, signal?: AbortSignal): Promise<CancelledSelection> {
-    return this.#cancelPage((turn) => cancelSelected(turn, this.#parts, call), call, signal)
+    return this.#cancelPage((decision) => cancelSelected(decision, this.#parts, call), call, signal)
   }
 
   /** A call that can be its operation's last returns once the promoted jobs are in the topic. */
   async promoteSelected(call: PromoteSelectedCall, signal?: AbortSignal): Promise<PromotedSelection> {
     const { dueAt, ...page } = await this.#promotions.run(
-      (turn) => promoteSelected(turn, this.#parts, call),
+      (decision) => promoteSelected(decision, this.#parts, call),
       signal,
     )
     this.#log.wake()
@@ -175,12 +181,12 @@ export class DelayedRequests {
     return this.#groupCancellations.add(call, signal)
   }
 
-  async #lookUp(turn: ScheduleTurn, wanted: readonly WantedJob[]): Promise<readonly Lookup[]> {
-    await this.#log.index.cancelled.logWithdrawn(turn)
-    const isReleasing = releasingTest(turn)
-    return (await findWaiting(turn, this.#parts, wanted)).map((message, i) => ({
+  async #lookUp(decision: ScheduleDecision, wanted: readonly WantedJob[]): Promise<readonly Lookup[]> {
+    await this.#log.index.cancelled.logWithdrawn(decision)
+    const isReleasing = releasingTest(decision)
+    return (await findWaiting(decision, this.#parts, wanted)).map((message, i) => ({
       message,
-      round: message === undefined && isReleasing(wanted[i]!) ? turn.state.round : undefined,
+      round: message === undefined && isReleasing(wanted[i]!) ? decision.state.round : undefined,
     }))
   }
 
@@ -204,12 +210,12 @@ export class DelayedRequests {
   }
 
   async #cancelPage<Page extends Pick<CancelledDelayed, 'next'>>(
-    cancel: (turn: ScheduleTurn) => Promise<Page>,
+    cancel: (decision: ScheduleDecision) => Promise<Page>,
     { isDryRun }: { readonly isDryRun?: boolean | undefined },
     signal: AbortSignal | undefined,
   ): Promise<Page> {
     const { page, round } = await this.#bulkCancellations.run(
-      async (turn) => ({ page: await cancel(turn), round: turn.state.round }),
+      async (decision) => ({ page: await cancel(decision), round: decision.state.round }),
       signal,
     )
     if (page.next !== undefined) return page

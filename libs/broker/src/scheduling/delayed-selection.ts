@@ -12,7 +12,7 @@ import {
 import type { IndexedMessage } from '@sluice/partition'
 import { findWaiting } from './delayed-jobs.js'
 import { missedMoves } from './missed-moves.js'
-import type { ScheduleTurn } from './schedule-turn.js'
+import type { ScheduleDecision } from './schedule-decision.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 
 interface DelayedSelection extends Omit<PromoteSelectedCall, 'lineage' | 'tallyId'> {
@@ -32,7 +32,7 @@ const PASSED_PAGES_MAX = 32
 
 /** Finds a bulk operation's jobs in the next page that has messages from before it began. Some may have been replaced. */
 export async function selectDelayed(
-  turn: ScheduleTurn,
+  decision: ScheduleDecision,
   parts: SchedulingParts,
   call: DelayedSelection,
 ): Promise<Position & { readonly selected: readonly IndexedMessage[] }> {
@@ -41,8 +41,8 @@ export async function selectDelayed(
   )
   const search = new SearchMatcher(call)
   const { candidates, ...position } = await (call.keys === undefined
-    ? nextCandidates(turn, parts, call)
-    : namedCandidates(turn, parts, call))
+    ? nextCandidates(decision, parts, call)
+    : namedCandidates(decision, parts, call))
   const selected = candidates
     .filter((message) => message.dueAt > (call.dueAfter ?? -Infinity) && search.matchesDelayed(message))
     .filter((message) => owners.some((matches) => matches(message)))
@@ -54,26 +54,26 @@ export function isCancelledFor({ details }: IndexedMessage, lineage: readonly nu
 }
 
 async function nextCandidates(
-  turn: ScheduleTurn,
+  decision: ScheduleDecision,
   parts: SchedulingParts,
   call: DelayedSelection,
 ): Promise<Candidates> {
-  const { moved, checkedTo } = await missedMoves(turn, parts, call)
+  const { moved, checkedTo } = await missedMoves(decision, parts, call)
   // A promotion copies the values, and one batch has no room for two pages.
   const { page, next } =
-    checkedTo < turn.state.indexedTo || (call.dueAfter !== undefined && moved.length > 0)
+    checkedTo < decision.state.indexedTo || (call.dueAfter !== undefined && moved.length > 0)
       ? { page: [], next: call.from }
-      : await olderPage(turn, parts, call)
+      : await olderPage(decision, parts, call)
   return { candidates: [...moved, ...page], checkedTo, next }
 }
 
 async function namedCandidates(
-  turn: ScheduleTurn,
+  decision: ScheduleDecision,
   parts: SchedulingParts,
   { keys = [], from, checkedTo }: DelayedSelection,
 ): Promise<Candidates> {
   const found = await findWaiting(
-    turn,
+    decision,
     parts,
     keys.map((key) => ({ key })),
   )
@@ -81,13 +81,13 @@ async function namedCandidates(
 }
 
 async function olderPage(
-  turn: ScheduleTurn,
+  decision: ScheduleDecision,
   { messages }: SchedulingParts,
   { from, sequenceEnd }: DelayedSelection,
 ): Promise<{ readonly page: readonly IndexedMessage[]; readonly next: ScheduledKey | undefined }> {
   let next: ScheduledKey | undefined = from
   for (let count = 0; count < PASSED_PAGES_MAX && next !== undefined; count++) {
-    const all = await messages.waiting(turn.state, {
+    const all = await messages.waiting(decision.state, {
       from: next,
       until: CANCELLED_FROM - 1,
       countMax: PAGE_MESSAGES_MAX,
@@ -95,7 +95,7 @@ async function olderPage(
     const last: IndexedMessage | undefined = lastOfFullPage(all, PAGE_MESSAGES_MAX)
     next = last && [last.dueAt, last.sequence + 1]
     const page = all.filter((message) => firstSequenceOf(message) < sequenceEnd)
-    if (page.length > 0 || turn.delaysRelease) return { page, next }
+    if (page.length > 0 || decision.delaysRelease) return { page, next }
   }
   return { page: [], next }
 }

@@ -25,7 +25,7 @@ interface DoubtedDelay {
   readonly sizeBytes: number
 }
 
-interface Turn {
+interface Decision {
   readonly state: ScheduleIndexState
   readonly leader: { readonly replica: { readonly featureLevel: number } }
   withoutReplaced(messages: readonly IndexedMessage[]): readonly IndexedMessage[]
@@ -68,20 +68,20 @@ export class DoubtedDelays {
   }
 
   /** Corrects one page. The newest round must have been sent. */
-  async correct(turn: Turn, now: number): Promise<void> {
+  async correct(decision: Decision, now: number): Promise<void> {
     const page = this.#firstPage()
-    const released = new Set(turn.state.round?.keys.map(([, sequence]) => sequence))
+    const released = new Set(decision.state.round?.keys.map(([, sequence]) => sequence))
     const wrong = page.filter(
       ({ key, startedAt }) => startedAt > now + CLOCK_TOLERANCE_MS && !released.has(key[1]),
     )
     const bySequence = new Map(wrong.map((delay) => [delay.key[1], delay]))
     const keys = wrong.map(({ key }) => key)
-    const waiting = keys.length === 0 ? [] : await this.#parts.messages.withKeys(turn.state, keys)
-    const canRemove = hasFeature(turn.leader.replica.featureLevel, 'bulkCancel')
-    const canMoveKeys = hasFeature(turn.leader.replica.featureLevel, 'movedKeys')
+    const waiting = keys.length === 0 ? [] : await this.#parts.messages.withKeys(decision.state, keys)
+    const canRemove = hasFeature(decision.leader.replica.featureLevel, 'bulkCancel')
+    const canMoveKeys = hasFeature(decision.leader.replica.featureLevel, 'movedKeys')
     const entries: ScheduleEntry[] = []
     const movedKeys: MovedKey[] = []
-    for (const message of turn.withoutReplaced(waiting)) {
+    for (const message of decision.withoutReplaced(waiting)) {
       if (message.details.dedupKey !== undefined && !canMoveKeys) continue
       const { sequence, dueAt, name } = message
       const { startedAt, arrivedAt } = bySequence.get(sequence)!
@@ -96,7 +96,7 @@ export class DoubtedDelays {
       if (name !== undefined) entries.push(add)
       else if (canRemove) entries.push({ kind: 'remove', key: scheduledKeyOf(message) }, add)
     }
-    if (entries.length > 0) await turn.append(entries, undefined, movedKeys)
+    if (entries.length > 0) await decision.append(entries, undefined, movedKeys)
     this.#delays.splice(0, page.length)
   }
 

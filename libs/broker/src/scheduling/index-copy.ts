@@ -112,7 +112,7 @@ async function storePages(
   for (let page: Page | undefined = first; ; page = (await read(page.next)).page) {
     const changes = new ScheduleChanges(undefined)
     for (const batch of page?.batches ?? []) {
-      // No release waits for this turn, because the index that it needs is missing.
+      // No release waits for the lock meanwhile, because the index that it needs is missing.
       if (task.isDue()) await task.yield()
       const record = decodeRecords(Buffer.from(batch, 'base64'))[0]!
       const entry = scheduleEntryOf(record)

@@ -11,7 +11,7 @@ import type { HeldKey, IndexedMessage } from '@sluice/partition'
 import { undecidedHolder } from '../replica/held-deadlines.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import { moveOf } from './moved-delay.js'
-import type { RunTurn, ScheduleTurn } from './schedule-turn.js'
+import type { RunDecision, ScheduleDecision } from './schedule-decision.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 
 const PAGE_KEYS_MAX = 1000
@@ -23,14 +23,14 @@ const PAGE_KEYS_MAX = 1000
 export class LateDelays {
   readonly #replica: PartitionReplica
   readonly #parts: SchedulingParts
-  readonly #runTurn: RunTurn
+  readonly #runDecision: RunDecision
   /** The deadlines of the keys that have had a duplicate, or infinity. Further duplicates need not read the index. */
   readonly #deadlines = new WeakMap<HeldKey, number>()
 
-  constructor(replica: PartitionReplica, parts: SchedulingParts, runTurn: RunTurn) {
+  constructor(replica: PartitionReplica, parts: SchedulingParts, runDecision: RunDecision) {
     this.#replica = replica
     this.#parts = parts
-    this.#runTurn = runTurn
+    this.#runDecision = runDecision
   }
 
   /**
@@ -42,7 +42,7 @@ export class LateDelays {
     const suspects = [...new Set(hashes)].filter((hash) => this.#mayBeLate(hash))
     let isStale = false
     while (suspects.length > 0)
-      if (await this.#runTurn((turn) => this.#freePage(turn, suspects))) isStale = true
+      if (await this.#runDecision((decision) => this.#freePage(decision, suspects))) isStale = true
     return isStale
   }
 
@@ -54,12 +54,12 @@ export class LateDelays {
   }
 
   /** Takes a page from `hashes`, and returns like `free`. */
-  async #freePage(turn: ScheduleTurn, hashes: string[]): Promise<boolean> {
+  async #freePage(decision: ScheduleDecision, hashes: string[]): Promise<boolean> {
     const { messages, clock } = this.#parts
     const { heldKeys, info } = this.#replica
     const nameOf = (hash: string): string => scheduledName('keyed', hash)
-    const named = await messages.named(turn.state, hashes.slice(0, PAGE_KEYS_MAX).map(nameOf))
-    const releasing = new Set(turn.state.round?.keys.map(([, sequence]) => sequence))
+    const named = await messages.named(decision.state, hashes.slice(0, PAGE_KEYS_MAX).map(nameOf))
+    const releasing = new Set(decision.state.round?.keys.map(([, sequence]) => sequence))
     const entries: ScheduleEntry[] = []
     const freed: string[] = []
     let hasLeft = false
@@ -79,7 +79,7 @@ export class LateDelays {
       entries.push(...moveOf({ ...message, details }, message.dueAt, entries.length).entries)
       freed.push(hash)
     }
-    if (freed.length > 0) await turn.append(entries, undefined, [], freed)
+    if (freed.length > 0) await decision.append(entries, undefined, [], freed)
     return hasLeft || freed.length > 0
   }
 

@@ -4,7 +4,7 @@ import { arrivalOf } from '@sluice/partition'
 import { toClusterTime } from '../replica/append-clock.js'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import type { ScheduleIndex } from './schedule-index.js'
-import { ScheduleTurn } from './schedule-turn.js'
+import { ScheduleDecision } from './schedule-decision.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 
 /** A batch is kept for this long, because it holds idempotency keys that the partition must remember. */
@@ -53,15 +53,15 @@ export class LogCleaning {
   }
 
   /** Deletes the copied page, or starts to copy the next one. The newest round must have been sent. */
-  async step(turn: ScheduleTurn, now: number): Promise<void> {
+  async step(decision: ScheduleDecision, now: number): Promise<void> {
     const copied = this.#copied
     this.#copied = undefined
-    if (copied?.leader === turn.leader) {
+    if (copied?.leader === decision.leader) {
       // The empty round keeps the newest position in the log, for a replica that rebuilds its index.
-      await turn.appendAs('compaction', [{ kind: 'round', round: turn.nextRound([], now) }])
-      await turn.leader.trim(copied.end)
+      await decision.appendAs('compaction', [{ kind: 'round', round: decision.nextRound([], now) }])
+      await decision.leader.trim(copied.end)
     } else if (this.dueAt <= now)
-      this.#copying = this.#copyPage(turn.leader).then(() => {
+      this.#copying = this.#copyPage(decision.leader).then(() => {
         this.#copying = undefined
         this.#log.wake()
       })
@@ -88,7 +88,7 @@ export class LogCleaning {
       while (keys.length > 0) {
         if (task.isDue(COPIED_AT_ONCE)) await task.yield()
         const some = keys.splice(0, COPIED_AT_ONCE)
-        await ScheduleTurn.run(this.#log, this.#parts, (turn) => this.#copy(turn, some))
+        await ScheduleDecision.run(this.#log, this.#parts, (decision) => this.#copy(decision, some))
       }
       this.#copied = { leader, end }
       this.#isFailing = false
@@ -127,13 +127,13 @@ export class LogCleaning {
     return { keys, end }
   }
 
-  async #copy(turn: ScheduleTurn, keys: readonly ScheduledKey[]): Promise<void> {
-    const { state } = turn
+  async #copy(decision: ScheduleDecision, keys: readonly ScheduledKey[]): Promise<void> {
+    const { state } = decision
     const released = new Set(state.round?.keys.map(([, sequence]) => sequence))
     const found = await this.#parts.messages.withKeys(state, keys)
-    const copies = turn
+    const copies = decision
       .withoutReplaced(found.filter(({ sequence }) => !released.has(sequence)))
       .map((message): ScheduleEntry => ({ kind: 'add', message, sequence: message.sequence }))
-    if (copies.length > 0) await turn.appendAs('compaction', copies)
+    if (copies.length > 0) await decision.appendAs('compaction', copies)
   }
 }

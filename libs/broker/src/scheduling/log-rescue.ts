@@ -11,7 +11,7 @@ import { Task } from '@sluice/foundation'
 import { type IndexedMessage, type OffsetSpan, isInSpans, scheduledKeyOf } from '@sluice/partition'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import type { ScheduleIndex } from './schedule-index.js'
-import { keyHashesOf, ScheduleTurn } from './schedule-turn.js'
+import { keyHashesOf, ScheduleDecision } from './schedule-decision.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 
 const PAGE_MESSAGES_MAX = 1000
@@ -38,7 +38,7 @@ export class LogRescue {
   /** It is safe to repeat. Returns false if the index itself needs lost entries. @throws BrokerError */
   async run(): Promise<boolean> {
     try {
-      await this.#turn((turn) => this.#repeatPosition(turn))
+      await this.#decide((decision) => this.#repeatPosition(decision))
     } catch (error) {
       if (error instanceof BrokerError && error.code === 'MESSAGES_DAMAGED') return false
       throw error
@@ -49,19 +49,19 @@ export class LogRescue {
         const entry = scheduleEntryOf(record)
         return entry.kind === 'add' ? { ...entry.message, sequence: entry.sequence ?? record.offset } : []
       })
-      while (logged.length > 0) await this.#turn((turn) => this.#repeatRemovals(turn, logged))
+      while (logged.length > 0) await this.#decide((decision) => this.#repeatRemovals(decision, logged))
     }
     let from: ScheduledKey | undefined = [0, 0]
     while (from !== undefined) from = await this.#copyPage(from, gaps)
     const hashes = Array.from(this.#log.replica.heldKeys.all(), ({ hash }) => hash)
-    while (hashes.length > 0) await this.#turn((turn) => this.#freeKeys(turn, hashes))
+    while (hashes.length > 0) await this.#decide((decision) => this.#freeKeys(decision, hashes))
     return true
   }
 
   /** The newest round may be lost. If it has messages, the scheduler soon logs another. */
-  async #repeatPosition(turn: ScheduleTurn): Promise<void> {
-    if ((turn.state.round?.keys.length ?? 0) === 0)
-      await turn.append([{ kind: 'round', round: turn.nextRound([], this.#parts.clock.now()) }])
+  async #repeatPosition(decision: ScheduleDecision): Promise<void> {
+    if ((decision.state.round?.keys.length ?? 0) === 0)
+      await decision.append([{ kind: 'round', round: decision.nextRound([], this.#parts.clock.now()) }])
   }
 
   /** Includes the trimmed offsets, because cleaning may have copied their messages into a lost batch. */
@@ -93,33 +93,33 @@ export class LogRescue {
   }
 
   /** Takes a page from `logged`, and logs the removal of its messages that the index no longer has. */
-  async #repeatRemovals(turn: ScheduleTurn, logged: IndexedMessage[]): Promise<void> {
+  async #repeatRemovals(decision: ScheduleDecision, logged: IndexedMessage[]): Promise<void> {
     const page = logged.splice(0, PAGE_MESSAGES_MAX)
-    const indexed = await this.#parts.messages.withKeys(turn.state, page.map(scheduledKeyOf))
+    const indexed = await this.#parts.messages.withKeys(decision.state, page.map(scheduledKeyOf))
     const kept = new Set(indexed.map(({ sequence }) => sequence))
     const removals = page
       .filter(({ sequence }) => !kept.has(sequence))
       .map((message): ScheduleEntry => ({ kind: 'remove', key: scheduledKeyOf(message) }))
     if (removals.length > 0 && hasFeature(this.#log.replica.featureLevel, 'bulkCancel'))
-      await turn.append(removals)
+      await decision.append(removals)
   }
 
   /** Returns the key at which the next page begins. */
   #copyPage(from: ScheduledKey, gaps: readonly OffsetSpan[]): Promise<ScheduledKey | undefined> {
-    return this.#turn<ScheduledKey | undefined>(async (turn) => {
+    return this.#decide<ScheduledKey | undefined>(async (decision) => {
       const query = { from, until: Number.MAX_SAFE_INTEGER, countMax: PAGE_MESSAGES_MAX }
-      const page = await this.#parts.messages.waiting(turn.state, query)
-      const copies = turn
+      const page = await this.#parts.messages.waiting(decision.state, query)
+      const copies = decision
         .withoutReplaced(page.filter(({ sequence }) => isInSpans(sequence, gaps)))
         .map((message): ScheduleEntry => ({ kind: 'add', message, sequence: message.sequence }))
-      if (copies.length > 0) await turn.append(copies)
+      if (copies.length > 0) await decision.append(copies)
       const last = page.at(-1)
       return last && [last.dueAt, last.sequence + 1]
     })
   }
 
   /** Takes a page from `hashes`, and frees the dedup keys whose messages the index lacks too. */
-  async #freeKeys({ state, leader }: ScheduleTurn, hashes: string[]): Promise<void> {
+  async #freeKeys({ state, leader }: ScheduleDecision, hashes: string[]): Promise<void> {
     const nameOf = (hash: string): string => scheduledName('keyed', hash)
     const named = await this.#parts.messages.named(state, hashes.slice(0, PAGE_MESSAGES_MAX).map(nameOf))
     const inFlight = new Set(keyHashesOf(state.round))
@@ -132,8 +132,8 @@ export class LogRescue {
     )
   }
 
-  async #turn<T>(decide: (turn: ScheduleTurn) => Promise<T>): Promise<T> {
+  async #decide<T>(decide: (decision: ScheduleDecision) => Promise<T>): Promise<T> {
     if (this.#task.isDue(PAGE_MESSAGES_MAX)) await this.#task.yield()
-    return ScheduleTurn.run(this.#log, this.#parts, decide)
+    return ScheduleDecision.run(this.#log, this.#parts, decide)
   }
 }

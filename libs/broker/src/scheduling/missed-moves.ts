@@ -2,7 +2,7 @@ import type { CancelSelectedCall } from '@sluice/contracts'
 import { decodeRecords, scheduledBytes, scheduleEntryOf, type StoredRecord } from '@sluice/domain'
 import { nextTurn } from '@sluice/foundation'
 import { type IndexedMessage, scheduledKeyOf } from '@sluice/partition'
-import type { ScheduleTurn } from './schedule-turn.js'
+import type { ScheduleDecision } from './schedule-decision.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 
 type Position = Pick<CancelSelectedCall, 'from' | 'sequenceEnd' | 'checkedTo'> & {
@@ -17,12 +17,12 @@ const PAGES_MAX = 16
  * `checkedTo`. Log cleaning hides none, because it copies every waiting job to the end of the log.
  */
 export async function missedMoves(
-  turn: ScheduleTurn,
+  decision: ScheduleDecision,
   { reader, messages }: SchedulingParts,
   call: Position,
 ): Promise<{ readonly moved: readonly IndexedMessage[]; readonly checkedTo: number }> {
-  const { state, movesEnd } = turn
-  const { replica } = turn.leader
+  const { state, movesEnd } = decision
+  const { replica } = decision.leader
   const found = new Map<number, IndexedMessage>()
   let offset = Math.max(call.checkedTo, replica.logStart)
   for (let count = 0; count < PAGES_MAX && offset < movesEnd && !fillsPage([...found.values()]); count++) {
@@ -32,7 +32,7 @@ export async function missedMoves(
         found.set(job.sequence, job)
       offset = lastOffset + 1
     }
-    if (turn.delaysRelease) break
+    if (decision.delaysRelease) break
     // The page may have come from memory. A `Task` could wait much longer, and with it the release.
     await nextTurn()
   }

@@ -22,7 +22,7 @@ import type { PartitionInfo } from '@sluice/metadata'
 import { type IndexedMessage, scheduledKeyOf } from '@sluice/partition'
 import { cancellationHeirs } from '../delivery/inherited-cancellations.js'
 import { planTick } from './schedule-transitions.js'
-import type { ScheduleTurn } from './schedule-turn.js'
+import type { ScheduleDecision } from './schedule-decision.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 import { runsOf } from './tick-runs.js'
 
@@ -42,29 +42,33 @@ const SEND_TIMEOUT_MS = 5000
  * be cancelled, and any later leader sends exactly these messages.
  */
 export async function beginRound(
-  turn: ScheduleTurn,
+  decision: ScheduleDecision,
   due: readonly IndexedMessage[],
   now: number,
 ): Promise<OpenRound> {
   const messages: IndexedMessage[] = []
   const nextTicks: Extract<ScheduleEntry, { kind: 'add' }>[] = []
-  for (const message of turn.withoutReplaced(due)) {
+  for (const message of decision.withoutReplaced(due)) {
     const { recurrence } = message.details
     if (recurrence === undefined) {
       messages.push(message)
       continue
     }
-    const { isSent, next } = planTick(message, now, hasProgress(message, turn.leader.replica.featureLevel))
+    const { isSent, next } = planTick(
+      message,
+      now,
+      hasProgress(message, decision.leader.replica.featureLevel),
+    )
     if (isSent) messages.push(message)
     if (nextTicks.push({ kind: 'add', message: next }) === TICKS_MAX) break
   }
-  const round = turn.nextRound(
+  const round = decision.nextRound(
     messages.map(scheduledKeyOf),
     now,
-    namingOf(messages, turn.leader.replica.featureLevel),
+    namingOf(messages, decision.leader.replica.featureLevel),
   )
   // An empty round only completes the previous one, for which a cancellation may be waiting.
-  await turn.appendAs(due.length === 0 ? 'cancellations' : undefined, [
+  await decision.appendAs(due.length === 0 ? 'cancellations' : undefined, [
     { kind: 'round', round },
     ...nextTicks,
   ])

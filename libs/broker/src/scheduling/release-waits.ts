@@ -16,7 +16,7 @@ interface Log {
 }
 
 /**
- * Waits for released messages to reach their topic. That needs no turn, because a round that is sent or followed by another
+ * Waits for released messages to reach their topic. That needs no lock, because a round that is sent or followed by another
  * stays complete. All methods throw the `BrokerError` NOT_LEADER or OVERLOADED.
  */
 export class ReleaseWaits {

@@ -9,7 +9,7 @@ import {
 import { laterTime } from '@sluice/foundation'
 import type { IndexedMessage } from '@sluice/partition'
 import { redefined, withPause, withRun } from './schedule-transitions.js'
-import type { ScheduleTurn } from './schedule-turn.js'
+import type { ScheduleDecision } from './schedule-decision.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 
 /** Changes the recurring schedule with a name, or removes the delayed message or the schedule with it. */
@@ -46,17 +46,17 @@ type RoomCheck = (addedCount: number) => BrokerError | undefined
  * @returns the results of the first edits: all of them, unless the messages that they name exceed one page
  */
 export async function commitEdits(
-  turn: ScheduleTurn,
+  decision: ScheduleDecision,
   { messages, clock }: SchedulingParts,
   edits: readonly ScheduleEdit[],
   checkRoom: RoomCheck,
 ): Promise<readonly (EditResult | Error)[]> {
   const known = await messages.named(
-    turn.state,
+    decision.state,
     edits.map(({ name }) => name),
   )
   const end = edits.findIndex(({ name }) => !known.has(name))
-  const batch = new EditBatch(turn, known, checkRoom)
+  const batch = new EditBatch(decision, known, checkRoom)
   const now = Math.floor(laterTime(clock))
   const results = []
   for (const edit of end === -1 ? edits : edits.slice(0, end)) {
@@ -73,7 +73,7 @@ export async function commitEdits(
 
 /** Collects the log entries of consecutive edits. Nothing may be awaited between the first edit and `commit`. */
 class EditBatch {
-  readonly #turn: ScheduleTurn
+  readonly #decision: ScheduleDecision
   readonly #indexed: ReadonlyMap<string, IndexedMessage | undefined>
   readonly #checkRoom: RoomCheck
   readonly #edited = new Map<string, ScheduledMessage | undefined>()
@@ -88,11 +88,11 @@ class EditBatch {
   #storedBytes = 0
 
   constructor(
-    turn: ScheduleTurn,
+    decision: ScheduleDecision,
     indexed: ReadonlyMap<string, IndexedMessage | undefined>,
     checkRoom: RoomCheck,
   ) {
-    this.#turn = turn
+    this.#decision = decision
     this.#indexed = indexed
     this.#checkRoom = checkRoom
   }
@@ -176,19 +176,19 @@ class EditBatch {
   }
 
   /** Returns an offset for each request id whose edit had an effect, now or in an earlier attempt. */
-  async commit(): ReturnType<ScheduleTurn['resolve']> {
-    const { leader } = this.#turn
-    this.#entries.push(...this.#turn.recordsOfCancelled(this.#cancelled))
+  async commit(): ReturnType<ScheduleDecision['resolve']> {
+    const { leader } = this.#decision
+    this.#entries.push(...this.#decision.recordsOfCancelled(this.#cancelled))
     await (this.#entries.length > 0
-      ? this.#turn.appendAs('cancellations', this.#entries, this.#effects)
+      ? this.#decision.appendAs('cancellations', this.#entries, this.#effects)
       : leader.barrier())
     // Fencing a request id keeps a delayed attempt from cancelling a later message with the same name.
-    return this.#turn.resolve(this.#requestIds)
+    return this.#decision.resolve(this.#requestIds)
   }
 
   /** An edit that adds work is rejected on its own, so that the others in its batch can still be committed. */
   #shortage(): BrokerError | undefined {
-    const { shortage } = this.#turn.leader.replica
+    const { shortage } = this.#decision.leader.replica
     return shortage === undefined
       ? undefined
       : new BrokerError('OVERLOADED', shortage, { component: 'broker' })
@@ -197,7 +197,7 @@ class EditBatch {
   /** Returns false for a retry, which must change nothing. `commit` reports the result of its first attempt. */
   #claim(requestId: string): boolean {
     const isNew =
-      !this.#requestIds.has(requestId) && this.#turn.leader.projection.keyOutcome(requestId) === undefined
+      !this.#requestIds.has(requestId) && this.#decision.leader.projection.keyOutcome(requestId) === undefined
     this.#requestIds.add(requestId)
     return isNew
   }
@@ -214,12 +214,12 @@ class EditBatch {
 
   /** The committed row suffices, because no successor is proposed while it holds the key. */
   #holdsKey(name: string, offset: number): boolean {
-    const row = this.#turn.leader.replica.heldKeys.get(scheduleIdOf(name))
+    const row = this.#decision.leader.replica.heldKeys.get(scheduleIdOf(name))
     return row?.offset === offset && row.isCancelled !== true
   }
 
   #isWaiting(name: string): boolean {
-    this.#unindexed ??= this.#turn.unindexed()
+    this.#unindexed ??= this.#decision.unindexed()
     const newest = [this.#edited, this.#unindexed, this.#indexed].find((messages) => messages.has(name))
     return newest?.get(name) !== undefined
   }

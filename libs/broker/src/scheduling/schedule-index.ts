@@ -16,7 +16,7 @@ import { CancelledDelays } from './cancelled-delays.js'
 import { DoubtedDelays } from './doubted-delays.js'
 import { GroupCancellations } from './group-cancellations.js'
 import type { SchedulingParts } from './scheduling-parts.js'
-import { TurnLock, type TurnPriority } from './turn-lock.js'
+import { IndexLock, type LockPriority } from './index-lock.js'
 
 /** How much of the log one transaction indexes. It always indexes at least one batch. */
 const PAGE = { bytesMax: 512 * 1024, messagesMax: 2000 }
@@ -45,12 +45,12 @@ export class ScheduleIndex {
   #movesEnd = 0
   /** The reads that wait for the index to reach an offset. */
   readonly #stops = new Map<(state: ScheduleIndexState) => Promise<unknown>, number>()
-  readonly #lock: TurnLock
+  readonly #lock: IndexLock
 
   constructor(replica: PartitionReplica, parts: SchedulingParts) {
     this.#replica = replica
     this.#parts = parts
-    this.#lock = new TurnLock(parts.clock)
+    this.#lock = new IndexLock(parts.clock)
     this.doubted = new DoubtedDelays(parts)
     this.cancelled = new CancelledDelays(parts)
     this.groupCancellations = new GroupCancellations(parts)
@@ -99,7 +99,7 @@ export class ScheduleIndex {
    */
   upToDate<T>(
     use: (state: ScheduleIndexState | undefined) => T | Promise<T>,
-    priority: TurnPriority = 'request',
+    priority: LockPriority = 'request',
   ): Promise<T> {
     return this.#lock.run(priority, async () => {
       try {

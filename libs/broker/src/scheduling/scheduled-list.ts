@@ -4,14 +4,14 @@ import { type IndexedMessage, scheduledKeyOf } from '@sluice/partition'
 import { cancelledRecordOf } from './cancelled-delays.js'
 import type { GroupCancellation } from './group-cancellations.js'
 import type { ScheduleIndex } from './schedule-index.js'
-import type { RunTurn, ScheduleTurn } from './schedule-turn.js'
+import type { RunDecision, ScheduleDecision } from './schedule-decision.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 
 type WaitingQuery = Extract<ScheduledQuery, { readonly kind: 'waiting' }>
 type Listed = Pick<ScheduledPage, 'messages' | 'groupCancelledCount'>
-/** `next` is set if the page needs another turn, because the jobs that one group has cancelled are large. */
+/** `next` is set if the page needs another decision, because the jobs that one group has cancelled are large. */
 type Part = Listed & { readonly next?: ScheduledKey }
-type View = Pick<ScheduleTurn, 'state' | 'groupCancellations'>
+type View = Pick<ScheduleDecision, 'state' | 'groupCancellations'>
 
 interface Log {
   readonly index: Pick<ScheduleIndex, 'waitingCount' | 'cancelled'>
@@ -19,30 +19,30 @@ interface Log {
 }
 
 export async function listScheduled(
-  runTurn: RunTurn,
+  runDecision: RunDecision,
   log: Log,
   parts: SchedulingParts,
   query: ScheduledQuery,
 ): Promise<ScheduledPage> {
-  const { next, ...page } = await runTurn((turn) => readCounted(turn, log, parts, query))
+  const { next, ...page } = await runDecision((decision) => readCounted(decision, log, parts, query))
   if (next === undefined || query.kind !== 'waiting') return page
   const countMax = query.countMax - page.messages.length
-  const rest = await listScheduled(runTurn, log, parts, { ...query, from: next, countMax })
+  const rest = await listScheduled(runDecision, log, parts, { ...query, from: next, countMax })
   return { ...rest, messages: [...page.messages, ...rest.messages] }
 }
 
 /** Reads a part and the log's counts from the same state of the index. */
 async function readCounted(
-  turn: ScheduleTurn,
+  decision: ScheduleDecision,
   log: Log,
   parts: SchedulingParts,
   query: ScheduledQuery,
 ): Promise<ScheduledPage & Part> {
-  const { state, groupCancellations } = turn
+  const { state, groupCancellations } = decision
   const { waitingCount, cancelled } = log.index
   const counts = { waitingCount, cancelledCount: cancelled.count }
   if (query.kind === 'named' || query.includesUnsent !== true || !log.isUnsent(state.round))
-    return { ...counts, ...(await readPart(turn, parts, query)) }
+    return { ...counts, ...(await readPart(decision, parts, query)) }
   // The index keeps the messages of its newest round, but only the round has their names.
   const { keys, names } = state.round!
   const part = await readPart({ state: { ...state, round: undefined }, groupCancellations }, parts, query)

@@ -24,11 +24,11 @@ import { RELEASE_WAIT_MS, ReleaseWaits } from './release-waits.js'
 import { commitEdits, type EditResult, type ScheduleEdit } from './schedule-edits.js'
 import { ScheduleIndex } from './schedule-index.js'
 import { CORRECTION_MS_MIN } from './schedule-transitions.js'
-import { keyHashesOf, ScheduleTurn } from './schedule-turn.js'
+import { keyHashesOf, ScheduleDecision } from './schedule-decision.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 import { correctTicks } from './tick-correction.js'
-import { TurnBatcher } from './turn-batcher.js'
-import type { TurnPriority } from './turn-lock.js'
+import { DecisionBatcher } from './decision-batcher.js'
+import type { LockPriority } from './index-lock.js'
 
 const ROUND_MESSAGES_MAX = 1000
 /** The minimum time between the starts of two rounds that are not full, so that a steady trickle shares its commits. */
@@ -53,15 +53,15 @@ export class Scheduler {
   readonly delayed: DelayedRequests
   readonly #parts: SchedulingParts
   readonly #cleaning: LogCleaning
-  readonly #edits = new TurnBatcher<ScheduleEdit, EditResult>(
-    (decide) => this.#turn(decide),
-    (turn, edits) => {
+  readonly #edits = new DecisionBatcher<ScheduleEdit, EditResult>(
+    (decide) => this.#decide(decide),
+    (decision, edits) => {
       if (edits.some(({ name }) => name.startsWith(scheduledName('recurring', ''))))
         this.#countedIn = undefined
-      return commitEdits(turn, this.#parts, edits, (addedCount) => this.#limitError(addedCount))
+      return commitEdits(decision, this.#parts, edits, (addedCount) => this.#limitError(addedCount))
     },
   )
-  readonly #indexedState = new SharedRun(async () => this.#turn(({ state }) => Promise.resolve(state)))
+  readonly #indexedState = new SharedRun(async () => this.#decide(({ state }) => Promise.resolve(state)))
   #keyUsage: readonly ScheduleUsage[] = []
   /** The leadership in which `#keyUsage` was counted, unless a schedule has been edited since. */
   #countedIn: PartitionLeader | undefined
@@ -83,7 +83,7 @@ export class Scheduler {
   constructor(replica: PartitionReplica, parts: SchedulingParts) {
     this.replica = replica
     this.index = new ScheduleIndex(replica, parts)
-    this.lateDelays = new LateDelays(replica, parts, (decide) => this.#turn(decide))
+    this.lateDelays = new LateDelays(replica, parts, (decide) => this.#decide(decide))
     this.releases = new ReleaseWaits(this, parts.clock)
     this.delayed = new DelayedRequests(this, parts)
     this.#cleaning = new LogCleaning(this, parts)
@@ -107,7 +107,7 @@ export class Scheduler {
   async countKeyUsage(): Promise<void> {
     const leader = this.replica.leader()
     if (this.#countedIn === leader || this.#isClosed) return
-    await this.#turn(async ({ state }) => {
+    await this.#decide(async ({ state }) => {
       this.#keyUsage = await this.#parts.messages.usageByKey(state)
       this.#countedIn = leader
     })
@@ -198,12 +198,14 @@ export class Scheduler {
     const { round: indexed } = await this.#indexedState.ask()
     await this.releases.awaitSent(indexed)
     if (indexed?.hasSequences === true) return replica.nextOffset
-    await this.#turn(async (turn) => {
-      const { round } = turn.state
+    await this.#decide(async (decision) => {
+      const { round } = decision.state
       if (round?.hasSequences === true) return
       if (this.isUnsent(round))
         throw new BrokerError('NOT_LEADER', `the leader of ${replica.info.name} has changed`)
-      await turn.appendAs('cancellations', [{ kind: 'round', round: turn.nextRound([], round?.at ?? 0) }])
+      await decision.appendAs('cancellations', [
+        { kind: 'round', round: decision.nextRound([], round?.at ?? 0) },
+      ])
     })
     return replica.nextOffset
   }
@@ -248,8 +250,8 @@ export class Scheduler {
   async #recordRuns(runs: readonly RecordRunCall[]): Promise<void> {
     const edits = runs.map((run) => ({ ...run, kind: 'run' }) as const)
     while (edits.length > 0) {
-      const results = await this.#turn(
-        (turn) => commitEdits(turn, this.#parts, edits, () => undefined),
+      const results = await this.#decide(
+        (decision) => commitEdits(decision, this.#parts, edits, () => undefined),
         'release',
       )
       edits.splice(0, results.length)
@@ -315,21 +317,21 @@ export class Scheduler {
       isFull = await this.#release()
     } finally {
       if (cancelled.needsUpkeep)
-        await this.#turn(
-          (turn) => cancelled.keepUp(turn, topicOfScheduleLog(this.replica.info.topic)!),
+        await this.#decide(
+          (decision) => cancelled.keepUp(decision, topicOfScheduleLog(this.replica.info.topic)!),
           'release',
         )
     }
     const now = expiryTime(clock)
     if (now !== undefined && this.#cleaning.dueAt <= now)
-      await this.#turn(async (turn) => {
-        if (!this.isUnsent(turn.state.round)) await this.#cleaning.step(turn, now)
+      await this.#decide(async (decision) => {
+        if (!this.isUnsent(decision.state.round)) await this.#cleaning.step(decision, now)
       }, 'release')
     return isFull
   }
 
   async #release(): Promise<boolean> {
-    const open = await this.#turn((turn) => this.#nextRound(turn), 'release')
+    const open = await this.#decide((decision) => this.#nextRound(decision), 'release')
     if (open?.endsSchedule === true) this.#countedIn = undefined
     if (open === undefined || open.messages.length === 0) return false
     this.#sendingSince = open.messages[0]!.dueAt
@@ -337,7 +339,7 @@ export class Scheduler {
       await this.#recordRuns(await sendRound(this.#parts, this.replica.info, open))
     } catch (error) {
       if (!(error instanceof BrokerError) || error.code !== 'SOURCE_BEHIND') throw error
-      await this.#turn((turn) => this.#repeatRound(turn, open), 'release')
+      await this.#decide((decision) => this.#repeatRound(decision, open), 'release')
       throw error
     }
     this.#sentToken = open.round.token
@@ -350,35 +352,35 @@ export class Scheduler {
   }
 
   /** Returns the round to send: the newest one if it may be incomplete, and otherwise a new one. */
-  async #nextRound(turn: ScheduleTurn): Promise<OpenRound | undefined> {
+  async #nextRound(decision: ScheduleDecision): Promise<OpenRound | undefined> {
     const { messages, clock } = this.#parts
-    const { state } = turn
+    const { state } = decision
     const { round } = state
     if (this.isUnsent(round)) return { round: round!, messages: await messages.withKeys(state, round!.keys) }
     // Whatever follows may be rejected, and the last round must not stay open until then.
     if (this.replica.shortage !== undefined && (round?.keys.length ?? 0) > 0)
-      return beginRound(turn, [], round!.at)
+      return beginRound(decision, [], round!.at)
     if (this.#correctedTo !== undefined)
-      this.#correctedTo = await correctTicks(turn, this.#parts, this.#correctedTo)
+      this.#correctedTo = await correctTicks(decision, this.#parts, this.#correctedTo)
     const now = expiryTime(clock)
     if (now === undefined) return undefined
     this.#watchClock()
     if (this.index.doubted.needsCorrection) {
-      await this.index.doubted.correct(turn, now)
+      await this.index.doubted.correct(decision, now)
       return undefined
     }
     const due = this.index.earliestDueAt <= now ? await this.index.first(state, now, ROUND_MESSAGES_MAX) : []
-    return due.length > 0 || this.#shouldComplete(now) ? beginRound(turn, due, now) : undefined
+    return due.length > 0 || this.#shouldComplete(now) ? beginRound(decision, due, now) : undefined
   }
 
   /**
    * Logs a round again at a higher position. The topic can be ahead of the newest round only if a forced recovery has
    * lost later rounds of this log, in which case sending messages twice is better than never.
    */
-  async #repeatRound(turn: ScheduleTurn, { round }: OpenRound): Promise<void> {
-    if (turn.state.round?.token === round.token)
-      await turn.append([
-        { kind: 'round', round: turn.nextRound(round.keys, this.#parts.clock.now(), round) },
+  async #repeatRound(decision: ScheduleDecision, { round }: OpenRound): Promise<void> {
+    if (decision.state.round?.token === round.token)
+      await decision.append([
+        { kind: 'round', round: decision.nextRound(round.keys, this.#parts.clock.now(), round) },
       ])
   }
 
@@ -398,7 +400,7 @@ export class Scheduler {
     )
   }
 
-  #turn<T>(decide: (turn: ScheduleTurn) => Promise<T>, priority?: TurnPriority): Promise<T> {
-    return ScheduleTurn.run(this, this.#parts, decide, priority)
+  #decide<T>(decide: (decision: ScheduleDecision) => Promise<T>, priority?: LockPriority): Promise<T> {
+    return ScheduleDecision.run(this, this.#parts, decide, priority)
   }
 }

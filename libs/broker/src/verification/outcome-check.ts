@@ -7,7 +7,7 @@ import type { OutcomeCalls, OutcomesDigest, WindowedRange } from '../copying/out
 import { IN_REPAIR } from '../repair/vouching.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import type { Findings } from './findings.js'
-import { Rotation } from './rotation.js'
+import { CheckCycle } from './check-cycle.js'
 import type { StateCheck } from './state-check.js'
 import { type Ballot, type Verdict, vote } from './vote.js'
 
@@ -41,7 +41,7 @@ type Reply = Ballot & { readonly to?: number }
 /** Compares the stored job outcomes of a partition's followers with the leader's. It repairs the minority. */
 export class OutcomeCheck {
   readonly #parts: OutcomeCheckParts
-  readonly #rotation = new Rotation<CheckedReplica>()
+  readonly #cycle = new CheckCycle<CheckedReplica>()
   readonly #scrubbed = new WeakMap<CheckedReplica, OutcomePlace | undefined>()
 
   constructor(parts: OutcomeCheckParts) {
@@ -54,7 +54,7 @@ export class OutcomeCheck {
     const holders = [...replicas()].filter(
       ({ isLeading, committed }) => isLeading && committed.jobConsumers.size > 0,
     )
-    const replica = this.#rotation.next(holders, random)
+    const replica = this.#cycle.next(holders, random)
     if (replica === undefined) return
     const place = this.#scrubbed.get(replica) ?? { consumerId: 0, offset: 0 }
     // The database's failures are reported elsewhere.

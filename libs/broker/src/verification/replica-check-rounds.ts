@@ -4,7 +4,7 @@ import type { BrokerConfig } from '../config.js'
 import type { RangeCalls } from '../copying/range-calls.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import type { ReplicaCheck } from './replica-check.js'
-import { Rotation } from './rotation.js'
+import { CheckCycle } from './check-cycle.js'
 
 type CheckedReplica = Pick<PartitionReplica, 'info' | 'isLeading' | 'logStart' | 'flushedOffset'>
 
@@ -38,7 +38,7 @@ const SUSPICIOUS_ROUNDS = 720
 export class ReplicaCheckRounds {
   readonly #parts: ReplicaCheckRoundsParts
   readonly #progress = new WeakMap<CheckedReplica, Progress>()
-  readonly #rotation = new Rotation<CheckedReplica>()
+  readonly #cycle = new CheckCycle<CheckedReplica>()
   #sinceScrubMs = 0
   #suspiciousRounds = 0
 
@@ -54,7 +54,7 @@ export class ReplicaCheckRounds {
     if (isScrub) this.#sinceScrubMs = 0
     this.#suspiciousRounds = Math.max(0, this.#suspiciousRounds - 1)
     const led = [...replicas()].filter(hasMessages)
-    const replica = isScrub ? this.#rotation.next(led, random) : this.#mostGrown(led)
+    const replica = isScrub ? this.#cycle.next(led, random) : this.#mostGrown(led)
     if (replica === undefined) return
     try {
       await (isScrub ? this.#scrub(replica) : this.#checkNew(replica))

@@ -212,7 +212,7 @@ export class ReplicaCheck {
     for (let attempt = 1; ; attempt++) {
       const responses = awaitReplicas
         ? await Promise.all(replicas.map((broker) => this.#ask(broker, range)))
-        : await this.#askInTurn(replicas, range)
+        : await this.#askSerially(replicas, range)
       const own = responses.find(({ broker }) => broker === this.#parts.brokerId)?.digest
       const isBehind = ({ digest }: Reply): boolean =>
         own !== undefined && digest !== undefined && !isComparable(own, digest)
@@ -235,7 +235,7 @@ export class ReplicaCheck {
   }
 
   /** One replica hashes at a time, so that the others can still commit without delay. */
-  async #askInTurn(replicas: readonly number[], range: BatchRange): Promise<readonly Reply[]> {
+  async #askSerially(replicas: readonly number[], range: BatchRange): Promise<readonly Reply[]> {
     const responses: Reply[] = []
     for (const broker of replicas) responses.push(await this.#askOnce(broker, range))
     return responses

@@ -58,7 +58,7 @@ export class StateCheck {
   }
 
   /** Like `inspect`, for the scrub. One replica works at a time, so that a majority can commit without delay. */
-  async inspectInTurn(groupId: number): Promise<void> {
+  async inspectSerially(groupId: number): Promise<void> {
     for (const broker of replicasOf(this.#parts.groupOf(groupId))) await this.#inspectAt(broker, groupId)
   }
 

@@ -1,6 +1,6 @@
 import { type Clock, type Random, Task, type WorkKind } from '@sluice/foundation'
 import type { Findings } from './findings.js'
-import { rotated, Rotation } from './rotation.js'
+import { CheckCycle, rotated } from './check-cycle.js'
 import type { StateCheck } from './state-check.js'
 import type { StatePage } from './state-comparison.js'
 
@@ -26,7 +26,7 @@ interface StateScrubParts {
  */
 export class StateScrub {
   readonly #parts: StateScrubParts
-  readonly #rotation = new Rotation<number>()
+  readonly #cycle = new CheckCycle<number>()
   /** The next page of each schedule log, for its next turn. */
   readonly #nextPages = new Map<number, StatePage>()
   readonly #compared = new Set<number>()
@@ -57,15 +57,15 @@ export class StateScrub {
     if (loaded.length > 0) this.#loadedDueMs = startedMs + urgentTask.pauseMs
     if (signal.aborted || startedMs < this.#turnDueMs) return
     const task = new Task(STATE_SCRUB, { clock })
-    await this.#takeTurn()
+    await this.#checkNext()
     this.#turnDueMs = clock.monotonic() + task.pauseMs
   }
 
-  async #takeTurn(): Promise<void> {
+  async #checkNext(): Promise<void> {
     const { check, ledGroups, random } = this.#parts
-    const groupId = this.#rotation.next(ledGroups(), random)
+    const groupId = this.#cycle.next(ledGroups(), random)
     if (groupId === undefined) return
-    await check.inspectInTurn(groupId)
+    await check.inspectSerially(groupId)
     const found = await check.check({ groupId })
     const later = this.#nextPages.get(groupId)
     const { next } = later === undefined ? found : await check.check(later)

@@ -7,9 +7,9 @@ test('a client with many waiting batches gets no more turns than another', async
   const served: string[] = []
   await Promise.all(
     ['a', 'a', 'a', 'a', 'b', 'b', 'c'].map(async (client) => {
-      const turn = await queue.awaitTurn(client)
+      const slot = await queue.acquire(client)
       served.push(client)
-      turn.end(0)
+      slot.end(0)
     }),
   )
   expect(served.join('')).toBe('abcabaa')
@@ -17,8 +17,8 @@ test('a client with many waiting batches gets no more turns than another', async
 
 test('no batch starts while another has its turn, or while the held bytes are at the limit', async () => {
   const queue = new DecompressionQueue(100)
-  const first = await queue.awaitTurn('a')
-  const second = queue.awaitTurn('b').then(() => 'started')
+  const first = await queue.acquire('a')
+  const second = queue.acquire('b').then(() => 'started')
   const state = () => Promise.race([second, nextTurn('waiting')])
   expect(await state()).toBe('waiting')
   const release = first.end(100)
@@ -29,10 +29,10 @@ test('no batch starts while another has its turn, or while the held bytes are at
 
 test('bytes that are released twice make room only once', async () => {
   const queue = new DecompressionQueue(100)
-  const release = (await queue.awaitTurn('a')).end(100)
+  const release = (await queue.acquire('a')).end(100)
   release()
-  const turn = await queue.awaitTurn('a')
-  turn.end(100)
+  const slot = await queue.acquire('a')
+  slot.end(100)
   release()
-  expect(await Promise.race([queue.awaitTurn('a'), nextTurn('waiting')])).toBe('waiting')
+  expect(await Promise.race([queue.acquire('a'), nextTurn('waiting')])).toBe('waiting')
 })

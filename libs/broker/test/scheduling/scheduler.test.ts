@@ -489,8 +489,8 @@ describe('concurrent requests about delayed jobs', () => {
       return { queries, commits }
     }
   }
-  /** Takes the turn, and returns a function that ends it. */
-  function holdTurn() {
+  /** Takes the lock of the index, and returns a function that releases it. */
+  function holdLock() {
     const end = deferred<undefined>()
     void scheduler.index.upToDate(() => end.promise)
     return () => end.resolve(undefined)
@@ -581,12 +581,12 @@ describe('concurrent requests about delayed jobs', () => {
     const jobs = await addJobs(10)
     // The old scheduler would ignore `wake()` while it is still working, and during the pause between its rounds.
     await failOver()
-    const endTurn = holdTurn()
+    const unlock = holdLock()
     const moves = Promise.all(jobs.map((job) => move(job, now + 2 * HOUR_MS)))
     await nextTurn()
     now += HOUR_MS
     scheduler.wake()
-    endTurn()
+    unlock()
     expect(await moves).toEqual(jobs.map(() => ({})))
     await until(() => expect(released()).toHaveLength(10))
   })
@@ -601,19 +601,19 @@ describe('concurrent requests about delayed jobs', () => {
     now += HOUR_MS
     scheduler.wake()
     await sending.promise
-    const turns = jest.spyOn(scheduler.index, 'upToDate')
+    const decisions = jest.spyOn(scheduler.index, 'upToDate')
     const lookups = Promise.all(jobs.map(async (job) => [await dueAtOf(job), released().length]))
-    await eventually(() => expect(turns).toHaveBeenCalled())
-    await turns.mock.results[0]!.value
+    await eventually(() => expect(decisions).toHaveBeenCalled())
+    await decisions.mock.results[0]!.value
     await nextTurn()
-    const turnCount = turns.mock.calls.length
+    const decisionCount = decisions.mock.calls.length
     sent.resolve(undefined)
-    expect([await lookups, turnCount]).toEqual([jobs.map(() => [undefined, 10]), 1])
+    expect([await lookups, decisionCount]).toEqual([jobs.map(() => [undefined, 10]), 1])
   })
 
   test('are dropped if their caller leaves while they wait for the turn', async () => {
     const [first, second] = await addJobs(2)
-    const endTurn = holdTurn()
+    const unlock = holdLock()
     const caller = new AbortController()
     const moves = Promise.allSettled([
       move(first!, now + 5, randomId(), caller.signal),
@@ -621,17 +621,17 @@ describe('concurrent requests about delayed jobs', () => {
     ])
     await nextTurn()
     caller.abort()
-    endTurn()
+    unlock()
     expect(await moves).toMatchObject([{ status: 'rejected' }, { status: 'fulfilled' }])
     expect([await dueAtOf(first!), await dueAtOf(second!)]).toEqual([now + HOUR_MS, now + 5])
   })
 
   test('leave the turn to releases while its queue is full', async () => {
-    const endTurn = holdTurn()
+    const unlock = holdLock()
     const accepted = Array.from({ length: 10_000 }, () => scheduler.index.upToDate(() => undefined))
     await expect(waiting()).rejects.toMatchObject({ code: 'OVERLOADED', outcome: 'no' })
     accepted.push(scheduler.index.upToDate(() => undefined, 'release'))
-    endTurn()
+    unlock()
     await Promise.all(accepted)
   })
 

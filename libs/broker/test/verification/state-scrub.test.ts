@@ -9,7 +9,7 @@ test('a comparison that a peer cannot join is repeated only at the pace of the s
   let nowMs = 0
   let count = 0
   const check = {
-    inspectInTurn: () => Promise.resolve(),
+    inspectSerially: () => Promise.resolve(),
     check() {
       count++
       nowMs += COMPARISON_MS
@@ -49,6 +49,6 @@ test('the scrub inspects one replica at a time, also after one has failed', asyn
     groupOf: () => ({ configuration: { voters: [1, 2], votersOutgoing: [], learners: [] } }),
     callsOf: (broker: number) => ({ inspect: () => inspect(broker) }),
   } as never)
-  await check.inspectInTurn(2)
+  await check.inspectSerially(2)
   expect(events).toEqual(['1 begins', '1 ends', '2 begins', '2 ends'])
 })

@@ -58,9 +58,9 @@ export class Admission {
   readonly #drop: (reason: DropReason, operation: string) => Error
   readonly #task = new Task('admission')
   readonly #lanes = new Map<string, Lane>()
-  readonly #ready = new LaneTurns()
+  readonly #ready = new LaneRotation()
   /** The lanes that only `runningMax` holds back. */
-  readonly #blocked = new LaneTurns()
+  readonly #blocked = new LaneRotation()
   #runningCount = 0
   #queuedCount = 0
   #isStarting = false
@@ -182,7 +182,7 @@ export class Admission {
     if (!this.#isStarting && this.#nextTurns() !== undefined) void this.#startWaiting()
   }
 
-  #nextTurns(): LaneTurns | undefined {
+  #nextTurns(): LaneRotation | undefined {
     if (this.#blocked.size > 0 && this.#runningCount < this.#limits.runningMax) return this.#blocked
     return this.#ready.size > 0 ? this.#ready : undefined
   }
@@ -202,7 +202,7 @@ export class Admission {
 }
 
 /** A rotation of owners that holds each lane at most once. */
-class LaneTurns {
+class LaneRotation {
   readonly #members = new Set<Lane>()
   readonly #rotation = new Rotation<Lane>(
     ({ owner }) => owner,

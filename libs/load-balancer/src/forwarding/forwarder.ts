@@ -2,7 +2,7 @@ import type { Socket } from 'node:net'
 import { CONNECTION } from '@sluice/contracts'
 import { arrivalsSeen, type Clock, TurnBudget } from '@sluice/foundation'
 import { BrokerError } from '@sluice/domain'
-import { cleanUpInTurn, type RequestCounts, type Tracing } from '@sluice/service'
+import { cleanUpInSlices, type RequestCounts, type Tracing } from '@sluice/service'
 import { type Reply, withChallenges } from '../managers/response.js'
 import type { ResponseEncoding } from './response-encoding.js'
 import { ForwardedRequest, type RequestDone } from './forwarded-request.js'
@@ -152,7 +152,7 @@ export class Forwarder {
     response.on('close', () => {
       const isSent = response.writableFinished
       if (isSent || rule.isCommonPath) end()
-      else cleanUpInTurn(end)
+      else cleanUpInSlices(end)
       const seconds = (this.#clock.monotonic() - startedMs) / 1000
       if (isSent) counts.responded(response.statusCode, seconds)
       else counts.abandoned.observe(seconds)

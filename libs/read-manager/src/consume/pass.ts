@@ -200,7 +200,7 @@ export class Pass {
   }
 
   /** Reads one partition at a time until the response is full. If that yields nothing, retries those that failed. */
-  async takeInTurn(partitions: readonly PartitionInfo[], source: PartitionSource): Promise<void> {
+  async takeSerially(partitions: readonly PartitionInfo[], source: PartitionSource): Promise<void> {
     const { served, suspects } = this.#parts
     let turn = served.order(this.request.consumer.id, partitions, ({ groupId }) => suspects.has(groupId))
     for (;;) {

@@ -19,7 +19,7 @@ export const autoAck: Mode = async (parts, pass) => {
   try {
     if (requeues.hasAny(consumer.id)) await requeues.settled(consumer.id, limits.partitionTimeoutMs)
     if (isRetry) await source.lookUp()
-    if (pass.messages.count === 0) await pass.visitAll((partitions) => pass.takeInTurn(partitions, source))
+    if (pass.messages.count === 0) await pass.visitAll((partitions) => pass.takeSerially(partitions, source))
   } finally {
     for (const requeue of source.undelivered) requeues.add(requeue)
   }

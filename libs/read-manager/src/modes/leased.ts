@@ -68,10 +68,10 @@ export const leased: Mode = async (parts, pass) => {
     await pass.lookUp((partition) => lease(partition, limits.partitionTimeoutMs, true))
   for (const raftGroupId of inDoubt) if (pass.notLookedUp.has(raftGroupId)) pass.inDoubt.add(raftGroupId)
   if (pushed === undefined || inDoubt.size > 0)
-    await pass.visitAll((all) => pass.takeInTurn(all.filter(isRead), source))
+    await pass.visitAll((all) => pass.takeSerially(all.filter(isRead), source))
   else if (consumer.isPaused !== true) {
     const ready = directory.partitions(consumer.topic).filter(({ groupId }) => pushed.ready.has(groupId))
-    await pass.takeInTurn(ready.filter(isRead), source)
+    await pass.takeSerially(ready.filter(isRead), source)
   }
   return messages.finish()
 }

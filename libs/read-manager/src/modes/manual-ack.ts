@@ -7,6 +7,6 @@ import type { Mode } from './mode.js'
  */
 export const manualAck: Mode = async (parts, pass) => {
   const source = new CursorSource(parts, pass)
-  await pass.visitAll((partitions) => pass.takeInTurn(partitions, source))
+  await pass.visitAll((partitions) => pass.takeSerially(partitions, source))
   return { watch: source.watch }
 }

@@ -12,7 +12,7 @@ export interface PartitionLoad {
 }
 
 /** The round-robin state of a topic: the partition of its last unkeyed message, since when, and for how many bytes. */
-interface Turn {
+interface StickyPartition {
   readonly partition: PartitionInfo
   /** The index, among the partitions that accept messages, of the next partition in round-robin order. */
   readonly next: number
@@ -21,11 +21,11 @@ interface Turn {
 }
 
 /**
- * Unkeyed messages stick to a busy partition for this long, or for `TURN_BYTES`, so that they form a few large batches
+ * Unkeyed messages stick to a busy partition for this long, or for `STICKY_BYTES`, so that they form a few large batches
  * however many partitions there are.
  */
-const TURN_MS = 20
-const TURN_BYTES = 64 * 1024
+const STICKY_MS = 20
+const STICKY_BYTES = 64 * 1024
 
 /**
  * The delay before ids are hashed to a new partition. It exceeds any write manager's metadata lag plus clock skew, so
@@ -37,7 +37,7 @@ export const LOOKBACK_MS = 10 * 60_000 + SETTLING_MS
 
 /** Chooses the partition of a message that has neither a key nor an explicit partition. */
 export class PartitionChooser {
-  readonly #turns = new Map<string, Turn>()
+  readonly #sticky = new Map<string, StickyPartition>()
   /** The topics that have received such messages. */
   readonly #spreading = new Set<string>()
 
@@ -65,12 +65,12 @@ export class PartitionChooser {
   ): PartitionInfo {
     this.#spreading.add(topic.name)
     const partitions = openPartitions(topic)
-    const turn = this.#turns.get(topic.name)
-    if (turn !== undefined && keepsTurn(turn, now, load, partitions)) {
-      turn.sizeBytes += sizeBytes
-      return turn.partition
+    const sticky = this.#sticky.get(topic.name)
+    if (sticky !== undefined && staysOn(sticky, now, load, partitions)) {
+      sticky.sizeBytes += sizeBytes
+      return sticky.partition
     }
-    const first = turn?.next ?? 0
+    const first = sticky?.next ?? 0
     let at = first % partitions.length
     for (let i = 0; i < partitions.length; i++) {
       const other = (first + i) % partitions.length
@@ -79,7 +79,7 @@ export class PartitionChooser {
       break
     }
     const partition = partitions[at]!
-    this.#turns.set(topic.name, { partition, next: at + 1, since: now, sizeBytes })
+    this.#sticky.set(topic.name, { partition, next: at + 1, since: now, sizeBytes })
     return partition
   }
 
@@ -88,7 +88,7 @@ export class PartitionChooser {
   }
 
   retain(exists: (topic: string) => boolean): void {
-    for (const topic of this.#turns.keys()) if (!exists(topic)) this.#turns.delete(topic)
+    for (const topic of this.#sticky.keys()) if (!exists(topic)) this.#sticky.delete(topic)
     for (const topic of this.#spreading) if (!exists(topic)) this.#spreading.delete(topic)
   }
 }
@@ -145,15 +145,15 @@ function countAt(partitions: readonly PartitionInfo[], time: number): number {
   return count
 }
 
-function keepsTurn(
-  { partition, next, since, sizeBytes }: Turn,
+function staysOn(
+  { partition, next, since, sizeBytes }: StickyPartition,
   now: number,
   load: PartitionLoad,
   partitions: readonly PartitionInfo[],
 ): boolean {
   // The clock may be set back.
-  if (now < since || now - since > TURN_MS || sizeBytes > TURN_BYTES) return false
-  // The topic's partitions may have changed since the turn began.
+  if (now < since || now - since > STICKY_MS || sizeBytes > STICKY_BYTES) return false
+  // The topic's partitions may have changed since this one was chosen.
   return partitions[next - 1] === partition && load.isBusy(partition) && !load.isStalled(partition)
 }
 

@@ -17,7 +17,7 @@ import { PlacementQueue } from './placement-queue.js'
 import { type PublishResult, respond } from './publish-result.js'
 import { withJobId } from './published.js'
 import type { RequestIdentity } from './request-identity.js'
-import { RequestOrder, type Turn } from './request-order.js'
+import { type PredecessorWait, RequestOrder } from './request-order.js'
 import { RequestValidator, type ValidatorParts } from './request-validator.js'
 import { type SourceServices, storeFromSource } from './source-request.js'
 
@@ -62,7 +62,7 @@ export class ProduceService {
    * `unknown` if messages may be stored. If only some messages are stored, the error says which.
    */
   publish(request: ProduceRequest, identity: RequestIdentity): Promise<PublishResult> {
-    const published = this.#runStages(request, identity, this.#order.turnOf(request))
+    const published = this.#runStages(request, identity, this.#order.predecessorWait(request))
     this.#order.remember(request, identity, published)
     return published.then((result) =>
       result.messages.some(({ duplicate }) => duplicate) ? this.#withOriginals(request, result) : result,
@@ -76,7 +76,11 @@ export class ProduceService {
    * The stages run again if they chose a partition that no longer takes messages. A topic shrinks by one partition at a
    * time, so this repeats while the topic changes, until the request's timeout.
    */
-  async #runStages(request: ProduceRequest, sent: RequestIdentity, turn: Turn): Promise<PublishResult> {
+  async #runStages(
+    request: ProduceRequest,
+    sent: RequestIdentity,
+    wait: PredecessorWait,
+  ): Promise<PublishResult> {
     const { metadata, clock, timeoutMs } = this.#services
     const deadline = clock.monotonic() + timeoutMs
     for (let isFirst = true; ; isFirst = false) {
@@ -86,7 +90,7 @@ export class ProduceService {
       try {
         const validated = this.#validator.validate(request, identity)
         const context = validated instanceof Promise ? await validated : validated
-        const writes = this.#write(context, turn)
+        const writes = this.#write(context, wait)
         return await respond(context, writes instanceof Promise ? await writes : writes)
       } catch (error) {
         if (!isClosed(error) || request.messages.some(({ partition }) => partition !== undefined)) throw error
@@ -98,17 +102,17 @@ export class ProduceService {
   }
 
   /** Places, deduplicates and stores a request's messages. */
-  #write(context: PublishContext, turn: Turn): Writes {
+  #write(context: PublishContext, wait: PredecessorWait): Writes {
     return isSpecial(context)
-      ? this.#storeSpecial(context, turn)
+      ? this.#storeSpecial(context, wait)
       : this.#placements.run(context.request, this.#partitioner.placeInSteps(context), (parts) =>
-          this.#storeInTurn(context, parts, turn),
+          this.#storeInOrder(context, parts, wait),
         )
   }
 
   /** A pipelined request waits only now, so that its records are prepared while the previous request is being stored. */
-  #storeInTurn(context: PublishContext, parts: readonly PlacedPart[], turn: Turn): Writes {
-    if (turn !== undefined) return turn().then(() => this.#storeInTurn(context, parts, undefined))
+  #storeInOrder(context: PublishContext, parts: readonly PlacedPart[], wait: PredecessorWait): Writes {
+    if (wait !== undefined) return wait().then(() => this.#storeInOrder(context, parts, undefined))
     return deduplicate(context, parts, (part) => this.#store(context, part), this.#services)
   }
 
@@ -140,15 +144,15 @@ export class ProduceService {
   }
 
   /** Places, deduplicates and stores a request that has timestamps out of bounds, a source, or an old feature level. */
-  async #storeSpecial(context: PublishContext, turn: Turn): Promise<readonly PartWrite[]> {
+  async #storeSpecial(context: PublishContext, wait: PredecessorWait): Promise<readonly PartWrite[]> {
     if (context.timestampRejection !== undefined)
       return findAged(context, () => placeAtLevel(context, this.#partitioner), this.#services)
     if (context.request.source !== undefined) {
-      await turn?.()
+      await wait?.()
       return storeFromSource(context, this.#services)
     }
     return storeDuringUpgrade(context, this.#partitioner, this.#services, async (supported, parts) =>
-      this.#storeInTurn(supported, parts, turn),
+      this.#storeInOrder(supported, parts, wait),
     )
   }
 }

@@ -3,7 +3,7 @@ import { BrokerError } from '@sluice/domain'
 import type { RequestIdentity } from './request-identity.js'
 
 /** Waits until the request named in `after` is stored. It is undefined if there is no `after`. */
-export type Turn = (() => Promise<void>) | undefined
+export type PredecessorWait = (() => Promise<void>) | undefined
 
 /** How many of the latest produce requests a later one can name in `after`. */
 const REMEMBERED_MAX = 4096
@@ -33,7 +33,7 @@ export class RequestOrder {
   }
 
   /** Call it before `remember`, so that requests can never wait for each other in a cycle. */
-  turnOf({ producerId, after }: ProduceRequest): Turn {
+  predecessorWait({ producerId, after }: ProduceRequest): PredecessorWait {
     if (producerId === undefined || after === undefined) return undefined
     const outcome = this.#outcomes.get(`${producerId}/${after}`)
     return async () => {

@@ -135,7 +135,7 @@ export class BatchIntake {
     bytesMax: number,
     { client, budget, signal }: Sender,
   ): Promise<Converted> {
-    const turn = await queue.awaitTurn(client)
+    const slot = await queue.acquire(client)
     const costBefore = budget.cost
     let plain: Uint8Array | undefined
     try {
@@ -144,13 +144,13 @@ export class BatchIntake {
       plain = await decompress(codec, records, bytesMax, () => budget.addPart())
       const stored = toStored(plain)
       await this.#turns.spend(budget.cost - costBefore)
-      return { stored, release: turn.end(stored.length) }
+      return { stored, release: slot.end(stored.length) }
     } catch (error) {
       const failedBytes = plain === undefined ? bytesMax : 0
       await this.#turns.spend(budget.cost - costBefore + failedBytes)
       // A batch that moves on to the queue for large ones is charged there.
       if (queue === this.#large || !(error instanceof DecompressedTooLarge)) budget.addBytes(failedBytes)
-      turn.end(0)
+      slot.end(0)
       throw error
     } finally {
       if (plain !== undefined) freeBuffer(plain)

@@ -1,6 +1,6 @@
-/** A batch's exclusive turn in a `DecompressionQueue`. */
-export interface Turn {
-  /** Ends the turn. The batch's bytes count against the queue's limit until the returned function is first called. */
+/** A batch's exclusive right to be decompressed. */
+export interface DecompressionSlot {
+  /** Frees the slot. The batch's bytes count against the queue's limit until the returned function is first called. */
   readonly end: (heldBytes: number) => () => void
 }
 
@@ -10,7 +10,7 @@ export interface Turn {
  */
 export class DecompressionQueue {
   readonly #heldBytesMax: number
-  readonly #waiting = new Map<string, ((turn: Turn) => void)[]>()
+  readonly #waiting = new Map<string, ((slot: DecompressionSlot) => void)[]>()
   #heldBytes = 0
   #isBusy = false
 
@@ -18,7 +18,7 @@ export class DecompressionQueue {
     this.#heldBytesMax = heldBytesMax
   }
 
-  awaitTurn(client: string): Promise<Turn> {
+  acquire(client: string): Promise<DecompressionSlot> {
     return new Promise((resolve) => {
       const waiters = this.#waiting.get(client) ?? []
       waiters.push(resolve)

@@ -11,7 +11,7 @@ import {
 } from '@sluice/partition'
 import { DEDUP_KEYS_PER_BROKER_MAX, TICKETS_PER_BROKER_MAX } from '../../replica/dedup-key-policy.js'
 import { HELD_KEYS_PER_BROKER_MAX } from '../../replica/key-holds.js'
-import { TURN_QUEUE } from '../../scheduling/turn-lock.js'
+import { REQUEST_QUEUE } from '../../scheduling/index-lock.js'
 import type { Limit } from '../limit.js'
 import { sum } from './sum.js'
 
@@ -49,7 +49,7 @@ export const PUBLISHING: readonly Limit[] = [
   },
   {
     what: "Queued lookups of a topic's delayed jobs, and likewise moves, cancellations, lists and edits",
-    max: TURN_QUEUE.countMax,
+    max: REQUEST_QUEUE.countMax,
     removedBy: 'Serving the request, or its timeout',
     atLimit: 'Further requests of that kind fail with `OVERLOADED`.',
   },

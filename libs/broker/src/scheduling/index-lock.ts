@@ -2,18 +2,18 @@ import { BrokerError } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 
 /** The bounds of one kind of request, such as lookups or moves. */
-export const TURN_QUEUE = { countMax: 10_000, bytesMax: 64 * 1024 * 1024 } as const
+export const REQUEST_QUEUE = { countMax: 10_000, bytesMax: 64 * 1024 * 1024 } as const
 
 /** The release of due messages goes before every request. */
-export type TurnPriority = 'release' | 'request'
+export type LockPriority = 'release' | 'request'
 
 /**
- * Runs the users of a schedule index one at a time. Requests cannot starve, because a release holds no turn while it sends
- * its round. Most queue in a `TurnBatcher`, so only a few wait here.
+ * Runs the users of a schedule index one at a time. Requests cannot starve, because a release does not hold the lock while it sends
+ * its round. Most queue in a `DecisionBatcher`, so only a few wait here.
  */
-export class TurnLock {
+export class IndexLock {
   readonly #clock: Pick<Clock, 'monotonic'>
-  readonly #waiting: Record<TurnPriority, { readonly sinceMs: number; start(): void }[]> = {
+  readonly #waiting: Record<LockPriority, { readonly sinceMs: number; start(): void }[]> = {
     release: [],
     request: [],
   }
@@ -23,15 +23,15 @@ export class TurnLock {
     this.#clock = clock
   }
 
-  /** How long a release has been waiting for the current turn to end. */
+  /** How long a release has been waiting for the lock. */
   get releaseWaitMs(): number {
     const [first] = this.#waiting.release
     return first === undefined ? 0 : this.#clock.monotonic() - first.sinceMs
   }
 
   /** @throws BrokerError OVERLOADED */
-  async run<T>(priority: TurnPriority, use: () => Promise<T>): Promise<T> {
-    if (this.#waiting[priority].length >= TURN_QUEUE.countMax) throw queueFull()
+  async run<T>(priority: LockPriority, use: () => Promise<T>): Promise<T> {
+    if (this.#waiting[priority].length >= REQUEST_QUEUE.countMax) throw queueFull()
     await new Promise<void>((start) => {
       this.#waiting[priority].push({ sinceMs: this.#clock.monotonic(), start })
       if (!this.#isHeld) this.#startNext()

@@ -1,13 +1,13 @@
 import { type Deferred, deferred, toError } from '@sluice/foundation'
-import type { RunTurn, ScheduleTurn } from './schedule-turn.js'
-import { queueFull, TURN_QUEUE } from './turn-lock.js'
+import type { RunDecision, ScheduleDecision } from './schedule-decision.js'
+import { queueFull, REQUEST_QUEUE } from './index-lock.js'
 
 /** A batch always has at least one request. */
 const BATCH = { countMax: 500, bytesMax: 512 * 1024 }
 
 /** Serves requests, and returns their results. It may stop early, but serves at least the first request. */
 type Serve<Request, Result> = (
-  turn: ScheduleTurn,
+  decision: ScheduleDecision,
   requests: readonly Request[],
 ) => Promise<readonly (Result | Error)[]>
 
@@ -19,11 +19,11 @@ interface Queued<Request, Result> {
 }
 
 /**
- * Queues one kind of request for a schedule log, and serves many in one turn, so that they share their reads and their
- * commit. Only one batch waits for a turn, so the kinds alternate, however many requests are queued.
+ * Queues one kind of request for a schedule log, and serves many in one decision, so that they share their reads and their
+ * commit. Only one batch waits for the lock, so the kinds alternate, however many requests are queued.
  */
-export class TurnBatcher<Request, Result> {
-  readonly #runTurn: RunTurn
+export class DecisionBatcher<Request, Result> {
+  readonly #runDecision: RunDecision
   readonly #serve: Serve<Request, Result>
   readonly #batchMax: number
   /** Includes the batch in flight. */
@@ -31,18 +31,18 @@ export class TurnBatcher<Request, Result> {
   #queuedBytes = 0
   #isDraining = false
 
-  constructor(runTurn: RunTurn, serve: Serve<Request, Result>, batchMax = BATCH.countMax) {
-    this.#runTurn = runTurn
+  constructor(runDecision: RunDecision, serve: Serve<Request, Result>, batchMax = BATCH.countMax) {
+    this.#runDecision = runDecision
     this.#serve = serve
     this.#batchMax = batchMax
   }
 
   /**
-   * @param signal drops the request, unless its turn has begun
-   * @throws BrokerError OVERLOADED if the queue is full, or the error of the request or its turn; the signal's reason
+   * @param signal drops the request, unless its decision has begun
+   * @throws BrokerError OVERLOADED if the queue is full, or the error of the request or its decision; the signal's reason
    */
   add(request: Request, signal?: AbortSignal, sizeBytes = 0): Promise<Result> {
-    if (this.#queue.size >= TURN_QUEUE.countMax || this.#queuedBytes >= TURN_QUEUE.bytesMax)
+    if (this.#queue.size >= REQUEST_QUEUE.countMax || this.#queuedBytes >= REQUEST_QUEUE.bytesMax)
       return Promise.reject(queueFull())
     const result = deferred<Result>()
     this.#queue.add({ request, sizeBytes, signal, result })
@@ -55,7 +55,7 @@ export class TurnBatcher<Request, Result> {
     this.#isDraining = true
     // The lookups of one RPC are added one by one.
     await Promise.resolve()
-    // A batch is closed before its turn updates the index, which then has whatever was acknowledged before its requests.
+    // A batch is closed before its decision updates the index, which then has whatever was acknowledged before its requests.
     for (let batch = this.#nextBatch(); batch.length > 0; batch = this.#nextBatch()) await this.#run(batch)
     this.#isDraining = false
   }
@@ -74,10 +74,10 @@ export class TurnBatcher<Request, Result> {
 
   async #run(batch: readonly Queued<Request, Result>[]): Promise<void> {
     try {
-      const outcomes = await this.#runTurn((turn) => {
+      const outcomes = await this.#runDecision((decision) => {
         batch = batch.filter((queued) => this.#isWanted(queued))
         const requests = batch.map(({ request }) => request)
-        return requests.length === 0 ? Promise.resolve([]) : this.#serve(turn, requests)
+        return requests.length === 0 ? Promise.resolve([]) : this.#serve(decision, requests)
       })
       for (const [i, outcome] of outcomes.entries()) this.#settle(batch[i]!, outcome)
     } catch (error) {

@@ -27,9 +27,9 @@ import type { PartitionLeader, PartitionReplica } from '../replica/partition-rep
 import type { GroupCancellations } from './group-cancellations.js'
 import type { ScheduleIndex } from './schedule-index.js'
 import type { SchedulingParts } from './scheduling-parts.js'
-import type { TurnPriority } from './turn-lock.js'
+import type { LockPriority } from './index-lock.js'
 
-export type RunTurn = <T>(decide: (turn: ScheduleTurn) => Promise<T>) => Promise<T>
+export type RunDecision = <T>(decide: (decision: ScheduleDecision) => Promise<T>) => Promise<T>
 
 const RELEASE_WAIT_MS_MAX = 100
 
@@ -40,12 +40,12 @@ type MovedKey = Omit<DedupEntry, 'id' | 'at' | 'count'>
  * decision runs meanwhile, so only the producers' new messages can be missing from the index. Every entry is therefore
  * valid at its position in the log, and replicas apply it without a condition.
  */
-export class ScheduleTurn {
+export class ScheduleDecision {
   readonly leader: PartitionLeader
   readonly state: ScheduleIndexState
   readonly #index: ScheduleIndex
   readonly #parts: SchedulingParts
-  /** The offsets of this turn's entries by request id. */
+  /** The offsets of this decision's entries by request id. */
   readonly #committed = new Map<string, number>()
 
   private constructor(
@@ -64,17 +64,17 @@ export class ScheduleTurn {
   static run<T>(
     { replica, index }: { readonly replica: PartitionReplica; readonly index: ScheduleIndex },
     parts: SchedulingParts,
-    decide: (turn: ScheduleTurn) => Promise<T>,
-    priority?: TurnPriority,
+    decide: (decision: ScheduleDecision) => Promise<T>,
+    priority?: LockPriority,
   ): Promise<T> {
     const leader = replica.leader()
     return index.upToDate((state) => {
       if (state === undefined || !leader.isCurrent) throw replica.notLeader()
-      return decide(new ScheduleTurn(leader, state, index, parts))
+      return decide(new ScheduleDecision(leader, state, index, parts))
     }, priority)
   }
 
-  /** True if a decision that reads several pages should end after the current one. */
+  /** True if a decision that reads several pages should end after the current page. */
   get delaysRelease(): boolean {
     return this.#index.releaseWaitMs >= RELEASE_WAIT_MS_MAX
   }
@@ -187,7 +187,7 @@ export class ScheduleTurn {
 
   /**
    * Returns the offset of each request's entry, or `undefined` if it has none, and then never will. Call it after `append`.
-   * An error is returned only for the requests that this turn has not committed, because its outcome may be `no`.
+   * An error is returned only for the requests that this decision has not committed, because its outcome may be `no`.
    */
   async resolve(requestIds: Iterable<string>): Promise<ReadonlyMap<string, number | Error | undefined>> {
     const offsets = new Map<string, number | Error | undefined>(this.#committed)

@@ -1,14 +1,14 @@
 import type { Random } from '@sluice/foundation'
 
-/** Gives each candidate one turn per cycle. A cycle starts at a random one, so that frequent restarts starve none. */
-export class Rotation<T> {
-  #turns: T[] = []
+/** Chooses each candidate once per cycle. A cycle starts at a random one, so that frequent restarts starve none. */
+export class CheckCycle<T> {
+  #remaining: T[] = []
 
   next(candidates: readonly T[], random: Random): T | undefined {
     const current = new Set(candidates)
-    this.#turns = this.#turns.filter((one) => current.has(one))
-    if (this.#turns.length === 0) this.#turns = rotated(candidates, random)
-    return this.#turns.pop()
+    this.#remaining = this.#remaining.filter((one) => current.has(one))
+    if (this.#remaining.length === 0) this.#remaining = rotated(candidates, random)
+    return this.#remaining.pop()
   }
 }
 

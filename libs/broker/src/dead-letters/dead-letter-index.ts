@@ -10,7 +10,7 @@ import {
   type StoredRecord,
   type TopicSettings,
 } from '@sluice/domain'
-import { binarySearch, type Clock, Task } from '@sluice/foundation'
+import { binarySearch, type Clock, SerialQueue, Task } from '@sluice/foundation'
 import {
   type ErasedOffsets,
   erasedOf,
@@ -82,8 +82,8 @@ export class DeadLetterIndex {
   readonly #parts: DeadLetterIndexParts
   /** By Raft group id. */
   readonly #scans = new Map<number, Scan>()
-  /** The latest update of each topic, while it runs. */
-  readonly #updates = new Map<string, Promise<unknown>>()
+  /** By topic. */
+  readonly #updates = new SerialQueue<string>({ startsAtOnce: true })
   #recoveries = ''
 
   constructor(parts: DeadLetterIndexParts) {
@@ -119,19 +119,8 @@ export class DeadLetterIndex {
    * @param mayOmitExpired lets the update succeed however many expired jobs there are
    * @throws BrokerError if the index is incomplete; the next update resumes
    */
-  async update(
-    topic: TopicInfo,
-    signal?: AbortSignal,
-    mayOmitExpired = false,
-  ): Promise<readonly LetterView[]> {
-    const run = (): Promise<readonly LetterView[]> => this.#update(topic, signal, mayOmitExpired)
-    const update = this.#updates.get(topic.name)?.then(run, run) ?? run()
-    this.#updates.set(topic.name, update)
-    try {
-      return await update
-    } finally {
-      if (this.#updates.get(topic.name) === update) this.#updates.delete(topic.name)
-    }
+  update(topic: TopicInfo, signal?: AbortSignal, mayOmitExpired = false): Promise<readonly LetterView[]> {
+    return this.#updates.runFor(topic.name, () => this.#update(topic, signal, mayOmitExpired))
   }
 
   /** Yields the dead letters of a partition's jobs, unless they were erased or no consumer could receive them. */

@@ -12,7 +12,7 @@ import {
   OUTCOME_SEQUENCES_END,
   type OutcomeSequence,
 } from '@sluice/domain'
-import { endedWithin, Task, type WorkKind } from '@sluice/foundation'
+import { endedWithin, SerialQueue, Task, type WorkKind } from '@sluice/foundation'
 import { activeTermsOf, type ConsumerInfo, isReplaced } from '@sluice/metadata'
 import type { ConsumerLeases } from '@sluice/partition'
 import { LetterVerdicts } from './letter-verdicts.js'
@@ -56,8 +56,8 @@ interface Checked {
 interface Term {
   /** Counts the redrives, discards, claims and seeks, each of which outdates a check. */
   reopenCount: number
-  /** The latest discard or claim in a replaced group. They take turns, so that one of them wins in all successors. */
-  lastMarking: Promise<unknown>
+  /** The discards and claims in replaced groups. They run one at a time, so that one of them wins in all successors. */
+  readonly markings: SerialQueue
   pausedUntilMs: number
   readonly open: OpenFailures
   checked?: Checked | undefined
@@ -69,8 +69,8 @@ export class StoredFailures {
   readonly #terms = new WeakMap<PartitionLeader, Term>()
   /** The partitions that are checked in the next run. */
   readonly #pending = new Set<PartitionLeader>()
+  readonly #checks = new SerialQueue()
   #sweepAtMs = 0
-  #lastCheck = Promise.resolve()
 
   constructor(parts: StoredFailuresParts) {
     this.#parts = parts
@@ -135,13 +135,13 @@ export class StoredFailures {
     const resolverOf = (id: number, own: LeaseTerms) => (part: ResolveFailuresRequest) =>
       new LetterVerdicts(leader, reader, id, own).resolve(part, check)
     if (successors.length === 0) return resolverOf(consumerId, terms)(request)
-    const run = (): Promise<readonly ResolvedFailure[]> =>
+    return term.markings.run(() =>
       markInLineage(
         request,
         successors.map(({ id, leases }) => resolverOf(id, leases!)),
         resolverOf(consumerId, terms),
-      )
-    return (term.lastMarking = term.lastMarking.then(run, run))
+      ),
+    )
   }
 
   /** Returns a function that tells whether the ack of a job must store an outcome, or `undefined` if none must. */
@@ -240,8 +240,7 @@ export class StoredFailures {
 
   /** Runs after any check in progress. @throws BrokerError if the metadata is unavailable */
   check(signal: AbortSignal): Promise<void> {
-    const run = (): Promise<void> => this.#check(signal)
-    return (this.#lastCheck = this.#lastCheck.then(run, run))
+    return this.#checks.run(() => this.#check(signal))
   }
 
   async #check(signal: AbortSignal): Promise<void> {
@@ -345,7 +344,7 @@ export class StoredFailures {
     const known = this.#terms.get(leader)
     if (known !== undefined) return known
     const open = new OpenFailures(leader, () => this.#mayHaveLetters(leader))
-    const term: Term = { reopenCount: 0, lastMarking: Promise.resolve(), pausedUntilMs: 0, open }
+    const term: Term = { reopenCount: 0, markings: new SerialQueue(), pausedUntilMs: 0, open }
     leader.projection.onReopen(() => {
       term.reopenCount++
       if (hasFeature(leader.replica.featureLevel, 'storedFailures')) this.#pending.add(leader)

@@ -1,5 +1,5 @@
 import path from 'node:path'
-import { type AcceptedJump, readIfPresent, writeDurably } from '@sluice/foundation'
+import { type AcceptedJump, readIfPresent, SerialQueue, writeDurably } from '@sluice/foundation'
 import type { ClusterClock } from '@sluice/service'
 import type { Logger } from 'pino'
 
@@ -10,11 +10,10 @@ const FORMAT = 1
 export class JumpFile {
   readonly #path: string
   readonly #clock: ClusterClock
+  readonly #writes = new SerialQueue()
   #saved = textOf([])
   /** The content of the latest write, which may have failed. */
   #attempted: string | undefined
-  /** The latest write, while it is in flight. It never rejects. */
-  #writing: Promise<void> | undefined
 
   constructor(dataDirectory: string, clock: ClusterClock) {
     this.#path = path.join(dataDirectory, FILE_NAME)
@@ -43,20 +42,15 @@ export class JumpFile {
   #saveOnce(): Promise<void> | undefined {
     const text = textOf(this.#clock.history)
     if (text !== (this.#attempted ?? this.#saved)) void this.#write(text)
-    return this.#writing
+    return this.#writes.pending
   }
 
   #write(text: string): Promise<void> {
     this.#attempted = text
-    const written = Promise.resolve(this.#writing).then(async () => {
+    return this.#writes.run(async () => {
       if (text !== this.#saved) await writeDurably(this.#path, text)
       this.#saved = text
     })
-    const end = (): void => {
-      if (this.#writing === writing) this.#writing = undefined
-    }
-    const writing = (this.#writing = written.then(end, end))
-    return written
   }
 }
 

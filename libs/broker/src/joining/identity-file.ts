@@ -1,3 +1,4 @@
+import { SerialQueue } from '@sluice/foundation'
 import { nextGeneration } from '@sluice/raft'
 import type { Logger } from 'pino'
 import type { BrokerConfig } from '../config.js'
@@ -6,9 +7,9 @@ import { type NodeIdentity, NodeIdentityError, openIdentity, saveIdentity } from
 export class IdentityFile {
   readonly #dataDirectory: string
   readonly #logger: Logger
+  readonly #saves = new SerialQueue()
   #current: NodeIdentity
   #savedLevel = 0
-  #saving: Promise<void> = Promise.resolve()
 
   private constructor(dataDirectory: string, identity: NodeIdentity, logger: Logger) {
     this.#dataDirectory = dataDirectory
@@ -57,13 +58,11 @@ export class IdentityFile {
 
   /** Writes are serialised, because they share one temporary file. */
   #save(latest: () => NodeIdentity): Promise<void> {
-    const saved = this.#saving.then(async () => {
+    return this.#saves.run(async () => {
       const identity = latest()
       await saveIdentity(this.#dataDirectory, identity)
       this.#savedLevel = identity.featureLevel
     })
-    this.#saving = saved.catch(() => undefined)
-    return saved
   }
 }
 

@@ -1,5 +1,13 @@
 import { BrokerError } from '@sluice/domain'
-import { type Clock, type Deferred, deferred, messageOf, Task, type WorkKind } from '@sluice/foundation'
+import {
+  type Clock,
+  type Deferred,
+  deferred,
+  messageOf,
+  SerialQueue,
+  Task,
+  type WorkKind,
+} from '@sluice/foundation'
 import type { OffsetSpan } from '@sluice/partition'
 import { type BatchRange, isDamage, type LocalStates, type Salvage, type Stores } from '@sluice/persistence'
 import type { Logger } from 'pino'
@@ -71,7 +79,7 @@ export class DamageRepair {
   /** Initially true, because a restart may have interrupted a repair. */
   #mayHaveGaps = true
   #salvageDueMs = 0
-  #queue: Promise<unknown> = Promise.resolve()
+  readonly #repairs = new SerialQueue()
   #round: Promise<void> | undefined
   #reload: (groupId: number) => void = () => undefined
   #giveUpKeys: (groupId: number) => void = () => undefined
@@ -107,7 +115,7 @@ export class DamageRepair {
 
   /** Runs `accept`, which returns the tables whose rows it gave up, while no repair runs. */
   giveUp(groupId: number, accept: () => Promise<readonly string[]>): Promise<readonly string[]> {
-    return this.#inTurn(async () => {
+    return this.#repairs.run(async () => {
       if (await this.#parts.others.canReplaceState(groupId))
         throw new BrokerError('STATE_DAMAGED', 'Another replica has the state. Wait until it is copied.', {
           outcome: 'no',
@@ -164,15 +172,17 @@ export class DamageRepair {
   /** Runs the repairs that are due, or joins the running round. Returns no promise if there are none. */
   readonly run = (): Promise<void> | undefined => {
     if (this.#round === undefined && this.#isDue())
-      this.#round = this.#inTurn(() => this.#runRound()).finally(() => {
-        this.#round = undefined
-      })
+      this.#round = this.#repairs
+        .run(() => this.#runRound())
+        .finally(() => {
+          this.#round = undefined
+        })
     return this.#round
   }
 
   /** Reads a whole range, repairs it, and returns the damage that it had. */
   inspect(range: BatchRange, { skipsLost = false } = {}): Promise<readonly Damaged[]> {
-    return this.#inTurn(async () => {
+    return this.#repairs.run(async () => {
       const found: Damaged[] = []
       // The table, its TOAST table and their indexes may each be damaged.
       for (let attempt = 1; ; attempt++)
@@ -350,12 +360,6 @@ export class DamageRepair {
 
   #suspectsOf(groupId: number): readonly Suspect[] {
     return [...this.#suspects.values()].filter(({ range }) => range.groupId === groupId)
-  }
-
-  #inTurn<T>(run: () => Promise<T>): Promise<T> {
-    const result = this.#queue.then(run)
-    this.#queue = result.catch(() => undefined)
-    return result
   }
 }
 

@@ -1,3 +1,4 @@
+import { SerialQueue } from '@sluice/foundation'
 import { sql } from 'kysely'
 import { makeSlice, newestSlice, tableOf } from './batch-slices.js'
 import { compressionTarget, isCompressed, markCompressed } from './compressed-slices.js'
@@ -88,8 +89,9 @@ export class BatchSlices {
   #isSettled = false
   /** The slice at which the last round ran out of scans. */
   #resumeAt = 0
-  #opening: Promise<unknown> = Promise.resolve()
-  #rewriting: Promise<unknown> = Promise.resolve()
+  readonly #openings = new SerialQueue()
+  /** Keeps reclamation and compression apart, because each drops slices that the other may be moving batches to or from. */
+  readonly #rewrites = new SerialQueue()
 
   constructor(
     db: Database,
@@ -123,13 +125,13 @@ export class BatchSlices {
    * rewritten, so the disk holds second copies of one slice's batches at a time.
    */
   tidy(): Promise<{ readonly dropped: number }> {
-    return this.#inTurn(() => this.#tidy())
+    return this.#rewrites.run(() => this.#tidy())
   }
 
   /** Takes one short step of background compression. */
   async compress(): Promise<CompressionStep> {
     const compression = this.#compression
-    return compression === undefined ? NOTHING_TO_COMPRESS : this.#inTurn(() => compression.step())
+    return compression === undefined ? NOTHING_TO_COMPRESS : this.#rewrites.run(() => compression.step())
   }
 
   /** Creates a new slice if the newest is full. It may be called while `tidy` or `compress` runs. */
@@ -146,13 +148,6 @@ export class BatchSlices {
     // More slices than fit on the measured disk mean that the database is on another one.
     if (sliceCount > SLICES_PER_DISK) return this.#sliceBytes
     return Math.min(this.#sliceBytes, (await this.#space()).totalBytes / SLICES_PER_DISK)
-  }
-
-  /** Keeps reclamation and compression apart, because each drops slices that the other may be moving batches to or from. */
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const done = this.#rewriting.then(work)
-    this.#rewriting = done.catch(() => undefined)
-    return done
   }
 
   async #tidy(): Promise<{ readonly dropped: number }> {
@@ -259,11 +254,9 @@ export class BatchSlices {
   }
 
   #open(add: (transaction: Database, newest: number) => Promise<void>): Promise<void> {
-    const opened = this.#opening.then(() =>
+    return this.#openings.run(() =>
       this.#db.transaction().execute(async (transaction) => add(transaction, await newestSlice(transaction))),
     )
-    this.#opening = opened.catch(() => undefined)
-    return opened
   }
 
   /** Checks the slice's own rows, because a missing range, index entry or partition state does not permit a deletion. */

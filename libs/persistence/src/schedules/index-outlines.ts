@@ -1,3 +1,4 @@
+import { SerialQueue } from '@sluice/foundation'
 import type { Database } from '../connection/database.js'
 import { isDuplicateRow } from '../connection/row-failure.js'
 import { reportIncomplete } from '../proofs/row-proofs.js'
@@ -7,7 +8,7 @@ import { IndexMismatch, type ScheduleIndexState } from './index-state.js'
 
 interface Slot {
   outline?: IndexOutline | undefined
-  queue: Promise<unknown>
+  readonly queue: SerialQueue
 }
 
 /** The outlines of a broker's schedule indexes, each read on first use. */
@@ -21,9 +22,9 @@ export class IndexOutlines {
 
   /** Calls for one index run one at a time. @throws StaleIndexError, damage */
   use<T>(state: ScheduleIndexState, run: (outline: IndexOutline) => Promise<T>): Promise<T> {
-    const slot: Slot = this.#slots.get(state.id) ?? { queue: Promise.resolve() }
+    const slot: Slot = this.#slots.get(state.id) ?? { queue: new SerialQueue() }
     this.#slots.set(state.id, slot)
-    const result = slot.queue.then(async () => {
+    return slot.queue.run(async () => {
       try {
         if (slot.outline?.state.indexedTo !== state.indexedTo)
           slot.outline = await IndexOutline.read(this.#db, state)
@@ -37,9 +38,6 @@ export class IndexOutlines {
         return reportIncomplete(this.#db, 'scheduled_messages', [state.id])
       }
     })
-    // The queue must not keep the result in memory.
-    slot.queue = Promise.allSettled([result]).then(() => undefined)
-    return result
   }
 
   ids(): readonly number[] {

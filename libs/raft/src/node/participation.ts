@@ -1,4 +1,4 @@
-import { type Clock, deferred, type Deferred, toError } from '@sluice/foundation'
+import { type Clock, deferred, type Deferred, SerialQueue, toError } from '@sluice/foundation'
 import type { NodeId } from '../core/types.js'
 import type { Rollback } from '../host/rollback-watch.js'
 import type { BootstrapDecision } from './bootstrap.js'
@@ -33,8 +33,8 @@ export class Participation {
   readonly #bootstrap: BootstrapTask
   readonly #missing: MissingMembers
   readonly #whole: Deferred<undefined> = deferred<undefined>()
+  readonly #saves = new SerialQueue()
   #identity: NodeIdentity
-  #noting: Promise<unknown> = Promise.resolve()
 
   constructor(parts: ParticipationParts) {
     const { storage, names, transport, clock, reportAfterMs, onEvent, failed } = parts
@@ -124,9 +124,7 @@ export class Participation {
 
   /** Changes are saved in call order. */
   #note(change: Partial<NodeIdentity>): Promise<boolean> {
-    const isNoted = this.#noting.then(() => this.#save(change))
-    this.#noting = isNoted
-    return isNoted
+    return this.#saves.run(() => this.#save(change))
   }
 
   async #save(change: Partial<NodeIdentity>): Promise<boolean> {

@@ -1,4 +1,4 @@
-import { InvariantError, toError } from '@sluice/foundation'
+import { InvariantError, SerialQueue, toError } from '@sluice/foundation'
 import type { RaftGroupId } from '../core/types.js'
 import {
   SnapshotBusyError,
@@ -12,7 +12,6 @@ import type { ContentSource } from './snapshot-content.js'
 import type { ReceptionKey } from './reception.js'
 import type { ReceiverAction } from './snapshot-receiver.js'
 import type { SnapshotStore } from './snapshot-store.js'
-import { Turns } from './turns.js'
 
 type FileAction = Exclude<ReceiverAction, { readonly kind: 'send' }>
 
@@ -30,7 +29,7 @@ interface IncomingFilesHandlers {
 export class IncomingFiles {
   readonly #store: SnapshotStore
   readonly #handlers: IncomingFilesHandlers
-  readonly #turns = new Turns<RaftGroupId>()
+  readonly #fileChanges = new SerialQueue<RaftGroupId>({ startsAtOnce: true })
   readonly #open = new Map<ReceptionKey, IncomingSnapshot>()
 
   constructor(store: SnapshotStore, handlers: IncomingFilesHandlers) {
@@ -40,7 +39,7 @@ export class IncomingFiles {
 
   carryOut(action: FileAction): void {
     const group = action.kind === 'open' ? action.offer.group : action.group
-    void this.#turns.run(group, async () => {
+    void this.#fileChanges.runFor(group, async () => {
       try {
         await this.#do(action)
       } catch (error) {
@@ -50,7 +49,7 @@ export class IncomingFiles {
   }
 
   idle(): Promise<void> {
-    return this.#turns.idle()
+    return this.#fileChanges.idle()
   }
 
   async #do(action: FileAction): Promise<void> {

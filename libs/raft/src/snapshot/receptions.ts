@@ -114,7 +114,7 @@ export class Receptions {
       sizeBytes: content.sizeBytes,
       crc: content.crc,
       commit: (info, checkWanted) =>
-        this.#directory.turns.run(name.group, async () => {
+        this.#directory.fileChanges.runFor(name.group, async () => {
           checkWanted()
           this.#forget(name)
           return (await this.#directory.commit('part', info)).open()

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { toError } from '@sluice/foundation'
+import { SerialQueue, toError } from '@sluice/foundation'
 import type { RaftGroupId } from '../core/types.js'
 import { Catalogue } from './catalogue.js'
 import { Draft } from './draft.js'
@@ -15,7 +15,6 @@ import { Gate } from './gate.js'
 import type { SnapshotStoreEvent } from './snapshot-event.js'
 import type { SnapshotFileInfo } from './snapshot-file.js'
 import { type SnapshotReading, StoredSnapshot } from './stored-snapshot.js'
-import { Turns } from './turns.js'
 
 const WAITING_READS_MAX = 100_000
 const SCAN_BATCH = 64
@@ -24,7 +23,7 @@ export class SnapshotDirectory {
   readonly files: SnapshotFiles
   readonly catalogue = new Catalogue()
   /** Serialises all renames and deletions of each group's snapshot files. */
-  readonly turns = new Turns<RaftGroupId>()
+  readonly fileChanges = new SerialQueue<RaftGroupId>({ startsAtOnce: true })
   readonly #directory: string
   readonly #reading: SnapshotReading
   readonly #onEvent: (event: SnapshotStoreEvent) => void
@@ -42,7 +41,7 @@ export class SnapshotDirectory {
       directory: options.directory,
       files: options.files,
       gate: new Gate({ roomMax: options.readsMax, waitingMax: WAITING_READS_MAX }),
-      turns: this.turns,
+      fileChanges: this.fileChanges,
       onDamaged: (error) => this.#reportDamage(error),
       onGone: (snapshot) => this.catalogue.gone(snapshot),
       onNotRemoved: (file, error) => this.#onEvent({ kind: 'file-not-removed', file, error }),

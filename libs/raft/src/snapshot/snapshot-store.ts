@@ -153,7 +153,7 @@ export class SnapshotStore {
     uuid: Uint8Array,
     meta: Pick<SnapshotMeta, 'index' | 'term'>,
   ): Promise<StoredSnapshotSource> {
-    return this.#directory.turns.run(group, () => {
+    return this.#directory.fileChanges.runFor(group, () => {
       this.#checkOpen()
       const snapshot = this.#directory.catalogue.find(group, uuid, meta)
       if (snapshot === undefined)
@@ -176,7 +176,7 @@ export class SnapshotStore {
     meta: SnapshotMeta,
     content: SnapshotContent,
   ): Promise<IncomingSnapshot> {
-    return this.#directory.turns.run(group, async () => {
+    return this.#directory.fileChanges.runFor(group, async () => {
       const { sizeBytes } = content
       if (!Number.isSafeInteger(sizeBytes) || sizeBytes < 0)
         throw new RangeError(`${sizeBytes} is not a valid snapshot size`)
@@ -192,7 +192,7 @@ export class SnapshotStore {
    */
   prune(group: RaftGroupId, uuid: Uint8Array, keepCount: number): Promise<void> {
     invariant(Number.isInteger(keepCount) && keepCount >= 1, 'keepCount must be a positive integer')
-    return this.#directory.turns.run(group, async () => {
+    return this.#directory.fileChanges.runFor(group, async () => {
       const { catalogue } = this.#directory
       const { whole, damaged, newest } = catalogue.takeObsolete(group, uuid, keepCount)
       for (const snapshot of whole) await snapshot.discard()
@@ -207,7 +207,7 @@ export class SnapshotStore {
    */
   removeGroup(group: RaftGroupId): Promise<void> {
     this.#writing.get(group)?.controller.abort(new SnapshotAbandonedError(`Raft group ${group} was removed`))
-    return this.#directory.turns.run(group, async () => {
+    return this.#directory.fileChanges.runFor(group, async () => {
       await this.#receptions.removeGroup(group)
       const { whole, damaged } = this.#directory.catalogue.takeGroup(group)
       for (const snapshot of whole) await snapshot.discard()
@@ -225,9 +225,9 @@ export class SnapshotStore {
     for (const { controller } of writing)
       controller.abort(new SnapshotClosedError('the snapshot store is closed'))
     await Promise.allSettled(writing.map(({ done }) => done))
-    await this.#directory.turns.idle()
+    await this.#directory.fileChanges.idle()
     await this.#receptions.suspendAll()
-    await this.#directory.turns.idle()
+    await this.#directory.fileChanges.idle()
   }
 
   async #write(
@@ -250,7 +250,7 @@ export class SnapshotStore {
       await this.#directory.remove(name)
       throw error
     }
-    await this.#directory.turns.run(group, async () => {
+    await this.#directory.fileChanges.runFor(group, async () => {
       if (signal.aborted) await this.#directory.remove(name)
       throwIfAborted(signal)
       await this.#directory.commit('tmp', info)

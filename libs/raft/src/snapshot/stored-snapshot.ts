@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { toError } from '@sluice/foundation'
+import { type SerialQueue, toError } from '@sluice/foundation'
 import type { RaftGroupId, SnapshotMeta } from '../core/types.js'
 import { SnapshotClosedError, SnapshotCorruptError, SnapshotMissingError } from './errors.js'
 import type { SnapshotFiles } from './files.js'
@@ -7,7 +7,6 @@ import { snapshotFileName } from './format.js'
 import type { Gate } from './gate.js'
 import type { ContentSource, SnapshotContent } from './snapshot-content.js'
 import { readContent, readInfo, type SnapshotFileInfo } from './snapshot-file.js'
-import type { Turns } from './turns.js'
 
 const READ_BYTES_MAX = 1024 * 1024
 
@@ -17,7 +16,7 @@ export interface SnapshotReading {
   readonly files: SnapshotFiles
   readonly gate: Gate
   /** Serialises all renames and deletions of each group's snapshot files. */
-  readonly turns: Turns<RaftGroupId>
+  readonly fileChanges: SerialQueue<RaftGroupId>
   readonly onDamaged: (error: SnapshotCorruptError) => void
   readonly onNotRemoved: (path: string, error: Error) => void
   /** Called after the attempt to delete a snapshot's file, whether or not it succeeded. */
@@ -80,7 +79,7 @@ export class StoredSnapshot {
     this.#users++
     return new StoredSnapshotSource(this, () => {
       this.#users--
-      if (this.#isUnwanted) void this.#reading.turns.run(this.group, () => this.#removeUnused())
+      if (this.#isUnwanted) void this.#reading.fileChanges.runFor(this.group, () => this.#removeUnused())
     })
   }
 

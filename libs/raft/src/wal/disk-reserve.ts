@@ -1,6 +1,6 @@
 import { rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { Clock } from '@sluice/foundation'
+import { type Clock, SerialQueue } from '@sluice/foundation'
 import { nodeFiles, type WalDisk } from './files.js'
 import { fillWithZeros } from './zero-fill.js'
 
@@ -51,9 +51,9 @@ export async function freeReserveOfFullDisk(directory: string): Promise<void> {
  */
 export class DiskReserve {
   readonly #options: DiskReserveOptions
+  readonly #preparations = new SerialQueue()
   #isThere = false
   #isClosed = false
-  #work: Promise<void> = Promise.resolve()
 
   constructor(options: DiskReserveOptions) {
     this.#options = options
@@ -65,20 +65,20 @@ export class DiskReserve {
 
   /** Creates or enlarges the reserve in the background, or deletes it if it is not wanted. */
   prepare(): void {
-    this.#work = this.#work.then(() => this.#prepare()).catch(() => undefined)
+    this.#preparations.run(() => this.#prepare()).catch(() => undefined)
   }
 
   /** Deletes the reserve, and stops recreating it. Never rejects. */
   async free(): Promise<void> {
     this.#isClosed = true
-    await this.#work
+    await this.#preparations.pending
     // Ignore the error, because the log is about to report the more important one: that the disk is full.
     await this.#remove().catch(() => undefined)
   }
 
   async close(): Promise<void> {
     this.#isClosed = true
-    await this.#work
+    await this.#preparations.pending
   }
 
   /**

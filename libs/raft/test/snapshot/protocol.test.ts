@@ -12,7 +12,6 @@ import {
 import { Gate } from '../../src/snapshot/gate.js'
 import { type ReceiverLimits, SnapshotReceiver } from '../../src/snapshot/snapshot-receiver.js'
 import { type SenderLimits, type SenderStep, SnapshotSender } from '../../src/snapshot/snapshot-sender.js'
-import { Turns } from '../../src/snapshot/turns.js'
 import { dataOf, GROUP, groupId, metaOf, OTHER_UUID, UUID } from './fixture.js'
 
 const TRANSFER = { epoch: 5, sequence: 1 }
@@ -494,26 +493,5 @@ describe('a gate', () => {
     await Promise.all([runs[0], runs[2], runs[3]])
     expect(begun).toEqual([0, 1, 2, 3])
     await gate.run(() => Promise.resolve())
-  })
-})
-
-describe('turns', () => {
-  test('serialise the tasks of a key despite failures, and run different keys concurrently', async () => {
-    const turns = new Turns<string>()
-    const first = deferred<undefined>()
-    const done: string[] = []
-    const a1 = turns.run('a', () => first.promise.then(() => done.push('a1')))
-    const a2 = turns.run('a', () => done.push('a2'))
-    await turns.run('b', () => done.push('b'))
-    expect(done).toEqual(['b'])
-    first.reject(new Error('it failed'))
-    await expect(a1).rejects.toThrow('it failed')
-    await a2
-    const failing = turns.run('c', () => {
-      throw new Error('at once')
-    })
-    await expect(failing).rejects.toThrow('at once')
-    await turns.idle()
-    expect(done).toEqual(['b', 'a2'])
   })
 })

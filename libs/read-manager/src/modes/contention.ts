@@ -1,9 +1,8 @@
-import { processLocal } from '@sluice/foundation'
+import { processLocal, SerialQueue } from '@sluice/foundation'
 
 interface Contenders {
   count: number
-  /** Resolves when the newest queued request has ended. */
-  last: Promise<void>
+  readonly retries: SerialQueue
 }
 
 /** Further requests of a consumer are queued without a first attempt. */
@@ -22,13 +21,11 @@ export async function contend(
   retry: () => Promise<void>,
 ): Promise<void> {
   const all = byConsumer()
-  const contenders = all.get(consumerId) ?? { count: 0, last: Promise.resolve() }
+  const contenders = all.get(consumerId) ?? { count: 0, retries: new SerialQueue() }
   all.set(consumerId, contenders)
   try {
     if (++contenders.count <= CONCURRENT_MAX && (await attempt())) return
-    const retried = contenders.last.then(retry)
-    contenders.last = retried.catch(() => undefined)
-    await retried
+    await contenders.retries.run(retry)
   } finally {
     if (--contenders.count === 0) all.delete(consumerId)
   }

@@ -1,5 +1,5 @@
 import { readBatchHeader, recordPositions } from '@sluice/domain'
-import { Task } from '@sluice/foundation'
+import { SerialQueue, Task } from '@sluice/foundation'
 import { erasedOf } from '@sluice/metadata'
 import { ErrorCode } from '@sluice/kafka-protocol'
 import type { SearchStep, TimedOffset, TimestampSearch } from '@sluice/persistence'
@@ -31,7 +31,7 @@ export class TimeSearch {
   readonly #parts: Parts
   readonly #progress = new WeakMap<PartitionReplica, readonly Progress[]>()
   readonly #highest = new WeakMap<PartitionReplica, SearchStep>()
-  #lastStep: Promise<unknown> = Promise.resolve()
+  readonly #steps = new SerialQueue()
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -95,7 +95,7 @@ export class TimeSearch {
   }
 
   #step(replica: PartitionReplica, search: Search, mustStop: () => boolean): Promise<SearchStep> {
-    const step = this.#lastStep.then(async () => {
+    return this.#steps.run(async () => {
       await new Task('Kafka time search').yield()
       if (mustStop())
         throw new KafkaError(
@@ -104,8 +104,6 @@ export class TimeSearch {
         )
       return this.#run(replica, { ...search, from: Math.max(search.from, replica.logStart) })
     })
-    this.#lastStep = step.catch(() => undefined)
-    return step
   }
 
   async #run(replica: PartitionReplica, search: Search): Promise<SearchStep> {

@@ -1,4 +1,4 @@
-import { messageOf, Task } from '@sluice/foundation'
+import { messageOf, SerialQueue, Task } from '@sluice/foundation'
 import { ErrorCode } from '@sluice/kafka-protocol'
 import type { TopicInfo } from '@sluice/metadata'
 import { RE2JS } from 're2js'
@@ -37,8 +37,8 @@ export class TopicPatterns {
   readonly #topics: Topics
   /** By pattern, the least recently used first. */
   readonly #cache = new Map<string, Matches>()
-  /** Each tenant's last search. A running pattern can take 8 MiB, so a tenant runs one at a time. */
-  readonly #searches = new Map<string, Promise<unknown>>()
+  /** A running pattern can take 8 MiB, so each tenant runs one search at a time. */
+  readonly #searches = new SerialQueue<string>()
   #cacheBytes = 0
 
   constructor(topics: Topics) {
@@ -52,7 +52,7 @@ export class TopicPatterns {
   ): Promise<readonly string[]> {
     const cached = this.#current(pattern)
     if (cached !== undefined) return cached
-    const run = async (): Promise<readonly string[]> => {
+    return this.#searches.runFor(tenant, async () => {
       signal.throwIfAborted()
       return (
         this.#current(pattern) ??
@@ -61,14 +61,7 @@ export class TopicPatterns {
           await this.#search(pattern, new Task('Kafka topic patterns', { owner: tenant })),
         )
       )
-    }
-    const search = (this.#searches.get(tenant) ?? Promise.resolve()).then(run, run)
-    this.#searches.set(tenant, search)
-    try {
-      return await search
-    } finally {
-      if (this.#searches.get(tenant) === search) this.#searches.delete(tenant)
-    }
+    })
   }
 
   #current(pattern: string): readonly string[] | undefined {

@@ -63,6 +63,7 @@ export { exactJson, hasFragileNumbers, memberSources, RawJson, withShortestStrin
 export { hashEach, hashValue, hashWord } from './value-hash.js'
 export { noteActivity, watchActivity } from './work/activity.js'
 export { Admission, type AdmissionLimits, type Applicant, type DropReason } from './work/admission.js'
+export { Batcher, type BatcherOptions } from './work/batcher.js'
 export { SerialQueue } from './work/serial-queue.js'
 export { Task, type TaskOptions, type WorkKind } from './work/task.js'
 export { runAtOnce } from './work/run-at-once.js'

@@ -1,6 +1,6 @@
 import { messageOf } from '@sluice/foundation'
 import { isDamage, isMalformed, type StoredPartition } from '@sluice/persistence'
-import { type LoadAll, SharedLoads } from '../replica/shared-loads.js'
+import { type LoadAll, sharedLoads } from '../replica/shared-loads.js'
 import type { DamageRepair } from './damage-repair.js'
 import type { StateRepair } from './state-repair.js'
 
@@ -26,7 +26,7 @@ export function partitionLoader(
   keepClosed: (groupId: number, until: Promise<void>) => void,
 ): (groupId: number) => Promise<StoredPartition | undefined> {
   const { unloadable } = states
-  const shared = new SharedLoads(loadAll)
+  const loadInBatch = sharedLoads(loadAll)
   const malformed = new Set<number>()
   const findingOf = (groupId: number) => ({ table: 'partition_state', groupId })
   const loadAlone = async (groupId: number): Promise<StoredPartition | undefined> => {
@@ -47,7 +47,7 @@ export function partitionLoader(
     }
   }
   const loadShared = (groupId: number): Promise<StoredPartition | undefined> =>
-    shared.load(groupId).catch((error: unknown) => {
+    loadInBatch(groupId).catch((error: unknown) => {
       const isBlocked =
         isDamage(error) && (repair.irreplaceable.length > 0 || repair.resumption !== undefined)
       if (!isBlocked && !isMalformed(error)) throw error

@@ -12,7 +12,7 @@ import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
 import { DeadLetterLog } from '../redrive/dead-letter-log.js'
 import { JobClaimed } from '../redrive/job-claimed.js'
 import type { RedriveParts } from '../redrive/redrive-parts.js'
-import { CallBatches, RESPONSE_STEPS } from './call-batches.js'
+import { jobBatcher, RESPONSE_STEPS } from './job-batcher.js'
 import { findEachLetter } from './compat/each-letter.js'
 import { discardUnrecorded } from './compat/unrecorded-discard.js'
 import type { JobDirectory, StoredJob } from './job-directory.js'
@@ -60,18 +60,16 @@ const AT_ONCE = { retried: 500, described: 100 } as const
 /** Finds, retries and discards failed jobs through their dead letters. Concurrent calls share each step. */
 export class FailedJobs {
   readonly #parts: FailedJobParts
-  readonly #descriptions = new CallBatches<Failure, Letter | undefined>(
+  readonly #descriptions = jobBatcher<Failure, Letter | undefined>(
     'job status',
     AT_ONCE.described,
     (failures) => lettersOf({ ...this.#parts, timeoutMs: STACK_MS }, failures, { includesErrors: true }),
     RESPONSE_STEPS,
   )
-  readonly #searches = new CallBatches<Failure, Letter | undefined>(
-    'job retry',
-    AT_ONCE.retried,
-    (failures) => lettersOf(this.#parts, failures, { includesErrors: false }),
+  readonly #searches = jobBatcher<Failure, Letter | undefined>('job retry', AT_ONCE.retried, (failures) =>
+    lettersOf(this.#parts, failures, { includesErrors: false }),
   )
-  readonly #resolutions = new CallBatches<Resolution, ResolvedFailure>(
+  readonly #resolutions = jobBatcher<Resolution, ResolvedFailure>(
     'job retry',
     AT_ONCE.retried,
     (failures) => {
@@ -81,7 +79,7 @@ export class FailedJobs {
       return this.#parts.leaseClient.resolveFailures(partition.groupId, request, this.#parts)
     },
   )
-  readonly #removals = new CallBatches<Letter, undefined>('job retry', AT_ONCE.retried, async (letters) => {
+  readonly #removals = jobBatcher<Letter, undefined>('job retry', AT_ONCE.retried, async (letters) => {
     await DeadLetterLog.removeStale(
       this.#parts,
       letters[0].partition,
@@ -89,7 +87,7 @@ export class FailedJobs {
     )
     return []
   })
-  readonly #discards = new CallBatches<Letter, undefined>('job discard', AT_ONCE.retried, async (letters) => {
+  readonly #discards = jobBatcher<Letter, undefined>('job discard', AT_ONCE.retried, async (letters) => {
     await DeadLetterLog.removeAll(
       this.#parts,
       letters[0].partition,
@@ -97,7 +95,7 @@ export class FailedJobs {
     )
     return []
   })
-  readonly #matches = new CallBatches<FilteredLetter, boolean>('job discard', AT_ONCE.retried, (letters) =>
+  readonly #matches = jobBatcher<FilteredLetter, boolean>('job discard', AT_ONCE.retried, (letters) =>
     matchEach(this.#parts, letters),
   )
 

@@ -8,9 +8,9 @@ import type {
   RetryJobRequest,
 } from '@sluice/contracts'
 import { afterChange, BrokerError, hasFeature, requireFeature } from '@sluice/domain'
-import { messageOf } from '@sluice/foundation'
+import { Batcher, messageOf } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
-import { CallBatches, RESPONSE_STEPS } from './call-batches.js'
+import { jobBatcher, RESPONSE_STEPS } from './job-batcher.js'
 import {
   applyCancellations,
   applyFilter,
@@ -28,7 +28,6 @@ import { storedJobView, unstoredJobView } from './job-view.js'
 import { leftBehindReason } from './left-behind.js'
 import { missingMessageText } from './missing-message.js'
 import { ANY_READER, audienceOf, otherGroupsField, remainingReaders } from './other-groups.js'
-import { SharedLookups } from './shared-lookups.js'
 
 interface JobCommandsParts extends FailedJobParts, DelayedJobsParts {
   readonly failedJobs: FailedJobs
@@ -65,11 +64,14 @@ export function checkFailureScopes(owners: readonly JobOwner[], checkScope: Chec
 export class JobCommands {
   readonly #parts: JobCommandsParts
   /** Finding the readers asks every group coordinator, so concurrent cancellations of one group share it. */
-  readonly #readers = new SharedLookups(Infinity, async (_scope, all: readonly (readonly JobOwner[])[]) => {
-    const readers = await remainingReaders(this.#parts, all[0]!)
-    return all.map(() => readers)
+  readonly #readers = new Batcher({
+    name: 'job cancellation',
+    serve: async (all: readonly (readonly JobOwner[])[]) => {
+      const readers = await remainingReaders(this.#parts, all[0]!)
+      return all.map(() => readers)
+    },
   })
-  readonly #statuses = new CallBatches<readonly [ConsumerInfo, StoredJob], JobReport>(
+  readonly #statuses = jobBatcher<readonly [ConsumerInfo, StoredJob], JobReport>(
     'job status',
     STATUSES_AT_ONCE,
     (jobs) => {
@@ -139,7 +141,7 @@ export class JobCommands {
     )
     const mayPublish = denialOf(() => checkScope('publish', topic)) === undefined
     const consumerIds = owners.map(({ consumer }) => consumer.id)
-    const readers = mayPublish ? await this.#readers.find(consumerIds.join(), owners) : [ANY_READER]
+    const readers = mayPublish ? await this.#readers.call(consumerIds.join(), owners) : [ANY_READER]
     const { others, lineages } = audienceOf(owners, readers)
     return jobDirectory.cancelDelayed(topic, key, job, { others, lineages, consumerIds })
   }

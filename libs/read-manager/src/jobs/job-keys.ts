@@ -15,9 +15,8 @@ import {
   ticketHash,
   topicTicketHashes,
 } from '@sluice/domain'
-import { endedWithin, randomId } from '@sluice/foundation'
+import { Batcher, endedWithin, randomId } from '@sluice/foundation'
 import type { PartitionInfo, TopicInfo } from '@sluice/metadata'
-import { SharedLookups } from './shared-lookups.js'
 
 /** A message in a schedule log. */
 export interface DelayedJob {
@@ -70,25 +69,29 @@ const UNKNOWN: KeyTarget = { kind: 'unknown' }
 /** Finds jobs by their dedup keys and tickets. Lookups that start in one turn of the event loop share their RPCs. */
 export class JobKeys {
   readonly #parts: JobKeysParts
-  readonly #hashes = new SharedLookups(
-    KEYS_AT_ONCE,
-    async (topic, queries: readonly (readonly [string, 'key' | 'ticket'])[]) => {
+  readonly #hashes = new Batcher({
+    name: 'job lookup',
+    countMax: KEYS_AT_ONCE,
+    serve: async (queries: readonly (readonly [string, 'key' | 'ticket'])[], topic: string) => {
       const found = await this.#search(topic, new Map(queries))
       return queries.map(([hash]) => found.get(hash) ?? UNKNOWN)
     },
-  )
-  readonly #logged = new SharedLookups(KEYS_AT_ONCE, (topic, hashes: readonly string[]) =>
-    this.#searchLog(topic, hashes),
-  )
-  readonly #waiting = new SharedLookups(
-    DELAYED_AT_ONCE,
-    async (topic, queries: RpcRequest<'FIND_DELAYED'>['request']) => {
+  })
+  readonly #logged = new Batcher({
+    name: 'job lookup',
+    countMax: KEYS_AT_ONCE,
+    serve: (hashes: readonly string[], topic: string) => this.#searchLog(topic, hashes),
+  })
+  readonly #waiting = new Batcher({
+    name: 'job lookup',
+    countMax: DELAYED_AT_ONCE,
+    serve: async (queries: RpcRequest<'FIND_DELAYED'>['request'], topic: string) => {
       const log = await this.scheduleLog(topic)
       return log === undefined
         ? queries.map(() => null)
         : this.#parts.partitions.findDelayed(log.groupId, queries, TIME)
     },
-  )
+  })
 
   constructor(parts: JobKeysParts) {
     this.#parts = parts
@@ -208,7 +211,7 @@ export class JobKeys {
       label === '' ? UNKNOWN : await this.#lookUp(topic, ticketHash(dedupKeyHash(label), ticket), 'ticket')
     if ('ticket' in keyed) return this.#findPosition(topic, label, keyed)
     if (keyed.kind === 'stored' || !this.#hasKeylessTickets()) return keyed
-    const logged = await this.#logged.find(topic, logTicketHash('delayed', ticket))
+    const logged = await this.#logged.call(topic, logTicketHash('delayed', ticket))
     // A job can be moved beyond the expiry of that ticket.
     if (logged === undefined)
       return (await this.#findInTopic(topic, ticket)) ?? this.#follow(topic, { ticket, label })
@@ -229,7 +232,7 @@ export class JobKeys {
 
   /** A job leaves the schedule log only after its ticket is stored, so this order cannot miss it. */
   async #follow(topic: string, wanted: RpcRequest<'FIND_DELAYED'>['request'][number]): Promise<KeyTarget> {
-    const waiting = await this.#waiting.find(topic, wanted)
+    const waiting = await this.#waiting.call(topic, wanted)
     if (waiting !== null) {
       const { dueAt, sequence, ticket, label, cancelledFor } = waiting
       return { kind: 'delayed', deliverAt: dueAt, offset: sequence, ticket, label, cancelledFor }
@@ -242,7 +245,7 @@ export class JobKeys {
 
   /** Returns the offset of a cancelled job's record, and the time of the cancellation as `deliverAt`. */
   findCancellation(topic: string, ticket: string): Promise<DelayedJob | undefined> {
-    return this.#logged.find(topic, logTicketHash('cancelled', ticket))
+    return this.#logged.call(topic, logTicketHash('cancelled', ticket))
   }
 
   async #searchLog(topic: string, hashes: readonly string[]): Promise<readonly (DelayedJob | undefined)[]> {
@@ -322,7 +325,7 @@ export class JobKeys {
   }
 
   #lookUp(topic: string, hash: string, kind: 'key' | 'ticket'): Promise<KeyTarget> {
-    return this.#hashes.find(topic, [hash, kind])
+    return this.#hashes.call(topic, [hash, kind])
   }
 
   async #search(name: string, kinds: Hashes): Promise<Found> {

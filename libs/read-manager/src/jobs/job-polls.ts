@@ -2,7 +2,7 @@ import { setMaxListeners } from 'node:events'
 import type { PartitionClient } from '@sluice/broker-client'
 import type { JobReport, JobStatusRequest } from '@sluice/contracts'
 import { BrokerError, type GroupId } from '@sluice/domain'
-import { SharedLookups } from './shared-lookups.js'
+import { Batcher } from '@sluice/foundation'
 
 export interface PolledJob {
   readonly raftGroupId: GroupId
@@ -30,9 +30,11 @@ export class JobPolls {
   readonly #timeoutMs: number
   readonly #polled = new Map<string, Change>()
   readonly #closing = new AbortController()
-  readonly #lookups = new SharedLookups(LOOKUPS_AT_ONCE, (_scope, jobs: readonly Lookup[]) =>
-    this.#lookUp(jobs),
-  )
+  readonly #lookups = new Batcher({
+    name: 'job status',
+    countMax: LOOKUPS_AT_ONCE,
+    serve: (jobs: readonly Lookup[]) => this.#lookUp(jobs),
+  })
   #callCount = 0
 
   constructor(partitions: Pick<PartitionClient, 'jobStatus'>, timeoutMs: number) {
@@ -85,7 +87,7 @@ export class JobPolls {
 
   /** Concurrent requests for the status of one job each share an RPC, and its reads from the database. */
   async #status(lookup: Lookup): Change {
-    const shared = await this.#lookups.find(`${lookup.raftGroupId}/${lookup.consumerId}`, lookup)
+    const shared = await this.#lookups.call(`${lookup.raftGroupId}/${lookup.consumerId}`, lookup)
     return shared ?? (await this.#lookUp([lookup]))[0]
   }
 

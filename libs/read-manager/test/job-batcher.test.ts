@@ -1,26 +1,10 @@
 import { expect, test } from '@jest/globals'
 import { BrokerError } from '@sluice/domain'
 import { nextTurn } from '@sluice/foundation'
-import { CallBatches, RESPONSE_STEPS } from '../src/jobs/call-batches.js'
-
-test('calls with one key share batches of a limited size, and each gets its own result', async () => {
-  const served: (readonly number[])[] = []
-  const batches = new CallBatches<number, number>('test', 2, (items) => {
-    served.push(items)
-    return Promise.resolve(items.map((item) => -item))
-  })
-  const results = [1, 2, 3, 4, 5].map((item) => batches.call(item === 2 ? 'b' : 'a', item))
-  expect(await Promise.all(results)).toEqual([-1, -2, -3, -4, -5])
-  expect(served.toSorted((a, b) => a[0]! - b[0]!)).toEqual([[1, 3], [2], [4, 5]])
-})
+import { jobBatcher, RESPONSE_STEPS } from '../src/jobs/job-batcher.js'
 
 test('the results of a large batch are spread over several turns', async () => {
-  const batches = new CallBatches<number, number>(
-    'test',
-    500,
-    (items) => Promise.resolve(items),
-    RESPONSE_STEPS,
-  )
+  const batches = jobBatcher<number, number>('test', 500, (items) => Promise.resolve(items), RESPONSE_STEPS)
   let count = 0
   const calls = Array.from({ length: 500 }, (_, item) => batches.call('a', item).then(() => count++))
   await calls[0]
@@ -35,7 +19,7 @@ test.each([
 ] as const)(
   'after %s, the calls that were waiting are %s, and a later one is served',
   async (code, waiting) => {
-    const batches = new CallBatches<number, number>('test', 1, (items) =>
+    const batches = jobBatcher<number, number>('test', 1, (items) =>
       items[0] === 1 ? Promise.reject(new BrokerError(code, 'failed')) : Promise.resolve(items),
     )
     const results = await Promise.allSettled([batches.call('a', 1), batches.call('a', 2)])

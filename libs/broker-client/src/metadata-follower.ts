@@ -1,7 +1,15 @@
 import { setMaxListeners } from 'node:events'
 import { callRpc, type ResponseTime, RPC, type Rpc, toBrokerError } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { type Clock, delay, messageOf, type Random, toError, TurnoverList } from '@sluice/foundation'
+import {
+  type Clock,
+  delay,
+  messageOf,
+  type Random,
+  SharedRun,
+  toError,
+  TurnoverList,
+} from '@sluice/foundation'
 import {
   changesBrokers,
   downloadSnapshot,
@@ -17,7 +25,6 @@ import { addressIn, addressText, type BrokerAddress } from './broker-address.js'
 import type { BrokerLinks } from './broker-links.js'
 import { GroupLeader, type LeaderOptions } from './group-leader.js'
 import { checkLevel } from './level-check.js'
-import { SharedRun } from './shared-run.js'
 import { VersionWaiters } from './version-waiters.js'
 
 /** How long a broker holds a long poll. */

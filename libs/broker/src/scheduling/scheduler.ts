@@ -1,5 +1,4 @@
 import type { CancelScheduledCall, PauseScheduleCall, RecordRunCall, ScheduleSet } from '@sluice/contracts'
-import { SharedRun } from '@sluice/broker-client'
 import {
   BrokerError,
   decodeRecords,
@@ -13,7 +12,7 @@ import {
   type ScheduleUsage,
   topicOfScheduleLog,
 } from '@sluice/domain'
-import { delay, endedWithin, expiryTime, laterTime, systemClock } from '@sluice/foundation'
+import { delay, endedWithin, expiryTime, laterTime, SharedRun, systemClock } from '@sluice/foundation'
 import type { ScheduleIndexState } from '@sluice/persistence'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import { DelayedRequests } from './delayed-requests.js'

@@ -1,4 +1,3 @@
-import { SharedRun } from '@sluice/broker-client'
 import type { BrokerStats } from '@sluice/contracts'
 import {
   BrokerError,
@@ -7,7 +6,7 @@ import {
   sumByKey,
   topicOfScheduleLog,
 } from '@sluice/domain'
-import { endedWithin } from '@sluice/foundation'
+import { endedWithin, SharedRun } from '@sluice/foundation'
 import { accessKeyStatus } from '@sluice/metadata'
 import type { Labels, Metrics } from '@sluice/service'
 import type { PartitionReplica } from '../replica/partition-replica.js'

@@ -1,6 +1,5 @@
-import { SharedRun } from '@sluice/broker-client'
 import type { ResponseOf } from '@sluice/contracts'
-import { systemClock, Task } from '@sluice/foundation'
+import { SharedRun, systemClock, Task } from '@sluice/foundation'
 import type { Logger } from 'pino'
 import type { KafkaGroups } from '../kafka-groups.js'
 import { Examiner, type ExaminerParts, STATISTICS } from './examiner.js'

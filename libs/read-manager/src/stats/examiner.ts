@@ -1,12 +1,7 @@
-import {
-  type ActivityReporter,
-  type MetadataFollower,
-  type PartitionClient,
-  SharedRun,
-} from '@sluice/broker-client'
+import type { ActivityReporter, MetadataFollower, PartitionClient } from '@sluice/broker-client'
 import type { MessagePosition, StatsRequest } from '@sluice/contracts'
 import { hasDeadLetterName } from '@sluice/domain'
-import { type Clock, endedWithin, Task } from '@sluice/foundation'
+import { type Clock, endedWithin, SharedRun, Task } from '@sluice/foundation'
 import type { ProcessReports } from '@sluice/service'
 import { BrokerQueries } from './broker-queries.js'
 import { DeadLetterOwners, type ExpiredLetters } from './dead-letter-owners.js'

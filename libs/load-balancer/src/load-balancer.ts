@@ -1,5 +1,5 @@
 import type { AddressInfo } from 'node:net'
-import { type Clock, Closers, delay } from '@sluice/foundation'
+import { ByteBudget, type Clock, Closers, delay } from '@sluice/foundation'
 import {
   ADMISSION_LIMITS,
   BrowserGuard,
@@ -17,7 +17,6 @@ import {
 import type { Logger } from 'pino'
 import { gzipIfAccepted, identity } from './forwarding/response-encoding.js'
 import { RequestIdentities } from './forwarding/request-identity.js'
-import { BodyBudget } from './forwarding/body-budget.js'
 import { ClientAccess } from './managers/client-access.js'
 import { describeClocks } from './managers/clocks.js'
 import type { LoadBalancerConfig } from './config.js'
@@ -74,7 +73,7 @@ export async function startLoadBalancer(
       tracing,
     })
     const access = new ClientAccess([writeManagers, readManagers], clock)
-    const budget = new BodyBudget(config.bodiesBytesMax)
+    const budget = new ByteBudget(config.bodiesBytesMax)
     const connections = new ClientConnections({
       forwarder,
       managers: { write: writeManagers, read: readManagers },

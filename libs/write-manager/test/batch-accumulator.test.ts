@@ -7,7 +7,7 @@ import {
   readDedupEntries,
   type RecordData,
 } from '@sluice/domain'
-import { type Deferred, deferred } from '@sluice/foundation'
+import { ByteBudget, type Deferred, deferred } from '@sluice/foundation'
 import { eventually, ManualClock } from '@sluice/foundation/testing'
 import {
   BatchAccumulator,
@@ -16,7 +16,6 @@ import {
   type Stored,
 } from '../src/produce/batching/batch-accumulator.js'
 import { BatchSequence } from '../src/produce/batching/batch-sequence.js'
-import { ByteBudget } from '../src/produce/batching/byte-budget.js'
 
 interface Sent {
   readonly values: readonly string[]

@@ -1,16 +1,15 @@
 import type { Socket } from 'node:net'
 import { type ClientFrame, decodeClientFrames, type RequestFrame, type ServerFrame } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { arrivalsSeen, messageOf, noteActivity } from '@sluice/foundation'
+import { arrivalsSeen, type ByteBudget, messageOf, noteActivity } from '@sluice/foundation'
 import type { WebSocket } from 'ws'
-import type { BodyBudget } from '../forwarding/body-budget.js'
 import type { Manager } from '../managers/manager.js'
 import type { Undelivered } from '../forwarding/undelivered.js'
 import { ClientSocket, CloseCode } from './client-socket.js'
 import { FrameRequest, type FrameRequestParts, failureFrame, managersOf } from './frame-request.js'
 
 export interface ConnectionParts extends FrameRequestParts {
-  readonly budget: BodyBudget
+  readonly budget: ByteBudget
   readonly undelivered: Pick<Undelivered, 'add'>
   readonly stopping: () => boolean
 }

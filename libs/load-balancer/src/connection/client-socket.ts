@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net'
 import { encodeServerMessage, type ServerFrame, serverFrameBytes } from '@sluice/contracts'
-import { type Clock, systemClock } from '@sluice/foundation'
+import { type ByteBudget, type Clock, systemClock } from '@sluice/foundation'
 import type { WebSocket } from 'ws'
-import type { BodyBudget } from '../forwarding/body-budget.js'
+import { overBudget } from '../forwarding/body-budget.js'
 import { SMALL_BODY_BYTES } from '../forwarding/body-upload.js'
 
 /** RFC 6455 §7.4. */
@@ -28,7 +28,7 @@ const REASON_BYTES_MAX = 123
 
 interface ClientSocketParts {
   /** Incomplete messages count against it. */
-  readonly budget: BodyBudget
+  readonly budget: ByteBudget
   readonly clock: Pick<Clock, 'monotonic'>
   /** Called with the request id of each response that is dropped, because the connection has closed. */
   readonly onUnsent: (id: number) => void
@@ -62,7 +62,7 @@ export class ClientSocket {
       // The count restarts after the current chunk, so that the headers of fragments do not accumulate in it.
       this.#partialBytes = -Infinity
       // The message's requests now count against the budget themselves.
-      this.#count(0)
+      this.#releaseBudget()
       this.#pingCount = 0
     })
     webSocket.on('ping', ({ length }) => {
@@ -75,7 +75,7 @@ export class ClientSocket {
       // A client must not hold a part of the budget forever with a message that it never completes.
       if (this.#countedBytes === 0) this.#pingCount = 0
     })
-    webSocket.once('close', () => this.#count(0))
+    webSocket.once('close', () => this.#releaseBudget())
     // This listener runs after the library's own, which has parsed the chunk by then.
     socket.on('data', ({ length }: Buffer) => this.#received(length))
     socket.on('drain', () => webSocket.isPaused && webSocket.resume())
@@ -133,13 +133,13 @@ export class ClientSocket {
 
   #received(sizeBytes: number): void {
     this.#partialBytes = Math.max(this.#partialBytes + sizeBytes, 0)
-    this.#count(0)
+    this.#releaseBudget()
     if (this.#partialBytes === 0 || !this.isOpen) return
     this.#reportProgress()
     if (this.#partialBytes <= SMALL_BODY_BYTES) return
-    const rejection = this.#parts.budget.rejection(this.#partialBytes)
-    if (rejection === undefined) this.#count(this.#partialBytes)
-    else this.close(CloseCode.OVERLOADED, rejection.message)
+    const { budget } = this.#parts
+    if (budget.take(this.#partialBytes)) this.#countedBytes = this.#partialBytes
+    else this.close(CloseCode.OVERLOADED, overBudget(budget).message)
   }
 
   /** Shows the client that the connection is alive. On a slow link, its own ping waits behind its message. */
@@ -150,10 +150,9 @@ export class ClientSocket {
     this.#webSocket.pong()
   }
 
-  #count(sizeBytes: number): void {
+  #releaseBudget(): void {
     this.#parts.budget.release(this.#countedBytes)
-    this.#parts.budget.take(sizeBytes)
-    this.#countedBytes = sizeBytes
+    this.#countedBytes = 0
   }
 
   #destroySoon(): void {

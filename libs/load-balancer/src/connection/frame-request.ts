@@ -8,9 +8,9 @@ import {
   splitBinaryBody,
 } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import type { Clock } from '@sluice/foundation'
+import type { ByteBudget, Clock } from '@sluice/foundation'
 import { failureResponse, type RequestCounts, type TracedStep, type Tracing } from '@sluice/service'
-import type { BodyBudget } from '../forwarding/body-budget.js'
+import { overBudget } from '../forwarding/body-budget.js'
 import { SMALL_BODY_BYTES } from '../forwarding/body-upload.js'
 import type { ForwardedRequest } from '../forwarding/forwarded-request.js'
 import type { Forwarder } from '../forwarding/forwarder.js'
@@ -25,7 +25,7 @@ import { BULK_BYTES } from '../forwarding/upstream-request.js'
 export interface FrameRequestParts {
   readonly forwarder: Pick<Forwarder, 'open' | 'ended'>
   readonly managers: Readonly<Record<RouteRule['managers'], ManagerGroup>>
-  readonly budget: BodyBudget
+  readonly budget: ByteBudget
   readonly requestIds: RequestIds
   readonly requests: RequestCounts
   readonly clock: Clock
@@ -81,9 +81,8 @@ export class FrameRequest {
     const rule = this.#rule
     try {
       if (body.length > SMALL_BODY_BYTES) {
-        const rejection = budget.rejection(body.length)
-        if (rejection !== undefined) throw rejection
-        budget.take((this.#countedBytes = body.length))
+        if (!budget.take(body.length)) throw overBudget(budget)
+        this.#countedBytes = body.length
       }
       if (tracing !== undefined && rule.relayed)
         this.#step = beginTrace(tracing, rule, { body: splitBinaryBody(body).json }, socket)

@@ -1,29 +1,11 @@
 import { BrokerError } from '@sluice/domain'
+import type { ByteBudget } from '@sluice/foundation'
 
-export class BodyBudget {
-  readonly #bytesMax: number
-  #usedBytes = 0
-
-  constructor(bytesMax: number) {
-    this.#bytesMax = bytesMax
-  }
-
-  rejection(sizeBytes: number): BrokerError | undefined {
-    if (this.#usedBytes + sizeBytes <= this.#bytesMax) return undefined
-    return new BrokerError(
-      'OVERLOADED',
-      `the load balancer is already buffering ${this.#usedBytes} bytes of request bodies; retry later`,
-      {
-        component: 'load-balancer',
-      },
-    )
-  }
-
-  take(sizeBytes: number): void {
-    this.#usedBytes += sizeBytes
-  }
-
-  release(sizeBytes: number): void {
-    this.#usedBytes -= sizeBytes
-  }
+/** Returns the error for a request body that does not fit in the memory budget. */
+export function overBudget({ usedBytes }: ByteBudget): BrokerError {
+  return new BrokerError(
+    'OVERLOADED',
+    `the load balancer is already buffering ${usedBytes} bytes of request bodies; retry later`,
+    { component: 'load-balancer' },
+  )
 }

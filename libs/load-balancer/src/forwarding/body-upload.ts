@@ -1,7 +1,8 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Readable } from 'node:stream'
 import { BrokerError } from '@sluice/domain'
-import type { BodyBudget } from './body-budget.js'
+import type { ByteBudget } from '@sluice/foundation'
+import { overBudget } from './body-budget.js'
 
 /** Called once, unless the client disconnects first. */
 export type BodyDone = (error: BrokerError | undefined, body: Buffer | null) => void
@@ -13,7 +14,7 @@ export interface BodyUploadParts {
   /** The request itself, or its decompressor. */
   readonly source: Readable
   readonly bodyBytesMax: number
-  readonly budget: BodyBudget
+  readonly budget: ByteBudget
   readonly done: BodyDone
 }
 
@@ -88,10 +89,8 @@ export class BodyUpload {
     if (this.#sizeBytes > bodyBytesMax) return tooLarge(bodyBytesMax)
     if (this.#sizeBytes <= SMALL_BODY_BYTES) return undefined
     const moreBytes = this.#sizeBytes - this.#countedBytes
-    const rejection = budget.rejection(moreBytes)
-    if (rejection !== undefined) return rejection
+    if (!budget.take(moreBytes)) return overBudget(budget)
     if (this.#countedBytes === 0) response.once('close', () => budget.release(this.#countedBytes))
-    budget.take(moreBytes)
     this.#countedBytes += moreBytes
     return undefined
   }

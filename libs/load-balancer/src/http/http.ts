@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { Socket } from 'node:net'
 import { API, authorizationOf, CONNECTION, OPERATIONS, PROBLEMS, type ResponseOf } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { type Admission, invariant, noteActivity, TurnBudget } from '@sluice/foundation'
+import { type Admission, type ByteBudget, invariant, noteActivity, TurnBudget } from '@sluice/foundation'
 import {
   type BrowserGuard,
   createHttpService,
@@ -13,7 +13,6 @@ import {
 } from '@sluice/service'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { Logger } from 'pino'
-import type { BodyBudget } from '../forwarding/body-budget.js'
 import { BodyReader } from './body-reader.js'
 import type { ClientAccess } from '../managers/client-access.js'
 import type { ClientConnections } from '../connection/client-connections.js'
@@ -47,7 +46,7 @@ export interface HttpParts {
   readonly servesTls: ScrapeParts['servesTls']
   readonly requestIds: RequestIds
   readonly bodyBytesMax: number
-  readonly budget: BodyBudget
+  readonly budget: ByteBudget
   readonly idleTimeoutMs: number
   readonly stopping: () => boolean
 }

@@ -9,9 +9,8 @@ import {
   type KeyHold,
   type KeyOutcome,
 } from '@sluice/domain'
-import { type Clock, invariant, systemClock, toError } from '@sluice/foundation'
+import { type ByteBudget, type Clock, invariant, systemClock, toError } from '@sluice/foundation'
 import { BatchSequence } from './batch-sequence.js'
-import type { ByteBudget } from './byte-budget.js'
 
 export interface AccumulatorLimits {
   /** A larger single record is sent alone. */

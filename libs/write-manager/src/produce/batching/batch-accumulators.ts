@@ -1,9 +1,8 @@
 import type { PartitionClient } from '@sluice/broker-client'
 import { recordCountOf } from '@sluice/domain'
-import { type Clock, secureRandomBytes, sharedInterval } from '@sluice/foundation'
+import { ByteBudget, type Clock, secureRandomBytes, sharedInterval } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import { BatchAccumulator, type AccumulatorLimits, type SendBatch } from './batch-accumulator.js'
-import { ByteBudget } from './byte-budget.js'
 import type { PartitionLoad } from '../partition-chooser.js'
 import type { StoredNote } from '../partition-growth.js'
 

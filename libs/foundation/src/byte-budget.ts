@@ -1,4 +1,4 @@
-/** Limits the bytes that this process queues for all partitions together. */
+/** Counts the bytes that many requests hold against one limit. */
 export class ByteBudget {
   readonly bytesMax: number
   #usedBytes = 0
@@ -11,9 +11,13 @@ export class ByteBudget {
     return this.#usedBytes
   }
 
+  hasRoom(bytes: number): boolean {
+    return this.#usedBytes + bytes <= this.bytesMax
+  }
+
   /** Returns false, and reserves nothing, if the total would exceed the limit. */
   take(bytes: number): boolean {
-    if (this.#usedBytes + bytes > this.bytesMax) return false
+    if (!this.hasRoom(bytes)) return false
     this.#usedBytes += bytes
     return true
   }

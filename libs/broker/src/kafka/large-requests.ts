@@ -17,7 +17,10 @@ interface Tenant {
   elementCount: number
 }
 
-/** Bounds the memory and the CPU time of decoded requests over all connections. Tenants are served round-robin. */
+/**
+ * Bounds the memory and the CPU time of decoded requests over all connections. Tenants are served round-robin. Unlike in
+ * a `Rotation`, a tenant at its limit is skipped, and one whose request ends also moves to the end of the round.
+ */
 export class LargeRequests {
   readonly #tenants = new Map<string, Tenant>()
   #elementCount = 0

@@ -1,7 +1,7 @@
 import { systemClock } from '../clock.js'
 import { onAbort } from '../on-abort.js'
 import { noteActivity } from './activity.js'
-import { Fifo, Rotation } from './rotation.js'
+import { Rotation } from './rotation.js'
 import { Task } from './task.js'
 import { SLICE } from './work-scheduler.js'
 
@@ -204,10 +204,7 @@ export class Admission {
 /** A rotation of owners that holds each lane at most once. */
 class LaneRotation {
   readonly #members = new Set<Lane>()
-  readonly #rotation = new Rotation<Lane>(
-    ({ owner }) => owner,
-    () => new Fifo(),
-  )
+  readonly #rotation = new Rotation<Lane>(({ owner }) => owner)
 
   get size(): number {
     return this.#members.size

@@ -1,5 +1,7 @@
 export interface Queue<Item> {
   readonly size: number
+  /** The item that `shift` would return. */
+  readonly first: Item | undefined
   push(item: Item): void
   shift(): Item | undefined
 }
@@ -9,6 +11,10 @@ export class Fifo<Item> implements Queue<Item> {
 
   get size(): number {
     return this.#items.length
+  }
+
+  get first(): Item | undefined {
+    return this.#items[0]
   }
 
   push(item: Item): void {
@@ -28,13 +34,17 @@ export class Rotation<Item> implements Queue<Item> {
   readonly #queues = new Map<unknown, Queue<Item>>()
   #size = 0
 
-  constructor(keyOf: (item: Item) => unknown, createQueue: () => Queue<Item>) {
+  constructor(keyOf: (item: Item) => unknown, createQueue: () => Queue<Item> = () => new Fifo()) {
     this.#keyOf = keyOf
     this.#createQueue = createQueue
   }
 
   get size(): number {
     return this.#size
+  }
+
+  get first(): Item | undefined {
+    return this.#queues.values().next().value?.first
   }
 
   push(item: Item): void {

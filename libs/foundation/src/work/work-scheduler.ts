@@ -102,6 +102,10 @@ class OldestFirst implements Queue<Waiter> {
     return this.#waiters.length
   }
 
+  get first(): Waiter | undefined {
+    return this.#waiters[0]
+  }
+
   push(waiter: Waiter): void {
     const waiters = this.#waiters
     const isNewest = (waiters.at(-1)?.sequence ?? -1) <= waiter.sequence

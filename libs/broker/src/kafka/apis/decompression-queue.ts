@@ -1,7 +1,14 @@
+import { Rotation } from '@sluice/foundation'
+
 /** A batch's exclusive right to be decompressed. */
 export interface DecompressionSlot {
-  /** Frees the slot. The batch's bytes count against the queue's limit until the returned function is first called. */
+  /** Frees the slot, and must be called once. The batch's bytes count against the queue's limit until the returned function is first called. */
   readonly end: (heldBytes: number) => () => void
+}
+
+interface Batch {
+  readonly client: string
+  readonly start: (slot: DecompressionSlot) => void
 }
 
 /**
@@ -10,7 +17,8 @@ export interface DecompressionSlot {
  */
 export class DecompressionQueue {
   readonly #heldBytesMax: number
-  readonly #waiting = new Map<string, ((slot: DecompressionSlot) => void)[]>()
+  /** The running batch stays first, so that the clients that arrive meanwhile go before its client's next batch. */
+  readonly #batches = new Rotation<Batch>(({ client }) => client)
   #heldBytes = 0
   #isBusy = false
 
@@ -19,22 +27,19 @@ export class DecompressionQueue {
   }
 
   acquire(client: string): Promise<DecompressionSlot> {
-    return new Promise((resolve) => {
-      const waiters = this.#waiting.get(client) ?? []
-      waiters.push(resolve)
-      this.#waiting.set(client, waiters)
+    return new Promise((start) => {
+      this.#batches.push({ client, start })
       this.#startNext()
     })
   }
 
   #startNext(): void {
-    if (this.#isBusy || this.#heldBytes >= this.#heldBytesMax || this.#waiting.size === 0) return
-    const [client, waiters] = this.#waiting.entries().next().value!
+    const { first } = this.#batches
+    if (this.#isBusy || this.#heldBytes >= this.#heldBytesMax || first === undefined) return
     this.#isBusy = true
-    waiters.shift()!({
+    first.start({
       end: (heldBytes) => {
-        this.#waiting.delete(client)
-        if (waiters.length > 0) this.#waiting.set(client, waiters)
+        this.#batches.shift()
         this.#isBusy = false
         this.#hold(heldBytes)
         let isHeld = true

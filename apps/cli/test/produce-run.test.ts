@@ -3,11 +3,15 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, test } from '@jest/globals'
 import { SluiceError } from '@sluice/client'
-import { SeededRandom, systemClock } from '@sluice/foundation'
+import { RateSpacer, SeededRandom, systemClock } from '@sluice/foundation'
 import type { LineFormat } from '../src/commands/remote/produce/message-fields.js'
 import type { NumberedMessage, Place, Target } from '../src/commands/remote/produce/message-sender.js'
-import { Pace } from '../src/commands/remote/produce/pace.js'
-import { checkLines, ProduceRun, type StartPoint } from '../src/commands/remote/produce/produce-run.js'
+import {
+  batchSizeAt,
+  checkLines,
+  ProduceRun,
+  type StartPoint,
+} from '../src/commands/remote/produce/produce-run.js'
 import { ProduceStateFile } from '../src/commands/remote/produce/produce-state.js'
 import type { Line } from '../src/commands/remote/produce/text-lines.js'
 
@@ -77,7 +81,7 @@ function runOf(
   return new ProduceRun({
     blocks: blocksOf(texts, parts.random),
     format: FORMAT,
-    pace: new Pace(Number.POSITIVE_INFINITY),
+    rate: new RateSpacer(Number.POSITIVE_INFINITY, systemClock),
     signal: new AbortController().signal,
     clock: systemClock,
     onProgress: () => undefined,
@@ -190,11 +194,6 @@ test('an invalid line is found before anything is sent', async () => {
   )
 })
 
-test('a rate limit spreads messages evenly, and idle time allows no burst', () => {
-  const pace = new Pace(100)
-  expect(pace.batchSizeMax).toBe(10)
-  expect([pace.take(10, 0), pace.take(10, 0), pace.take(10, 100)]).toEqual([0, 100, 100])
-  expect([pace.take(10, 5000), pace.take(10, 5000)]).toEqual([0, 100])
-  expect(new Pace(0.5).batchSizeMax).toBe(1)
-  expect(new Pace(Number.POSITIVE_INFINITY).take(1000, 0)).toBe(0)
+test('under a rate limit, a batch has the messages of a tenth of a second, and at least one', () => {
+  expect([batchSizeAt(100), batchSizeAt(0.5)]).toEqual([10, 1])
 })

@@ -1,10 +1,10 @@
 import { BrokerError, hasFeature } from '@sluice/domain'
+import { RateSpacer } from '@sluice/foundation'
 import type { RaftGroupId } from '@sluice/raft'
 import type { MemberParts } from '../member-parts.js'
 import { keepReplaced } from '../repair/keep-replaced.js'
 import { Vouching } from '../repair/vouching.js'
 import { openRepair, type Repair, type RepairNeeds } from './open-repair.js'
-import { CopyRate } from './copy-rate.js'
 import { DatabaseCopies } from './database-copies.js'
 import { DatabaseRecovery } from './database-recovery.js'
 import { DatabaseSnapshots } from './database-snapshots.js'
@@ -37,7 +37,8 @@ export function openCopying(needs: Needs): Copying {
   const catchUp = new PartitionCatchUp({
     stores,
     ranges,
-    rate: new CopyRate(config.copyBytesPerSecond, clock),
+    // All partitions share the limit, so that client traffic has priority.
+    rate: new RateSpacer(config.copyBytesPerSecond, clock),
     logger: logger.child({ part: 'catch-up' }),
   })
   const snapshots = new DatabaseSnapshots(stores, () => hasFeature(clusterLevel(), 'headSnapshots'))

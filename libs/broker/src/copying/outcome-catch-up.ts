@@ -1,13 +1,13 @@
 import { BrokerError } from '@sluice/domain'
+import { delay, type RateSpacer } from '@sluice/foundation'
 import { FINAL_STATES, type OutcomeWindow, type PartitionSnapshot } from '@sluice/partition'
 import { isDamage, isRestoring, OFFSETS_END, type RestoredOutcomes, type Stores } from '@sluice/persistence'
-import type { CopyRate } from './copy-rate.js'
 import type { OutcomeCalls, WindowedRange } from './outcome-calls.js'
 
 interface Parts {
   readonly store: Stores['outcomes']
   readonly calls: OutcomeCalls
-  readonly rate: CopyRate
+  readonly rate: RateSpacer
 }
 
 interface Copy {
@@ -46,7 +46,7 @@ export async function stageOutcomes(parts: Parts, copy: Copy): Promise<RestoredO
         }
       }
       const part = checked(await calls.readFrom(broker, { ...whole, from, to }), copy, from)
-      await rate.copied(part.sizeBytes, signal)
+      await delay(rate.delayAfter(part.sizeBytes), signal)
       await store.stage(stagedCount++, { groupId, consumerId, from, to: part.to }, part.outcomes)
       from = part.to
     }

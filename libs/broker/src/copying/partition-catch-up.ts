@@ -1,5 +1,5 @@
 import { BrokerError } from '@sluice/domain'
-import { delay } from '@sluice/foundation'
+import { delay, type RateSpacer } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { PartitionSnapshot, StoredBatch } from '@sluice/partition'
 import {
@@ -11,7 +11,6 @@ import {
 } from '@sluice/persistence'
 import type { SnapshotMeta, SnapshotSource } from '@sluice/raft'
 import type { Logger } from 'pino'
-import type { CopyRate } from './copy-rate.js'
 import { stageOutcomes } from './outcome-catch-up.js'
 import { readPartitionHead } from './partition-snapshot.js'
 import type { RangeCalls } from './range-calls.js'
@@ -82,7 +81,7 @@ export class PartitionCatchUp {
   readonly #copied: Stores['copied']
   readonly #outcomes: Stores['outcomes']
   readonly #ranges: RangeCalls
-  readonly #rate: CopyRate
+  readonly #rate: RateSpacer
   readonly #logger: Logger
   #batches = 0
   #bytes = 0
@@ -93,7 +92,7 @@ export class PartitionCatchUp {
   constructor(parts: {
     readonly stores: Stores
     readonly ranges: RangeCalls
-    readonly rate: CopyRate
+    readonly rate: RateSpacer
     readonly logger: Logger
   }) {
     this.#copied = parts.stores.copied
@@ -181,7 +180,7 @@ export class PartitionCatchUp {
       const piece = await this.#piece(async () => {
         signal.throwIfAborted()
         const batches = await this.#ranges.readFrom(broker, { groupId, from: at, to: nextOffset })
-        await this.#rate.copied(sizeOf(batches), signal)
+        await delay(this.#rate.delayAfter(sizeOf(batches)), signal)
         return batches
       })
       const begin = piece[0]?.baseOffset ?? at

@@ -10,12 +10,11 @@ import {
   withAppendTime,
   withDedupEntries,
 } from '@sluice/domain'
-import { type ByteParts, partsOf, systemClock } from '@sluice/foundation'
+import { type ByteParts, partsOf, RateSpacer, systemClock } from '@sluice/foundation'
 import { DedupKeys, HELD_KEYS_PER_PARTITION_MAX } from '@sluice/partition'
 import type { SnapshotSource } from '@sluice/raft'
 import { sql } from 'kysely'
 import { pino } from 'pino'
-import { CopyRate } from '../../src/copying/copy-rate.js'
 import { DatabaseSnapshots } from '../../src/copying/database-snapshots.js'
 import { PartitionCatchUp } from '../../src/copying/partition-catch-up.js'
 import { RangeCalls } from '../../src/copying/range-calls.js'
@@ -82,7 +81,7 @@ function catchUp(): PartitionCatchUp {
           },
         },
   )
-  const rate = new CopyRate(1e9, systemClock)
+  const rate = new RateSpacer(1e9, systemClock)
   return new PartitionCatchUp({ stores: to.stores, ranges, rate, logger: pino({ level: 'silent' }) })
 }
 

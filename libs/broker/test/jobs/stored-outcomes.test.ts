@@ -2,7 +2,7 @@ import { Readable } from 'node:stream'
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import { RPC, RpcMethod } from '@sluice/contracts'
 import { JOB_RESULT_BYTES_MAX } from '@sluice/domain'
-import { partsOf, SeededRandom, systemClock } from '@sluice/foundation'
+import { partsOf, RateSpacer, SeededRandom, systemClock } from '@sluice/foundation'
 import { FINAL_STATES } from '@sluice/partition'
 import type { Stores } from '@sluice/persistence'
 import { createTestDatabase, MemoryDatabase } from '@sluice/persistence/testing'
@@ -11,7 +11,6 @@ import { pino } from 'pino'
 import { RecentRefresh } from '../../src/metadata/recent-refresh.js'
 import { readBackupOutcomes, stageBackupOutcomes } from '../../src/backup/backup-outcomes.js'
 import { BackupReads } from '../../src/backup/backup-reads.js'
-import { CopyRate } from '../../src/copying/copy-rate.js'
 import { OutcomeCalls } from '../../src/copying/outcome-calls.js'
 import { stageOutcomes } from '../../src/copying/outcome-catch-up.js'
 import { REPLAY_GAPS_MAX } from '../../src/delivery/replay-gaps.js'
@@ -87,7 +86,7 @@ async function copyTo(stores: Stores, afterSnapshot?: () => Promise<unknown>): P
   const parts = {
     store: stores.outcomes,
     calls: callsOf(stores, partition.stores),
-    rate: new CopyRate(1e9, systemClock),
+    rate: new RateSpacer(1e9, systemClock),
   }
   const outcomes = await stageOutcomes(parts, {
     broker: 2,

@@ -1,4 +1,5 @@
 import type { Sluice } from '@sluice/client'
+import { RateSpacer } from '@sluice/foundation'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { unescapeText } from '../escapes.js'
 import { headerOption } from '../header-option.js'
@@ -11,7 +12,6 @@ import { addInputOptions, checkInputFlags, createReader, type InputFlags } from 
 import { jobIdLines } from './job-ids.js'
 import { type LineFormat, parsesLines } from './message-fields.js'
 import { MessageSender } from './message-sender.js'
-import { Pace } from './pace.js'
 import { fileInput, type InputReader, type ProduceInput, streamInput, textInput } from './produce-input.js'
 import { nothingPublished, ProduceReport } from './produce-report.js'
 import { checkLines, ProduceRun, type ProduceRunParts } from './produce-run.js'
@@ -202,12 +202,11 @@ async function produce({ sluice, flags, topic, texts, context }: ProduceCall): P
       context.say(jobIdLines(places))
     })
   const blocks = input.isFile ? input.blocks(signal) : firstPass
-  const pace = new Pace(flags.rate)
   const run = new ProduceRun({
     blocks,
     format,
     sender,
-    pace,
+    rate: new RateSpacer(flags.rate, clock),
     stateFile,
     start,
     signal,

@@ -1,8 +1,7 @@
 import { SluiceError } from '@sluice/client'
-import { type Clock, delay, messageOf } from '@sluice/foundation'
+import { type Clock, delay, messageOf, type RateSpacer } from '@sluice/foundation'
 import { type LineFormat, messageOfLine, parsesLines } from './message-fields.js'
 import type { MessageSender, NumberedMessage, Place } from './message-sender.js'
-import type { Pace } from './pace.js'
 import { InputDigest, type ProduceState, type ProduceStateFile, type SendingState } from './produce-state.js'
 import { type Line, locationOf } from './text-lines.js'
 
@@ -10,7 +9,7 @@ export interface ProduceRunParts {
   readonly blocks: AsyncIterable<readonly Line[]>
   readonly format: LineFormat
   readonly sender: Pick<MessageSender, 'target' | 'send'>
-  readonly pace: Pace
+  readonly rate: RateSpacer
   /** Without it, the run cannot be resumed. */
   readonly stateFile: Pick<ProduceStateFile, 'write' | 'remove'> | undefined
   /** The position at which the interrupted run stopped. */
@@ -88,7 +87,7 @@ export class ProduceRun {
     const { signal, stateFile } = this.#parts
     try {
       for await (const block of this.#unsent()) {
-        for (const batch of batchesOf(block, this.#parts.pace.batchSizeMax)) {
+        for (const batch of batchesOf(block, batchSizeAt(this.#parts.rate.perSecond))) {
           await this.#send(batch)
           if (signal.aborted) break
         }
@@ -103,9 +102,9 @@ export class ProduceRun {
   }
 
   async #send(lines: readonly Line[]): Promise<void> {
-    const { format, sender, pace, signal, clock, stateFile, onProgress } = this.#parts
+    const { format, sender, rate, signal, clock, stateFile, onProgress } = this.#parts
     const messages = lines.map((line) => numbered(line, format))
-    await delay(pace.take(lines.length, clock.monotonic()), signal).catch(() => undefined)
+    await delay(rate.delayBefore(lines.length), signal).catch(() => undefined)
     if (signal.aborted) return
     // An in-doubt batch must be resent to the same partition, so that the cluster can deduplicate it.
     const before = this.isInDoubt ? this.#doubt : undefined
@@ -248,4 +247,9 @@ function doubtfulChanged(lines: readonly Line[]): Error {
     `cannot resume: lines ${lines[0]!.number} to ${lines.at(-1)!.number} may already be stored, but they have changed. Nothing was sent. ` +
       'Check whether the topic has them, then add --doubtful send or --doubtful skip',
   )
+}
+
+/** Returns a tenth of a second's worth of messages, which keeps the rate smooth. */
+export function batchSizeAt(perSecond: number): number {
+  return Math.max(1, Math.floor(perSecond / 10))
 }

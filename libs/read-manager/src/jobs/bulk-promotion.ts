@@ -1,5 +1,5 @@
+import { confirmFeature } from '@sluice/broker-client'
 import type { JobReport, PromoteJobsRequest, ResponseOf } from '@sluice/contracts'
-import { hasFeature, requireFeature } from '@sluice/domain'
 import { type ChangeCounts, changeJobs, hasMessage } from './bulk-changes.js'
 import { allEnded, type BulkParts, type BulkRun, JOBS_AT_ONCE, openWalk, searchOf } from './bulk-page.js'
 import { bulkResponse, checkTakeovers } from './bulk-response.js'
@@ -16,8 +16,7 @@ export async function promoteJobs(
   checkScope: CheckScope,
 ): Promise<Omit<ResponseOf<'promoteJobs'>, 'status'>> {
   const { metadata, jobDirectory } = parts
-  if (!hasFeature(metadata.state.settings.featureLevel, 'bulkPromotion')) await metadata.refresh()
-  requireFeature(metadata.state.settings.featureLevel, 'bulkPromotion', 'Promoting many jobs')
+  await confirmFeature(metadata, 'bulkPromotion', { subject: 'Promoting many jobs' })
   const owners = await jobDirectory.owners(request)
   checkJobFilter(metadata.state, request, { includesFailed: false })
   const walk = await openWalk(parts, request, PromotionWalk)

@@ -1,4 +1,4 @@
-import type { PartitionClient } from '@sluice/broker-client'
+import { confirmFeature, type PartitionClient } from '@sluice/broker-client'
 import {
   checkDueTime,
   dueTimeOf,
@@ -8,7 +8,7 @@ import {
   type RescheduleJobRequest,
   type ScheduledPage,
 } from '@sluice/contracts'
-import { BrokerError, hasFeature, labelOf, requireFeature, ticketOf } from '@sluice/domain'
+import { BrokerError, labelOf, ticketOf } from '@sluice/domain'
 import { type Clock, randomId } from '@sluice/foundation'
 import type { Caller } from '../consume/caller.js'
 import {
@@ -72,8 +72,7 @@ async function move(
   dueAtOf: (message: Message) => number,
 ): Promise<JobView> {
   const { metadata, partitions, jobKeys } = parts
-  if (!hasFeature(metadata.state.settings.featureLevel, 'keylessTickets')) await metadata.refresh()
-  requireFeature(metadata.state.settings.featureLevel, 'keylessTickets', 'Moving a delayed job')
+  await confirmFeature(metadata, 'keylessTickets', { subject: 'Moving a delayed job' })
   return withWaiting(parts, request, async (message) => {
     const log = await jobKeys.scheduleLog(request.topic)
     if (log === undefined) return undefined

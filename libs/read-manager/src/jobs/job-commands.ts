@@ -1,4 +1,4 @@
-import type { PartitionClient } from '@sluice/broker-client'
+import { confirmFeature, type PartitionClient } from '@sluice/broker-client'
 import type {
   CancelJobRequest,
   JobIdRequest,
@@ -7,7 +7,7 @@ import type {
   RetriedJob,
   RetryJobRequest,
 } from '@sluice/contracts'
-import { afterChange, BrokerError, hasFeature, requireFeature } from '@sluice/domain'
+import { afterChange, BrokerError, requireFeature } from '@sluice/domain'
 import { Batcher, messageOf } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
 import { jobBatcher, RESPONSE_STEPS } from './job-batcher.js'
@@ -130,15 +130,10 @@ export class JobCommands {
   ): Promise<LocatedJob> {
     const { metadata, jobDirectory } = this.#parts
     const { topic } = owners[0]!.consumer
-    if (!hasFeature(metadata.state.settings.featureLevel, 'groupCancellations')) await metadata.refresh()
-    requireFeature(
-      metadata.state.settings.featureLevel,
-      'groupCancellations',
-      'Cancelling a delayed job for one group',
-      {
-        field: 'for_all_groups',
-      },
-    )
+    await confirmFeature(metadata, 'groupCancellations', {
+      subject: 'Cancelling a delayed job for one group',
+      field: 'for_all_groups',
+    })
     const mayPublish = denialOf(() => checkScope('publish', topic)) === undefined
     const consumerIds = owners.map(({ consumer }) => consumer.id)
     const readers = mayPublish ? await this.#readers.call(consumerIds.join(), owners) : [ANY_READER]

@@ -1,6 +1,6 @@
-import type { MetadataFollower } from '@sluice/broker-client'
+import { confirmFeature, type MetadataFollower } from '@sluice/broker-client'
 import { type Permits, RPC, type SharedPermitsCall } from '@sluice/contracts'
-import { BrokerError, hasFeature, requireFeature, type TopicName } from '@sluice/domain'
+import { BrokerError, type TopicName } from '@sluice/domain'
 import type { ConsumerInfo } from '@sluice/metadata'
 import { GroupNotFound } from '../group-not-found.js'
 
@@ -23,8 +23,7 @@ export class SharedPermits {
     demand: Omit<SharedPermitsCall, 'consumerIds'>,
   ): Promise<Permits> {
     const metadata = this.#metadata
-    if (!hasFeature(metadata.state.settings.featureLevel, 'sharedRateLimits')) await metadata.refresh()
-    requireFeature(metadata.state.settings.featureLevel, 'sharedRateLimits', 'a shared rate limit')
+    await confirmFeature(metadata, 'sharedRateLimits', { subject: 'a shared rate limit' })
     const consumerIds = [consumer.id]
     for (const topic of otherTopics) consumerIds.push((await this.#groupIn(topic, consumer)).id)
     // Taking permits twice only delays messages, but returning them twice would exceed the limit.

@@ -1,4 +1,9 @@
-import type { ActivityReporter, LeaseClient, MetadataFollower } from '@sluice/broker-client'
+import {
+  type ActivityReporter,
+  confirmFeature,
+  type LeaseClient,
+  type MetadataFollower,
+} from '@sluice/broker-client'
 import {
   ackIdOf,
   type ConsumerRequest,
@@ -16,7 +21,6 @@ import {
   hasFeature,
   isSequential,
   type LeaseTerms,
-  requireFeature,
   retryDelayMs,
 } from '@sluice/domain'
 import type { Random } from '@sluice/foundation'
@@ -121,10 +125,9 @@ export class MessageSettlement {
    * @param subject the start of the error message, such as "A release"
    * @throws BrokerError UNSUPPORTED_VERSION
    */
-  async #checkLevel(subject: string, feature: Feature, fallback = 'nack'): Promise<void> {
-    // The level may have been raised a moment ago.
-    if (!hasFeature(this.#featureLevel, feature)) await this.#parts.metadata.refresh()
-    requireFeature(this.#featureLevel, feature, subject, {
+  #checkLevel(subject: string, feature: Feature, fallback = 'nack'): Promise<void> {
+    return confirmFeature(this.#parts.metadata, feature, {
+      subject,
       remedy: `raise the level, or send a plain ${fallback}`,
     })
   }

@@ -1,4 +1,4 @@
-import { type ClusterClient, topicNotFound } from '@sluice/broker-client'
+import { type ClusterClient, confirmFeature, topicNotFound } from '@sluice/broker-client'
 import type {
   AlterTopicRequest,
   CreateTopicRequest,
@@ -19,7 +19,6 @@ import {
 } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import { type ClusterSettings, openPartitions, type TopicInfo } from '@sluice/metadata'
-import { checkLevel } from '../produce/feature-check.js'
 import { type DeletedClients, deleteDeadClients } from './client-deletion.js'
 import { METADATA_TIMEOUT_MS } from './metadata-timeout.js'
 
@@ -195,12 +194,10 @@ export class Administration {
         { field: 'message_bytes_max' },
       )
     if (limit > this.#messageBytesMax)
-      await checkLevel(
-        this.#metadata,
-        'message_bytes_max',
-        'largeMessages',
-        `a message_bytes_max above ${this.#messageBytesMax}`,
-      )
+      await confirmFeature(this.#metadata, 'largeMessages', {
+        field: 'message_bytes_max',
+        subject: `a message_bytes_max above ${this.#messageBytesMax}`,
+      })
   }
 
   /**

@@ -1,6 +1,6 @@
 import type { MetadataFollower } from '@sluice/broker-client'
 import type { MessageInput, ProduceRequest } from '@sluice/contracts'
-import { type Feature, FEATURE_LEVELS, hasFeature, requireFeature } from '@sluice/domain'
+import { type Feature, FEATURE_LEVELS, hasFeature } from '@sluice/domain'
 
 interface FeatureUse {
   readonly field: string
@@ -52,15 +52,4 @@ export function missingFeatures(
     ({ feature, isUsed }) =>
       !hasFeature(settings.featureLevel, feature) && request.messages.some((one) => isUsed(one, request)),
   )
-}
-
-/** Like `requireFeature`, but refreshes the metadata before it rejects, because the level may just have been raised. */
-export async function checkLevel(
-  metadata: Pick<MetadataFollower, 'state' | 'refresh'>,
-  field: string,
-  feature: Feature,
-  subject = field,
-): Promise<void> {
-  if (!hasFeature(metadata.state.settings.featureLevel, feature)) await metadata.refresh()
-  requireFeature(metadata.state.settings.featureLevel, feature, subject, { field })
 }

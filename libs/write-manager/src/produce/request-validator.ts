@@ -1,4 +1,9 @@
-import { type ActivityReporter, type MetadataFollower, topicNotFound } from '@sluice/broker-client'
+import {
+  type ActivityReporter,
+  confirmFeature,
+  type MetadataFollower,
+  topicNotFound,
+} from '@sluice/broker-client'
 import { checkDueTime, type MessageInput, type ProduceRequest, sizeRejection } from '@sluice/contracts'
 import {
   BrokerError,
@@ -19,7 +24,7 @@ import {
 } from '@sluice/metadata'
 import { awaitClockVote } from './delays/delay-start.js'
 import type { ScheduleLogs } from './delays/schedule-logs.js'
-import { checkLevel, DELAY_FEATURES, missingFeatures, REQUEST_FEATURES } from './feature-check.js'
+import { DELAY_FEATURES, missingFeatures, REQUEST_FEATURES } from './feature-check.js'
 import type { PublishContext } from './part.js'
 import { hasDedupKey, isPlacedById, type RequestIdentity } from './request-identity.js'
 
@@ -93,8 +98,12 @@ export class RequestValidator {
       producerId === undefined || known?.topic === topic
         ? known
         : await this.#findProducer(request, producerId)
-    for (const { field, feature, subject } of missingFeatures(request, REQUEST_FEATURES, metadata.state))
-      await checkLevel(metadata, field, feature, subject)
+    for (const { field, feature, subject = field } of missingFeatures(
+      request,
+      REQUEST_FEATURES,
+      metadata.state,
+    ))
+      await confirmFeature(metadata, feature, { field, subject })
     if (producer === undefined && metadata.state.topic(topic) === undefined)
       await this.#createTopic(request, identity.by!)
     return this.#admitted(identity, producer)
@@ -209,7 +218,7 @@ export class RequestValidator {
     for (const [i, { delay }] of request.messages.entries())
       if (delay !== undefined) checkDueTime(delay, now, request.single ? '' : `messages[${i}].`)
     for (const { field, feature } of missingFeatures(request, DELAY_FEATURES, metadata.state))
-      await checkLevel(metadata, field, feature)
+      await confirmFeature(metadata, feature, { field })
   }
 
   /** Returns the topic's schedule log if it may hold one of the request's dedup keys. */

@@ -1,5 +1,5 @@
 import { askerOf, type Caller, callerOf } from '@sluice/access'
-import { type ClusterClient, topicNotFound } from '@sluice/broker-client'
+import { type ClusterClient, confirmFeature, topicNotFound } from '@sluice/broker-client'
 import {
   API,
   type ResponseOf,
@@ -29,7 +29,6 @@ import { messageBytesMaxOf, type PartitionInfo } from '@sluice/metadata'
 import { abandonmentOf, serve } from '@sluice/service'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { awaitClockVote } from '../produce/delays/delay-start.js'
-import { checkLevel } from '../produce/feature-check.js'
 import {
   cancelIdempotencyKey,
   pauseIdempotencyKey,
@@ -62,13 +61,13 @@ export function addScheduleRoutes(app: FastifyInstance, parts: ScheduleRoutePart
     const dueAt = checkRecurrence(recurrence, laterTime(parts.clock))
     // The local metadata may still show a topic that has since been deleted, or its previous size limit.
     await metadata.refresh()
-    await checkLevel(metadata, 'cron', 'sources')
-    if (message.value === null) await checkLevel(metadata, 'tombstone', 'delayedTombstones')
-    if (message.expiry !== undefined) await checkLevel(metadata, 'expires_in_ms', 'jobExpiry')
+    await confirmFeature(metadata, 'sources', { field: 'cron' })
+    if (message.value === null) await confirmFeature(metadata, 'delayedTombstones', { field: 'tombstone' })
+    if (message.expiry !== undefined) await confirmFeature(metadata, 'jobExpiry', { field: 'expires_in_ms' })
     const skips = message.dedupGroup !== undefined
-    if (skips) await checkLevel(metadata, 'overlap', 'heldKeys')
+    if (skips) await confirmFeature(metadata, 'heldKeys', { field: 'overlap' })
     const control = controlFieldOf(recurrence)
-    if (control !== undefined) await checkLevel(metadata, control, 'scheduleControls')
+    if (control !== undefined) await confirmFeature(metadata, 'scheduleControls', { field: control })
     const { featureLevel } = metadata.state.settings
     const bytesMax = messageBytesMaxOf(
       metadata.state.topic(topic)?.settings,
@@ -100,7 +99,7 @@ export function addScheduleRoutes(app: FastifyInstance, parts: ScheduleRoutePart
   serve(app, API.resumeSchedule, (request, http) => setPause(parts, { ...request, isPaused: false }, http))
 
   serve(app, API.runSchedule, async ({ topic, scheduleId }, http) => {
-    await checkLevel(metadata, 'schedule_id', 'heldKeys', 'running a schedule')
+    await confirmFeature(metadata, 'heldKeys', { field: 'schedule_id', subject: 'running a schedule' })
     const [tick] = (await list(parts, topic, { kind: 'named', name: scheduledName('recurring', scheduleId) }))
       .messages
     const id = runIdempotencyKey(requestIdentityOf(http).requestId, scheduleId)
@@ -188,7 +187,10 @@ async function setPause(
   http: FastifyRequest,
 ): Promise<EditResponse> {
   const { metadata, partitions } = parts.cluster
-  await checkLevel(metadata, 'schedule_id', 'scheduleControls', 'pausing or resuming a schedule')
+  await confirmFeature(metadata, 'scheduleControls', {
+    field: 'schedule_id',
+    subject: 'pausing or resuming a schedule',
+  })
   const log = await logOf(parts, topic)
   if (log === undefined) throw scheduleNotFound({ topic, scheduleId })
   if (!isPaused) await awaitClockVote(parts.clock, metadata)

@@ -7,6 +7,8 @@ import { table } from './parts/markdown.js'
 const ENTRY = fileURLToPath(new URL('../../libs/client/src/index.ts', import.meta.url))
 /** Exports that come first, in this order. The others follow in the order of the entry point. */
 const LEADING = ['Sluice', 'SluiceOptions', 'PublishOptions', 'Published', 'Message', 'WorkOptions']
+/** Methods that come first, in this order. The others follow in the order of their class. */
+const LEADING_METHODS = ['new Sluice', 'Sluice.publish', 'Sluice.work', 'Sluice.queue', 'Sluice.job']
 const TYPE_FORMAT = ts.TypeFormatFlags.NoTruncation | ts.TypeFormatFlags.UseSingleQuotesForStringLiteralType
 const INTRODUCTION = `# Client library
 
@@ -20,8 +22,7 @@ export default async function generate() {
   const exported = checker
     .getExportsOfModule(checker.getSymbolAtLocation(program.getSourceFile(ENTRY)))
     .map((symbol) => checker.getAliasedSymbol(symbol).declarations[0])
-  const rank = ({ name }) => (LEADING.includes(name.text) ? LEADING.indexOf(name.text) : LEADING.length)
-  const declarations = exported.toSorted((a, b) => rank(a) - rank(b))
+  const declarations = leadingFirst(exported, LEADING, ({ name }) => name.text)
   const names = declarations.map(({ name }) => name.text)
   const sections = declarations.map((declaration) => section(declaration, names, checker))
   return { 'docs/reference/client.md': [INTRODUCTION, names.map(link).join(' · '), ...sections].join('\n\n') }
@@ -57,6 +58,11 @@ export function documentedUnion(path, name) {
   const text = readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')
   const { statements } = ts.createSourceFile(path, text, ts.ScriptTarget.Latest, true)
   return documentedLiterals(statements.find((node) => isLiteralUnion(node) && node.name.text === name))
+}
+
+function leadingFirst(items, leading, nameOf) {
+  const rank = (item) => (leading.includes(nameOf(item)) ? leading.indexOf(nameOf(item)) : leading.length)
+  return items.toSorted((a, b) => rank(a) - rank(b))
 }
 
 function createProgram() {
@@ -157,12 +163,10 @@ function isMethod(member) {
 function methodSections({ name: { text: owner }, members = [] }) {
   const methods = members.filter(isMethod)
   const nameOf = (method) => method.name?.getText() ?? `new ${owner}`
-  return [...new Set(methods.map(nameOf))].flatMap((name) => {
+  const titleOf = (method) => (method.name === undefined ? nameOf(method) : `${owner}.${nameOf(method)}`)
+  return [...new Set(leadingFirst(methods, LEADING_METHODS, titleOf).map(nameOf))].flatMap((name) => {
     const overloads = methods.filter((method) => nameOf(method) === name).toReversed()
-    return [
-      `### ${overloads[0].name === undefined ? name : `${owner}.${name}`}()`,
-      ...overloads.flatMap((method) => overloadBlocks(name, method)),
-    ]
+    return [`### ${titleOf(overloads[0])}()`, ...overloads.flatMap((method) => overloadBlocks(name, method))]
   })
 }
 

@@ -7,16 +7,20 @@ import { ENTRIES } from './contents.js'
 /** Splits text into words. A name with underscores stays whole, so that a search for an error code finds only that code. */
 const tokenize = (text) => text.replaceAll(/&\w+;/g, ' ').match(/[\p{L}\p{N}_]+/gu) ?? []
 
-/** Reduces a word to its stem, so that "retries" finds "retry". Drops the words of a question, such as "how do I". */
+/** Reduces a word to its stem, so that "retries" finds "retry", and "running" finds "run". Drops the words of a question, such as "how do I". */
 const processTerm = (word) => {
   const term = word.toLowerCase()
-  if (/^(an?|and|are|can|do|does|for|how|i|in|is|it|my|of|on|or|the|to|what|with)$/.test(term)) return null
+  const functionWords = `a about after an and any are aren at be been being but by can could did didn do does doesn don for from get
+    gets getting has have how i if in into is isn it its make me my of on only or s should so some t that the their them
+    there this to was way we what when where which will with won would you your`
+  if (functionWords.split(/\s+/).includes(term)) return null
   if (/^(hourly|daily|nightly|weekly|monthly|periodic(ally)?|repeatable)$/.test(term)) return 'cron'
   return term
     .replace(/(?<=ful)ly$/, '')
     .replace(/(?<=..)ie[sd]$/, 'y')
     .replace(/(?<=..[^su])s$/, '')
     .replace(/(?<=...)(ing|ed|e)$/, '')
+    .replace(/(?<=..([glmnprt]))\1$/, '')
 }
 
 /** Ranks the pages that teach above those that list or explain. */
@@ -52,10 +56,16 @@ export const miniSearch = {
     processTerm,
   },
   searchOptions: {
-    boost: { file: 2.5, keywords: 4, title: 3, titles: 1.5, text: 1 },
+    boost: { file: 1.5, keywords: 3, title: 3, titles: 0.5, text: 1.5 },
+    // With the default `b` of 0.7, a heading of two words would outrank one that is a whole question.
+    bm25: { k: 1.2, b: 0.4, d: 0.5 },
     boostDocument,
-    // Almost every page has these words.
-    boostTerm: (term) => (['job', 'messag', 'sluic', 'worker'].includes(term) ? 0.4 : 1),
+    // Almost every page or question has these stems, so they say little about its subject.
+    boostTerm: (term) => {
+      const common = `job messag process run sluic worker all another befor down go just keep many much no not one other out over
+        per sam stil too up whil why without`
+      return common.split(/\s+/).includes(term) ? 0.4 : 1
+    },
     // Only the last word can be incomplete, and only a long one may have a typo.
     prefix: (term, index, terms) => index === terms.length - 1,
     fuzzy: (term) => (term.length > 4 ? 1 : false),

@@ -61,7 +61,11 @@ test('every command is in a block that names its language', () => {
 test("the commands in the CLI's tables accept their documented arguments", async () => {
   const commands = [
     ...new Set(
-      ['docs/guides/rebalancing.md', 'docs/operating/command-line-operators.md'].flatMap(inlineCommandsOf),
+      [
+        'docs/guides/rebalancing.md',
+        'docs/guides/troubleshooting.md',
+        'docs/operating/command-line-operators.md',
+      ].flatMap(inlineCommandsOf),
     ),
   ]
   expect(commands.length).toBeGreaterThan(10)

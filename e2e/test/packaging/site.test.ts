@@ -5,9 +5,12 @@ import path from 'node:path'
 import { promisify } from 'node:util'
 import { runInNewContext } from 'node:vm'
 import { beforeAll, describe, expect, test } from '@jest/globals'
-import { pagesOf, ROOT, textOf } from './documented-code.js'
+import { examplesOf, pagesOf, ROOT, textOf } from './documented-code.js'
 
 const SITE = path.join(ROOT, 'site/dist')
+
+/** The columns of code that the style sheet fits in a window of 1360 pixels, as measured in Chromium. */
+const COLUMNS_MAX = 120
 
 interface SearchIndex {
   search(query: string): readonly { readonly id: string }[]
@@ -91,6 +94,20 @@ describe('the site', () => {
     expect(listed.filter((url) => !sidebar.includes(`"link":"${url}"`))).toEqual([])
   })
 
+  test("fits the guides' examples in a window of 1360 pixels, and wraps longer lines elsewhere", () => {
+    const lines = pagesOf()
+      .filter((page) => /^(README|docs\/(start|concepts|guides)\/)/.test(page))
+      .flatMap((page) => examplesOf(page).flatMap(({ text }) => text.split('\n')))
+    expect(lines.length).toBeGreaterThan(1000)
+    expect(lines.filter((line) => line.length > COLUMNS_MAX)).toEqual([])
+
+    const [, sheet] = /href="(\/assets\/style\.[^"]+)"/.exec(pages.get('/index.html')!)!
+    const css = readFileSync(path.join(SITE, sheet!), 'utf8')
+    expect(css).toMatch(/\.content-container\{max-width:1000px\}/)
+    expect(css).toMatch(/\(max-width: ?1679px\)\{[^{]*\.aside\{display:none\}/)
+    expect(css).toMatch(/language-\] code\{white-space:pre-wrap/)
+  })
+
   test('renders every note and warning as a box', () => {
     const count = (text: string, pattern: RegExp): number => text.match(pattern)?.length ?? 0
     const counts = pagesOf()
@@ -125,4 +142,21 @@ test.each([
   ['WorkOptions', 'reference/client.md'],
 ])('the first result of a search for "%s" is on %s', (query, page) => {
   expect(index.search(query)[0]?.id.split('#')[0]).toBe(urlOf(`docs/${page}`))
+})
+
+test.each([
+  [
+    'how do I stop a job from running twice',
+    'guides/troubleshooting.md',
+    'how-do-i-stop-a-job-from-running-twice',
+  ],
+  ['job is stuck in active', 'guides/troubleshooting.md', 'a-job-is-stuck-in-active-hangs-or-never-finishes'],
+  ['why is my message not delivered', 'guides/troubleshooting.md', 'why-is-my-message-not-delivered'],
+  ['job timeout', 'guides/workers.md', 'set-a-job-timeout'],
+  ['how do I delete old messages', 'concepts/topics.md', 'delete-old-messages'],
+  ['purge a queue', 'guides/queues.md', 'purge-or-drain-a-queue-delete-all-jobs'],
+  ['run only one job at a time per user', 'concepts/ordering.md', 'one-job-at-a-time-per-user'],
+  ['how many partitions do I need', 'concepts/topics.md', 'how-many-partitions-do-i-need'],
+])('the first result for the question "%s" is in %s, at #%s', (query, page, anchor) => {
+  expect(index.search(query)[0]?.id).toBe(`${urlOf(`docs/${page}`)}#${anchor}`)
 })

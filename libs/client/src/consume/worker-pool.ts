@@ -7,13 +7,14 @@ import { SharedRateLimit } from './shared-rate-limit.js'
 /** The topics of one worker, each with its share of the handlers when all have a backlog, such as `{ urgent: 8, mail: 1 }`. */
 export type WeightedTopics = Readonly<Record<string, number>>
 
-export interface Turn {
+/** A batch that is marked as running, and is ready for its handler. */
+export interface StartedBatch {
   readonly consumer: Consumer
   readonly batch: Batch
 }
 
 interface Polled {
-  readonly turn?: Turn
+  readonly started?: StartedBatch
   readonly waitMs?: number | undefined
 }
 
@@ -69,15 +70,15 @@ export class WorkerPool {
   }
 
   /** Returns the next batch as soon as a handler is free, or undefined once any consumer has ended. */
-  async take(): Promise<Turn | undefined> {
+  async take(): Promise<StartedBatch | undefined> {
     for (;;) {
       for (const { consumer } of this.#members) if (consumer.mustYield) await consumer.yield()
       if (this.#members.some(({ consumer }) => consumer.hasEnded)) break
       const runningCount = this.#members.reduce((sum, { consumer }) => sum + consumer.runningCount, 0)
       const freeCount = Math.max(this.#concurrency.limit - runningCount, 0)
-      const { turn, waitMs } =
+      const { started, waitMs } =
         this.#limit === undefined ? this.#poll(freeCount) : this.#pollWithin(this.#limit, freeCount)
-      if (turn !== undefined) return turn
+      if (started !== undefined) return started
       let timer: NodeJS.Timeout | undefined
       await new Promise<void>((resolve) => {
         this.#wake = resolve
@@ -98,8 +99,8 @@ export class WorkerPool {
     const permittedCount = Math.min(limit.batchCount, freeCount)
     if (permittedCount > 0) {
       const polled = this.#poll(permittedCount)
-      if (polled.turn !== undefined) limit.startBatch(polled.turn.batch.length)
-      if (polled.turn !== undefined || polled.waitMs !== undefined) return polled
+      if (polled.started !== undefined) limit.startBatch(polled.started.batch.length)
+      if (polled.started !== undefined || polled.waitMs !== undefined) return polled
       this.#isDry = true
     }
     const hasWork = !this.#isDry && this.#members.some(({ consumer }) => consumer.hasBacklog)
@@ -136,7 +137,7 @@ export class WorkerPool {
       consumer.refill(batch === undefined ? share : share - 1, mayStart && batch === undefined)
       if (batch !== undefined) {
         this.#beginTurn(member)
-        return { turn: { consumer, batch } }
+        return { started: { consumer, batch } }
       }
       const leftMs = refillMsOf(member, share)
       if (mayStart && leftMs > 0) waitMs = leftMs

@@ -20,7 +20,7 @@ import {
 } from './options.js'
 import { checkStart } from './registration.js'
 import { THROTTLE, type Throttle } from './throttle.js'
-import { type Turn, type WeightedTopics, WorkerPool } from './worker-pool.js'
+import { type StartedBatch, type WeightedTopics, WorkerPool } from './worker-pool.js'
 
 /** Processes one message. Returning acknowledges the message, and throwing fails the attempt. */
 export type Handler<Received extends Message = Message, Returned = unknown> = (message: Received) => Returned
@@ -206,8 +206,8 @@ async function run(consumers: OpenConsumers, job: RunningJob, handle: Handle): P
     if (inbox !== undefined) await inbox.open()
     const take = await open(consumers, job, opened)
     if (inbox !== undefined) await inbox.admit(opened)
-    for (let turn = await take(); turn !== undefined; turn = await take()) {
-      const { consumer, batch } = turn
+    for (let started = await take(); started !== undefined; started = await take()) {
+      const { consumer, batch } = started
       const stopTimeout = inbox === undefined ? startTimeout(consumer, batch) : undefined
       void handle(consumer, batch, startTimeout.bind(undefined, consumer)).then(() => {
         stopTimeout?.()
@@ -231,7 +231,7 @@ async function open(
   consumers: OpenConsumers,
   { weights, options, batchSize, concurrency }: RunningJob,
   opened: Consumer[],
-): Promise<() => Promise<Turn | undefined>> {
+): Promise<() => Promise<StartedBatch | undefined>> {
   const grownMax = options.aheadMax ?? GROWN_MAX
   const perSecond = options.sharedRateLimit ?? undefined
   const isLimited = perSecond !== undefined

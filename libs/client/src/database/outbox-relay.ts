@@ -15,7 +15,7 @@ const ACTIVE_MS = 2000
 /** The number of topics that are published concurrently. Each uses a connection of the pool only briefly. */
 const TOPICS_AT_ONCE = 8
 /** The number of rounds after which a topic makes room for others that are waiting. */
-const ROUNDS_PER_TURN = 10
+const ROUNDS_PER_DRAIN = 10
 /** How long `stop` waits for the requests in flight. */
 const STOP_MS = 3000
 /** A failure that persists is reported again after this many milliseconds. */
@@ -53,7 +53,7 @@ export class OutboxRelay implements Outbox {
   readonly #parts: OutboxTopicParts
   readonly #running: Set<OutboxRelay>
   readonly #topics = new Map<string, OutboxTopic>()
-  /** The topics that have rows, in the order in which they get their turn. */
+  /** The topics that have rows, in the order in which they are drained. */
   readonly #waiting = new Set<string>()
   readonly #draining = new Map<string, Promise<void>>()
   /** By topic. The empty name stands for the polls. */
@@ -197,12 +197,12 @@ export class OutboxRelay implements Outbox {
     this.#topics.set(name, topic)
     let rounds = 0
     const shouldContinue = (): boolean =>
-      !stopping.aborted && (++rounds < ROUNDS_PER_TURN || this.#waiting.size === 0)
+      !stopping.aborted && (++rounds < ROUNDS_PER_DRAIN || this.#waiting.size === 0)
     await this.#attempt(name, aborting, () => topic.drain(shouldContinue, aborting))
     this.#draining.delete(name)
   }
 
-  /** Runs a poll or a topic's turn. If it fails, it is reported, and `#mayRetry` is false until its backoff has ended. */
+  /** Runs a poll, or drains a topic. If it fails, it is reported, and `#mayRetry` is false until its backoff has ended. */
   async #attempt(name: string, aborting: AbortSignal, action: () => Promise<void>): Promise<void> {
     try {
       await action()
@@ -224,11 +224,11 @@ export class OutboxRelay implements Outbox {
 
   #pause(stopping: AbortSignal, pollMs: number): Promise<void> {
     const now = performance.now()
-    const pace =
+    const activity =
       now - this.#localAt < ACTIVE_MS ? 'local' : now - this.#foundAt < ACTIVE_MS ? 'active' : 'idle'
     // Polls are slow while an old snapshot, such as that of pg_dump, keeps the deleted rows in the table.
     const relievingMs = Math.min(2 * pollMs, POLL_MS.idle)
-    const pauseMs = Math.max(POLL_MS[pace], relievingMs, (this.#failures.get('')?.retryAt ?? 0) - now)
+    const pauseMs = Math.max(POLL_MS[activity], relievingMs, (this.#failures.get('')?.retryAt ?? 0) - now)
     return new Promise((resolve) => {
       const timer = setTimeout(resolve, stopping.aborted ? 0 : pauseMs)
       this.#wake = () => {

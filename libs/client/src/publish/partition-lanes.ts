@@ -47,7 +47,7 @@ export class PartitionLanes {
   #reviewAt = performance.now() + TRIAL_MS
   /** The partition for the messages that may go anywhere. It changes with each round of batches. */
   #shared: number | 'unknown' | undefined
-  #turn = 0
+  #roundRobinIndex = 0
   #cancelRound: (() => void) | undefined
   #onDrained!: () => void
 
@@ -199,13 +199,13 @@ export class PartitionLanes {
     const now = performance.now()
     let held: number | undefined
     for (let step = 0; step < count; step++) {
-      const partition = (this.#turn++ % count) + 1
+      const partition = (this.#roundRobinIndex++ % count) + 1
       const lane = this.#lanes.get(partition)
       if (lane !== undefined && (latencyOf(lane, now) ?? 0) >= SLOW_MS) continue
       if (!this.#isHeld(partition)) return partition
       held ??= partition
     }
-    return held ?? (count < partitionCount ? 'unknown' : (this.#turn++ % count) + 1)
+    return held ?? (count < partitionCount ? 'unknown' : (this.#roundRobinIndex++ % count) + 1)
   }
 }
 

@@ -173,18 +173,18 @@ export class ClusterRequests {
     if (options.isPaced !== true) return this.#repeat(request, options, mayRepeat, startedAt)
     const paced = { lane: laneOf(request), startedAt, deadline: options.deadline, signal: options.signal }
     return new Promise((resolve, reject) => {
-      const takeTurn = (deadline: number): Promise<unknown> =>
-        new Promise((endTurn, fail) => {
+      const sendInSlot = (deadline: number): Promise<unknown> =>
+        new Promise((freeSlot, fail) => {
           const onFailure = (error: SluiceError): void => {
             options.onFailure?.(error)
             // The request now waits for brokers to join, which the others may not need.
-            if (error.code === 'NOT_ENOUGH_BROKERS') endTurn(undefined)
+            if (error.code === 'NOT_ENOUGH_BROKERS') freeSlot(undefined)
           }
           const sent = this.#repeat(request, { ...options, deadline, onFailure }, mayRepeat, startedAt)
-          sent.then(endTurn, fail)
+          sent.then(freeSlot, fail)
           resolve(sent)
         })
-      this.#pacer.run(paced, takeTurn).catch(reject)
+      this.#pacer.run(paced, sendInSlot).catch(reject)
     })
   }
 

@@ -47,7 +47,7 @@ export class RequestPacer {
   readonly #limits: PacerLimits
   readonly #timeoutMs: number
   readonly #lanes = new Map<string, Lane>()
-  /** The lanes with queued requests and room for another one in flight, in the order of their turns. */
+  /** The lanes with queued requests and room for another one in flight, in round-robin order. */
   readonly #busy = new Set<Lane>()
   /** Like `#busy`, for the lanes without a request in flight. They go first. */
   readonly #idle = new Set<Lane>()
@@ -61,7 +61,7 @@ export class RequestPacer {
   }
 
   /**
-   * Calls `send` in the request's turn. The time in the queue counts towards the timeout only while no request is served.
+   * Calls `send` when the request has a slot. The time in the queue counts towards the timeout only while no request is served.
    * @throws SluiceError QUEUE_FULL, or the error of an outage that has outlasted the timeout; or the signal's reason
    */
   async run<Result>(request: PacedRequest, send: (deadline: number) => Promise<Result>): Promise<Result> {
@@ -74,7 +74,7 @@ export class RequestPacer {
       servedAt: -Infinity,
     }
     this.#lanes.set(lane.name, lane)
-    await this.#awaitTurn(lane, request.signal)
+    await this.#awaitSlot(lane, request.signal)
     try {
       const { outage, servedAt } = lane.outage === undefined ? this.#progress : lane
       const deadline = Math.max(request.deadline, servedAt + this.#timeoutMs)
@@ -101,7 +101,7 @@ export class RequestPacer {
     lane.servedAt = this.#progress.servedAt = performance.now()
   }
 
-  #awaitTurn(lane: Lane, signal: AbortSignal | undefined): Promise<void> {
+  #awaitSlot(lane: Lane, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve, reject) => {
       const leave = (): void => {
         waiter.start = undefined
@@ -134,10 +134,10 @@ export class RequestPacer {
   #file(lane: Lane): void {
     while (lane.first !== undefined && lane.first.start === undefined) lane.first = lane.first.next
     const { first, inFlightCount } = lane
-    const turns = inFlightCount === 0 ? this.#idle : this.#busy
-    const wantsTurn = first !== undefined && inFlightCount < this.#limits.laneMax
+    const target = inFlightCount === 0 ? this.#idle : this.#busy
+    const wantsSlot = first !== undefined && inFlightCount < this.#limits.laneMax
     for (const set of [this.#idle, this.#busy]) {
-      if (wantsTurn && set === turns) set.add(lane)
+      if (wantsSlot && set === target) set.add(lane)
       else set.delete(lane)
     }
     if (first === undefined && inFlightCount === 0) this.#lanes.delete(lane.name)

@@ -1,7 +1,7 @@
 export { Sluice } from './sluice.js'
 export type { SluiceOptions } from './sluice-options.js'
 export { type BulkProgress, type ErrorCode, SluiceError } from './sluice-error.js'
-export { UnrecoverableError } from './consume/failure.js'
+export { UnrecoverableError } from './consume/handler/failure.js'
 export type {
   AckOptions,
   ExtendOptions,
@@ -27,8 +27,8 @@ export type {
   SqlTransaction,
 } from './consume/worker.js'
 export type { Worker } from './consume/concurrency.js'
-export type { AroundHandler } from './consume/handler-hook.js'
-export type { WeightedTopics } from './consume/worker-pool.js'
+export type { AroundHandler } from './consume/handler/handler-hook.js'
+export type { WeightedTopics } from './consume/pool/worker-pool.js'
 export type { Outbox, OutboxOptions } from './database/outbox.js'
 export { DATABASE_SCHEMA } from './database/schema.js'
 export type { Job } from './jobs/job.js'

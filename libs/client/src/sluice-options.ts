@@ -1,4 +1,4 @@
-import type { AroundHandler } from './consume/handler-hook.js'
+import type { AroundHandler } from './consume/handler/handler-hook.js'
 import type { Message } from './consume/message.js'
 import { MESSAGES_MAX } from './consume/options.js'
 import { isName } from './database/outbox-table.js'

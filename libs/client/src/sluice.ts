@@ -33,7 +33,7 @@ import {
   type WorkArguments,
   workBatch,
 } from './consume/worker.js'
-import type { WeightedTopics } from './consume/worker-pool.js'
+import type { WeightedTopics } from './consume/pool/worker-pool.js'
 import type { Outbox, OutboxOptions } from './database/outbox.js'
 import { OutboxClient } from './database/outbox-client.js'
 import { guardMethods } from './database/transaction-guard.js'

@@ -1,10 +1,10 @@
-import { type Result, resultsOf } from './consume/batch-results.js'
+import { type Result, resultsOf } from './consume/handler/batch-results.js'
 import type { Worker } from './consume/concurrency.js'
-import { UnrecoverableError } from './consume/failure.js'
-import { RESULT_SCHEMA } from './consume/job-values.js'
+import { UnrecoverableError } from './consume/handler/failure.js'
+import { RESULT_SCHEMA } from './consume/settle/job-values.js'
 import type { AckOptions, Message, NackOptions, ReleaseOptions } from './consume/message.js'
 import type { BatchOptions, InboxOptions, SubscribeOptions, WorkOptions } from './consume/options.js'
-import { ReceivedMessage } from './consume/received-message.js'
+import { ReceivedMessage } from './consume/handler/received-message.js'
 import {
   type BatchHandler,
   type Handler,

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import { failureOf } from '../src/consume/failure.js'
+import { failureOf } from '../src/consume/handler/failure.js'
 
 test('a stack trace has every cause and member, also in a cycle', () => {
   const reset = new Error('reset')

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals'
-import { FetchPolicy } from '../src/consume/fetch-policy.js'
-import type { Registration } from '../src/consume/registration.js'
+import { FetchPolicy } from '../src/consume/fetch/fetch-policy.js'
+import type { Registration } from '../src/consume/registration/registration.js'
 
 const CAPACITY = {
   concurrency: 4,

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals'
 import type { Consumer } from '../src/consume/consumer.js'
-import type { Delivery } from '../src/consume/delivery.js'
+import type { Delivery } from '../src/consume/held/delivery.js'
 import { applyBatch } from '../src/database/inbox-batches.js'
 
 test('under a rate limit, a message runs once per delivery, and only the failing one uses an attempt', async () => {

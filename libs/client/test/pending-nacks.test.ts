@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
-import { Delivery, type DeliveryOwner } from '../src/consume/delivery.js'
-import { PendingNacks } from '../src/consume/pending-nacks.js'
-import type { MessageFields } from '../src/consume/received-message.js'
+import { Delivery, type DeliveryOwner } from '../src/consume/held/delivery.js'
+import { PendingNacks } from '../src/consume/settle/pending-nacks.js'
+import type { MessageFields } from '../src/consume/handler/received-message.js'
 
 interface Job extends Partial<MessageFields> {
   readonly delayMs?: number

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import { type MessageDelivery, ReceivedMessage } from '../src/consume/received-message.js'
+import { type MessageDelivery, ReceivedMessage } from '../src/consume/handler/received-message.js'
 
 test('headerList keeps a null header value distinct from an empty one', () => {
   const fields = {

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
-import { nackDelayOf } from '../src/consume/message-options.js'
+import { nackDelayOf } from '../src/consume/handler/message-options.js'
 import { Sluice } from '../src/index.js'
 import { failure, placesOf, StubCluster } from './stub-cluster.js'
 

@@ -25,7 +25,7 @@ export const MUTANTS: readonly (Omit<Mutant, 'faults'> & { readonly seed: number
     changes: [
       { file: CONSUMER, find: 'return last_attempt === true;', replace: 'return false;' },
       {
-        file: 'libs/client/dist/consume/fetch-loop.js',
+        file: 'libs/client/dist/consume/fetch/fetch-loop.js',
         find: '{ has_others: true }',
         replace: '{ has_others: false }',
       },
@@ -38,7 +38,7 @@ export const MUTANTS: readonly (Omit<Mutant, 'faults'> & { readonly seed: number
     bug: 'A last attempt stops its worker although no lease has expired.',
     changes: [
       {
-        file: 'libs/client/dist/consume/fetcher.js',
+        file: 'libs/client/dist/consume/fetch/fetcher.js',
         find: 'share_last_attempts: true',
         replace: 'share_last_attempts: false',
       },
@@ -63,7 +63,7 @@ export const MUTANTS: readonly (Omit<Mutant, 'faults'> & { readonly seed: number
     seed: 6,
     bug: 'Prefetched messages wait for a slow handler while another worker is idle.',
     changes: [
-      { file: 'libs/client/dist/consume/surplus.js', find: 'this.#deadlines.add(', replace: 'void (' },
+      { file: 'libs/client/dist/consume/settle/surplus.js', find: 'this.#deadlines.add(', replace: 'void (' },
     ],
     caughtBy: ['liveness'],
   },
@@ -72,7 +72,11 @@ export const MUTANTS: readonly (Omit<Mutant, 'faults'> & { readonly seed: number
     seed: 2,
     bug: 'A postponed message is redelivered at once.',
     changes: [
-      { file: 'libs/client/dist/consume/settlements.js', find: 'if (delayMs === 0)', replace: 'if (true)' },
+      {
+        file: 'libs/client/dist/consume/settle/settlements.js',
+        find: 'if (delayMs === 0)',
+        replace: 'if (true)',
+      },
     ],
     caughtBy: ['postponed'],
   },
@@ -121,7 +125,7 @@ export const MUTANTS: readonly (Omit<Mutant, 'faults'> & { readonly seed: number
     bug: 'A loop with follow: false ends at the first empty response.',
     changes: [
       {
-        file: 'libs/client/dist/consume/fetch-loop.js',
+        file: 'libs/client/dist/consume/fetch/fetch-loop.js',
         find: 'else if (!wasIdle)',
         replace: 'else if (true) onEnd(); else if (!wasIdle)',
       },

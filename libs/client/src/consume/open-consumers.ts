@@ -3,10 +3,10 @@ import type { ClusterRequests } from '../requests/cluster-requests.js'
 import { SluiceError } from '../sluice-error.js'
 import { Consumer, type ConsumerParts } from './consumer.js'
 import { endsWithin } from './ends-within.js'
-import type { AroundHandler } from './handler-hook.js'
+import type { AroundHandler } from './handler/handler-hook.js'
 import type { ConsumerOptions } from './options.js'
-import type { OutcomeCallbacks } from './outcome-hooks.js'
-import { register } from './registration.js'
+import type { OutcomeCallbacks } from './settle/outcome-hooks.js'
+import { register } from './registration/registration.js'
 
 export interface OpenRequest extends Omit<ConsumerParts, 'onSkipped' | 'jobOptions'> {
   readonly topic: string

@@ -1,11 +1,11 @@
 import { types } from 'node:util'
-import type { Capacity } from './fetch-policy.js'
-import type { Batch } from './held-deliveries.js'
+import type { Capacity } from './fetch/fetch-policy.js'
+import type { Batch } from './held/held-deliveries.js'
 import type { Message } from './message.js'
 import type { OpenConsumers } from './open-consumers.js'
 import { checkSubscribeOptions } from './option-checks.js'
 import type { SubscribeOptions } from './options.js'
-import { checkStart } from './registration.js'
+import { checkStart } from './registration/registration.js'
 
 const AHEAD_MAX = 2000
 /** A group member prefetches less, because its prefetched messages are unavailable to the other members. */

@@ -1,7 +1,7 @@
-import type { Delivery } from './delivery.js'
-import type { Fetched } from './fetcher.js'
+import type { Delivery } from './held/delivery.js'
+import type { Fetched } from './fetch/fetcher.js'
 import type { Message } from './message.js'
-import type { Registration } from './registration.js'
+import type { Registration } from './registration/registration.js'
 
 /** The hidden option of `work()` in which `sluice forward` passes its circuit breaker. In time or partition order, it needs `prefetch: false`. */
 export const THROTTLE = Symbol.for('sluice.throttle')

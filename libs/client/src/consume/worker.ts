@@ -1,13 +1,13 @@
 import { type Handling, Inbox, type StartTimeout } from '../database/inbox.js'
 import { SqlSession } from '../database/sql-session.js'
 import { SluiceError } from '../sluice-error.js'
-import { resultsOf } from './batch-results.js'
+import { resultsOf } from './handler/batch-results.js'
 import { Concurrency, type Worker } from './concurrency.js'
 import type { Consumer } from './consumer.js'
-import type { Batch } from './held-deliveries.js'
-import type { Delivery } from './delivery.js'
-import { failureOf } from './failure.js'
-import { type AroundHandler, handleWithHook } from './handler-hook.js'
+import type { Batch } from './held/held-deliveries.js'
+import type { Delivery } from './held/delivery.js'
+import { failureOf } from './handler/failure.js'
+import { type AroundHandler, handleWithHook } from './handler/handler-hook.js'
 import type { Message } from './message.js'
 import type { OpenConsumers } from './open-consumers.js'
 import { checkBatchOptions, checkWorkOptions, weightsOf } from './option-checks.js'
@@ -18,9 +18,9 @@ import {
   MESSAGES_MAX,
   type WorkOptions,
 } from './options.js'
-import { checkStart } from './registration.js'
+import { checkStart } from './registration/registration.js'
 import { THROTTLE, type Throttle } from './throttle.js'
-import { type StartedBatch, type WeightedTopics, WorkerPool } from './worker-pool.js'
+import { type StartedBatch, type WeightedTopics, WorkerPool } from './pool/worker-pool.js'
 
 /** Processes one message. Returning acknowledges the message, and throwing fails the attempt. */
 export type Handler<Received extends Message = Message, Returned = unknown> = (message: Received) => Returned

@@ -1,6 +1,6 @@
 import type { Consumer } from '../consume/consumer.js'
-import type { Delivery } from '../consume/delivery.js'
-import type { Batch } from '../consume/held-deliveries.js'
+import type { Delivery } from '../consume/held/delivery.js'
+import type { Batch } from '../consume/held/held-deliveries.js'
 import { MESSAGES_MAX } from '../consume/options.js'
 
 /** Why a transaction was not committed. A handler that nacks or releases a message causes a rollback without failures. */

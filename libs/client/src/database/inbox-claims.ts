@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
-import type { Delivery } from '../consume/delivery.js'
-import type { Registration } from '../consume/registration.js'
+import type { Delivery } from '../consume/held/delivery.js'
+import type { Registration } from '../consume/registration/registration.js'
 import { SluiceError } from '../sluice-error.js'
 import { sqlText } from './sql-literal.js'
 import type { SqlSession } from './sql-session.js'

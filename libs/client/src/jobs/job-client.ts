@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events'
 import { topicsOf } from '../consume/option-checks.js'
 import { DEFAULT_GROUP } from '../consume/options.js'
-import type { WeightedTopics } from '../consume/worker-pool.js'
+import type { WeightedTopics } from '../consume/pool/worker-pool.js'
 import { guardMethods } from '../database/transaction-guard.js'
 import type { ClusterRequests, RequestOptions } from '../requests/cluster-requests.js'
 import { type StandardSchema, validate, type Validated } from '../standard-schema.js'

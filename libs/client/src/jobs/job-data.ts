@@ -1,6 +1,6 @@
 import { inspect } from 'node:util'
 import type { Message } from '../consume/message.js'
-import type { MessageFields } from '../consume/received-message.js'
+import type { MessageFields } from '../consume/handler/received-message.js'
 import { SluiceError } from '../sluice-error.js'
 import type { Validated } from '../standard-schema.js'
 

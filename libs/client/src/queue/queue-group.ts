@@ -1,5 +1,5 @@
-import { emitWarnings, groupFields, startOf } from '../consume/registration.js'
-import { registerSuccessor } from '../consume/start-from-group.js'
+import { emitWarnings, groupFields, startOf } from '../consume/registration/registration.js'
+import { registerSuccessor } from '../consume/registration/start-from-group.js'
 import type { RequestOptions } from '../requests/cluster-requests.js'
 import type { Reply } from '../requests/request.js'
 import { isCode, SluiceError } from '../sluice-error.js'

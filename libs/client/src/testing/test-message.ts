@@ -1,8 +1,12 @@
 import { isUtf8 } from 'node:buffer'
-import { encodeProgress } from '../consume/job-values.js'
+import { encodeProgress } from '../consume/settle/job-values.js'
 import type { Message, NackOptions } from '../consume/message.js'
 import { DEFAULT_GROUP } from '../consume/options.js'
-import { type MessageDelivery, type MessageFields, ReceivedMessage } from '../consume/received-message.js'
+import {
+  type MessageDelivery,
+  type MessageFields,
+  ReceivedMessage,
+} from '../consume/handler/received-message.js'
 import { encodeMessage } from '../publish/outgoing-message.js'
 import { checkPublishOptions, PUBLISH_OPTIONS } from '../publish/publish-options.js'
 import { rejectUnknownOptions } from '../unknown-options.js'

@@ -130,7 +130,7 @@ export const STATUS_MUTANTS: readonly (Omit<Mutant, 'faults'> & { readonly seed:
     bug: 'A prefetched job starts long after its cancellation.',
     changes: [
       {
-        file: 'libs/client/dist/consume/leases.js',
+        file: 'libs/client/dist/consume/held/leases.js',
         find: '[...lost, ...cancelled].filter(',
         replace: '[...lost].filter(',
       },
@@ -143,7 +143,7 @@ export const STATUS_MUTANTS: readonly (Omit<Mutant, 'faults'> & { readonly seed:
     bug: "A job's last progress value is not sent.",
     changes: [
       {
-        file: 'libs/client/dist/consume/settlements.js',
+        file: 'libs/client/dist/consume/settle/settlements.js',
         find: 'if (deliveries.some(hasProgress))',
         replace: 'if (false)',
       },

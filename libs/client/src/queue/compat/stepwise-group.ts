@@ -1,4 +1,4 @@
-import { register } from '../../consume/registration.js'
+import { register } from '../../consume/registration/registration.js'
 import { allEnded } from '../../jobs/bulk-steps.js'
 import { JobRequests, type TopicGroup } from '../../jobs/job-requests.js'
 import { describeTopic } from '../../requests/cluster-info.js'

@@ -1,7 +1,7 @@
-import type { Reply } from '../requests/request.js'
-import type { RequestOptions } from '../requests/cluster-requests.js'
-import { SluiceError } from '../sluice-error.js'
-import type { Registration } from './registration.js'
+import type { Reply } from '../../requests/request.js'
+import type { RequestOptions } from '../../requests/cluster-requests.js'
+import { SluiceError } from '../../sluice-error.js'
+import type { Registration } from '../registration/registration.js'
 
 /**
  * Sends a consumer request, including the `newer` fields only if the registration showed that the cluster supports them

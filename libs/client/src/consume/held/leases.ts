@@ -1,9 +1,9 @@
-import { isCode, SluiceError } from '../sluice-error.js'
+import { isCode, SluiceError } from '../../sluice-error.js'
 import type { Delivery } from './delivery.js'
-import type { JobReports } from './job-reports.js'
-import type { JobValue } from './job-values.js'
-import { MESSAGES_MAX } from './options.js'
-import type { Registration } from './registration.js'
+import type { JobReports } from '../settle/job-reports.js'
+import type { JobValue } from '../settle/job-values.js'
+import { MESSAGES_MAX } from '../options.js'
+import type { Registration } from '../registration/registration.js'
 
 export interface LeasesParts {
   readonly registration: Registration

@@ -1,8 +1,8 @@
-import { SluiceError } from '../sluice-error.js'
+import { SluiceError } from '../../sluice-error.js'
 import { UNMATCHED } from './batch-results.js'
-import type { Delivery } from './delivery.js'
-import type { Batch } from './held-deliveries.js'
-import type { Message } from './message.js'
+import type { Delivery } from '../held/delivery.js'
+import type { Batch } from '../held/held-deliveries.js'
+import type { Message } from '../message.js'
 
 /**
  * Wraps each attempt at a message, for logs, metrics and tracing. `run()` calls the handler once, in the async context of its

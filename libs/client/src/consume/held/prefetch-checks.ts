@@ -1,5 +1,5 @@
 import type { Delivery } from './delivery.js'
-import { endsWithin } from './ends-within.js'
+import { endsWithin } from '../ends-within.js'
 import type { Leases } from './leases.js'
 
 /** The longest time from the cluster's last response about a prefetched message to the start of its handler. */

@@ -1,8 +1,8 @@
 import { FairPrefetch } from './fair-prefetch.js'
 import type { Fetched } from './fetcher.js'
-import { MESSAGES_MAX } from './options.js'
+import { MESSAGES_MAX } from '../options.js'
 import { PrefetchWindow } from './prefetch-window.js'
-import type { Registration } from './registration.js'
+import type { Registration } from '../registration/registration.js'
 
 export interface Capacity {
   /** It can change, and `aheadMax` with it. */

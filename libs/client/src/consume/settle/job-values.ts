@@ -1,9 +1,9 @@
-import { jsonOf } from '../publish/value-json.js'
-import { needsUpgrade } from '../requests/compat/needs-upgrade.js'
-import { isCode } from '../sluice-error.js'
-import { type StandardSchema, validate } from '../standard-schema.js'
-import { UNMATCHED } from './batch-results.js'
-import { failureOf } from './failure.js'
+import { jsonOf } from '../../publish/value-json.js'
+import { needsUpgrade } from '../../requests/compat/needs-upgrade.js'
+import { isCode } from '../../sluice-error.js'
+import { type StandardSchema, validate } from '../../standard-schema.js'
+import { UNMATCHED } from '../handler/batch-results.js'
+import { failureOf } from '../handler/failure.js'
 
 /** A result or progress value as JSON, which is empty for `undefined`, or else why it cannot be stored. */
 export type JobValue =

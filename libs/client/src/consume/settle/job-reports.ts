@@ -1,10 +1,10 @@
-import { JobRequests, jobsUnsupported, WATCHED_JOBS_MAX } from '../jobs/job-requests.js'
-import type { JobFields } from '../jobs/job-status.js'
-import type { RequestOptions } from '../requests/cluster-requests.js'
-import { textBody } from '../requests/request.js'
-import { SluiceError } from '../sluice-error.js'
-import type { StandardSchema } from '../standard-schema.js'
-import type { Delivery } from './delivery.js'
+import { JobRequests, jobsUnsupported, WATCHED_JOBS_MAX } from '../../jobs/job-requests.js'
+import type { JobFields } from '../../jobs/job-status.js'
+import type { RequestOptions } from '../../requests/cluster-requests.js'
+import { textBody } from '../../requests/request.js'
+import { SluiceError } from '../../sluice-error.js'
+import type { StandardSchema } from '../../standard-schema.js'
+import type { Delivery } from '../held/delivery.js'
 import {
   encodeProgress,
   encodeResult,
@@ -16,8 +16,8 @@ import {
   sendValues,
   unstorable,
 } from './job-values.js'
-import type { WorkOptions } from './options.js'
-import type { Registration } from './registration.js'
+import type { WorkOptions } from '../options.js'
+import type { Registration } from '../registration/registration.js'
 
 export interface JobReportOptions extends Pick<WorkOptions, 'results' | 'onError'> {
   readonly [RESULT_SCHEMA]?: StandardSchema | undefined

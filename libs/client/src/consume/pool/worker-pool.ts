@@ -1,7 +1,7 @@
-import type { Concurrency } from './concurrency.js'
-import type { Consumer } from './consumer.js'
-import type { Batch } from './held-deliveries.js'
-import { Isolation } from './isolation.js'
+import type { Concurrency } from '../concurrency.js'
+import type { Consumer } from '../consumer.js'
+import type { Batch } from '../held/held-deliveries.js'
+import { Isolation } from '../held/isolation.js'
 import { SharedRateLimit } from './shared-rate-limit.js'
 
 /** The topics of one worker, each with its share of the handlers when all have a backlog, such as `{ urgent: 8, mail: 1 }`. */

@@ -1,9 +1,9 @@
-import { hasTransaction } from '../database/transaction-guard.js'
-import { parseRetryAfter } from '../retry-after.js'
-import { shown } from '../shown.js'
-import { warnOnce } from '../unknown-options.js'
-import { checker, hintsFor, number } from '../value-checks.js'
-import type { ExtendOptions, NackOptions, ReleaseOptions } from './message.js'
+import { hasTransaction } from '../../database/transaction-guard.js'
+import { parseRetryAfter } from '../../retry-after.js'
+import { shown } from '../../shown.js'
+import { warnOnce } from '../../unknown-options.js'
+import { checker, hintsFor, number } from '../../value-checks.js'
+import type { ExtendOptions, NackOptions, ReleaseOptions } from '../message.js'
 
 const DAY_MS = 86_400_000
 /** The delay before a redelivery when a handler asked for one without a usable duration. */

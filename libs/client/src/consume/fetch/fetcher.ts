@@ -1,9 +1,9 @@
-import { type RequestOptions, newKey } from '../requests/cluster-requests.js'
-import { isCode, SluiceError } from '../sluice-error.js'
-import { lagOf } from './consumer-identity.js'
-import { postWithNewerFields } from './newer-fields.js'
-import type { MessageFields } from './received-message.js'
-import { cleanupOptions, type Registration } from './registration.js'
+import { type RequestOptions, newKey } from '../../requests/cluster-requests.js'
+import { isCode, SluiceError } from '../../sluice-error.js'
+import { lagOf } from '../registration/consumer-identity.js'
+import { postWithNewerFields } from '../compat/newer-fields.js'
+import type { MessageFields } from '../handler/received-message.js'
+import { cleanupOptions, type Registration } from '../registration/registration.js'
 
 /** The number of messages that retention deleted before they were handled, by partition name. */
 export type Skipped = Readonly<Record<string, number>>

@@ -1,6 +1,6 @@
-import type { JobRequests } from '../jobs/job-requests.js'
-import { JobWatcher, type WatchedJob } from '../jobs/job-watcher.js'
-import { SluiceError } from '../sluice-error.js'
+import type { JobRequests } from '../../jobs/job-requests.js'
+import { JobWatcher, type WatchedJob } from '../../jobs/job-watcher.js'
+import { SluiceError } from '../../sluice-error.js'
 
 const WAITS_MAX = 1000
 /** A job passes through these before its dead letter is stored. */

@@ -1,5 +1,5 @@
-import type { Delivery } from './delivery.js'
-import type { Failure } from './failure.js'
+import type { Delivery } from '../held/delivery.js'
+import type { Failure } from '../handler/failure.js'
 
 /** The longest wait for the handler's end. A handler may continue for a long time, or wait for the redelivery itself. */
 const WAIT_MS_MAX = 5000

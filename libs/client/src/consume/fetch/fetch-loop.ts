@@ -1,8 +1,8 @@
 import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promises'
 import type { Capacity, FetchPolicy, Load } from './fetch-policy.js'
 import { type Fetched, Fetcher, type Skipped } from './fetcher.js'
-import { isIdle, type Isolation, type Workload } from './isolation.js'
-import type { Registration } from './registration.js'
+import { isIdle, type Isolation, type Workload } from '../held/isolation.js'
+import type { Registration } from '../registration/registration.js'
 
 /** The pause between fetches while a last attempt is deferred. Long polls return at once then, so the worker would spin. */
 const DEFERRING_POLL_MS = 200

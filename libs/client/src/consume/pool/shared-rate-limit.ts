@@ -1,11 +1,11 @@
 import { randomInt } from 'node:crypto'
-import type { RequestOptions } from '../requests/cluster-requests.js'
-import type { Reply } from '../requests/request.js'
-import { isCode, SluiceError } from '../sluice-error.js'
-import type { Consumer } from './consumer.js'
-import { endsWithin } from './ends-within.js'
-import { MESSAGES_MAX } from './options.js'
-import { CLEANUP_MS, cleanupOptions } from './registration.js'
+import type { RequestOptions } from '../../requests/cluster-requests.js'
+import type { Reply } from '../../requests/request.js'
+import { isCode, SluiceError } from '../../sluice-error.js'
+import type { Consumer } from '../consumer.js'
+import { endsWithin } from '../ends-within.js'
+import { MESSAGES_MAX } from '../options.js'
+import { CLEANUP_MS, cleanupOptions } from '../registration/registration.js'
 
 /** The bounds of the pause after a request got no permit. It can end early, because other workers may return permits. */
 const PAUSE_MS = { min: 5, max: 1000 } as const

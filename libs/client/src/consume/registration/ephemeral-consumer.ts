@@ -1,6 +1,6 @@
-import type { ClusterRequests, RequestOptions } from '../requests/cluster-requests.js'
-import type { Reply } from '../requests/request.js'
-import { isCode, SluiceError } from '../sluice-error.js'
+import type { ClusterRequests, RequestOptions } from '../../requests/cluster-requests.js'
+import type { Reply } from '../../requests/request.js'
+import { isCode, SluiceError } from '../../sluice-error.js'
 import { type ConsumerIdentity, lagOf } from './consumer-identity.js'
 import type { Cursor } from './start-at-offset.js'
 

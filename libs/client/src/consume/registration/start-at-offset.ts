@@ -1,5 +1,5 @@
-import type { RequestOptions, ClusterRequests } from '../requests/cluster-requests.js'
-import { isCode } from '../sluice-error.js'
+import type { RequestOptions, ClusterRequests } from '../../requests/cluster-requests.js'
+import { isCode } from '../../sluice-error.js'
 import { type ConsumerIdentity, lagOf } from './consumer-identity.js'
 
 export interface Cursor {

@@ -1,7 +1,7 @@
 import { inspect } from 'node:util'
-import { SluiceError } from '../sluice-error.js'
+import { SluiceError } from '../../sluice-error.js'
 import { markRejectedCall } from './failure.js'
-import type { ExtendOptions, Message, MessageHeader, NackOptions, ReleaseOptions } from './message.js'
+import type { ExtendOptions, Message, MessageHeader, NackOptions, ReleaseOptions } from '../message.js'
 import { checkNoTransaction, leaseMsOf, nackDelayOf, releaseDelayOf } from './message-options.js'
 
 /** A message in a response of the API. */

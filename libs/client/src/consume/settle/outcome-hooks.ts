@@ -1,14 +1,14 @@
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
-import { isCode, SluiceError } from '../sluice-error.js'
-import { UNMATCHED } from './batch-results.js'
-import type { Delivery } from './delivery.js'
+import { isCode, SluiceError } from '../../sluice-error.js'
+import { UNMATCHED } from '../handler/batch-results.js'
+import type { Delivery } from '../held/delivery.js'
 import { ExpiryWaits } from './expiry-waits.js'
-import type { Failure } from './failure.js'
-import type { Capacity } from './fetch-policy.js'
-import { hookFailed, notAcknowledged } from './handler-hook.js'
+import type { Failure } from '../handler/failure.js'
+import type { Capacity } from '../fetch/fetch-policy.js'
+import { hookFailed, notAcknowledged } from '../handler/handler-hook.js'
 import type { JobReports } from './job-reports.js'
 import { NO_RESULT } from './job-values.js'
-import type { Message } from './message.js'
+import type { Message } from '../message.js'
 
 export interface OutcomeCallbacks {
   readonly onCompleted?: ((message: Message, result: unknown) => unknown) | undefined

@@ -1,7 +1,7 @@
-import type { Delivery } from './delivery.js'
-import type { HeldDeliveries } from './held-deliveries.js'
-import type { Leases } from './leases.js'
-import { PrefetchDeadlines } from './prefetch-deadlines.js'
+import type { Delivery } from '../held/delivery.js'
+import type { HeldDeliveries } from '../held/held-deliveries.js'
+import type { Leases } from '../held/leases.js'
+import { PrefetchDeadlines } from '../held/prefetch-deadlines.js'
 import { Settlements, type SettlementsParts } from './settlements.js'
 
 /** How long a consumer keeps its surplus after the cluster rejected a release as unsupported. */

@@ -1,6 +1,6 @@
-import type { JobValue } from './job-values.js'
-import type { NackOptions } from './message.js'
-import { type MessageDelivery, type MessageFields, ReceivedMessage } from './received-message.js'
+import type { JobValue } from '../settle/job-values.js'
+import type { NackOptions } from '../message.js'
+import { type MessageDelivery, type MessageFields, ReceivedMessage } from '../handler/received-message.js'
 
 /**
  * The state of a message that was delivered to this process.

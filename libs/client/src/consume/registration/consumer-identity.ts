@@ -1,4 +1,4 @@
-import type { RequestOptions, ClusterRequests } from '../requests/cluster-requests.js'
+import type { RequestOptions, ClusterRequests } from '../../requests/cluster-requests.js'
 
 export interface ConsumerIdentity {
   readonly consumer_id: number

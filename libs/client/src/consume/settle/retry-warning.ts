@@ -1,6 +1,6 @@
-import { warnOnce } from '../unknown-options.js'
-import type { Message } from './message.js'
-import type { Registration } from './registration.js'
+import { warnOnce } from '../../unknown-options.js'
+import type { Message } from '../message.js'
+import type { Registration } from '../registration/registration.js'
 
 /** Call it when a message has failed its last attempt. Warns once per group, unless the group has a retry delay. */
 export function warnOfNoBackoff({ group, leases }: Registration, { topic, deliveryCount }: Message): void {

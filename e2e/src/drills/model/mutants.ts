@@ -23,7 +23,11 @@ export const MUTANTS: readonly (Omit<Mutant, 'faults'> & { readonly seed: number
     seed: 29,
     bug: 'A last attempt runs beside other messages, whose crash would dead-letter it.',
     changes: [
-      { file: CONSUMER, find: 'return last_attempt === true;', replace: 'return false;' },
+      {
+        file: 'libs/client/dist/consume/compat/legacy-cluster.js',
+        find: 'return last_attempt === true;',
+        replace: 'return false;',
+      },
       {
         file: 'libs/client/dist/consume/fetch/fetch-loop.js',
         find: '{ has_others: true }',
@@ -38,7 +42,7 @@ export const MUTANTS: readonly (Omit<Mutant, 'faults'> & { readonly seed: number
     bug: 'A last attempt stops its worker although no lease has expired.',
     changes: [
       {
-        file: 'libs/client/dist/consume/fetch/fetcher.js',
+        file: 'libs/client/dist/consume/compat/last-attempt-sharing.js',
         find: 'share_last_attempts: true',
         replace: 'share_last_attempts: false',
       },

@@ -1,6 +1,8 @@
 import { setMaxListeners } from 'node:events'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { SluiceError } from '../sluice-error.js'
+import { canRelease, type IsolationRule, isolationRuleOf } from './compat/legacy-cluster.js'
+import { keepOrNack } from './compat/unreleased.js'
 import { Delivery, type DeliveryOwner } from './held/delivery.js'
 import { endsWithin } from './ends-within.js'
 import { type Failure, failureOf } from './handler/failure.js'
@@ -16,7 +18,6 @@ import type { ConsumerOptions } from './options.js'
 import { type OutcomeCallbacks, OutcomeHooks } from './settle/outcome-hooks.js'
 import { PendingNacks } from './settle/pending-nacks.js'
 import { PrefetchChecks } from './held/prefetch-checks.js'
-import type { MessageFields } from './handler/received-message.js'
 import { CLEANUP_MS, leave, type Registration } from './registration/registration.js'
 import { warnOfNoBackoff } from './settle/retry-warning.js'
 import { Settlements, type SettlementsParts } from './settle/settlements.js'
@@ -70,6 +71,7 @@ export class Consumer implements DeliveryOwner {
   readonly #surplus: Surplus | undefined
   readonly #isolation: Isolation
   readonly #workload: Workload
+  readonly #isIsolated: IsolationRule
   /** The number of a pool's free handlers that are set aside for this consumer. */
   #offeredCount = Infinity
   /**
@@ -90,6 +92,7 @@ export class Consumer implements DeliveryOwner {
     this.group = registration.group
     this.registration = registration
     this.#parts = parts
+    this.#isIsolated = isolationRuleOf(registration)
     this.#policy = new FetchPolicy(capacity, registration)
     const jobs = new JobReports({
       registration,
@@ -132,7 +135,13 @@ export class Consumer implements DeliveryOwner {
       registration,
       signal,
       onLost: (error) => this.report(() => parts.onLost?.(error)),
-      onUnreleased: (deliveries) => this.#keepOrNack(deliveries),
+      onUnreleased: (deliveries) =>
+        keepOrNack(deliveries, {
+          deliveriesMax: this.deliveriesMax,
+          mayKeep: this.#phase !== 'closing',
+          keep: (delivery) => this.#keep([delivery]),
+          nack: (delivery) => this.#settlements.nack(delivery, undefined, 0),
+        }),
       mayAckWait: () => this.#mayAckWait(),
       onIdle: () => this.#wake(),
       onRoom: () => this.#wake(),
@@ -444,8 +453,12 @@ export class Consumer implements DeliveryOwner {
   }
 
   #createSurplus(settling: SettlementsParts): Surplus | undefined {
-    const { isGroup, leases } = this.registration
-    if (!isGroup || leases?.isLegacy !== false || this.#parts.capacity.prefetch === 'fixed') return undefined
+    if (
+      !this.registration.isGroup ||
+      !canRelease(this.registration) ||
+      this.#parts.capacity.prefetch === 'fixed'
+    )
+      return undefined
     return new Surplus({
       ...settling,
       held: this.#held,
@@ -483,7 +496,7 @@ export class Consumer implements DeliveryOwner {
 
   #receive(fetched: Fetched, leasedAt: number): void {
     const deliveries = fetched.messages.map((fields) => {
-      const delivery = new Delivery(this, fields, this.#isIsolated(fields))
+      const delivery = new Delivery(this, fields, this.#isIsolated(fields, this.deliveriesMax))
       if (fields.expires_in_ms !== undefined) delivery.startBy = leasedAt + fields.expires_in_ms
       return delivery
     })
@@ -502,11 +515,6 @@ export class Consumer implements DeliveryOwner {
     // Without a group there is no default report: the messages may have been deleted before the consumer started.
     const onSkipped = this.#parts.onSkipped ?? (this.registration.isGroup ? printSkipped : undefined)
     for (const [partition, count] of Object.entries(skipped)) this.report(() => onSkipped?.(partition, count))
-  }
-
-  #isIsolated({ last_attempt, delivery_count = 1 }: MessageFields): boolean {
-    if (this.registration.leases?.isLegacy !== true) return last_attempt === true
-    return delivery_count > 1 && delivery_count >= this.#policy.deliveriesMax
   }
 
   /**
@@ -570,20 +578,6 @@ export class Consumer implements DeliveryOwner {
       delivery.state = 'released'
       this.#leases?.delete(delivery)
       if (delivery.ackId !== undefined) this.#settlements.release(delivery)
-    }
-  }
-
-  /**
-   * Nacks messages on a cluster that is too old to release them. A message on its last delivery attempt
-   * is kept for a handler instead, if possible, because a nack would dead-letter it before it was processed.
-   */
-  #keepOrNack(deliveries: readonly Delivery[]): void {
-    const now = performance.now()
-    for (const delivery of deliveries) {
-      const isFinal = delivery.message.deliveryCount >= this.#policy.deliveriesMax
-      if (isFinal && !delivery.wasStarted && delivery.expiresAt > now && this.#phase !== 'closing')
-        this.#keep([delivery])
-      else this.#settlements.nack(delivery, undefined, 0)
     }
   }
 

@@ -1,3 +1,4 @@
+import { canRelease } from '../compat/legacy-cluster.js'
 import { FairPrefetch } from './fair-prefetch.js'
 import type { Fetched } from './fetcher.js'
 import { MESSAGES_MAX } from '../options.js'
@@ -73,14 +74,15 @@ export class FetchPolicy {
   #waitsForIdle = false
   #drainPollMs = 0
 
-  constructor(capacity: Capacity, { isPartitionOrdered, isTimeOrdered, isGroup, leases }: Registration) {
+  constructor(capacity: Capacity, registration: Registration) {
+    const { isPartitionOrdered, isTimeOrdered, isGroup, leases } = registration
     const { aheadMax, grownMax, prefetch } = capacity
     // To reach a free handler's partition, a worker has to fetch past the messages of its busy partitions.
     const isPaced = prefetch === 'paced' && !isPartitionOrdered
     this.#window = new PrefetchWindow({ min: aheadMax, max: grownMax, isPaced })
     this.#deliveriesMax = leases?.deliveriesMax ?? Infinity
     // A surplus must be released, which older clusters cannot do, and which would stall a partition's order.
-    this.#mayGrow = !isPartitionOrdered && leases?.isLegacy === false
+    this.#mayGrow = !isPartitionOrdered && canRelease(registration)
     this.#capacity = capacity
     this.#isPartitionOrdered = isPartitionOrdered
     this.#isTimeOrdered = isTimeOrdered

@@ -1,6 +1,8 @@
 import { type RequestOptions, newKey } from '../../requests/cluster-requests.js'
 import { isCode, SluiceError } from '../../sluice-error.js'
 import { lagOf } from '../registration/consumer-identity.js'
+import { LastAttemptSharing } from '../compat/last-attempt-sharing.js'
+import { canRelease } from '../compat/legacy-cluster.js'
 import { postWithNewerFields } from '../compat/newer-fields.js'
 import type { MessageFields } from '../handler/received-message.js'
 import { cleanupOptions, type Registration } from '../registration/registration.js'
@@ -37,8 +39,6 @@ export interface Fetched {
 const RETRY_MS = 300_000
 /** A fetch that ends this long after its deadline, which is longer than any attempt, was in a suspended process. */
 const SUSPENDED_MS = 120_000
-/** How long `share_last_attempts` and `worker` are omitted after a read manager older than 0.5.0 rejected the first. */
-const UNSHARED_MS = 60_000
 const NOTHING: Fetched = { messages: [] }
 
 export class Fetcher {
@@ -46,10 +46,10 @@ export class Fetcher {
   readonly #stopping = new AbortController()
   readonly #onFailure: (error: SluiceError) => void
   readonly #onSkipped: (skipped: Skipped | undefined) => void
+  readonly #sharing: LastAttemptSharing<Fetched>
   #previousLag: number | undefined
   /** The monotonic time before which the latest attempt of a fetch was not sent. */
   #sentAt = 0
-  #unsharedUntil = 0
   #interrupting: AbortController | undefined
 
   /**
@@ -58,6 +58,7 @@ export class Fetcher {
    */
   constructor(registration: Registration, onSkipped: (skipped: Skipped | undefined) => void) {
     this.#registration = registration
+    this.#sharing = new LastAttemptSharing(registration, this.#consume.bind(this))
     this.#onSkipped = (skipped) => {
       registration.ephemeral?.skipped(skipped)
       onSkipped(skipped)
@@ -111,7 +112,7 @@ export class Fetcher {
         const options = { deadline, waitMs, signal, idempotencyKey, onFailure: this.#onFailure }
         const fetched = await (isInterruptible
           ? this.#consumeInterruptibly(fields, holding, options)
-          : this.#consumeSharing(fields, holding, options))
+          : this.#sharing.consume(fields, holding, options))
         ephemeral?.skipped(fetched.skipped)
         ephemeral?.received(fetched.messages)
         return fetched
@@ -162,8 +163,8 @@ export class Fetcher {
    * retry's response, which may contain a message.
    */
   async #recall(idempotencyKey: string): Promise<Fetched> {
-    const { member, isGroup, leases } = this.#registration
-    if (!isGroup || leases?.isLegacy !== false) return NOTHING
+    const { member, isGroup } = this.#registration
+    if (!isGroup || !canRelease(this.#registration)) return NOTHING
     const fields = { member, max_messages: 1, wait_ms: 0 }
     return this.#consume(
       fields,
@@ -176,30 +177,15 @@ export class Fetcher {
   async #consumeInterruptibly(fields: object, holding: object, options: RequestOptions): Promise<Fetched> {
     const { signal } = (this.#interrupting = new AbortController())
     try {
-      return await this.#consumeSharing(fields, holding, { ...options, signal })
+      return await this.#sharing.consume(fields, holding, { ...options, signal })
     } catch (error) {
       if (!signal.aborted || this.isStopped) throw error
       this.#sentAt = performance.now()
-      return this.#consumeSharing({ ...fields, wait_ms: 0 }, holding, {
+      return this.#sharing.consume({ ...fields, wait_ms: 0 }, holding, {
         ...options,
         waitMs: 0,
         isRetry: true,
       })
-    }
-  }
-
-  /** Asks the cluster to isolate only the last attempts of messages that may have crashed a process. */
-  async #consumeSharing(fields: object, holding: object, options: RequestOptions): Promise<Fetched> {
-    if (this.#registration.leases?.isLegacy !== false || performance.now() < this.#unsharedUntil)
-      return this.#consume(fields, holding, options)
-    try {
-      // These are not among the newer fields, which are dropped together: 0.4.0 rejects them, but needs `holding`.
-      const worker = this.#registration.workerName
-      return await this.#consume({ share_last_attempts: true, worker, ...fields }, holding, options)
-    } catch (error) {
-      if (!(error instanceof SluiceError) || error.response['field'] !== 'share_last_attempts') throw error
-      this.#unsharedUntil = performance.now() + UNSHARED_MS
-      return this.#consume(fields, holding, { ...options, isRetry: true })
     }
   }
 

@@ -8,7 +8,9 @@ import { registerEphemeral } from '../../requests/register-ephemeral.js'
 import { millisecondsOf } from '../../publish/outgoing-message.js'
 import { isCode, SluiceError } from '../../sluice-error.js'
 import { warnOnce } from '../../unknown-options.js'
+import { assumedSettingsOf } from '../compat/legacy-cluster.js'
 import { withOtherTopics } from '../compat/other-topics.js'
+import { checkSupported } from '../compat/unsupported.js'
 import type { ConsumerIdentity } from './consumer-identity.js'
 import { type AbortableOptions, EphemeralConsumer, type EphemeralTerms } from './ephemeral-consumer.js'
 import type { ConsumerOptions, WorkOptions } from '../options.js'
@@ -18,10 +20,7 @@ import { isGroupStart, registerSuccessor } from './start-from-group.js'
 interface LeaseSettings {
   readonly leaseMs: number
   readonly deliveriesMax: number
-  /**
-   * Whether the cluster is older than 0.4.0. Such a cluster cannot release messages, does not send `last_attempt`, and
-   * rejects newer request fields.
-   */
+  /** Whether the cluster is older than 0.4.0. Only the folder `compat` reads it. */
   readonly isLegacy: boolean
   readonly isRateLimited: boolean
   readonly isFair?: boolean
@@ -65,8 +64,6 @@ export interface RegistrationRequest {
 
 /** The timeout of a cleanup request after a consumer has stopped. */
 export const CLEANUP_MS = 2000
-/** Clusters before 0.4.0 do not report a group's settings. */
-const LEGACY_DEFAULTS = { leaseMs: 30_000, deliveriesMax: 5 }
 
 /**
  * Registers a consumer, or joins a consumer group. For a group, it creates the topic if it does not exist.
@@ -167,17 +164,6 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
   return registration
 }
 
-/** @throws SluiceError UNSUPPORTED_VERSION if a cluster before 0.5.0 has rejected a newer option as invalid */
-function checkSupported(error: unknown, { from, order }: ConsumerOptions): void {
-  if (!isCode(error, 'INVALID_REQUEST')) return
-  const { field } = (error as SluiceError).response
-  const isKafkaStart = field === 'start' && from === 'kafka'
-  if (!isKafkaStart && !(field === 'order' && order === 'fair')) return
-  const subject = isKafkaStart ? "Starting at a Kafka group's offsets" : 'Fair order'
-  const text = `${subject} needs Sluice 0.5.0 and feature level 6. Upgrade the cluster.`
-  throw new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause: error })
-}
-
 /** Fails before anything is registered if the cluster cannot store results. It checks that before it looks for the group. */
 async function requireJobs(jobs: JobRequests, options: RequestOptions): Promise<void> {
   await jobs.checkGroup(options).catch((error: unknown) => {
@@ -247,12 +233,10 @@ interface ReportedSettings {
 }
 
 function leaseSettingsOf(reported: ReportedSettings | undefined, options: ConsumerOptions): LeaseSettings {
-  // The options may hold digits in a string.
-  const leaseMs: unknown = options.leaseMs
-  const deliveriesMax: unknown = options.maxDeliveries ?? options.deliveriesMax
+  const assumed = assumedSettingsOf(options)
   return {
-    leaseMs: Number(reported?.lease_ms ?? leaseMs ?? LEGACY_DEFAULTS.leaseMs),
-    deliveriesMax: Number(reported?.deliveries_max ?? deliveriesMax ?? LEGACY_DEFAULTS.deliveriesMax),
+    leaseMs: reported?.lease_ms ?? assumed.leaseMs,
+    deliveriesMax: reported?.deliveries_max ?? assumed.deliveriesMax,
     isLegacy: reported === undefined,
     isRateLimited: reported?.rate_limit !== undefined,
     isFair: reported?.order === 'fair',

@@ -8,7 +8,9 @@ import type { JobReports } from './job-reports.js'
 import { NO_RESULT } from './job-values.js'
 import { extensionsOf } from '../held/leases.js'
 import { FALLBACK_DELAY_MS } from '../handler/message-options.js'
+import { canRelease } from '../compat/legacy-cluster.js'
 import { postWithNewerFields } from '../compat/newer-fields.js'
+import { isSupported } from '../compat/unsupported.js'
 import { MESSAGES_MAX } from '../options.js'
 import type { OutcomeHooks } from './outcome-hooks.js'
 import type { Registration } from '../registration/registration.js'
@@ -167,10 +169,7 @@ export class Settlements {
   readonly #sendRelease: Send = async (deliveries) => {
     await extensionsOf(deliveries)
     try {
-      if (
-        this.#parts.registration.leases!.isLegacy ||
-        !(await isSupported(this.#post('release', deliveries)))
-      )
+      if (!canRelease(this.#parts.registration) || !(await isSupported(this.#post('release', deliveries))))
         this.#parts.onUnreleased(deliveries)
     } catch (error) {
       // The messages are already available to others, which is all that a release would do.
@@ -244,20 +243,6 @@ export class Settlements {
 
 function hasProgress({ lastProgress }: Delivery): boolean {
   return lastProgress !== undefined
-}
-
-/** Awaits a request, and returns false if the cluster is being upgraded and does not support it yet. */
-async function isSupported(request: Promise<unknown>): Promise<boolean> {
-  try {
-    await request
-    return true
-  } catch (error) {
-    if (isCode(error, 'UNSUPPORTED_VERSION') || isCode(error, 'ROUTE_NOT_FOUND')) return false
-    // Version 0.4.0 does not know this field in a release.
-    if (isCode(error, 'INVALID_REQUEST') && (error as SluiceError).response['field'] === 'delay_ms')
-      return false
-    throw error
-  }
 }
 
 function asSluiceError(cause: unknown): SluiceError {

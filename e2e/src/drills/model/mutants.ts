@@ -1,8 +1,6 @@
 import type { Mutant } from '../chaos/mutant.js'
 import { STATUS_MUTANTS } from './statuses/status-mutants.js'
 
-const CONSUMER = 'libs/client/dist/consume/consumer.js'
-
 /** Released versions had many of these bugs. */
 export const MUTANTS: readonly (Omit<Mutant, 'faults'> & { readonly seed: number })[] = [
   {
@@ -11,7 +9,7 @@ export const MUTANTS: readonly (Omit<Mutant, 'faults'> & { readonly seed: number
     bug: 'A prefetched message that no code saw uses up an attempt.',
     changes: [
       {
-        file: CONSUMER,
+        file: 'libs/client/dist/consume/settle/settler.js',
         find: 'if (delivery.ackId !== undefined)\n                this.#settlements.release(delivery);',
         replace: 'if (delivery.ackId !== undefined) this.#settlements.nack(delivery, undefined, 0);',
       },
@@ -131,7 +129,7 @@ export const MUTANTS: readonly (Omit<Mutant, 'faults'> & { readonly seed: number
       {
         file: 'libs/client/dist/consume/fetch/fetch-loop.js',
         find: 'else if (!wasIdle)',
-        replace: 'else if (true) onEnd(); else if (!wasIdle)',
+        replace: 'else if (true) this.#end(); else if (!wasIdle)',
       },
     ],
     caughtBy: ['other-group'],

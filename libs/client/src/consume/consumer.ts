@@ -1,29 +1,24 @@
 import { setMaxListeners } from 'node:events'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { SluiceError } from '../sluice-error.js'
-import { canRelease, type IsolationRule, isolationRuleOf } from './compat/legacy-cluster.js'
-import { keepOrNack } from './compat/unreleased.js'
-import { Delivery, type DeliveryOwner } from './held/delivery.js'
 import { endsWithin } from './ends-within.js'
-import { type Failure, failureOf } from './handler/failure.js'
-import { FetchLoop } from './fetch/fetch-loop.js'
 import { type Capacity, FetchPolicy } from './fetch/fetch-policy.js'
-import type { Fetched, Skipped } from './fetch/fetcher.js'
-import { type Batch, HeldDeliveries } from './held/held-deliveries.js'
-import { Isolation, type Workload } from './held/isolation.js'
-import { type JobReportOptions, JobReports } from './settle/job-reports.js'
-import { finalLeaseExpired, leaseExpired, Leases } from './held/leases.js'
-import type { NackOptions } from './message.js'
-import type { ConsumerOptions } from './options.js'
-import { type OutcomeCallbacks, OutcomeHooks } from './settle/outcome-hooks.js'
-import { PendingNacks } from './settle/pending-nacks.js'
-import { PrefetchChecks } from './held/prefetch-checks.js'
-import { CLEANUP_MS, leave, type Registration } from './registration/registration.js'
-import { warnOfNoBackoff } from './settle/retry-warning.js'
-import { Settlements, type SettlementsParts } from './settle/settlements.js'
-import { Surplus } from './settle/surplus.js'
-import { reportOf, type Throttle } from './throttle.js'
+import type { Skipped } from './fetch/fetcher.js'
+import type { Failure } from './handler/failure.js'
 import { TimeSlice } from './handler/time-slice.js'
+import type { Delivery } from './held/delivery.js'
+import { type Batch, HeldDeliveries } from './held/held-deliveries.js'
+import { Isolation } from './held/isolation.js'
+import { Leases } from './held/leases.js'
+import { PrefetchChecks } from './held/prefetch-checks.js'
+import { Intake } from './intake.js'
+import { Lifecycle } from './lifecycle.js'
+import type { ConsumerOptions } from './options.js'
+import { CLEANUP_MS, leave, type Registration } from './registration/registration.js'
+import { type JobReportOptions, JobReports } from './settle/job-reports.js'
+import { type OutcomeCallbacks, OutcomeHooks } from './settle/outcome-hooks.js'
+import { Settler } from './settle/settler.js'
+import type { Throttle } from './throttle.js'
 
 export interface ConsumerParts {
   readonly kind: 'worker' | 'loop'
@@ -46,109 +41,69 @@ const CATCH_UP_MS_MAX = 1000
 const RELEASE_MS_MAX = 1000
 
 /**
- * Fetches the messages of one worker or `subscribe()` loop, hands them to user code, and acks, nacks or releases them.
+ * One topic of a worker, or one `subscribe()` loop. It assembles an `Intake`, which fetches messages for user code, and a
+ * `Settler`, which acks, nacks or releases them, and it stops and closes both. See `docs/internals/worker.md`.
  */
-export class Consumer implements DeliveryOwner {
-  readonly topic: string
-  readonly group: string | undefined
+export class Consumer {
   readonly closed: Promise<void>
   readonly registration: Registration
   readonly jobs: JobReports
+  readonly intake: Intake
+  readonly settler: Settler
   readonly #parts: ConsumerParts
-  readonly #fetches: FetchLoop
-  readonly #policy: FetchPolicy
+  readonly #lifecycle: Lifecycle
   readonly #leases: Leases | undefined
-  readonly #checks: PrefetchChecks | undefined
-  readonly #settlements: Settlements
+  readonly #held: HeldDeliveries
   readonly #hooks: OutcomeHooks | undefined
-  readonly #pendingNacks = new PendingNacks((delivery, failure, delayMs) => {
-    this.#leases!.delete(delivery)
-    this.#sendNack(delivery, failure, delayMs)
-  })
   readonly #slice = new TimeSlice()
   readonly #cancelling = new AbortController()
-  readonly #held: HeldDeliveries
-  readonly #surplus: Surplus | undefined
-  readonly #isolation: Isolation
-  readonly #workload: Workload
-  readonly #isIsolated: IsolationRule
-  /** The number of a pool's free handlers that are set aside for this consumer. */
-  #offeredCount = Infinity
-  /**
-   * `ending`: it no longer fetches. `stopped`: it has also released its prefetched messages. `closing`: it hands no
-   * more messages to user code.
-   */
-  #phase: 'open' | 'ending' | 'stopped' | 'closing' = 'open'
-  #failure: { readonly error: unknown } | undefined
   #caughtUpAt = 0
-  #waiters: (() => void)[] = []
   #beginClosing!: () => void
 
   constructor(registration: Registration, parts: ConsumerParts) {
     const { signal } = this.#cancelling
-    const { capacity, pool } = parts
+    const { kind, capacity, pool, throttle } = parts
     setMaxListeners(0, signal)
-    this.topic = registration.identity.topic_name
-    this.group = registration.group
     this.registration = registration
     this.#parts = parts
-    this.#isIsolated = isolationRuleOf(registration)
-    this.#policy = new FetchPolicy(capacity, registration)
-    const jobs = new JobReports({
-      registration,
-      signal,
-      options: parts.jobOptions,
-      report: (callback) => this.report(callback),
-    })
-    this.jobs = jobs
-    this.#leases =
+    const lifecycle = (this.#lifecycle = new Lifecycle(pool?.onChange))
+    const isolation = pool?.isolation ?? new Isolation(lifecycle.wake)
+    const policy = new FetchPolicy(capacity, registration)
+    const report = (callback: () => void): void => this.report(callback)
+    const jobs = (this.jobs = new JobReports({ registration, signal, options: parts.jobOptions, report }))
+    const onExpired = (deliveries: readonly Delivery[]): void => this.settler.expire(deliveries)
+    const leases = (this.#leases =
       registration.leases &&
-      new Leases({
-        jobs,
-        registration,
-        signal,
-        leaseMs: registration.leases.leaseMs,
-        onExpired: (deliveries) => this.#expire(deliveries),
-      })
-    this.#checks =
-      this.#leases && jobs.areCancellable
-        ? new PrefetchChecks(this.#leases, (unconfirmed) => this.#expire(unconfirmed))
-        : undefined
-    this.#held = new HeldDeliveries({
+      new Leases({ jobs, registration, signal, leaseMs: registration.leases.leaseMs, onExpired }))
+    const checks = leases && jobs.areCancellable ? new PrefetchChecks(leases, onExpired) : undefined
+    const held = (this.#held = new HeldDeliveries({
       batchSize: capacity.batchSize,
       isPartitionOrdered: registration.isPartitionOrdered,
-      canIsolate: () => this.#isolation.isQuiet,
-      checks: this.#checks,
-      onExpired: (deliveries) => this.#expire(deliveries),
-    })
-    this.#workload = {
-      held: this.#held,
-      isSettling: () => !this.#settlements.isIdle || this.#surplus?.isReleasing === true,
-    }
-    this.#isolation = pool?.isolation ?? new Isolation(() => this.#wake())
-    this.#isolation.add(this.#workload)
-    this.#fetches = this.#createFetchLoop()
-    this.#hooks = this.#createHooks()
-    const settling: SettlementsParts = {
+      canIsolate: () => isolation.isQuiet,
+      checks,
+      onExpired,
+    }))
+    const hooks = (this.#hooks = this.#createHooks())
+    const shared = { registration, capacity, lifecycle, policy, held, leases, hooks }
+    this.settler = new Settler({
+      ...shared,
+      kind,
       jobs,
-      hooks: this.#hooks,
-      registration,
       signal,
       onLost: (error) => this.report(() => parts.onLost?.(error)),
-      onUnreleased: (deliveries) =>
-        keepOrNack(deliveries, {
-          deliveriesMax: this.deliveriesMax,
-          mayKeep: this.#phase !== 'closing',
-          keep: (delivery) => this.#keep([delivery]),
-          nack: (delivery) => this.#settlements.nack(delivery, undefined, 0),
-        }),
       mayAckWait: () => this.#mayAckWait(),
-      onIdle: () => this.#wake(),
-      onRoom: () => this.#wake(),
-    }
-    this.#settlements = new Settlements(settling)
-    this.#surplus = this.#createSurplus(settling)
-    parts.throttle?.watch(() => this.#wake())
+      neededCount: () => this.intake.neededCount,
+      onRelease: () => this.intake.fetches.surplusReleased(),
+    })
+    this.intake = new Intake({
+      ...shared,
+      checks,
+      isolation,
+      throttle,
+      settler: this.settler,
+      onSkipped: (skipped) => this.#reportSkipped(skipped),
+    })
+    throttle?.watch(lifecycle.wake)
     this.closed = new Promise<void>((resolve) => (this.#beginClosing = resolve)).then(() => this.#close())
   }
 
@@ -161,97 +116,28 @@ export class Consumer implements DeliveryOwner {
   async take(): Promise<Batch | undefined> {
     for (;;) {
       if (this.mustYield) await this.yield()
-      const batch = this.start()
-      this.refill(Infinity, batch === undefined)
+      const batch = this.intake.start()
+      this.intake.refill(batch === undefined)
       if (batch !== undefined) return batch
       if (this.hasEnded) {
         this.throwIfFailed()
         return undefined
       }
-      await this.#change()
+      await this.#lifecycle.change()
     }
   }
 
-  start(): Batch | undefined {
-    return this.#freeCount(Infinity) > 0 ? this.#held.start(performance.now()) : undefined
-  }
-
-  /**
-   * Fetches more messages if there is room for them.
-   * @param offeredCount the maximum number of free handlers to fetch for
-   * @param isDry `start` has just returned no batch
-   */
-  refill(offeredCount: number, isDry: boolean): void {
-    this.#offeredCount = offeredCount
-    this.#fetches.fetchIfWanted(isDry && this.#checks?.isChecking !== true && this.#freeCount() > 0)
-  }
-
-  /** Adapts to a change of the concurrency. `Surplus` releases the prefetched messages that no handler reaches any more. */
-  resize(): void {
-    this.#policy.resize()
-    if (this.#parts.capacity.concurrency > 1) this.#isolation.limitDrain()
-    this.#wake()
-  }
-
-  /** Tells a pooled consumer that this many handlers are free, and that no topic has a backlog for them. */
-  offerSpare(count: number): void {
-    this.#policy.stopProbing()
-    this.refill(count, true)
-  }
-
-  /**
-   * Prepares an exclusive consumer for the start of another topic's message: ends its long poll and releases its messages.
-   * @returns false until that is complete
-   */
-  vacate(): boolean {
-    if (!this.#policy.isExclusive || this.#surplus === undefined) return true
-    this.#offeredCount = 0
-    this.#fetches.interrupt()
-    this.#surplus.releaseUnneeded()
-    return this.isQuiet
-  }
-
-  /** Tells a pooled consumer that a handler has started a batch of any topic. */
-  beginTurn(): void {
-    this.#policy.probeOnce()
-  }
-
-  get deliveriesMax(): number {
-    return this.#policy.deliveriesMax
-  }
-
-  get hasPrefetched(): boolean {
-    return this.#held.prefetchedCount > 0
-  }
-
-  get isQuiet(): boolean {
-    return !this.#fetches.isFetching && !this.#workload.isSettling()
-  }
-
-  get runningCount(): number {
-    return this.#held.running.size
+  get topic(): string {
+    return this.settler.topic
   }
 
   /** True once the consumer will return no more batches. */
   get hasEnded(): boolean {
-    return this.#phase !== 'open' && this.#held.prefetchedCount === 0 && this.isQuiet
+    return !this.#lifecycle.isOpen && !this.intake.hasPrefetched && this.intake.isQuiet
   }
 
   get isStopped(): boolean {
-    return this.#phase === 'stopped' || this.#phase === 'closing'
-  }
-
-  /** Whether a pooled consumer holds prefetched messages, or its topic probably has more. */
-  get hasBacklog(): boolean {
-    return this.hasPrefetched || this.#policy.isAwaited
-  }
-
-  get isRefilling(): boolean {
-    return this.#fetches.isRefilling || this.#checks?.isChecking === true
-  }
-
-  get hasRateLimit(): boolean {
-    return this.#policy.hasRateLimit
+    return this.#lifecycle.isStopped
   }
 
   /** True if handlers have kept the event loop busy for so long that the caller must call `yield` first. */
@@ -259,67 +145,25 @@ export class Consumer implements DeliveryOwner {
     return this.#slice.isUsedUp(performance.now())
   }
 
-  /** Frees the concurrency slot and the partitions of a batch whose user code has returned. */
-  finish(batch: Batch): void {
-    if (!this.#pendingNacks.isEmpty) for (const delivery of batch) this.#pendingNacks.send(delivery)
-    const startedAt = this.#held.finish(batch)
-    if (startedAt === undefined) return
-    this.#policy.finished(batch.length, startedAt)
-    this.#wake()
-  }
-
   ack(delivery: Delivery): void {
-    const isFatal = delivery.isIsolated || this.#policy.deliveriesMax === 1
-    if (delivery.state === 'lost') {
-      delivery.state = 'nacked'
-      this.report(() => this.#parts.onLost?.(isFatal ? finalLeaseExpired(delivery) : leaseExpired(delivery)))
-    } else if (delivery.interruption !== undefined && !delivery.isAckDeferred) this.fail(delivery, undefined)
-    else if (delivery.followsFailure) this.release(delivery)
-    // Unlike a release, a nack leaves the attempt in the cancelled job's status.
-    else if (mayHaveStopped(delivery)) this.fail(delivery, undefined)
-    else if (this.#settle(delivery, 'acked')) {
-      this.#settlements.ack(delivery)
-      // The cluster confirms the ack of a finished message, even if it finished as a dead letter.
-      if (isFatal && delivery.expiresAt <= performance.now())
-        this.report(() => this.#parts.onLost?.(finalLeaseExpired(delivery)))
-    }
-  }
-
-  nack(delivery: Delivery, { error, delayMs }: NackOptions): void {
-    if (error !== undefined) this.fail(delivery, failureOf(error), delayMs)
-    else if (this.#parts.kind === 'loop' || delivery.interruption !== undefined)
-      this.fail(delivery, undefined, delayMs)
-    else if (this.#settle(delivery, 'nacked')) {
-      delivery.isRedelivered = !delivery.isLastWith(delayMs)
-      this.#leases!.add(delivery)
-      this.#pendingNacks.add(delivery, delayMs)
-      this.#markFollowers(delivery)
-    }
+    this.settler.ack(delivery)
   }
 
   fail(delivery: Delivery, failure: Failure | undefined, delayMs?: number): void {
-    const { interruption } = delivery
-    if (!this.#settle(delivery, 'nacked')) this.#pendingNacks.send(delivery, failure)
-    else if (interruption === undefined) this.#sendNack(delivery, failure, delayMs)
-    else {
-      this.#settlements.nack(delivery, { error: interruption.message }, 0)
-      this.#holdBackPartition(delivery)
-    }
+    this.settler.fail(delivery, failure, delayMs)
   }
 
-  release(delivery: Delivery, delayMs = 0): void {
-    if (!this.#settle(delivery, 'released')) return
-    this.#settlements.release(delivery, delayMs)
-    this.#holdBackPartition(delivery)
+  release(delivery: Delivery): void {
+    this.settler.release(delivery)
   }
 
-  async extend(delivery: Delivery, leaseMs: number | undefined): Promise<void> {
-    await this.#leases?.extend(delivery, leaseMs)
-    if (delivery.isWatched || delivery.cancellation !== undefined) delivery.signal.throwIfAborted()
-  }
-
-  progress(delivery: Delivery, value: unknown): void {
-    this.#leases?.progress(delivery, value)
+  /** Frees the concurrency slot and the partitions of a batch whose user code has returned. */
+  finish(batch: Batch): void {
+    this.settler.sendPendingNacks(batch)
+    const startedAt = this.#held.finish(batch)
+    if (startedAt === undefined) return
+    this.intake.policy.finished(batch.length, startedAt)
+    this.#lifecycle.wake()
   }
 
   /** Runs a callback of the user. If it throws, the consumer stops and fails with that error. */
@@ -332,20 +176,20 @@ export class Consumer implements DeliveryOwner {
   }
 
   stopWith(error: unknown): void {
-    this.#failure ??= { error }
+    this.#lifecycle.fail(error)
     this.stop()
   }
 
   throwIfFailed(): void {
-    if (this.#failure !== undefined) throw this.#failure.error
+    this.#lifecycle.throwIfFailed()
   }
 
   /** Stops fetching and releases the prefetched messages. Handlers that are already running continue. */
   stop(): void {
     if (this.isStopped) return
-    this.#phase = 'stopped'
-    this.#fetches.stop()
-    this.#releasePrefetched(() => true)
+    this.#lifecycle.moveTo('stopped')
+    this.intake.fetches.stop()
+    this.settler.releasePrefetched(() => true)
   }
 
   /**
@@ -354,8 +198,8 @@ export class Consumer implements DeliveryOwner {
    */
   close(): Promise<void> {
     this.stop()
-    this.#phase = 'closing'
-    this.#releasePrefetched(() => true)
+    if (!this.#lifecycle.isClosing) this.#lifecycle.moveTo('closing')
+    this.settler.releasePrefetched(() => true)
     this.#hooks?.close()
     this.#beginClosing()
     return this.closed
@@ -375,7 +219,8 @@ export class Consumer implements DeliveryOwner {
       else for (const delivery of batch) delivery.abort(reason)
     }
     const settled = async (): Promise<void> => {
-      while ([...running.keys()].flat().some(({ state }) => state === 'running')) await this.#change()
+      while ([...running.keys()].flat().some(({ state }) => state === 'running'))
+        await this.#lifecycle.change()
     }
     await endsWithin(settled(), RELEASE_MS_MAX)
     for (const batch of running.keys()) this.abandon(batch, reason)
@@ -394,13 +239,7 @@ export class Consumer implements DeliveryOwner {
   }
 
   async flush(): Promise<void> {
-    while (!this.isQuiet) await this.#change()
-  }
-
-  async #close(): Promise<void> {
-    while (this.#held.running.size > 0 || !this.isQuiet || this.#hooks?.isIdle === false) await this.#change()
-    this.#leases?.close()
-    await leave(this.registration)
+    while (!this.intake.isQuiet) await this.#lifecycle.change()
   }
 
   /**
@@ -412,31 +251,18 @@ export class Consumer implements DeliveryOwner {
     await nextTurn()
     if (this.#leases === undefined || now - this.#caughtUpAt < this.#leases.intervalMs) return
     const settled = async (): Promise<void> => {
-      while (this.#settlements.isSending) await this.#change()
+      while (this.settler.isSending) await this.#lifecycle.change()
     }
     await endsWithin(Promise.all([this.#leases.extendDue(), settled()]), CATCH_UP_MS_MAX)
     this.#caughtUpAt = performance.now()
   }
 
-  #createFetchLoop(): FetchLoop {
-    return new FetchLoop({
-      registration: this.registration,
-      capacity: this.#parts.capacity,
-      policy: this.#policy,
-      isolation: this.#isolation,
-      workload: this.#workload,
-      // A fetch that overtook a release would receive later messages first.
-      mayFetch: () => this.#phase === 'open' && this.#surplus?.isReleasing !== true,
-      freeCount: () => this.#freeCount(),
-      onFetched: (fetched, leasedAt) => this.#receive(fetched, leasedAt),
-      onSkipped: (skipped) => this.#reportSkipped(skipped),
-      onEnd: (failure) => {
-        if (this.isStopped) return
-        this.#failure ??= failure
-        this.#phase = 'ending'
-      },
-      onChange: () => this.#wake(),
-    })
+  async #close(): Promise<void> {
+    while (this.#held.running.size > 0 || !this.intake.isQuiet || this.#hooks?.isIdle === false)
+      await this.#lifecycle.change()
+    this.#lifecycle.moveTo('closed')
+    this.#leases?.close()
+    await leave(this.registration)
   }
 
   #createHooks(): OutcomeHooks | undefined {
@@ -448,24 +274,7 @@ export class Consumer implements DeliveryOwner {
       jobs: this.jobs,
       signal: this.#cancelling.signal,
       onError: (error) => this.report(() => hooks.onError(error)),
-      onChange: () => this.#wake(),
-    })
-  }
-
-  #createSurplus(settling: SettlementsParts): Surplus | undefined {
-    if (
-      !this.registration.isGroup ||
-      !canRelease(this.registration) ||
-      this.#parts.capacity.prefetch === 'fixed'
-    )
-      return undefined
-    return new Surplus({
-      ...settling,
-      held: this.#held,
-      leases: this.#leases!,
-      neededCount: () => (this.#phase === 'open' ? this.#policy.roomOf(this.#freeCount()) : Infinity),
-      onRelease: () => this.#fetches.surplusReleased(),
-      onKept: (deliveries) => this.#keep(deliveries),
+      onChange: this.#lifecycle.wake,
     })
   }
 
@@ -475,40 +284,15 @@ export class Consumer implements DeliveryOwner {
    */
   #mayAckWait(): boolean {
     return (
-      this.#phase === 'open' &&
-      this.#fetches.isLongPolling &&
-      !this.hasPrefetched &&
+      this.#lifecycle.isOpen &&
+      this.intake.fetches.isLongPolling &&
+      !this.intake.hasPrefetched &&
       this.registration.isGroup &&
       this.#parts.pool === undefined &&
       this.#hooks === undefined &&
-      this.deliveriesMax > 1 &&
-      this.#policy.isFollowing
+      this.intake.policy.deliveriesMax > 1 &&
+      this.intake.policy.isFollowing
     )
-  }
-
-  #freeCount(offeredCount = this.#offeredCount): number {
-    if (this.#hooks?.isBacklogged === true) return 0
-    if (this.#settlements.isBacklogged || !this.#isolation.mayStart(this.#workload)) return 0
-    const { capacity, throttle } = this.#parts
-    const freeCount = Math.max(capacity.concurrency - this.runningCount, 0)
-    return Math.min(freeCount, offeredCount, throttle?.startsMax ?? Infinity)
-  }
-
-  #receive(fetched: Fetched, leasedAt: number): void {
-    const deliveries = fetched.messages.map((fields) => {
-      const delivery = new Delivery(this, fields, this.#isIsolated(fields, this.deliveriesMax))
-      if (fields.expires_in_ms !== undefined) delivery.startBy = leasedAt + fields.expires_in_ms
-      return delivery
-    })
-    this.#leases?.track(deliveries, leasedAt, fetched.lease_ms)
-    this.#parts.throttle?.fetched?.(reportOf(fetched, deliveries, leasedAt, this.registration))
-    if (this.isStopped || this.#parts.throttle?.startsMax === 0) this.#releaseAll(deliveries)
-    else if (this.#fetches.isOutOfOrder) this.#surplus!.release(deliveries)
-    else {
-      this.#held.add(deliveries)
-      this.#surplus?.watch(deliveries, this.#policy.holdMs)
-      if (deliveries.some(({ isIsolated }) => isIsolated)) this.#isolation.hold(this.#workload)
-    }
   }
 
   #reportSkipped(skipped: Skipped = {}): void {
@@ -516,92 +300,6 @@ export class Consumer implements DeliveryOwner {
     const onSkipped = this.#parts.onSkipped ?? (this.registration.isGroup ? printSkipped : undefined)
     for (const [partition, count] of Object.entries(skipped)) this.report(() => onSkipped?.(partition, count))
   }
-
-  /**
-   * Moves a running delivery to its final state, and stops extending its lease. Returns whether the cluster has to be
-   * notified: false if the delivery was not running or has no lease.
-   */
-  #settle(delivery: Delivery, state: 'acked' | 'nacked' | 'released' | 'lost'): boolean {
-    if (delivery.state !== 'running') return false
-    delivery.state = state
-    this.#leases?.delete(delivery)
-    return delivery.ackId !== undefined
-  }
-
-  #sendNack(delivery: Delivery, failure: Failure | undefined, delayMs: number | undefined): void {
-    const { cancellation, message } = delivery
-    this.#settlements.nack(delivery, failure, delayMs)
-    const isExhausted = message.deliveryCount >= Math.max(this.#policy.deliveriesMax, 2)
-    if (isExhausted && (delayMs ?? cancellation) === undefined && failure?.isUnrecoverable !== true)
-      warnOfNoBackoff(this.registration, message)
-    this.#holdBackPartition(delivery)
-  }
-
-  /**
-   * With `order: 'partition'`: when a message will be redelivered, releases the later messages of its partition too, so
-   * that they stay in order.
-   */
-  #holdBackPartition(failed: Delivery): void {
-    if (!this.registration.isPartitionOrdered || failed.followsFailure) return
-    this.#markFollowers(failed)
-    this.#releasePrefetched(({ message }) => message.partition === failed.message.partition)
-  }
-
-  #markFollowers({ message: { partition, offset } }: Delivery): void {
-    for (const other of this.#held.runningIn(partition))
-      if (other.message.partition === partition && other.message.offset > offset) other.followsFailure = true
-  }
-
-  #expire(deliveries: readonly Delivery[]): void {
-    const expired = new Set(deliveries)
-    const partitions = new Set(
-      this.registration.isPartitionOrdered ? deliveries.map(({ message }) => message.partition) : [],
-    )
-    this.#releasePrefetched((delivery) => expired.has(delivery) || partitions.has(delivery.message.partition))
-    for (const delivery of deliveries) {
-      if (!this.#settle(delivery, 'lost')) continue
-      // A last attempt that ran beside other messages is repeated alone.
-      delivery.isRedelivered = !delivery.isIsolated && this.deliveriesMax > 1
-      this.#holdBackPartition(delivery)
-      delivery.abort(leaseExpired(delivery))
-    }
-  }
-
-  #releasePrefetched(isReleased: (delivery: Delivery) => boolean): void {
-    this.#surplus?.abandon(isReleased)
-    this.#releaseAll(this.#held.remove(isReleased))
-    this.#wake()
-  }
-
-  #releaseAll(deliveries: readonly Delivery[]): void {
-    for (const delivery of deliveries) {
-      delivery.state = 'released'
-      this.#leases?.delete(delivery)
-      if (delivery.ackId !== undefined) this.#settlements.release(delivery)
-    }
-  }
-
-  #keep(deliveries: readonly Delivery[]): void {
-    for (const delivery of deliveries) {
-      delivery.state = 'prefetched'
-      this.#leases!.add(delivery)
-    }
-    this.#held.add(deliveries)
-  }
-
-  #change(): Promise<void> {
-    return new Promise((resolve) => this.#waiters.push(resolve))
-  }
-
-  #wake(): void {
-    this.#parts.pool?.onChange()
-    if (this.#waiters.length > 0) for (const resolve of this.#waiters.splice(0)) resolve()
-  }
-}
-
-/** A handler that has seen its job's cancellation may have returned early. An inbox's ack follows a commit, so it stands. */
-function mayHaveStopped(delivery: Delivery): boolean {
-  return delivery.cancellation !== undefined && delivery.isWatched && !delivery.isAckDeferred
 }
 
 function printSkipped(partition: string, count: number): void {

@@ -200,7 +200,7 @@ async function run(consumers: OpenConsumers, job: RunningJob, handle: Handle): P
   }
   concurrency.watch(() => {
     inbox?.releaseBeyond(concurrency.limit)
-    for (const consumer of opened) consumer.resize()
+    for (const consumer of opened) consumer.intake.resize()
   })
   try {
     if (inbox !== undefined) await inbox.open()
@@ -249,7 +249,6 @@ async function open(
     prefetch: options.prefetch === false || isLimited ? 'off' : 'paced',
     followsUntil: Number.POSITIVE_INFINITY,
     throttle: options[THROTTLE],
-    isPooled: pool !== undefined,
   } as const
   const onLost = options.onError ?? printError
   const results = await Promise.allSettled(
@@ -271,7 +270,7 @@ async function open(
       if (consumer === undefined) return
       opened.push(consumer)
       // The concurrency may have changed since the consumer was created.
-      consumer.resize()
+      consumer.intake.resize()
       pool?.add(consumer, weight)
     }),
   )

@@ -135,7 +135,7 @@ export class Inbox {
     await applyBatch(batch, {
       consumer,
       fail,
-      isRateLimited: this.#parts.hasSharedLimit || consumer.hasRateLimit,
+      isRateLimited: this.#parts.hasSharedLimit || consumer.intake.policy.hasRateLimit,
       rolledBack: this.#rolledBack,
       transact: (part) => this.#transact(part, { ...handling, handle }),
       onError: (error) => this.#report(error),

@@ -1,7 +1,9 @@
 import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promises'
+import { type FetchGate, OPEN_GATE } from './fetch-gate.js'
 import type { Capacity, FetchPolicy, Load } from './fetch-policy.js'
 import { type Fetched, Fetcher, type Skipped } from './fetcher.js'
 import { isIdle, type Isolation, type Workload } from '../held/isolation.js'
+import type { Lifecycle } from '../lifecycle.js'
 import type { Registration } from '../registration/registration.js'
 
 /** The pause between fetches while a last attempt is deferred. Long polls return at once then, so the worker would spin. */
@@ -13,22 +15,41 @@ export interface FetchLoopParts {
   readonly policy: FetchPolicy
   readonly isolation: Isolation
   readonly workload: Workload
-  readonly mayFetch: () => boolean
+  readonly lifecycle: Lifecycle
+  readonly surplus: { readonly isReleasing: boolean } | undefined
   readonly freeCount: () => number
-  /** @param leasedAt the monotonic time at which the leases began */
-  readonly onFetched: (fetched: Fetched, leasedAt: number) => void
+  /**
+   * @param leasedAt the monotonic time at which the leases began
+   * @param isOutOfOrder the messages may have overtaken a surplus that was released while the fetch was in flight
+   */
+  readonly onFetched: (fetched: Fetched, leasedAt: number, isOutOfOrder: boolean) => void
   readonly onSkipped: (skipped: Skipped | undefined) => void
-  /** Called when no messages remain with `follow: false`, or when a fetch has failed permanently. */
-  readonly onEnd: (failure?: { readonly error: unknown }) => void
-  readonly onChange: () => void
 }
+
+/**
+ * The state of a consumer's fetch.
+ * ```
+ * idle ──▶ scheduled ──▶ fetching | long-polling ──▶ idle
+ * ```
+ * A starved consumer skips `scheduled`, and a scheduled fetch that is no longer wanted returns to `idle`.
+ */
+type FetchState =
+  | 'idle'
+  /** It begins at the end of this turn of the event loop. */
+  | 'scheduled'
+  /** The cluster responds without waiting for messages. */
+  | 'fetching'
+  | 'long-polling'
 
 /** Runs the fetches that a consumer's policy asks for, until the consumer stops or its messages end. */
 export class FetchLoop {
+  /** A pool replaces it before the first fetch. */
+  gate: FetchGate = OPEN_GATE
   readonly #parts: FetchLoopParts
   readonly #fetcher: Fetcher
-  #state: 'idle' | 'scheduled' | 'fetching' | 'long-polling' = 'idle'
-  #isOutOfOrder = false
+  #state: FetchState = 'idle'
+  /** How often a surplus has been released. */
+  #releaseCount = 0
 
   constructor(parts: FetchLoopParts) {
     this.#parts = parts
@@ -43,17 +64,6 @@ export class FetchLoop {
     return this.#state === 'long-polling'
   }
 
-  /** Whether the consumer expects messages within a round trip or two, so that a pool's other topics wait for them. */
-  get isRefilling(): boolean {
-    const { policy, workload } = this.#parts
-    return policy.isAwaited && this.#state !== 'long-polling' && (this.isFetching || workload.isSettling())
-  }
-
-  /** Whether the messages of the latest fetch may have overtaken a surplus that was released while it was in flight. */
-  get isOutOfOrder(): boolean {
-    return this.#isOutOfOrder
-  }
-
   /** @param isStarved a handler is free, and none of the prefetched messages can run */
   fetchIfWanted(isStarved: boolean): void {
     if (this.isFetching) return
@@ -64,14 +74,13 @@ export class FetchLoop {
   }
 
   surplusReleased(): void {
-    this.#isOutOfOrder = true
+    this.#releaseCount++
     this.#parts.policy.surplusReleased()
+    this.gate.surplusReleased()
   }
 
-  /** Ends the fetch in flight of an exclusive consumer as soon as possible, and keeps it from long-polling again. */
+  /** Ends the wait of an interruptible long poll, which then returns the messages that are available. */
   interrupt(): void {
-    if (!this.isFetching) return
-    this.#parts.policy.probeOnce()
     this.#fetcher.interrupt()
   }
 
@@ -81,8 +90,12 @@ export class FetchLoop {
   }
 
   #wantedCount(isStarved: boolean): number {
-    const { mayFetch, isolation, workload, policy } = this.#parts
-    return mayFetch() && isolation.mayFetch(workload) ? policy.countFor(this.#load(), isStarved) : 0
+    const { lifecycle, surplus, isolation, workload, policy } = this.#parts
+    const { gate } = this
+    // A fetch that overtook a release would receive later messages first.
+    if (!lifecycle.isOpen || surplus?.isReleasing === true) return 0
+    if (!isolation.mayFetch(workload) || !gate.mayFetch) return 0
+    return policy.countFor(this.#load(), isStarved, gate.countMin)
   }
 
   /**
@@ -95,31 +108,33 @@ export class FetchLoop {
     const count = this.#wantedCount(false)
     if (count > 0) return this.#fetch(count)
     this.#state = 'idle'
-    this.#parts.onChange()
+    this.#parts.lifecycle.wake()
   }
 
   async #fetch(countMax: number): Promise<void> {
-    const { capacity, policy, isolation, workload, onFetched, onSkipped, onEnd, onChange } = this.#parts
+    const { capacity, policy, isolation, workload, lifecycle, onFetched, onSkipped } = this.#parts
+    const { gate } = this
     const wasIdle = isIdle(workload)
     const isAlone = isolation.beginFetch(workload)
     const defers = isolation.isDeferring
     const holding = defers ? { has_others: true, defer_last_attempts: true } : { has_others: true }
     // Only a fetch that begins after the consumer has stopped following can show that no earlier message remains.
     const { isFollowing } = policy
-    const waitMs = isAlone && capacity.isPooled === true ? 0 : policy.waitMs
+    const waitMs = gate.mayLongPoll(isAlone) ? policy.waitMs : 0
     this.#state = waitMs > 0 ? 'long-polling' : 'fetching'
-    this.#isOutOfOrder = false
+    const releaseCount = this.#releaseCount
     try {
       const fetched = await this.#fetcher.fetch(
         countMax,
         waitMs,
         isAlone ? {} : holding,
-        waitMs > 0 && policy.canBeExclusive,
+        waitMs > 0 && gate.isInterruptible,
       )
       const isEmpty = fetched.messages.length === 0
       isolation.endWaitFor(workload)
       policy.fetched(fetched, countMax, this.#load())
-      onFetched(fetched, this.#fetcher.leasedAt(fetched))
+      gate.fetched()
+      onFetched(fetched, this.#fetcher.leasedAt(fetched), this.#releaseCount > releaseCount)
       onSkipped(fetched.skipped)
       if (fetched.last_attempt_waits === true && !this.#fetcher.isStopped) {
         if (!defers) isolation.drainFor(workload, capacity.concurrency > 1)
@@ -127,10 +142,10 @@ export class FetchLoop {
       }
       if (!isFollowing && isEmpty && fetched.skipped === undefined) await this.#endIfDrained(fetched, wasIdle)
     } catch (error) {
-      onEnd({ error })
+      this.#end({ error })
     } finally {
       this.#state = 'idle'
-      onChange()
+      lifecycle.wake()
     }
   }
 
@@ -140,12 +155,20 @@ export class FetchLoop {
    * @param wasIdle the consumer held no messages when the empty fetch began
    */
   async #endIfDrained(empty: Fetched, wasIdle: boolean): Promise<void> {
-    const { registration, policy, onEnd } = this.#parts
-    if (registration.leases === undefined) onEnd()
+    const { registration, policy } = this.#parts
+    if (registration.leases === undefined) this.#end()
     // The messages that the consumer holds may unblock other messages, or be redelivered.
     else if (!wasIdle) policy.fetchWhenIdle()
-    else if (await this.#fetcher.isDrained(empty)) onEnd()
+    else if (await this.#fetcher.isDrained(empty)) this.#end()
     else policy.pollForRest()
+  }
+
+  /** Ends the consumer, because no messages remain with `follow: false`, or because a fetch has failed permanently. */
+  #end(failure?: { readonly error: unknown }): void {
+    const { lifecycle } = this.#parts
+    if (!lifecycle.isOpen) return
+    if (failure !== undefined) lifecycle.fail(failure.error)
+    lifecycle.moveTo('ending')
   }
 
   #load(): Load {

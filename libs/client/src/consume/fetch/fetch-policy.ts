@@ -20,7 +20,6 @@ export interface Capacity {
   readonly prefetch: 'paced' | 'eager' | 'fixed' | 'off'
   /** Until this time, in milliseconds since the epoch, the consumer waits for new messages. Then it drains and ends. */
   readonly followsUntil: number
-  readonly isPooled?: boolean
   readonly throttle?: { readonly mayPrefetch: boolean } | undefined
 }
 
@@ -43,11 +42,10 @@ const LONG_POLL_MS = 20_000
 const DRAIN_POLL_MS = 500
 /** How long a prefetched message may wait for a handler before it is released. */
 const PREFETCHED_MS_MAX = 250
-/** How long a message may wait after another topic took the handler that it was fetched for. */
+/** How long a message may wait if the handler that it was fetched for is no longer free. */
 const DISPLACED_MS_MAX = 20
-/** The bounds of the pause after a busy pool's fetch from a rate-limited topic was not filled. */
-const PROBE_MS = { min: 50, max: 1000 } as const
 
+/** Decides how many messages a consumer fetches, and how long a fetch waits for them. */
 export class FetchPolicy {
   readonly #capacity: Capacity
   readonly #isPartitionOrdered: boolean
@@ -56,20 +54,13 @@ export class FetchPolicy {
   readonly #window: PrefetchWindow
   readonly #fair: FairPrefetch | undefined
   readonly #mayGrow: boolean
-  /** Whether the last fetch returned as many messages as it asked for, so that more are probably waiting. */
-  #hasBacklog: boolean
+  #hasBacklog = false
   #isRateLimited: boolean
   #hasKeyLimits: boolean
   /** The size of the prefetch window when the last fetch was sent. */
   #askedWith = 0
-  /** The time between two deliveries at the group's rate limit. */
   #permitMs = 0
   #keyPermitMs = 0
-  /**
-   * Set while a topic of a busy pool does not long-poll, because it is exclusive, or because each message that it had to
-   * release would waste a permit of its rate limit. From this monotonic time on, it fetches when it is its turn.
-   */
-  #probeAt: number | undefined
   #deliveriesMax: number
   #waitsForIdle = false
   #drainPollMs = 0
@@ -93,8 +84,6 @@ export class FetchPolicy {
       leases?.isFair === true && prefetch !== 'fixed'
         ? new FairPrefetch(capacity.concurrency * capacity.batchSize)
         : undefined
-    // Until its first fetch returns, a topic must not lose its turn.
-    this.#hasBacklog = capacity.isPooled === true
   }
 
   /** From the latest fetch response that reported it, or else from the registration. */
@@ -107,17 +96,24 @@ export class FetchPolicy {
     return this.#isRateLimited || this.#keyPermitMs > 0
   }
 
-  /** Whether the consumer is exclusive whenever its concurrency is 1. */
-  get canBeExclusive(): boolean {
-    return this.#isSingleAttempt && this.#capacity.isPooled === true
+  /** Whether the group limits its total rate of deliveries. */
+  get isRateLimited(): boolean {
+    return this.#isRateLimited
   }
 
-  /**
-   * Whether the consumer must have no message and no fetch in flight while its pool's only handler runs another topic's
-   * message, because a crash would dead-letter what it holds.
-   */
-  get isExclusive(): boolean {
-    return this.canBeExclusive && this.#capacity.concurrency === 1
+  /** The time between two deliveries at the group's rate limit. */
+  get permitMs(): number {
+    return this.#permitMs
+  }
+
+  /** Whether more messages are probably waiting, as they are after a fetch that returned as many as it asked for. */
+  get hasBacklog(): boolean {
+    return this.#hasBacklog
+  }
+
+  /** Whether a crash would dead-letter every message that the consumer holds, so that it prefetches none. */
+  get isSingleAttempt(): boolean {
+    return this.#isGroup && this.#deliveriesMax === 1 && this.#capacity.prefetch !== 'fixed'
   }
 
   /** How long the messages of the latest fetch may wait for a handler, in milliseconds. */
@@ -131,42 +127,35 @@ export class FetchPolicy {
     return this.#askedWith > 0 ? PREFETCHED_MS_MAX : DISPLACED_MS_MAX
   }
 
-  /** Whether the other topics of a pool wait for this consumer's next fetch, which therefore must not long-poll. */
-  get isAwaited(): boolean {
-    if (this.#probeAt !== undefined) return performance.now() >= this.#probeAt
-    return this.#capacity.isPooled === true && this.#hasBacklog && !this.#isRateLimited
-  }
-
   get isFollowing(): boolean {
     return Date.now() < this.#capacity.followsUntil
   }
 
   get waitMs(): number {
-    if (this.isAwaited) return 0
     return Math.max(Math.min(this.#capacity.followsUntil - Date.now(), LONG_POLL_MS), this.#drainPollMs)
   }
 
   /**
    * Returns how many messages to fetch now, or 0 to fetch none.
    * @param isStarved user code has free capacity, and none of the prefetched messages can run
+   * @param countMin the number of messages that a consumer without a prefetch fetches even if no handler is free
    */
-  countFor(load: Load, isStarved: boolean): number {
+  countFor(load: Load, isStarved: boolean, countMin = 0): number {
     const { concurrency, batchSize, throttle } = this.#capacity
     const prefetch = throttle?.mayPrefetch === false ? 'off' : this.#capacity.prefetch
     if (this.#waitsForIdle && !load.isIdle) return 0
-    if (this.#probeAt !== undefined && !this.isAwaited) return 0
-    // With a single attempt nothing is prefetched, because a crash would dead-letter every message that the process holds.
-    if (this.#isSingleAttempt && load.isSettling) return 0
+    // With a single attempt, a crash would dead-letter a message whose ack has not arrived, together with the next one.
+    if (this.isSingleAttempt && load.isSettling) return 0
     // Prefetched messages could all start at once, and exceed a rate limit. They would also occupy their keys' slots.
-    const isOff = prefetch === 'off' || this.#isSingleAttempt || this.#isRateLimited || this.#hasKeyLimits
+    const isOff = prefetch === 'off' || this.isSingleAttempt || this.#isRateLimited || this.#hasKeyLimits
     const { limit } = this.#window
     // Fast handlers take this path for most messages, and it does not read the clock.
     if (!isStarved && load.prefetched - load.freeCount * batchSize > limit / 2) return 0
     const aheadMax = (this.#askedWith = isOff
       ? 0
       : Math.min(this.#window.size, this.#fair?.countMax ?? Infinity))
-    if (isOff) return Math.min(this.#neededCount(load, isStarved), MESSAGES_MAX)
-    if (aheadMax === 0) return Math.min(this.#neededCount(load, isStarved), limit)
+    if (isOff) return Math.min(this.#neededCount(load, isStarved, countMin), MESSAGES_MAX)
+    if (aheadMax === 0) return Math.min(this.#neededCount(load, isStarved, countMin), limit)
     // Handlers that sustain the whole window also get through a single partition's messages in time.
     const room = aheadMax === limit ? load.freeCount * batchSize : this.roomOf(load.freeCount)
     const surplus = Math.max(load.prefetched - room, 0)
@@ -199,11 +188,6 @@ export class FetchPolicy {
     this.#permitMs = 1000 / (rate_limit ?? Infinity)
     this.#waitsForIdle = false
     this.#drainPollMs = 0
-    if (this.isExclusive) {
-      if (this.#probeAt !== undefined) this.#probeAt = this.#hasBacklog ? 0 : Infinity
-    } else if (!this.#isRateLimited) this.#probeAt = undefined
-    else if (this.#probeAt !== undefined && !this.#hasBacklog)
-      this.#probeAt = performance.now() + Math.min(Math.max(this.#permitMs, PROBE_MS.min), PROBE_MS.max)
     if (this.#deliveriesMax < GROWING_DELIVERIES_MIN) this.#window.shrinkTo(0)
     else if (!this.#hasBacklog) this.#window.shrinkTo(messages.length / 2)
     else if (wasStarved && this.#mayGrow && this.#askedWith >= this.#window.limit) this.#window.grow()
@@ -219,24 +203,16 @@ export class FetchPolicy {
     const { concurrency, batchSize, aheadMax } = this.#capacity
     this.#window.restartAt(aheadMax)
     if (this.#fair !== undefined) this.#fair.runningMax = concurrency * batchSize
-    // Only an exclusive topic is probed again at each turn.
-    if (!this.isExclusive && this.#probeAt === Infinity) this.stopProbing()
   }
 
   surplusReleased(): void {
     this.#window.stalled()
+    this.expectBacklog()
+  }
+
+  /** Assumes a backlog until the next fetch returns. */
+  expectBacklog(): void {
     this.#hasBacklog = true
-    if (this.#isRateLimited && this.#capacity.isPooled === true) this.#probeAt = 0
-  }
-
-  /** Makes an exclusive topic fetch at its next turn without a long poll, and after an empty response wait for `stopProbing`. */
-  probeOnce(): void {
-    if (this.isExclusive) this.#probeAt = 0
-  }
-
-  /** Lets a topic long-poll again, because its pool is no longer busy. */
-  stopProbing(): void {
-    this.#probeAt = undefined
   }
 
   /** Delays the next fetch until the consumer has no prefetched, running or unacknowledged messages. */
@@ -249,14 +225,7 @@ export class FetchPolicy {
     this.#drainPollMs = DRAIN_POLL_MS
   }
 
-  get #isSingleAttempt(): boolean {
-    return this.#isGroup && this.#deliveriesMax === 1 && this.#capacity.prefetch !== 'fixed'
-  }
-
-  #neededCount({ prefetched, freeCount }: Load, isStarved: boolean): number {
-    if (prefetched > 0 && !isStarved) return 0
-    // A busy pool has to learn that an empty topic has received a message, or that topic would miss its turn.
-    const isWatching = this.#capacity.isPooled === true && !this.isAwaited && !this.isExclusive
-    return Math.max(this.roomOf(freeCount), isWatching ? 1 : 0)
+  #neededCount({ prefetched, freeCount }: Load, isStarved: boolean, countMin: number): number {
+    return prefetched > 0 && !isStarved ? 0 : Math.max(this.roomOf(freeCount), countMin)
   }
 }

@@ -2,6 +2,7 @@ import type { Concurrency } from '../concurrency.js'
 import type { Consumer } from '../consumer.js'
 import type { Batch } from '../held/held-deliveries.js'
 import { Isolation } from '../held/isolation.js'
+import { PooledTopic } from './pooled-topic.js'
 import { SharedRateLimit } from './shared-rate-limit.js'
 
 /** The topics of one worker, each with its share of the handlers when all have a backlog, such as `{ urgent: 8, mail: 1 }`. */
@@ -18,28 +19,9 @@ interface Polled {
   readonly waitMs?: number | undefined
 }
 
-interface Member {
-  readonly consumer: Consumer
-  readonly weight: number
-  /** The member's virtual time in stride scheduling. The member with the lowest one goes first. */
-  time: number
-  /** The monotonic time since which free handlers have been set aside for the member's next messages. */
-  awaitedSince?: number | undefined
-  /** The monotonic time since which another topic's message has waited for the member's requests to end. */
-  vacatingSince?: number | undefined
-}
-
-/**
- * How long free handlers wait for a topic whose turn it is and whose next messages are being fetched. Without the wait,
- * network latency would decide the shares. The limit keeps an unavailable topic from blocking the others.
- */
-const REFILL_MS_MAX = 1000
-/** How long a message waits for another topic to vacate the worker. That topic may be unavailable. */
-const VACATE_MS_MAX = 5000
-
 /** Shares one pool of handlers, and any rate limit, among a worker's topics, by weight or by strict priority. */
 export class WorkerPool {
-  readonly #members: Member[] = []
+  readonly #topics: PooledTopic[] = []
   readonly #concurrency: Concurrency
   readonly #isStrict: boolean
   #limit: SharedRateLimit | undefined
@@ -60,22 +42,21 @@ export class WorkerPool {
   readonly isolation = new Isolation(this.onChange, { isPooled: true })
 
   add(consumer: Consumer, weight: number): void {
-    this.#members.push({ consumer, weight, time: 0 })
+    this.#topics.push(new PooledTopic(consumer, weight, this.#concurrency))
   }
 
   /** Call it after every consumer has been added. */
   limitRate(perSecond: number, batchSize: number): void {
-    const consumers = this.#members.map(({ consumer }) => consumer)
+    const consumers = this.#topics.map(({ consumer }) => consumer)
     this.#limit = new SharedRateLimit({ consumers, perSecond, batchSize, onChange: () => this.#wake?.() })
   }
 
   /** Returns the next batch as soon as a handler is free, or undefined once any consumer has ended. */
   async take(): Promise<StartedBatch | undefined> {
     for (;;) {
-      for (const { consumer } of this.#members) if (consumer.mustYield) await consumer.yield()
-      if (this.#members.some(({ consumer }) => consumer.hasEnded)) break
-      const runningCount = this.#members.reduce((sum, { consumer }) => sum + consumer.runningCount, 0)
-      const freeCount = Math.max(this.#concurrency.limit - runningCount, 0)
+      for (const { consumer } of this.#topics) if (consumer.mustYield) await consumer.yield()
+      if (this.#topics.some(({ consumer }) => consumer.hasEnded)) break
+      const freeCount = Math.max(this.#concurrency.limit - this.#runningCount, 0)
       const { started, waitMs } =
         this.#limit === undefined ? this.#poll(freeCount) : this.#pollWithin(this.#limit, freeCount)
       if (started !== undefined) return started
@@ -103,79 +84,64 @@ export class WorkerPool {
       if (polled.started !== undefined || polled.waitMs !== undefined) return polled
       this.#isDry = true
     }
-    const hasWork = !this.#isDry && this.#members.some(({ consumer }) => consumer.hasBacklog)
+    const hasWork = !this.#isDry && this.#topics.some(({ hasBacklog }) => hasBacklog)
     limit.request(hasWork ? freeCount : 0)
-    for (const { consumer } of this.#members)
-      if (freeCount === 0 || limit.isThrottled) consumer.refill(0, false)
-      else if (!hasWork) consumer.offerSpare(freeCount)
+    for (const topic of this.#topics)
+      if (freeCount === 0 || limit.isThrottled) topic.offer(0, false)
+      else if (!hasWork) topic.offerSpare(freeCount)
     return {}
   }
 
   /**
-   * Starts a batch of the topic whose turn it is. Until one can start, divides the free handlers among the topics, so that
+   * Starts a batch of the topic that is next in order. Until one can start, divides the free handlers among the topics, so that
    * together they fetch no more than the pool can start.
    */
   #poll(freeCount: number): Polled {
-    const members = this.#members.sort(
-      (a, b) => (this.#isStrict ? 0 : a.time - b.time) || b.weight - a.weight,
-    )
-    const totalWeight = members.reduce(
-      (sum, { consumer, weight }) => sum + (consumer.hasBacklog ? weight : 0),
-      0,
-    )
-    for (const member of members) if (member.consumer.isQuiet) member.vacatingSince = undefined
+    const topics = this.#topics.sort((a, b) => (this.#isStrict ? 0 : a.time - b.time) || b.weight - a.weight)
+    const totalWeight = topics.reduce((sum, { hasBacklog, weight }) => sum + (hasBacklog ? weight : 0), 0)
+    for (const topic of topics) topic.checkVacated()
     let spareCount = freeCount
     let waitMs: number | undefined
-    for (const member of members) {
-      const { consumer, weight } = member
-      const fraction = this.#isStrict || !consumer.hasBacklog ? 1 : weight / totalWeight
+    for (const topic of topics) {
+      const fraction = this.#isStrict || !topic.hasBacklog ? 1 : topic.weight / totalWeight
       const share = Math.min(Math.ceil(freeCount * Math.min(fraction, 1)), spareCount)
       const mayStart = freeCount > 0 && waitMs === undefined
-      const vacateMs = mayStart ? this.#vacateFor(consumer) : 0
+      const vacateMs = mayStart ? this.#vacateFor(topic) : 0
       if (vacateMs > 0) return { waitMs: vacateMs }
-      const batch = mayStart ? consumer.start() : undefined
-      consumer.refill(batch === undefined ? share : share - 1, mayStart && batch === undefined)
+      const batch = mayStart ? topic.intake.start() : undefined
+      topic.offer(batch === undefined ? share : share - 1, mayStart && batch === undefined)
       if (batch !== undefined) {
-        this.#beginTurn(member)
-        return { started: { consumer, batch } }
+        this.#recordStart(topic)
+        return { started: { consumer: topic.consumer, batch } }
       }
-      const leftMs = refillMsOf(member, share)
+      const leftMs = topic.awaitRefill(share)
       if (mayStart && leftMs > 0) waitMs = leftMs
-      if (waitMs !== undefined && consumer.hasBacklog) spareCount -= share
+      if (waitMs !== undefined && topic.hasBacklog) spareCount -= share
     }
-    if (freeCount > 0 && waitMs === undefined)
-      for (const { consumer } of members) consumer.offerSpare(freeCount)
+    if (freeCount > 0 && waitMs === undefined) for (const topic of topics) topic.offerSpare(freeCount)
     return { waitMs }
   }
 
-  #beginTurn(member: Member): void {
-    for (const other of this.#members) {
-      // A topic that had no messages must not save up turns.
-      other.time = Math.max(other.time, member.time)
-      other.consumer.beginTurn()
+  #recordStart(topic: PooledTopic): void {
+    for (const other of this.#topics) {
+      // A topic that had no messages must not save up its share.
+      other.time = Math.max(other.time, topic.time)
+      other.batchStarted(topic)
     }
-    member.time += 1 / member.weight
-    member.awaitedSince = undefined
+    topic.time += 1 / topic.weight
   }
 
-  /** Makes the other topics vacate the worker for a consumer's message. Returns how much longer it waits, in milliseconds. */
-  #vacateFor(next: Consumer): number {
-    if (!next.hasPrefetched) return 0
+  /** Makes the other topics vacate the worker for a topic's message. Returns how much longer it waits, in milliseconds. */
+  #vacateFor(next: PooledTopic): number {
+    if (!next.intake.hasPrefetched) return 0
     let waitMs = 0
-    for (const member of this.#members) {
-      if (member.consumer === next || member.consumer.vacate()) continue
-      member.vacatingSince ??= performance.now()
-      waitMs = Math.max(waitMs, member.vacatingSince + VACATE_MS_MAX - performance.now())
-    }
+    for (const topic of this.#topics) if (topic !== next) waitMs = Math.max(waitMs, topic.vacate())
     // Without a handler set aside for it, the waiting message would be released as a surplus.
-    if (waitMs > 0) next.refill(1, false)
+    if (waitMs > 0) next.offer(1, false)
     return waitMs
   }
-}
 
-/** Returns how much longer a member's share of the free handlers waits for its next messages, in milliseconds. */
-function refillMsOf(member: Member, share: number): number {
-  if (!member.consumer.isRefilling) member.awaitedSince = undefined
-  else if (share > 0) member.awaitedSince ??= performance.now()
-  return member.awaitedSince === undefined ? 0 : member.awaitedSince + REFILL_MS_MAX - performance.now()
+  get #runningCount(): number {
+    return this.#topics.reduce((sum, { intake }) => sum + intake.runningCount, 0)
+  }
 }

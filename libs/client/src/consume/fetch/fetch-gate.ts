@@ -1,0 +1,28 @@
+/** Restricts the fetches of a consumer that shares its handlers with other topics. `PooledTopic` implements it. */
+export interface FetchGate {
+  readonly mayFetch: boolean
+  /** The maximum number of free handlers to fetch for. */
+  readonly offeredCount: number
+  /** The number of messages to fetch even if no handler is free and nothing may be prefetched. */
+  readonly countMin: number
+  /** Whether a long poll that begins now may be interrupted. */
+  readonly isInterruptible: boolean
+  /** @param isAlone the fetch may receive a last attempt that must run alone */
+  mayLongPoll(isAlone: boolean): boolean
+  /** Each of these three is called after `FetchPolicy` has adapted to the same event. */
+  fetched(): void
+  surplusReleased(): void
+  resize(): void
+}
+
+/** The gate of a consumer that has its handlers to itself. */
+export const OPEN_GATE: FetchGate = {
+  mayFetch: true,
+  offeredCount: Infinity,
+  countMin: 0,
+  isInterruptible: false,
+  mayLongPoll: () => true,
+  fetched: () => undefined,
+  surplusReleased: () => undefined,
+  resize: () => undefined,
+}

@@ -1,0 +1,68 @@
+/**
+ * The state of a consumer, which only moves forward.
+ * ```
+ * open ──▶ ending ──▶ stopped ──▶ closing ──▶ closed
+ *   └────────────────────▲
+ * ```
+ */
+type ConsumerState =
+  /** It fetches messages, and starts handlers. */
+  | 'open'
+  /** It no longer fetches, because no messages remain or a fetch has failed. Its prefetched messages still start. */
+  | 'ending'
+  /** It has also released its prefetched messages. Only those that an old cluster cannot release still start. */
+  | 'stopped'
+  /** It starts nothing, and waits for its handlers, requests and hooks. */
+  | 'closing'
+  /** It holds no message, and leaves its group. */
+  | 'closed'
+
+/** Keeps the state of a consumer and the error that ended it, and wakes the code that waits for any change in the consumer. */
+export class Lifecycle {
+  readonly #onChange: (() => void) | undefined
+  readonly #waiters: (() => void)[] = []
+  #state: ConsumerState = 'open'
+  #failure: { readonly error: unknown } | undefined
+
+  constructor(onChange: (() => void) | undefined) {
+    this.#onChange = onChange
+  }
+
+  get isOpen(): boolean {
+    return this.#state === 'open'
+  }
+
+  /** True from `stopped` on. */
+  get isStopped(): boolean {
+    return this.#state !== 'open' && this.#state !== 'ending'
+  }
+
+  /** True from `closing` on. */
+  get isClosing(): boolean {
+    return this.#state === 'closing' || this.#state === 'closed'
+  }
+
+  moveTo(state: ConsumerState): void {
+    this.#state = state
+  }
+
+  /** Only the first error is kept. */
+  fail(error: unknown): void {
+    this.#failure ??= { error }
+  }
+
+  throwIfFailed(): void {
+    if (this.#failure !== undefined) throw this.#failure.error
+  }
+
+  /** Resolves at the next `wake`. */
+  change(): Promise<void> {
+    return new Promise((resolve) => this.#waiters.push(resolve))
+  }
+
+  /** Call it after any change that could let a handler start, a fetch begin or the consumer end. */
+  readonly wake = (): void => {
+    this.#onChange?.()
+    if (this.#waiters.length > 0) for (const resolve of this.#waiters.splice(0)) resolve()
+  }
+}

@@ -1,0 +1,197 @@
+import type { Consumer } from '../consumer.js'
+import type { FetchGate } from '../fetch/fetch-gate.js'
+import type { FetchPolicy } from '../fetch/fetch-policy.js'
+import type { Intake } from '../intake.js'
+import type { Concurrency } from '../concurrency.js'
+
+/**
+ * How a topic of a pool fetches. The last three states replace the long poll while the pool is busy, for a topic that is
+ * exclusive, or that would waste a permit of its rate limit with each message that it has to release.
+ * `docs/internals/worker.md` lists the transitions.
+ */
+type TopicState =
+  /** It probably has more messages. It fetches without a long poll, and free handlers wait for the response. */
+  | { readonly kind: 'backlogged' }
+  /** It is probably empty, or has a rate limit. It long-polls, and no handler waits for it. */
+  | { readonly kind: 'watching' }
+  /** It fetches like a backlogged topic, to find out whether it has a message. */
+  | { readonly kind: 'probing' }
+  /** It has a rate limit, and its probe was not filled. From this monotonic time on, it counts as probing. */
+  | { readonly kind: 'paused'; readonly until: number }
+  /** It is exclusive, and its probe was not filled. It does not fetch until a batch starts or the pool is idle. */
+  | { readonly kind: 'parked' }
+
+const BACKLOGGED: TopicState = { kind: 'backlogged' }
+const WATCHING: TopicState = { kind: 'watching' }
+const PROBING: TopicState = { kind: 'probing' }
+const PARKED: TopicState = { kind: 'parked' }
+
+/** The bounds of the time for which a topic is paused. */
+const PAUSE_MS = { min: 50, max: 1000 } as const
+/**
+ * How long free handlers wait for a topic that is next in order and whose next messages are being fetched. Without the wait,
+ * network latency would decide the shares. The limit keeps an unavailable topic from blocking the others.
+ */
+const REFILL_MS_MAX = 1000
+/** How long a message waits for another topic to vacate the worker. That topic may be unavailable. */
+const VACATE_MS_MAX = 5000
+
+/** One topic of a `WorkerPool`. It decides when the topic's consumer fetches, and whether the other topics wait for that. */
+export class PooledTopic implements FetchGate {
+  readonly consumer: Consumer
+  readonly intake: Intake
+  readonly weight: number
+  /** The topic's virtual time in stride scheduling. The topic with the lowest one goes first. */
+  time = 0
+  readonly #policy: FetchPolicy
+  readonly #concurrency: Concurrency
+  #state = WATCHING
+  #offeredCount = Infinity
+  /** The monotonic time since which free handlers have been set aside for the topic's next messages. */
+  #awaitedSince: number | undefined
+  /** The monotonic time since which another topic's message has waited for this topic's requests to end. */
+  #vacatingSince: number | undefined
+
+  /** The consumer must not have fetched yet. */
+  constructor(consumer: Consumer, weight: number, concurrency: Concurrency) {
+    this.consumer = consumer
+    this.intake = consumer.intake
+    this.weight = weight
+    this.#policy = consumer.intake.policy
+    this.#concurrency = concurrency
+    this.intake.fetches.gate = this
+    // Until its first fetch returns, a topic must not lose its share.
+    this.#policy.expectBacklog()
+    this.#stopProbing()
+  }
+
+  /** Whether the consumer holds prefetched messages, or the topic probably has more. */
+  get hasBacklog(): boolean {
+    return this.intake.hasPrefetched || this.#isAwaited
+  }
+
+  /**
+   * Sets aside this many free handlers for the topic, and fetches if there is room.
+   * @param isDry the consumer has just failed to start a batch
+   */
+  offer(count: number, isDry: boolean): void {
+    this.#offeredCount = count
+    this.intake.refill(isDry)
+  }
+
+  /** Offers free handlers for which no topic has a backlog. The pool is not busy, so the topic may long-poll again. */
+  offerSpare(count: number): void {
+    this.#stopProbing()
+    this.offer(count, true)
+  }
+
+  /** Returns how much longer the topic's share of the free handlers waits for its next messages, in milliseconds. */
+  awaitRefill(share: number): number {
+    if (!this.#isRefilling) this.#awaitedSince = undefined
+    else if (share > 0) this.#awaitedSince ??= performance.now()
+    return this.#awaitedSince === undefined ? 0 : this.#awaitedSince + REFILL_MS_MAX - performance.now()
+  }
+
+  /**
+   * Prepares an exclusive topic for the start of another topic's message: ends its long poll and releases its messages.
+   * @returns how much longer that message waits, in milliseconds
+   */
+  vacate(): number {
+    const { fetches } = this.intake
+    const { surplus } = this.consumer.settler
+    if (!this.#isExclusive || surplus === undefined) return 0
+    this.#offeredCount = 0
+    if (fetches.isFetching) {
+      this.#state = PROBING
+      fetches.interrupt()
+    }
+    surplus.releaseUnneeded()
+    if (this.intake.isQuiet) return 0
+    this.#vacatingSince ??= performance.now()
+    return this.#vacatingSince + VACATE_MS_MAX - performance.now()
+  }
+
+  /** Resets the timeout of `vacate` once the topic's requests have ended. */
+  checkVacated(): void {
+    if (this.intake.isQuiet) this.#vacatingSince = undefined
+  }
+
+  /** Records that a handler has started a batch of this topic or of another one. */
+  batchStarted(topic: PooledTopic): void {
+    if (topic === this) this.#awaitedSince = undefined
+    if (this.#isExclusive) this.#state = PROBING
+  }
+
+  get mayFetch(): boolean {
+    return this.#state.kind === 'watching' || this.#isAwaited
+  }
+
+  get offeredCount(): number {
+    return this.#offeredCount
+  }
+
+  /** A busy pool has to learn that an empty topic has received a message, or that topic would lose its share. */
+  get countMin(): number {
+    return this.#state.kind === 'watching' && !this.#isExclusive ? 1 : 0
+  }
+
+  /** The concurrency may fall to 1 during the long poll, so it does not matter here. */
+  get isInterruptible(): boolean {
+    return this.#policy.isSingleAttempt
+  }
+
+  /** The other topics wait for an awaited fetch, and for one that may receive an isolated attempt. */
+  mayLongPoll(isAlone: boolean): boolean {
+    return !isAlone && !this.#isAwaited
+  }
+
+  fetched(): void {
+    const { hasBacklog, isRateLimited, permitMs } = this.#policy
+    if (!this.#isProbed) this.#stopProbing()
+    else if (this.#isExclusive) this.#state = hasBacklog ? PROBING : PARKED
+    else if (!isRateLimited) this.#stopProbing()
+    else if (!hasBacklog) {
+      const pauseMs = Math.min(Math.max(permitMs, PAUSE_MS.min), PAUSE_MS.max)
+      this.#state = { kind: 'paused', until: performance.now() + pauseMs }
+    }
+  }
+
+  surplusReleased(): void {
+    if (this.#policy.isRateLimited) this.#state = PROBING
+    else if (!this.#isProbed) this.#state = BACKLOGGED
+  }
+
+  resize(): void {
+    if (this.#state.kind === 'parked' && !this.#isExclusive) this.#stopProbing()
+  }
+
+  /**
+   * Whether the topic must have no message and no fetch in flight while the pool's only handler runs another topic's
+   * message, because a crash would dead-letter what it holds.
+   */
+  get #isExclusive(): boolean {
+    return this.#policy.isSingleAttempt && this.#concurrency.limit === 1
+  }
+
+  /** Whether the topic is in one of the states that replace its long poll. */
+  get #isProbed(): boolean {
+    return this.#state.kind !== 'backlogged' && this.#state.kind !== 'watching'
+  }
+
+  /** Whether the other topics wait for this topic's next fetch. */
+  get #isAwaited(): boolean {
+    const state = this.#state
+    if (state.kind === 'paused') return performance.now() >= state.until
+    return state.kind === 'backlogged' || state.kind === 'probing'
+  }
+
+  /** Whether the topic expects messages within a round trip or two. */
+  get #isRefilling(): boolean {
+    const { intake } = this
+    return (this.#isAwaited && !intake.fetches.isLongPolling && !intake.isQuiet) || intake.isChecking
+  }
+
+  #stopProbing(): void {
+    this.#state = this.#policy.hasBacklog && !this.#policy.isRateLimited ? BACKLOGGED : WATCHING
+  }
+}

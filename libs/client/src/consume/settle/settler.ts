@@ -1,0 +1,223 @@
+import { canRelease } from '../compat/legacy-cluster.js'
+import { keepOrNack } from '../compat/unreleased.js'
+import type { Capacity, FetchPolicy } from '../fetch/fetch-policy.js'
+import { type Failure, failureOf } from '../handler/failure.js'
+import type { Delivery, DeliveryOwner } from '../held/delivery.js'
+import type { Batch, HeldDeliveries } from '../held/held-deliveries.js'
+import { finalLeaseExpired, leaseExpired, type Leases } from '../held/leases.js'
+import type { Lifecycle } from '../lifecycle.js'
+import type { NackOptions } from '../message.js'
+import type { JobReports } from './job-reports.js'
+import { PendingNacks } from './pending-nacks.js'
+import { warnOfNoBackoff } from './retry-warning.js'
+import { Settlements, type SettlementsParts } from './settlements.js'
+import { Surplus, type SurplusParts } from './surplus.js'
+
+interface SettlerParts
+  extends
+    Omit<SettlementsParts, 'onUnreleased' | 'onIdle' | 'onRoom'>,
+    Pick<SurplusParts, 'neededCount' | 'onRelease'> {
+  readonly kind: 'worker' | 'loop'
+  readonly capacity: Pick<Capacity, 'prefetch'>
+  readonly policy: Pick<FetchPolicy, 'deliveriesMax'>
+  readonly lifecycle: Lifecycle
+  readonly held: HeldDeliveries
+  readonly leases: Leases | undefined
+}
+
+/** Decides whether each delivery of a consumer is acked, nacked or released. `Settlements` sends the requests. */
+export class Settler implements DeliveryOwner {
+  readonly topic: string
+  readonly group: string | undefined
+  readonly jobs: JobReports
+  /** Undefined if the consumer keeps all that it has prefetched. */
+  readonly surplus: Surplus | undefined
+  readonly #parts: SettlerParts
+  readonly #leases: Leases | undefined
+  readonly #settlements: Settlements
+  readonly #pendingNacks = new PendingNacks((delivery, failure, delayMs) => {
+    this.#leases!.delete(delivery)
+    this.#sendNack(delivery, failure, delayMs)
+  })
+
+  constructor(parts: SettlerParts) {
+    const { registration, capacity, lifecycle, leases } = parts
+    this.topic = registration.identity.topic_name
+    this.group = registration.group
+    this.jobs = parts.jobs
+    this.#parts = parts
+    this.#leases = leases
+    const settling = {
+      ...parts,
+      onUnreleased: (deliveries: readonly Delivery[]) =>
+        keepOrNack(deliveries, {
+          deliveriesMax: this.deliveriesMax,
+          mayKeep: !lifecycle.isClosing,
+          keep: (delivery) => this.#keep([delivery]),
+          nack: (delivery) => this.#settlements.nack(delivery, undefined, 0),
+        }),
+      onIdle: lifecycle.wake,
+      onRoom: lifecycle.wake,
+    }
+    this.#settlements = new Settlements(settling)
+    this.surplus =
+      registration.isGroup && canRelease(registration) && capacity.prefetch !== 'fixed'
+        ? new Surplus({ ...settling, leases: leases!, onKept: (deliveries) => this.#keep(deliveries) })
+        : undefined
+  }
+
+  get deliveriesMax(): number {
+    return this.#parts.policy.deliveriesMax
+  }
+
+  /** Whether any ack, nack or release is queued or in flight. */
+  get isSettling(): boolean {
+    return !this.#settlements.isIdle || this.surplus?.isReleasing === true
+  }
+
+  /** Like `isSettling`, but without a deferred ack and the release of a surplus. */
+  get isSending(): boolean {
+    return this.#settlements.isSending
+  }
+
+  get isBacklogged(): boolean {
+    return this.#settlements.isBacklogged
+  }
+
+  ack(delivery: Delivery): void {
+    const isFatal = delivery.isIsolated || this.deliveriesMax === 1
+    if (delivery.state === 'lost') {
+      delivery.state = 'nacked'
+      this.#parts.onLost(isFatal ? finalLeaseExpired(delivery) : leaseExpired(delivery))
+    } else if (delivery.interruption !== undefined && !delivery.isAckDeferred) this.fail(delivery, undefined)
+    else if (delivery.followsFailure) this.release(delivery)
+    // Unlike a release, a nack leaves the attempt in the cancelled job's status.
+    else if (mayHaveStopped(delivery)) this.fail(delivery, undefined)
+    else if (this.#settle(delivery, 'acked')) {
+      this.#settlements.ack(delivery)
+      // The cluster confirms the ack of a finished message, even if it finished as a dead letter.
+      if (isFatal && delivery.expiresAt <= performance.now()) this.#parts.onLost(finalLeaseExpired(delivery))
+    }
+  }
+
+  nack(delivery: Delivery, { error, delayMs }: NackOptions): void {
+    if (error !== undefined) this.fail(delivery, failureOf(error), delayMs)
+    else if (this.#parts.kind === 'loop' || delivery.interruption !== undefined)
+      this.fail(delivery, undefined, delayMs)
+    else if (this.#settle(delivery, 'nacked')) {
+      delivery.isRedelivered = !delivery.isLastWith(delayMs)
+      this.#leases!.add(delivery)
+      this.#pendingNacks.add(delivery, delayMs)
+      this.#markFollowers(delivery)
+    }
+  }
+
+  fail(delivery: Delivery, failure: Failure | undefined, delayMs?: number): void {
+    const { interruption } = delivery
+    if (!this.#settle(delivery, 'nacked')) this.#pendingNacks.send(delivery, failure)
+    else if (interruption === undefined) this.#sendNack(delivery, failure, delayMs)
+    else {
+      this.#settlements.nack(delivery, { error: interruption.message }, 0)
+      this.#holdBackPartition(delivery)
+    }
+  }
+
+  release(delivery: Delivery, delayMs = 0): void {
+    if (!this.#settle(delivery, 'released')) return
+    this.#settlements.release(delivery, delayMs)
+    this.#holdBackPartition(delivery)
+  }
+
+  async extend(delivery: Delivery, leaseMs: number | undefined): Promise<void> {
+    await this.#leases?.extend(delivery, leaseMs)
+    if (delivery.isWatched || delivery.cancellation !== undefined) delivery.signal.throwIfAborted()
+  }
+
+  progress(delivery: Delivery, value: unknown): void {
+    this.#leases?.progress(delivery, value)
+  }
+
+  /** Sends the nacks that have waited for the end of a batch's user code. */
+  sendPendingNacks(batch: Batch): void {
+    if (!this.#pendingNacks.isEmpty) for (const delivery of batch) this.#pendingNacks.send(delivery)
+  }
+
+  /** Handles deliveries whose leases or deadlines may have expired. A running one is lost, and a prefetched one is released. */
+  expire(deliveries: readonly Delivery[]): void {
+    const expired = new Set(deliveries)
+    const partitions = new Set(
+      this.#parts.registration.isPartitionOrdered ? deliveries.map(({ message }) => message.partition) : [],
+    )
+    this.releasePrefetched((delivery) => expired.has(delivery) || partitions.has(delivery.message.partition))
+    for (const delivery of deliveries) {
+      if (!this.#settle(delivery, 'lost')) continue
+      // A last attempt that ran beside other messages is repeated alone.
+      delivery.isRedelivered = !delivery.isIsolated && this.deliveriesMax > 1
+      this.#holdBackPartition(delivery)
+      delivery.abort(leaseExpired(delivery))
+    }
+  }
+
+  releasePrefetched(isReleased: (delivery: Delivery) => boolean): void {
+    this.surplus?.abandon(isReleased)
+    this.releaseAll(this.#parts.held.remove(isReleased))
+    this.#parts.lifecycle.wake()
+  }
+
+  /** Releases deliveries that have not started, and are not in `HeldDeliveries`. */
+  releaseAll(deliveries: readonly Delivery[]): void {
+    for (const delivery of deliveries) {
+      delivery.state = 'released'
+      this.#leases?.delete(delivery)
+      if (delivery.ackId !== undefined) this.#settlements.release(delivery)
+    }
+  }
+
+  /**
+   * Moves a running delivery to its final state, and stops extending its lease. Returns whether the cluster has to be
+   * notified: false if the delivery was not running or has no lease.
+   */
+  #settle(delivery: Delivery, state: 'acked' | 'nacked' | 'released' | 'lost'): boolean {
+    if (delivery.state !== 'running') return false
+    delivery.state = state
+    this.#leases?.delete(delivery)
+    return delivery.ackId !== undefined
+  }
+
+  #sendNack(delivery: Delivery, failure: Failure | undefined, delayMs: number | undefined): void {
+    const { cancellation, message } = delivery
+    this.#settlements.nack(delivery, failure, delayMs)
+    const isExhausted = message.deliveryCount >= Math.max(this.deliveriesMax, 2)
+    if (isExhausted && (delayMs ?? cancellation) === undefined && failure?.isUnrecoverable !== true)
+      warnOfNoBackoff(this.#parts.registration, message)
+    this.#holdBackPartition(delivery)
+  }
+
+  /**
+   * With `order: 'partition'`: when a message will be redelivered, releases the later messages of its partition too, so
+   * that they stay in order.
+   */
+  #holdBackPartition(failed: Delivery): void {
+    if (!this.#parts.registration.isPartitionOrdered || failed.followsFailure) return
+    this.#markFollowers(failed)
+    this.releasePrefetched(({ message }) => message.partition === failed.message.partition)
+  }
+
+  #markFollowers({ message: { partition, offset } }: Delivery): void {
+    for (const other of this.#parts.held.runningIn(partition))
+      if (other.message.partition === partition && other.message.offset > offset) other.followsFailure = true
+  }
+
+  #keep(deliveries: readonly Delivery[]): void {
+    for (const delivery of deliveries) {
+      delivery.state = 'prefetched'
+      this.#leases!.add(delivery)
+    }
+    this.#parts.held.add(deliveries)
+  }
+}
+
+/** A handler that has seen its job's cancellation may have returned early. An inbox's ack follows a commit, so it stands. */
+function mayHaveStopped(delivery: Delivery): boolean {
+  return delivery.cancellation !== undefined && delivery.isWatched && !delivery.isAckDeferred
+}

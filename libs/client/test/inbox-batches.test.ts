@@ -6,7 +6,7 @@ import { applyBatch } from '../src/database/inbox-batches.js'
 test('under a rate limit, a message runs once per delivery, and only the failing one uses an attempt', async () => {
   const runs: string[] = []
   const rolledBack = new Set<string>()
-  const settle = (state: Delivery['state']) => (delivery: Delivery) => void (delivery.state = state)
+  const settle = (state: Delivery['state']) => (delivery: Delivery) => void Object.assign(delivery, { state })
   const deliver = async (): Promise<readonly string[]> => {
     const batch = ['a', 'bad', 'c'].map(
       (jobId) => ({ state: 'running', message: { jobId, deliveryCount: 1 } }) as unknown as Delivery,

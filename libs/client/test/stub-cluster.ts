@@ -1,3 +1,4 @@
+import { subscribe } from 'node:diagnostics_channel'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 
@@ -15,6 +16,10 @@ interface ProxyPage {
 }
 
 type Reply = Record<string, unknown> | 'hang up' | 'silence' | ProxyPage
+
+/** The invariants that the library has violated since a cluster last stopped. */
+const violations: unknown[] = []
+subscribe('sluice:invariant', (error) => void violations.push(error))
 
 /** A server that responds as the test specifies, and records the requests. */
 export class StubCluster {
@@ -71,9 +76,11 @@ export class StubCluster {
     this.#server.closeAllConnections()
   }
 
+  /** @throws the first invariant that the library has violated */
   async stop(): Promise<void> {
     this.dropConnections()
     await new Promise((resolve) => this.#server.close(resolve))
+    if (violations.length > 0) throw violations.splice(0)[0] as Error
   }
 }
 

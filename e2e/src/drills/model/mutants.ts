@@ -70,6 +70,19 @@ export const MUTANTS: readonly (Omit<Mutant, 'faults'> & { readonly seed: number
     caughtBy: ['liveness'],
   },
   {
+    id: 'settles-twice',
+    seed: 2,
+    bug: 'A message that its handler has nacked or released is also acknowledged.',
+    changes: [
+      {
+        file: 'libs/client/dist/consume/settle/settler.js',
+        find: "if (delivery.state !== 'running')",
+        replace: 'if (false)',
+      },
+    ],
+    caughtBy: ['client-invariant'],
+  },
+  {
     id: 'release-ignores-delay',
     seed: 2,
     bug: 'A postponed message is redelivered at once.',

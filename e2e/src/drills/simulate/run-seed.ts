@@ -1,3 +1,4 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { inspect } from 'node:util'
 import type { SimulatedService } from '../../simulation/simulated-service.js'
 import { stateDifferences } from '../../simulation/state-differences.js'
@@ -18,6 +19,8 @@ export interface SeedResult extends ScenarioResult {
 /** The virtual time after which a seed counts as stuck. */
 const BASE_LIMIT_MS = 3_600_000
 const EPISODE_LIMIT_MS = 60_000
+/** See `libs/client/src/invariant.ts`. */
+const CLIENT_INVARIANTS = 'sluice:invariant'
 
 /** Runs a scenario in a new world. An error in the scenario or in one of its clients is a violation. */
 export async function runSeed(settings: SeedSettings, onTrace?: (line: string) => void): Promise<SeedResult> {
@@ -31,6 +34,9 @@ export async function runSeed(settings: SeedSettings, onTrace?: (line: string) =
       lines.push(`${new Date().toISOString()} ${(performance.now() / 1000).toFixed(3)} s  ${text}`),
     keepLogs: (cluster) => clusters.push(cluster),
   }
+  const violated: unknown[] = []
+  const onViolation = (error: unknown): void => void (violated[0] ??= error)
+  subscribe(CLIENT_INVARIANTS, onViolation)
   const result = await world
     .run(async (): Promise<ScenarioResult> => {
       const played = await SCENARIOS[scenario](world, context)
@@ -44,9 +50,14 @@ export async function runSeed(settings: SeedSettings, onTrace?: (line: string) =
       episodes: 0,
       violations: [{ check: 'uncaught-error', detail: inspect(error) }],
     }))
+  unsubscribe(CLIENT_INVARIANTS, onViolation)
   world.close()
+  const violations = [
+    ...result.violations,
+    ...violated.map((error) => ({ check: 'client-invariant', detail: inspect(error) })),
+  ]
   const logs = [{ name: 'scenario', logs: lines }, ...clusters.flatMap(({ services }) => services)]
-  return { ...result, digest: world.digest, events: world.events, logs }
+  return { ...result, violations, digest: world.digest, events: world.events, logs }
 }
 
 /** Returns the arguments of `npm run drill --` that replay a seed. */

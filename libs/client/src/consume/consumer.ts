@@ -1,5 +1,6 @@
 import { setMaxListeners } from 'node:events'
 import { setImmediate as nextTurn } from 'node:timers/promises'
+import { areInvariantsChecked, invariant } from '../invariant.js'
 import type { SluiceError } from '../sluice-error.js'
 import { endsWithin } from './ends-within.js'
 import { type Capacity, FetchPolicy } from './fetch/fetch-policy.js'
@@ -159,6 +160,11 @@ export class Consumer {
 
   /** Frees the concurrency slot and the partitions of a batch whose user code has returned. */
   finish(batch: Batch): void {
+    if (areInvariantsChecked())
+      invariant(
+        batch.every(({ state }) => state !== 'running'),
+        'a batch is settled before its handler is free',
+      )
     this.settler.sendPendingNacks(batch)
     const startedAt = this.#held.finish(batch)
     if (startedAt === undefined) return

@@ -1,3 +1,4 @@
+import { areInvariantsChecked, invariant } from '../invariant.js'
 import { type IsolationRule, isolationRuleOf } from './compat/legacy-cluster.js'
 import { FetchLoop, type FetchLoopParts } from './fetch/fetch-loop.js'
 import type { FetchPolicy } from './fetch/fetch-policy.js'
@@ -69,7 +70,13 @@ export class Intake {
 
   /** Returns the next batch and marks it as running, if a handler is free and a prefetched message may start. */
   start(): Batch | undefined {
-    return this.#freeCount() > 0 ? this.#parts.held.start(performance.now()) : undefined
+    const { held, lifecycle, isolation } = this.#parts
+    const batch = this.#freeCount() > 0 ? held.start(performance.now()) : undefined
+    if (batch !== undefined && areInvariantsChecked()) {
+      invariant(!lifecycle.isClosing, 'a closing consumer starts no handler')
+      invariant(!isolation.isBreached, 'no handler starts beside an isolated attempt')
+    }
+    return batch
   }
 
   /**

@@ -1,3 +1,5 @@
+import { invariant } from '../invariant.js'
+
 /**
  * The state of a consumer, which only moves forward.
  * ```
@@ -16,6 +18,8 @@ type ConsumerState =
   | 'closing'
   /** It holds no message, and leaves its group. */
   | 'closed'
+
+const ORDER: readonly ConsumerState[] = ['open', 'ending', 'stopped', 'closing', 'closed']
 
 /** Keeps the state of a consumer and the error that ended it, and wakes the code that waits for any change in the consumer. */
 export class Lifecycle {
@@ -43,6 +47,7 @@ export class Lifecycle {
   }
 
   moveTo(state: ConsumerState): void {
+    invariant(ORDER.indexOf(state) > ORDER.indexOf(this.#state), "a consumer's state only moves forward")
     this.#state = state
   }
 

@@ -1,4 +1,5 @@
 import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promises'
+import { invariant } from '../../invariant.js'
 import { type FetchGate, OPEN_GATE } from './fetch-gate.js'
 import type { Capacity, FetchPolicy, Load } from './fetch-policy.js'
 import { type Fetched, Fetcher, type Skipped } from './fetcher.js'
@@ -112,10 +113,14 @@ export class FetchLoop {
   }
 
   async #fetch(countMax: number): Promise<void> {
-    const { capacity, policy, isolation, workload, lifecycle, onFetched, onSkipped } = this.#parts
+    const { capacity, policy, isolation, workload, lifecycle, surplus, onFetched, onSkipped } = this.#parts
     const { gate } = this
+    invariant(this.#state === 'idle' || this.#state === 'scheduled', 'a consumer has one fetch in flight')
+    invariant(lifecycle.isOpen, 'only an open consumer fetches')
+    invariant(surplus?.isReleasing !== true, 'no fetch overtakes the release of a surplus')
     const wasIdle = isIdle(workload)
     const isAlone = isolation.beginFetch(workload)
+    invariant(wasIdle || !isAlone, 'only an idle consumer fetches an isolated attempt')
     const defers = isolation.isDeferring
     const holding = defers ? { has_others: true, defer_last_attempts: true } : { has_others: true }
     // Only a fetch that begins after the consumer has stopped following can show that no earlier message remains.

@@ -1,3 +1,4 @@
+import { areInvariantsChecked, invariant } from '../../invariant.js'
 import type { JobValue } from '../settle/job-values.js'
 import type { NackOptions } from '../message.js'
 import { type MessageDelivery, type MessageFields, ReceivedMessage } from '../handler/received-message.js'
@@ -12,6 +13,17 @@ import { type MessageDelivery, type MessageFields, ReceivedMessage } from '../ha
  * afterwards only while its nack waits in `PendingNacks`.
  */
 type DeliveryState = 'prefetched' | 'running' | 'acked' | 'nacked' | 'released' | 'lost'
+
+const NEXT_STATES: Readonly<Record<DeliveryState, readonly DeliveryState[]>> = {
+  prefetched: ['running', 'released'],
+  running: ['acked', 'nacked', 'released', 'lost'],
+  acked: [],
+  nacked: [],
+  // The cluster is too old to release it, and it has not started.
+  released: ['prefetched'],
+  // The loss has been reported. No request is sent.
+  lost: ['nacked'],
+}
 
 export interface DeliveryOwner {
   readonly topic: string
@@ -28,7 +40,6 @@ export interface DeliveryOwner {
 
 /** One delivery of one message to this process. */
 export class Delivery implements MessageDelivery {
-  state: DeliveryState = 'prefetched'
   readonly message: ReceivedMessage
   readonly ackId: string | undefined
   /** Distinguishes the messages that have had the same offset, before and after a restore of the cluster. */
@@ -72,6 +83,7 @@ export class Delivery implements MessageDelivery {
   interruption: Error | undefined
   /** Set once the job is known to be cancelled. The delivery keeps running until user code stops. */
   cancellation: Error | undefined
+  #state: DeliveryState = 'prefetched'
   readonly #owner: DeliveryOwner
   /** Unlike `startBy`, this monotonic deadline is never too early, so no attempt follows one that it marks as the last. */
   readonly #expiry: { readonly deadline: number; readonly retryDelayMs: number } | undefined
@@ -87,6 +99,22 @@ export class Delivery implements MessageDelivery {
     this.#expiry =
       delayMs === undefined ? undefined : { deadline: performance.now() + leftMs!, retryDelayMs: delayMs }
     this.message = new ReceivedMessage(fields, this)
+  }
+
+  get state(): DeliveryState {
+    return this.#state
+  }
+
+  moveTo(state: DeliveryState): void {
+    if (areInvariantsChecked()) {
+      invariant(
+        NEXT_STATES[this.#state].includes(state),
+        `a delivery never moves from ${this.#state} to ${state}`,
+      )
+      invariant(state !== 'prefetched' || !this.wasStarted, 'a delivery starts at most once')
+    }
+    this.#state = state
+    if (state === 'running') this.wasStarted = true
   }
 
   get topic(): string {

@@ -71,8 +71,7 @@ export class HeldDeliveries {
       } else {
         if (at === 0) this.#prefetched.shift()
         else this.#prefetched.splice(at, 1)
-        delivery.state = 'running'
-        delivery.wasStarted = true
+        delivery.moveTo('running')
         batch.push(delivery)
         if (delivery.isIsolated) break
       }

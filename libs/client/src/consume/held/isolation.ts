@@ -47,6 +47,12 @@ export class Isolation {
     return this.#members.every(({ held, isSettling }) => held.running.size === 0 && !isSettling())
   }
 
+  /** Whether an isolated attempt is running together with any other message. */
+  get isBreached(): boolean {
+    const running = this.#running().flat()
+    return running.length > 1 && running.some(({ isIsolated }) => isIsolated)
+  }
+
   get isDeferring(): boolean {
     if (this.#slow.some((batch) => this.#members.some(({ held }) => held.running.has(batch)))) return true
     this.#slow = []

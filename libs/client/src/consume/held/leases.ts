@@ -1,3 +1,4 @@
+import { invariant } from '../../invariant.js'
 import { isCode, SluiceError } from '../../sluice-error.js'
 import type { Delivery } from './delivery.js'
 import type { JobReports } from '../settle/job-reports.js'
@@ -98,6 +99,7 @@ export class Leases {
   }
 
   close(): void {
+    invariant(this.#held.size === 0, 'a closed consumer holds no lease')
     clearTimeout(this.#progressTimer)
     clearInterval(this.#timer)
   }

@@ -1,3 +1,4 @@
+import { invariant } from '../../invariant.js'
 import type { Consumer } from '../consumer.js'
 import type { FetchGate } from '../fetch/fetch-gate.js'
 import type { FetchPolicy } from '../fetch/fetch-policy.js'
@@ -120,6 +121,7 @@ export class PooledTopic implements FetchGate {
   batchStarted(topic: PooledTopic): void {
     if (topic === this) this.#awaitedSince = undefined
     if (this.#isExclusive) this.#state = PROBING
+    invariant(this.#state.kind !== 'parked', 'no topic stays parked after a batch has started')
   }
 
   get mayFetch(): boolean {

@@ -1,3 +1,4 @@
+import { areInvariantsChecked, invariant } from '../../invariant.js'
 import type { Concurrency } from '../concurrency.js'
 import type { Consumer } from '../consumer.js'
 import type { Batch } from '../held/held-deliveries.js'
@@ -123,6 +124,11 @@ export class WorkerPool {
   }
 
   #recordStart(topic: PooledTopic): void {
+    if (areInvariantsChecked())
+      invariant(
+        this.#runningCount <= this.#concurrency.limit,
+        "no handler starts beyond a pool's concurrency",
+      )
     for (const other of this.#topics) {
       // A topic that had no messages must not save up its share.
       other.time = Math.max(other.time, topic.time)

@@ -1,4 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
+import { invariant } from '../../invariant.js'
 import type { Reply } from '../../requests/request.js'
 import { isCode, SluiceError } from '../../sluice-error.js'
 import { warnOnce } from '../../unknown-options.js'
@@ -79,6 +80,7 @@ export class Settlements {
   }
 
   ack(delivery: Delivery): void {
+    invariant(delivery.state === 'acked', 'an ack is sent only for an acked delivery')
     this.#parts.hooks?.expectAck(delivery)
     // The cluster remembers an inbox's last ack.
     const logEpoch = delivery.isAckDeferred ? delivery.logEpoch : undefined
@@ -93,6 +95,7 @@ export class Settlements {
   }
 
   release(delivery: Delivery, delayMs = 0): void {
+    invariant(isReturned(delivery), 'a release is sent only for a nacked or released delivery')
     if (delivery.wasStarted) delivery.isRedelivered = true
     if (delayMs === 0) this.#enqueue('release', delivery, this.#sendRelease)
     else this.#enqueue(`release ${delayMs}`, delivery, (deliveries) => this.#postpone(deliveries, delayMs))
@@ -103,6 +106,7 @@ export class Settlements {
    * @param delayMs the delay before redelivery, or undefined for the consumer group's retry delay
    */
   nack(delivery: Delivery, failure: Failure | undefined, delayMs: number | undefined): void {
+    invariant(isReturned(delivery), 'a nack is sent only for a nacked or released delivery')
     const { rejectedCall } = delivery
     if ((delayMs ?? 0) > 0 || failure?.isUnrecoverable === true) this.#nack(delivery, failure, delayMs)
     else if (rejectedCall === 'release') this.release(delivery, FALLBACK_DELAY_MS)
@@ -239,6 +243,11 @@ export class Settlements {
     const deadline = performance.now() + registration.timeoutMs
     return postWithNewerFields(registration, `consumer/${action}`, { fields, newer }, { deadline, signal })
   }
+}
+
+/** A nack can replace a release on an old cluster, and a release can replace the nack that follows invalid options. */
+function isReturned({ state }: Delivery): boolean {
+  return state === 'nacked' || state === 'released'
 }
 
 function hasProgress({ lastProgress }: Delivery): boolean {

@@ -87,7 +87,7 @@ export class Settler implements DeliveryOwner {
   ack(delivery: Delivery): void {
     const isFatal = delivery.isIsolated || this.deliveriesMax === 1
     if (delivery.state === 'lost') {
-      delivery.state = 'nacked'
+      delivery.moveTo('nacked')
       this.#parts.onLost(isFatal ? finalLeaseExpired(delivery) : leaseExpired(delivery))
     } else if (delivery.interruption !== undefined && !delivery.isAckDeferred) this.fail(delivery, undefined)
     else if (delivery.followsFailure) this.release(delivery)
@@ -167,7 +167,7 @@ export class Settler implements DeliveryOwner {
   /** Releases deliveries that have not started, and are not in `HeldDeliveries`. */
   releaseAll(deliveries: readonly Delivery[]): void {
     for (const delivery of deliveries) {
-      delivery.state = 'released'
+      delivery.moveTo('released')
       this.#leases?.delete(delivery)
       if (delivery.ackId !== undefined) this.#settlements.release(delivery)
     }
@@ -179,7 +179,7 @@ export class Settler implements DeliveryOwner {
    */
   #settle(delivery: Delivery, state: 'acked' | 'nacked' | 'released' | 'lost'): boolean {
     if (delivery.state !== 'running') return false
-    delivery.state = state
+    delivery.moveTo(state)
     this.#leases?.delete(delivery)
     return delivery.ackId !== undefined
   }
@@ -210,7 +210,7 @@ export class Settler implements DeliveryOwner {
 
   #keep(deliveries: readonly Delivery[]): void {
     for (const delivery of deliveries) {
-      delivery.state = 'prefetched'
+      delivery.moveTo('prefetched')
       this.#leases!.add(delivery)
     }
     this.#parts.held.add(deliveries)

@@ -56,7 +56,7 @@ export class Surplus {
 
   release(deliveries: readonly Delivery[]): void {
     for (const delivery of deliveries) {
-      delivery.state = 'released'
+      delivery.moveTo('released')
       this.#parts.leases.delete(delivery)
       this.#keepable.add(delivery)
       this.#releases.release(delivery)

@@ -1,15 +1,7 @@
 import { parseAddresses } from './requests/cluster-address.js'
-import {
-  type BrokerDescription,
-  describeTopic,
-  listBrokers,
-  listOffsets,
-  type PartitionOffsets,
-  type TopicDescription,
-} from './requests/cluster-info.js'
-import { ClusterRequests, DEFAULT_TIMEOUT_MS, type RequestOptions } from './requests/cluster-requests.js'
-import { createTopic } from './requests/create-topic.js'
-import { segmentOf } from './requests/path-segment.js'
+import type { BrokerDescription, PartitionOffsets, TopicDescription } from './requests/cluster-info.js'
+import { ClusterRequests, DEFAULT_TIMEOUT_MS } from './requests/cluster-requests.js'
+import { ClusterAdmin } from './cluster-admin.js'
 import type { Worker } from './consume/concurrency.js'
 import type { Message } from './consume/message.js'
 import { OpenConsumers } from './consume/open-consumers.js'
@@ -45,28 +37,18 @@ import { JobClient } from './jobs/job-client.js'
 import type { JobReference } from './jobs/job-reference.js'
 import type { JobStatus } from './jobs/job-status.js'
 import { EditQueue } from './publish/edit-queue.js'
-import type {
-  Delayed,
-  EncodedMessage,
-  OutboxReceipt,
-  OutgoingMessage,
-  Published,
-  PublishResult,
-} from './publish/outgoing-message.js'
+import type { Delayed, OutboxReceipt, Published, PublishResult } from './publish/outgoing-message.js'
 import type { Messages } from './publish/publish-all.js'
-import {
-  type DelayOptions,
-  type InTransaction,
-  joinsTransaction,
-  PUBLISH_ALL_OPTIONS,
-  PUBLISH_OPTIONS,
-  type PublishOptions,
-  type TransactionOptions,
-  type WithDelay,
-  type WithJobIds,
+import type {
+  DelayOptions,
+  InTransaction,
+  PublishOptions,
+  TransactionOptions,
+  WithDelay,
+  WithJobIds,
 } from './publish/publish-options.js'
+import { PublishRouter } from './publish-router.js'
 import { Publisher } from './publish/publisher.js'
-import { registerProducer } from './publish/batch-sender.js'
 import {
   removeScheduled,
   runSchedule,
@@ -79,11 +61,10 @@ import { listSchedules, type ScheduleInfo, type ScheduleListOptions } from './pu
 import type { ScheduleOptions } from './publish/schedule-options.js'
 import type { Queue } from './queue/queue.js'
 import { queueHandle } from './queue/queue-handle.js'
-import { shown } from './shown.js'
 import { clientClosed } from './sluice-error.js'
 import { checkSluiceOptions, type SluiceOptions } from './sluice-options.js'
 import type { StandardSchema } from './standard-schema.js'
-import { topicFieldsOf, type TopicChange, type TopicOptions } from './topic-options.js'
+import type { TopicChange, TopicOptions } from './topic-options.js'
 import { schemaCodec, withTombstones } from './topic-codec.js'
 import { type KeyBacklogOptions, type KeyBacklogs, listKeyBacklogs } from './requests/key-backlogs.js'
 import {
@@ -93,7 +74,6 @@ import {
   typedTopic,
   type TypedTopicOptions,
 } from './topic.js'
-import { checkCancelArgument } from './unknown-options.js'
 
 /**
  * The Sluice client. It publishes and consumes messages.
@@ -112,6 +92,8 @@ export class Sluice {
   readonly #consumers: OpenConsumers
   readonly #jobs: JobClient
   readonly #outboxes: OutboxClient
+  readonly #router: PublishRouter
+  readonly #admin: ClusterAdmin
 
   static {
     rejectExtraOptions(this.prototype, {
@@ -162,6 +144,13 @@ export class Sluice {
       edits: this.#edits,
       consumers: this.#consumers,
     })
+    this.#router = new PublishRouter({
+      publisher: this.#publisher,
+      outboxes: this.#outboxes,
+      requests: this.#requests,
+      edits: this.#edits,
+    })
+    this.#admin = new ClusterAdmin(this.#requests, timeoutMs)
   }
 
   /** Inserts a message with a dedup key into the outbox table, and returns a receipt for `job()`. */
@@ -196,15 +185,8 @@ export class Sluice {
    */
   publish(topic: string, value: unknown, options?: PublishOptions): Promise<Published>
   publish(topic: string, value: unknown, options?: DelayOptions): Promise<PublishResult>
-  async publish(
-    topic: string,
-    value: unknown,
-    options: DelayOptions | TransactionOptions = {},
-  ): Promise<unknown> {
-    const message = this.#publisher.encode(value, options, PUBLISH_OPTIONS)
-    // The message is queued before any await, so that messages keep the order of the calls.
-    if (!('transaction' in options)) return this.#publisher.producerOf(topic).publish(message)
-    return this.#outboxes.write(topic, options, (writer) => writer.publish(message, options))
+  publish(topic: string, value: unknown, options: DelayOptions | TransactionOptions = {}): Promise<unknown> {
+    return this.#router.publish(topic, value, options)
   }
 
   /**
@@ -221,12 +203,8 @@ export class Sluice {
    * @throws SluiceError
    */
   cancel(topic: string, scheduleId: string): Promise<boolean>
-  async cancel(topic: string, scheduleId: string, options?: InTransaction): Promise<unknown> {
-    checkCancelArgument('cancel()', options)
-    if (joinsTransaction(options, 'cancel()'))
-      return this.#outboxes.write(topic, options, (writer) => writer.cancel(scheduleId))
-    const after = this.#publisher.flushScheduled(topic, scheduleId)
-    return removeScheduled(this.#requests, 'scheduled', { topic, id: scheduleId, after }, this.#edits)
+  cancel(topic: string, scheduleId: string, options?: InTransaction): Promise<unknown> {
+    return this.#router.cancel(topic, scheduleId, options)
   }
 
   /**
@@ -305,21 +283,12 @@ export class Sluice {
    * been stored.
    */
   publishAll(topic: string, messages: Messages, options?: InTransaction): Promise<number>
-  async publishAll(
+  publishAll(
     topic: string,
     messages: Messages,
     options?: InTransaction | WithJobIds,
   ): Promise<number | string[]> {
-    const wantsIds: unknown = (options as Partial<WithJobIds> | null | undefined)?.jobIds ?? false
-    if (typeof wantsIds !== 'boolean')
-      throw new TypeError(`jobIds must be true or false, not ${shown(wantsIds)}`)
-    const jobIds = wantsIds ? [] : undefined
-    const encode = (message: OutgoingMessage): EncodedMessage =>
-      this.#publisher.encode(message.value, message, PUBLISH_ALL_OPTIONS)
-    const count = joinsTransaction(options, 'publishAll()', 'jobIds')
-      ? await this.#outboxes.write(topic, options, (writer) => writer.publishAll(messages, encode, jobIds))
-      : await this.#publisher.publishAll(topic, messages, { encode, jobIds })
-    return jobIds ?? count
+    return this.#router.publishAll(topic, messages, options)
   }
 
   /**
@@ -453,12 +422,8 @@ export class Sluice {
    * Creates a topic.
    * @returns `false` if the topic already exists, in which case it is not changed
    */
-  async createTopic(name: string, options: TopicOptions | TopicChange = {}): Promise<boolean> {
-    const body = { topic_name: name, ...topicFieldsOf(options, 'createTopic()') }
-    return createTopic(this.#requests, body, {
-      ...this.#requests.startup.forSetup(this.#deadline()),
-      isPaced: true,
-    })
+  createTopic(name: string, options: TopicOptions | TopicChange = {}): Promise<boolean> {
+    return this.#admin.createTopic(name, options)
   }
 
   /**
@@ -466,10 +431,8 @@ export class Sluice {
    * background, until `describeTopic` reports `isReplicationSettled`.
    * @throws SluiceError TOPIC_NOT_FOUND, or NOT_ENOUGH_BROKERS if there are still too few brokers after `timeoutMs`
    */
-  async alterTopic(name: string, change: TopicChange): Promise<void> {
-    const fields = topicFieldsOf(change, 'alterTopic()')
-    const path = `topics/${segmentOf(name, 'topic')}`
-    await this.#requests.send('PATCH', path, fields, this.#paced())
+  alterTopic(name: string, change: TopicChange): Promise<void> {
+    return this.#admin.alterTopic(name, change)
   }
 
   /**
@@ -477,7 +440,7 @@ export class Sluice {
    * @throws SluiceError TOPIC_NOT_FOUND
    */
   describeTopic(name: string): Promise<TopicDescription> {
-    return describeTopic(this.#requests, name, this.#paced())
+    return this.#admin.describeTopic(name)
   }
 
   /**
@@ -485,12 +448,12 @@ export class Sluice {
    * @throws SluiceError TOPIC_NOT_FOUND, or NO_QUORUM if a partition still has no leader after `timeoutMs`
    */
   listOffsets(topic: string): Promise<readonly PartitionOffsets[]> {
-    return listOffsets(this.#requests, topic, this.#paced())
+    return this.#admin.listOffsets(topic)
   }
 
   /** Returns the brokers of the cluster, including those that are down. */
   listBrokers(): Promise<readonly BrokerDescription[]> {
-    return listBrokers(this.#requests, this.#paced())
+    return this.#admin.listBrokers()
   }
 
   /**
@@ -498,7 +461,7 @@ export class Sluice {
    * @returns the producer's id, for the `producers` option of the constructor
    */
   createProducer(topic: string): Promise<number> {
-    return registerProducer(this.#requests, topic, this.#paced())
+    return this.#admin.createProducer(topic)
   }
 
   /**
@@ -512,7 +475,7 @@ export class Sluice {
     path: string,
     body?: object,
   ): Promise<Readonly<Record<string, unknown>>> {
-    return this.#requests.request(method, path, body, this.#paced())
+    return this.#admin.request(method, path, body)
   }
 
   /**
@@ -548,13 +511,5 @@ export class Sluice {
   #openConsumers(): OpenConsumers {
     if (this.#consumers.isClosing) throw clientClosed()
     return this.#consumers
-  }
-
-  #paced(): RequestOptions {
-    return { deadline: this.#deadline(), isPaced: true }
-  }
-
-  #deadline(): number {
-    return performance.now() + this.#timeoutMs
   }
 }

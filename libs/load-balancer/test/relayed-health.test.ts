@@ -24,11 +24,10 @@ let held: (() => void)[]
 
 afterEach(() => closers.closeAll())
 
-async function watch({
-  isOld = false,
-  healthTimeoutMs = 10_000,
-  onStart = (_: Manager): void => undefined,
-} = {}): Promise<Manager> {
+async function watch(
+  { isOld = false, healthTimeoutMs = 10_000 } = {},
+  onStart?: (manager: Manager) => void,
+): Promise<Manager> {
   closers = new Closers()
   served = { isReady: true, hasAccessControl: false, isHung: false, relayed: 0, http: 0 }
   held = []
@@ -63,7 +62,7 @@ async function watch({
   const limits = { connectionsMax: 1, connectTimeoutMs: 10_000, healthIntervalMs: 5, healthTimeoutMs }
   const manager = new Manager(address, limits, () => undefined, {})
   closers.add('manager', () => manager.close())
-  onStart(manager)
+  onStart?.(manager)
   manager.watch(() => 1)
   await eventually(() => expect(served.relayed).toBeGreaterThan(3))
   return manager
@@ -100,7 +99,7 @@ test('a manager whose health checks time out stays up while it sends other respo
     responding = setInterval(() => started.noteResponse(), 1)
     closers.add('responses', () => clearInterval(responding))
   }
-  const manager = await watch({ healthTimeoutMs: 20, onStart })
+  const manager = await watch({ healthTimeoutMs: 20 }, onStart)
   const { relayed } = served
   served.isHung = true
   await eventually(() => expect(served.relayed).toBeGreaterThan(relayed + 3))

@@ -1,4 +1,3 @@
-import { posix } from 'node:path'
 import { BUNDLED_DEPENDENCIES } from './scripts/jest-dependencies.js'
 import { AREAS, GATE, MEDIUM } from './scripts/test-areas.js'
 
@@ -16,20 +15,32 @@ const inAreas = process.env.SLUICE_TEST_AREAS?.split(' ').flatMap((area) => SLOW
 const selected = scope === 'gate' ? GATE : inAreas
 
 /**
- * Tests that depend on the globals of Jest's sandbox, such as fake timers, `process` or the identity of `Object`. A module
+ * The test files and folders that depend on the globals of Jest's sandbox, such as fake timers, `process` or the identity of `Object`. A module
  * outside the sandbox would not share those.
  */
 const SANDBOXED = [
-  'apps/cli/test/{forward-outcomes,machine-removal}.test.ts',
-  'e2e/test/chaos/{clock,simulated-disk}.test.ts',
-  'libs/broker/test/**/{background-tasks,dead-backlogs,partition-flusher,removal-audit,request-memory,shared-budgets}.test.ts',
-  'libs/partition/test/{duplicate-window,pair-tree}.test.ts',
-  'libs/raft/test/{objects/*,wal/throttle}.test.ts',
+  'apps/cli/test/forward-outcomes.test.ts',
+  'apps/cli/test/machine-removal.test.ts',
+  'e2e/test/chaos/clock.test.ts',
+  'e2e/test/chaos/simulated-disk.test.ts',
+  'examples/chat/test/',
+  'libs/broker/test/background-tasks.test.ts',
+  'libs/broker/test/delivery/dead-backlogs.test.ts',
+  'libs/broker/test/kafka/removal-audit.test.ts',
+  'libs/broker/test/kafka/request-memory.test.ts',
+  'libs/broker/test/kafka/shared-budgets.test.ts',
+  'libs/broker/test/replica/partition-flusher.test.ts',
+  'libs/client/test/',
+  'libs/foundation/test/',
+  'libs/partition/test/duplicate-window.test.ts',
+  'libs/partition/test/pair-tree.test.ts',
+  'libs/postgres/test/',
+  'libs/raft/test/objects/',
+  'libs/raft/test/wal/throttle.test.ts',
   'libs/read-manager/test/dead-letter-sweep.test.ts',
   'libs/rpc/test/pending-requests.test.ts',
-  'libs/service/test/{relayed-requests,stall-watch}.test.ts',
-  'libs/{client,foundation,postgres}/test/**/*.test.ts',
-  'examples/chat/test/*.test.ts',
+  'libs/service/test/relayed-requests.test.ts',
+  'libs/service/test/stall-watch.test.ts',
 ]
 
 /** The packages that take longer to load than most of their slow test files take to run. */
@@ -44,7 +55,7 @@ const SERVICES = [
 ]
 const isSimulated = (pattern) => pattern.startsWith('e2e/test/simulated/')
 const loadsServices = (pattern) => SERVICES.includes(pattern.split('/')[1])
-const isSandboxed = (file) => SANDBOXED.some((pattern) => posix.matchesGlob(file, pattern))
+const isSandboxed = (file) => SANDBOXED.some((path) => file.startsWith(path))
 
 /** Tests run from the sources; the processes that the end-to-end tests start run from `dist`. */
 const shared = {
@@ -105,7 +116,7 @@ const PROJECTS = [
   [undefined, SLOW],
   ['medium', MEDIUM.filter(isSandboxed)],
   ['medium', MEDIUM, services],
-  ['unit', SANDBOXED],
+  ['unit', SANDBOXED.map((path) => (path.endsWith('/') ? `${path}**/*.test.ts` : path))],
   ['unit', ['test/**/*.test.ts'], services],
   ['browser', scope === 'gate' ? [] : BROWSER],
 ]

@@ -148,6 +148,20 @@ test.each(['before', 'after'])(
   },
 )
 
+test('a default retention that a queue has removed does not return with the period of dead letters', async () => {
+  await start()
+  await sluice.request('PATCH', '/settings', { default_retention: { retention_ms: SHORT_MS } })
+  await sluice.createTopic('reviews')
+  await sluice.alterTopic('reviews', { retentionBytes: 2 ** 30 })
+  const options = { deadLetterTopic: 'reviews', deadLetterRetentionMs: SHORT_MS }
+  await billing.create(options)
+  await sluice.queue('reviews').create({ retentionAckedMs: HOUR })
+  await billing.create(options)
+  await publish('reviews')
+  await delay(DELETION_MS)
+  expect((await sluice.countJobs('reviews')).waiting.count).toBe(2)
+})
+
 test("a deleted group's dead letters are deleted after its period", async () => {
   await start()
   await billing.create({ deadLetterRetentionMs: SHORT_MS })

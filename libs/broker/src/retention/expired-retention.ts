@@ -1,4 +1,11 @@
-import { BrokerError, type Origin, originOf, readBatchHeader, recordSteps } from '@sluice/domain'
+import {
+  BrokerError,
+  isMovedBatch,
+  type Origin,
+  originOf,
+  readBatchHeader,
+  recordSteps,
+} from '@sluice/domain'
 import { type Clock, expiryTime, Task } from '@sluice/foundation'
 import {
   ERASED_RUNS_MAX,
@@ -30,12 +37,14 @@ interface ExpiredRetentionParts extends StaleLetterParts {
 /** The retention periods that apply to one dead-letter partition. */
 interface Rules {
   readonly periodsMs: Set<number>
+  /** The period that the topic has from its groups. It also covers the dead letters of deleted groups. */
+  readonly longestMs: number | undefined
   /** Changes whenever a dead letter that was passed may have got a period. */
   version: string
 }
 
 /** Walks a dead-letter partition for one period, as its batches reach that age. */
-interface Pass {
+interface Pass extends Pick<Rules, 'longestMs'> {
   readonly periodMs: number
   next: number
   /** When the batch at `next` arrived, if it was too young. */
@@ -93,8 +102,9 @@ export class ExpiredRetention {
       // The topic's own retention enforces a period more cheaply.
       const trimmedMs = settingsForTrimming(letterTopic).retentionMs ?? Infinity
       const shorterMs = periodsMs.filter((periodMs) => periodMs < trimmedMs)
+      const longestMs = groupLetterRetentionMsOf(letterTopic)
       for (const { groupId } of shorterMs.length === 0 ? [] : letterTopic.partitions) {
-        const own = rules.get(groupId) ?? { periodsMs: new Set(), version: '' }
+        const own = rules.get(groupId) ?? { periodsMs: new Set(), longestMs, version: `${longestMs} ` }
         for (const periodMs of shorterMs) own.periodsMs.add(periodMs)
         own.version += `${version} ${shorterMs.join()} `
         rules.set(groupId, own)
@@ -125,12 +135,12 @@ export class ExpiredRetention {
 
   async #runPasses(
     leader: PartitionLeader,
-    { periodsMs, version }: Rules,
+    { periodsMs, longestMs, version }: Rules,
     signal: AbortSignal,
   ): Promise<void> {
     const { replica } = leader
     if (this.#terms.get(leader)?.version !== version) {
-      const passes = Array.from(periodsMs, (periodMs) => ({ periodMs, next: 0, arrivedAt: 0 }))
+      const passes = Array.from(periodsMs, (periodMs) => ({ periodMs, longestMs, next: 0, arrivedAt: 0 }))
       this.#terms.set(leader, { version, passes })
     }
     const { passes } = this.#terms.get(leader)!
@@ -157,7 +167,10 @@ export class ExpiredRetention {
       const young = page.find(({ bytes, end }) => end > pass.next && arrivalOf(bytes) > arrivedBy)
       const old = young === undefined ? page : page.slice(0, page.indexOf(young))
       const letters = await task.run(lettersOf(old, pass.next))
-      const due = old.map((batch, i) => ({ ...batch, expired: this.#dueOffsets(replica, letters[i]!, pass) }))
+      // The period may change back before the next round, which would then not return to these batches.
+      const topic = this.#parts.source.state.topic(replica.info.topic)
+      if (topic === undefined || groupLetterRetentionMsOf(topic) !== pass.longestMs) return
+      const due = old.map((batch, i) => ({ ...batch, expired: this.#dueOffsets(letters[i]!, pass) }))
       if (!(await this.#delete(leader, due, task))) return
       pass.next = due.at(-1)?.end ?? pass.next
       pass.arrivedAt = young === undefined ? 0 : arrivalOf(young.bytes)
@@ -166,10 +179,7 @@ export class ExpiredRetention {
   }
 
   /** The removal must be proposed in the same turn, because a period can be raised. */
-  #dueOffsets(replica: PartitionReplica, letters: readonly Letter[], { periodMs }: Pass): readonly number[] {
-    const topic = this.#parts.source.state.topic(replica.info.topic)
-    // It also covers the dead letters of deleted groups.
-    const longestMs = (topic && groupLetterRetentionMsOf(topic)) ?? Infinity
+  #dueOffsets(letters: readonly Letter[], { periodMs, longestMs = Infinity }: Pass): readonly number[] {
     const due =
       longestMs <= periodMs ? letters : letters.filter(({ origin }) => this.#periodMsOf(origin) <= periodMs)
     return due.map(({ offset }) => offset)
@@ -215,8 +225,9 @@ function* lettersOf(batches: readonly StoredBatch[], from: number): Generator<nu
     const letters: Letter[] = []
     lists.push(letters)
     if (isAborted || end <= from) continue
+    const movedOffset = isMovedBatch(bytes) ? readBatchHeader(bytes).baseOffset : undefined
     yield* recordSteps(bytes, (record) => {
-      const origin = originOf(record, false)
+      const origin = originOf(record, record.offset === movedOffset)
       if (origin !== undefined) letters.push({ offset: record.offset, origin })
     })
   }

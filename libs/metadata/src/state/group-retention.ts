@@ -151,7 +151,14 @@ export function retainNewTopic(tables: ClusterTables, name: string): void {
 export function withoutDefaultRetention(topic: TopicInfo): TopicInfo {
   const { hasDefaultRetention, defaultRetentionKeys, ...rest } = topic
   if (hasDefaultRetention === undefined && defaultRetentionKeys === undefined) return topic
-  return withSettingsChange(rest, Object.fromEntries(defaultKeysOf(topic).map((key) => [key, null])))
+  const removed = Object.fromEntries(defaultKeysOf(topic).map((key) => [key, null]))
+  const own = Object.entries(topic.ownRetention ?? {}).map(
+    ([key, ms]) => [key, key in removed ? null : ms] as const,
+  )
+  return withSettingsChange(
+    { ...rest, ...(own.length > 0 && { ownRetention: Object.fromEntries(own) }) },
+    removed,
+  )
 }
 
 /** Returns the named groups with per-message acknowledgement. */

@@ -193,6 +193,49 @@ test("a deleted group's dead letter is either discarded or republished", async (
   expect(kept.length).toBeLessThan(150)
 })
 
+test("a redrive that skips a deleted group's dead letters does not bring back the discarded ones", async () => {
+  const { member } = await finish(90)
+  const other = await joinGroup(sluice, topic, { group: 'other', deliveries_max: 1 })
+  const [last, ...rest] = (await other.take()).toReversed()
+  await other.settle('ack', rest)
+  await other.settle('nack', [last!])
+  await sluice.request('POST', '/consumer/deregister', { topic, consumer_id: member.consumer_id })
+  const discards = Promise.allSettled(
+    Array.from({ length: 90 }, (_, offset) =>
+      delay(2 * offset).then(() => sluice.request('POST', `/topics/${topic}.dead/discard`, { offset })),
+    ),
+  )
+  await delay(20)
+  await redrive({})
+  const kept = (await discards).flatMap(({ status }, offset) => (status === 'rejected' ? String(offset) : []))
+  expect([kept.length > 0, kept.length < 90]).toEqual([true, true])
+  expect(await peek(`${topic}.dead`)).toEqual(kept)
+})
+
+test("a claim outlasts its job's group, but not its topic", async () => {
+  const { member } = await finish(20)
+  const [stalled, other] = cluster.simulated.readManagers
+  const [redriver, operator] = [new Sluice(stalled!.url), new Sluice(other!.url)]
+  const discard = () => operator.request('POST', `/topics/${topic}.dead/discard`, { offset: 19 })
+  const redriving = Promise.allSettled([
+    redriver.request('POST', `/topics/${topic}.dead/redrive`, { to: 'topic' }),
+  ])
+  while ((await sluice.listOffsets(topic))[0]!.end === 20) await delay(1)
+  stalled!.pause()
+  await operator.request('POST', '/consumer/deregister', { topic, consumer_id: member.consumer_id })
+  const [first] = await Promise.allSettled([discard()])
+  await sluice.request('DELETE', `/topics/${topic}`)
+  const [second] = await Promise.allSettled([discard()])
+  stalled!.resume()
+  await redriving
+  await cluster.simulated.untilReady()
+  await Promise.all([redriver.close(), operator.close()])
+  expect([first, second]).toMatchObject([
+    { reason: { code: 'OFFSET_OUT_OF_RANGE' } },
+    { status: 'fulfilled' },
+  ])
+})
+
 const SPLIT = [{ key: 'good' }, { key: 'wrong' }]
 test.each([
   ['a group', [], false],

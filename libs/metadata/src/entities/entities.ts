@@ -83,7 +83,7 @@ export interface PartitionInfo {
   /** Replaces `erased` with the feature `erasedRuns`. Read both with `erasedOf`. */
   readonly erasedRuns?: readonly ErasedRun[]
   /**
-   * The dead letters without a job that a redrive has begun to republish. Claims and erased offsets before `from` are
+   * The dead letters that a redrive has begun to copy, for the case that they have no job. Claims and erased offsets before `from` are
    * forgotten, because those messages have been deleted.
    */
   readonly claims?: { readonly from: number; readonly runs: readonly ErasedRun[] }

@@ -1,9 +1,11 @@
+import { hasFeature } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { Letter } from './dead-letter-log.js'
 import type { RedriveParts } from './redrive-parts.js'
 
 /**
- * Claims dead letters for a discard or a copy. The metadata decides, because their jobs were deleted with their group.
+ * Claims dead letters for a discard or a copy. The metadata decides, because a job is deleted with its group. Below
+ * feature level 10, every claim succeeds.
  * @returns the dead letters for which the other has come first, or that have been deleted
  */
 export async function claimLetters(
@@ -12,6 +14,7 @@ export async function claimLetters(
   { isDiscard }: { readonly isDiscard: boolean },
 ): Promise<ReadonlySet<Letter>> {
   const lost = new Set<Letter>()
+  if (!hasFeature(parts.metadata.state.settings.featureLevel, 'recordedDiscards')) return lost
   for (const partition of new Set(letters.map((letter) => letter.partition))) {
     const own = letters.filter((letter) => letter.partition === partition)
     const offsets = own.map(({ record }) => record.offset)

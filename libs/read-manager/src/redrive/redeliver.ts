@@ -65,13 +65,17 @@ async function republish(
     canClaim ? 'claim' : 'check',
     originals.filter((original) => original !== undefined),
   )
-  const jobless = routes.flatMap(({ kind, letter }, i) =>
-    canClaim && kind === 'republish' && originals[i] === undefined ? letter : [],
+  // A job's claim is lost if its group is deleted, so its dead letter is claimed too.
+  const copied = routes.flatMap(({ kind, letter }, i) =>
+    kind === 'republish' && (originals[i] === undefined || outcomes.get(originals[i]) === 'done')
+      ? letter
+      : [],
   )
-  const gone = await claimLetters(parts, jobless, { isDiscard: false })
+  const gone = await claimLetters(parts, copied, { isDiscard: false })
   const taken: Route[] = []
   for (const [i, route] of routes.entries()) {
-    if (gone.has(route.letter)) taken.push({ letter: route.letter, kind: 'remove' })
+    if (originals[i] === undefined && gone.has(route.letter))
+      taken.push({ letter: route.letter, kind: 'remove' })
     else if (route.kind !== 'republish') taken.push(route)
     else taken.push(await publishCopy(parts, route, originals[i], outcomes))
   }

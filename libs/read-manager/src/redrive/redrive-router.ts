@@ -110,6 +110,10 @@ export class RedriveRouter {
       : { ...origin, consumerId: consumer.id, raftGroupId: partition.groupId, timestamp: originalTimestamp }
   }
 
+  canRepublish(letter: Letter): boolean {
+    return this.#republish(letter, letter.origin!).kind === 'republish'
+  }
+
   /** Republishes only if no other consumer would receive the copy, and otherwise skips. */
   routeWithoutOriginal(letter: Letter): Route {
     const origin = letter.origin!

@@ -4,6 +4,7 @@ import { delay, Task } from '@sluice/foundation'
 import { consumerIdOfGroup, isOrReplaces } from '@sluice/metadata'
 import { GroupNotFound } from '../group-not-found.js'
 import type { DeadLetterLog, Letter } from './dead-letter-log.js'
+import { claimLetters } from './letter-claims.js'
 import { dropFailures, redeliver } from './redeliver.js'
 import type { RedriveParts } from './redrive-parts.js'
 import type { RedriveRouter, Route } from './redrive-router.js'
@@ -147,7 +148,13 @@ export class RedriveRun {
   async #drain(log: DeadLetterLog): Promise<void> {
     for await (const { routes, next } of this.#pages(log, () => this.#stepSize))
       await this.#move(routes, async (taken) => {
-        for (const route of taken) if (route.kind === 'skip') await log.reappend(route.letter)
+        const skipped = taken.flatMap(({ kind, letter }) => (kind === 'skip' ? letter : []))
+        // Without a job, nothing would record that the copy at the new offset has been discarded.
+        const jobless = skipped.filter(
+          (letter) => letter.origin !== undefined && this.#router.originalOf(letter) === undefined,
+        )
+        const gone = await claimLetters(this.#parts, jobless, { isDiscard: false })
+        for (const letter of skipped) if (!gone.has(letter)) await log.reappend(letter)
         await log.trim(next)
       })
   }

@@ -75,10 +75,12 @@ export class Redrive {
       const [outcome] = (await resolveOriginals(this.#parts, 'discard', originals)).values()
       if (outcome === 'claimed') throw new JobClaimed()
       const jobless = original === undefined ? [letter] : []
-      if ((await claimLetters(this.#parts, jobless, { isDiscard: true })).size > 0)
+      const lost = await claimLetters(this.#parts, jobless, { isDiscard: true })
+      // A claim must not outlast the last chance to complete its redrive.
+      if (lost.size > 0 && router.canRepublish(letter))
         throw new BrokerError(
           'OFFSET_OUT_OF_RANGE',
-          `The message at offset ${request.offset} of ${letter.partition.name} was not discarded, because it has been deleted, or a redrive has begun to republish it. If that redrive has failed, repeat it.`,
+          `The message at offset ${request.offset} of ${letter.partition.name} was not discarded, because it has been deleted, or a redrive has begun to move it. If that redrive has failed, repeat it.`,
           { field: 'offset', outcome: 'no' },
         )
       if (outcome === 'stale')

@@ -9,7 +9,7 @@ from sluice import HandlerTimeout, JobError, Sluice, UnrecoverableError
 from sluice._delivery import Delivery
 from sluice._pending_nacks import PendingNack
 
-from proxy import Response
+from proxy import Response, failure
 from running import LIMIT, Workers, in_thread, on_loop, until
 
 
@@ -186,6 +186,8 @@ def test_a_late_ack_has_a_hook_only_if_it_has_completed_the_job(proxy, sluice, t
     events, returned = [], threading.Event()
 
     def handle(message):
+        # The worker's next fetch could otherwise overtake its ack, and lease the job again.
+        proxy.rules["/consume"] = lambda _: failure("OVERLOADED", retriable=True)
         if has_rival:
             workers.start(lambda _: None)
             job.result(LIMIT)

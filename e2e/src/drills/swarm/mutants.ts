@@ -98,6 +98,11 @@ export const SWARM_MUTANTS: readonly SwarmMutant[] = [
     bug: 'A final nack is confirmed while its job is still active.',
     changes: [
       { file: 'libs/broker/dist/delivery/final-nacks.js', find: 'waitMs > 0 &&', replace: 'false &&' },
+      {
+        file: 'libs/broker/dist/delivery/final-nacks.js',
+        find: "if (hasFeature(leader.replica.featureLevel, 'earlyFailures'))",
+        replace: 'if (false)',
+      },
     ],
     features: ['deadLetter', 'previousLevel'],
     caughtBy: ['late-failure'],

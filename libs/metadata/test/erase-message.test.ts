@@ -93,11 +93,28 @@ test('either a discard or a redrive claims a dead letter, also after the log sta
   const claim = (isDiscard: boolean, offsets: readonly number[]) =>
     state.apply(state.version + 1, { kind: 'claim-letters', at: 1, groupId, offsets, logStart: 0, isDiscard })
       .result
-  expect(claim(true, [1])).toEqual({ lost: [] })
-  expect(claim(false, [1, 2, 3])).toEqual({ lost: [1] })
+  expect(claim(true, [1])).toEqual({ lost: [], contested: [] })
+  expect(claim(false, [1, 2, 3])).toEqual({ lost: [1], contested: [] })
   eraseAll([2])
-  expect([claim(true, [1, 2, 3, 4]), claim(false, [2, 3, 4])]).toEqual([{ lost: [2, 3] }, { lost: [4] }])
+  expect([claim(true, [1, 2, 3, 4]), claim(false, [2, 3, 4])]).toEqual([
+    { lost: [2, 3], contested: [] },
+    { lost: [4], contested: [] },
+  ])
   eraseAll([], 100)
   expect(state.partition('dead', 1)).toMatchObject({ erasedRuns: [], claims: { from: 100, runs: [] } })
-  expect([claim(true, [3]), claim(false, [4])]).toEqual([{ lost: [3] }, { lost: [4] }])
+  expect([claim(true, [3]), claim(false, [4])]).toEqual([
+    { lost: [3], contested: [] },
+    { lost: [4], contested: [] },
+  ])
+})
+
+test('redrives either republish or requeue a dead letter', () => {
+  const { state, groupId } = withTopic()
+  const fields = { kind: 'claim-letters', at: 1, groupId, logStart: 0, isDiscard: false } as const
+  const contested = (offsets: readonly number[], purpose = {}) =>
+    state.apply(state.version + 1, { ...fields, offsets, ...purpose }).result!['contested']
+  expect(contested([1])).toEqual([])
+  expect(contested([1, 2], { isRequeue: true })).toEqual([1])
+  expect(contested([1, 2, 3])).toEqual([2])
+  expect(contested([1, 2, 3], { isRequeue: true })).toEqual([1, 3])
 })

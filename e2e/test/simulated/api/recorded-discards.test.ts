@@ -236,6 +236,26 @@ test("a claim outlasts its job's group, but not its topic", async () => {
   ])
 })
 
+test('a dead letter that a failed redrive may have republished keeps its claim when the next one skips it', async () => {
+  const { member } = await finish(20)
+  const other = await joinGroup(sluice, topic, { group: 'other', deliveries_max: 1 })
+  const [last, ...rest] = (await other.take()).toReversed()
+  await other.settle('ack', rest)
+  await other.settle('nack', [last!])
+  await sluice.request('POST', '/consumer/deregister', { topic, consumer_id: member.consumer_id })
+  await brokers.metadata.refresh()
+  const { groupId } = brokers.metadata.state.partitionsOf(`${topic}.dead`)[0]!
+  await brokers.metadata.propose(
+    { kind: 'claim-letters', at: 1, groupId, offsets: [3, 4], logStart: 0, isDiscard: false },
+    { timeoutMs: WAIT_MS, retriable: true },
+  )
+  expect(await redrive({})).toMatchObject({ moved: 1, skipped: 20, left: 20 })
+  for (let offset = 0; offset < 45; offset++)
+    await Promise.allSettled([sluice.request('POST', `/topics/${topic}.dead/discard`, { offset })])
+  expect(await peek(`${topic}.dead`)).toEqual(['3', '4'])
+  expect(await redrive({ to: 'topic' })).toMatchObject({ moved: 2, left: 0 })
+})
+
 const SPLIT = [{ key: 'good' }, { key: 'wrong' }]
 test.each([
   ['a group', [], false],

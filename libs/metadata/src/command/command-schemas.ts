@@ -156,6 +156,7 @@ export const COMMAND_SCHEMAS = {
     offsets: listOf(natural),
     logStart: natural,
     isDiscard: isTrue,
+    isRequeue: trueOrAbsent,
   }),
 
   'register-producer': command(

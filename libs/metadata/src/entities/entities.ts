@@ -84,9 +84,13 @@ export interface PartitionInfo {
   readonly erasedRuns?: readonly ErasedRun[]
   /**
    * The dead letters that a redrive has begun to copy, for the case that they have no job. Claims and erased offsets before `from` are
-   * forgotten, because those messages have been deleted.
+   * forgotten, because those messages have been deleted. The copies of those in `requeued` go to the end of the dead-letter topic.
    */
-  readonly claims?: { readonly from: number; readonly runs: readonly ErasedRun[] }
+  readonly claims?: {
+    readonly from: number
+    readonly runs: readonly ErasedRun[]
+    readonly requeued?: readonly ErasedRun[]
+  }
   readonly createdAt: number
 }
 

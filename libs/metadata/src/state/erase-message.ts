@@ -41,10 +41,11 @@ export function eraseMessages(
 
 /**
  * Erases dead letters unless a redrive has claimed them, or claims them for a redrive unless they are erased. The result
- * lists the offsets for which the other has come first, and those that have been deleted.
+ * lists as `lost` the offsets for which the other has come first, and those that have been deleted. A redrive either republishes
+ * or requeues a dead letter, and `contested` lists those for which another redrive has chosen differently.
  */
 export function claimLetters(tables: ClusterTables, command: CommandOf<'claim-letters'>): MetadataOutcome {
-  const { groupId, offsets, isDiscard } = command
+  const { groupId, offsets, isDiscard, isRequeue = false } = command
   const partition = tables.partitions.get(groupId)
   if (partition === undefined) return partitionNotFound(groupId)
   const from = Math.max(command.logStart, partition.claims?.from ?? 0)
@@ -52,12 +53,19 @@ export function claimLetters(tables: ClusterTables, command: CommandOf<'claim-le
   const isLost = (offset: number): boolean =>
     offset < from || (claimed.has(offset) ? isDiscard : !isDiscard && erased.has(offset))
   const won = offsets.filter((offset) => !isLost(offset))
-  const claims = { from, runs: claimed.with(isDiscard ? [] : won).runs }
+  const requeued = new ErasedOffsets(partition.claims?.requeued).with(
+    isRequeue ? won.filter((offset) => !claimed.has(offset)) : [],
+  )
+  const claims = { from, runs: claimed.with(isDiscard ? [] : won).runs, requeued: requeued.runs }
   const changed = withErased({ ...partition, claims }, isDiscard ? won : [], from)
   // A discard of the oldest dead letter needs one more run until the log start passes it.
-  if (Math.max(changed.claims!.runs.length, changed.erasedRuns.length) > ERASED_RUNS_MAX + 1)
+  if (
+    Math.max(changed.claims!.runs.length, changed.claims!.requeued!.length, changed.erasedRuns.length) >
+    ERASED_RUNS_MAX + 1
+  )
     return limitReached(partition, `${ERASED_RUNS_MAX} ranges with individually deleted messages`)
-  return { ...replace(tables, partition, changed), result: { lost: offsets.filter(isLost) } }
+  const contested = won.filter((offset) => requeued.has(offset) !== isRequeue)
+  return { ...replace(tables, partition, changed), result: { lost: offsets.filter(isLost), contested } }
 }
 
 function withErased(
@@ -67,10 +75,11 @@ function withErased(
 ): PartitionInfo & { readonly erasedRuns: readonly ErasedRun[] } {
   const { erased: _, claims, ...others } = partition
   const from = Math.max(logStart, claims?.from ?? 0)
+  const kept = (runs?: readonly ErasedRun[]): readonly ErasedRun[] => new ErasedOffsets(runs).from(from).runs
   return {
     ...others,
     erasedRuns: erasedOf(partition).with(offsets).from(logStart).runs,
-    ...(claims && { claims: { from, runs: new ErasedOffsets(claims.runs).from(from).runs } }),
+    ...(claims && { claims: { from, runs: kept(claims.runs), requeued: kept(claims.requeued) } }),
   }
 }
 

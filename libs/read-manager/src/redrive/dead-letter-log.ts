@@ -137,9 +137,9 @@ export class DeadLetterLog {
         `${name} has no message at offset ${offset}. It may already have been redriven or discarded.`,
         { field: 'offset' },
       )
-    const [oldest] = (await this.read(this.#firstKept(this.from), 1)).letters
+    const [oldest] = (await this.read(this.firstKept(this.from), 1)).letters
     if (oldest?.record.offset === offset)
-      return { letter, remove: () => this.trim(this.#firstKept(offset + 1)) }
+      return { letter, remove: () => this.trim(this.firstKept(offset + 1)) }
     const { featureLevel } = this.#parts.metadata.state.settings
     requireFeature(featureLevel, 'erasedMessages', `Removing any but the oldest message of ${name}`)
     // An erasure can split one run into three.
@@ -190,7 +190,8 @@ export class DeadLetterLog {
     }
   }
 
-  #firstKept(from: number): number {
+  /** Skips the offsets that were removed individually. */
+  firstKept(from: number): number {
     return Math.min(this.#erased.firstKept(from), this.to)
   }
 

@@ -71,11 +71,19 @@ async function republish(
       ? letter
       : [],
   )
-  const gone = await claimLetters(parts, copied, { isDiscard: false })
+  const denials = await claimLetters(parts, copied, 'republish')
   const taken: Route[] = []
   for (const [i, route] of routes.entries()) {
-    if (originals[i] === undefined && gone.has(route.letter))
-      taken.push({ letter: route.letter, kind: 'remove' })
+    const denial = originals[i] === undefined ? denials.get(route.letter) : undefined
+    if (denial === 'lost') taken.push({ letter: route.letter, kind: 'remove' })
+    else if (denial === 'contested')
+      taken.push(
+        skip(
+          route.letter,
+          'OFFSET_OUT_OF_RANGE',
+          'is being moved to a new offset by another redrive. Redrive the whole topic again.',
+        ),
+      )
     else if (route.kind !== 'republish') taken.push(route)
     else taken.push(await publishCopy(parts, route, originals[i], outcomes))
   }

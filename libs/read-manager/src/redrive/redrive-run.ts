@@ -146,17 +146,31 @@ export class RedriveRun {
   }
 
   async #drain(log: DeadLetterLog): Promise<void> {
+    let hasPinned = false
     for await (const { routes, next } of this.#pages(log, () => this.#stepSize))
       await this.#move(routes, async (taken) => {
-        const skipped = taken.flatMap(({ kind, letter }) => (kind === 'skip' ? letter : []))
-        // Without a job, nothing would record that the copy at the new offset has been discarded.
-        const jobless = skipped.filter(
-          (letter) => letter.origin !== undefined && this.#router.originalOf(letter) === undefined,
+        const pinned = await this.#requeueSkipped(log, taken)
+        hasPinned ||= pinned.length > 0
+        if (!hasPinned) return log.trim(next)
+        return log.remove(
+          taken.flatMap(({ letter }) => (pinned.includes(letter) ? [] : letter.record.offset)),
         )
-        const gone = await claimLetters(this.#parts, jobless, { isDiscard: false })
-        for (const letter of skipped) if (!gone.has(letter)) await log.reappend(letter)
-        await log.trim(next)
       })
+  }
+
+  /**
+   * Appends the skipped dead letters to their topic again.
+   * @returns those that must keep their offsets instead, because a claim there records that they may have been republished
+   */
+  async #requeueSkipped(log: DeadLetterLog, routes: readonly Route[]): Promise<readonly Letter[]> {
+    const skipped = routes.flatMap(({ kind, letter }) => (kind === 'skip' ? letter : []))
+    const denials = await claimLetters(
+      this.#parts,
+      skipped.filter(({ origin }) => origin !== undefined),
+      'requeue',
+    )
+    for (const letter of skipped) if (!denials.has(letter)) await log.reappend(letter)
+    return skipped.filter((letter) => denials.get(letter) === 'contested')
   }
 
   /** Redelivers dead letters, removes them, and then waits for as long as the request's rate demands. */
@@ -216,7 +230,7 @@ export class RedriveRun {
         if (this.#isSelected(letter)) routes.push(await this.#router.routeOf(letter))
       }
       yield { routes, next }
-      offset = next
+      offset = log.firstKept(next)
     }
   }
 }

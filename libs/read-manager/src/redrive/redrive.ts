@@ -75,7 +75,7 @@ export class Redrive {
       const [outcome] = (await resolveOriginals(this.#parts, 'discard', originals)).values()
       if (outcome === 'claimed') throw new JobClaimed()
       const jobless = original === undefined ? [letter] : []
-      const lost = await claimLetters(this.#parts, jobless, { isDiscard: true })
+      const lost = await claimLetters(this.#parts, jobless, 'discard')
       // A claim must not outlast the last chance to complete its redrive.
       if (lost.size > 0 && router.canRepublish(letter))
         throw new BrokerError(

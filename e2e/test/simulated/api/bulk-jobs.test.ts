@@ -282,6 +282,27 @@ test('a request that is resent after a failover counts the jobs of its first att
   expect(await drain()).toHaveLength(300)
 })
 
+test.each([
+  ['discard', 'retry', 'discarded'],
+  ['retry', 'discard', 'retried'],
+] as const)(
+  'after a failover, a bulk %s does not count the jobs of a concurrent %s',
+  async (own, other, count) => {
+    await describeFailed(300)
+    const ids = []
+    for await (const { id } of sluice.jobs(topic, { state: 'failed' })) ids.push(id)
+    for (const id of ids.slice(100, 110)) await sluice.job(id).discard()
+    const after = (await step(own, { all: true }))['next']
+    for (const id of ids.slice(200, 220)) await sluice.job(id)[other]()
+    expect(await step(own, { all: true, after })).toMatchObject({ [count]: 270 })
+    cluster.kill(await cluster.leaderOf(`${topic}.1`))
+    expect(await sluice.queue(topic)[`${own}Jobs`]({ all: true, cursor: after as string })).toEqual({
+      [count]: 270,
+      skipped: 0,
+    })
+  },
+)
+
 test('a resent request counts the backoffs that its first attempt has ended', async () => {
   await add(3, { partition: 1 })
   const member = { topic, consumer_id: (await register('patient'))['consumer_id'] }

@@ -1,6 +1,7 @@
 import type { JobReport, RetryTally } from '@sluice/contracts'
-import { BrokerError, type GroupId } from '@sluice/domain'
+import { BrokerError, type GroupId, hasFeature } from '@sluice/domain'
 import { systemRandom } from '@sluice/foundation'
+import { countDiscarded, boundsOf } from './discarded-jobs.js'
 import { bulkPage, type BulkParts, type BulkRun, JOBS_AT_ONCE, PAGE_JOBS_MAX } from './bulk-page.js'
 import type { BulkWalk } from './bulk-walk.js'
 import type { FailureScope } from './failed-jobs.js'
@@ -11,6 +12,7 @@ type Page = NonNullable<BulkWalk['page']>
 export interface BulkChange {
   readonly states: readonly ('retrying' | 'failed')[]
   readonly includesInherited?: boolean
+  readonly isDiscard?: boolean
   /** Returns true for a listed job that the operation cannot change. */
   isSkipped(job: JobReport): boolean
   /** Returns false for a listed job that is neither changed nor counted. */
@@ -34,7 +36,7 @@ const FAILOVER_MS_MAX = 5 * 60_000
  * one. If it is sent again, it can therefore recognise the jobs that have run since.
  */
 export async function changeJobs(run: BulkRun, sums: ChangeCounts, change: BulkChange): Promise<void> {
-  const { parts, request, walk } = run
+  const { request, walk } = run
   const { isDryRun, isKeyOnly, after } = request
   const { states, includesInherited } = change
   // Clients of 0.6.0 can retry a key's few jobs with a single request.
@@ -64,7 +66,7 @@ export async function changeJobs(run: BulkRun, sums: ChangeCounts, change: BulkC
     sums.skipped += step.skipped + listed.filter((job) => change.isSkipped(job)).length
     if (page?.tally === undefined) sums.changed += step.changed
     else if (walk.page === undefined)
-      sums.changed += await countPage(parts, partition.groupId, page.tally, step)
+      sums.changed += await countPage(run, change, { ...page.tally, raftGroupId: partition.groupId }, step)
   }
 }
 
@@ -81,29 +83,45 @@ async function describePage(
     jobs.filter((job) => job.offset < to && (change.isSkipped(job) || isTarget(change, job))),
     (job) => isTarget(change, job),
   )
-  const jobCount = taken.filter((job) => isTarget(change, job)).length
+  const targets = taken.filter((job) => isTarget(change, job))
+  const bounds = hasFeature(parts.metadata.state.settings.featureLevel, 'recordedDiscards')
+    ? boundsOf(targets)
+    : undefined
   walk.advance(jobs[0]!.offset)
   walk.describe(taken, {
     to,
     attemptAt: Math.max(...jobs.map(attemptTimeOf)),
-    tally: term === undefined ? undefined : { id, jobCount, term, at: Math.round(parts.clock.now()) },
+    tally:
+      term === undefined
+        ? undefined
+        : { id, jobCount: targets.length, bounds, term, at: Math.round(parts.clock.now()) },
   })
 }
 
 /**
- * Counts the jobs that all attempts of a page's request have changed. The tally of an earlier leader is lost, so a job then
- * counts if it no longer needs the change.
+ * Counts the jobs that all attempts of a page's request have changed. The tally of an earlier leader is lost. A discard then
+ * counts the page's jobs that are recorded as discarded, and another operation the others that no longer need the change.
  * @param last the counts of the page's last step
  */
 async function countPage(
-  parts: BulkParts,
-  raftGroupId: GroupId,
-  { id, jobCount, term, at }: NonNullable<Page['tally']>,
+  run: BulkRun,
+  { isDiscard = false }: BulkChange,
+  {
+    raftGroupId,
+    id,
+    jobCount,
+    bounds,
+    term,
+    at,
+  }: NonNullable<Page['tally']> & { readonly raftGroupId: GroupId },
   last: ChangeCounts,
 ): Promise<number> {
-  const tally = await readTally(parts, raftGroupId, id)
-  const isLost = tally?.term !== term && parts.clock.now() - at <= FAILOVER_MS_MAX
-  return Math.max(last.changed, tally?.count ?? 0, isLost ? jobCount - last.skipped : 0)
+  const tally = await readTally(run.parts, raftGroupId, id)
+  const known = Math.max(last.changed, tally?.count ?? 0)
+  if (tally?.term === term || run.parts.clock.now() - at > FAILOVER_MS_MAX) return known
+  if (bounds === undefined) return Math.max(known, jobCount - last.skipped)
+  const discarded = await countDiscarded(run, raftGroupId, bounds)
+  return Math.max(known, isDiscard ? discarded : jobCount - last.skipped - discarded)
 }
 
 /** Returns `undefined` for a leader before version 0.8.0. */

@@ -22,6 +22,7 @@ export async function discardJobs(
   const change: BulkChange = {
     states: request.states,
     includesInherited: true,
+    isDiscard: true,
     // A dead letter that arrives after the discard would make its job failed again.
     isSkipped: (job) => job.isUnmoved === true || (isSearch && !hasMessage(job)),
     apply: (jobs, scopeOf) => discardEach(run, jobs, scopeOf),

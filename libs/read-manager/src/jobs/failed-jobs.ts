@@ -7,7 +7,14 @@ import {
   type ResolvedFailure,
   type ResolveFailuresRequest,
 } from '@sluice/contracts'
-import { afterChange, BrokerError, type FilterJson, FilterMatcher, hasFeature } from '@sluice/domain'
+import {
+  afterChange,
+  BrokerError,
+  type FilterJson,
+  FilterMatcher,
+  type GroupId,
+  hasFeature,
+} from '@sluice/domain'
 import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
 import { DeadLetterLog } from '../redrive/dead-letter-log.js'
 import { JobClaimed } from '../redrive/job-claimed.js'
@@ -218,6 +225,18 @@ export class FailedJobs {
     // A dead letter of the earliest attempt is stale if the job has failed again.
     const outcome = await this.#resolve({ ...job, consumerId: id, action: 'discard', attemptAt: 1, tallyId })
     return outcome === 'done' || (outcome === 'discarded' && tallyId === undefined)
+  }
+
+  /** Returns the offsets of the jobs whose discard is recorded. */
+  async discardedAmong(
+    { id }: ConsumerInfo,
+    raftGroupId: GroupId,
+    offsets: readonly number[],
+  ): Promise<readonly number[]> {
+    const letters = offsets.map((offset) => ({ offset, attemptAt: 0 }))
+    const request = { consumerId: id, action: 'check', letters, reportsEndings: true } as const
+    const outcomes = await this.#parts.leaseClient.resolveFailures(raftGroupId, request, this.#parts)
+    return offsets.filter((_, i) => outcomes[i] === 'discarded')
   }
 
   get #areRecorded(): boolean {

@@ -19,6 +19,8 @@ interface PageTally {
   readonly jobCount: number
   readonly term: number
   readonly at: number
+  /** Those jobs, as the ascending bounds [from, to) of consecutive offsets. It needs the feature `recordedDiscards`. */
+  readonly bounds?: readonly number[] | undefined
 }
 
 /** The remaining work of a bulk operation. The cluster stores nothing about one. */
@@ -57,6 +59,7 @@ const LENGTH_MAX = 1024 * 1024
 /** The numbers with which a cursor names its jobs. */
 const NAMES_MAX = 1000
 const LIMIT_PREFIX = 'l'
+const BOUNDS_PREFIX = 'j'
 /** A tally has the form of two ranges of this partition, which no topic has. Version 0.7.0 therefore ignores it. */
 const NO_PARTITION = 0
 
@@ -84,9 +87,10 @@ export function formatBulkCursor({ selection, delayed, page, left, ranges }: Bul
         ]
       : []),
   ].map((numbers) => numbers.join('-'))
+  if (tally?.bounds?.[0] !== undefined) parts.push(BOUNDS_PREFIX + distancesOf(tally.bounds).join('-'))
   if (left !== undefined) {
-    const names = delayed?.keys?.flat() ?? page?.offsets?.map((offset, i, all) => offset - (all[i - 1] ?? 0))
-    parts.push(LIMIT_PREFIX + [left, ...(names ?? [])].join('-'))
+    const names = delayed?.keys?.flat() ?? distancesOf(page?.offsets ?? [])
+    parts.push(LIMIT_PREFIX + [left, ...names].join('-'))
   }
   return `b${[...parts, selection].join('_')}`
 }
@@ -95,8 +99,9 @@ function parseBulkCursor(text: string): BulkCursor {
   const [delayed, page, ...ranges] = text.slice(1).split('_')
   const [selection] = numbersOf(ranges.pop() ?? '', 1)
   const [left, ...names] = ranges.at(-1)?.startsWith(LIMIT_PREFIX) === true ? parseLimit(ranges.pop()!) : []
+  const bounds = ranges.at(-1)?.startsWith(BOUNDS_PREFIX) === true ? parseBounds(ranges.pop()!) : undefined
   const tally =
-    ranges.at(-1)?.startsWith(`${NO_PARTITION}-`) === true ? parseTally(ranges.splice(-2)) : undefined
+    ranges.at(-1)?.startsWith(`${NO_PARTITION}-`) === true ? parseTally(ranges.splice(-2), bounds) : undefined
   const [pageEnd, attemptAt] = page ? numbersOf(page, 2) : []
   return {
     kind: 'bulk',
@@ -139,6 +144,19 @@ function parseLimit(part: string): readonly number[] {
   return numbersOf(text, Math.min(text.split('-').length, NAMES_MAX + 1))
 }
 
+function parseBounds(part: string): readonly number[] {
+  const text = part.slice(BOUNDS_PREFIX.length)
+  const distances = numbersOf(text, 2 * Math.min(text.split('-').length >> 1, NAMES_MAX))
+  const bounds = offsetsOf(distances)
+  const jobCount = distances.reduce((sum, distance, i) => sum + (i % 2) * distance, 0)
+  if (bounds.length < distances.length || jobCount > NAMES_MAX) throw invalidCursor()
+  return bounds
+}
+
+function distancesOf(offsets: readonly number[]): readonly number[] {
+  return offsets.map((offset, i) => offset - (offsets[i - 1] ?? 0))
+}
+
 function keysOf(names: readonly number[]): readonly ScheduledKey[] | undefined {
   if (names.length === 0) return undefined
   return Array.from({ length: Math.floor(names.length / 2) }, (_, i) => [names[2 * i]!, names[2 * i + 1]!])
@@ -149,14 +167,18 @@ function offsetsOf(distances: readonly number[]): readonly number[] {
   return [...new Set(distances.map((distance) => (offset += distance)))].filter(Number.isSafeInteger)
 }
 
-function parseTally(parts: readonly string[]): PageTally {
+function parseTally(parts: readonly string[], bounds: PageTally['bounds']): PageTally {
   const [, id, jobCount, term, , at] = numbersOf(parts.join('-'), 8)
-  return { id: id!, jobCount: jobCount!, term: term!, at: at! }
+  return { id: id!, jobCount: jobCount!, term: term!, at: at!, bounds }
 }
 
 function numbersOf(text: string, count: number): readonly number[] {
   const numbers = text.split('-')
   if (numbers.length !== count || !numbers.every((digits) => /^[0-9]{1,15}$/.test(digits)))
-    throw invalidField('after', 'must be the value of `next` in the previous response')
+    throw invalidCursor()
   return numbers.map(Number)
+}
+
+function invalidCursor(): Error {
+  return invalidField('after', 'must be the value of `next` in the previous response')
 }

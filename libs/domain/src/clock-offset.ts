@@ -3,6 +3,7 @@ import { OWN_HEADER_PREFIX } from './dedup-entries.js'
 import { DEDUP_KEY_HEADER } from './dedup-key.js'
 import { DELAY_SEQUENCE_HEADER } from './delay-sequence.js'
 import { DEADLINE_HEADER } from './job-deadline.js'
+import { PRIORITY_HEADER, RETRY_HEADER } from './job-options.js'
 import { RECEIPT_HEADER } from './receipt-id.js'
 import type { RecordData, RecordHeader } from './record-batch.js'
 
@@ -15,6 +16,8 @@ const MESSAGE_HEADERS = new Set([
   DEADLINE_HEADER,
   DELAY_SEQUENCE_HEADER,
   RECEIPT_HEADER,
+  PRIORITY_HEADER,
+  RETRY_HEADER,
 ])
 
 /** @param offsetMs the correction to add to the producer's clock */

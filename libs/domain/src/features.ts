@@ -187,6 +187,10 @@ export const FEATURE_LEVELS = {
   groupRetention: 10,
   /** One command creates, pauses or resumes a group in several topics, and a topic that joins a paused queue is paused. */
   queueCommands: 10,
+  /** A job can have its own priority, delivery limit and backoff. */
+  jobOptions: 10,
+  /** A group can limit the expired leases of a job separately from its attempts. */
+  stallLimits: 10,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

@@ -245,6 +245,16 @@ export { MESSAGE_BYTES_CEILING, RECORDS_BYTES_MAX } from './size-limits.js'
 export { type Feature, FEATURE_LEVELS, hasFeature, requireFeature } from './features.js'
 export { JOB_PROGRESS_BYTES_MAX, JOB_RESULT_BYTES_MAX, WORKER_NAME_MAX } from './job-limits.js'
 export {
+  jobOptionHeaders,
+  type JobOptions,
+  PRIORITY_HEADER,
+  priorityOf,
+  RETRY_HEADER,
+  type RetryOptions,
+  retryOptionsOf,
+  withRetryOptions,
+} from './job-options.js'
+export {
   RETENTION_SETTINGS,
   type RetentionChange,
   type RetentionKey,

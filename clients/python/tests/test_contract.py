@@ -47,6 +47,7 @@ GROUPS = {
     "strict": (
         {
             "max_deliveries": 7,
+            "max_stalls": 2,
             "dead_letter_topic": "graves",
             "result_retention": 90,
             "expired_retention": 600,
@@ -54,7 +55,7 @@ GROUPS = {
         }
         | {"start": NOW - timedelta(hours=1)},
         {"deliveries_max": 7, "dead_letter_topic": "graves", "result_retention_ms": 90_000}
-        | {"auto_offset_reset": "none", "expired_retention_ms": 600_000},
+        | {"auto_offset_reset": "none", "expired_retention_ms": 600_000, "max_stalls": 2},
     ),
 }
 

@@ -22,7 +22,7 @@ export const ORDINARY_WORDS =
 /** Options that select nothing, and that programs share between their workers and other calls. */
 export const SHARED_OPTIONS =
   setOf(`signal timeout timeoutMs logger onError onRetry onProgress onSkipped concurrency batchSize
-  prefetch aheadMax results resultRetentionMs expiredRetentionMs leaseMs handlerTimeoutMs maxDeliveries deliveriesMax deadLetterTopic onDeadLetter
+  prefetch aheadMax results resultRetentionMs expiredRetentionMs leaseMs handlerTimeoutMs maxDeliveries deliveriesMax maxStalls deadLetterTopic onDeadLetter
   backoffMs retryDelayMs retryBackoff retryDelayMaxMs retryJitter rateLimit keyRateLimit sharedRateLimit keyConcurrency`)
 
 /** In a table row, these usually describe the data, not its delivery. */
@@ -150,6 +150,7 @@ const CONSUMER: DecidingOptions = {
       'Use "filter".',
       `filter filterPolicy filterSubject selector headers where jobName jobNames forbiddenFlags minPriority maxPriority partition ${KEY}`,
     ],
+    ['Use "maxStalls".', 'maxStalledCount'],
     ['Use "maxDeliveries", which includes the first attempt.', ATTEMPTS],
     [
       'A message is redelivered until it is acknowledged. For a single attempt, set maxDeliveries to 1.',

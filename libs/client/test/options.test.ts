@@ -49,6 +49,7 @@ test('every group setting that a worker can set has an option, which is validate
     resultRetentionMs: 9000,
     filter: { key: { not: ['a', { prefix: 'b' }] } },
     expiredRetentionMs: 9500,
+    maxStalls: 0,
   }
   const body = await registrationWith(options)
   const settings = groupSettings().filter(({ needsAdmin }) => needsAdmin !== true)

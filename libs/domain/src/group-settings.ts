@@ -235,6 +235,16 @@ export const GROUP_SETTINGS = {
     response: "How long the group's dead letters are kept, in milliseconds. Absent if it has set no period.",
     flag: ['--dead-letter-retention <time>', "how long the group's dead letters are kept, such as 7d"],
   },
+  stallsMax: {
+    type: { kind: 'count', min: 0, max: 100 },
+    level: FEATURE_LEVELS.stallLimits,
+    field: 'max_stalls',
+    request:
+      "With `ack: each`: how often a job's lease may expire without using an attempt, for example because its worker crashed. One more expiry fails the job. By default, every expired lease uses an attempt.",
+    response:
+      "How often a job's lease may expire without using an attempt. Absent if every expired lease uses one.",
+    flag: ['--max-stalls <number>', 'expired leases of a job that use no attempt; one more fails the job'],
+  },
 } as const satisfies Record<string, Definition>
 
 type Table = typeof GROUP_SETTINGS

@@ -17,6 +17,7 @@ const RESULT_RETENTION_MS_DEFAULT = 86_400_000
 const INPUTS: Record<Exclude<keyof Values, 'order' | 'filter'>, Input> = {
   lease_ms: { label: 'Lease (ms)', format: duration },
   deliveries_max: { label: 'Maximum deliveries', field: 'max_deliveries' },
+  max_stalls: { label: 'Maximum stalls', appliesTo: ({ ack }) => ack === 'each' },
   retry_delay_ms: { label: 'Retry delay (ms)', format: duration },
   retry_backoff: { label: 'Retry backoff', choices: ['fixed', 'exponential'] },
   retry_delay_max_ms: { label: 'Maximum retry delay (ms)', format: duration },

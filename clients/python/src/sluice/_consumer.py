@@ -97,6 +97,8 @@ class Consumer:
                     self._create_topic(interrupt)
                 elif error.code == "INVALID_REQUEST" and error.message.startswith('unknown field "filter"'):
                     raise _unsupported("A filter") from error
+                elif error.code == "INVALID_REQUEST" and error.response.get("field") == "max_stalls":
+                    raise _unsupported("max_stalls", "0.9.0") from error
                 else:
                     raise
 
@@ -112,6 +114,6 @@ class Consumer:
                 raise
 
 
-def _unsupported(subject: str) -> SluiceError:
-    text = f"{subject} needs Sluice 0.6.0 or later, at its feature level. Upgrade the cluster."
+def _unsupported(subject: str, version: str = "0.6.0") -> SluiceError:
+    text = f"{subject} needs Sluice {version} or later, at its feature level. Upgrade the cluster."
     return SluiceError("UNSUPPORTED_VERSION", text)

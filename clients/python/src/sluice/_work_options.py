@@ -54,6 +54,9 @@ class WorkOptions(TypedDict, total=False):
     lease: Duration | None
     #: The number of attempts before a message is dead-lettered. Default 5.
     max_deliveries: int | None
+    #: How often a job's lease may expire without using an attempt, 0 to 100. One more expiry fails the job.
+    #: By default, every expired lease uses an attempt.
+    max_stalls: int | None
     #: Default: the topic's name followed by `.dead`.
     dead_letter_topic: str | None
     #: With `order="key"`: whether a dead letter blocks its key. Default `skip`.
@@ -168,6 +171,7 @@ _GROUP_CHECKS: Mapping[str, checks.Check] = {
     "filter": _filter,
     "order": _order,
     "max_deliveries": checks.integer(1, 1000),
+    "max_stalls": checks.integer(0, 100),
     "dead_letter_topic": checks.resource_name,
     "on_dead_letter": checks.one_of("skip", "block"),
     "retry_backoff": checks.one_of("fixed", "exponential"),

@@ -70,6 +70,7 @@ const GROUP = {
   leaseMs: integerOrDigits(1000, DAY_MS),
   maxDeliveries: attempts,
   deliveriesMax: attempts,
+  maxStalls: integer(0, 100),
   deadLetterTopic: text,
   onDeadLetter: oneOf('skip', 'block'),
   backoffMs: integerOrDigits(1, DAY_MS),

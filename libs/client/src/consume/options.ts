@@ -29,6 +29,11 @@ export interface GroupOptions {
   readonly maxDeliveries?: number | undefined
   /** The older name of `maxDeliveries`. */
   readonly deliveriesMax?: number | undefined
+  /**
+   * How often a job's lease may expire without using an attempt, for example because its worker crashed, 0 to 100. One
+   * more expiry fails the job. By default, every expired lease uses an attempt.
+   */
+  readonly maxStalls?: number | undefined
   /** The topic that receives messages after their last attempt. Default: the topic's name followed by `.dead`. */
   readonly deadLetterTopic?: string | undefined
   /**

@@ -15,13 +15,18 @@ export async function isSupported(request: Promise<unknown>): Promise<boolean> {
   }
 }
 
-/** @throws SluiceError UNSUPPORTED_VERSION if a cluster before 0.5.0 has rejected a newer option as invalid */
+/** @throws SluiceError UNSUPPORTED_VERSION if an older cluster has rejected a newer option as invalid */
 export function checkSupported(error: unknown, { from, order }: ConsumerOptions): void {
   if (!isCode(error, 'INVALID_REQUEST')) return
   const { field } = (error as SluiceError).response
+  if (field === 'max_stalls') throw unsupported('maxStalls needs Sluice 0.9.0 and feature level 10.', error)
   const isKafkaStart = field === 'start' && from === 'kafka'
   if (!isKafkaStart && !(field === 'order' && order === 'fair')) return
   const subject = isKafkaStart ? "Starting at a Kafka group's offsets" : 'Fair order'
-  const text = `${subject} needs Sluice 0.5.0 and feature level 6. Upgrade the cluster.`
-  throw new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause: error })
+  throw unsupported(`${subject} needs Sluice 0.5.0 and feature level 6.`, error)
+}
+
+function unsupported(requirement: string, cause: unknown): SluiceError {
+  const text = `${requirement} Upgrade the cluster.`
+  return new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause })
 }

@@ -253,6 +253,7 @@ export function groupFields(options: ConsumerOptions): object {
     window_ms: options.windowMs,
     lease_ms: options.leaseMs,
     deliveries_max: options.maxDeliveries ?? options.deliveriesMax,
+    max_stalls: options.maxStalls,
     dead_letter_topic: options.deadLetterTopic,
     on_dead_letter: options.onDeadLetter,
     retry_delay_ms: options.retryDelayMs ?? options.backoffMs,

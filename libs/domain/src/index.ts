@@ -155,6 +155,7 @@ export {
   stampBatch,
   stampProducerId,
   type StoredRecord,
+  verifyAndFindHeader,
   verifyRecordBatch,
 } from './record-batch.js'
 export { type BatchInput, encodeRecordBatch, encodeSparseBatch } from './record-encoder.js'

@@ -121,10 +121,18 @@ export function readBatchHeader(bytes: Uint8Array): BatchHeader {
  */
 export function verifyRecordBatch(bytes: Uint8Array): BatchHeader {
   const header = readBatchHeader(bytes)
+  verifyAndFindHeader(bytes, header, '')
+  return header
+}
+
+/**
+ * Like `verifyRecordBatch`, and returns whether any record has a header with this ASCII name.
+ * @throws BrokerError CORRUPT_BATCH
+ */
+export function verifyAndFindHeader(bytes: Uint8Array, header: BatchHeader, name: string): boolean {
   const crc = crc32c(bytes.subarray(ATTRIBUTES_AT))
   if (crc !== header.crc) throw corrupt(`its CRC-32C is ${crc}, but its header says ${header.crc}`)
-  checkRecords(bytes, header)
-  return header
+  return checkRecords(bytes, header, name)
 }
 
 /** Reads one field of a batch that is known to be valid. */
@@ -150,9 +158,11 @@ export function isSparse({ recordCount, lastOffsetDelta }: BatchHeader): boolean
 /**
  * Checks that every record of a batch is well-formed, without allocating the records. A valid checksum does not
  * guarantee that.
+ * @returns whether any record has the named header
  * @throws BrokerError CORRUPT_BATCH
  */
-function checkRecords(bytes: Uint8Array, header: BatchHeader): void {
+function checkRecords(bytes: Uint8Array, header: BatchHeader, name: string): boolean {
+  let isFound = false
   const reader = new ByteReader(bytes, BATCH_HEADER_BYTES, bytes.length)
   for (let i = 0, next = 0; i < header.recordCount; i++) {
     const length = boundedLength(reader.varint())
@@ -164,12 +174,13 @@ function checkRecords(bytes: Uint8Array, header: BatchHeader): void {
     reader.skipField()
     const headerCount = boundedHeaderCount(reader.varint())
     for (let k = 0; k < headerCount; k++) {
-      if (reader.skipField() === -1) throw corrupt('a header has no key')
+      if (reader.isText(name)) isFound = true
       reader.skipField()
     }
     if (reader.position !== end) throw corrupt(`record ${i} does not match its length field`)
   }
   if (reader.position !== bytes.length) throw corrupt('unexpected bytes follow the last record')
+  return isFound
 }
 
 /** Writes a record batch's base offset and leader epoch in place. The checksum does not cover these fields. */

@@ -5,6 +5,7 @@ export {
   decodePartitionCommand,
   encodeAppend,
   encodeAppendInPlace,
+  markPrioritised,
   encodeClose,
   encodeCompacted,
   encodeCursors,
@@ -160,6 +161,7 @@ export {
   ticketsIn,
 } from './dedup/ticket-pages.js'
 export type { Skips } from './consumer/lease-operation.js'
+export { PrioritySpans } from './priority-spans.js'
 export { withCancellations, withoutLeases, withUnknownEndings } from './lost-state.js'
 export { type JobRows, RebuiltCursor } from './rebuilt-cursor.js'
 export { isInSpans, type OffsetSpan } from './offset-span.js'

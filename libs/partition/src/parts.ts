@@ -14,6 +14,7 @@ import type {
   TransactionsDelta,
   TransactionsSnapshot,
 } from './rows.js'
+import type { OffsetSpan } from './offset-span.js'
 import type { OutcomeDelta } from './outcomes/outcome-window.js'
 import type { RowChanges } from './tracked-rows.js'
 
@@ -33,6 +34,8 @@ interface Parts {
   transactions: { snapshot: TransactionsSnapshot; delta: TransactionsDelta }
   /** Only the database has them all. They are read for a copy of the partition, and never into its state. */
   storedTickets: { snapshot: readonly TicketPage[]; delta: readonly TicketPage[] }
+  /** A delta replaces them all. */
+  prioritySpans: { snapshot: readonly OffsetSpan[]; delta: readonly OffsetSpan[] }
 }
 
 export type PartName = keyof Parts

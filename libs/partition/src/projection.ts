@@ -14,6 +14,8 @@ import {
   type TransactionalWriter,
 } from './dedup/producer-sequence.js'
 import { readRequestId, REQUEST_ID_BYTES } from './entries/request-id.js'
+import type { OffsetSpan } from './offset-span.js'
+import { PrioritySpans } from './priority-spans.js'
 import type { CursorDelivery, SequenceRow, SourceRow } from './rows.js'
 import type { PartitionState } from './state.js'
 import { ProjectedTransactions, type TransactionFault } from './transactions/projected-transactions.js'
@@ -72,6 +74,7 @@ export class LeaderProjection {
   readonly inheritedAt: number
   readonly transactions: ProjectedTransactions
   readonly #state: PartitionState
+  readonly #prioritySpans: PrioritySpans
   #nextOffset: number
   #logStart: number
   #isClosed: boolean
@@ -95,6 +98,7 @@ export class LeaderProjection {
   constructor(state: PartitionState) {
     this.#state = state
     this.transactions = new ProjectedTransactions(state)
+    this.#prioritySpans = new PrioritySpans(state.prioritySpans.snapshot())
     this.inheritedAt = state.appendedAt
     this.#nextOffset = state.nextOffset
     this.#logStart = state.logStart
@@ -124,6 +128,16 @@ export class LeaderProjection {
 
   batchAt(offset: number): ProposedBatch | undefined {
     return this.#batches.find(({ baseOffset, lastOffset }) => baseOffset <= offset && offset <= lastOffset)
+  }
+
+  /** Records that the batch that was proposed last has a message with a priority. */
+  prioritised(baseOffset: number): void {
+    this.#prioritySpans.add(baseOffset, this.#nextOffset)
+  }
+
+  /** See `PrioritySpans.next`. */
+  nextPrioritySpan(offset: number): OffsetSpan | undefined {
+    return this.#prioritySpans.next(offset)
   }
 
   get isClosed(): boolean {
@@ -261,6 +275,7 @@ export class LeaderProjection {
   /** The log start never decreases. */
   trimmed(index: number, logStart: number): void {
     this.#logStart = Math.max(this.#logStart, logStart)
+    this.#prioritySpans.trim(this.#logStart)
     const consumerIds = [
       ...new Set([
         ...this.#state.leasingConsumers.keys(),

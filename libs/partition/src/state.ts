@@ -28,6 +28,7 @@ import { LEASES } from './entries/lease-entry.js'
 import { PartitionConsumers } from './consumer/partition-consumers.js'
 import { releaseOperationsOf } from './consumer/released-cancellations.js'
 import { advanceSequence, producerToEvict, REMEMBERED_PRODUCERS_MAX } from './dedup/producer-sequence.js'
+import type { OffsetSpan } from './offset-span.js'
 import type { PartitionOutcomes } from './outcomes/partition-outcomes.js'
 import {
   mapParts,
@@ -39,6 +40,7 @@ import {
   type PartName,
   type PartSnapshots,
 } from './parts.js'
+import { PrioritySpans } from './priority-spans.js'
 import type {
   AbortedRange,
   AppliedBatch,
@@ -77,6 +79,7 @@ export class PartitionState {
   readonly dedupKeys: DedupKeys
   readonly heldKeys: HeldKeys
   readonly sources: TrackedRows<string, SourceRow>
+  readonly prioritySpans: PrioritySpans
   #appliedIndex: number
   #appliedTerm: number
   #nextOffset: number
@@ -109,6 +112,7 @@ export class PartitionState {
     this.#duplicates = new DuplicateWindow(budget)
     this.#duplicates.load(snapshot?.dedupEntries, snapshot?.fenced)
     this.sources = new TrackedRows(({ id }) => id, snapshot?.sources)
+    this.prioritySpans = new PrioritySpans(snapshot?.prioritySpans)
     this.heldKeys = new HeldKeys(snapshot?.heldKeys)
     this.dedupKeys = new DedupKeys(snapshot?.dedupKeys)
     this.#transactions = snapshot?.transactions && new PartitionTransactions(snapshot.transactions)
@@ -124,6 +128,7 @@ export class PartitionState {
       dedupKeys: this.dedupKeys,
       transactions: this.#transactions,
       storedTickets: this.heldKeys.tickets.unflushed,
+      prioritySpans: this.prioritySpans,
     }
   }
 
@@ -166,6 +171,11 @@ export class PartitionState {
   /** `undefined` until an `OutcomeLog` changes. */
   get recentOutcomes(): PartitionOutcomes | undefined {
     return this.#consumers.recentOutcomes
+  }
+
+  /** See `PrioritySpans.next`. */
+  nextPrioritySpan(offset: number): OffsetSpan | undefined {
+    return this.prioritySpans.next(offset)
   }
 
   cursorRow(consumerId: number): CursorRow | undefined {
@@ -261,8 +271,11 @@ export class PartitionState {
     const command = decodePartitionCommand(bytes)
     this.#advance(index, term)
     switch (command.kind) {
-      case 'append':
-        return { kind: 'appended', batch: this.#append(index, term, command.batch, command.principal) }
+      case 'append': {
+        const batch = this.#append(index, term, command.batch, command.principal)
+        if (command.hasPriority === true) this.prioritySpans.add(batch.baseOffset, this.#nextOffset)
+        return { kind: 'appended', batch }
+      }
       case 'compact':
         this.#compact(index, term, command.batch)
         return { kind: 'compacted' }
@@ -340,13 +353,21 @@ export class PartitionState {
   }
 
   /** Counts the rows of the parts that were just drained, except those whose deletion every later flush repeats. */
-  rowCounts({ cursors, sequences, sources, heldKeys, transactions }: Partial<PartDeltas>): RowCounts {
+  rowCounts({
+    cursors,
+    sequences,
+    sources,
+    heldKeys,
+    transactions,
+    prioritySpans,
+  }: Partial<PartDeltas>): RowCounts {
     return {
       ...(cursors && this.#consumers.rowCounts()),
       ...(sequences && { producer_sequences: this.#sequences.size }),
       ...(sources && { source_positions: this.sources.size }),
       ...(heldKeys && { held_keys: this.heldKeys.size + this.heldKeys.tickets.size }),
       ...(transactions && { producer_transactions: this.#transactions!.producerCount }),
+      ...(prioritySpans && { priority_spans: Math.min(prioritySpans.length, 1) }),
     }
   }
 
@@ -523,6 +544,7 @@ export class PartitionState {
     this.#logStart = Math.max(this.#logStart, logStart)
     this.#transactions?.trim(this.#logStart)
     this.#consumers.trim(this.#logStart)
+    this.prioritySpans.trim(this.#logStart)
     return this.#logStart
   }
 

@@ -64,6 +64,11 @@ const CODECS: { readonly [Name in PartName]: PartCodec<PartSnapshots[Name]> } = 
     },
   },
   storedTickets: listOf<string>('storedTickets', 'page of tickets', isTicketPage),
+  prioritySpans: listOf(
+    'prioritySpans',
+    'priority span',
+    ({ from, to }) => [from, to].every(isNatural) && from < to,
+  ),
 }
 
 /** Returns the JSON object of a state. */

@@ -21,11 +21,11 @@ export interface IntactParts {
 
 /** As in `PartitionState.apply`. */
 const CHANGED_BY: Readonly<Record<Kind, readonly PartName[]>> = {
-  append: ['sequences', 'sources', 'heldKeys', 'dedupKeys', 'transactions', 'storedTickets'],
+  append: ['sequences', 'sources', 'heldKeys', 'dedupKeys', 'transactions', 'storedTickets', 'prioritySpans'],
   compact: [],
   cursors: ['cursors'],
   fence: ['fenced'],
-  trim: ['cursors', 'transactions'],
+  trim: ['cursors', 'transactions', 'prioritySpans'],
   'remove-source': ['sources'],
   'advance-source': ['sources'],
   'remove-keys': ['dedupKeys'],
@@ -45,6 +45,7 @@ const NEEDS: Readonly<Record<PartName, readonly (PartName | 'batches')[]>> = {
   dedupKeys: [],
   transactions: [],
   storedTickets: ['heldKeys'],
+  prioritySpans: [],
 }
 
 export function partOf(table: string): PartName | undefined {

@@ -12,6 +12,8 @@ import {
   markLogEpoch,
   newLogEpoch,
   NO_IDEMPOTENCY_KEY,
+  PRIORITY_HEADER,
+  readBatchHeader,
   readCommonHeaders,
   readDedupEntries,
   SCHEDULER_SOURCE,
@@ -22,7 +24,7 @@ import {
   stampProducerId,
   toLogAppendTime,
   toOffset,
-  verifyRecordBatch,
+  verifyAndFindHeader,
 } from '@sluice/domain'
 import { invariant, systemRandom } from '@sluice/foundation'
 import {
@@ -35,6 +37,7 @@ import {
   encodeRemoveSource,
   type JobTicket,
   type LeaderProjection,
+  markPrioritised,
   releaseOperationsOf,
   SOURCES_MAX,
   type StrictSequence,
@@ -100,7 +103,8 @@ export class PartitionAppends {
     inPlace = false,
     write?: EssentialWrite,
   ): Promise<RpcResponse<'PRODUCE'>> {
-    const header = verifyRecordBatch(batch)
+    const header = readBatchHeader(batch)
+    const hasPriority = verifyAndFindHeader(batch, header, PRIORITY_HEADER)
     if (isSparse(header))
       throw new BrokerError('CORRUPT_BATCH', 'a produced batch must have a message at every offset', {
         component: 'broker',
@@ -130,9 +134,11 @@ export class PartitionAppends {
     }
     const isKeyed = entries.some(({ keyHash }) => keyHash !== undefined)
     if (isKeyed) this.#checkRoom(entries, plan.baseOffset - this.#replica.nextOffset, source)
+    if (hasPriority) this.#checkPriorityLevel()
     const { principal, alias } = this.#ownershipOf(strict)
     const command =
       inPlace && principal === undefined ? encodeAppendInPlace(stored) : encodeAppend(stored, principal)
+    if (hasPriority) markPrioritised(command)
     const logged = batchOf(command)
     if (alias !== undefined) stampProducerId(logged, alias)
     stampBatch(logged, toOffset(plan.baseOffset), this.#replica.term)
@@ -150,6 +156,7 @@ export class PartitionAppends {
     const { index, decided } = this.#proposals.propose(command, { mayWait: isEarly })
     const identity = alias === undefined ? header : { ...header, producerId: alias }
     projection.appended(index, identity, plan.baseOffset, entries, principal)
+    if (hasPriority) projection.prioritised(plan.baseOffset)
     if (source !== undefined) {
       projection.sourceChanged(index, source.id, { ...source, baseOffset: plan.baseOffset })
       const operations = releaseOperationsOf(logged)
@@ -272,6 +279,16 @@ export class PartitionAppends {
       return undefined
     write ??= isRelease(source) ? 'releases' : isDeadLetterBatch(batch) ? 'dead-letters' : undefined
     return write === undefined ? shortage : this.#replica.shortageFor(write, batch.length)
+  }
+
+  /** The sender may have learnt of the feature level before this broker, so the error makes it retry. */
+  #checkPriorityLevel(): void {
+    if (hasFeature(this.#replica.featureLevel, 'jobOptions')) return
+    throw new BrokerError(
+      'NOT_LEADER',
+      `the leader of ${this.#replica.info.name} has not reached the feature level that priorities need`,
+      { component: 'broker', outcome: 'no' },
+    )
   }
 
   /** Returns the principal that a new batch's log entry names, and the id that replaces its producer's. */

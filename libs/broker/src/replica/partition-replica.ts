@@ -305,6 +305,7 @@ export class PartitionReplica implements StateMachine {
     | 'sequenceRows'
     | 'producerSnapshot'
     | 'sources'
+    | 'nextPrioritySpan'
     | 'lost'
     | 'leasingConsumers'
     | 'jobConsumers'

@@ -3,7 +3,7 @@ import type { LazySnapshot } from '@sluice/metadata'
 import type { PartName } from '@sluice/partition'
 
 /** Raise it whenever the same state would get other digests. Brokers with different formats are not compared. */
-export const DIGEST_FORMAT = 2
+export const DIGEST_FORMAT = 3
 
 const LABELS: Readonly<Record<string, string>> = {
   cursors: 'cursors and leases',
@@ -14,6 +14,7 @@ const LABELS: Readonly<Record<string, string>> = {
   dedupKeys: 'dedup keys',
   transactions: 'transactions',
   storedTickets: 'tickets',
+  prioritySpans: 'priority spans',
 } satisfies Record<PartName, string>
 
 /** The hashes of each part's rows. */

@@ -37,11 +37,17 @@ import type { TransactionStep } from '../transactions/transaction-step.js'
  *     aborts  : 17 | end f64
  *     append  : 18 | length u8 | the principal of a Kafka producer, UTF-8 | one record batch, as in 1
  *     keys    : 19 | the offset ranges whose dedup keys are removed, JSON
+ *     append  : 20 | one record batch, as in 1, in which a message has a priority
  *
  * Numbers are little endian. `entry-level.ts` lists the feature level that each kind requires.
  */
 export type PartitionCommand =
-  | { readonly kind: 'append'; readonly batch: Uint8Array; readonly principal?: string }
+  | {
+      readonly kind: 'append'
+      readonly batch: Uint8Array
+      readonly principal?: string
+      readonly hasPriority?: true
+    }
   /** Replaces all record batches in an offset range with one batch that is compacted by key. */
   | { readonly kind: 'compact'; readonly batch: Uint8Array }
   | { readonly kind: 'cursors'; readonly operations: readonly CursorOperation[] }
@@ -72,6 +78,7 @@ const CLOSE = 16
 const REMOVE_ABORTS = 17
 const OWNED_APPEND = 18
 const REMOVE_KEYS = 19
+const PRIORITISED_APPEND = 20
 const DELIVER = 1
 const SET = 2
 const HOLD = 3
@@ -105,6 +112,13 @@ export function encodeAppendInPlace(batch: Uint8Array): Uint8Array {
     return encodeAppend(batch)
   const command = new Uint8Array(buffer, byteOffset - APPEND_HEADER_BYTES, APPEND_HEADER_BYTES + length)
   command[0] = APPEND
+  return command
+}
+
+/** Changes an append command in place, so that replicas need not search its batch for priorities. */
+export function markPrioritised(command: Uint8Array): Uint8Array {
+  invariant(command[0] === APPEND, "a Kafka producer's batch has no priorities")
+  command[0] = PRIORITISED_APPEND
   return command
 }
 
@@ -249,6 +263,7 @@ export function decodePartitionCommand(bytes: Uint8Array): PartitionCommand {
   if (bytes[0] === COMPACT_CURSORS) return { kind: 'cursors', operations: decodeCompactCursors(bytes) }
   if (bytes[0] === REQUEUE_RANGE) return { kind: 'cursors', operations: [decodeRequeueRange(bytes)] }
   if (bytes[0] === LEASE || bytes[0] === LEASES) return { kind: 'cursors', operations: decodeLeases(bytes) }
+  if (bytes[0] === PRIORITISED_APPEND) return { kind: 'append', batch: batchOf(bytes), hasPriority: true }
   if (bytes[0] === TRANSACTION) return { kind: 'transaction', step: decodeTransactionStep(bytes) }
   if (bytes[0] === REMOVE_SOURCE)
     return { kind: 'remove-source', id: Buffer.from(bytes.subarray(1)).toString() }

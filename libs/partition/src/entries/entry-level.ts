@@ -22,6 +22,7 @@ const LEVELS: ReadonlyMap<number, number> = new Map([
   [17, FEATURE_LEVELS.abortRemoval],
   [18, FEATURE_LEVELS.ownedSequences],
   [19, FEATURE_LEVELS.lostKeyRemoval],
+  [20, FEATURE_LEVELS.jobOptions],
 ])
 
 /**

@@ -9,6 +9,7 @@ import { sources } from './source-positions.js'
 import { dedupKeys } from './stored-dedup-keys.js'
 import { heldKeys } from './stored-held-keys.js'
 import type { Reading, StoredPart } from './stored-part.js'
+import { prioritySpans } from './stored-priority-spans.js'
 import { storedTickets } from './stored-tickets.js'
 import { transactions } from './stored-transactions.js'
 import { forgetProofs } from '../proofs/row-proofs.js'
@@ -22,6 +23,7 @@ const PARTS: { readonly [Name in PartName]: StoredPart<Name> } = {
   sources,
   transactions,
   storedTickets,
+  prioritySpans,
 }
 
 export const PART_TABLES = Object.values(PARTS).flatMap(({ tables }) => tables)

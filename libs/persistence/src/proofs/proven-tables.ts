@@ -11,6 +11,7 @@ export const PROVEN = {
   source_positions: 'partition_state',
   producer_transactions: 'partition_state',
   aborted_ranges: 'partition_state',
+  priority_spans: 'partition_state',
   job_tickets: 'partition_state',
   outcome_chunks: 'partition_state',
   copied_outcomes: null,

@@ -7,6 +7,7 @@ import {
   isBlank,
   lastOffsetOfDedupKeys,
   type Lease,
+  type OffsetSpan,
   type OutcomePage,
   mapParts,
   type PartDeltas,
@@ -44,6 +45,8 @@ const fencedOf = tableOf<number, readonly FencedKey[]>('fenced_keys')
 const dedupKeysOf = tableOf<number, Buffer>('dedup_keys')
 /** By first offset. */
 const abortedOf = tableOf<number, AbortedRange>('aborted_ranges')
+/** Its only row has the key 0. */
+const spansOf = tableOf<0, readonly OffsetSpan[]>('priority_spans')
 const sequences = keyedRows('producer_sequences', ({ producerId }: SequenceRow) => producerId)
 const producers = keyedRows('producer_transactions', ({ producerId }: TransactionRow) => producerId)
 
@@ -101,6 +104,14 @@ const PARTS: { readonly [Name in PartName]: MemoryPart<PartSnapshots[Name], Part
   storedTickets: { write: writeTickets, read: (rows) => unlessEmpty(ticketPagesOf(ticketsOf(rows))) },
 
   sources: keyedRows('source_positions', ({ id }) => id),
+
+  prioritySpans: {
+    write(transaction, rows, spans) {
+      if (spans.length === 0) transaction.delete(spansOf(rows), 0)
+      else transaction.set(spansOf(rows), 0, copyOf(spans))
+    },
+    read: (rows) => unlessEmpty(copyOf(spansOf(rows).get(0) ?? [])),
+  },
 
   transactions: {
     write(transaction, rows, delta, clock) {

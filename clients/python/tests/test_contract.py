@@ -111,7 +111,7 @@ def test_every_field_of_a_topic_and_a_schedule_is_an_option(options, route, meth
         "key_base64",
     }
     fields = body_fields(API["paths"][route][method]).keys() - others
-    assert {field.removesuffix("_ms") for field in fields} == options.__annotations__.keys()
+    assert {field.removesuffix("_ms") for field in fields} == options.__annotations__.keys() - {"backoff"}
 
 
 def test_every_route_and_field_is_in_the_api(sluice, topic, proxy, proxied, proxied_workers):
@@ -132,6 +132,8 @@ def test_every_route_and_field_is_in_the_api(sluice, topic, proxy, proxied, prox
         {"key": "k", "dedup_key": "d", "dedup_until": "finished", "dedup_group": "workers"},
         {"delay": 3600, "schedule_id": "s", "expires_in": 60},
         {"deliver_at": NOW + timedelta(hours=1), "expires_at": NOW + timedelta(hours=2)},
+        {"priority": -1, "max_deliveries": 3, "backoff": 1, "retry_delay_max": 2},
+        {"retry_delay": 1, "retry_backoff": "fixed", "retry_jitter": False},
     ]
     assert set().union(*options) == PublishOptions.__annotations__.keys()
     receipts = proxied.publish_all(topic, [OutgoingMessage(b"a", **one) for one in options])

@@ -24,7 +24,7 @@ _OTHER_NAMES = {
     "dedup_key": ("jobid", "taskid", "singletonkey", "messagededuplicationid"),
     "key": ("messagegroupid", "routingkey", "partitionkey"),
 }
-#: The options of a worker that other job queues take for each job, in the same spelling.
+#: What other job queues call our retry options, in the same spelling.
 _RETRY_OPTIONS = {
     "max_deliveries": re.compile(
         "(max|num)?(attempts|tries|retries|retry)|retry(limit|count|policy)|maxdeliver(ies)?|deliveriesmax"
@@ -45,7 +45,7 @@ def _advice(option: str, checks: Mapping[str, Check]) -> str:
     plain = option.replace("_", "").lower()
     retry = next((own for own, others in _RETRY_OPTIONS.items() if others.fullmatch(plain)), None)
     if retry is not None and retry not in checks:
-        return f"Retries are a setting of the consumer group. Pass {retry!r} to work()."
+        return f"Retries are a setting of a consumer group or a job. Pass {retry!r} to work() or publish()."
     if retry == "max_deliveries":
         return "Use 'max_deliveries', which includes the first attempt."
     meant = [own for own, others in _OTHER_NAMES.items() if own in checks and plain in others]

@@ -73,6 +73,11 @@ class JobStatus:
     last_error: str | None = None
     #: The job id that `publish` returned. It differs from `id` once a delayed or outbox job is in the topic.
     receipt_id: str = ""
+    priority: int = 0
+    #: `None` unless the job was published with its own limit.
+    max_deliveries: int | None = None
+    #: The expired leases that have used no attempt, because of `max_stalls`. 0 once the job has finished.
+    stalls: int = 0
 
 
 class JobData(Content):
@@ -386,6 +391,7 @@ def _new_route(action: str) -> Iterator[None]:
 def _status_of(job: Mapping[str, Any]) -> JobStatus:
     fields: dict[str, Any] = {name: job.get(name) for name in _VALUES}
     fields |= {name: optional_time(job.get(name)) for name in _TIMES}
+    fields |= {name: job[name] for name in ("priority", "max_deliveries", "stalls") if name in job}
     fields["other_groups"] = tuple(job.get("other_groups", ()))
     fields["receipt_id"] = job.get("receipt_id", job["job_id"])
     return JobStatus(job["job_id"], job["state"], job["attempts"], **fields)

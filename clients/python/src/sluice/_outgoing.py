@@ -3,11 +3,12 @@ from __future__ import annotations
 import copy
 from collections.abc import Mapping
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Literal, TypedDict
+from typing import TYPE_CHECKING, Any, Literal
 from uuid import UUID
 
 from . import _checks as checks
 from ._encoding import Encoding
+from ._job_options import JOB_CHECKS, JobOptions, expand_backoff
 from ._json import to_json
 from ._time import Duration, to_epoch_ms, to_ms
 
@@ -19,7 +20,7 @@ _BINARY = (bytes, bytearray, memoryview)
 _PLAUSIBLE_MS_MIN = 315_532_800_000
 
 
-class PublishOptions(TypedDict, total=False):
+class PublishOptions(JobOptions, total=False):
     #: The message key. Messages with the same key go to the same partition, and keep their order in it.
     key: str | bytes | UUID | None
     headers: Mapping[str, str] | None
@@ -61,7 +62,7 @@ class OutgoingMessage:
             except TypeError:
                 self._unencoded = copy.deepcopy(value)
         #: The checked options, with durations and times in milliseconds.
-        self.options: dict[str, Any] = checks.check_options(options, PUBLISH_CHECKS)
+        self.options: dict[str, Any] = expand_backoff(checks.check_options(options, PUBLISH_CHECKS))
         given = self.options.keys()
         if {"delay", "deliver_at"} <= given:
             raise ValueError("Pass either delay or deliver_at")
@@ -132,4 +133,5 @@ PUBLISH_CHECKS: Mapping[str, checks.Check] = {
     "expires_at": to_epoch_ms,
     "partition": checks.integer(1, 999_999_999),
     "timestamp": to_epoch_ms,
+    **JOB_CHECKS,
 }

@@ -6,6 +6,7 @@ from typing import Any
 
 from ._errors import PartialPublishError, SluiceError
 from ._interrupt import Interrupt
+from ._job_options import RETRY_DURATIONS, check_supported
 from ._json import to_json
 from ._outgoing import OutgoingMessage
 from ._receipt import Receipt
@@ -14,6 +15,8 @@ from ._time import optional_time
 
 _BATCH_COUNT_MAX = 1000
 _BATCH_BYTES_MAX = 512 * 1024
+#: The options whose fields end with `_ms`.
+DURATIONS = ("delay", "every", "expires_in", *RETRY_DURATIONS)
 
 _Batch = list[tuple[OutgoingMessage, bytes]]
 
@@ -60,7 +63,7 @@ def request_fields(value: str | bytes, options: Mapping[str, Any]) -> dict[str, 
     for name in ("message", "key"):
         if isinstance(fields.get(name), bytes):
             fields[f"{name}_base64"] = b64encode(fields.pop(name)).decode()
-    for name in ("delay", "every", "expires_in"):
+    for name in DURATIONS:
         if name in fields:
             fields[f"{name}_ms"] = fields.pop(name)
     return fields
@@ -71,6 +74,7 @@ def _send(requests: Requests, topic: str, batch: _Batch, interrupt: Interrupt | 
     try:
         response = requests.send("POST", f"/topics/{topic}/messages", body, interrupt=interrupt)
     except SluiceError as error:
+        check_supported(error)
         if error.code not in ("ROUTE_NOT_FOUND", "METHOD_NOT_ALLOWED"):
             raise
         text = "Publishing needs Sluice 0.6.0 or later. Check the URL's path, or upgrade the cluster."

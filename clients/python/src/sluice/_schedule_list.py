@@ -10,6 +10,8 @@ from uuid import UUID
 
 from . import _checks as checks
 from ._errors import SluiceError
+from ._job_options import JOB_CHECKS
+from ._publishing import DURATIONS
 from ._requests import Requests
 from ._schedules import ScheduleOptions
 from ._time import from_epoch_ms, optional_time
@@ -91,13 +93,9 @@ def _info_of(entry: Mapping[str, Any], *, fits: bool) -> ScheduleInfo:
     # An interval is listed without its `cron`, so that a new `every` contradicts nothing.
     names = ("limit", "missed", "overlap", "group", *(() if "every_ms" in entry else ("cron", "time_zone")))
     options = {
-        **{name: entry.get(name) for name in names},
+        **{name: entry.get(name) for name in (*names, *JOB_CHECKS)},
         **{name: from_epoch_ms(entry[name]) for name in ("start_at", "end_at") if name in entry},
-        **{
-            name: timedelta(milliseconds=entry[f"{name}_ms"])
-            for name in ("every", "expires_in")
-            if f"{name}_ms" in entry
-        },
+        **{name: timedelta(milliseconds=entry[f"{name}_ms"]) for name in DURATIONS if f"{name}_ms" in entry},
         **{name: message.get(name) for name in ("headers", "tombstone")},
         "key": _text_or_bytes(message, "key"),
     }

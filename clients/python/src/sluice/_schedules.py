@@ -3,12 +3,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Literal, TypedDict
+from typing import Any, Literal
 from urllib.parse import quote
 from uuid import UUID
 
 from . import _checks as checks
 from ._errors import SluiceError, log
+from ._job_options import JOB_CHECKS, JobOptions, check_supported, expand_backoff
 from ._json import to_json
 from ._outgoing import PUBLISH_CHECKS
 from ._publishing import request_fields
@@ -16,7 +17,7 @@ from ._requests import Requests
 from ._time import Duration, optional_time, to_epoch_ms, to_ms
 
 
-class ScheduleOptions(TypedDict, total=False):
+class ScheduleOptions(JobOptions, total=False):
     #: Five fields, six with the seconds first, a name such as `@daily`, or an interval: `@every 1h30m`.
     cron: str | None
     #: The IANA time zone of `cron`. Default: `UTC`.
@@ -59,12 +60,15 @@ class ScheduleEditor:
         self._path = f"/topics/{checks.resource_name(topic, 'topic')}/schedules/{quote(self._id, safe='')}"
 
     def set(self, value: str | bytes, options: ScheduleOptions) -> Schedule:
-        checked = checks.check_options(options, _CHECKS)
+        checked = expand_backoff(checks.check_options(options, _CHECKS))
         if checked.keys().isdisjoint({"cron", "every"}):
             raise ValueError("Pass either cron or every")
-        schedule = _schedule_of(
-            self._requests.send("PUT", self._path, to_json(request_fields(value, checked)))
-        )
+        try:
+            response = self._requests.send("PUT", self._path, to_json(request_fields(value, checked)))
+        except SluiceError as error:
+            check_supported(error)
+            raise
+        schedule = _schedule_of(response)
         for warning in schedule.warnings:
             log.warning("Schedule %r: %s", self._id, warning)
         return schedule
@@ -100,4 +104,5 @@ _CHECKS: Mapping[str, checks.Check] = {
     "group": checks.resource_name,
     "tombstone": checks.instance_of(bool),
     **{name: PUBLISH_CHECKS[name] for name in ("expires_in", "key", "headers")},
+    **JOB_CHECKS,
 }

@@ -207,6 +207,8 @@ class Settlements:
             "ack_ids": [d.ack_id for d, _ in entries],
         }
         action = fields.pop("action")
+        if action == "nack" and self._consumer.settings.skips_backoff:
+            fields["delay_ms"] = settlement.delay_ms or 0
         members = {name: to_json(value) for name, value in fields.items() if value is not None}
         if results := {delivery.ack_id: result for delivery, result in entries if result}:
             members["results"] = join_object({id: r.json for id, r in results.items() if r.json})

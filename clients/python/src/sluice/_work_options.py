@@ -12,6 +12,7 @@ from typing import Any, Literal, TypedDict
 
 from . import _checks as checks
 from ._filter import Filter
+from ._job_options import RETRY_CHECKS, RETRY_DURATIONS, expand_backoff
 from ._json import to_json
 from ._time import DAY, Duration, to_epoch_ms, to_ms, to_seconds
 
@@ -104,19 +105,16 @@ class WorkerSettings:
     stop: threading.Event | None = None
     #: How many calls may wait for a process. Only the worker command sets it.
     prefetch: int = 0
+    #: Whether a nack without a delay is retried at once, despite its job's options. Only `TestJobs` sets it.
+    skips_backoff: bool = False
 
 
 def check_work_options(topic: object, options: WorkOptions, batch_size: int | None) -> WorkerSettings:
-    given = checks.check_options(options, {**_WORKER_CHECKS, **_GROUP_CHECKS})
-    if "backoff" in given:
-        if "retry_delay" in given:
-            raise ValueError("Pass either backoff or retry_delay")
-        delay = given["retry_delay"] = given.pop("backoff")
-        if delay > 0:
-            given = {"retry_backoff": "exponential", "retry_jitter": True, **given}
+    given = expand_backoff(checks.check_options(options, {**_WORKER_CHECKS, **_GROUP_CHECKS}))
     own = {name: given.pop(name) for name in _WORKER_CHECKS if name in given}
     own.setdefault("worker_name", f"{socket.gethostname()[:53]}-{os.getpid()}")
-    fields = {f"{name}_ms" if name in _DURATIONS else name: value for name, value in given.items()}
+    durations = {*_DURATIONS, *RETRY_DURATIONS}
+    fields = {f"{name}_ms" if name in durations else name: value for name, value in given.items()}
     return WorkerSettings(checks.resource_name(topic, "topic"), fields, batch_size, **own)
 
 
@@ -160,9 +158,6 @@ _WORKER_CHECKS: Mapping[str, checks.Check] = {
 _DURATIONS: Mapping[str, checks.Check] = {
     "window": partial(to_ms, low=0.001, high=60),
     "lease": partial(to_ms, low=1, high=DAY),
-    "backoff": partial(to_ms, high=DAY),
-    "retry_delay": partial(to_ms, high=DAY),
-    "retry_delay_max": partial(to_ms, high=DAY),
     "result_retention": partial(to_ms, low=1, high=30 * DAY),
     "expired_retention": partial(to_ms, low=1, high=3650 * DAY),
 }
@@ -174,8 +169,7 @@ _GROUP_CHECKS: Mapping[str, checks.Check] = {
     "max_stalls": checks.integer(0, 100),
     "dead_letter_topic": checks.resource_name,
     "on_dead_letter": checks.one_of("skip", "block"),
-    "retry_backoff": checks.one_of("fixed", "exponential"),
-    "retry_jitter": checks.instance_of(bool),
+    **RETRY_CHECKS,
     "rate_limit": checks.rate,
     "key_concurrency": checks.integer(0, 10_000),
     "key_rate_limit": checks.rate,

@@ -4,6 +4,7 @@ import sys
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from importlib import import_module
 from typing import TYPE_CHECKING
 
@@ -153,7 +154,7 @@ class TestJobs:
                 raise
 
         topic, failed_before = handler.settings.topic, self._count_failed(handler)
-        settings = settings_of(topic, handler, _AT_ONCE)
+        settings = replace(settings_of(topic, handler, _AT_ONCE), skips_backoff=True)
         self._broker._drain(handler.work, settings, with_hook(handler.decorated, record), seconds)
         if raise_errors and (count := self._count_failed(handler) - failed_before) > 0:
             path = f"/topics/{topic}/jobs?group={settings.group}&state=failed&limit=1"

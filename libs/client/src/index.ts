@@ -57,6 +57,7 @@ export type {
 export type { JobKey, JobReceipt, JobReference } from './jobs/job-reference.js'
 export { JobError, type JobErrorCode, type JobState, type JobStatus } from './jobs/job-status.js'
 export type { ResultOptions } from './jobs/result-wait.js'
+export type { PerJobOptions } from './publish/job-options.js'
 export type { Delayed, OutboxReceipt, OutgoingMessage, Published } from './publish/outgoing-message.js'
 export type {
   DelayOptions,

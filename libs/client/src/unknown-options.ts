@@ -15,6 +15,8 @@ export interface OptionNames {
   readonly known: ReadonlySet<string>
   /** Option names of other libraries, each with advice on what to use instead. */
   readonly hints: Readonly<Record<string, string>>
+  /** Set if released programs spread table rows into the options, so that an invalid job option causes only a warning. */
+  readonly isRow?: true
   /** Creates the error for a rejected option. Default: a `TypeError`. */
   readonly toError?: (message: string) => Error
 }

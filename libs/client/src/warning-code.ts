@@ -15,5 +15,7 @@ type LibraryWarningCode =
   | 'SLUICE_NOT_POSTPONED'
   /** The inbox's schema in the application's database is outdated. Run the SQL that `sluice outbox sql` prints. */
   | 'SLUICE_OLD_SCHEMA'
+  /** A job was published without its `priority`, because the cluster is below feature level 10. */
+  | 'SLUICE_OPTION_IGNORED'
   /** An option is ignored, because its name or its value is unknown. */
   | 'SLUICE_UNKNOWN_OPTION'

@@ -156,13 +156,13 @@ test.each(['delay', 'DelaySeconds', 'startAfter', 'delay_ms'])(
 test('an unknown option gives one warning that names the right option, and does not throw', async () => {
   const warn = jest.spyOn(process, 'emitWarning').mockReturnValue()
   const client = new Sluice(stub.url, { timeout: 5 } as SluiceOptions)
-  for (const value of ['a', 'b']) await client.publish('t', value, { priority: 3 } as PublishOptions)
+  for (const value of ['a', 'b']) await client.publish('t', value, { attributes: {} } as PublishOptions)
   const row = { value: 'c', key: 'k', start_at: '2026-01-01' }
   await client.publishAll('t', [row])
   await client.createTopic('t', { numPartitions: 3 } as never)
   expect(warn.mock.calls.map(([text]) => text)).toEqual([
     expect.stringMatching(/"timeout".*"timeoutMs"/),
-    expect.stringMatching(/"priority".*one topic per priority/),
+    expect.stringMatching(/"attributes".*"headers"/),
     expect.stringContaining('"start_at"'),
     expect.stringMatching(/"numPartitions".*"partitions"/),
   ])

@@ -126,7 +126,15 @@ test('a nack rejects an option that would end or limit the attempts', () => {
 
 test('a harmless or empty option only causes a warning, which does not excuse a later value', async () => {
   const warn = jest.spyOn(process, 'emitWarning').mockReturnValue()
-  const options = { priority: 1, removeOnComplete: true, relay: 1, meta: 1, name: 'a', delay: 0, runAt: null }
+  const options = {
+    priority: 'high',
+    removeOnComplete: true,
+    relay: 1,
+    meta: 1,
+    name: 'a',
+    delay: 0,
+    runAt: null,
+  }
   await CALLS.publish(options)
   expect(warn).toHaveBeenCalledTimes(Object.keys(options).length)
   await expect(CALLS.publish({ delay: 1 })).rejects.toMatchObject({ code: 'INVALID_MESSAGE' })

@@ -246,6 +246,9 @@ export { MESSAGE_BYTES_CEILING, RECORDS_BYTES_MAX } from './size-limits.js'
 export { type Feature, FEATURE_LEVELS, hasFeature, requireFeature } from './features.js'
 export { JOB_PROGRESS_BYTES_MAX, JOB_RESULT_BYTES_MAX, WORKER_NAME_MAX } from './job-limits.js'
 export {
+  JOB_OPTIONS,
+  type JobOption,
+  type JobOptionFields,
   jobOptionHeaders,
   type JobOptions,
   PRIORITY_HEADER,
@@ -253,6 +256,8 @@ export {
   RETRY_HEADER,
   type RetryOptions,
   retryOptionsOf,
+  toJobOptionFields,
+  toJobOptions,
   withRetryOptions,
 } from './job-options.js'
 export {

@@ -1,4 +1,6 @@
 import { asBuffer } from '@sluice/foundation'
+import type { Feature } from './features.js'
+import type { GroupSetting } from './group-settings.js'
 import { type LeaseTerms, withLeaseChange } from './lease-terms.js'
 import type { RecordData, RecordHeader } from './record-batch.js'
 import { type RetryDefaults, withFirstDelay } from './retry-defaults.js'
@@ -14,6 +16,54 @@ export type RetryOptions = RetryDefaults
 /** What a publisher chooses for one job. It needs the feature `jobOptions`. */
 export interface JobOptions extends RetryOptions {
   readonly priority?: number | undefined
+}
+
+/** `field` names the option in the HTTP API and the outbox, and in camelCase in the client library. */
+interface Definition extends Required<
+  Pick<GroupSetting, 'type' | 'field' | 'request' | 'response' | 'flag'>
+> {
+  readonly feature: Feature
+}
+
+/** Headers and the schedule log store the keys, and idempotency keys depend on their order, so only append rows. */
+const TABLE = {
+  priority: {
+    type: { kind: 'count', min: -(2 ** 31), max: 2 ** 31 - 1 },
+    feature: 'jobOptions',
+    field: 'priority',
+    request:
+      "A group with `ack: each` and `order: any` receives a partition's jobs with a higher priority first. The default is 0.",
+    response: 'The priority of the job. Absent if it is 0.',
+    flag: ['--priority <number>', 'priority of each job; a higher one runs first (default: 0)'],
+  },
+} as const satisfies { readonly [K in keyof JobOptions]: Definition }
+
+type Key = keyof typeof TABLE
+export type JobOption = Definition & { readonly key: Key }
+export type JobOptionFields = {
+  readonly [K in Key as (typeof TABLE)[K]['field']]?: NonNullable<JobOptions[K]>
+}
+
+export const JOB_OPTIONS: readonly JobOption[] = (Object.keys(TABLE) as Key[]).map((key) => ({
+  ...TABLE[key],
+  key,
+}))
+
+/** Collects validated values in their stored form, which omits the priority 0. Returns `undefined` if there are none. */
+export function toJobOptions(valueOf: (option: JobOption) => unknown): JobOptions | undefined {
+  let options: Record<string, unknown> | undefined
+  for (const option of JOB_OPTIONS) {
+    const value = valueOf(option)
+    if (value === undefined || (value === 0 && option.field === 'priority')) continue
+    options ??= {}
+    options[option.key] = value
+  }
+  return options
+}
+
+export function toJobOptionFields(options: JobOptions = {}): JobOptionFields {
+  const fields = JOB_OPTIONS.map(({ key, field }) => [field, options[key]] as const)
+  return Object.fromEntries(fields.filter(([, value]) => value !== undefined))
 }
 
 type Headed = Pick<RecordData, 'headers'>

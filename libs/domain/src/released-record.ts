@@ -3,6 +3,7 @@ import { dedupKeyHash, dedupKeyHeader, ticketHash, tickKeyHash } from './dedup-k
 import { delaySequenceHeader } from './delay-sequence.js'
 import { delayedTicket } from './delayed-ticket.js'
 import { deadlineHeaders } from './job-deadline.js'
+import { jobOptionHeaders } from './job-options.js'
 import { receiptHeader } from './receipt-id.js'
 import { type ScheduledMessage, scheduleIdOf } from './scheduled-message.js'
 import type { SourceRecord } from './source-position.js'
@@ -38,6 +39,7 @@ export function releasedRecord(
     ...Object.entries(texts).map(([header, text]) => ({ key: header, value: Buffer.from(text) })),
     ...(clockOffsetMs === undefined ? [] : [clockOffsetHeader(clockOffsetMs)]),
     ...deadlineHeaders(details, expiresFrom),
+    ...(details.options === undefined ? [] : jobOptionHeaders(details.options)),
     ...(firstSequence === undefined || recurrence !== undefined ? [] : [delaySequenceHeader(firstSequence)]),
     ...(dedupKey === undefined ? [] : [dedupKeyHeader(dedupKey)]),
     ...(receiptId === undefined ? [] : [receiptHeader(receiptId)]),

@@ -1,6 +1,7 @@
 import { FilterMatcher } from './filter-matcher.js'
 import type { CancelledFor } from './group-cancellations.js'
 import type { Expiry } from './job-deadline.js'
+import type { JobOptions } from './job-options.js'
 import type { FilterJson } from './message-filter.js'
 import type { Recurrence } from './recurrence.js'
 
@@ -32,6 +33,7 @@ export interface ScheduledDetails extends Expiry {
   readonly clockOffsetMs?: number | undefined
   /** Set if the message is released with a null value. Its `value` is empty while it waits. */
   readonly isTombstone?: true | undefined
+  readonly options?: JobOptions | undefined
   readonly dedupKey?: string | undefined
   /** Set once the job has given up its dedup key, because it cannot start before its deadline, or `dedupGroup` has cancelled it. */
   readonly isKeyFreed?: true | undefined

@@ -138,7 +138,7 @@ export class CancelledDelays {
 
 export function cancelledRecordOf(message: IndexedMessage, at: number): ScheduledMessage {
   const { name, key, value } = message
-  const { headers = {}, dedupKey, isTombstone, ticket } = message.details
+  const { headers = {}, dedupKey, isTombstone, ticket, options } = message.details
   return {
     dueAt: CANCELLED_TO - at,
     name: undefined,
@@ -150,6 +150,7 @@ export function cancelledRecordOf(message: IndexedMessage, at: number): Schedule
       dedupKey,
       isTombstone,
       ticket,
+      options,
       firstTicket: ticketOf(message),
       cancelled: { at, sizeBytes: value.length, scheduleId: userIdOfName(name) },
     },

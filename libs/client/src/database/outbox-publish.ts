@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto'
 import type { EncodedMessage, OutboxReceipt, OutgoingMessage } from '../publish/outgoing-message.js'
 import { checkOutgoing, type Messages } from '../publish/publish-all.js'
 import { checkedFields, checkName, checkScheduleId, type OutboxFields } from './outbox-checks.js'
+import { optionHeaders } from './outbox-options.js'
 import { TICKET_HEADER_PREFIX, TOMBSTONE_HEADER } from './outbox-publish-schema.js'
 import { sqlBytes, sqlText } from './sql-literal.js'
 import { SqlSession } from './sql-session.js'
@@ -11,7 +12,8 @@ const STATEMENT_MAX = { count: 500, length: 1024 * 1024 }
 
 interface Insert {
   readonly call: string
-  readonly isTombstone: boolean
+  /** The reserved headers that are added to the row after its insert. */
+  readonly marks: object | undefined
   readonly receipt?: OutboxReceipt
 }
 
@@ -88,7 +90,8 @@ export class OutboxWriter {
       `${sqlText(stored && JSON.stringify(stored))}::jsonb`,
       dueTime(fields),
     ]
-    const isTombstone = tombstone === true
+    const options = optionHeaders(fields)
+    const marks = tombstone === true ? { ...options, [TOMBSTONE_HEADER]: null } : options
     if (typeof dedup_key === 'string') {
       const all = [
         ...required,
@@ -97,7 +100,7 @@ export class OutboxWriter {
         ...[dedup_until, dedup_group, this.#outbox].map(sqlText),
         `${sqlText(ticket)}::uuid`,
       ]
-      const insert = { call: `sluice.publish_unique_bytes(${all.join(', ')})`, isTombstone }
+      const insert = { call: `sluice.publish_unique_bytes(${all.join(', ')})`, marks }
       if (ticket === undefined) return insert
       const receipt = { topic: this.#topic, id: `ticket:${ticket}:${dedup_key}` }
       return { ...insert, receipt: dedup_group === undefined ? receipt : { ...receipt, group: dedup_group } }
@@ -107,17 +110,21 @@ export class OutboxWriter {
       this.#outbox === undefined
         ? `sluice.publish_bytes(${parameters})`
         : `sluice.publish_bytes_to(${sqlText(this.#outbox)}, ${parameters})`
-    if (ticket === undefined) return { call, isTombstone }
-    return { call, isTombstone, receipt: { topic: this.#topic, id: `ticket:${ticket}:${schedule_id ?? ''}` } }
+    if (ticket === undefined) return { call, marks }
+    return { call, marks, receipt: { topic: this.#topic, id: `ticket:${ticket}:${schedule_id ?? ''}` } }
   }
 
   /** Inserts the rows with one statement, and awaits nothing before it, so that a later call cannot overtake this one. */
   async #insert(inserts: readonly Insert[]): Promise<void> {
-    if (!inserts.some(({ isTombstone }) => isTombstone)) return this.#select(inserts.map(({ call }) => call))
-    // Marking a tombstone after its insert also works with the schema of version 0.4.0.
+    if (inserts.every(({ marks }) => marks === undefined))
+      return this.#select(inserts.map(({ call }) => call))
+    // Marking a row after its insert also works with the schema of version 0.4.0.
     const topic = sqlText(this.#outbox === undefined ? this.#topic : `${this.#outbox}/${this.#topic}`)
-    const mark = `UPDATE sluice.outbox SET headers = coalesce(headers, '{}') || '{"${TOMBSTONE_HEADER}": null}' WHERE topic = ${topic} AND id = added;`
-    const steps = inserts.map(({ call, isTombstone }) => `added := ${call}; ${isTombstone ? mark : ''}`)
+    const mark = (marks: object): string =>
+      `UPDATE sluice.outbox SET headers = coalesce(headers, '{}') || ${sqlText(JSON.stringify(marks))}::jsonb WHERE topic = ${topic} AND id = added;`
+    const steps = inserts.map(
+      ({ call, marks }) => `added := ${call}; ${marks === undefined ? '' : mark(marks)}`,
+    )
     return this.#session.execute(`DO $$ DECLARE added bigint; BEGIN ${steps.join(' ')} END $$`)
   }
 

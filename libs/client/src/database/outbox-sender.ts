@@ -1,10 +1,12 @@
 import { ImplicitProducer } from '../publish/implicit-producer.js'
 import { emitPublishWarnings } from '../publish/publish-warnings.js'
 import { rejectsTombstone } from '../publish/tombstone.js'
+import { asUnsupportedVersion, giveUpOption } from '../publish/unsupported-options.js'
 import type { ClusterRequests, RequestOptions } from '../requests/cluster-requests.js'
 import { needsUpgrade, withoutIndex } from '../requests/compat/needs-upgrade.js'
 import { isCode, SluiceError } from '../sluice-error.js'
 import { EXPIRY_HEADER, expiryFields, type StoredExpiry } from './outbox-expiry.js'
+import { unpackOptions } from './outbox-options.js'
 import { CANCEL_HEADER, DEDUP_HEADER, TOMBSTONE_HEADER } from './outbox-publish-schema.js'
 import type { OutboxTable, Round, Row } from './outbox-table.js'
 
@@ -57,6 +59,7 @@ export class OutboxSender {
     const messages = round.messages.map(messageOf)
     let now: number | undefined
     for (const message of messages) {
+      unpackOptions(message)
       const headers = (message['headers'] ?? null) as Row[3]
       const expiry = headers?.[EXPIRY_HEADER] as StoredExpiry | undefined
       if (expiry === undefined) continue
@@ -68,15 +71,9 @@ export class OutboxSender {
       )
     }
     try {
-      return await this.#produce(round, messages, signal).catch((error: unknown) => {
-        if (!rejectsTombstone(error) || (error as SluiceError).outcome !== 'no') throw error
-        // Below feature level 6, a delayed tombstone is an empty value.
-        for (const message of messages)
-          if (message['deliver_at'] !== undefined) message['tombstone'] = undefined
-        return this.#produce(round, messages, signal)
-      })
+      return await this.#produceWithFallback(round, messages, signal)
     } catch (error) {
-      throw explained(error, round.messages)
+      throw explained(asUnsupportedVersion(error), round.messages)
     }
   }
 
@@ -96,6 +93,27 @@ export class OutboxSender {
 
   close(): Promise<void> {
     return this.#producer.deregister({ deadline: 0, signal: AbortSignal.timeout(SEND_MS) })
+  }
+
+  /** Below feature level 6, a delayed tombstone is an empty value, and below level 10, a job has no priority. */
+  async #produceWithFallback(
+    round: Round,
+    messages: readonly Record<string, unknown>[],
+    signal: AbortSignal,
+  ): Promise<ReadonlySet<string>> {
+    try {
+      return await this.#produce(round, messages, signal)
+    } catch (error) {
+      const field = rejectsTombstone(error) ? 'tombstone' : giveUpOption(error)
+      if (field === undefined || (error as SluiceError).outcome !== 'no') throw error
+      const affected = messages.filter(
+        (message) =>
+          message[field] !== undefined && (field !== 'tombstone' || message['deliver_at'] !== undefined),
+      )
+      if (affected.length === 0) throw error
+      for (const message of affected) message[field] = undefined
+      return this.#produceWithFallback(round, messages, signal)
+    }
   }
 
   async #produce(

@@ -1,14 +1,15 @@
 import { TRY_SCHEMA } from './caught-statement.js'
 import { INBOX_SCHEMA } from './inbox-schema.js'
 import { EXPIRY_SCHEMA } from './outbox-expiry.js'
+import { OPTIONS_SCHEMA } from './outbox-options.js'
 import { OUTBOX_SCHEMA } from './outbox-schema.js'
 import type { SqlSession } from './sql-session.js'
 
 /** Raise it in every release that changes the script, which does nothing in a database that has this version. */
-const VERSION = 5
+const VERSION = 6
 /** The key of the advisory lock that serialises the script: "sluice" in ASCII. */
 const LOCK_KEY = 0x736c_7569_6365
-const DEFINITIONS = `${OUTBOX_SCHEMA}\n${EXPIRY_SCHEMA}\n${TRY_SCHEMA}\n${INBOX_SCHEMA}`
+const DEFINITIONS = `${OUTBOX_SCHEMA}\n${EXPIRY_SCHEMA}\n${OPTIONS_SCHEMA}\n${TRY_SCHEMA}\n${INBOX_SCHEMA}`
 const RELATIONS = Array.from(
   DEFINITIONS.matchAll(/CREATE (?:TABLE IF NOT EXISTS|OR REPLACE VIEW) (sluice\.\w+)/g),
   ([, name]) => name,

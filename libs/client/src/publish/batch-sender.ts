@@ -7,7 +7,7 @@ import type { EncodedMessage, PublishResult } from './outgoing-message.js'
 import { produceBody, publishedOf } from './produce-body.js'
 import type { PublishOptions } from './publish-options.js'
 import { emitPublishWarnings } from './publish-warnings.js'
-import { rejectsTombstone, withEmptyValues } from './tombstone.js'
+import { asUnsupportedVersion, fallbackFor, unsupportedOption } from './unsupported-options.js'
 
 export interface BatchSenderParts {
   readonly topic: string
@@ -148,7 +148,7 @@ export class BatchSender {
         : this.#sendBatch(batch, producerId, options))
     } catch (error) {
       // The feature level never falls, so no earlier attempt can have stored the batch.
-      const fallback = rejectsTombstone(error) ? withEmptyValues(batch) : undefined
+      const fallback = fallbackFor(error, batch)
       if (fallback !== undefined) return this.#send(fallback)
       const { code, outcome } =
         error instanceof SluiceError ? error : { code: 'INTERNAL', outcome: 'unknown' }
@@ -157,11 +157,13 @@ export class BatchSender {
         this.#acceptsUniqueKey = false
         return outcome === 'no' ? this.#send(batch) : batch.map(() => ({ error }))
       }
-      if (batch.length > 1 && outcome === 'no' && PER_MESSAGE_CODES.has(code)) {
+      const isPerMessage = PER_MESSAGE_CODES.has(code) || unsupportedOption(error) !== undefined
+      if (batch.length > 1 && outcome === 'no' && isPerMessage) {
         const middle = batch.length >> 1
         return [...(await this.#send(batch.slice(0, middle))), ...(await this.#send(batch.slice(middle)))]
       }
-      return batch.map(() => ({ error }))
+      const failure = { error: asUnsupportedVersion(error) }
+      return batch.map(() => failure)
     }
   }
 

@@ -1,4 +1,5 @@
 import { invalidMessage } from '../sluice-error.js'
+import type { JobOptionFields } from './job-options.js'
 import { bytesOf, type DelayOptions, PLAUSIBLE_TIME_MIN_MS, type PublishOptions } from './publish-options.js'
 import { TOMBSTONE } from './tombstone.js'
 import { jsonOf } from './value-json.js'
@@ -102,6 +103,17 @@ export function encodeMessage(
     scheduleId: options.scheduleId ?? undefined,
     dedupGroup: options.dedupGroup ?? undefined,
   }
+}
+
+export function withJobOptions(
+  message: EncodedMessage,
+  options: JobOptionFields | undefined,
+): EncodedMessage {
+  if (options === undefined) return message
+  const added = `,${JSON.stringify(options).slice(1, -1)}`
+  const { fields, fallbackFields, sizeBytes } = message
+  const extended = { ...message, fields: fields + added, sizeBytes: sizeBytes + added.length }
+  return fallbackFields === undefined ? extended : { ...extended, fallbackFields: fallbackFields + added }
 }
 
 function fieldsOf(options: DelayOptions, commonHeaders: PublishOptions['headers']): string {

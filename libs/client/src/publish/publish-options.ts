@@ -3,10 +3,11 @@ import { COLUMN_HINTS } from '../deciding-options.js'
 import { shown } from '../shown.js'
 import { invalidMessage } from '../sluice-error.js'
 import { checkUnknownOptions, type OptionNames } from '../unknown-options.js'
+import { JOB_OPTION_NAMES, type PerJobOptions } from './job-options.js'
 import { tagOf } from './value-json.js'
 
 /** The options of `publish()`. */
-export interface PublishOptions {
+export interface PublishOptions extends PerJobOptions {
   /** The message key. Messages with the same key go to the same partition and keep their order. */
   readonly key?: string | Uint8Array | undefined
   /** String metadata that is stored with the value. */
@@ -88,6 +89,7 @@ export interface TransactionOptions extends Pick<
   | 'delayMs'
   | 'deliverAt'
   | 'scheduleId'
+  | keyof PerJobOptions
 > {
   /**
    * An open transaction of node-postgres, postgres.js, Kysely, Knex, Drizzle or Prisma. The message is inserted into the
@@ -115,7 +117,8 @@ export function joinsTransaction(
   ...others: readonly string[]
 ): options is InTransaction {
   if (typeof options !== 'object' || options === null) return false
-  checkUnknownOptions(options, { method, known: new Set(['transaction', ...others]), hints: {} })
+  const hints = method === 'publishAll()' ? { priority: 'Set it in each message.' } : {}
+  checkUnknownOptions(options, { method, known: new Set(['transaction', ...others]), hints })
   return 'transaction' in options
 }
 
@@ -144,9 +147,9 @@ export const PUBLISH_OPTIONS: OptionNames = {
     'deliverAt',
     'scheduleId',
     'transaction',
+    ...JOB_OPTION_NAMES,
   ]),
   hints: {
-    priority: 'Use one topic per priority, and pass their weights to work().',
     db: USE_TRANSACTION,
     tx: USE_TRANSACTION,
     trx: USE_TRANSACTION,
@@ -158,6 +161,7 @@ export const PUBLISH_OPTIONS: OptionNames = {
 
 export const PUBLISH_ALL_OPTIONS: OptionNames = {
   method: 'A message of publishAll()',
+  isRow: true,
   toError: invalidMessage,
   known: new Set(['value', ...PUBLISH_OPTIONS.known]),
   hints: { ...PUBLISH_OPTIONS.hints, ...COLUMN_HINTS },

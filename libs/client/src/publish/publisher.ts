@@ -4,7 +4,8 @@ import type { SluiceOptions } from '../sluice-options.js'
 import type { OptionNames } from '../unknown-options.js'
 import { DelayedIds } from './delayed-ids.js'
 import type { EditQueue } from './edit-queue.js'
-import { type EncodedMessage, encodeMessage } from './outgoing-message.js'
+import { jobOptionFields } from './job-options.js'
+import { type EncodedMessage, encodeMessage, withJobOptions } from './outgoing-message.js'
 import { type Messages, publishAll, type PublishAllParts } from './publish-all.js'
 import { checkHeaders, checkPublishOptions, type DelayOptions } from './publish-options.js'
 import { QueueBytes } from './queue-bytes.js'
@@ -43,7 +44,7 @@ export class Publisher {
     checkPublishOptions(options, names)
     const common = this.#parts.options.headers?.() ?? undefined
     if (common !== undefined) checkHeaders(common)
-    return encodeMessage(value, options, common)
+    return withJobOptions(encodeMessage(value, options, common), jobOptionFields(options, names))
   }
 
   /** @throws SluiceError CLOSED, INVALID_MESSAGE */

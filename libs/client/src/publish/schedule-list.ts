@@ -3,6 +3,7 @@ import type { Reply } from '../requests/request.js'
 import { SluiceError } from '../sluice-error.js'
 import { rejectUnknownSelectors } from '../unknown-options.js'
 import { checker, ofType } from '../value-checks.js'
+import { type PerJobOptions, jobOptionsOf } from './job-options.js'
 
 /** The options of `schedules()`. */
 export interface ScheduleListOptions {
@@ -24,7 +25,7 @@ export interface ScheduleStatus {
  * An entry of `schedules()`. `schedule()` accepts it as its options, also after a change, and after it was stored as JSON.
  * Only the library creates a `ScheduleInfo`.
  */
-export interface ScheduleInfo extends ScheduleStatus {
+export interface ScheduleInfo extends ScheduleStatus, Omit<PerJobOptions, 'backoffMs'> {
   readonly id: string
   /** The value as it is stored: a string, which may be JSON, or bytes if it is not valid UTF-8. Absent with `messageOmitted`. */
   readonly value?: string | Uint8Array
@@ -46,6 +47,8 @@ export interface ScheduleInfo extends ScheduleStatus {
   readonly endAt?: number
   readonly limit?: number
   readonly expiresInMs?: number
+  /** Absent if it is 0. */
+  readonly priority?: number
   /** The number of ticks that have counted towards `limit`. Absent below feature level 8. */
   readonly tickCount?: number
   /** The newest tick or extra run that was published. `job()` accepts its `jobId`. */
@@ -184,6 +187,7 @@ function infoOf(entry: Entry, message: ListedMessage): ScheduleInfo {
     ...(end_at !== undefined && { endAt: end_at }),
     ...(limit !== undefined && { limit }),
     ...(entry.expires_in_ms !== undefined && { expiresInMs: entry.expires_in_ms }),
+    ...jobOptionsOf(entry),
     ...(tick_count !== undefined && { tickCount: tick_count }),
     ...(last_run && { lastRun: { publishedAt: last_run.published_at, jobId: last_run.job_id } }),
     ...(missed !== 'one' && { missed }),

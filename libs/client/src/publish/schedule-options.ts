@@ -1,7 +1,9 @@
+import type { PerJobOptions } from './job-options.js'
 import type { PublishOptions } from './publish-options.js'
 
 /** The options of `schedule()`. Give `cron` or `every`. */
-export interface ScheduleOptions extends Pick<PublishOptions, 'key' | 'headers' | 'tombstone'> {
+export interface ScheduleOptions
+  extends Pick<PublishOptions, 'key' | 'headers' | 'tombstone'>, PerJobOptions {
   /** The value of each message, if `schedule()` has none as an argument. Default: an empty string. */
   readonly value?: unknown
   /** A cron expression with five fields, such as `0 3 * * *`, or six with the seconds first, a name such as `@daily`, or an interval such as `@every 1h30m`. */

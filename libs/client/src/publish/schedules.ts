@@ -6,13 +6,14 @@ import { isCode } from '../sluice-error.js'
 import { warnOnce } from '../unknown-options.js'
 import { checker, integer, mustBe, oneOf, ofType } from '../value-checks.js'
 import type { Edit, EditQueue } from './edit-queue.js'
+import { JOB_OPTION_NAMES, jobOptionFields } from './job-options.js'
 import { optionsOfListed } from './listed-schedule.js'
-import { type EncodedMessage, encodeMessage, type Published } from './outgoing-message.js'
+import { type EncodedMessage, encodeMessage, type Published, withJobOptions } from './outgoing-message.js'
 import { entryOf } from './produce-body.js'
 import { checkPublishOptions, PUBLISH_OPTIONS } from './publish-options.js'
 import { listSchedules, type ScheduleStatus, scheduleStatusOf } from './schedule-list.js'
 import type { ScheduleOptions } from './schedule-options.js'
-import { rejectsTombstone, withEmptyValues } from './tombstone.js'
+import { asUnsupportedVersion, fallbackFor } from './unsupported-options.js'
 
 /** The result of `runSchedule()`, which `job()` accepts. */
 export interface ScheduleRun extends Omit<Published, 'duplicate'> {
@@ -54,6 +55,7 @@ const checkScheduleOptions = checker(
     headers: undefined,
     value: undefined,
     tombstone: undefined,
+    ...Object.fromEntries(Array.from(JOB_OPTION_NAMES, (name) => [name, undefined])),
   },
   { data: 'Pass the value as the last argument.' },
 )
@@ -80,7 +82,10 @@ export async function setSchedule(
   // Older clusters reject the field, so the default is omitted.
   const overlap = options.overlap === 'skip' ? 'skip' : undefined
   checkPublishOptions({ key, headers, tombstone }, PUBLISH_OPTIONS)
-  const message = encodeMessage(value, { key, headers, tombstone }, undefined)
+  const message = withJobOptions(
+    encodeMessage(value, { key, headers, tombstone }, undefined),
+    jobOptionFields(options, { method: 'schedule()' }),
+  )
   const path = pathOf('schedules', target)
   const put = (tick: EncodedMessage, deadline: number): Promise<Reply> => {
     const body = {
@@ -96,15 +101,15 @@ export async function setSchedule(
       overlap,
       group,
     }
-    return requests.send('PUT', path, body, requests.startup.forSetup(deadline))
+    return requests.send('PUT', path, body, requests.startup.forSetup(deadline)).catch((error: unknown) => {
+      const fallback = fallbackFor(error, [tick])
+      if (fallback === undefined) throw asUnsupportedVersion(error)
+      return put(fallback[0]!, deadline)
+    })
   }
   const response = await edits.add(editOf('schedules', target), async (deadline) => {
     if (hasOnlyData) await checkNoValueIsErased(requests, target, deadline)
-    return put(message, deadline).catch((error: unknown) => {
-      const fallback = rejectsTombstone(error) ? withEmptyValues([message]) : undefined
-      if (fallback === undefined) throw error
-      return put(fallback[0]!, deadline)
-    })
+    return put(message, deadline)
   })
   const warnings = response['warnings'] as Schedule['warnings']
   for (const warning of warnings ?? [])

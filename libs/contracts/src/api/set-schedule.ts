@@ -16,6 +16,7 @@ import { Flag, List, Success } from '../definition/response.js'
 import { choice, integer, NAME, nonEmptyString } from '../definition/value-types.js'
 import { DELIVER_AT } from '../parsers/delay.js'
 import { EXPIRES_IN } from '../parsers/expiry.js'
+import { jobOptionFields } from '../parsers/job-options.js'
 import { type MessageInput, parseMessage } from '../parsers/produce-request.js'
 import { invalidField } from '../request-fields.js'
 import { messageFields } from './shared/publishing.js'
@@ -113,6 +114,7 @@ export const setSchedule = defineOperation({
           EXPIRES_IN,
           'The job of a tick is dead-lettered instead of started this many milliseconds after the time of the tick.',
         ),
+        ...jobOptionFields,
         message,
         message_base64,
         tombstone,

@@ -3,6 +3,7 @@ import {
   DURABILITIES,
   type Durability,
   type Expiry,
+  type JobOptions,
   OWN_HEADER_PREFIX,
   type ProducerId,
   type TopicName,
@@ -27,6 +28,7 @@ import { toTimestamp } from '../timestamp.js'
 import { type DelayInput, parseDelay, SCHEDULE_ID } from './delay.js'
 import { parseExpiry } from './expiry.js'
 import { headerTicketsOf } from './header-tickets.js'
+import { headerPrioritiesOf, JOB_OPTION_NAMES, parseJobOptions } from './job-options.js'
 
 /** A message as the client sent it, before it is encoded as a record. */
 export interface MessageInput {
@@ -48,6 +50,7 @@ export interface MessageInput {
   /** Set if the message waits in the topic's schedule log until it is due. */
   readonly delay: DelayInput | undefined
   readonly expiry?: Expiry | undefined
+  readonly options?: JobOptions | undefined
 }
 
 export interface ProduceRequest {
@@ -75,6 +78,8 @@ export interface ProduceRequest {
   readonly single: boolean
   /** With a source, the ticket that an outbox has given to each message without a dedup key. */
   readonly tickets?: readonly (string | undefined)[]
+  /** With a source, the priorities that a released relay has sent as headers, by the index of the message. */
+  readonly priorities?: ReadonlyMap<number, number> | undefined
 }
 
 export const MESSAGES_PER_REQUEST_MAX = 10_000
@@ -114,6 +119,7 @@ const MESSAGE_FIELDS = [
   'schedule_id',
   'expires_in_ms',
   'expires_at',
+  ...JOB_OPTION_NAMES,
 ] as const
 const IN_LIST: ReadonlySet<string> = new Set(MESSAGE_FIELDS)
 const MESSAGE_OPTIONS: ReadonlySet<string> = new Set(MESSAGE_FIELDS.filter((field) => field !== 'message'))
@@ -205,7 +211,11 @@ function parseFields(
   if (partial === undefined)
     return source === undefined || single
       ? request
-      : { ...request, tickets: headerTicketsOf(list as unknown[]) }
+      : {
+          ...request,
+          tickets: headerTicketsOf(list as unknown[]),
+          priorities: headerPrioritiesOf(list as unknown[]),
+        }
   if (single || source !== undefined)
     throw invalidField('partial_after_ms', 'needs messages, and cannot be combined with source')
   return { ...request, partialAfterMs: PARTIAL_AFTER_MS.parse(partial, 'partial_after_ms') }
@@ -273,6 +283,7 @@ function parseValue(value: string | Uint8Array): MessageInput {
     ticket: undefined,
     delay: undefined,
     expiry: undefined,
+    options: undefined,
   }
 }
 
@@ -319,6 +330,7 @@ export function parseMessage(fields: RequestFields, topic: string, path: string)
     ticket: parseTicket(fields, path),
     delay: parseDelay(fields, path),
     expiry: parseExpiry(fields, path),
+    options: fields.hasAny(JOB_OPTION_NAMES) ? parseJobOptions(fields, path) : undefined,
   }
 }
 

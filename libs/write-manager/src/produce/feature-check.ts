@@ -1,6 +1,6 @@
 import type { MetadataFollower } from '@sluice/broker-client'
 import type { MessageInput, ProduceRequest } from '@sluice/contracts'
-import { type Feature, FEATURE_LEVELS, hasFeature } from '@sluice/domain'
+import { type Feature, FEATURE_LEVELS, hasFeature, JOB_OPTIONS } from '@sluice/domain'
 
 interface FeatureUse {
   readonly field: string
@@ -31,6 +31,11 @@ export const REQUEST_FEATURES: readonly FeatureUse[] = [
   { field: 'expires_in_ms', feature: 'jobExpiry', isUsed: ({ expiry }) => expiry?.expiresInMs !== undefined },
   { field: 'expires_at', feature: 'jobExpiry', isUsed: ({ expiry }) => expiry?.expiresAt !== undefined },
   { field: 'unique_key', feature: 'uniqueKeys', isUsed: (_, { hasUniqueKey }) => hasUniqueKey === true },
+  ...JOB_OPTIONS.map(({ key, field, feature }): FeatureUse => ({
+    field,
+    feature,
+    isUsed: ({ options }) => options?.[key] !== undefined,
+  })),
 ]
 
 /** These are reported later, after invalid sizes and due times. */

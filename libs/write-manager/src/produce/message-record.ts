@@ -3,6 +3,7 @@ import {
   clockOffsetHeader,
   deadlineHeaders,
   dedupKeyHeader,
+  jobOptionHeaders,
   type RecordData,
   type RecordHeader,
 } from '@sluice/domain'
@@ -36,12 +37,13 @@ export function recordOf(
   }
 }
 
-function headersOf({ headers, dedupKey }: MessageInput): readonly RecordHeader[] {
+function headersOf({ headers, dedupKey, options }: MessageInput): readonly RecordHeader[] {
   const given =
     headers === undefined
       ? NO_HEADERS
       : Object.keys(headers).map((key) => ({ key, value: bytesOf(headers[key]!) }))
-  return dedupKey === undefined ? given : [...given, dedupKeyHeader(dedupKey)]
+  const keyed = dedupKey === undefined ? given : [...given, dedupKeyHeader(dedupKey)]
+  return options === undefined ? keyed : [...keyed, ...jobOptionHeaders(options)]
 }
 
 /** Returns an upper bound for the size of a record in a batch. */

@@ -8,6 +8,7 @@ import {
   type RelayedRequest,
 } from '@sluice/contracts'
 import type { RelayedRoute } from '@sluice/service'
+import { PRIORITY_IGNORED, withRelayedPriorities } from './compat/relayed-priorities.js'
 import type { RequestIdentity } from './request-identity.js'
 import type { ProduceService } from './produce-service.js'
 import { isNewInTopic, runsOf } from './published.js'
@@ -22,11 +23,14 @@ export async function produce(
   produceService: ProduceService,
   inRuns = false,
 ): Promise<Uint8Array> {
-  const { producerId, topic } = request
-  const { messages, durability } = await produceService.publish(request, identity)
+  const { producerId, topic, priorities } = request
+  const ignoresPriorities = priorities !== undefined && !produceService.acceptsPriorities
+  const applied = priorities === undefined || ignoresPriorities ? request : withRelayedPriorities(request)
+  const { messages, durability } = await produceService.publish(applied, identity)
   const message = `${producerId === undefined ? 'Published' : `Producer ID ${producerId} published`} in topic ${topic}`
   const checking = produceService.missingGroups.warningsFor(request)
-  const found = checking && (await checking)
+  const missing = checking && (await checking)
+  const found = ignoresPriorities ? [...(missing ?? []), PRIORITY_IGNORED] : missing
   const warnings = found?.length === 0 ? undefined : found
   if (request.single) {
     const one = messages[0]!

@@ -49,6 +49,10 @@ export class ProduceService {
     this.#services = { ...parts, timeoutMs, guard: new DedupKeyGuard({ client, clock, timeoutMs }) }
   }
 
+  get acceptsPriorities(): boolean {
+    return hasFeature(this.#services.metadata.state.settings.featureLevel, 'jobOptions')
+  }
+
   get acceptsUniqueKeys(): boolean {
     return hasFeature(this.#services.metadata.state.settings.featureLevel, 'uniqueKeys')
   }

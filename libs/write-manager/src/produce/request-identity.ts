@@ -71,7 +71,7 @@ export function messageIdempotencyKey(requestId: string, index: number, message:
     value ?? '',
     JSON.stringify(headers ?? {}),
     dedupKey,
-    delayText(message),
+    deliveryText(message),
   )
 }
 
@@ -108,7 +108,7 @@ export function sharedIdempotencyKey(
     const message = messages[indexes[i]!]!
     const fields =
       (message.headers === undefined ? '' : JSON.stringify(message.headers)) +
-      delayText(message) +
+      deliveryText(message) +
       (message.dedupKey ?? '')
     layout.setInt32(at, indexes[i]!)
     add(at + 4, records[i]!.key)
@@ -134,8 +134,9 @@ export function uniqueIdempotencyKey(requestId: string, indexes: number | readon
     : partIdempotencyKey(`u/${requestId}`, indexes)
 }
 
-function delayText({ delay }: MessageInput): string {
-  return delay === undefined ? '' : JSON.stringify(delay)
+function deliveryText({ delay, options }: MessageInput): string {
+  const text = delay === undefined ? '' : JSON.stringify(delay)
+  return options === undefined ? text : text + JSON.stringify(options)
 }
 
 function digest(prefix: string, ...parts: readonly (string | Uint8Array)[]): string {

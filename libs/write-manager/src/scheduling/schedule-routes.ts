@@ -14,6 +14,7 @@ import {
   checkRecurrence,
   hasFeature,
   hourlyTicksOf,
+  JOB_OPTIONS,
   type Recurrence,
   recurrenceWarnings,
   type ScheduledDetails,
@@ -64,6 +65,8 @@ export function addScheduleRoutes(app: FastifyInstance, parts: ScheduleRoutePart
     await confirmFeature(metadata, 'sources', { field: 'cron' })
     if (message.value === null) await confirmFeature(metadata, 'delayedTombstones', { field: 'tombstone' })
     if (message.expiry !== undefined) await confirmFeature(metadata, 'jobExpiry', { field: 'expires_in_ms' })
+    for (const { key, field, feature } of JOB_OPTIONS)
+      if (message.options?.[key] !== undefined) await confirmFeature(metadata, feature, { field })
     const skips = message.dedupGroup !== undefined
     if (skips) await confirmFeature(metadata, 'heldKeys', { field: 'overlap' })
     const control = controlFieldOf(recurrence)

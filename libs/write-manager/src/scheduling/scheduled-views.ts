@@ -4,6 +4,7 @@ import {
   releasedRecord,
   type ScheduledMessage,
   scheduleStateOf,
+  toJobOptionFields,
   UNNAMED_GROUP,
 } from '@sluice/domain'
 import { asBuffer, endedWithin } from '@sluice/foundation'
@@ -117,5 +118,6 @@ function viewOf(message: ScheduledMessage): View {
     ...(recurrence && { cron: recurrence.cron, time_zone: recurrence.timeZone, missed: recurrence.missed }),
     ...(expiresInMs !== undefined && { expires_in_ms: expiresInMs }),
     ...(expiresAt !== undefined && { expires_at: expiresAt }),
+    ...toJobOptionFields(message.details.options),
   }
 }

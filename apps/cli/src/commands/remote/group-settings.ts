@@ -24,9 +24,15 @@ function optionOf(type: GroupSetting['type'], syntax: string, help: string): Opt
     )
   }
   const option = new Option(syntax, help)
+  if ('min' in type && type.min < 0) return option.argParser(parseSigned)
   if ('min' in type) return option.argParser(type.kind === 'ms' ? parseDuration : parseWhole)
   if ('choices' in type) return option.choices(type.choices)
   return type.kind === 'boolean' ? option.choices(['on', 'off']) : option
+}
+
+function parseSigned(text: string): number {
+  if (/^-?[0-9]+$/.test(text)) return Number(text)
+  throw new InvalidArgumentError('It must be an integer such as 10 or -1.')
 }
 
 function parseRate(text: string): number {
@@ -41,9 +47,12 @@ export function settingsFields(flags: SettingFlags): object {
   throw new Error('Specify a setting to change, such as --max-deliveries 10. --help lists them.')
 }
 
-export function givenSettings(flags: SettingFlags): object {
+export function givenSettings(
+  flags: SettingFlags,
+  settings: readonly Required<Pick<GroupSetting, 'type' | 'field' | 'flag'>>[] = SETTINGS,
+): object {
   const fields: Record<string, unknown> = {}
-  for (const { type, field, flag } of SETTINGS) {
+  for (const { type, field, flag } of settings) {
     const value = flags[new Option(...flag).attributeName()]
     if (value !== undefined) fields[field] = type.kind === 'boolean' ? value === 'on' : value
   }

@@ -1,8 +1,9 @@
 import type { ScheduleInfo, ScheduleOptions } from '@sluice/client'
 import { isIntervalText, isUtc } from '@sluice/domain'
+import { JOB_FLAGS } from './job-option-flags.js'
 
 /** The options that `sluice schedule set` keeps unless they are given or cleared, by their names in `--clear`. */
-export const CLEARABLE = {
+export const CLEARABLE: Readonly<Record<string, keyof ScheduleOptions & keyof ScheduleInfo>> = {
   value: 'value',
   key: 'key',
   headers: 'headers',
@@ -14,7 +15,8 @@ export const CLEARABLE = {
   missed: 'missed',
   overlap: 'overlap',
   group: 'group',
-} as const satisfies Record<string, keyof ScheduleOptions>
+  ...Object.fromEntries(JOB_FLAGS.map(({ name, option }) => [name, option])),
+}
 
 export type Clearable = keyof typeof CLEARABLE
 
@@ -40,9 +42,9 @@ export function changedSchedule(
   if (known === undefined) return { options: given, notices: [] }
   const isInterval = cron === undefined || isIntervalText(cron.trim())
   const skips = (given.overlap ?? (cleared.includes('overlap') ? 'allow' : known.overlap)) === 'skip'
-  const omitted = (Object.keys(CLEARABLE) as Clearable[]).filter((name) => {
-    const isNamed = name !== 'headers' && given[CLEARABLE[name]] !== undefined
-    return !isNamed && !cleared.includes(name) && known[CLEARABLE[name]] !== undefined
+  const omitted = Object.keys(CLEARABLE).filter((name) => {
+    const isNamed = name !== 'headers' && given[CLEARABLE[name]!] !== undefined
+    return !isNamed && !cleared.includes(name) && known[CLEARABLE[name]!] !== undefined
   })
   // A command without --cron or --every only edits fields, and must not restart the schedule.
   const reached =
@@ -55,7 +57,7 @@ export function changedSchedule(
   const kept = omitted.filter((name) => !excluded.includes(name) && !reached.includes(name))
   const options: ScheduleOptions = {
     ...given,
-    ...Object.fromEntries(kept.map((name) => [CLEARABLE[name], known[CLEARABLE[name]]])),
+    ...Object.fromEntries(kept.map((name) => [CLEARABLE[name]!, known[CLEARABLE[name]!]])),
     ...(kept.includes('headers') && { headers: { ...known.headers, ...given.headers } }),
     ...(kept.includes('value') && { tombstone: known.tombstone }),
     cron,

@@ -2,6 +2,7 @@ import { type Schedule, type ScheduleInfo, type Sluice, SluiceError } from '@slu
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { jsonText, printable } from '../../terminal/printable.js'
 import { headerOption } from './header-option.js'
+import { addJobOptionFlags, givenJobOptions } from './job-option-flags.js'
 import type { MessageContext } from './message-context.js'
 import { parseTime } from './position.js'
 import { parseDuration, parseNatural, parseWhole } from './quantity.js'
@@ -118,6 +119,7 @@ export function addScheduleCommands(program: Command, context: MessageContext): 
       'dead-letter a job that has not started this long after its tick',
       parseDuration,
     )
+  addJobOptionFlags(set)
     .option('--key <text>', 'message key of each tick')
     .addOption(headerOption('header of each message, which replaces the one with the same name'))
     .option(
@@ -145,6 +147,7 @@ export function addScheduleCommands(program: Command, context: MessageContext): 
         value,
         headers: flags.header,
         expiresInMs: flags.expiresIn,
+        ...givenJobOptions(flags),
       }
       const known = flags.replace === true ? undefined : await findSchedule(sluice, topic, id)
       const { options, notices } = changedSchedule(known, given, flags.clear ?? [], context.clock.now())
@@ -250,7 +253,7 @@ async function findSchedule(sluice: Sluice, topic: string, id: string): Promise<
 }
 
 function addCleared(name: string, others: readonly Clearable[] = []): readonly Clearable[] {
-  if (Object.hasOwn(CLEARABLE, name)) return [...others, name as Clearable]
+  if (Object.hasOwn(CLEARABLE, name)) return [...others, name]
   throw new InvalidArgumentError(`It must be one of ${Object.keys(CLEARABLE).join(', ')}.`)
 }
 

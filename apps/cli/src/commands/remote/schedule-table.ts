@@ -1,5 +1,6 @@
 import type { ResponseOf } from '@sluice/contracts'
 import { shortened } from '../../terminal/text-table.js'
+import { JOB_FLAGS } from './job-option-flags.js'
 
 export type Waiting = ResponseOf<'listScheduled'>['messages'][number] & { readonly topic?: string }
 
@@ -49,6 +50,10 @@ export function detailRows(schedule: Waiting): string[][] {
     ...columns.map(({ name, cell }) => [name, cell(schedule)] as const),
     ['missed', missed],
     ['expires in', expires_in_ms?.toString().concat('ms')],
+    ...JOB_FLAGS.map(
+      ({ name, field, unit }) =>
+        [name.replaceAll('-', ' '), schedule[field]?.toString().concat(unit)] as const,
+    ),
     ['key', key],
     ['key (base64)', key_base64],
     ...Object.entries(headers).map(([name, text]) => ['header', `${name}=${text}`] as const),

@@ -82,14 +82,17 @@ export function retryDefaultsChangeOf(values: ValuesOf<Fields> = {}): RetryDefau
   return given.length === 0 ? undefined : Object.fromEntries(given)
 }
 
-function valueTypeOf({ type }: GroupSetting): ValueType<unknown> {
+export function valueTypeOf({ type }: Pick<GroupSetting, 'type'>): ValueType<unknown> {
   if ('min' in type) return integer(type)
   if (!('choices' in type)) return { rate: RATE, boolean: BOOLEAN, topic: NAME, filter: FILTER }[type.kind]
   return converted(choice(type.choices), (name) => (type.kind === 'switch' ? name === type.choices[1] : name))
 }
 
-function schemaOf({ type, response: description }: GroupSetting): Type.TSchema {
-  if ('min' in type) return Count(description)
+export function schemaOf({
+  type,
+  response: description,
+}: Pick<GroupSetting, 'type' | 'response'>): Type.TSchema {
+  if ('min' in type) return type.min < 0 ? Type.Integer({ description }) : Count(description)
   if (type.kind === 'filter') return Type.Unsafe({ ...FILTER.schema, description })
   if (type.kind === 'rate') return Type.Number({ description })
   return type.kind === 'boolean' ? Flag(description) : Text(description)

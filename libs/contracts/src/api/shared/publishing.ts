@@ -5,6 +5,7 @@ import { Count, List, Marker, Strict, Success, Text } from '../../definition/res
 import { BASE64, BOOLEAN, list, NAME, PARTITION, STRING, TIME } from '../../definition/value-types.js'
 import { DELAY, DELIVER_AT, SCHEDULE_ID } from '../../parsers/delay.js'
 import { EXPIRES_IN } from '../../parsers/expiry.js'
+import { jobOptionFields } from '../../parsers/job-options.js'
 import {
   ACKS,
   AFTER,
@@ -68,6 +69,7 @@ export const messageFields = {
     TICKET,
     'With `source` and `dedup_key`: a new UUID. The job id `ticket:<ticket>:<dedup key>` then refers to this message, or to its original if it is a duplicate.',
   ),
+  ...jobOptionFields,
   delay_ms: optional(
     DELAY,
     'Appends the message to the topic after this many milliseconds, at most 366 days.',
@@ -176,7 +178,9 @@ const durability = Type.Enum(DURABILITIES, {
 const warnings = Type.Optional(
   List(
     Strict({
-      code: Text('`DEDUP_GROUP_NOT_FOUND`: a `dedup_group` does not exist, so its dedup keys stay taken.'),
+      code: Text(
+        '`DEDUP_GROUP_NOT_FOUND`: a `dedup_group` does not exist, so its dedup keys stay taken. `OPTION_IGNORED`: the priority of an outbox row has no effect at this feature level.',
+      ),
       message: Text('The warning, for a log.'),
     }),
     'Warnings about messages that were accepted.',

@@ -5,6 +5,7 @@ import { validated } from '../../definition/request.js'
 import { Count, List, Strict, Text } from '../../definition/response.js'
 import { converted, integer, matching } from '../../definition/value-types.js'
 import { SCHEDULE_ID } from '../../parsers/delay.js'
+import { jobOptionDetails } from '../../parsers/job-options.js'
 import { deliveredMessage } from './message.js'
 import { topicParams } from './topic.js'
 
@@ -92,6 +93,7 @@ export const scheduledMessage = {
   ),
   expires_in_ms: Type.Optional(Count('How long after its due time the job expires.')),
   expires_at: Type.Optional(Count('The fixed deadline of the delayed job, in milliseconds since the epoch.')),
+  ...jobOptionDetails,
   dedup_key: Type.Optional(Text('The dedup key of the delayed message.')),
   group: Type.Optional(
     Text('The consumer group of `overlap: skip` or `dedup_until: finished`, if one was named.'),

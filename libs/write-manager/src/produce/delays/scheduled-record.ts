@@ -51,7 +51,7 @@ export function scheduledMessageOf(
     keyHash,
   }: Pick<ScheduledMessage, 'dueAt' | 'name'> & { readonly keyHash: string | undefined },
 ): ScheduledMessage {
-  const { value, headers, timestamp, dedupKey, dedupGroup, ticket } = message
+  const { value, headers, timestamp, dedupKey, dedupGroup, ticket, options } = message
   const key = message.key === undefined ? null : bytesOf(message.key)
   const partition = permanentPartition(topic, message.partition, key, keyHash)?.number
   const isTombstone = value === null || undefined
@@ -60,6 +60,16 @@ export function scheduledMessageOf(
     name,
     key,
     value: bytesOf(value ?? ''),
-    details: { partition, headers, timestamp, isTombstone, dedupKey, dedupGroup, ticket, ...message.expiry },
+    details: {
+      partition,
+      headers,
+      timestamp,
+      isTombstone,
+      dedupKey,
+      dedupGroup,
+      ticket,
+      ...message.expiry,
+      options,
+    },
   }
 }

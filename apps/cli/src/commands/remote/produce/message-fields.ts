@@ -1,6 +1,8 @@
-import { toTimestamp } from '@sluice/contracts'
+import { JOB_OPTION_NAMES, toTimestamp } from '@sluice/contracts'
+import type { JobOptionFields } from '@sluice/domain'
 import { memberSources } from '@sluice/foundation'
 import { retryAdvice } from '../../../retry-advice.js'
+import { checkedJobFields } from '../job-option-flags.js'
 
 interface DelayFields {
   readonly delay_ms?: number | undefined
@@ -19,7 +21,7 @@ interface DedupFields {
 }
 
 /** A message in the format of a produce request. */
-export interface MessageFields extends DelayFields, DedupFields, ExpiryFields {
+export interface MessageFields extends DelayFields, DedupFields, ExpiryFields, JobOptionFields {
   readonly message?: string
   readonly message_base64?: string
   readonly tombstone?: true
@@ -37,6 +39,8 @@ export interface LineFormat {
   readonly dedup?: DedupFields | undefined
   readonly delay?: DelayFields | undefined
   readonly expiry?: ExpiryFields | undefined
+  /** A JSON line can override each of them. */
+  readonly options?: JobOptionFields | undefined
   /** If set, each line is a key, this separator and a value. */
   readonly keySeparator?: string | undefined
   readonly headers: Readonly<Record<string, string>>
@@ -74,8 +78,8 @@ export function messageOfLine(text: string, format: LineFormat): MessageFields {
   return { ...(dedupKey !== undefined && { dedup_key: dedupKey }), ...fields, ...dedup, ...delay, ...expiry }
 }
 
-function messageOfText(text: string, { key, keySeparator, headers }: LineFormat): MessageFields {
-  const common = Object.keys(headers).length === 0 ? {} : { headers }
+function messageOfText(text: string, { key, keySeparator, headers, options }: LineFormat): MessageFields {
+  const common = Object.keys(headers).length === 0 ? options : { headers, ...options }
   if (keySeparator === undefined) return { message: text, ...(key === undefined ? {} : { key }), ...common }
   const at = text.indexOf(keySeparator)
   if (at === -1) throw new Error(`the key separator ${JSON.stringify(keySeparator)} is missing`)
@@ -119,7 +123,10 @@ function timeOf(field: string, value: unknown): number {
   return ms
 }
 
-function messageOfJson(text: string, { key: commonKey, headers: common }: LineFormat): MessageFields {
+function messageOfJson(
+  text: string,
+  { key: commonKey, headers: common, options }: LineFormat,
+): MessageFields {
   const fields = parseObject(text)
   if ('header_list' in fields)
     throw new Error(
@@ -137,6 +144,9 @@ function messageOfJson(text: string, { key: commonKey, headers: common }: LineFo
   const headers = { ...common, ...headersOf(fields['headers']) }
   return {
     ...value,
+    ...(Object.keys(fields).some((name) => JOB_OPTION_NAMES.has(name))
+      ? checkedJobFields(fields, options)
+      : options),
     ...(keyBytes === undefined
       ? key === undefined || key === null
         ? {}
@@ -174,6 +184,7 @@ const JSON_FIELDS = new Set([
   'timestamp',
   'dedup_key',
   'tombstone',
+  ...JOB_OPTION_NAMES,
 ])
 const JSON_LINES = '--json reads JSON Lines: one object such as {"value":…} per line'
 

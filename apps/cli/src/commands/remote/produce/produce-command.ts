@@ -3,6 +3,7 @@ import { RateSpacer } from '@sluice/foundation'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { unescapeText } from '../escapes.js'
 import { headerOption } from '../header-option.js'
+import { addJobOptionFlags, givenJobFields } from '../job-option-flags.js'
 import { interruption, type MessageContext } from '../message-context.js'
 import { parseTime } from '../position.js'
 import { parseDuration } from '../quantity.js'
@@ -115,6 +116,7 @@ export function addProduceCommand(program: Command, context: MessageContext): vo
         'dead-letter a job that has not started by this time (local time)',
       ).argParser((text) => parseTime(text, context.clock.now())),
     )
+  addJobOptionFlags(command)
     .addOption(headerOption('header for all messages').default({}, 'none'))
     .addOption(
       new Option('--rate <number>', 'maximum messages per second')
@@ -259,6 +261,7 @@ function formatOf(flags: ProduceFlags): LineFormat {
       (flags.expiresIn ?? flags.expiresAt) === undefined
         ? undefined
         : { expires_in_ms: flags.expiresIn, expires_at: flags.expiresAt },
+    options: givenJobFields(flags),
     headers: header,
     isJson: json === true,
     keyField,

@@ -1,0 +1,82 @@
+import { shown } from '../shown.js'
+import { invalidMessage } from '../sluice-error.js'
+import { type OptionNames, warnOnce } from '../unknown-options.js'
+
+/** A job's own options, for `publish()`, a message of `publishAll()` and `schedule()`. They need feature level 10. */
+export interface PerJobOptions {
+  /**
+   * A signed 32-bit integer. Workers in the order `any` receive a partition's jobs with a higher priority first. Default 0.
+   * Any other value, such as a table row's `'high'`, is ignored with a warning, as is a priority below feature level 10.
+   */
+  readonly priority?: number | string | null | undefined
+}
+
+export interface JobOption {
+  readonly name: keyof PerJobOptions
+  /** The name in the HTTP API and the outbox. */
+  readonly field: string
+  readonly type:
+    | { readonly min: number; readonly max: number }
+    | { readonly choices: readonly (string | boolean)[] }
+  /** Released programs may pass the option, so an invalid value or an older cluster causes only a warning. */
+  readonly isTolerated?: true
+}
+
+/** By their names in the HTTP API. */
+export type JobOptionFields = Readonly<Record<string, unknown>>
+
+/** It must match the table in `@sluice/domain`. A new row changes the outbox's schema. */
+export const JOB_OPTIONS: readonly JobOption[] = [
+  { name: 'priority', field: 'priority', type: { min: -(2 ** 31), max: 2 ** 31 - 1 }, isTolerated: true },
+]
+
+export const JOB_OPTION_NAMES: ReadonlySet<keyof PerJobOptions> = new Set(JOB_OPTIONS.map(({ name }) => name))
+
+type Caller = Pick<OptionNames, 'method' | 'isRow'>
+
+/** Validates a job's options. Returns `undefined` if it has none. @throws SluiceError INVALID_MESSAGE */
+export function jobOptionFields(options: PerJobOptions, caller: Caller): JobOptionFields | undefined {
+  if (!mayHaveJobOptions(options)) return undefined
+  let fields: Record<string, unknown> | undefined
+  for (const option of JOB_OPTIONS) {
+    const value = checkedValue(options, option, caller)
+    if (value === undefined || (value === 0 && option.field === 'priority')) continue
+    fields ??= {}
+    fields[option.field] = value
+  }
+  return fields
+}
+
+/** Returns the options among the fields of a response. */
+export function jobOptionsOf(response: object): object {
+  const options = JOB_OPTIONS.map(({ name, field }) => [name, (response as JobOptionFields)[field]] as const)
+  return Object.fromEntries(options.filter(([, value]) => value !== undefined))
+}
+
+export function describeType(type: JobOption['type']): string {
+  return 'min' in type ? `an integer from ${type.min} to ${type.max}` : type.choices.join(' or ')
+}
+
+/** Listing a message's few properties is faster than looking up each option, but misses the getters of a class. */
+function mayHaveJobOptions(options: object): boolean {
+  for (const name in options) if (JOB_OPTION_NAMES.has(name as keyof PerJobOptions)) return true
+  return options.constructor !== Object
+}
+
+function checkedValue(
+  options: PerJobOptions,
+  { name, type, isTolerated }: Omit<JobOption, 'field'>,
+  { method, isRow }: Caller,
+): unknown {
+  const value: unknown = options[name] ?? undefined
+  if (value === undefined || hasType(value, type)) return value
+  const rule = (): string => `must be ${describeType(type)}, not ${shown(value)}`
+  if ((isTolerated ?? isRow) === undefined) throw invalidMessage(`${name} ${rule()}`)
+  warnOnce(`${method} ignores an invalid "${name}".`, () => `It ${rule()}.`)
+  return undefined
+}
+
+function hasType(value: unknown, type: JobOption['type']): boolean {
+  if ('choices' in type) return type.choices.some((choice) => choice === value)
+  return Number.isInteger(value) && Number(value) >= type.min && Number(value) <= type.max
+}

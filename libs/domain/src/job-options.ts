@@ -1,6 +1,7 @@
 import { asBuffer } from '@sluice/foundation'
+import { ORIGIN_HEADER } from './dead-letter-origin.js'
 import type { Feature } from './features.js'
-import type { GroupSetting } from './group-settings.js'
+import { GROUP_SETTINGS, type GroupSetting } from './group-settings.js'
 import { type LeaseTerms, withLeaseChange } from './lease-terms.js'
 import type { RecordData, RecordHeader } from './record-batch.js'
 import { type RetryDefaults, withFirstDelay } from './retry-defaults.js'
@@ -36,7 +37,31 @@ const TABLE = {
     response: 'The priority of the job. Absent if it is 0.',
     flag: ['--priority <number>', 'priority of each job; a higher one runs first (default: 0)'],
   },
-} as const satisfies { readonly [K in keyof JobOptions]: Definition }
+  deliveriesMax: {
+    // The bound is below a group's, so that one publisher cannot keep a group busy for long.
+    type: { ...GROUP_SETTINGS.deliveriesMax.type, max: 100 },
+    feature: 'jobOptions',
+    field: 'max_deliveries',
+    request:
+      "The number of failed deliveries after which the job is dead-lettered. It overrides each group's setting.",
+    response: "The job's own delivery limit.",
+    flag: ['--max-deliveries <number>', GROUP_SETTINGS.deliveriesMax.flag[1]],
+  },
+  retryDelayMs: overrideOf(GROUP_SETTINGS.retryDelayMs),
+  retryBackoff: overrideOf(GROUP_SETTINGS.retryBackoff),
+  retryDelayMsMax: overrideOf(GROUP_SETTINGS.retryDelayMsMax),
+  retryJitter: overrideOf(GROUP_SETTINGS.retryJitter),
+} as const satisfies Record<keyof JobOptions, Definition>
+
+function overrideOf<Field extends string>({
+  type,
+  field,
+  response,
+  flag,
+}: Omit<Definition, 'feature'> & { readonly field: Field }): Definition & { readonly field: Field } {
+  const description = `${response} It overrides each group's setting for this job.`
+  return { type, feature: 'jobOptions', field, request: description, response: description, flag }
+}
 
 type Key = keyof typeof TABLE
 export type JobOption = Definition & { readonly key: Key }
@@ -80,9 +105,11 @@ export function priorityOf(record: Headed): number {
   return Number(textOf(record, PRIORITY_HEADER) ?? 0)
 }
 
+/** A dead letter keeps the header only for its redrive: the workers of a dead-letter topic follow their own settings. */
 export function retryOptionsOf(record: Headed): RetryOptions | undefined {
   const text = textOf(record, RETRY_HEADER)
-  return text === undefined ? undefined : (JSON.parse(text) as RetryOptions)
+  if (text === undefined || (textOf(record, ORIGIN_HEADER) ?? '') !== '') return undefined
+  return JSON.parse(text) as RetryOptions
 }
 
 /** Returns a group's settings as they apply to one job, whose options act like a change of those settings. */

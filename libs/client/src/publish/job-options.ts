@@ -9,6 +9,18 @@ export interface PerJobOptions {
    * Any other value, such as a table row's `'high'`, is ignored with a warning, as is a priority below feature level 10.
    */
   readonly priority?: number | string | null | undefined
+  /** The job's attempts in each group, from 1 to 100, including the first. Like the retry options, it overrides the group's setting. */
+  readonly maxDeliveries?: number | undefined
+  /** Shorthand for `retryDelayMs`, `retryBackoff: 'exponential'` and `retryJitter: true`. */
+  readonly backoffMs?: number | undefined
+  /** Delay before the job is redelivered after a failure, in milliseconds. At most one day. */
+  readonly retryDelayMs?: number | undefined
+  /** `exponential` doubles the retry delay after each attempt. If neither the job nor the group has a delay, it starts at one second. */
+  readonly retryBackoff?: 'fixed' | 'exponential' | undefined
+  /** The maximum retry delay with exponential backoff, in milliseconds. At most one day. */
+  readonly retryDelayMaxMs?: number | undefined
+  /** Shortens each retry delay by a random amount of up to half. */
+  readonly retryJitter?: boolean | undefined
 }
 
 export interface JobOption {
@@ -25,12 +37,22 @@ export interface JobOption {
 /** By their names in the HTTP API. */
 export type JobOptionFields = Readonly<Record<string, unknown>>
 
+const DAY_MS = 86_400_000
+
 /** It must match the table in `@sluice/domain`. A new row changes the outbox's schema. */
 export const JOB_OPTIONS: readonly JobOption[] = [
   { name: 'priority', field: 'priority', type: { min: -(2 ** 31), max: 2 ** 31 - 1 }, isTolerated: true },
+  { name: 'maxDeliveries', field: 'max_deliveries', type: { min: 1, max: 100 } },
+  { name: 'retryDelayMs', field: 'retry_delay_ms', type: { min: 0, max: DAY_MS } },
+  { name: 'retryBackoff', field: 'retry_backoff', type: { choices: ['fixed', 'exponential'] } },
+  { name: 'retryDelayMaxMs', field: 'retry_delay_max_ms', type: { min: 0, max: DAY_MS } },
+  { name: 'retryJitter', field: 'retry_jitter', type: { choices: [true, false] } },
 ]
+const BACKOFF = { name: 'backoffMs', type: { min: 1, max: DAY_MS } } as const
 
-export const JOB_OPTION_NAMES: ReadonlySet<keyof PerJobOptions> = new Set(JOB_OPTIONS.map(({ name }) => name))
+export const JOB_OPTION_NAMES: ReadonlySet<keyof PerJobOptions> = new Set(
+  [...JOB_OPTIONS, BACKOFF].map(({ name }) => name),
+)
 
 type Caller = Pick<OptionNames, 'method' | 'isRow'>
 
@@ -44,7 +66,11 @@ export function jobOptionFields(options: PerJobOptions, caller: Caller): JobOpti
     fields ??= {}
     fields[option.field] = value
   }
-  return fields
+  const backoffMs = checkedValue(options, BACKOFF, caller)
+  if (backoffMs === undefined) return fields
+  if (fields?.['retry_delay_ms'] !== undefined)
+    throw invalidMessage('backoffMs and retryDelayMs both set the first retry delay. Pass only one of them.')
+  return { retry_delay_ms: backoffMs, retry_backoff: 'exponential', retry_jitter: true, ...fields }
 }
 
 /** Returns the options among the fields of a response. */

@@ -4,7 +4,7 @@
  * Advice, and the names that it applies to. Case, underscores, hyphens and small typos make no difference.
  * `anyValue` overrides `ignoresFalsy`, for options such as `retries: 0`.
  */
-export type Rule = readonly [advice: string, names: string, scope?: 'anyValue']
+export type Rule = readonly [advice: string, names: string, scope?: 'anyValue' | undefined]
 
 export interface DecidingOptions {
   readonly rules: readonly Rule[]
@@ -97,10 +97,8 @@ const ATTEMPTS = `${JOB_ATTEMPTS} ${RETRIES} ${MAX_ATTEMPTS} noRetry
   retryPolicy retryStrategy retryOptions retryConfig redrivePolicy deadLetterPolicy`
 const TIME = [DELAY, START, END, EXPIRY, RUN_TIME, INTERVAL, CRON].join(' ')
 
-const USE_MAX_DELIVERIES =
-  'Attempts are a setting of the consumer group. Set "maxDeliveries" in the options of work().'
-const USE_BACKOFF =
-  'Retry delays are a setting of the consumer group. Set "backoffMs" or "retryDelayMs" in the options of work().'
+const USE_MAX_DELIVERIES = 'Set "maxDeliveries" in the options of work(), or of publish() for one job.'
+const USE_BACKOFF = 'Set "backoffMs" or "retryDelayMs" in the options of work(), or of publish() for one job.'
 const USE_DEDUP_KEY = 'Use "dedupKey", and "dedupUntil" for how long it applies.'
 const REQUEST_RETRIES = 'The client retries its own requests until its timeoutMs has passed.'
 export const CANCEL_FOR_ONE_GROUP =
@@ -108,6 +106,11 @@ export const CANCEL_FOR_ONE_GROUP =
 const GROUP_RETRIES: readonly Rule[] = [
   [USE_MAX_DELIVERIES, ATTEMPTS, 'anyValue'],
   [USE_BACKOFF, BACKOFF, 'anyValue'],
+]
+
+const OWN_RETRIES: readonly Rule[] = [
+  ['Use "maxDeliveries", which includes the first attempt.', ATTEMPTS, 'anyValue'],
+  ['Use "backoffMs" for exponential backoff, or "retryDelayMs" for a fixed delay.', BACKOFF, 'anyValue'],
 ]
 
 /** Released programs spread table rows into the messages of `publishAll()`, so these rules must not gain a name. */
@@ -129,7 +132,7 @@ const MESSAGE: readonly Rule[] = [...ROW, [USE_DEDUP_KEY, UNIQUENESS]]
 
 /** The advice in the warning about a column that `publish()` would reject as an option. */
 export const COLUMN_HINTS: Readonly<Record<string, string>> = Object.fromEntries(
-  [...GROUP_RETRIES, [USE_DEDUP_KEY, `unique ${UNIQUENESS}`] as const].flatMap(([advice, names]) =>
+  [...OWN_RETRIES, [USE_DEDUP_KEY, `unique ${UNIQUENESS}`] as const].flatMap(([advice, names]) =>
     Array.from(setOf(names), (name) => [name, advice]),
   ),
 )
@@ -228,8 +231,8 @@ export const DECIDING_OPTIONS: Readonly<Record<string, DecidingOptions | undefin
   'publish()': {
     rules: [
       ...MESSAGE,
-      ...GROUP_RETRIES,
-      ['Pass its options directly, such as "delayMs", or for retries to work().', NESTED],
+      ...OWN_RETRIES,
+      ['Pass its options directly, such as "delayMs" or "maxDeliveries".', NESTED],
     ],
     ignoresFalsy: true,
     isHarmless: isHarmlessInPublish,
@@ -240,7 +243,10 @@ export const DECIDING_OPTIONS: Readonly<Record<string, DecidingOptions | undefin
     isHarmless: isHarmlessInRow,
   },
   'publishAll()': {
-    rules: [['Set it in each message.', [...MESSAGE_NAMES, NESTED].join(' ')], ...GROUP_RETRIES],
+    rules: [
+      ['Set it in each message.', [...MESSAGE_NAMES, NESTED].join(' ')],
+      ['Set "maxDeliveries" or "backoffMs" in each message.', `${ATTEMPTS} ${BACKOFF}`, 'anyValue'],
+    ],
     isHarmless: isHarmlessInPublish,
     ignoresFalsy: true,
   },
@@ -262,7 +268,7 @@ export const DECIDING_OPTIONS: Readonly<Record<string, DecidingOptions | undefin
       ['Use pauseSchedule().', 'paused enabled disabled'],
       ['List the days in "cron".', 'skipDays'],
       ['Use "key".', KEY],
-      ...GROUP_RETRIES,
+      ...OWN_RETRIES,
       ['Pass its options directly, such as "expiresInMs".', NESTED],
     ],
     // An entry of `schedules()` reports its next run, and may be passed back with a change.

@@ -121,7 +121,8 @@ function ruleFor(name: string, { rules }: DecidingOptions, { known }: OptionName
     .filter(({ option, typos }) => typos === 0 || (typos === 1 && mayBeTypo(plain, option, known)))
     .sort((a, b) => a.typos - b.typos)
   if (closest === undefined) return undefined
-  return known.has(closest.option) ? [`Did you mean "${closest.option}"?`, closest.option] : closest.rule
+  const { rule, option } = closest
+  return known.has(option) ? [`Did you mean "${option}"?`, option, rule[2]] : rule
 }
 
 function mayBeTypo(plain: string, option: string, known: ReadonlySet<string>): boolean {

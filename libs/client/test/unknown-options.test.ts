@@ -79,14 +79,15 @@ test.each([
 
 const ATTEMPTS =
   'attempts retryLimit retry_limit maxAttempts max_attempts retries maxRetries retry tries max_deliver atempts'
-const SETTINGS = `${ATTEMPTS} maxDeliveries max_deliveries deliveriesMax backoff backoffMs retry_delay retryBackoff`
+const MISNAMED = `${ATTEMPTS} max_deliveries deliveriesMax backoff retry_delay`
+const SETTINGS = `${MISNAMED} maxDeliveries backoffMs retryBackoff`
 
 test.each<[keyof typeof CALLS, string]>([
-  ['publish', SETTINGS],
-  ['outbox', SETTINGS],
+  ['publish', MISNAMED],
+  ['outbox', MISNAMED],
   ['publishAll', SETTINGS],
-  ['typed', SETTINGS],
-  ['schedule', SETTINGS],
+  ['typed', MISNAMED],
+  ['schedule', MISNAMED],
   ['topic', SETTINGS],
   ['createTopic', SETTINGS],
   ['retry', SETTINGS],

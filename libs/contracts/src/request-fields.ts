@@ -85,7 +85,7 @@ export function retryAdviceFor(name: string): string {
   const setting = retrySettingOf(name)
   return setting === undefined
     ? ''
-    : ` (retries are a setting of the consumer group: set ${setting} in the body of POST /consumer/register or PATCH /groups/{group})`
+    : ` (set ${setting} in the body of POST /consumer/register or PATCH /groups/{group}, or in the message of one job)`
 }
 
 /** Merges the fields of several parts of a request. A later part overrides an earlier one, except with `null`. */

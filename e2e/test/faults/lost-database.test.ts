@@ -179,6 +179,7 @@ const TABLES = [
   'held_keys',
   'job_tickets',
   'source_positions',
+  'priority_spans',
   'producer_transactions',
   'aborted_ranges',
 ]

@@ -19,6 +19,7 @@ import {
   type BackupContents,
   restoredBatches,
   restoredState,
+  withDroppedSpans,
   withLateCancellations,
   withoutLostKeys,
   withoutOrphanedSources,
@@ -168,6 +169,8 @@ async function restoreReplicas(stores: Stores, backup: BackupContents, brokerId:
         },
       )
       saved = withoutOrphanedSources(saved, groupIds)
+      if (hasFeature(backup.metadata.settings.featureLevel, 'jobOptions'))
+        saved = await withDroppedSpans(saved, partition, () => backup.partition(groupId))
       if (partition.lost !== undefined)
         saved = await withoutLostKeys(saved, topic.name, await backup.partition(groupId))
       const { state, outcomes } = await stageBackupOutcomes(

@@ -17,6 +17,7 @@ import {
   joinLeases,
   encodeRemoveAborts,
   encodeRemoveKeys,
+  markPrioritised,
   encodeRemoveSource,
   encodeRequeueRange,
   encodeTransactionStep,
@@ -403,6 +404,13 @@ const GOLDEN: readonly Golden[] = [
     hex: '135b7b2266726f6d223a312c22746f223a337d5d',
     command: { kind: 'remove-keys', spans: [{ from: 1, to: 3 }] },
     encoded: () => encodeRemoveKeys([{ from: 1, to: 3 }]),
+  },
+  {
+    kind: 20,
+    level: 10,
+    hex: '140708',
+    command: { kind: 'append', batch: Uint8Array.of(7, 8), hasPriority: true },
+    encoded: () => markPrioritised(encodeAppend(Uint8Array.of(7, 8))),
   },
   {
     kind: 13,

@@ -2,10 +2,13 @@ import {
   BrokerError,
   decodeRecords,
   keyHashOfName,
+  PRIORITY_HEADER,
+  readBatchHeader,
   scheduleEntryOf,
   SCHEDULER_SOURCE,
   timeOfBatchBytes,
   topicOfScheduleLog,
+  verifyAndFindHeader,
   verifyRecordBatch,
 } from '@sluice/domain'
 import type { MetadataSnapshot } from '@sluice/metadata'
@@ -15,6 +18,7 @@ import {
   isInSpans,
   type OffsetSpan,
   type PartitionSnapshot,
+  PrioritySpans,
   releasedCancellations,
   type StoredBatch,
   withCancelledJobs,
@@ -104,6 +108,30 @@ export async function withLateCancellations(
     for (const job of releasedCancellations(batch))
       if (from <= job.offset && job.offset < state.nextOffset && hasConsumer(job.consumerId)) late.push(job)
   return { ...state, cursors: withCancelledJobs(state.cursors, late, state.logStart) }
+}
+
+/**
+ * Adds the priority spans that retention dropped after the backup had copied their messages.
+ * @param open reads the partition again
+ */
+export async function withDroppedSpans(
+  state: PartitionSnapshot,
+  { producers }: BackedUpPartition,
+  open: () => Promise<BackedUpPartition>,
+): Promise<PartitionSnapshot> {
+  const { logStart } = await decodePartitionState(producers)
+  const knownFrom = Math.min(logStart, state.prioritySpans?.[0]?.from ?? Infinity)
+  if (knownFrom <= state.logStart) return state
+  const spans = new PrioritySpans()
+  for await (const batch of (await open()).batches) {
+    const header = readBatchHeader(batch)
+    if (header.baseOffset >= knownFrom) break
+    if (verifyAndFindHeader(batch, header, PRIORITY_HEADER))
+      spans.add(header.baseOffset, header.baseOffset + header.lastOffsetDelta + 1)
+  }
+  for (const { from, to } of state.prioritySpans ?? []) spans.add(from, to)
+  const prioritySpans = spans.snapshot()
+  return { ...state, ...(prioritySpans && { prioritySpans }) }
 }
 
 /** Removes the dedup keys of the messages that an incomplete backup lacks. It may consume the batches. */

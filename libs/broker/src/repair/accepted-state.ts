@@ -24,21 +24,29 @@ type Position = NonNullable<Remains['position']>
 export async function acceptedStateOf(
   remains: Remains,
   log: Log,
-  partition: DamagedPartition,
+  partition: DamagedPartition & { readonly mayHavePriorities: boolean },
 ): Promise<Pick<AcceptedState, 'state' | 'outcomes'>> {
   const { consumers } = partition
   const lostTables = lostTablesOf(remains, consumers.keys())
   const isLost = (table: string): boolean => lostTables.includes(table)
   const stored = isLost('partition_state') ? undefined : remains.position
   const position = stored ?? (await positionIn(log, remains))
-  const { logStart } = position
+  const { logStart, nextOffset } = position
   const lostParts = new Set<string | undefined>(lostTables.map(partOfTable))
   // Every readable aborted range still hides messages.
   lostParts.delete('transactions')
   const parts: Partial<PartSnapshots> = Object.fromEntries(
     Object.entries(remains.parts).filter(([name]) => !lostParts.has(name)),
   )
-  const state: PartitionSnapshot = { cursors: [], sequences: [], ...parts, ...position }
+  // A reconstructed position can include messages that the stored spans do not describe.
+  const lacksSpans = partition.mayHavePriorities && (stored === undefined || isLost('priority_spans'))
+  const state: PartitionSnapshot = {
+    cursors: [],
+    sequences: [],
+    ...parts,
+    ...position,
+    ...(lacksSpans && { prioritySpans: logStart < nextOffset ? [{ from: logStart, to: nextOffset }] : [] }),
+  }
   // Without the stored index, the leases may already include some of the entries that the log applies next.
   const mayRepeat = stored === undefined && position.appliedIndex < log.lastIndex
   const hasOutcomes = stored !== undefined && !isLost('outcome_chunks')

@@ -281,11 +281,11 @@ export class PartitionAppends {
     return write === undefined ? shortage : this.#replica.shortageFor(write, batch.length)
   }
 
-  /** The sender may have learnt of the feature level before this broker, so the error makes it retry. */
+  /** The sender may have learnt of the feature level before this broker, so the error is retriable. */
   #checkPriorityLevel(): void {
     if (hasFeature(this.#replica.featureLevel, 'jobOptions')) return
     throw new BrokerError(
-      'NOT_LEADER',
+      'OVERLOADED',
       `the leader of ${this.#replica.info.name} has not reached the feature level that priorities need`,
       { component: 'broker', outcome: 'no' },
     )

@@ -4,14 +4,21 @@ import os from 'node:os'
 import path from 'node:path'
 import { Readable } from 'node:stream'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
-import { encodeRecordBatch, encodeSparseBatch, splitBatches, stampBatch, toOffset } from '@sluice/domain'
+import {
+  encodeRecordBatch,
+  encodeSparseBatch,
+  jobOptionHeaders,
+  splitBatches,
+  stampBatch,
+  toOffset,
+} from '@sluice/domain'
 import { freePorts, messageOf } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { DEFAULT_SETTINGS, MetadataState } from '@sluice/metadata'
 import { MemoryDatabase } from '@sluice/persistence/testing'
 import { pino } from 'pino'
 import { BackupReads } from '../../src/backup/backup-reads.js'
-import { restoredState } from '../../src/backup/restored-partition.js'
+import { restoredState, withDroppedSpans } from '../../src/backup/restored-partition.js'
 import type { BackupContents } from '../../src/backup/restored-partition.js'
 import { Broker } from '../../src/broker.js'
 import { readBrokerConfig } from '../../src/config.js'
@@ -20,9 +27,9 @@ import { PartitionReader } from '../../src/delivery/partition-reader.js'
 import { restoreBroker } from '../../src/restore-broker.js'
 import { INFO, LIMITS, SingleReplica } from '../single-replica.js'
 
-function batchAt(offset: number): Uint8Array {
+function batchAt(offset: number, priority = 0): Uint8Array {
   const bytes = encodeRecordBatch({
-    records: [{ timestamp: 1, key: null, value: Buffer.from('a'), headers: [] }],
+    records: [{ timestamp: 1, key: null, value: Buffer.from('a'), headers: jobOptionHeaders({ priority }) }],
   })
   stampBatch(bytes, toOffset(offset), 1)
   return bytes
@@ -217,6 +224,22 @@ describe('restoring a broker', () => {
 
     const { parts } = database.snapshot().partitions.get(state.topic('orders')!.partitions[0]!.groupId)!
     expect([...parts['source_positions']!.keys()]).toEqual(kept)
+  })
+
+  test('a priority span that retention dropped during the backup is restored with its messages', async () => {
+    const kept = { from: 4, to: 5 }
+    const producers = await encodePartitionState({
+      ...STATE,
+      logStart: 3,
+      nextOffset: 5,
+      prioritySpans: [kept],
+    })
+    const batches = Readable.from([0, 7, 0, 0, 7].map((priority, offset) => batchAt(offset, priority)))
+    const partition = { start: 0, consumers: undefined, producers, batches }
+    const state = await withDroppedSpans(await restoredState(partition, false), partition, () =>
+      Promise.resolve(partition),
+    )
+    expect(state.prioritySpans).toEqual([{ from: 1, to: 2 }, kept])
   })
 
   test('a partition that was closed after the metadata was read is restored open', async () => {

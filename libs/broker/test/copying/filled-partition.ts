@@ -16,6 +16,7 @@ import {
   encodeLease,
   encodeTransactionStep,
   encodeTrim,
+  markPrioritised,
   PartitionState,
   type PartName,
   partNamesOf,
@@ -51,7 +52,9 @@ function append(offset: number, entry: Partial<DedupEntry> = {}, producerId = -1
 /** For each part, Raft log entries that fill all of its tables. They are applied in this order. */
 const ENTRIES: Record<PartName, readonly Uint8Array[]> = {
   sequences: [append(0, {}, 5n)],
-  dedupKeys: [append(1, { keyHash: id('a') })],
+  dedupKeys: [markPrioritised(append(1, { keyHash: id('a') }))],
+  // The batch with the dedup key fills it.
+  prioritySpans: [],
   heldKeys: [append(2, { keyHash: id('b'), hold: { group: 'workers', ...WORKERS }, tickets: [id('c')] })],
   // The ticket of the held key fills it.
   storedTickets: [],

@@ -88,6 +88,7 @@ test.each([
   ['held_keys', 'message_at = message_at + 1'],
   ['source_positions', 'position = position + 1'],
   ['producer_transactions', `state = '{}'`],
+  ['priority_spans', `spans = '{{0,1}}'`],
   ['aborted_ranges', 'last_offset = last_offset + 1'],
 ])(
   'altered and missing rows of %s fail only their partition, and are repaired from memory',
@@ -136,7 +137,23 @@ test.each([
   expect(await stores.batches.read(2, 1, 1e6)).toEqual(await stores.batches.read(3, 1, 1e6))
 })
 
-const WITH_WORKERS = { consumersOf: () => [2], consumer: () => ({ leases: {} }) } as unknown as MetadataState
+const WITH_WORKERS = {
+  settings: { featureLevel: 9 },
+  consumersOf: () => [2],
+  consumer: () => ({ leases: {} }),
+} as unknown as MetadataState
+
+test.each([
+  ['priority_spans', 10, [{ from: 1, to: 5 }]],
+  ['partition_state', 10, [{ from: 1, to: 5 }]],
+  ['source_positions', 10, [{ from: 1, to: 2 }]],
+  ['priority_spans', 9, undefined],
+])('after the loss of %s at level %d, the priority spans are %j', async (table, featureLevel, spans) => {
+  await psql.query(`DELETE FROM ${table} WHERE group_id = 2`)
+  const metadata = { settings: { featureLevel }, consumersOf: () => [] } as unknown as MetadataState
+  await repairWith(TRUNCATED, metadata).acceptLoss(infoOf(2), (run) => run())
+  expect((await loaded()).prioritySpans).toEqual(spans)
+})
 
 test('lost cursors leave the leases and results of feature level 6', async () => {
   await psql.query('DELETE FROM consumer_cursors WHERE group_id = 2')
@@ -318,7 +335,7 @@ test('a repair from memory does not hide rows that were lost with their proofs, 
 test('the row counts in memory are those of the stored rows', async () => {
   const state = filledPartition()
   const counts = Object.entries(state.rowCounts(state.drain(infoOf(2))!))
-  expect(counts).toHaveLength(7)
+  expect(counts).toHaveLength(8)
   for (const [table, count] of counts)
     expect([table, (await psql.query(`SELECT FROM ${table} WHERE group_id = 2`)).rowCount]).toEqual([
       table,

@@ -39,7 +39,7 @@ test.each(PART_NAMES.filter((name) => name !== 'fenced' && name !== 'storedTicke
 
 test('digests change only together with their format', async () => {
   expect(`${DIGEST_FORMAT} ${Object.values(await digestsAt(filledPartition())).join(' ')}`).toBe(
-    '2 1:7ec1994f 6:716bda7f 2:6b72a6ca 0:0 1:8ea809f3 1:a2c283a2 1:5f1031f5 2:aa7dadbf 0:0',
+    '3 1:7ec1994f 6:716bda7f 2:6b72a6ca 0:0 1:8ea809f3 1:a2c283a2 1:5f1031f5 2:aa7dadbf 0:0 1:dfb9710e',
   )
 })
 

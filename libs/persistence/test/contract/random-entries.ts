@@ -17,6 +17,7 @@ import {
   encodeRemoveSource,
   encodeTransactionStep,
   type LoggedSettlement,
+  markPrioritised,
   type PartitionState,
 } from '@sluice/partition'
 import { BASE_TIME, record } from '../delta.js'
@@ -69,6 +70,7 @@ function publish(random: Random, { nextOffset }: PartitionState): readonly Uint8
   })
   stampAppendTime(batch, at)
   stampBatch(batch, toOffset(nextOffset), 1)
+  if (nextOffset % 4 === 0) return [markPrioritised(encodeAppend(batch))]
   return [encodeAppend(batch, nextOffset % 2 === 0 ? undefined : 'key:1')]
 }
 

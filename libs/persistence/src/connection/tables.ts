@@ -180,6 +180,8 @@ export interface Tables {
     key: string | null
     value: string | null
     value_bytes: Buffer | null
+    job_priority: number | null
+    job_retry_options: object | null
     key_bytes: Buffer | null
   }
 }

@@ -408,6 +408,8 @@ onPostgres(() => {
         key: 'k1',
         value: 'größer ✓',
         value_bytes: Buffer.from('größer ✓'),
+        job_priority: 0,
+        job_retry_options: null,
         key_bytes: Buffer.from('k1'),
       })
       expect(rows.map(({ key, value }) => [key, value])).toEqual([

@@ -21,6 +21,8 @@ const message = (more: Partial<Message>): Message => ({
   text: 'value',
   bytes: new Uint8Array(),
   deliveryCount: 1,
+  maxDeliveries: 5,
+  priority: 0,
   isLastAttempt: false,
   previousLeaseExpired: false,
   isLate: false,

@@ -153,7 +153,7 @@ const CONSUMER: DecidingOptions = {
       'Use "filter".',
       `filter filterPolicy filterSubject selector headers where jobName jobNames forbiddenFlags minPriority maxPriority partition ${KEY}`,
     ],
-    ['Use "maxStalls".', 'maxStalledCount'],
+    ['Use "maxStalls" for expired leases, and "maxDeliveries" for attempts.', 'maxStalledCount'],
     ['Use "maxDeliveries", which includes the first attempt.', ATTEMPTS],
     [
       'A message is redelivered until it is acknowledged. For a single attempt, set maxDeliveries to 1.',

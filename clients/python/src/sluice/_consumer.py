@@ -1,8 +1,10 @@
 from __future__ import annotations
 
+import time
 from collections.abc import Mapping
 from typing import Any
 
+from ._delivery import Delivery
 from ._errors import SluiceError, log
 from ._interrupt import Interrupt
 from ._json import to_json
@@ -11,6 +13,8 @@ from ._work_options import WorkerSettings
 
 _FEATURE_LEVEL = 7
 _GROUP_LOOKUP_SECONDS = 10
+#: How long a worker does not prefetch after a response with `avoid_prefetch`.
+_AVOID_PREFETCH_SECONDS = 5
 
 
 class Consumer:
@@ -24,7 +28,40 @@ class Consumer:
         #: The group's lease duration in seconds, and its delivery limit, from the latest response.
         self.lease = 30.0
         self.max_deliveries = 0
+        self._max_stalls: int | None = None
         self.is_time_ordered = False
+        #: The monotonic time of a recent response with `avoid_prefetch`. Only a later response clears it.
+        self._warned_at: float | None = None
+
+    @property
+    def promises_starts(self) -> bool:
+        """Whether a fetch should have `starts_at_once` if that is true. An older cluster would reject it."""
+        return self._warned_at is not None or self._max_stalls == 0
+
+    @property
+    def expects_fragile(self) -> bool:
+        """Whether a crash could dead-letter the messages that the worker receives next."""
+        return self.promises_starts or (self._max_stalls is None and self.max_deliveries == 1)
+
+    def is_exhausted(self, delivery: Delivery) -> bool:
+        """Whether the job has no attempt left. The group's limit may have changed since the delivery."""
+        limit: int = delivery.fields.get("max_deliveries", self.max_deliveries)
+        return delivery.count >= limit
+
+    def may_fail_on_expiry(self, delivery: Delivery) -> bool:
+        if self._max_stalls is None:
+            return self.is_exhausted(delivery)
+        return self._max_stalls == 0 or bool(delivery.fields.get("last_attempt"))
+
+    def update(self, fetched: Mapping[str, Any]) -> None:
+        """Adapts to the response of a fetch."""
+        self.lease = fetched.get("lease_ms", self.lease * 1000) / 1000
+        self.max_deliveries = fetched.get("max_deliveries", self.max_deliveries)
+        self._max_stalls = fetched.get("max_stalls", self._max_stalls)
+        if fetched.get("avoid_prefetch"):
+            self._warned_at = time.monotonic()
+        elif self._warned_at is not None and time.monotonic() - self._warned_at >= _AVOID_PREFETCH_SECONDS:
+            self._warned_at = None
 
     def register(self, interrupt: Interrupt) -> None:
         """Joins the group. Creates it and the topic if they do not exist."""
@@ -40,6 +77,7 @@ class Consumer:
         self.identity = {"consumer_id": response["consumer_id"], "topic_name": self.settings.topic}
         self.lease = response["settings"]["lease_ms"] / 1000
         self.max_deliveries = response["settings"]["deliveries_max"]
+        self._max_stalls = response["settings"].get("max_stalls")
         self.is_time_ordered = response["settings"].get("order") == "time"
 
     def _send_at_startup(

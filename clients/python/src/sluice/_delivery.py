@@ -36,6 +36,7 @@ class Delivery:
         "is_watched",
         "job_id",
         "last_from",
+        "max_deliveries",
         "outcome",
         "progress",
         "sent_progress",
@@ -52,9 +53,10 @@ class Delivery:
         self.ack_id: str = fields["ack_id"]
         self.job_id: str = fields["job_id"]
         self.count: int = fields["delivery_count"]
+        self.max_deliveries: int = fields.get("max_deliveries", max_deliveries)
         #: The monotonic time from which no attempt follows a failure. It is never too early.
         self.last_from = math.inf
-        if self.count >= max_deliveries:
+        if self.count >= self.max_deliveries:
             self.last_from = -math.inf
         elif "retry_delay_ms" in fields:
             self.last_from = time.monotonic() + (fields["expires_in_ms"] - fields["retry_delay_ms"]) / 1000

@@ -27,6 +27,8 @@ class Claim:
     #: Whether nothing else runs in the worker, so that it can receive a last attempt.
     is_alone: bool
     is_deferring: bool
+    #: Whether a free slot waits for each call.
+    has_slots: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +38,12 @@ class Fetched:
     expires_at: float
     #: Whether they have expired already, because the process was paused or the response was slow.
     is_stale: bool
+    #: Whether it has a message that must run alone.
+    has_isolated: bool
+    #: Whether the cluster has withheld a message until the worker holds no others.
     last_attempt_waits: bool
+    #: Whether it has withheld a job that a fetch with `starts_at_once` can receive without a drain.
+    awaits_promise: bool
     #: The monotonic time at which the leases began.
     leased_at: float
     #: Whether it has as many messages as were requested, so that more are probably waiting.
@@ -64,14 +71,19 @@ class Fetcher:
             "has_others": not claim.is_alone,
             "defer_last_attempts": claim.is_deferring,
         }
+        consumer = self._consumer
+        # In time order, a message whose slot another topic has taken cannot be released.
+        starts_at_once = (
+            consumer.promises_starts and claim.has_slots and (claim.is_alone or not consumer.is_time_ordered)
+        )
+        if starts_at_once:
+            fields["starts_at_once"] = True
         wait = _LONG_POLL_SECONDS if claim.may_wait else 0
         try:
             response = self._consume(fields, key, wait, math.inf, self.interrupt)
         except Interrupted:
             response = self._recall(key)
-        consumer = self._consumer
-        consumer.lease = response.get("lease_ms", consumer.lease * 1000) / 1000
-        consumer.max_deliveries = response.get("max_deliveries", consumer.max_deliveries)
+        consumer.update(response)
         _report_skipped(response)
 
         messages = response["messages"]
@@ -83,11 +95,20 @@ class Fetcher:
         if stale_job_id is not None and stale_job_id == self._stale_job_id:
             stale_job_id, expires_at = None, now + consumer.lease
         self._stale_job_id = stale_job_id
+        has_fragile = response.get("avoid_prefetch", False)
+        has_withheld = response.get("last_attempt_waits", False)
+        awaits_promise = has_withheld and has_fragile and not (starts_at_once or consumer.is_time_ordered)
         return Fetched(
             messages,
             expires_at,
             is_stale=stale_job_id is not None,
-            last_attempt_waits=response.get("last_attempt_waits", False),
+            # A fragile job has the same mark, but only one whose lease expired may have crashed a process.
+            has_isolated=any(
+                one.get("last_attempt") and (not has_fragile or one.get("previous_lease_expired"))
+                for one in messages
+            ),
+            last_attempt_waits=has_withheld and not awaits_promise,
+            awaits_promise=awaits_promise,
             leased_at=leased_at,
             is_full=len(messages) == count,
             rate_limit=response.get("rate_limit") or response.get("key_rate_limit"),

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import json
 import threading
 from collections import deque
 from collections.abc import Callable
@@ -70,7 +71,9 @@ class LateOutcomes:
             status = read_status(job, self._interrupt)
         except SluiceError:
             return False
-        is_own = status.attempts == delivery.count
+        sent = json.loads(result.json) if result and result.json else None
+        # After a stall, another worker's attempt has the same number.
+        is_own = status.attempts == delivery.count and status.result in (None, sent)
         if settlement.action == "ack":
             return status.state == "completed" and (is_own or (status.attempts == 0 and result is None))
         if status.state == "failed":

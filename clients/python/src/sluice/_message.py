@@ -92,6 +92,15 @@ class Message(Content):
         return self._delivery.count
 
     @property
+    def max_deliveries(self) -> int:
+        """The job's own limit of attempts, or else its group's."""
+        return self._delivery.max_deliveries
+
+    @property
+    def priority(self) -> int:
+        return int(self._fields.get("priority", 0))
+
+    @property
     def is_last_attempt(self) -> bool:
         """Whether no attempt follows a failure now: none is left, or the retry would miss the deadline."""
         return self._delivery.is_last

@@ -170,7 +170,7 @@ class OutcomeHooks:
         delivery = call.deliveries[0]
         if settlement.action != "nack":
             self._enqueue(call)
-        elif settlement.dead_letter or delivery.count >= self._consumer.max_deliveries:
+        elif settlement.dead_letter or self._consumer.is_exhausted(delivery):
             self._enqueue_failure(call, is_last=True)
         elif delivery.is_last if final is None else delivery.ack_id in final:
             self._expiry_waits.add(delivery, functools.partial(self._enqueue_failure, call))

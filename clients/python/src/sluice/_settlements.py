@@ -96,7 +96,7 @@ class Settlements:
             if settlement.action != "nack":
                 self._enqueue(self._ordinary, delivery, settlement, result)
                 return
-            is_exhausted = delivery.count >= self._consumer.max_deliveries
+            is_exhausted = self._consumer.is_exhausted(delivery)
             lane = self._final if is_exhausted or settlement.dead_letter else self._ordinary
             if settlement.is_bare_nack:
                 lane.pending[delivery] = PendingNack.of(
@@ -226,7 +226,7 @@ class Settlements:
             if result and result.problem:
                 log.error("Job %s has completed without its result: %s", delivery.job_id, result.problem)
             # The cluster confirms the ack of a finished message, even if it finished as a dead letter.
-            is_final = delivery.count >= self._consumer.max_deliveries
+            is_final = self._consumer.may_fail_on_expiry(delivery)
             if action == "ack" and is_final and delivery.expires_at <= sent_at:
                 log.warning("Job %s outlasted its last lease, and may be a dead letter.", delivery.job_id)
         if self._hooks is not None:

@@ -87,22 +87,27 @@ class Slots:
         self._leave_queue(share)
         # During a long poll, another topic could start a handler.
         is_alone = is_idle and (is_only or self._isolation.next is share)
-        return Claim(min(wanted_count, free_count), may_wait, is_alone, self._isolation.is_deferring(running))
+        return Claim(
+            min(wanted_count, free_count),
+            may_wait,
+            is_alone,
+            self._isolation.is_deferring(running),
+            has_slots=not ahead_count and (is_only or not may_wait),
+        )
 
     def accept(self, share: Share, claim: Claim, fetched: Fetched) -> bool:
         """Ends a claim, and returns whether its messages may start."""
         isolation = self._isolation
-        has_last_attempt = any(fields.get("last_attempt") for fields in fetched.messages)
-        is_disturbed = has_last_attempt and claim.is_alone and bool(self._running)
+        is_disturbed = fetched.has_isolated and claim.is_alone and bool(self._running)
         may_start = isolation.may_start(share) and not is_disturbed
         if claim.is_alone and isolation.next is share:
             isolation.end_drain()
-        if may_start and has_last_attempt:
+        if may_start and fetched.has_isolated:
             isolation.hold()
         if fetched.last_attempt_waits and not claim.is_deferring:
             isolation.drain(time.monotonic(), share)
         share.reserved_count = 0
-        share.has_backlog = fetched.is_full or fetched.last_attempt_waits
+        share.has_backlog = fetched.is_full or fetched.last_attempt_waits or fetched.awaits_promise
         self.changed.notify_all()
         return may_start
 

@@ -302,8 +302,8 @@ class Worker:
 
     def _wanted_count(self, ahead_count: int) -> int:
         concurrency, batch_size = self._settings.concurrency + ahead_count, self._settings.batch_size or 1
-        # With a single attempt, a crash would dead-letter the finished messages whose acks are not confirmed.
-        unsettled_max = 0 if self._consumer.max_deliveries == 1 else concurrency * batch_size
+        # A crash would dead-letter the finished fragile jobs whose acks are not confirmed.
+        unsettled_max = 0 if self._consumer.expects_fragile else concurrency * batch_size
         if self._settlements.count > unsettled_max or self._runner.starved_at is not None:
             return 0
         if self._hooks is not None and self._hooks.count + self._unconfirmed_count >= self._hooks.backlog_max:
@@ -327,13 +327,11 @@ class Worker:
             for fields in fetched.messages
         ]
         # A crash would dead-letter prefetched jobs, and a release would waste a permit or break the order.
-        self._may_prefetch = consumer.max_deliveries > 1 and not (
-            fetched.rate_limit or consumer.is_time_ordered
-        )
+        self._may_prefetch = not (consumer.expects_fragile or fetched.rate_limit or consumer.is_time_ordered)
         count = len(deliveries)
         if not may_start or self.is_stopping or fetched.is_stale:
             count = 0
-        elif consumer.max_deliveries == 1 and not consumer.is_time_ordered:
+        elif consumer.expects_fragile and not consumer.is_time_ordered:
             # A crash would dead-letter those that wait for a slot.
             count = min(count, self._slots.free_count() * size)
         self._release(deliveries[count:])

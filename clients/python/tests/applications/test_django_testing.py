@@ -96,7 +96,7 @@ def test_a_job_commits_as_in_production(sluice_jobs, commits, django_capture_on_
 
 def test_the_failure_of_a_batch_is_named(sluice_jobs):
     sluice.batch_handler("batch", max_deliveries=1)(lambda messages: [KeyError("sku")])
-    sluice.publish("batch", "a")
+    sluice.publish("batch", "a", max_deliveries=2, backoff=3600)
     with pytest.raises(SluiceError, match="failed: KeyError: 'sku'"):
         sluice_jobs.run()
 

@@ -80,6 +80,7 @@ export class Consumer {
     const held = (this.#held = new HeldDeliveries({
       batchSize: capacity.batchSize,
       isPartitionOrdered: registration.isPartitionOrdered,
+      startsByPriority: registration.leases?.isUnordered === true,
       canIsolate: () => isolation.isQuiet,
       checks,
       onExpired,
@@ -296,7 +297,7 @@ export class Consumer {
       this.registration.isGroup &&
       this.#parts.pool === undefined &&
       this.#hooks === undefined &&
-      this.intake.policy.deliveriesMax > 1 &&
+      !this.intake.policy.expectsFragile &&
       this.intake.policy.isFollowing
     )
   }

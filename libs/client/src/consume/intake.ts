@@ -110,8 +110,13 @@ export class Intake {
 
   #receive(fetched: Fetched, leasedAt: number, isOutOfOrder: boolean): void {
     const { registration, lifecycle, held, leases, settler, isolation, throttle } = this.#parts
+    // A fragile job arrives like an isolated attempt, but only a job whose lease has expired may have crashed a process.
+    const hasFragile = fetched.avoid_prefetch === true && this.policy.avoidsPrefetch
     const deliveries = fetched.messages.map((fields) => {
-      const delivery = new Delivery(settler, fields, this.#isIsolated(fields, this.policy.deliveriesMax))
+      const isIsolated =
+        this.#isIsolated(fields, this.policy.deliveriesMax) &&
+        (!hasFragile || fields.previous_lease_expired === true)
+      const delivery = new Delivery(settler, fields, isIsolated)
       if (fields.expires_in_ms !== undefined) delivery.startBy = leasedAt + fields.expires_in_ms
       return delivery
     })

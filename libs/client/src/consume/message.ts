@@ -83,6 +83,10 @@ export interface Message {
   readonly bytes: Uint8Array
   /** The number of this attempt, starting at 1. Always 1 without a group. */
   readonly deliveryCount: number
+  /** The job's own limit of attempts, or else its group's. Always 1 without a group. */
+  readonly maxDeliveries: number
+  /** The `priority` that the job was published with, or 0. Requires a group. */
+  readonly priority: number
   /**
    * True if the message is not retried when this attempt fails: it has no attempts left, or a retry would now begin after
    * its deadline. In `onError`, it is also true after an `UnrecoverableError`. Always true without a group.

@@ -84,7 +84,8 @@ function withRetriesApart(batch: Batch, rolledBack: Set<string>): readonly Batch
   let followsRetry = true
   for (const delivery of batch) {
     const { message } = delivery
-    const isRetry = (rolledBack.size > 0 && rolledBack.delete(message.jobId)) || message.deliveryCount > 1
+    const isRedelivery = message.deliveryCount > 1 || message.previousLeaseExpired
+    const isRetry = (rolledBack.size > 0 && rolledBack.delete(message.jobId)) || isRedelivery
     if (isRetry || followsRetry) parts.push([delivery])
     else parts.at(-1)!.push(delivery)
     followsRetry = isRetry

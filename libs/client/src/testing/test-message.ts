@@ -23,7 +23,9 @@ type Settable =
   | 'dedupKey'
   | 'headers'
   | 'isTombstone'
+  | 'priority'
   | 'deliveryCount'
+  | 'maxDeliveries'
   | 'isLastAttempt'
   | 'previousLeaseExpired'
   | 'isLate'
@@ -65,6 +67,8 @@ const checkOptions = checker(
     headers: undefined,
     isTombstone: flag,
     deliveryCount: integer(1, Number.MAX_SAFE_INTEGER),
+    maxDeliveries: integer(1, 1000),
+    priority: integer(-(2 ** 31), 2 ** 31 - 1),
     isLastAttempt: flag,
     previousLeaseExpired: flag,
     isLate: flag,
@@ -104,6 +108,7 @@ function fieldsOf(given: unknown, topic: string, options: TestMessageOptions): M
     message: asReceived(value),
     tombstone: isTombstone,
     headers: { ...headers },
+    priority: options.priority ?? 0,
     delivery_count: options.deliveryCount ?? 1,
     previous_lease_expired: options.previousLeaseExpired ?? false,
     late: options.isLate ?? false,
@@ -126,16 +131,19 @@ class RecordedDelivery implements MessageDelivery {
   readonly ackId = 'test'
   readonly signal: AbortSignal
   readonly isLastAttempt: boolean
+  readonly deliveriesMax: number
   readonly progressValues: unknown[] = []
   rejectedCall: MessageDelivery['rejectedCall']
   settlement: Settlement | undefined
   #result: unknown
 
-  constructor({ topic, group, signal, isLastAttempt }: TestMessageOptions) {
+  constructor({ topic, group, signal, isLastAttempt, deliveryCount, maxDeliveries }: TestMessageOptions) {
+    const count = deliveryCount ?? 1
     this.topic = topic ?? 'test'
     this.group = group ?? DEFAULT_GROUP
     this.signal = signal ?? new AbortController().signal
-    this.isLastAttempt = isLastAttempt ?? false
+    this.deliveriesMax = maxDeliveries ?? (isLastAttempt === true ? count : count + 1)
+    this.isLastAttempt = isLastAttempt ?? count >= this.deliveriesMax
   }
 
   setResult(value: unknown): void {

@@ -120,9 +120,11 @@ class _Uplink:
 
 
 class _RemoteDelivery(Delivery):
-    def __init__(self, fields: Mapping[str, Any], last_from: float, uplink: _Uplink) -> None:
+    def __init__(
+        self, fields: Mapping[str, Any], last_from: float, max_deliveries: int, uplink: _Uplink
+    ) -> None:
         # The supervisor watches the lease, and has checked the job's expiry.
-        super().__init__(fields, math.inf, math.inf, 0)
+        super().__init__(fields, math.inf, math.inf, max_deliveries)
         self.last_from = last_from
         self._uplink = uplink
 
@@ -185,11 +187,11 @@ class _Server:
                     self._plain_calls.put(None)
                     return
 
-    def _start(self, handler: Registration, received: Sequence[tuple[Mapping[str, Any], bool]]) -> None:
+    def _start(self, handler: Registration, received: Sequence[tuple[Mapping[str, Any], float, int]]) -> None:
         uplink = self._uplink
         topic, group = handler.settings.topic, handler.settings.group
         owner = MessageOwner(topic, group, uplink.lock, uplink, uplink, handler.requests.encoding)
-        deliveries = [_RemoteDelivery(fields, last_from, uplink) for fields, last_from in received]
+        deliveries = [_RemoteDelivery(*one, uplink) for one in received]
         messages = [Message(delivery.fields, delivery, owner) for delivery in deliveries]
         self._deliveries = {delivery.ack_id: delivery for delivery in deliveries}
         self._current = handler

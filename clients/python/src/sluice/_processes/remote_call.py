@@ -73,7 +73,11 @@ class RemoteCall:
         """Returns whether the handler has ended in time."""
         self._deadline = time.monotonic() + (self._timeout or math.inf)
         child.kill_at = self._deadline + self._options.cleanup_timeout
-        child.send("call", self._name, [(one.fields, one.last_from) for one in self.call.deliveries])
+        child.send(
+            "call",
+            self._name,
+            [(one.fields, one.last_from, one.max_deliveries) for one in self.call.deliveries],
+        )
         forward_at = 0.0
         while not self.call.is_abandoned:
             match child.receive():

@@ -75,7 +75,9 @@ def make_message(
     dedup_key: str | UUID | None = None,
     timestamp: datetime | None = None,
     receipt_id: str | None = None,
+    priority: int = 0,
     delivery_count: int = 1,
+    max_deliveries: int | None = None,
     is_last_attempt: bool = False,
     previous_lease_expired: bool = False,
     encoder: Callable[[Any], object] | None = None,
@@ -87,6 +89,7 @@ def make_message(
         key=key,
         headers=headers,
         dedup_key=dedup_key,
+        priority=priority,
         timestamp=timestamp or datetime.now(timezone.utc),
     )
     fields = {
@@ -106,6 +109,9 @@ def make_message(
                 fields[name] = fields[name].decode()
             except UnicodeDecodeError:
                 fields[f"{name}_base64"] = b64encode(fields.pop(name)).decode()
-    max_deliveries = delivery_count if is_last_attempt else delivery_count + 1
-    delivery = Delivery(fields, math.inf, 0, max_deliveries)
+    if max_deliveries is not None:
+        fields["max_deliveries"] = checks.integer(1, 1000)(max_deliveries, "max_deliveries")
+    delivery = Delivery(fields, math.inf, 0, delivery_count if is_last_attempt else delivery_count + 1)
+    if is_last_attempt:
+        delivery.last_from = -math.inf
     return TestMessage(topic, checks.resource_name(group, "group"), fields, delivery, encoding)

@@ -1,7 +1,6 @@
 import type { Delivery } from '../held/delivery.js'
 
 interface Holder {
-  readonly deliveriesMax: number
   /** False if no handler can start any more. */
   readonly mayKeep: boolean
   readonly keep: (delivery: Delivery) => void
@@ -12,13 +11,10 @@ interface Holder {
  * Nacks messages on a cluster that is too old to release them. A message on its last delivery attempt
  * is kept for a handler instead, if possible, because a nack would dead-letter it before it was processed.
  */
-export function keepOrNack(
-  deliveries: readonly Delivery[],
-  { deliveriesMax, mayKeep, keep, nack }: Holder,
-): void {
+export function keepOrNack(deliveries: readonly Delivery[], { mayKeep, keep, nack }: Holder): void {
   const now = performance.now()
   for (const delivery of deliveries) {
-    const isFinal = delivery.message.deliveryCount >= deliveriesMax
+    const isFinal = !delivery.hasAttemptsLeft
     if (isFinal && !delivery.wasStarted && delivery.expiresAt > now && mayKeep) keep(delivery)
     else nack(delivery)
   }

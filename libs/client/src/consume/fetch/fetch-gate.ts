@@ -7,11 +7,13 @@ export interface FetchGate {
   readonly countMin: number
   /** Whether a long poll that begins now may be interrupted. */
   readonly isInterruptible: boolean
+  /** Whether the offered handlers wait for the response of a fetch that begins now. */
+  readonly keepsHandlersFree: boolean
   /** @param isAlone the fetch may receive a last attempt that must run alone */
   mayLongPoll(isAlone: boolean): boolean
   /** Each of these three is called after `FetchPolicy` has adapted to the same event. */
   fetched(): void
-  surplusReleased(): void
+  expectBacklog(): void
   resize(): void
 }
 
@@ -21,8 +23,9 @@ export const OPEN_GATE: FetchGate = {
   offeredCount: Infinity,
   countMin: 0,
   isInterruptible: false,
+  keepsHandlersFree: true,
   mayLongPoll: () => true,
   fetched: () => undefined,
-  surplusReleased: () => undefined,
+  expectBacklog: () => undefined,
   resize: () => undefined,
 }

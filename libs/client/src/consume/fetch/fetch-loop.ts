@@ -77,7 +77,7 @@ export class FetchLoop {
   surplusReleased(): void {
     this.#releaseCount++
     this.#parts.policy.surplusReleased()
-    this.gate.surplusReleased()
+    this.gate.expectBacklog()
   }
 
   /** Ends the wait of an interruptible long poll, which then returns the messages that are available. */
@@ -119,10 +119,12 @@ export class FetchLoop {
     invariant(lifecycle.isOpen, 'only an open consumer fetches')
     invariant(surplus?.isReleasing !== true, 'no fetch overtakes the release of a surplus')
     const wasIdle = isIdle(workload)
+    const hasRoom = policy.promisesStarts && this.#hasRoomFor(countMax)
     const isAlone = isolation.beginFetch(workload)
     invariant(wasIdle || !isAlone, 'only an idle consumer fetches an isolated attempt')
     const defers = isolation.isDeferring
-    const holding = defers ? { has_others: true, defer_last_attempts: true } : { has_others: true }
+    const startsAtOnce = hasRoom && (isAlone || (gate.keepsHandlersFree && !policy.isSequential))
+    const holding = holdingFields(isAlone, defers)
     // Only a fetch that begins after the consumer has stopped following can show that no earlier message remains.
     const { isFollowing } = policy
     const waitMs = gate.mayLongPoll(isAlone) ? policy.waitMs : 0
@@ -132,15 +134,19 @@ export class FetchLoop {
       const fetched = await this.#fetcher.fetch(
         countMax,
         waitMs,
-        isAlone ? {} : holding,
+        startsAtOnce ? { starts_at_once: true, ...holding } : holding,
         waitMs > 0 && gate.isInterruptible,
       )
       const isEmpty = fetched.messages.length === 0
       isolation.endWaitFor(workload)
       policy.fetched(fetched, countMax, this.#load())
+      const needsPromise = !startsAtOnce && this.#awaitsPromise(fetched)
+      if (needsPromise) policy.expectBacklog()
       gate.fetched()
+      if (needsPromise) gate.expectBacklog()
       onFetched(fetched, this.#fetcher.leasedAt(fetched), this.#releaseCount > releaseCount)
       onSkipped(fetched.skipped)
+      if (needsPromise) return
       if (fetched.last_attempt_waits === true && !this.#fetcher.isStopped) {
         if (!defers) isolation.drainFor(workload, capacity.concurrency > 1)
         else if (isEmpty) await delay(DEFERRING_POLL_MS)
@@ -152,6 +158,19 @@ export class FetchLoop {
       this.#state = 'idle'
       lifecycle.wake()
     }
+  }
+
+  #hasRoomFor(count: number): boolean {
+    const { workload, policy, freeCount } = this.#parts
+    return workload.held.prefetchedCount === 0 && count <= policy.roomOf(freeCount())
+  }
+
+  /** Returns whether the cluster has withheld a job that a fetch with `starts_at_once` can receive without a drain. */
+  #awaitsPromise({ avoid_prefetch, last_attempt_waits }: Fetched): boolean {
+    const { policy } = this.#parts
+    return (
+      avoid_prefetch === true && last_attempt_waits === true && policy.promisesStarts && !policy.isSequential
+    )
   }
 
   /**
@@ -186,4 +205,9 @@ export class FetchLoop {
       isIdle: isIdle(workload),
     }
   }
+}
+
+function holdingFields(isAlone: boolean, defers: boolean): object {
+  if (isAlone) return {}
+  return defers ? { has_others: true, defer_last_attempts: true } : { has_others: true }
 }

@@ -33,10 +33,12 @@ export interface Load {
 }
 
 /**
- * The lowest `maxDeliveries` with which the prefetch grows. A crash costs each prefetched message an attempt, so with a
- * lower limit all of them would be on their last attempt, and would have to run one at a time.
+ * The prefetch grows only if a job survives this many expired leases. A crash costs each prefetched message one, so with a
+ * lower limit all of them would have to run alone afterwards.
  */
-const GROWING_DELIVERIES_MIN = 3
+const GROWING_EXPIRIES_MIN = 2
+/** How long a consumer does not prefetch after a response with `avoid_prefetch`. */
+const AVOID_PREFETCH_MS = 5000
 const LONG_POLL_MS = 20_000
 /** How long a fetch waits for messages that exist but cannot be delivered yet, with `follow: false`. */
 const DRAIN_POLL_MS = 500
@@ -62,6 +64,9 @@ export class FetchPolicy {
   #permitMs = 0
   #keyPermitMs = 0
   #deliveriesMax: number
+  #stallsMax: number | undefined
+  /** The monotonic time of a recent response with `avoid_prefetch`. Only a later response clears it. */
+  #warnedAt: number | undefined
   #waitsForIdle = false
   #drainPollMs = 0
 
@@ -72,6 +77,7 @@ export class FetchPolicy {
     const isPaced = prefetch === 'paced' && !isPartitionOrdered
     this.#window = new PrefetchWindow({ min: aheadMax, max: grownMax, isPaced })
     this.#deliveriesMax = leases?.deliveriesMax ?? Infinity
+    this.#stallsMax = leases?.stallsMax
     // A surplus must be released, which older clusters cannot do, and which would stall a partition's order.
     this.#mayGrow = !isPartitionOrdered && canRelease(registration)
     this.#capacity = capacity
@@ -111,9 +117,24 @@ export class FetchPolicy {
     return this.#hasBacklog
   }
 
-  /** Whether a crash would dead-letter every message that the consumer holds, so that it prefetches none. */
-  get isSingleAttempt(): boolean {
-    return this.#isGroup && this.#deliveriesMax === 1 && this.#capacity.prefetch !== 'fixed'
+  /** Whether a crash could dead-letter the messages that the consumer receives next. */
+  get expectsFragile(): boolean {
+    return this.#warnedAt !== undefined || this.survivedExpiries(this.#deliveriesMax) === 0
+  }
+
+  /** Whether the consumer prefetches nothing, because it expects fragile jobs. */
+  get avoidsPrefetch(): boolean {
+    return this.expectsFragile && this.#isGroup && this.#capacity.prefetch !== 'fixed'
+  }
+
+  /** Whether a fetch should have `starts_at_once` if that is true. It never holds on a cluster that would reject the field. */
+  get promisesStarts(): boolean {
+    return (this.#warnedAt !== undefined || this.#stallsMax === 0) && this.avoidsPrefetch
+  }
+
+  /** Whether the order can keep a message waiting beside running ones, although it was fetched for a free handler. */
+  get isSequential(): boolean {
+    return this.#isPartitionOrdered || this.#isTimeOrdered
   }
 
   /** How long the messages of the latest fetch may wait for a handler, in milliseconds. */
@@ -123,7 +144,8 @@ export class FetchPolicy {
     // Only this member receives the messages of its partitions.
     if (this.#isPartitionOrdered && this.#askedWith > 0) return Infinity
     // No other worker could receive them before the next permit.
-    if (this.hasRateLimit) return Math.max(this.#permitMs, this.#keyPermitMs, PREFETCHED_MS_MAX)
+    if (this.hasRateLimit && !this.promisesStarts)
+      return Math.max(this.#permitMs, this.#keyPermitMs, PREFETCHED_MS_MAX)
     return this.#askedWith > 0 ? PREFETCHED_MS_MAX : DISPLACED_MS_MAX
   }
 
@@ -135,6 +157,11 @@ export class FetchPolicy {
     return Math.max(Math.min(this.#capacity.followsUntil - Date.now(), LONG_POLL_MS), this.#drainPollMs)
   }
 
+  /** Returns how often the lease of a new job with this limit of attempts can expire without failing it. */
+  survivedExpiries(deliveriesMax: number): number {
+    return this.#stallsMax ?? deliveriesMax - 1
+  }
+
   /**
    * Returns how many messages to fetch now, or 0 to fetch none.
    * @param isStarved user code has free capacity, and none of the prefetched messages can run
@@ -144,10 +171,11 @@ export class FetchPolicy {
     const { concurrency, batchSize, throttle } = this.#capacity
     const prefetch = throttle?.mayPrefetch === false ? 'off' : this.#capacity.prefetch
     if (this.#waitsForIdle && !load.isIdle) return 0
-    // With a single attempt, a crash would dead-letter a message whose ack has not arrived, together with the next one.
-    if (this.isSingleAttempt && load.isSettling) return 0
+    const { avoidsPrefetch } = this
+    // A crash would dead-letter a fragile job whose ack has not arrived, together with the next one.
+    if (avoidsPrefetch && load.isSettling) return 0
     // Prefetched messages could all start at once, and exceed a rate limit. They would also occupy their keys' slots.
-    const isOff = prefetch === 'off' || this.isSingleAttempt || this.#isRateLimited || this.#hasKeyLimits
+    const isOff = prefetch === 'off' || avoidsPrefetch || this.#isRateLimited || this.#hasKeyLimits
     const { limit } = this.#window
     // Fast handlers take this path for most messages, and it does not read the clock.
     if (!isStarved && load.prefetched - load.freeCount * batchSize > limit / 2) return 0
@@ -184,11 +212,15 @@ export class FetchPolicy {
     this.#hasBacklog = messages.length >= countMax
     if (wasStarved && this.#hasBacklog && !load.isRunning) this.#window.resume()
     this.#deliveriesMax = max_deliveries ?? this.#deliveriesMax
+    this.#stallsMax = fetched.max_stalls ?? this.#stallsMax
+    if (fetched.avoid_prefetch === true) this.#warnedAt = performance.now()
+    else if (this.#warnedAt !== undefined && performance.now() - this.#warnedAt >= AVOID_PREFETCH_MS)
+      this.#warnedAt = undefined
     this.#isRateLimited = rate_limit !== undefined
     this.#permitMs = 1000 / (rate_limit ?? Infinity)
     this.#waitsForIdle = false
     this.#drainPollMs = 0
-    if (this.#deliveriesMax < GROWING_DELIVERIES_MIN) this.#window.shrinkTo(0)
+    if (this.survivedExpiries(this.#deliveriesMax) < GROWING_EXPIRIES_MIN) this.#window.shrinkTo(0)
     else if (!this.#hasBacklog) this.#window.shrinkTo(messages.length / 2)
     else if (wasStarved && this.#mayGrow && this.#askedWith >= this.#window.limit) this.#window.grow()
   }

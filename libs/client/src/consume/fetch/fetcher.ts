@@ -18,6 +18,9 @@ export interface Fetched {
    * Set if the cluster held back a message on its last delivery attempt, because this consumer holds other messages.
    */
   readonly last_attempt_waits?: boolean
+  /** Set if the cluster has delivered or withheld a fragile job, which the expiry of its lease would fail. */
+  readonly avoid_prefetch?: boolean
+  readonly max_stalls?: number
   readonly lease_ms?: number
   /** Clusters before 0.4.0 do not report it. */
   readonly max_deliveries?: number

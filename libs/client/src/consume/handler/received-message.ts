@@ -24,6 +24,9 @@ export interface MessageFields {
   readonly ack_id?: string
   readonly log_epoch?: number
   readonly delivery_count?: number
+  /** Present only if the job has its own limit. */
+  readonly max_deliveries?: number
+  readonly priority?: number
   readonly last_attempt?: boolean
   readonly previous_lease_expired?: boolean
   readonly late?: boolean
@@ -38,6 +41,7 @@ export interface MessageDelivery {
   readonly ackId: string | undefined
   readonly signal: AbortSignal
   readonly isLastAttempt: boolean
+  readonly deliveriesMax: number
   /** The last method that rejected its options. */
   rejectedCall: 'ack' | 'nack' | 'release' | 'extend' | undefined
   setResult(value: unknown): void
@@ -63,6 +67,7 @@ export class ReceivedMessage implements Message {
   readonly #value: string | Uint8Array
   readonly #headerList: MessageFields['header_list']
   readonly #receiptId: string | undefined
+  readonly #priority: number
   readonly #delivery: MessageDelivery
 
   constructor(fields: MessageFields, delivery: MessageDelivery) {
@@ -80,18 +85,34 @@ export class ReceivedMessage implements Message {
     this.isTombstone = fields.tombstone === true
     this.#headerList = fields.header_list
     this.#receiptId = fields.receipt_id
+    this.#priority = fields.priority ?? 0
     this.#value = fields.message ?? Buffer.from(fields.message_base64 ?? '', 'base64')
     this.#delivery = delivery
   }
 
-  /** Not an own property, which would change the copies and the JSON of a message in released programs. */
+  /** Like the next two, it is not an own property, which would change the copies and the JSON of a message in released programs. */
   get group(): string | undefined {
     return this.#delivery.group
   }
 
-  /** Released programs can add a property of this name. */
   set group(value: string | undefined) {
-    Object.defineProperty(this, 'group', { value, writable: true, enumerable: true, configurable: true })
+    shadow(this, 'group', value)
+  }
+
+  get priority(): number {
+    return this.#priority
+  }
+
+  set priority(value: number) {
+    shadow(this, 'priority', value)
+  }
+
+  get maxDeliveries(): number {
+    return this.#delivery.ackId === undefined ? 1 : this.#delivery.deliveriesMax
+  }
+
+  set maxDeliveries(value: number) {
+    shadow(this, 'maxDeliveries', value)
   }
 
   get jobId(): string {
@@ -206,4 +227,9 @@ export class ReceivedMessage implements Message {
     const message = `the message at offset ${this.offset} of ${this.partition} ${reason}`
     return new SluiceError('INVALID_MESSAGE', message, { retriable: false, outcome: 'no', cause })
   }
+}
+
+/** Released programs can add a property with the name of a newer getter. */
+function shadow(message: Message, name: keyof Message, value: unknown): void {
+  Object.defineProperty(message, name, { value, writable: true, enumerable: true, configurable: true })
 }

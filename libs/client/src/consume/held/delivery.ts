@@ -45,10 +45,12 @@ export class Delivery implements MessageDelivery {
   /** Distinguishes the messages that have had the same offset, before and after a restore of the cluster. */
   readonly logEpoch: number | undefined
   /**
-   * Whether this is the last attempt at a message that has failed before. No other handler may run beside it, because a
+   * Whether the message has failed before, and has no attempt or no stall left. No other handler may run beside it, because a
    * crash of the process would dead-letter the message.
    */
   readonly isIsolated: boolean
+  /** The limit that the job was published with. */
+  readonly ownDeliveriesMax: number | undefined
   /** When the lease may expire, in monotonic milliseconds. */
   expiresAt = Number.POSITIVE_INFINITY
   /** The deadline for starting the job, in monotonic milliseconds. */
@@ -95,6 +97,7 @@ export class Delivery implements MessageDelivery {
     this.ackId = fields.ack_id
     this.logEpoch = fields.log_epoch
     this.isIsolated = isIsolated
+    this.ownDeliveriesMax = fields.max_deliveries
     const { expires_in_ms: leftMs, retry_delay_ms: delayMs } = fields
     this.#expiry =
       delayMs === undefined ? undefined : { deadline: performance.now() + leftMs!, retryDelayMs: delayMs }
@@ -142,8 +145,12 @@ export class Delivery implements MessageDelivery {
     return this.#expiry.deadline - performance.now() - (delayMs ?? this.#expiry.retryDelayMs)
   }
 
+  get deliveriesMax(): number {
+    return this.ownDeliveriesMax ?? this.#owner.deliveriesMax
+  }
+
   get hasAttemptsLeft(): boolean {
-    return this.message.deliveryCount < this.#owner.deliveriesMax
+    return this.message.deliveryCount < this.deliveriesMax
   }
 
   get canExpire(): boolean {

@@ -7,6 +7,7 @@ export type Batch = readonly Delivery[]
 export interface HeldDeliveriesParts {
   readonly batchSize: number
   readonly isPartitionOrdered: boolean
+  readonly startsByPriority: boolean
   /** Returns whether a last attempt that must run alone can start. */
   readonly canIsolate: () => boolean
   /** Called with prefetched deliveries whose leases or jobs may have expired. It must remove them. */
@@ -43,8 +44,13 @@ export class HeldDeliveries {
     return this.#busyPartitions.get(partition) ?? []
   }
 
+  /** With `startsByPriority`, the deliveries must be sorted by priority, as those of a response are. */
   add(deliveries: readonly Delivery[]): void {
-    for (const delivery of deliveries) this.#prefetched.push(delivery)
+    const queue = this.#prefetched
+    const mayOvertake = this.#parts.startsByPriority && queue.length > 0 && deliveries.length > 0
+    const overtakes = mayOvertake && byPriority(deliveries[0]!, queue.at(-1)!) < 0
+    for (const delivery of deliveries) queue.push(delivery)
+    if (overtakes) queue.sort(byPriority)
   }
 
   remove(isRemoved: (delivery: Delivery, index: number) => boolean): Delivery[] {
@@ -91,4 +97,8 @@ export class HeldDeliveries {
       for (const { message } of batch) this.#busyPartitions.delete(message.partition)
     return startedAt
   }
+}
+
+function byPriority(a: Delivery, b: Delivery): number {
+  return b.message.priority - a.message.priority
 }

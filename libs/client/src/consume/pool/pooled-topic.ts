@@ -139,7 +139,11 @@ export class PooledTopic implements FetchGate {
 
   /** The concurrency may fall to 1 during the long poll, so it does not matter here. */
   get isInterruptible(): boolean {
-    return this.#policy.isSingleAttempt
+    return this.#policy.avoidsPrefetch
+  }
+
+  get keepsHandlersFree(): boolean {
+    return this.#isAwaited
   }
 
   /** The other topics wait for an awaited fetch, and for one that may receive an isolated attempt. */
@@ -158,7 +162,7 @@ export class PooledTopic implements FetchGate {
     }
   }
 
-  surplusReleased(): void {
+  expectBacklog(): void {
     if (this.#policy.isRateLimited) this.#state = PROBING
     else if (!this.#isProbed) this.#state = BACKLOGGED
   }
@@ -172,7 +176,7 @@ export class PooledTopic implements FetchGate {
    * message, because a crash would dead-letter what it holds.
    */
   get #isExclusive(): boolean {
-    return this.#policy.isSingleAttempt && this.#concurrency.limit === 1
+    return this.#policy.avoidsPrefetch && this.#concurrency.limit === 1
   }
 
   /** Whether the topic is in one of the states that replace its long poll. */

@@ -20,10 +20,12 @@ import { isGroupStart, registerSuccessor } from './start-from-group.js'
 interface LeaseSettings {
   readonly leaseMs: number
   readonly deliveriesMax: number
+  readonly stallsMax?: number | undefined
   /** Whether the cluster is older than 0.4.0. Only the folder `compat` reads it. */
   readonly isLegacy: boolean
   readonly isRateLimited: boolean
   readonly isFair?: boolean
+  readonly isUnordered?: boolean
   readonly hasKeyLimits?: boolean
   /** Retries are immediate, although the options did not ask for that. */
   readonly lacksBackoff?: boolean
@@ -225,6 +227,7 @@ export function checkStart({ group, from }: ConsumerOptions): void {
 interface ReportedSettings {
   readonly lease_ms: number
   readonly deliveries_max: number
+  readonly max_stalls?: number
   readonly order: string
   readonly retry_delay_ms?: number
   readonly rate_limit?: number
@@ -237,9 +240,11 @@ function leaseSettingsOf(reported: ReportedSettings | undefined, options: Consum
   return {
     leaseMs: reported?.lease_ms ?? assumed.leaseMs,
     deliveriesMax: reported?.deliveries_max ?? assumed.deliveriesMax,
+    stallsMax: reported?.max_stalls,
     isLegacy: reported === undefined,
     isRateLimited: reported?.rate_limit !== undefined,
     isFair: reported?.order === 'fair',
+    isUnordered: reported?.order === 'any',
     hasKeyLimits: (reported?.key_concurrency ?? reported?.key_rate_limit) !== undefined,
     lacksBackoff: reported?.retry_delay_ms === 0 && (options.retryDelayMs ?? undefined) === undefined,
   }

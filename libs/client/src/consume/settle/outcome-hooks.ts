@@ -1,4 +1,5 @@
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
+import { isDeepStrictEqual } from 'node:util'
 import { isCode, SluiceError } from '../../sluice-error.js'
 import { UNMATCHED } from '../handler/batch-results.js'
 import type { Delivery } from '../held/delivery.js'
@@ -182,8 +183,11 @@ export class OutcomeHooks {
   async #hasDecided(delivery: Delivery, outcome: Outcome): Promise<boolean> {
     const status = await this.#parts.jobs.statusOf(delivery)
     if (status === undefined) return false
-    const { state, attempts, error } = status
-    const isOwn = attempts === delivery.message.deliveryCount
+    const { state, attempts, error, result } = status
+    // After a stall, another worker's attempt has the same number.
+    const isOwn =
+      attempts === delivery.message.deliveryCount &&
+      (result === undefined || isDeepStrictEqual(result, sentResultOf(delivery)))
     if (outcome.kind === 'completed')
       return state === 'completed' && (isOwn || (attempts === 0 && delivery.result === undefined))
     if (state === 'failed') return isOwn && (outcome.failure === undefined || error === outcome.failure.error)
@@ -197,8 +201,13 @@ function awaitsExpiry({ delivery, outcome }: Confirmed): boolean {
 }
 
 /** Returns the handler's return value, or else the result that it has passed to `ack()`. */
-function resultOf({ returned, result }: Delivery): unknown {
+function resultOf(delivery: Delivery): unknown {
+  const { returned } = delivery
   if (returned !== undefined) return returned === UNMATCHED ? undefined : returned
+  return sentResultOf(delivery)
+}
+
+function sentResultOf({ result }: Delivery): unknown {
   const json = result?.json ?? ''
   return json === '' ? undefined : (JSON.parse(json) as unknown)
 }

@@ -19,7 +19,7 @@ interface SettlerParts
     Pick<SurplusParts, 'neededCount' | 'onRelease'> {
   readonly kind: 'worker' | 'loop'
   readonly capacity: Pick<Capacity, 'prefetch'>
-  readonly policy: Pick<FetchPolicy, 'deliveriesMax'>
+  readonly policy: Pick<FetchPolicy, 'deliveriesMax' | 'survivedExpiries'>
   readonly lifecycle: Lifecycle
   readonly held: HeldDeliveries
   readonly leases: Leases | undefined
@@ -51,7 +51,6 @@ export class Settler implements DeliveryOwner {
       ...parts,
       onUnreleased: (deliveries: readonly Delivery[]) =>
         keepOrNack(deliveries, {
-          deliveriesMax: this.deliveriesMax,
           mayKeep: !lifecycle.isClosing,
           keep: (delivery) => this.#keep([delivery]),
           nack: (delivery) => this.#settlements.nack(delivery, undefined, 0),
@@ -85,7 +84,7 @@ export class Settler implements DeliveryOwner {
   }
 
   ack(delivery: Delivery): void {
-    const isFatal = delivery.isIsolated || this.deliveriesMax === 1
+    const isFatal = this.#failsOnExpiry(delivery)
     if (delivery.state === 'lost') {
       delivery.moveTo('nacked')
       this.#parts.onLost(isFatal ? finalLeaseExpired(delivery) : leaseExpired(delivery))
@@ -152,7 +151,7 @@ export class Settler implements DeliveryOwner {
     for (const delivery of deliveries) {
       if (!this.#settle(delivery, 'lost')) continue
       // A last attempt that ran beside other messages is repeated alone.
-      delivery.isRedelivered = !delivery.isIsolated && this.deliveriesMax > 1
+      delivery.isRedelivered = !this.#failsOnExpiry(delivery)
       this.#holdBackPartition(delivery)
       delivery.abort(leaseExpired(delivery))
     }
@@ -184,10 +183,16 @@ export class Settler implements DeliveryOwner {
     return delivery.ackId !== undefined
   }
 
+  #failsOnExpiry({ isIsolated, deliveriesMax }: Delivery): boolean {
+    return isIsolated || this.#parts.policy.survivedExpiries(deliveriesMax) === 0
+  }
+
   #sendNack(delivery: Delivery, failure: Failure | undefined, delayMs: number | undefined): void {
     const { cancellation, message } = delivery
     this.#settlements.nack(delivery, failure, delayMs)
-    const isExhausted = message.deliveryCount >= Math.max(this.deliveriesMax, 2)
+    // A job with its own limit probably has its own retry delay too.
+    const isExhausted =
+      delivery.ownDeliveriesMax === undefined && message.deliveryCount >= Math.max(this.deliveriesMax, 2)
     if (isExhausted && (delayMs ?? cancellation) === undefined && failure?.isUnrecoverable !== true)
       warnOfNoBackoff(this.#parts.registration, message)
     this.#holdBackPartition(delivery)

@@ -58,7 +58,7 @@ export function addConsumeCommand(program: Command, context: MessageContext): vo
     .addOption(filterOption())
     .option(
       '--format <text>',
-      'output template, such as "{offset} {key}\\t{value}"; other fields are {partition}, {time}, {timestamp}, {headers} and {header:NAME}',
+      'output template, such as "{offset} {key}\\t{value}"; other fields are {partition}, {time}, {timestamp}, {priority}, {headers} and {header:NAME}',
       (text) => parseFormat(text, isForTerminal),
     )
   remoteCommand<ConsumeFlags, [string]>(

@@ -15,6 +15,7 @@ const FIELDS: Readonly<Record<string, Field>> = {
   offset: ({ offset }) => String(offset),
   time: ({ timestamp }) => timeText(timestamp),
   timestamp: ({ timestamp }) => String(timestamp),
+  priority: ({ priority }) => String(priority),
   headers: ({ headers }) => JSON.stringify(headers),
 }
 
@@ -62,6 +63,7 @@ export function messageFields(message: Message, valueName: 'value' | 'message'):
     timestamp,
     ...(key === undefined ? {} : typeof key === 'string' ? { key } : { key_base64: base64(key) }),
     dedup_key: message.dedupKey,
+    priority: message.priority === 0 ? undefined : message.priority,
     ...(Object.keys(headers).length === 0 ? {} : { headers }),
     header_list: headerListOf(message),
     ...(typeof value === 'string' ? { [valueName]: value } : { [`${valueName}_base64`]: base64(value) }),

@@ -1,0 +1,171 @@
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
+import { eventually } from '@sluice/foundation/testing'
+import { FetchPolicy } from '../src/consume/fetch/fetch-policy.js'
+import type { MessageFields } from '../src/consume/handler/received-message.js'
+import { Delivery, type DeliveryOwner } from '../src/consume/held/delivery.js'
+import { HeldDeliveries, type HeldDeliveriesParts } from '../src/consume/held/held-deliveries.js'
+import type { Registration } from '../src/consume/registration/registration.js'
+import { type Message, Sluice } from '../src/index.js'
+import { stopClock } from './stopped-clock.js'
+import { failure, type ReceivedRequest, StubCluster } from './stub-cluster.js'
+
+type Body = ReceivedRequest['body']
+
+const WITHHELD = { messages: [], avoid_prefetch: true, last_attempt_waits: true }
+const BUSY = { prefetched: 0, freeCount: 0, isRunning: true, isIdle: false, isSettling: false }
+
+let stub: StubCluster | undefined
+let sluice: Sluice | undefined
+let clock: ReturnType<typeof stopClock>
+let started: Message[]
+let offset: number
+beforeEach(() => {
+  clock = stopClock()
+  started = []
+  offset = 0
+})
+afterEach(async () => {
+  await sluice?.close({ timeoutMs: 0 })
+  await stub?.stop()
+  sluice = stub = undefined
+  jest.restoreAllMocks()
+})
+
+const job = (fields: object = {}): MessageFields => ({
+  partition: 't.1',
+  offset,
+  timestamp: 0,
+  message: '',
+  ack_id: `${offset++}`,
+  ...fields,
+})
+
+/** @param respond returns the response to a fetch, or undefined if no message is waiting */
+async function start(respond: (body: Body, nth: number) => Body | undefined, settings = {}): Promise<Sluice> {
+  stub = await StubCluster.start(({ path, body }, nth) =>
+    path === '/consumer/consume'
+      ? (respond(body, nth) ?? (body['wait_ms'] === 0 ? { messages: [] } : 'silence'))
+      : { consumer_id: 7, settings: { lease_ms: 86_400_000, deliveries_max: 5, order: 'any', ...settings } },
+  )
+  return (sluice = new Sluice(stub.url))
+}
+
+/** An endless backlog of jobs with a single attempt. */
+function fragile(body: Body): Body {
+  if (body['starts_at_once'] === true)
+    return {
+      avoid_prefetch: true,
+      messages: Array.from({ length: Number(body['max_messages']) }, () => job({ max_deliveries: 1 })),
+    }
+  if (body['has_others'] === true) return WITHHELD
+  return { avoid_prefetch: true, messages: [job({ max_deliveries: 1, last_attempt: true })] }
+}
+
+const endless = (message: Message): Promise<void> => new Promise(() => void started.push(message))
+const untilStarted = (count: number): Promise<void> =>
+  eventually(() => expect(started).toHaveLength(count), 30_000)
+const fetches = (): Body[] => stub!.of('/consumer/consume').map(({ body }) => body)
+
+function policyWith(leases: object): FetchPolicy {
+  return new FetchPolicy(
+    { concurrency: 4, batchSize: 1, aheadMax: 4, grownMax: 4, prefetch: 'eager', followsUntil: Infinity },
+    { isGroup: true, leases } as Registration,
+  )
+}
+
+test('fragile jobs fill every handler, and none is prefetched', async () => {
+  void (await start(fragile)).work('t', { concurrency: 4 }, endless)
+  await untilStarted(4)
+  expect(fetches().map((body) => [body['max_messages'], body['starts_at_once']])).toEqual([
+    [4, undefined],
+    [3, true],
+  ])
+})
+
+test.each([{}, { rate_limit: 100 }])(
+  'a pool with %j fetches a withheld job without a drain or a long poll',
+  async (limit) => {
+    let isPublished = false
+    const client = await start((body) => {
+      if (body['topic_name'] === 'other') return offset === 0 ? { messages: [job()] } : undefined
+      isPublished ||= body['wait_ms'] !== 0 && started.length > 0
+      return { ...(isPublished ? fragile(body) : { messages: [] }), ...limit }
+    })
+    void client.work({ t: 1, other: 1 }, { concurrency: 3 }, endless)
+    await untilStarted(3)
+    const waits = fetches()
+      .filter((body) => 'starts_at_once' in body)
+      .map((body) => body['wait_ms'])
+    expect([new Set(waits), offset]).toEqual([new Set([0]), 3])
+  },
+)
+
+test('a loop with a fixed prefetch never promises a start', async () => {
+  for await (const message of (await start(fragile)).subscribe('t', { group: 'g', aheadMax: 5 }))
+    if (started.push(message) === 3) break
+  expect(fetches().filter((body) => 'starts_at_once' in body)).toEqual([])
+})
+
+test('prefetching resumes five seconds after the last avoid_prefetch', () => {
+  const policy = policyWith({ deliveriesMax: 5 })
+  policy.fetched(WITHHELD, 1, BUSY)
+  const counts = [4900, 200].map((ms) => {
+    clock.advance(ms)
+    policy.fetched({ messages: [] }, 1, BUSY)
+    return policy.countFor(BUSY, false)
+  })
+  expect(counts).toEqual([0, 4])
+})
+
+test.each([
+  [{ deliveriesMax: 1 }, 0, false],
+  [{ deliveriesMax: 1, stallsMax: 1 }, 4, false],
+  [{ deliveriesMax: 5, stallsMax: 0 }, 0, true],
+])('a busy worker of a group with %j prefetches %i messages', (leases, count, promisesStarts) => {
+  const policy = policyWith(leases)
+  expect([policy.countFor(BUSY, false), policy.promisesStarts]).toEqual([count, promisesStarts])
+})
+
+test("a message follows its own limit, or else its group's", async () => {
+  const messages = [
+    job({ max_deliveries: 2, delivery_count: 2, priority: 3 }),
+    job({ max_deliveries: 9, delivery_count: 5 }),
+    job({ delivery_count: 5 }),
+  ]
+  void (await start((_, nth) => (nth === 1 ? { messages } : undefined))).work(
+    't',
+    { concurrency: 3 },
+    endless,
+  )
+  await untilStarted(3)
+  expect(started.map((one) => [one.priority, one.maxDeliveries, one.isLastAttempt])).toEqual([
+    [3, 2, true],
+    [0, 9, false],
+    [0, 5, true],
+  ])
+  expect(Object.keys(started[0]!)).not.toContain('priority')
+  expect(Object.assign(started[0]!, { priority: 8, maxDeliveries: 7 })).toMatchObject({
+    priority: 8,
+    maxDeliveries: 7,
+  })
+})
+
+test.each([
+  [true, [2, 0, 3, 1]],
+  [false, [0, 1, 2, 3]],
+])('with startsByPriority: %s, the messages of two responses start as %j', (startsByPriority, offsets) => {
+  const held = new HeldDeliveries({ batchSize: 4, startsByPriority } as HeldDeliveriesParts)
+  const deliveryWith = (priority: number): Delivery =>
+    new Delivery({ topic: 't' } as DeliveryOwner, job({ priority }), false)
+  held.add([0, -1].map(deliveryWith))
+  held.add([1, 0].map(deliveryWith))
+  expect(held.start(0)!.map(({ message }) => message.offset)).toEqual(offsets)
+})
+
+test('maxStalls fails on a cluster that does not know it', async () => {
+  stub = await StubCluster.start(() => failure('INVALID_REQUEST', { field: 'max_stalls' }))
+  sluice = new Sluice(stub.url)
+  await expect(sluice.work('t', { maxStalls: 1 }, endless)).rejects.toMatchObject({
+    code: 'UNSUPPORTED_VERSION',
+  })
+})

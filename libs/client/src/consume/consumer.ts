@@ -302,7 +302,8 @@ export class Consumer {
     )
   }
 
-  #reportSkipped(skipped: Skipped = {}): void {
+  #reportSkipped(skipped: Skipped | undefined): void {
+    if (skipped === undefined) return
     // Without a group there is no default report: the messages may have been deleted before the consumer started.
     const onSkipped = this.#parts.onSkipped ?? (this.registration.isGroup ? printSkipped : undefined)
     for (const [partition, count] of Object.entries(skipped)) this.report(() => onSkipped?.(partition, count))

@@ -197,12 +197,15 @@ export class FetchLoop {
 
   #load(): Load {
     const { workload, freeCount } = this.#parts
+    const prefetched = workload.held.prefetchedCount
+    const isRunning = workload.held.running.size > 0
+    const isSettling = workload.isSettling()
     return {
-      prefetched: workload.held.prefetchedCount,
+      prefetched,
       freeCount: freeCount(),
-      isSettling: workload.isSettling(),
-      isRunning: workload.held.running.size > 0,
-      isIdle: isIdle(workload),
+      isSettling,
+      isRunning,
+      isIdle: prefetched === 0 && !isRunning && !isSettling,
     }
   }
 }

@@ -54,6 +54,7 @@ export class Isolation {
   }
 
   get isDeferring(): boolean {
+    if (this.#slow.length === 0) return false
     if (this.#slow.some((batch) => this.#members.some(({ held }) => held.running.has(batch)))) return true
     this.#slow = []
     return false

@@ -12,6 +12,8 @@ export interface WorkerPlan {
   readonly topics: readonly string[]
   readonly concurrency: number
   readonly isStrict?: true
+  /** Turns prefetching on in a worker for which it is optional. */
+  readonly prefetches?: true
   readonly timeLimitMs?: number
   /** The hooks read the job's state, and run a job of their own at the endpoint, such as `slow completed: completed`. */
   readonly hasHooks?: true
@@ -49,7 +51,16 @@ const NODE_WORKER = `
 /** @param client the folder of a Python client */
 export function workerCommandOf(client: string): Adapter {
   return (plan) => ({
-    command: [PYTHON, '-m', 'sluice', 'worker', 'contract_jobs', '--processes', String(plan.concurrency)],
+    command: [
+      PYTHON,
+      '-m',
+      'sluice',
+      'worker',
+      'contract_jobs',
+      '--processes',
+      String(plan.concurrency),
+      ...(plan.prefetches ? ['--prefetch', '16'] : []),
+    ],
     env: {
       PLAN: JSON.stringify(plan),
       PYTHONPATH: [path.join(client, 'src'), PROGRAMS].join(path.delimiter),

@@ -236,6 +236,66 @@ export const SCENARIOS: Readonly<Record<WorkerPromise, (stage: Stage) => Promise
     ).toEqual([])
   },
 
+  async jobPriority(stage) {
+    await stage.open()
+    const { slow } = await stage.startBusyWorker()
+    const priorities = { low: -1, plain: 0, first: 7, second: 7 }
+    for (const [name, priority] of Object.entries(priorities)) await stage.publish(name, 0, { priority })
+    await stage.letReact()
+    await awaitRelease(stage, Object.keys(priorities))
+    slow.end()
+    await stage.outcomesOf(Object.keys(priorities))
+    expect(stage.names).toEqual(['slow', 'first', 'second', 'plain', 'low'])
+  },
+
+  async jobAttempts(stage) {
+    await stage.open({ max_deliveries: 2, retry_delay_ms: 3_600_000 })
+    stage.startWorker()
+    for (const maxDeliveries of [1, 3]) {
+      const name = `slow ${maxDeliveries}`
+      await stage.publish(name, 0, { maxDeliveries, retryDelayMs: 0 })
+      for (let count = 1; count <= maxDeliveries; count++) (await stage.started(name, count)).end('failed')
+      expect(await stage.outcomesOf([name])).toEqual(['failed'])
+    }
+    expect(stage.attempts.map(({ isLast }) => isLast)).toEqual([true, false, false, true])
+  },
+
+  async singleAttempt(stage) {
+    await stage.open({ lease_ms: LEASE_MS })
+    await Promise.all(Array.from({ length: 30 }, (_, index) => stage.publish(`fast-${index}`)))
+    await stage.publish('slow')
+    const waiting = ['waiting-0', 'waiting-1', 'waiting-2']
+    for (const name of waiting) await stage.publish(name, 0, { maxDeliveries: 1 })
+    const worker = stage.startWorker({ prefetches: true })
+    await stage.started('slow')
+    await worker.kill('SIGKILL')
+    stage.startWorker({ concurrency: 2 })
+    expect(await stage.outcomesOf(waiting)).toEqual(all('completed', waiting))
+  },
+
+  async singleAttemptsTogether(stage) {
+    await stage.open()
+    stage.startWorker({ concurrency: 3 })
+    for (const [topic, name] of ['slow 0', 'slow 1', 'slow 2'].entries()) {
+      await stage.publish(name, topic, { maxDeliveries: 1 })
+      await stage.started(name)
+    }
+    expect(stage.attempts.map(({ beside }) => beside.length)).toEqual([0, 1, 2])
+  },
+
+  async stalls(stage) {
+    await stage.open({ lease_ms: LEASE_MS, max_deliveries: 1, max_stalls: 1 })
+    await stage.publish('slow')
+    for (const count of [1, 2]) {
+      const worker = stage.startWorker()
+      await stage.started('slow', count)
+      await worker.kill('SIGKILL')
+    }
+    stage.startWorker()
+    expect(await stage.outcomesOf(['slow'])).toEqual(['failed'])
+    expect(stage.attempts.map(({ count }) => count)).toEqual([1, 1])
+  },
+
   async severalTopics(stage) {
     await stage.open()
     const { slow } = await stage.startBusyWorker()

@@ -30,7 +30,12 @@ def test_the_message_the_status_and_on_failed_follow_the_options_of_the_job(url,
 def test_a_listed_schedule_keeps_the_options_of_its_jobs(sluice, topic):
     sluice.schedule(topic, "s", "a", every=3600, priority=-2, max_deliveries=3, backoff=2)
     (info,) = sluice.schedules(topic)
-    expected = {"priority": -2, "max_deliveries": 3, "retry_delay": timedelta(seconds=2), "retry_jitter": True}
+    expected = {
+        "priority": -2,
+        "max_deliveries": 3,
+        "retry_delay": timedelta(seconds=2),
+        "retry_jitter": True,
+    }
     assert info.options.items() >= expected.items()
     assert not sluice.schedule(topic, info.id, info.value, **info.options).changed
 

@@ -57,13 +57,19 @@ test.each([
   ['max_deliveries', 'max_deliveries'],
   ['max_retries', 'max_deliveries'],
   ['backoff', 'retry_delay_ms'],
-])('a publish rejects %s, and says that the group has %s', (name, setting) => {
+])('a publish rejects %s, and points to %s', (name, setting) => {
   const advice = `set ${setting} in the body of POST /consumer/register`
   const publish = (query: object, body: object) => () => API.publish.request.parse({ params, query, body })
-  expect(publish({}, { message: '', [name]: 0 })).toThrow(advice)
-  expect(publish({}, { messages: [{ message: '', [name]: 0 }] })).toThrow(advice)
+  const inBody = name === setting ? `${name} must be an integer from 1` : `(use ${setting})`
+  expect(publish({}, { message: '', [name]: 0 })).toThrow(inBody)
+  expect(publish({}, { messages: [{ message: '', [name]: 0 }] })).toThrow(inBody)
   expect(publish({ [name]: '0' }, { message: '' })).toThrow(advice)
   expect(() => parse(API.produce, { [name]: '0' }, { message: '' })).toThrow(advice)
   expect(() => parse(API.setSchedule, { [name]: '0' }, { cron: '@daily' })).toThrow(advice)
-  expect(() => parse(API.setSchedule, {}, { cron: '@daily', [name]: 0 })).toThrow(advice)
+  expect(() => parse(API.setSchedule, {}, { cron: '@daily', [name]: 0 })).toThrow(inBody)
+})
+
+test('a priority in the query is tolerated where version 0.8.0 ignored it', () => {
+  expect(() => parse(API.produce, { priority: 'high' }, { message: '' })).not.toThrow()
+  expect(() => parse(API.setSchedule, { priority: 'high' }, { cron: '@daily', message: '' })).not.toThrow()
 })

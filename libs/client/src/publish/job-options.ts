@@ -85,8 +85,10 @@ export function describeType(type: JobOption['type']): string {
 
 /** Listing a message's few properties is faster than looking up each option, but misses the getters of a class. */
 function mayHaveJobOptions(options: object): boolean {
+  // Released programs may republish a received message, whose `maxDeliveries` is usually its group's.
+  if (options.constructor !== Object) return !('isLastAttempt' in options)
   for (const name in options) if (JOB_OPTION_NAMES.has(name as keyof PerJobOptions)) return true
-  return options.constructor !== Object
+  return false
 }
 
 function checkedValue(

@@ -94,6 +94,7 @@ export const setSchedule = defineOperation({
   request: validated(
     {
       params: scheduledParams,
+      ignoredInQuery: ['priority'],
       body: {
         ...timingFields,
         missed: withDefault(

@@ -141,3 +141,18 @@ def test_an_outbox_job_can_expire(sluice, topic, database, workers):
     relayed(sluice, f"{topic}.dead", "late")
     until(lambda: started)
     assert started == ["in time"]
+
+
+@pytest.mark.parametrize("name", [None, "billing"])
+def test_an_outbox_job_keeps_its_priority_and_retry_policy(url, topic, database, name):
+    with Sluice(url, outbox=name) as sluice:
+        with database.transaction():
+            options = {"priority": -3, "max_deliveries": 2, "backoff": 1.5, "expires_in": 60}
+            sluice.publish(topic, "later", delay=3600, transaction=database, **options)
+            sluice.publish(topic, "last", transaction=database)
+        relayed(sluice, topic, "last")
+        path = f"/topics/{topic}/scheduled"
+        until(lambda: sluice.request("GET", path)["messages"])
+        (job,) = sluice.request("GET", path)["messages"]
+    fields = ("priority", "max_deliveries", "retry_delay_ms", "retry_backoff", "retry_jitter")
+    assert [job[field] for field in fields] == [-3, 2, 1500, "exponential", True]

@@ -8,13 +8,14 @@ from base64 import b64encode
 from collections.abc import Sequence
 from typing import Any
 
+from ._job_options import JOB_CHECKS, RETRY_DURATIONS
 from ._json import to_json
 from ._outgoing import OutgoingMessage
 from ._receipt import Receipt
 
 _COLUMNS = """outbox text, topic text, value text, key text, headers jsonb, delay float8, deliver_at bigint,
   schedule_id text, dedup_key text, dedup_until text, dedup_group text, ticket uuid, expires_in float8,
-  expires_at bigint"""
+  expires_at bigint, job_options jsonb"""
 _ARGUMENTS = """topic, decode(value, 'base64'), key => decode(key, 'base64'), headers => headers,
   deliver_at => coalesce(to_timestamp(deliver_at / 1000.0), clock_timestamp() + delay * interval '1 ms')"""
 _PUBLISH = f"sluice.publish_bytes({_ARGUMENTS}, schedule_id => schedule_id)"
@@ -22,6 +23,7 @@ _PUBLISH_TO = f"sluice.publish_bytes_to(outbox, {_ARGUMENTS}, schedule_id => sch
 _PUBLISH_UNIQUE = f"""sluice.publish_unique_bytes({_ARGUMENTS}, dedup_key => dedup_key,
   dedup_until => dedup_until, dedup_group => dedup_group, outbox => outbox, ticket => ticket)"""
 _EXPIRE = "sluice.expire(topic, {}, expires_in * interval '1 ms', to_timestamp(expires_at / 1000.0), outbox)"
+_SET_OPTIONS = "sluice.set_options(topic, {}, job_options, outbox)"
 _CANCEL = "sluice.cancel(topic, schedule_id, outbox)"
 
 #: PostgreSQL cannot parse a much longer query.
@@ -56,8 +58,14 @@ class Outbox:
         ticket = str(uuid.uuid4())
         # Older schemas, relays and clusters ignore a header whose value is null.
         stored = headers if "dedup_key" in options else {**headers, f"sluice.ticket.{ticket}": None}
+        job_options = {
+            f"{name}_ms" if name in RETRY_DURATIONS else name: value
+            for name, value in options.items()
+            if name in JOB_CHECKS
+        }
         return {
             **options,
+            **({"job_options": job_options} if job_options else {}),
             "outbox": self._name,
             "topic": topic,
             "value": _base64(message.value),
@@ -69,6 +77,8 @@ class Outbox:
 
 def _call_for(row: _Row) -> str:
     call = _PUBLISH_UNIQUE if "dedup_key" in row else _PUBLISH if row["outbox"] is None else _PUBLISH_TO
+    if "job_options" in row:
+        call = _SET_OPTIONS.format(call)
     return _EXPIRE.format(call) if "expires_in" in row or "expires_at" in row else call
 
 

@@ -29,3 +29,12 @@ test.each([
 ])('the line %s is rejected with the reason', (line, reason) => {
   expect(() => messageOfLine(line, JSON_LINES)).toThrow(reason)
 })
+
+test("a line's job options are validated, and override the flags", () => {
+  const format = { ...JSON_LINES, options: { priority: 5, max_deliveries: 2 } }
+  expect(messageOfLine('{"value":"a"}', format)).toEqual({ message: 'a', ...format.options })
+  expect(messageOfLine('{"value":"a","priority":0}', format)).toEqual({ message: 'a', max_deliveries: 2 })
+  expect(() => messageOfLine('{"value":"a","priority":"high"}', format)).toThrow(
+    'priority must be an integer',
+  )
+})

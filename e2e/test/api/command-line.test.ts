@@ -517,6 +517,20 @@ describe('sluice job', () => {
     expect(await sluice.schedules('expiring')).toMatchObject([{ expiresInMs: 10_000 }])
   })
 
+  test("produce and schedule set take a job's options, and an edit keeps the others", async () => {
+    const { out } = await type(`set -e
+      sluice produce own a --delay 1h --priority -2 --max-deliveries 3 --retry-jitter off
+      sluice schedule set own poll tick --every 2h --priority 4 --max-deliveries 2 --retry-delay 5s
+      sluice schedule set own poll --priority 0 --clear max-deliveries
+      sluice schedule show own poll`)
+    expect(out).toMatch(/retry delay +5000ms/)
+    expect(out).not.toMatch(/priority|max deliveries/)
+    expect((await sluice.request('GET', '/topics/own/scheduled'))['messages']).toMatchObject([
+      { priority: -2, max_deliveries: 3, retry_jitter: false },
+      { retry_delay_ms: 5000 },
+    ])
+  })
+
   test('produce --print-ids prints only job ids, also for duplicates and delayed messages', async () => {
     const { ids } = await sampleJobs(sluice, 'printed', TEXT)
     const { out, errors } = await type(`set -e

@@ -439,3 +439,62 @@ test('a relay of 0.6.0 sets aside a row that expires, instead of dropping its de
     Buffer.from('dated'),
   ])
 })
+
+describe("a job's options", () => {
+  const insert = (topic: string, options: unknown) =>
+    pool.query(
+      "SELECT sluice.set_options($1, sluice.publish($1, 'sql', deliver_at => now() + '2 hours'), $2)",
+      [topic, JSON.stringify(options)],
+    )
+  const delayedIn = async (topic: string) =>
+    (await sluice.request('GET', `/topics/${topic}/scheduled`))['messages']
+
+  test('are relayed from the library, which needs no new function, and from SQL', async () => {
+    const fields = { priority: -3, max_deliveries: 2, retry_backoff: 'fixed', retry_jitter: false }
+    const options = { priority: -3, maxDeliveries: 2, retryBackoff: 'fixed', retryJitter: false } as const
+    const transaction = await connection()
+    await transaction.query('BEGIN; ALTER FUNCTION sluice.set_options RENAME TO hidden')
+    await sluice.publish('own', 'a', {
+      transaction,
+      ...options,
+      delayMs: 3_600_000,
+      expiresInMs: 5000,
+      dedupKey: 'a',
+    })
+    await transaction.query('ALTER FUNCTION sluice.hidden RENAME TO set_options; COMMIT')
+    await insert('own', { priority: 9, retry_delay_ms: 1 })
+    const row = "FROM sluice.outbox WHERE topic = 'own' AND value = 'sql'"
+    await pool.query(`SELECT sluice.set_options(topic, id, $1) ${row}`, [fields])
+    expect(await column(`SELECT headers ${row}`)).toEqual([
+      { 'sluice.priority.-3': null, 'sluice.options': { ...fields, priority: undefined } },
+    ])
+    await sluice.outbox(pool, { onError }).start()
+    await relayed()
+    expect(await delayedIn('own')).toMatchObject([{ ...fields, expires_in_ms: 5000, dedup_key: 'a' }, fields])
+  })
+
+  test.each([
+    [{ priority: '1' }, 'priority must be an integer'],
+    [{ priority: 1.5 }, 'priority must be an integer'],
+    [{ priority: 1, max_deliveries: 101 }, 'from 1 to 100, not 101'],
+    [{ retry_backoff: true }, 'fixed or exponential'],
+    [{ attempts: 1 }, "unknown option 'attempts'"],
+    [null, 'must be a JSON object'],
+  ])('are rejected in SQL if they are %j', async (options, problem) => {
+    await expect(insert('invalid', options)).rejects.toThrow(problem)
+  })
+
+  test('are not dropped by a released relay, which passes a priority and sets aside a retry policy', async () => {
+    const released = (await import(
+      path.join(releasedBuild('0.6.0').root, 'libs/client/dist/index.js')
+    )) as typeof Client
+    const old = new released.Sluice(url)
+    closers.add('old client', () => old.close())
+    await insert('own-old', { max_deliveries: 1 })
+    await insert('own-old', { priority: 8 })
+    await old.outbox(pool, { onError }).start()
+    await relayed()
+    expect(await delayedIn('own-old')).toMatchObject([{ priority: 8 }])
+    expect(await column("DELETE FROM sluice.outbox_failed WHERE topic = 'own-old' RETURNING 1")).toEqual([1])
+  })
+})

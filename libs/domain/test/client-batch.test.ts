@@ -128,3 +128,9 @@ test('a byte-order mark does not turn a header into an internal one', () => {
   const stored = store(encodeRecordBatch({ records: [{ timestamp: NOW, key: null, value: null, headers }] }))
   expect(decodeRecords(stored)[0]!.headers[0]).toEqual(headers[0])
 })
+
+test.each(['sluice.priority', 'sluice.retry'])('a Kafka producer cannot set the header %s', (key) => {
+  const headers = [{ key, value: Buffer.from('1') }]
+  const batch = encodeRecordBatch({ records: [{ timestamp: NOW, key: null, value: null, headers }] })
+  expect(() => store(batch)).toThrow('are reserved')
+})

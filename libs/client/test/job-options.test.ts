@@ -1,0 +1,85 @@
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
+import { Sluice } from '../src/index.js'
+import { jobOptionFields } from '../src/publish/job-options.js'
+import { createTestMessage } from '../src/testing/index.js'
+import { failure, placesOf, StubCluster } from './stub-cluster.js'
+
+let stub: StubCluster
+let sluice: Sluice
+let stored: object[]
+let warnings: unknown[]
+
+// The stub rejects the new fields as version 0.8.0 does.
+beforeEach(async () => {
+  stored = []
+  warnings = []
+  jest.spyOn(process, 'emitWarning').mockImplementation((text) => void warnings.push(text))
+  stub = await StubCluster.start((request) => {
+    const messages = request.body['messages'] as object[] | undefined
+    if (messages === undefined) return { producer_id: 1 }
+    for (const [i, message] of messages.entries()) {
+      const name = Object.keys(message).find((field) => field !== 'message')
+      if (name !== undefined)
+        return failure('INVALID_REQUEST', {
+          field: `messages[${i}].${name}`,
+          message: `messages[${i}]: unknown field "${name}"`,
+        })
+    }
+    stored.push(...messages)
+    return placesOf(request)
+  })
+  sluice = new Sluice(stub.url)
+})
+afterEach(async () => {
+  jest.restoreAllMocks()
+  await sluice.close()
+  await stub.stop()
+})
+
+test('with an older cluster, a priority only warns, and a retry option fails only its own message', async () => {
+  const results = await Promise.allSettled(
+    [{ priority: 1 }, { priority: 2, maxDeliveries: 2 }, {}].map((options, i) =>
+      sluice.publish('t', i, options),
+    ),
+  )
+  expect(results).toMatchObject([
+    { status: 'fulfilled' },
+    { reason: { code: 'UNSUPPORTED_VERSION', outcome: 'no' } },
+    { status: 'fulfilled' },
+  ])
+  expect(stored).toEqual([{ message: '0' }, { message: '2' }])
+  expect(warnings).toEqual([expect.stringContaining('"priority" has no effect')])
+})
+
+test('an invalid priority is not sent, and causes one warning', async () => {
+  for (const priority of ['high', '5', 1.5, Number.NaN, 2 ** 31]) await sluice.publish('t', '', { priority })
+  expect(stub.of('/producer/produce')).toHaveLength(5)
+  expect(warnings).toEqual([expect.stringMatching(/ignores an invalid "priority".*high/)])
+})
+
+test.each<object>([
+  { maxDeliveries: 0 },
+  { maxDeliveries: 101 },
+  { retryDelayMs: Number.NaN },
+  { retryBackoff: true },
+  { backoffMs: 0 },
+  { backoffMs: 1, retryDelayMs: 1 },
+])('%j is rejected, and nothing is sent', async (options) => {
+  const invalid = { code: 'INVALID_MESSAGE' }
+  await expect(sluice.publish('t', '', options)).rejects.toMatchObject(invalid)
+  await expect(sluice.schedule('t', 's', { every: 1000, ...options })).rejects.toMatchObject(invalid)
+  expect(stub.requests).toEqual([])
+})
+
+test('the getters of a class are options, except those of a received message', () => {
+  class Urgent {
+    readonly #priority = 3
+    get priority(): number {
+      return this.#priority
+    }
+  }
+  const caller = { method: 'publish()' }
+  const received: object = createTestMessage('a')
+  expect(jobOptionFields(new Urgent(), caller)).toEqual({ priority: 3 })
+  expect(jobOptionFields(received, caller)).toBeUndefined()
+})

@@ -4,6 +4,7 @@ import type { RaftHost } from '@sluice/raft'
 import type { Copying } from './copying/open-copying.js'
 import type { ConsumerFilters } from './delivery/consumer-filters.js'
 import type { KeyQueues } from './delivery/key-queues.js'
+import { fileAhead, type FilingParts } from './delivery/priority-filing.js'
 import type { ElectionWatch } from './elections/election-watch.js'
 import type { ForcedRecovery } from './forced-recovery/forced-recovery.js'
 import type { Health } from './health/open-health.js'
@@ -60,6 +61,7 @@ export interface BackgroundWorkParts extends Pick<
   readonly failures: Pick<StoredFailures, 'check' | 'isIdle'>
   readonly schedulers: Schedulers
   readonly keyQueues: KeyQueues
+  readonly reader: FilingParts['reader']
   readonly filters: ConsumerFilters
   readonly forced: Pick<ForcedRecovery, 'observe'>
   readonly elections: Pick<ElectionWatch, 'task'>
@@ -175,7 +177,11 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       everyMs: 1000,
       isIdle: isSweepIdle,
       run: sweeping((some) => {
-        for (const one of some) if (one.isLeading) parts.keyQueues.maintain(one.leader())
+        for (const one of some)
+          if (one.isLeading) {
+            parts.keyQueues.maintain(one.leader())
+            fileAhead(one.leader(), parts, replica.state)
+          }
       }),
     },
     {

@@ -230,6 +230,7 @@ export class ClusterMember {
         failures,
         schedulers,
         keyQueues: fetches.keyQueues,
+        reader: fetches.reader,
         filters: fetches.filters,
         forced: this.forced,
         elections: this.elections,

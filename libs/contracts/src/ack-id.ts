@@ -10,6 +10,14 @@ export interface DeliveredMessage {
   readonly requestId: string
   /** Only for a job with a deadline, so that no other nack has to read its message. Needs the feature `expiryErrors`. */
   readonly expiry?: DeliveryExpiry
+  /** For the same reason, only for a job with its own retry options. Needs the feature `jobOptions`. */
+  readonly retry?: DeliveryRetry
+}
+
+interface DeliveryRetry {
+  /** 0 if the group's limit applies. */
+  readonly deliveriesMax: number
+  readonly delayMs: number
 }
 
 interface DeliveryExpiry {
@@ -20,7 +28,7 @@ interface DeliveryExpiry {
 }
 
 const FORM =
-  /^([1-9][0-9]{0,9})\.([0-9]{1,16})\.([1-9][0-9]{0,9})\.([A-Za-z0-9_-]{22})(?:\.([0-9]{1,16})\.([0-9]{1,9}))?$/
+  /^([1-9][0-9]{0,9})\.([0-9]{1,16})\.([1-9][0-9]{0,9})\.([A-Za-z0-9_-]{22})(?:\.([0-9]{1,16})\.([0-9]{1,9}))?(?:\.r([0-9]{1,4})\.([0-9]{1,9}))?$/
 
 /** Returns the part of an `ack_id` that all messages of one consume request share. */
 export function ackIdSuffix(requestId: string): string {
@@ -30,6 +38,11 @@ export function ackIdSuffix(requestId: string): string {
 /** Returns the end of the `ack_id` of a job with a deadline. */
 export function expiryPartOf({ deadline, retryDelayMs }: DeliveryExpiry): string {
   return `.${deadline}.${retryDelayMs}`
+}
+
+/** Returns the end of the `ack_id` of a job with its own retry options. It follows the part for a deadline. */
+export function retryPartOf({ deliveriesMax, delayMs }: DeliveryRetry): string {
+  return `.r${deliveriesMax}.${delayMs}`
 }
 
 /** @throws BrokerError INVALID_REQUEST */
@@ -47,8 +60,12 @@ export function parseAckId(value: unknown, field: string): DeliveredMessage {
     deliveries: Number(parts[3]),
     requestId: requestIdOf(parts[4]!),
   }
-  if (parts[5] === undefined) return message
-  return { ...message, expiry: { deadline: Number(parts[5]), retryDelayMs: Number(parts[6]) } }
+  if (parts[5] === undefined && parts[7] === undefined) return message
+  return {
+    ...message,
+    ...(parts[5] !== undefined && { expiry: { deadline: Number(parts[5]), retryDelayMs: Number(parts[6]) } }),
+    ...(parts[7] !== undefined && { retry: { deliveriesMax: Number(parts[7]), delayMs: Number(parts[8]) } }),
+  }
 }
 
 /** The suffix that was decoded last. The ack ids of one request nearly always share it. */
@@ -60,8 +77,15 @@ function requestIdOf(suffix: string): string {
   return decoded.requestId
 }
 
-export function ackIdOf({ partition, offset, deliveries, requestId, expiry }: DeliveredMessage): string {
-  return `${partition}.${offset}.${deliveries}.${ackIdSuffix(requestId)}${expiry ? expiryPartOf(expiry) : ''}`
+export function ackIdOf({
+  partition,
+  offset,
+  deliveries,
+  requestId,
+  expiry,
+  retry,
+}: DeliveredMessage): string {
+  return `${partition}.${offset}.${deliveries}.${ackIdSuffix(requestId)}${expiry ? expiryPartOf(expiry) : ''}${retry ? retryPartOf(retry) : ''}`
 }
 
 /** Removes the repetitions of a delivery. */

@@ -51,7 +51,12 @@ export {
   parseAckMessages,
   type SettleMessagesRequest,
 } from './parsers/ack-request.js'
-export { type ConsumeRequest, parseConsumeRequest, WAIT_MS_MAX } from './parsers/consume-request.js'
+export {
+  type ConsumeRequest,
+  parseConsumeRequest,
+  CONSUMED_MESSAGES_MAX,
+  WAIT_MS_MAX,
+} from './parsers/consume-request.js'
 export type { ConsumerRequest } from './parsers/consumer-request.js'
 export {
   type MessageInput,
@@ -77,7 +82,7 @@ export {
 } from './calls/relayed-request.js'
 export type { TraceContext } from './calls/trace-context.js'
 export { isDeciding, retrySettingOf } from './deciding-fields.js'
-export { ackIdOf, ackIdSuffix, type DeliveredMessage, expiryPartOf } from './ack-id.js'
+export { ackIdOf, ackIdSuffix, type DeliveredMessage, expiryPartOf, retryPartOf } from './ack-id.js'
 export { openApiDocument } from './openapi.js'
 export { errorBody, problemDetails, PROBLEMS, toBrokerError } from './problem.js'
 export {

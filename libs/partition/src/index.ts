@@ -54,6 +54,7 @@ export {
   PARTITION_LEASE_BYTES_MAX,
 } from './consumer/consumer-leases.js'
 export { encodeLease, joinLeases } from './entries/lease-entry.js'
+export { byRank, type Rank, rankOf } from './consumer/priority-index.js'
 export { isFailure } from './consumer/job-endings.js'
 export {
   decodeOutcomes,
@@ -82,7 +83,13 @@ export {
   storedSizeOf,
 } from './outcomes/outcome-window.js'
 export { type JobMessage, type JobStatus, jobStatusOf, stateOfLease } from './consumer/job-status.js'
-export type { FinishedJob, KeyBacklog, LeaseOperation, LoggedSettlement } from './consumer/lease-operation.js'
+export type {
+  FinishedJob,
+  KeyBacklog,
+  LeaseOperation,
+  LoggedSettlement,
+  LimitedRange,
+} from './consumer/lease-operation.js'
 export {
   type DeliveryHistory,
   isExpired,
@@ -91,9 +98,10 @@ export {
   type Lease,
   LEASE_MS_MAX,
   type LeaseRange,
+  NO_HISTORY,
   NO_REQUEST,
 } from './consumer/lease.js'
-export { fairKeyOf, leaseKeyOf } from './consumer/fair-keys.js'
+export { fairKeyOf, followsPriorities, leaseKeyOf, placementOf } from './consumer/fair-keys.js'
 export { KeyRotation, ROTATING_KEYS_MAX, type Turn } from './consumer/key-rotation.js'
 export { largestBacklogs } from './consumer/key-backlogs.js'
 export { NewestOfKeys } from './newest-of-keys.js'

@@ -14,19 +14,24 @@ export function consumeResponse(
   const { isPaused = false, leases } = consumer
   const lost = skipped.size === 0 ? '' : `,"skipped":${JSON.stringify(Object.fromEntries(skipped))}`
   const waited = request.waitMs > 0 && count > 0 ? `,"waited_ms":${waitedMs}` : ''
+  // The fields of a single message are at the top level, where its own limit replaces the group's.
+  const deliveriesMax =
+    request.messagesMax === undefined && leased?.hasOwnLimit === true ? undefined : leases?.deliveriesMax
   const lease =
     leases === undefined
       ? ''
-      : `,"lease_ms":${leases.leaseMs},"max_deliveries":${leases.deliveriesMax}${waited}`
+      : `,"lease_ms":${leases.leaseMs}${limitField('max_deliveries', deliveriesMax)}${waited}`
   const waits = leased?.lastWaits === true ? ',"last_attempt_waits":true' : ''
+  const prefetch = leased?.avoidsPrefetch === true ? ',"avoid_prefetch":true' : ''
   const limit =
+    limitField('max_stalls', leases?.stallsMax) +
     limitField('rate_limit', leases?.rateLimit) +
     limitField('key_concurrency', leases?.keyConcurrency) +
     limitField('key_rate_limit', leases?.keyRateLimit)
   if (request.messagesMax !== undefined)
     return messages.finishList(
       `{"status":"success","count":${count},"messages":[`,
-      `]${lease}${limit}${lost}${waits}${heldMs === undefined ? '' : ',"held":true'}${isPaused ? ',"paused":true' : ''}}`,
+      `]${lease}${limit}${lost}${waits}${prefetch}${heldMs === undefined ? '' : ',"held":true'}${isPaused ? ',"paused":true' : ''}}`,
     )
   if (count === 0)
     throw new BrokerError(

@@ -97,6 +97,8 @@ export class ConsumeService {
         hasOthers,
         defersLast,
         sharesLast: hasFeature(featureLevel, 'sharedLastAttempts') ? request.sharesLast : undefined,
+        startsAtOnce:
+          request.startsAtOnce && hasFeature(featureLevel, 'jobOptions') ? request.startsAtOnce : undefined,
         worker: hasFeature(featureLevel, 'jobs') ? request.worker : undefined,
         member,
         requestId,

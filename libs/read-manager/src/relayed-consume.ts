@@ -28,6 +28,7 @@ export function relayedConsume(
       hasOthers: request.hasOthers,
       defersLast: request.defersLast,
       sharesLast: request.sharesLast,
+      startsAtOnce: request.startsAtOnce,
       waitMs: request.waitMs,
       messagesMax: request.messagesMax ?? 1,
       requestId,

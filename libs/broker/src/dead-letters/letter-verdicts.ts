@@ -7,9 +7,9 @@ import {
   isFailure,
   type JobMessage,
   type Lease,
-  leaseKeyOf,
   type LeaseRange,
   NO_REQUEST,
+  placementOf,
 } from '@sluice/partition'
 import { confirmConsumer } from '../delivery/consumer-state.js'
 import { acknowledge } from '../delivery/job-acks.js'
@@ -163,7 +163,11 @@ export class LetterVerdicts {
     const leases = this.#leader.proposedLeases(this.#consumerId)
     const lease = leases.find(offset, message?.keyHash)
     if (lease === undefined) return offset >= leases.cursor
-    return lease.state === 'blocked' || (lease.state === 'ready' && lease.requestId !== NO_REQUEST)
+    // Only filing records the priority 0.
+    return (
+      lease.state === 'blocked' ||
+      (lease.state === 'ready' && (lease.requestId !== NO_REQUEST || lease.priority === 0))
+    )
   }
 
   #resolve(
@@ -180,13 +184,12 @@ export class LetterVerdicts {
       const leases = leader.proposedLeases(consumerId)
       if (message === undefined || offset < leases.logStart) return 'deleted'
       if (lease === undefined && leases.counts.bytes >= CONSUMER_LEASE_BYTES_MAX) return 'full'
-      const key = leaseKeyOf(this.#terms, message.keyHash)
       propose(
         leader.updateConsumer({
           kind: 'redrive',
           consumerId,
           offset,
-          ...(key !== undefined && { key }),
+          ...placementOf(this.#terms, message),
           ...exemptionOf(message),
         }),
       )
@@ -232,7 +235,10 @@ export class LetterVerdicts {
 
   /** At feature level 4, only its delivery count marked a lease for the move to the dead-letter topic. */
   #isDead(lease: Lease): lease is LeaseRange {
-    return lease.state !== 'blocked' && (isFailure(lease) || lease.deliveries > this.#terms.deliveriesMax)
+    return (
+      lease.state !== 'blocked' &&
+      (isFailure(lease) || lease.deliveries > (lease.deliveriesMax ?? this.#terms.deliveriesMax))
+    )
   }
 }
 

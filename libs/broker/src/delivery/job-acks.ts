@@ -127,7 +127,8 @@ function resultsToStore(
     for (const lease of leases.within(from, to)) {
       if (lease.state === 'blocked' || lease.requestId !== requestId) continue
       // At feature level 4, only its delivery count marked a lease for the move to the dead-letter topic.
-      if (!isFailure(lease) && lease.deliveries > (terms?.deliveriesMax ?? Infinity)) continue
+      if (!isFailure(lease) && lease.deliveries > (lease.deliveriesMax ?? terms?.deliveriesMax ?? Infinity))
+        continue
       for (let offset = Math.max(from, lease.from); offset < Math.min(to, lease.to); offset++)
         if (needsOutcome?.(offset) === true || isFailure(lease) || offset < inferredFrom)
           stored.set(offset, isFailure(lease) ? FAILURE : NO_RESULT)

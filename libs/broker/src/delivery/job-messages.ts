@@ -13,6 +13,7 @@ import type { JobMessage } from '@sluice/partition'
 import { isAborted } from '../replica/aborted-batches.js'
 import { isUncommitted } from './aborted-messages.js'
 import { deadlineAt } from './batch-deadlines.js'
+import { deliveryLimitsIn, prioritiesIn } from './batch-options.js'
 import { timestampIn } from './batch-timestamps.js'
 import { keysOf } from './key-runs.js'
 import type { PartitionReader } from './partition-reader.js'
@@ -88,12 +89,14 @@ export class JobMessages {
     const { bytes, baseOffset } = this.#batch!
     const keyHash = keysOf(bytes).keys[offset - baseOffset]
     const expiresAt = deadlineAt(bytes, offset, this.#replica.clock)
+    const priority = prioritiesIn(bytes)?.get(offset)
+    const deliveriesMax = deliveryLimitsIn(bytes)?.get(offset)
     if (keyHash === undefined && !(this.#mayHaveReceiptIds ??= mayHaveReceiptIds(bytes)))
-      return { timestamp, keyHash, expiresAt, key: undefined }
+      return { timestamp, keyHash, expiresAt, priority, deliveriesMax, key: undefined }
     // `#keyAt` would index the whole batch for each request.
     const record = this.recordAt(offset)
     const key = keyHash === undefined ? undefined : asBuffer(record.key!).toString('utf8', 0, KEY_BYTES_MAX)
-    return { timestamp, keyHash, expiresAt, key, receiptId: receiptIdOf(record) }
+    return { timestamp, keyHash, expiresAt, priority, deliveriesMax, key, receiptId: receiptIdOf(record) }
   }
 
   /** Like `read`, but also finds a message of an open transaction, whose job waits. Its key stays hidden until the commit. */

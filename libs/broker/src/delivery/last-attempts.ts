@@ -1,7 +1,11 @@
 import type { LeaseRequest } from '@sluice/contracts'
 import { isLastDelivery } from '@sluice/domain'
-import type { DeliveryHistory } from '@sluice/partition'
+import { type DeliveryHistory, isDead, type LimitedRange } from '@sluice/partition'
 import type { PartitionReplica } from '../replica/partition-replica.js'
+import { deliveryLimitsIn, optionsOf } from './batch-options.js'
+import { type MessageRange, offsetsOf } from './gaps.js'
+
+export type AttemptRules = Pick<LeaseRequest, 'sharesLast' | 'deliveriesMax' | 'stallsMax' | 'startsAtOnce'>
 
 export function mayShareLast(
   replica: PartitionReplica,
@@ -11,13 +15,53 @@ export function mayShareLast(
   return sharesLast === true && earlier?.isolation !== 'required' && replica.refundsAttempts
 }
 
-/** Returns how a message's next delivery runs if it is the last attempt, and otherwise `undefined`. */
+/** Returns how a message's next delivery runs if a crash could fail the job, and otherwise `undefined`. */
 export function lastAttemptOf(
   replica: PartitionReplica,
-  request: Pick<LeaseRequest, 'sharesLast' | 'deliveriesMax'>,
+  request: AttemptRules,
   earlier: DeliveryHistory | undefined,
+  ownLimit = earlier?.deliveriesMax,
 ): 'alone' | 'shared' | undefined {
-  if (earlier === undefined || earlier.isDead === true) return undefined
-  if (!isLastDelivery(earlier.deliveries + 1, request.deliveriesMax)) return undefined
+  if (isFragile(request, earlier, ownLimit)) return request.startsAtOnce === true ? undefined : 'alone'
+  if (earlier === undefined || isDead(earlier, request.deliveriesMax)) return undefined
+  if (request.stallsMax !== undefined) return (earlier.stalls ?? 0) < request.stallsMax ? undefined : 'alone'
+  if (!isLastDelivery(earlier.deliveries + 1, ownLimit ?? request.deliveriesMax)) return undefined
   return mayShareLast(replica, request, earlier) ? 'shared' : 'alone'
+}
+
+/**
+ * True if the expiry of its next lease would fail a job that is not suspected of a crash, so that it must not wait in a
+ * prefetch buffer. The workers of a group whose own limit is one delivery prefetch nothing anyway.
+ */
+export function isFragile(
+  { deliveriesMax, stallsMax }: AttemptRules,
+  earlier: DeliveryHistory | undefined,
+  ownLimit: number | undefined,
+): boolean {
+  if (isDead(earlier, deliveriesMax)) return false
+  if (stallsMax === undefined) return ownLimit === 1 && deliveriesMax > 1
+  return (earlier?.stalls ?? 0) >= stallsMax && earlier?.isolation !== 'required'
+}
+
+/** Returns the limits that the lease of a range must record, in offset order, or `undefined` if only the group's delivery limit applies. */
+export function limitsOf(
+  range: MessageRange,
+  { stallsMax }: AttemptRules,
+): readonly LimitedRange[] | undefined {
+  const ownLimitAt = optionsOf(range, deliveryLimitsIn)
+  if (ownLimitAt === undefined && stallsMax === undefined) return undefined
+  const limits: (Omit<LimitedRange, 'to'> & { to: number })[] = []
+  for (const offset of offsetsOf(range)) {
+    const deliveriesMax = ownLimitAt?.(offset)
+    const last = limits.at(-1)
+    if (last?.to === offset && last.deliveriesMax === deliveriesMax) last.to++
+    else if ((deliveriesMax ?? stallsMax) !== undefined)
+      limits.push({
+        from: offset,
+        to: offset + 1,
+        ...(deliveriesMax !== undefined && { deliveriesMax }),
+        ...(stallsMax !== undefined && { stallsMax }),
+      })
+  }
+  return limits.length === 0 ? undefined : limits
 }

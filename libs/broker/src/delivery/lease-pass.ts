@@ -15,6 +15,8 @@ import { LeasedMessages } from './leased-messages.js'
 import { deletedUnleased } from './offset-errors.js'
 import { OffsetPass } from './offset-pass.js'
 import type { PartitionReader } from './partition-reader.js'
+import { type FilingParts, PriorityFiling } from './priority-filing.js'
+import { hasPriorities, PriorityPass } from './priority-pass.js'
 import { RangePass } from './range-pass.js'
 import type { TakeoverFence } from './takeover-fence.js'
 import { TurnPass } from './turn-pass.js'
@@ -33,7 +35,8 @@ export class LeasePass {
   readonly #fences: FetchFences
   readonly #takeovers: TakeoverFence
   readonly #ranges: RangePass
-  readonly #order: OrderPass
+  readonly #filingParts: FilingParts
+  #order: OrderPass
 
   constructor(
     leader: PartitionLeader,
@@ -48,6 +51,7 @@ export class LeasePass {
   ) {
     const reader = (parts.filters.required(leader, request) ?? parts).reader
     this.#parts = { leader, reader, request, leased: new LeasedMessages(leader, request) }
+    this.#filingParts = parts
     this.#fences = parts.fences
     this.#takeovers = parts.takeovers
     this.#ranges = new RangePass(this.#parts)
@@ -112,6 +116,13 @@ export class LeasePass {
     if (dropping !== undefined) return dropping.then(() => 'continue')
     if (order === 'partition' && leases.isBusy(requestId))
       return isFirst ? leader.barrier().then(() => 'done') : 'done'
+    // The first priority can arrive while the request waits for a read.
+    if (hasPriorities(this.#parts, leases) && this.#order instanceof OffsetPass)
+      this.#order = new PriorityPass(
+        this.#parts,
+        this.#ranges,
+        new PriorityFiling(leader, this.#filingParts, consumerId),
+      )
     return this.#reportDeleted(leases) ?? this.#order.step(leases, now)
   }
 

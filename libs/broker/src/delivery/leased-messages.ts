@@ -7,22 +7,21 @@ import {
   type DeliveryHistory,
   isDead,
   LEASE_MS_MAX,
+  type LimitedRange,
   type ConsumerOutcome,
 } from '@sluice/partition'
 import { hasDeadlines, overdueIn } from './batch-deadlines.js'
 import { type Gap, gapsIn, type MessageRange, offsetsOf } from './gaps.js'
 import { canExpire } from './job-expiry.js'
-import { lastAttemptOf } from './last-attempts.js'
+import { type AttemptRules, isFragile, lastAttemptOf, limitsOf } from './last-attempts.js'
 import { noteSkipped, settleGaps } from './lease-cleanup.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 
 /** Offset ranges per response. The next request gets the remaining messages. */
 const PARTS_MAX = 256
 
-type Request = Pick<
-  LeaseRequest,
-  'consumerId' | 'requestId' | 'attempt' | 'leaseMs' | 'deliveriesMax' | 'sharesLast' | 'worker'
->
+type Request = AttemptRules &
+  Pick<LeaseRequest, 'consumerId' | 'requestId' | 'attempt' | 'leaseMs' | 'worker'>
 
 type LeaseOf = Extract<CursorOperation, { readonly kind: 'lease' }>
 
@@ -53,6 +52,8 @@ export class LeasedMessages {
   bytes = 0
   /** A message was withheld, because its last attempt must run alone. */
   lastWaits = false
+  /** A job that must not wait in a prefetch buffer was leased or withheld. */
+  avoidsPrefetch = false
   /** The search reached its work limit without a message, so another request may find one. */
   hasMore = false
   /** When the request's first lease expires, in milliseconds since the epoch. */
@@ -68,6 +69,9 @@ export class LeasedMessages {
   readonly #worker: string | undefined
   #skipped = 0
   #hasDeadlines = false
+  /** The limits of the range that was examined last. */
+  #examined: MessageRange | undefined
+  #limits: readonly LimitedRange[] | undefined
 
   constructor(leader: PartitionLeader, request: Request) {
     this.#leader = leader
@@ -91,6 +95,13 @@ export class LeasedMessages {
     return overdueIn(range, laterTime(clock), clock, this.marginMs).next().value
   }
 
+  /** Returns the offset of the first job that this request can receive only alone, because it may prefetch. */
+  firstFragile(range: MessageRange, earlier?: DeliveryHistory): number | undefined {
+    return this.#request.startsAtOnce === true
+      ? undefined
+      : this.#fragileIn(this.#limitsOf(range), earlier)?.from
+  }
+
   /** Also acknowledges the offsets in the range that no longer have a message. */
   lease(range: MessageRange, { earlier, now, skipped, keys }: Delivery): void {
     const { consumerId, requestId, attempt, leaseMs, deliveriesMax } = this.#request
@@ -103,6 +114,7 @@ export class LeasedMessages {
     const isolation = isShared ? 'waived' : earlier?.isolation
     // A filter can leave a gap after every message, and acknowledging each would cost more than the lease.
     const isSkipping = earlier === undefined && range.gaps !== undefined && range.gaps.length > 0
+    const limits = dead ? undefined : this.#limitsOf(range)
     this.propose({
       kind: 'lease',
       consumerId,
@@ -116,6 +128,7 @@ export class LeasedMessages {
       ...(isMove ? { isDead: true } : {}),
       ...(isolation !== undefined && !isMove && this.#leader.replica.refundsAttempts ? { isolation } : {}),
       worker: isMove ? undefined : this.#worker,
+      limits,
     })
     if (!isSkipping) settleGaps(this.#leader, this.#request, gapsIn(range))
     if (!isMove) this.#skipped += skipped
@@ -141,7 +154,7 @@ export class LeasedMessages {
             ...(earlier?.hasExpired && { hasExpired: true }),
             ...(earlier?.lastError !== undefined && { lastError: earlier.lastError }),
           }
-        : part,
+        : this.#withLimits(part, limits, earlier),
       batches,
       canExpire: canExpire(earlier, deliveriesMax),
     })
@@ -151,19 +164,23 @@ export class LeasedMessages {
   }
 
   /**
-   * Leases the oldest blocked messages of any number of keys in one operation.
+   * Leases filed messages in one operation: the oldest of any number of keys, or the most urgent.
    * @returns the offsets that no longer have a message, which it acknowledges
    */
   leaseFiled(ranges: readonly MessageRange[], now: number): readonly Gap[] {
     const { consumerId, requestId, attempt, leaseMs } = this.#request
     const until = now + Math.min(leaseMs, LEASE_MS_MAX)
     const offsets: number[] = []
-    for (const { from, to, batches, count } of ranges.toSorted((a, b) => a.from - b.from)) {
+    const limits: LimitedRange[] = []
+    for (const range of ranges.toSorted((a, b) => a.from - b.from)) {
+      const { from, to, batches, count } = range
+      const own = this.#limitsOf(range)
+      if (own !== undefined) limits.push(...own)
       for (let offset = from; offset < to; offset++) offsets.push(offset)
       if (count === 0) continue
       this.expiresAt = Math.min(this.expiresAt, until)
       this.#parts.push({
-        part: { from, to, deliveries: 1, deliveredAt: [now], error: '' },
+        part: this.#withLimits({ from, to, deliveries: 1, deliveredAt: [now], error: '' }, own, undefined),
         batches,
         canExpire: true,
       })
@@ -182,10 +199,36 @@ export class LeasedMessages {
       until,
       offsets,
       worker: this.#worker,
+      limits: limits.length === 0 ? undefined : limits,
     })
     const gaps = ranges.flatMap(gapsIn)
     settleGaps(this.#leader, this.#request, gaps)
     return gaps
+  }
+
+  #limitsOf(range: MessageRange): readonly LimitedRange[] | undefined {
+    if (range !== this.#examined) this.#limits = limitsOf((this.#examined = range), this.#request)
+    return this.#limits
+  }
+
+  #fragileIn(
+    limits: readonly LimitedRange[] | undefined,
+    earlier: DeliveryHistory | undefined,
+  ): LimitedRange | undefined {
+    return limits?.find(({ deliveriesMax }) => isFragile(this.#request, earlier, deliveriesMax))
+  }
+
+  #withLimits(
+    part: LeasedPart,
+    limits: readonly LimitedRange[] | undefined,
+    earlier: DeliveryHistory | undefined,
+  ): LeasedPart {
+    if (limits === undefined) return part
+    const fragile = this.#fragileIn(limits, earlier)
+    this.avoidsPrefetch ||= fragile !== undefined
+    const { deliveriesMax } = fragile ?? limits[0]!
+    const runsAlone = lastAttemptOf(this.#leader.replica, this.#request, earlier, deliveriesMax) === 'alone'
+    return { ...part, runsAlone }
   }
 
   #skipping(range: MessageRange, keys: Delivery['keys']): Pick<LeaseOf, 'skips' | 'keys'> {
@@ -249,6 +292,7 @@ export class LeasedMessages {
       lastWaits: this.lastWaits,
       batches: [...new Set(sorted.flatMap(({ batches }) => batches))],
     }
+    if (this.avoidsPrefetch) return { ...response, hasMore: this.hasMore, avoidsPrefetch: true }
     return this.hasMore ? { ...response, hasMore: true } : response
   }
 

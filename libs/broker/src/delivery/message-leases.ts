@@ -55,7 +55,7 @@ type Extension = SettleRequest & { readonly settlement: { readonly kind: 'extend
 const UNPARKED_AT_ONCE = 10_000
 /** Beyond this size of a consumer's leases, a nack stores no stack, so that stacks never keep new messages from being delivered. */
 const STACKS_UNTIL_BYTES = CONSUMER_LEASE_BYTES_MAX / 4
-const NOTHING: LeaseResponse = { parts: [], skipped: 0, lastWaits: false, batches: [] }
+export const NOTHING: LeaseResponse = { parts: [], skipped: 0, lastWaits: false, batches: [] }
 
 /**
  * Serves consumers with per-message acknowledgement on a partition's leader. Lease expiry uses the clock that
@@ -199,7 +199,7 @@ export class MessageLeases {
       const isDead =
         lease !== undefined &&
         lease.state !== 'blocked' &&
-        (lease.isDead === true || lease.deliveries > terms.deliveriesMax)
+        (lease.isDead === true || lease.deliveries > (lease.deliveriesMax ?? terms.deliveriesMax))
       if (action === 'discard') {
         if (!isDead) return 'done'
         const messages = [{ requestId: lease.requestId, from: offset, to: offset + 1 }]

@@ -4,9 +4,9 @@ import { type Available, type ConsumerLeases, isDead } from '@sluice/partition'
 import { undecidedIn } from './batch-deadlines.js'
 import { confirmEmpty } from './consumer-state.js'
 import { ExpiryPass } from './expiry-pass.js'
-import { GAPS_PER_REQUEST, type MessageRange } from './gaps.js'
+import { GAPS_PER_REQUEST, type MessageRange, offsetsOf } from './gaps.js'
 import { canExpire, EXPIRED_AT_ONCE } from './job-expiry.js'
-import { lastAttemptOf } from './last-attempts.js'
+import { isFragile, lastAttemptOf } from './last-attempts.js'
 import type { Next, PassParts, Step } from './lease-step.js'
 import { PAGES_PER_READ } from './partition-reader.js'
 
@@ -20,6 +20,8 @@ const DEFERRED_MAX = 1000
 interface Run {
   readonly to: number
   readonly keys?: readonly number[]
+  /** The delivery limit of the run's only job, which has no lease that records it yet. */
+  readonly ownLimit?: number
 }
 
 /**
@@ -54,6 +56,10 @@ export class RangePass {
     return this.#deferred > 0
   }
 
+  get deferredCount(): number {
+    return this.#deferred
+  }
+
   /** True if the request has skipped a job whose expiry is undecided. */
   get hasUndecided(): boolean {
     return this.#hasUndecided
@@ -68,7 +74,8 @@ export class RangePass {
     const { leader, reader, request, leased } = this.#parts
     const { deliveriesMax, messagesMax, hasOthers, order } = request
     const dead = isDead(earlier, deliveriesMax)
-    const isAlone = lastAttemptOf(leader.replica, request, earlier) === 'alone'
+    const ownLimit = run?.ownLimit ?? earlier?.deliveriesMax
+    const isAlone = lastAttemptOf(leader.replica, request, earlier, ownLimit) === 'alone'
     const hasExpired = earlier?.hasExpired === true
     // Messages for the dead-letter topic are not sent to the client, so they do not count towards its limit.
     const room = dead
@@ -77,6 +84,9 @@ export class RangePass {
     if (room <= 0) return 'done'
     if (isAlone && (leased.liveCount > 0 || hasOthers)) {
       leased.lastWaits = true
+      leased.avoidsPrefetch ||= isFragile(request, earlier, ownLimit)
+      // The cursor cannot pass a message without a lease.
+      if (earlier === undefined) return 'done'
       this.#deferredTo = to
       const { defersLast = false } = request
       return defersLast && order !== 'partition' && ++this.#deferred < DEFERRED_MAX ? 'continue' : 'done'
@@ -102,6 +112,11 @@ export class RangePass {
         : this.expire([from])
     if (overdue !== undefined)
       return this.lease({ from, to: overdue, earlier }, leases, now, { ...run, to: overdue })
+    const fragile = isAlone ? undefined : leased.firstFragile(range, earlier)
+    if (fragile !== undefined) {
+      const first = offsetsOf(range)[0] === fragile ? { to: fragile + 1, ownLimit: 1 } : { to: fragile }
+      return this.lease({ from, to: first.to, earlier }, leases, now, { ...run, ...first })
+    }
     if (leased.count > 0 && leased.bytes + (range.batches[0]?.length ?? 0) > RECORDS_BYTES_MAX) return 'done'
     leased.lease(range, { earlier, now, skipped: leases.skipped, keys: run?.keys })
     if (hasExpired) this.#expiredTo = range.to

@@ -7,15 +7,16 @@ import {
   TIME_ORDERED_DEAD_MAX,
 } from '@sluice/contracts'
 import { laterTime, processLocal, TurnBudget } from '@sluice/foundation'
-import type { Available } from '@sluice/partition'
+import { type Available, type DeliveryHistory, isDead } from '@sluice/partition'
 import { deadlineAt, hasDeadlines } from './batch-deadlines.js'
+import { deliveryLimitsIn } from './batch-options.js'
 import { confirmAll } from './consumer-state.js'
 import { canExpire, EXPIRY_MARGIN_MS, planExpiry } from './job-expiry.js'
 import { dropAbandoned, passGaps, requeueEarlier } from './lease-cleanup.js'
 import { awaitOutcomeRoom } from './outcome-room.js'
 import type { DeliveredTimes } from './delivered-times.js'
 import { addGap, type Gap, type MessageRange } from './gaps.js'
-import { lastAttemptOf, mayShareLast } from './last-attempts.js'
+import { type AttemptRules, isFragile, lastAttemptOf, mayShareLast } from './last-attempts.js'
 import { LeasedMessages } from './leased-messages.js'
 import type { LeaseParts } from './message-leases.js'
 import { boundedTime, newestTime, timesOfBatch } from './message-times.js'
@@ -36,6 +37,8 @@ const BEFORE_MAX = 1000
 const END_OF_TIME = Number.MAX_SAFE_INTEGER
 /** Counts messages. */
 const scans = processLocal(() => new TurnBudget(ARRIVALS_MAX, 100))
+
+type Handling = NonNullable<ArrivalsResponse['handlings']>[number]
 
 /**
  * A partition's side of consuming a topic in timestamp order. The read manager asks every partition for its available
@@ -59,7 +62,11 @@ export class TimeOrderedLeases {
    * Lists the timestamps of the messages that the consumer can lease.
    * @throws BrokerError OFFSET_OUT_OF_RANGE; MANAGER_UNAVAILABLE if a retry of this request has superseded it
    */
-  async arrivals(request: ArrivalsRequest, deliveriesMax = Infinity): Promise<ArrivalsResponse> {
+  async arrivals(
+    request: ArrivalsRequest,
+    deliveriesMax = Infinity,
+    stallsMax?: number,
+  ): Promise<ArrivalsResponse> {
     const { consumerId } = request
     this.#parts.fences.pass(this.#replica.info.groupId, { ...request, lookupOnly: request.isRetry })
     await requeueEarlier(this.#leader, request)
@@ -75,7 +82,8 @@ export class TimeOrderedLeases {
       const { skipped, cursor } = this.#leader.proposedLeases(consumerId)
       if (skipped > 0 && !request.skipDeleted) throw deletedUnleased(this.#replica, skipped)
       const gaps: Gap[] = []
-      const arrivals = await this.#look({ ...request, completeTo, deliveriesMax }, gaps)
+      const handlings: Handling[] = []
+      const arrivals = await this.#look({ ...request, completeTo, deliveriesMax, stallsMax }, gaps, handlings)
       if (gaps.length > 0) {
         await passGaps(this.#leader, { consumerId, now: this.#replica.appendTime }, gaps)
         continue
@@ -88,7 +96,13 @@ export class TimeOrderedLeases {
       // Starts over if messages were deleted in the meantime.
       if (arrivals === undefined || newest === undefined) continue
       const hasSkipped = skipped > 0 && this.#replica.hasLeaseTable
-      return { ...arrivals, newest, now: completeTo, ...(hasSkipped ? { hasSkipped } : {}) }
+      return {
+        ...arrivals,
+        newest,
+        now: completeTo,
+        ...(hasSkipped ? { hasSkipped } : {}),
+        ...(handlings.length > 0 && { hasSkipped, handlings }),
+      }
     }
     return { arrivals: [], completeTo: 0, newest: 0, now: this.#replica.appendTime }
   }
@@ -119,6 +133,7 @@ export class TimeOrderedLeases {
         const to = Math.min(end, range.to)
         // Another worker's attempt ended after this message was chosen. The next request sees its new delivery count.
         if (!request.isAlone && lastAttemptOf(this.#replica, request, earlier) === 'alone') continue
+        if (!request.isAlone && leased.firstFragile(partOf(range, from, to), earlier) !== undefined) continue
         // The next request expires the jobs that have become overdue since they were chosen.
         for (let start = from; start < to;) {
           const rest = partOf(range, start, to)
@@ -170,10 +185,12 @@ export class TimeOrderedLeases {
    * Collects the timestamps of the available messages. Returns `undefined` if messages were deleted in the meantime.
    * It stops at an overdue job, and returns its offset, unless the cursor must first pass other messages.
    * @param gaps receives the ranges that have no message
+   * @param handlings receives those of the messages that the group's delivery limit does not decide
    */
   async #look(
-    request: ArrivalsRequest & { readonly completeTo: number; readonly deliveriesMax: number },
+    request: ArrivalsRequest & AttemptRules & { readonly completeTo: number },
     gaps: Gap[],
+    handlings: Handling[],
   ): Promise<Pick<ArrivalsResponse, 'arrivals' | 'completeTo'> | { readonly overdue: number } | undefined> {
     const { windowMs, messagesMax, completeTo } = request
     const matcher = this.#parts.filters.required(this.#leader, request)?.matcher
@@ -206,6 +223,7 @@ export class TimeOrderedLeases {
           bytes += batch.abortedBytes ?? batch.bytes.length
           const end = Math.min(batch.lastOffset + 1, to)
           const mayExpire = canExpire(earlier, request.deliveriesMax) && hasDeadlines(batch.bytes)
+          const ownLimits = deliveryLimitsIn(batch.bytes)
           for (let place = placeOf(offsets, at); at < end; place++) {
             const offset = offsets[place] ?? batch.lastOffset + 1
             if (offset > at) {
@@ -238,12 +256,25 @@ export class TimeOrderedLeases {
             const isShared = earlier !== undefined && mayShareLast(this.#replica, request, earlier)
             const message = { time, size: sizes[place]!, ...(isShared && { isShared }) }
             arrivals.push({ offset, appendedAt, deliveries: earlier?.deliveries ?? 0, ...message })
+            const ownLimit = earlier?.deliveriesMax ?? ownLimits?.get(offset)
+            if ((ownLimit ?? request.stallsMax) !== undefined)
+              handlings.push({ offset, handling: this.#handlingOf(request, earlier, ownLimit) })
           }
           at = end
         }
       }
     }
     return { arrivals, completeTo }
+  }
+
+  #handlingOf(
+    rules: AttemptRules,
+    earlier: DeliveryHistory | undefined,
+    ownLimit: number | undefined,
+  ): Handling['handling'] {
+    if (isDead(earlier, rules.deliveriesMax)) return 'dead'
+    if (isFragile(rules, earlier, ownLimit)) return 'at-once'
+    return lastAttemptOf(this.#replica, rules, earlier, ownLimit) === 'alone' ? 'alone' : 'together'
   }
 
   /**

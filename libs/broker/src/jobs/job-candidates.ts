@@ -103,7 +103,9 @@ function amongLeases(
 /** A list of blocked messages is indexed only by its first offset, so any offset from the returned one on may be in one. */
 function firstBlocked(leases: ConsumerLeases): number {
   let count = 0
-  for (const { state, from } of leases.counts.blocked > 0 ? leases.startingAt(0) : [])
+  for (const { state, from } of leases.counts.blocked + (leases.priorities?.listedCount ?? 0) > 0
+    ? leases.startingAt(0)
+    : [])
     if (state === 'blocked' || ++count > PASSED_MAX) return from
   return leases.cursor
 }

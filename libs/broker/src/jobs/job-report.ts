@@ -15,7 +15,7 @@ export function versionOf({ state, attempts, progress, error, retryAt }: JobStat
 export function reportOf(
   offset: number,
   status: JobStatus,
-  message: Pick<JobReport, 'key' | 'expiresAt' | 'receiptId'> | undefined,
+  message: Pick<JobReport, 'key' | 'expiresAt' | 'receiptId' | 'priority' | 'deliveriesMax'> | undefined,
   lead?: AppendLead,
 ): JobReport {
   const isUnknown = status.state === 'unknown'
@@ -26,6 +26,8 @@ export function reportOf(
     version: versionOf(status),
     ...(!isUnknown && message?.expiresAt !== undefined && { expiresAt: message.expiresAt }),
     ...(!isUnknown && message?.receiptId !== undefined && { receiptId: message.receiptId }),
+    ...(!isUnknown && message?.priority !== undefined && { priority: message.priority }),
+    ...(!isUnknown && message?.deliveriesMax !== undefined && { deliveriesMax: message.deliveriesMax }),
     ...(isUnknown && message !== undefined && { isSkipped: true }),
     ...(lead && { clusterTimes: clusterTimesOf(status, lead) }),
   }

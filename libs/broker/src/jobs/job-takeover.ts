@@ -5,6 +5,7 @@ import {
   CONSUMER_LEASE_BYTES_MAX,
   type ConsumerLeases,
   type CursorOperation,
+  followsPriorities,
   leaseKeyOf,
   unfinishedJobs,
 } from '@sluice/partition'
@@ -23,11 +24,12 @@ const STEP = { spanMax: 32_768, operationsMax: 1024, loadsMax: 32 } as const
 /** Another order can need more room for the same jobs. */
 const COPIED_BYTES_MAX = 2 * CONSUMER_LEASE_BYTES_MAX
 
-/** Consecutive unfinished jobs, which either all have a lease key or all have none. */
+/** Consecutive unfinished jobs, which all have a lease key, a priority, or neither. */
 interface Run {
   readonly from: number
   to: number
   readonly keys: number[]
+  readonly priorities: number[]
   /** Such a run has one job. */
   readonly ignoresDeadline: boolean
 }
@@ -175,15 +177,30 @@ export class JobTakeover {
         if (message === undefined) continue
         key = leaseKeyOf({ order, ...(keyRateLimit !== undefined && { keyRateLimit }) }, message.keyHash)
       }
+      const priority = this.#mayHavePriority(offset)
+        ? ((await this.#messages.read(offset))?.priority ?? 0)
+        : undefined
       const [lease] = this.#leader.proposedLeases(predecessorId).within(offset, offset + 1)
       const ignoresDeadline = lease?.state !== 'blocked' && lease?.ignoresDeadline === true
       const last = runs.at(-1)
-      const isAlike = last?.to === offset && (last.keys.length === 0) === (key === undefined)
+      const isAlike =
+        last?.to === offset &&
+        (last.keys.length === 0) === (key === undefined) &&
+        (last.priorities.length === 0) === (priority === undefined)
       if (isAlike && !ignoresDeadline && !last.ignoresDeadline) last.to++
-      else runs.push({ from: offset, to: offset + 1, keys: [], ignoresDeadline })
+      else runs.push({ from: offset, to: offset + 1, keys: [], priorities: [], ignoresDeadline })
       if (key !== undefined) runs.at(-1)!.keys.push(key)
+      if (priority !== undefined) runs.at(-1)!.priorities.push(priority)
     }
     return { runs }
+  }
+
+  #mayHavePriority(offset: number): boolean {
+    const { order = 'any' } = this.#request
+    return (
+      followsPriorities({ order }) &&
+      (this.#leader.projection.nextPrioritySpan(offset)?.from ?? Infinity) <= offset
+    )
   }
 
   /** Retention, a cancellation or an earlier attempt of the request may have moved the cursor into the run. */
@@ -195,14 +212,22 @@ export class JobTakeover {
     if (from >= to) return
     if (run.ignoresDeadline) {
       const [key] = run.keys
+      const [priority = 0] = run.priorities
       this.#propose({
         kind: 'set-aside',
         consumerId,
         from,
         to,
         ...(key !== undefined && { key }),
+        ...(priority !== 0 && { priority }),
         ignoresDeadline: true,
       })
+      return
+    }
+    if (run.priorities.length > 0) {
+      const priorities = run.priorities.slice(from - run.from)
+      const offsets = priorities.map((_, i) => from + i)
+      this.#propose({ kind: 'prioritise', consumerId, from, to, offsets, priorities, knownFrom: 0 })
       return
     }
     if (run.keys.length === 0) {

@@ -26,7 +26,7 @@ import {
   isFailing,
   jobStatusOf,
   type Lease,
-  leaseKeyOf,
+  placementOf,
   type LeaseOperation,
 } from '@sluice/partition'
 import { confirmAll, confirmConsumer } from '../delivery/consumer-state.js'
@@ -129,12 +129,11 @@ export class PartitionJobs {
         if (!mayRedrive || message === undefined || offset < leases.logStart) return undefined
         if (leases.counts.bytes >= CONSUMER_LEASE_BYTES_MAX)
           throw this.#full('unfinished jobs; let its workers finish some')
-        const key = leaseKeyOf(terms, message.keyHash)
         return reopen({
           kind: 'redrive',
           consumerId,
           offset,
-          ...(key !== undefined && { key }),
+          ...placementOf(terms, message),
           ...exemptionOf(message),
         })
       },

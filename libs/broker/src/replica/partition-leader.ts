@@ -113,7 +113,12 @@ export class Leader<Replica extends LedReplica> {
     const { projection } = this
     const operation = this.#doubted.stamp(wanted)
     const { kind, consumerId } = operation
-    const passesMessages = kind === 'lease' || kind === 'block' || kind === 'set-aside' || kind === 'expire'
+    const passesMessages =
+      kind === 'lease' ||
+      kind === 'block' ||
+      kind === 'set-aside' ||
+      kind === 'prioritise' ||
+      kind === 'expire'
     if (passesMessages || kind === 'cancel' || kind === 'track') this.openOutcomeLog(consumerId)
     // If this fails, the consumer's acks store outcomes until it succeeds.
     if (passesMessages && !projection.keepsOutcomes(consumerId) && this.replica.hasJobs)

@@ -1,13 +1,20 @@
-import { type LeaseResponse, type RpcRequest, WAIT_MS_MAX } from '@sluice/contracts'
+import { CONSUMED_MESSAGES_MAX, type LeaseResponse, type RpcRequest, WAIT_MS_MAX } from '@sluice/contracts'
 import { BrokerError, type LeaseTerms } from '@sluice/domain'
-import { largestBacklogs } from '@sluice/partition'
+import { endedWithin } from '@sluice/foundation'
+import { followsPriorities, largestBacklogs } from '@sluice/partition'
 import { confirmedLeases } from '../delivery/consumer-state.js'
 import { failJobs } from '../delivery/final-nacks.js'
 import { leaseBudget } from '../delivery/lease-pass.js'
-import { type LeaseParts, MessageLeases } from '../delivery/message-leases.js'
+import { type LeaseParts, MessageLeases, NOTHING } from '../delivery/message-leases.js'
+import { PriorityFiling } from '../delivery/priority-filing.js'
+import { FILING_WAIT_MS } from '../delivery/priority-pass.js'
+import { nextPriorities } from '../delivery/ranked-jobs.js'
 import { TimeOrderedLeases } from '../delivery/time-ordered-leases.js'
 import { bounded, type CallParts, handlers, leaderOf, reading, replicaOf } from './call-parts.js'
 import { fetchesOf } from './cursor-calls.js'
+
+/** How many other partitions of its topic a lease request checks for priorities. */
+const SIBLINGS_MAX = 64
 
 export const LEASE_HANDLERS = handlers({
   async LEASE(parts, call) {
@@ -17,7 +24,19 @@ export const LEASE_HANDLERS = handlers({
     const starting = leaseBudget().spend(1)
     if (starting !== undefined) await starting
     const leases = leasesOf(parts, call.raftGroupId)
+    if (needsRanking(parts, call)) return { ...NOTHING, needsRanking: true }
     return compatible(call, await reading(() => leases.lease(request)))
+  },
+
+  async NEXT_PRIORITIES(parts, { raftGroupId, request: { consumerId, countMax } }) {
+    await leaseBudget().spend(1)
+    if (parts.metadata.state.consumer(consumerId) === undefined)
+      await parts.fetches.filters.refresh({ consumerId, isFiltered: true })
+    const leader = leaderOf(parts, raftGroupId)
+    if (!followsPriorities(termsOf(parts, raftGroupId, consumerId))) return []
+    const catchUp = new PriorityFiling(leader, parts.fetches, consumerId).file()
+    if (catchUp !== undefined) await endedWithin([catchUp.ended], FILING_WAIT_MS)
+    return nextPriorities(leader, consumerId, Math.min(countMax, CONSUMED_MESSAGES_MAX))
   },
 
   SUBSCRIBE(parts, given, { connection }) {
@@ -75,7 +94,9 @@ export const LEASE_HANDLERS = handlers({
 
   ARRIVALS(parts, { raftGroupId, request }) {
     const terms = parts.metadata.state.consumer(request.consumerId)?.leases
-    return reading(() => timeOrderedOf(parts, raftGroupId).arrivals(request, terms?.deliveriesMax))
+    return reading(() =>
+      timeOrderedOf(parts, raftGroupId).arrivals(request, terms?.deliveriesMax, terms?.stallsMax),
+    )
   },
 
   LEASE_CHOSEN: (parts, { raftGroupId, request }) =>
@@ -126,6 +147,20 @@ export function termsOf(parts: CallParts, raftGroupId: number, consumerId: numbe
 
 export function withBoundedWait<Request extends { readonly waitMs: number }>(request: Request): Request {
   return request.waitMs <= WAIT_MS_MAX ? request : { ...request, waitMs: WAIT_MS_MAX }
+}
+
+/** True if another partition may have a more urgent job, as far as this broker's replicas show. */
+function needsRanking(parts: CallParts, { raftGroupId, request }: RpcRequest<'LEASE'>): boolean {
+  const { consumerId, order, isRanked, lookupOnly } = request
+  if (order !== 'any' || isRanked === true || lookupOnly) return false
+  const own = replicaOf(parts, raftGroupId).info
+  const partitions = parts.metadata.state.partitionsOf(own.topic)
+  if (partitions.length < 2) return false
+  return [own, ...partitions.slice(0, SIBLINGS_MAX)].some(({ groupId }) => {
+    const replica = parts.replicas.get(groupId)
+    if (replica?.committed.nextPrioritySpan(0) === undefined) return false
+    return replica.committed.nextPrioritySpan(replica.consumers.unread(consumerId).from) !== undefined
+  })
 }
 
 /** Removes what a 0.3.0 read manager cannot decode. */

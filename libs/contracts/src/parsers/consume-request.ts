@@ -16,6 +16,8 @@ export interface ConsumeRequest extends ConsumerRequest {
   readonly defersLast?: true | undefined
   /** A last attempt is delivered alone only after an expired lease. */
   readonly sharesLast?: true | undefined
+  /** Every message of the response goes straight to a free handler. */
+  readonly startsAtOnce?: true | undefined
   readonly member: string | undefined
   readonly worker?: string | undefined
 }
@@ -31,6 +33,7 @@ const FIELDS: ReadonlySet<string> = new Set([
   'has_others',
   'defer_last_attempts',
   'share_last_attempts',
+  'starts_at_once',
   'member',
   'worker',
 ])
@@ -54,6 +57,7 @@ export function parseConsumeRequest(input: unknown): ConsumeRequest {
     hasOthers: hasOthers || defersLast,
     defersLast,
     sharesLast: fields.boolean('share_last_attempts') || undefined,
+    startsAtOnce: fields.boolean('starts_at_once') || undefined,
     member: member === undefined ? undefined : toConsumerGroupName(member, 'member'),
     worker: worker === undefined ? undefined : WORKER_NAME.parse(worker, 'worker'),
   }

@@ -69,6 +69,9 @@ const jobReport = json.object({
   lastError: json.optional(json.string),
   retryAt: json.optional(json.number),
   expiresAt: json.optional(json.number),
+  priority: json.optional(json.number),
+  deliveriesMax: json.optional(json.natural),
+  stalls: json.optional(json.natural),
   /** The worker of the latest attempt. */
   worker: json.optional(json.string),
   startedAt: json.optional(json.number),

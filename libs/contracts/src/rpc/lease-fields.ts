@@ -4,6 +4,7 @@ import {
   bool,
   bytes,
   type Decoded,
+  flags,
   hexId,
   list,
   merged,
@@ -12,7 +13,6 @@ import {
   struct,
   text,
   trailing,
-  trailingFlag,
   u32,
   u8,
   unused,
@@ -83,7 +83,32 @@ const keyLimits = struct({ concurrency: u32, rate: text.map<number>(Number, Stri
   ({ keyConcurrency = 0, keyRateLimit = 0 }) => ({ concurrency: keyConcurrency, rate: keyRateLimit }),
 )
 
-export interface LeaseExtras {
+/** They need the feature `jobOptions`. */
+export interface JobRules {
+  /** Every message of the response goes straight to a free handler. */
+  readonly startsAtOnce?: boolean | undefined
+  /** The read manager has compared the priorities of the topic's partitions. */
+  readonly isRanked?: boolean | undefined
+  readonly stallsMax?: number | undefined
+}
+
+export const jobRules = merged(
+  flags({}, { startsAtOnce: 1, isRanked: 2 }),
+  struct({ stallsMax: trailing(u32) }),
+)
+
+/** Returns `undefined` if there are none, so that the request keeps the form that older brokers read. */
+export function jobRulesOf({
+  startsAtOnce = false,
+  isRanked = false,
+  stallsMax,
+}: JobRules): Decoded<typeof jobRules> | undefined {
+  return startsAtOnce || isRanked || stallsMax !== undefined
+    ? { startsAtOnce, isRanked, stallsMax }
+    : undefined
+}
+
+export interface LeaseExtras extends JobRules {
   /** A final attempt is delivered alone only after an expired lease. Needs the feature `sharedLastAttempts`. */
   readonly sharesLast?: boolean | undefined
   /** Names the worker in the status of its jobs. Needs the feature `jobs`. */
@@ -94,7 +119,7 @@ export interface LeaseExtras {
   readonly isFiltered?: boolean | undefined
 }
 
-const workerName = text.map<string | undefined>(
+export const workerName = text.map<string | undefined>(
   (name) => (name === '' ? undefined : name),
   (name) => name ?? '',
 )
@@ -103,14 +128,23 @@ const leaseExtras = struct({
   sharesLast: trailing(bool),
   worker: trailing(workerName),
   keyLimits: trailing(keyLimits),
-  isFiltered: trailingFlag,
+  isFiltered: trailing(bool),
+  rules: trailing(jobRules),
 }).map<LeaseExtras>(
-  (extras) =>
-    extras.isFiltered === true && Object.keys(extras.keyLimits!).length === 0
-      ? { ...extras, keyLimits: undefined }
-      : extras,
-  ({ sharesLast = false, worker, keyLimits: limits, isFiltered }) => {
-    if (isFiltered === true) return { sharesLast, worker: worker ?? '', keyLimits: limits ?? {}, isFiltered }
+  (extras) => {
+    if (extras.isFiltered === undefined) return extras
+    const { rules, ...others } = extras
+    return {
+      ...others,
+      ...rules,
+      ...(Object.keys(extras.keyLimits!).length === 0 && { keyLimits: undefined }),
+    }
+  },
+  (extras) => {
+    const { sharesLast = false, worker, keyLimits: limits, isFiltered = false } = extras
+    const rules = jobRulesOf(extras)
+    if (isFiltered || rules !== undefined)
+      return { sharesLast, worker: worker ?? '', keyLimits: limits ?? {}, isFiltered, rules }
     if (limits !== undefined) return { sharesLast, worker: worker ?? '', keyLimits: limits }
     return sharesLast || worker !== undefined ? { sharesLast, worker } : {}
   },
@@ -159,6 +193,8 @@ export interface LeasedPart extends DeliveryHistory {
   readonly followsExpiry?: true
   /** The leader's time, if the messages may have deadlines that their worker must obey. */
   readonly respondedAt?: number
+  /** Set for a job that is not dead, if the group's delivery limit does not show whether it is dead or must run alone. */
+  readonly runsAlone?: boolean
 }
 
 export interface LeaseResponse {
@@ -170,6 +206,10 @@ export interface LeaseResponse {
   readonly lastWaits: boolean
   /** The broker reached its work limit while skipping blocked keys, so there may be more to lease. */
   readonly hasMore?: boolean
+  /** A job that must not wait in a prefetch buffer was leased or withheld. */
+  readonly avoidsPrefetch?: boolean
+  /** Nothing was leased, because the topic has priorities and several partitions, and the request lacks `isRanked`. */
+  readonly needsRanking?: boolean
   /** In order, without duplicates. */
   readonly batches: readonly Uint8Array[]
 }
@@ -220,21 +260,41 @@ const leaseResponseFields = struct({
   lastWaits: bool,
   parts: list(leasedPart),
   batches: list(bytes),
-  hasMore: trailing(bool),
+  // Below the feature `jobOptions`, only `hasMore` is set. A job that runs alone is the only live one of its response.
+  details: trailing(
+    flags({}, { hasMore: 1, avoidsPrefetch: 2, needsRanking: 4, runsAlone: 8, runsTogether: 16 }),
+  ),
   deaths: repeated(struct({ index: u32, death: struct({ attempts: u32, stack: text }) })),
 }).map<LeaseResponse>(
-  ({ skipped, lastWaits, parts, batches, hasMore, deaths }) => {
+  ({ skipped, lastWaits, parts, batches, details, deaths }) => {
+    if (details === undefined) return { parts, skipped, lastWaits, batches }
+    const { runsAlone = false, runsTogether = false, ...others } = details
     for (const { index, death } of deaths) {
       if (index >= parts.length) throw malformed(`it has details for range ${index} of ${parts.length}`)
       Object.assign(parts[index]!, { death })
     }
-    return { parts, skipped, lastWaits, batches, ...(hasMore === true && { hasMore }) }
+    for (const part of runsAlone || runsTogether ? parts : [])
+      if (part.death === undefined) Object.assign(part, { runsAlone })
+    return { parts, skipped, lastWaits, batches, ...others }
   },
-  ({ skipped, lastWaits, parts, batches, hasMore = false }) => {
+  ({ skipped, lastWaits, parts, batches, hasMore = false, avoidsPrefetch = false, needsRanking = false }) => {
     const deaths = []
-    for (const [index, { death }] of parts.entries()) if (death !== undefined) deaths.push({ index, death })
-    const hasDetails = hasMore || deaths.length > 0
-    return { skipped, lastWaits, parts, batches, hasMore: hasDetails ? hasMore : undefined, deaths }
+    let runsAlone: boolean | undefined
+    for (const [index, part] of parts.entries())
+      if (part.death === undefined) runsAlone ??= part.runsAlone
+      else deaths.push({ index, death: part.death })
+    const hasDetails =
+      hasMore || avoidsPrefetch || needsRanking || runsAlone !== undefined || deaths.length > 0
+    const details = hasDetails
+      ? {
+          hasMore,
+          avoidsPrefetch,
+          needsRanking,
+          runsAlone: runsAlone === true,
+          runsTogether: runsAlone === false,
+        }
+      : undefined
+    return { skipped, lastWaits, parts, batches, details, deaths }
   },
 )
 

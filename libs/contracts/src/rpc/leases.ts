@@ -11,7 +11,6 @@ import {
   struct,
   text,
   trailing,
-  trailingFlag,
   u32,
   unused,
   variants,
@@ -19,7 +18,18 @@ import {
 } from '../calls/field.js'
 import { gathered } from '../calls/gathered.js'
 import * as json from '../calls/json-shape.js'
-import { ATTEMPT, deliveryCount, leaseRequest, leaseResponse, RANGE, settlement } from './lease-fields.js'
+import {
+  ATTEMPT,
+  deliveryCount,
+  jobRules,
+  type JobRules,
+  jobRulesOf,
+  leaseRequest,
+  workerName,
+  leaseResponse,
+  RANGE,
+  settlement,
+} from './lease-fields.js'
 
 /** Maximum number of offsets in one RESOLVE_DEAD request. */
 const RESOLVED_DEAD_MAX = 1000
@@ -139,21 +149,40 @@ const arrivalsResponse = struct({
   /** In offset order. */
   arrivals: list(arrival),
   /** Messages were deleted unread, and LEASE_CHOSEN without ranges returns their number. Needs feature level 5. */
-  hasSkipped: trailingFlag,
+  hasSkipped: trailing(bool),
+  /**
+   * For the arrivals whose `deliveries` do not show it: whether they run with others, alone, without waiting in a prefetch buffer, or
+   * not at all. It needs the feature `jobOptions`, and `hasSkipped` before it.
+   */
+  handlings: trailing(
+    list(struct({ offset: natural, handling: oneOf('together', 'alone', 'at-once', 'dead') })),
+  ),
 })
 export type ArrivalsResponse = Decoded<typeof arrivalsResponse>
+
+/** The worker needs the feature `jobs`. */
+const chosenExtras = struct({ worker: trailing(workerName), rules: trailing(jobRules) }).map<
+  JobRules & { readonly worker?: string | undefined }
+>(
+  ({ rules, ...others }) => ({ ...others, ...rules }),
+  (extras) => {
+    const rules = jobRulesOf(extras)
+    return { worker: extras.worker ?? (rules && ''), rules }
+  },
+)
 
 const leaseChosenRequest = merged(
   struct({ ...ATTEMPT, leaseMs: u32, deliveriesMax: u32 }),
   flags({ isAlone: 1 }, { sharesLast: 2 }),
-  struct({
-    /** The latest timestamp that the consume request delivers. */
-    newest: natural,
-    /** In offset order. */
-    ranges: list(struct(RANGE)),
-    /** Needs the feature `jobs`. */
-    worker: trailing(text),
-  }),
+  merged(
+    struct({
+      /** The latest timestamp that the consume request delivers. */
+      newest: natural,
+      /** In offset order. */
+      ranges: list(struct(RANGE)),
+    }),
+    chosenExtras,
+  ),
 )
 export type LeaseChosenRequest = Decoded<typeof leaseChosenRequest>
 export type ChosenRange = LeaseChosenRequest['ranges'][number]
@@ -182,6 +211,14 @@ export const LEASE_RPCS = {
     metricLabel: 'lease',
     request: leaseRequest,
     response: leaseResponse,
+  }),
+  /** Returns the priorities of a consumer's next jobs, each with its number of jobs, highest first. Needs the feature `jobOptions`. */
+  NEXT_PRIORITIES: partitionRpc({
+    method: 620,
+    retry: 'query',
+    isCommonPath: true,
+    request: struct({ consumerId: u32, countMax: u32 }),
+    response: json.array(json.pair(json.number, json.natural)),
   }),
   /** Gives a broker credit to lease the next messages of one of the partitions to a waiting consume request. */
   SUBSCRIBE: brokerRpc({

@@ -25,7 +25,11 @@ export function* consumerHashes(consumers: readonly Consumer[], logStart: number
 function* messageHashes(leases: Iterable<Lease>, seed: number): Generator<number> {
   for (const lease of leases)
     if (lease.state === 'blocked')
-      for (const offset of lease.offsets) yield hashValue(offset, hashValue(lease.key, seed))
+      for (const [i, offset] of lease.offsets.entries())
+        yield hashValue(
+          offset,
+          hashValue(lease.priorities === undefined ? lease.key : [lease.priorities[i]], seed),
+        )
     else {
       const { from, to, key = -1, keys, ...shared } = lease
       const hash = hashValue(shared, seed)

@@ -14,6 +14,7 @@ import {
   type Lease,
   type LeaseRange,
 } from './lease.js'
+import type { PriorityIndex } from './priority-index.js'
 
 /** Per consumer and partition. Below feature level 5, it counts all unacknowledged messages, not only leased ones. */
 export const LEASED_MESSAGES_MAX = 10_000
@@ -172,7 +173,35 @@ export class ConsumerLeases {
     return Math.max(LEASED_MESSAGES_MAX - leased, 0)
   }
 
-  /** Returns the oldest messages at or after `offset` that can be leased: redeliveries first, then new messages. */
+  /** `undefined` unless a job that the cursor has passed is available and has a priority. */
+  get priorities(): PriorityIndex | undefined {
+    const { priorities } = this.#index
+    return priorities?.isEmpty === false ? priorities : undefined
+  }
+
+  /** Like `room`, for the first delivery of jobs that wait by priority. Those must not count, or a full table would never drain. */
+  get roomForPrioritised(): number {
+    const { leased, bytes, 'backing-off': backingOff } = this.counts
+    const isFull =
+      backingOff > 0 &&
+      (bytes >= CONSUMER_LEASE_BYTES_MAX || this.#parts.partitionBytes() >= PARTITION_LEASE_BYTES_MAX)
+    return Math.max(LEASED_MESSAGES_MAX - leased - (isFull ? backingOff : 0), 0)
+  }
+
+  /** Yields the available ranges without a priority, in offset order. */
+  *unprioritised(): Generator<LeaseRange> {
+    for (
+      let lease = this.#index.nextAvailable(0);
+      lease !== undefined;
+      lease = this.#index.nextAvailable(lease.from + 1)
+    )
+      if (lease.state !== 'blocked') yield lease
+  }
+
+  /**
+   * Returns the oldest messages at or after `offset` that can be leased: redeliveries first, then new messages. With
+   * `priorities`, the result only shows whether any can be leased.
+   */
   next(offset = 0): Available {
     const start = Math.max(offset, this.#parts.logStart)
     const [around] = offset > 0 ? this.#index.within(start, start + 1) : []
@@ -180,6 +209,9 @@ export class ConsumerLeases {
       around !== undefined && this.#index.isAvailable(around) ? around : this.#index.nextAvailable(start)
     if (lease !== undefined)
       return { from: Math.max(lease.from, start), to: endOf(lease), earlier: historyOf(lease) }
+    const prioritised =
+      offset === 0 ? this.priorities?.any({ onlyRedeliveries: this.roomForPrioritised === 0 }) : undefined
+    if (prioritised !== undefined) return availableOf(prioritised)
     let from = Math.max(this.cursor, start)
     while (from < Infinity && this.#cancelledFrom(from) === from) from++
     const to = Math.min(this.cursor + this.room, this.#cancelledFrom(from))
@@ -262,6 +294,7 @@ export class ConsumerLeases {
     const [lease] = this.#index.within(offset, offset + 1)
     if (lease !== undefined) return lease
     return (
+      this.#index.priorities?.listOf(offset) ??
       this.#blockedAt(offset, fairKeyOf(key)) ??
       (key === undefined ? undefined : this.#blockedAt(offset, key))
     )
@@ -389,7 +422,10 @@ export class ConsumerLeases {
 
 /** True if the message has used up its attempts, or a worker rejected it. */
 export function isDead(history: DeliveryHistory | undefined, deliveriesMax: number): boolean {
-  return history !== undefined && (history.isDead === true || history.deliveries >= deliveriesMax)
+  return (
+    history !== undefined &&
+    (history.isDead === true || history.deliveries >= (history.deliveriesMax ?? deliveriesMax))
+  )
 }
 
 export function availableOf(lease: Lease): Available {

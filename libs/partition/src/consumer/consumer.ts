@@ -96,6 +96,7 @@ export class Consumer {
       case 'lease':
       case 'set-aside':
       case 'block':
+      case 'prioritise':
         if (this.#table?.index.hasCancelling === true && operation.from >= this.#row.cursor)
           return this.#table.passOver(operation.from, operation.to, () =>
             this.#applyToLeases(operation, logStart),
@@ -126,6 +127,7 @@ export class Consumer {
           for (const lease of leasesAround(skips, operation)) table.add(lease)
           table.outcomes?.raiseKnownFrom(skips.knownFrom)
         } else if (from >= cursor) table.leaseNew(operation)
+        if (operation.limits !== undefined) table.limit(operation.requestId, operation.limits)
         this.#passCancelled(logStart)
         const isForClient = operation.attempt > 0 && operation.isDead !== true
         return { changed: true, from, to, skipped: isForClient ? table.report(operation) : 0 }
@@ -134,7 +136,7 @@ export class Consumer {
       case 'block': {
         const { from, to } = operation
         if (!this.#pass(operation, logStart)) return this.#outcome(false)
-        if (operation.kind === 'set-aside') table.setAside(from, to, operation.key)
+        if (operation.kind === 'set-aside') table.setAside(from, to, operation.key, operation.priority)
         else for (const backlog of operation.keys) table.block(backlog)
         if (operation.kind === 'set-aside' && operation.ignoresDeadline === true)
           table.ignoreDeadline(from, operation.key)
@@ -151,6 +153,12 @@ export class Consumer {
         )
         return { changed: true, from, to, skipped: 0 }
       }
+      case 'prioritise':
+        if (!this.#pass(operation, logStart)) return this.#outcome(false)
+        table.prioritise(operation)
+        table.outcomes?.raiseKnownFrom(operation.knownFrom)
+        this.#passCancelled(logStart)
+        return { changed: true, from: operation.from, to: operation.to, skipped: 0 }
       case 'expire': {
         const { from, to } = operation
         if (from >= cursor && !this.#pass(operation, logStart)) return this.#outcome(false)
@@ -167,7 +175,7 @@ export class Consumer {
         return { ...this.#outcome(true), skipped: table.report(operation) }
       case 'redrive':
         if (operation.offset < logStart || operation.offset >= cursor) return this.#outcome(false)
-        table.redrive(operation.offset, operation.key)
+        table.redrive(operation.offset, operation.key, operation.priority)
         if (operation.ignoresDeadline === true) table.ignoreDeadline(operation.offset)
         return this.#outcome(true)
       case 'track':

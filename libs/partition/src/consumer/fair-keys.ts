@@ -25,3 +25,20 @@ export function leaseKeyOf(
   if (order !== 'key') return undefined
   return keyRateLimit === undefined ? hash : (hash ?? NO_KEY)
 }
+
+/** Returns the fields that give a reopened job its place in its group's order. */
+export function placementOf(
+  terms: Pick<LeaseTerms, 'order' | 'keyRateLimit'>,
+  { keyHash, priority }: { readonly keyHash: number | undefined; readonly priority?: number | undefined },
+): { readonly key?: number; readonly priority?: number } {
+  if (followsPriorities(terms)) return priority === undefined ? {} : { priority }
+  const key = leaseKeyOf(terms, keyHash)
+  return key === undefined ? {} : { key }
+}
+
+export function followsPriorities({
+  order = 'any',
+  windowMs,
+}: Pick<LeaseTerms, 'order' | 'windowMs'>): boolean {
+  return order === 'any' && windowMs === undefined
+}

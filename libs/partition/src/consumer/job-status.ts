@@ -13,6 +13,7 @@ export interface JobStatus {
     | 'cancelled'
     | 'unknown'
   readonly attempts: number
+  readonly stalls?: number | undefined
   readonly timestamp?: number
   readonly progress?: string | undefined
   readonly result?: string | undefined
@@ -33,6 +34,8 @@ export interface JobMessage {
   readonly timestamp: number
   readonly keyHash: number | undefined
   readonly expiresAt?: number | undefined
+  readonly priority?: number | undefined
+  readonly deliveriesMax?: number | undefined
 }
 
 const UNKNOWN: JobStatus = { state: 'unknown', attempts: 0 }
@@ -71,7 +74,10 @@ export function stateOfLease(lease: Lease, now: number): JobStatus['state'] {
 
 function statusOfLease(lease: Lease, now: number): JobStatus {
   const state = stateOfLease(lease, now)
-  if (lease.state === 'blocked' || (state === 'waiting' && lease.deliveries === 0))
+  if (
+    lease.state === 'blocked' ||
+    (state === 'waiting' && lease.deliveries === 0 && lease.stalls === undefined)
+  )
     return { state, attempts: 0 }
   const {
     deliveries: attempts,
@@ -79,10 +85,12 @@ function statusOfLease(lease: Lease, now: number): JobStatus {
     progress,
     error,
     worker,
+    stalls,
   } = state === 'retrying' ? historyOf(lease) : lease
   const status = {
     state,
     attempts,
+    ...(stalls !== undefined && { stalls }),
     progress: given(progress),
     error: given(error),
     ...(lease.lastError !== undefined && { lastError: lease.lastError }),

@@ -21,8 +21,9 @@ export function largestBacklogs(
     counts[kind] += count
   }
   for (const lease of leases.within(0, Infinity))
-    if (lease.state === 'blocked') add(lease.key, lease.offsets.at(-1)!, 'waiting', countOf(lease))
-    else if (lease.state !== 'parked' && lease.isDead !== true) {
+    if (lease.state === 'blocked') {
+      if (lease.priorities === undefined) add(lease.key, lease.offsets.at(-1)!, 'waiting', countOf(lease))
+    } else if (lease.state !== 'parked' && lease.isDead !== true) {
       const kind = lease.state === 'leased' && !isExpired(lease.until, now) ? 'active' : 'waiting'
       if (lease.key !== undefined) add(lease.key, lease.from, kind, 1)
       for (const [i, key] of lease.keys?.entries() ?? []) add(key, lease.from + i, kind, 1)

@@ -4,6 +4,7 @@ import { FairIndex } from './fair-index.js'
 import { isFairKey } from './fair-keys.js'
 import { afterExpiry, countOf, isExpired, type Lease, type LeaseRange, sizeOf } from './lease.js'
 import { PairTree } from './pair-tree.js'
+import { isPriorityList, PriorityIndex, type PriorityList } from './priority-index.js'
 
 /** Limits the expiries that one `advance` processes. */
 const ADVANCED_MAX = 10_000
@@ -20,8 +21,18 @@ const byKey = (a: Lease, b: Lease): number => keyRankOf(a) - keyRankOf(b) || a.f
 const ignoresOrder = (lease: Lease): boolean =>
   lease.state !== 'blocked' &&
   (lease.isDead === true || (lease.state === 'leased' && lease.cancellation !== undefined))
-const attemptsOf = (lease: LeaseRange): number =>
-  lease.isDead === true ? Number.MAX_SAFE_INTEGER : afterExpiry(lease).deliveries
+
+/** Ranks a failed message. One with its own limit is independent of the group's, so it counts only once it has reached that. */
+function attemptsOf(lease: LeaseRange): number {
+  if (lease.isDead === true) return Number.MAX_SAFE_INTEGER
+  const { deliveries, deliveriesMax } = afterExpiry(lease)
+  if (deliveriesMax === undefined) return deliveries
+  return deliveries >= deliveriesMax ? Number.MAX_SAFE_INTEGER - 1 : 0
+}
+
+function hasPriority(lease: Lease): lease is LeaseRange & { readonly priority: number } {
+  return lease.state !== 'blocked' && lease.priority !== undefined
+}
 
 /** An expired job counts as waiting, except during its move to the dead-letter topic. */
 function isUntried(lease: Lease): boolean {
@@ -72,6 +83,7 @@ export type KeyedLeases = Pick<
  * depends on the clock and is not replicated, so applying a Raft log entry must never depend on it.
  *
  * The messages of a fair key never wait for each other. Its blocked lists are reached only through `nextOfKey`.
+ * Available messages with a priority are reached only through `priorities`.
  */
 export class LeaseIndex {
   readonly changedKeys: ChangedKeys
@@ -95,6 +107,7 @@ export class LeaseIndex {
   readonly #counts: Record<Lease['state'] | 'untried' | 'bytes', number>
   #advancedTo: number
   #fair: FairIndex | undefined
+  #priorities: PriorityIndex | undefined
   #unkeyedAvailableCount = 0
 
   constructor(source?: LeaseIndex) {
@@ -124,12 +137,17 @@ export class LeaseIndex {
     this.#counts = { ...source.#counts }
     this.#advancedTo = source.#advancedTo
     this.#fair = source.#fair && new FairIndex(source.#fair)
+    this.#priorities = source.#priorities && new PriorityIndex(source.#priorities)
     this.#unkeyedAvailableCount = source.#unkeyedAvailableCount
   }
 
   /** `untried` counts the messages that have had no attempt and are not postponed. `bytes` is an estimate. */
   get counts(): Readonly<Record<Lease['state'] | 'untried' | 'bytes', number>> {
     return this.#counts
+  }
+
+  get priorities(): PriorityIndex | undefined {
+    return this.#priorities
   }
 
   get size(): number {
@@ -256,7 +274,11 @@ export class LeaseIndex {
   advance(now: number): void {
     // A new leader's clock may be behind the one that this replica used in an earlier term.
     if (now < this.#advancedTo)
-      for (const lease of [...this.#available.values(), ...this.lapsed()]) {
+      for (const lease of [
+        ...this.#available.values(),
+        ...(this.#priorities?.redeliveries() ?? []),
+        ...this.lapsed(),
+      ]) {
         this.#unschedule(lease)
         this.#schedule(lease)
         this.changedKeys.add(lease.key)
@@ -279,6 +301,7 @@ export class LeaseIndex {
   }
 
   isAvailable(lease: Lease): boolean {
+    if (hasPriority(lease)) return this.#priorities?.has(lease) === true
     return this.#available.get(lease.from, 0) === lease
   }
 
@@ -297,6 +320,10 @@ export class LeaseIndex {
 
   add(lease: Lease): void {
     this.#all.set(lease.from, 0, lease)
+    if (isPriorityList(lease)) {
+      this.#countList(lease, 1).addList(lease)
+      return
+    }
     this.#count(lease, 1)
     if (lease.state === 'leased') this.#leased?.set(hashOf(lease.requestId), lease.from, lease)
     if (this.#all.size > SCANNED_MAX) this.#leased ??= this.#indexByRequest()
@@ -320,6 +347,10 @@ export class LeaseIndex {
 
   remove(lease: Lease): void {
     this.#all.delete(lease.from, 0)
+    if (isPriorityList(lease)) {
+      this.#countList(lease, -1).removeList(lease)
+      return
+    }
     this.#count(lease, -1)
     if (this.#all.isEmpty) this.#leased = undefined
     else if (lease.state === 'leased') this.#leased?.delete(hashOf(lease.requestId), lease.from)
@@ -355,6 +386,7 @@ export class LeaseIndex {
       expiredJobs: [...(this.#expiredJobs?.values() ?? [])],
       multiKeyed: new Set(this.#multiKeyed),
       fair: (this.#fair ?? new FairIndex()).contents(),
+      priorities: (this.#priorities ?? new PriorityIndex()).contents(),
       counts: [
         this.#counts,
         this.#cancellingCount,
@@ -391,7 +423,8 @@ export class LeaseIndex {
   }
 
   #makeAvailable(lease: Lease): void {
-    this.#available.set(lease.from, 0, lease)
+    if (hasPriority(lease)) (this.#priorities ??= new PriorityIndex()).add(lease)
+    else this.#available.set(lease.from, 0, lease)
     if (lease.state === 'blocked') return
     if (attemptsOf(lease) > 0) this.#failed.set(-attemptsOf(lease), lease.from, lease)
     if (lease.key === undefined) this.#unkeyedAvailableCount++
@@ -401,13 +434,23 @@ export class LeaseIndex {
   #unschedule(lease: Lease): void {
     this.#lapsed?.delete(lease.from, 0)
     this.#expiredJobs?.delete(lease.from, 0)
-    const wasAvailable = this.#available.delete(lease.from, 0)
+    const wasAvailable = hasPriority(lease)
+      ? this.#priorities?.remove(lease) === true
+      : this.#available.delete(lease.from, 0)
     if (lease.state === 'blocked') return
     if (wasAvailable) {
       this.#failed.delete(-attemptsOf(lease), lease.from)
       if (lease.key === undefined) this.#unkeyedAvailableCount--
       this.#fairIndexOf(lease)?.removeDue(lease)
     } else this.#stopWaiting(lease)
+  }
+
+  /** Nothing blocks these jobs, so they count as ready. They have a limit of their own, instead of counting towards `bytes`. */
+  #countList({ offsets }: PriorityList, sign: 1 | -1): PriorityIndex {
+    this.#counts.ready += sign * offsets.length
+    this.#counts.untried += sign * offsets.length
+    if (this.#all.size > SCANNED_MAX) this.#leased ??= this.#indexByRequest()
+    return (this.#priorities ??= new PriorityIndex())
   }
 
   #count(lease: Lease, sign: 1 | -1): void {

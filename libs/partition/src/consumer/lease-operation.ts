@@ -1,7 +1,7 @@
 import type { OutcomeSequence } from '@sluice/domain'
 import type { FailureMark, MarkPage } from '../outcomes/failure-marks.js'
 import type { FinalState, OffsetRange } from '../outcomes/outcome-window.js'
-import type { Cancellation, Isolation } from './lease.js'
+import type { AttemptLimits, Cancellation, Isolation } from './lease.js'
 import type { JobOutcome } from './outcome-line.js'
 
 export interface LeasedMessages {
@@ -66,6 +66,17 @@ interface Exemption {
   readonly ignoresDeadline?: true
 }
 
+/** The limits of the leased messages in [from, to). */
+export interface LimitedRange extends AttemptLimits {
+  readonly from: number
+  readonly to: number
+}
+
+/** In place of a `key`, in the order `any`. It needs the feature `jobOptions`. */
+interface Prioritised {
+  readonly priority?: number
+}
+
 /** `lease.ts` shows the state transitions. */
 export type LeaseOperation = { readonly consumerId: number } & (
   | (LoggedSettlement & { readonly messages: readonly LeasedMessages[] })
@@ -83,21 +94,23 @@ export type LeaseOperation = { readonly consumerId: number } & (
       readonly keys?: readonly number[]
       /** Only for new messages. `keys` then has one for each offset that is not skipped. */
       readonly skips?: Skips
-      /** Leases only these blocked messages of [from, to), in ascending order. They are the oldest of their keys. */
+      /** Leases only these blocked messages of [from, to), in ascending order. They are the oldest of their keys, or wait by priority. */
       readonly offsets?: readonly number[]
       /** Set if the lease is for moving the messages to the dead-letter topic, which does not count as an attempt. */
       readonly isDead?: true
       /** Only for a redelivery. */
       readonly isolation?: Isolation
       readonly worker?: string | undefined
+      readonly limits?: readonly LimitedRange[] | undefined
     })
   /** Advances the cursor without delivering. The messages are blocked if `key` is set, and otherwise ready. */
-  | (Exemption & {
-      readonly kind: 'set-aside'
-      readonly from: number
-      readonly to: number
-      readonly key?: number
-    })
+  | (Exemption &
+      Prioritised & {
+        readonly kind: 'set-aside'
+        readonly from: number
+        readonly to: number
+        readonly key?: number
+      })
   /** Like `set-aside`, for messages of several keys. */
   | {
       readonly kind: 'block'
@@ -105,6 +118,17 @@ export type LeaseOperation = { readonly consumerId: number } & (
       readonly to: number
       readonly keys: readonly KeyBacklog[]
       readonly skips?: Skips
+    }
+  /** Like `block`, for messages that wait by priority. The other offsets in [from, to) have no job. */
+  | {
+      readonly kind: 'prioritise'
+      readonly from: number
+      readonly to: number
+      /** In ascending order. */
+      readonly offsets: readonly number[]
+      readonly priorities: readonly number[]
+      /** See `Skips`. */
+      readonly knownFrom: number
     }
   /** Marks overdue jobs for the dead-letter topic. [from, to) is either before the cursor, or the cursor passes it. */
   | {
@@ -127,7 +151,7 @@ export type LeaseOperation = { readonly consumerId: number } & (
   /** Tells a consume request how many of the consumer's messages retention has deleted, and delivers no messages. */
   | { readonly kind: 'report-skipped'; readonly requestId: string; readonly attempt: number }
   /** Makes a message that the consumer has already received deliverable again, with its attempt count reset. */
-  | (Exemption & { readonly kind: 'redrive'; readonly offset: number; readonly key?: number })
+  | (Exemption & Prioritised & { readonly kind: 'redrive'; readonly offset: number; readonly key?: number })
   /** Starts to keep outcomes, if the consumer has none yet, and raises `knownFrom`. */
   | { readonly kind: 'track'; readonly knownFrom: number }
   /** `key` finds a blocked message. */

@@ -1,8 +1,9 @@
 import type { OffsetRange } from '../outcomes/outcome-window.js'
 import { LeaseIndex } from './lease-index.js'
-import type { KeyBacklog, LeaseOperation } from './lease-operation.js'
+import type { KeyBacklog, LeaseOperation, LimitedRange } from './lease-operation.js'
 import { expired, leased, type LeaseOf, named, partOf, ready } from './lease-transitions.js'
 import { afterExpiry, countOf, isFailing, type Lease, type LeaseRange } from './lease.js'
+import { isPriorityList, placeIn, PRIORITY_KEY, type PriorityList } from './priority-index.js'
 
 /** Offsets per blocked list. Small, because delivering one message copies the rest of the list. */
 const BLOCKED_TOGETHER_MAX = 128
@@ -74,6 +75,8 @@ export class LeaseRanges {
   leaseAgain(operation: LeaseOf): boolean {
     const { from, to, offsets } = operation
     this.splitByKey()
+    if (this.#index.priorities?.listOf(from) !== undefined)
+      return (offsets !== undefined || to === from + 1) && this.#leaseListed(offsets ?? [from], operation)
     if (offsets !== undefined) return this.#leaseBlocked(offsets, operation)
     const found = this.#index.within(from, to)
     const [first] = found
@@ -124,8 +127,80 @@ export class LeaseRanges {
     return true
   }
 
-  setAside(from: number, to: number, key: number | undefined): void {
-    if (key === undefined) this.add(ready(from, to, undefined))
+  /** Consecutive jobs with the same priority share a lease. */
+  #leaseListed(offsets: readonly number[], { requestId, attempt, at, until, worker }: LeaseOf): boolean {
+    const priorities: number[] = []
+    const rests = new Map<PriorityList, Record<'offsets' | 'priorities', number[]>>()
+    while (priorities.length < offsets.length) {
+      const list = this.#index.priorities!.listOf(offsets[priorities.length]!)
+      if (list === undefined || rests.has(list)) return false
+      const rest = { offsets: list.offsets.slice(), priorities: list.priorities.slice() }
+      let kept = placeIn(list, offsets[priorities.length]!)
+      for (let i = kept; i < list.offsets.length; i++)
+        if (priorities.length < offsets.length && list.offsets[i] === offsets[priorities.length])
+          priorities.push(list.priorities[i]!)
+        else {
+          rest.offsets[kept] = list.offsets[i]!
+          rest.priorities[kept++] = list.priorities[i]!
+        }
+      rest.offsets.length = rest.priorities.length = kept
+      rests.set(list, rest)
+    }
+    for (const [list, rest] of rests) {
+      this.remove(list)
+      this.#addList(rest.offsets, rest.priorities)
+    }
+    const deliveredAt = [at]
+    for (let i = 0; i < offsets.length;) {
+      const from = offsets[i]!
+      const priority = priorities[i]!
+      let to = from
+      for (; offsets[i] === to && priorities[i] === priority; i++) to++
+      this.add(
+        named(
+          { state: 'leased', from, to, requestId, until, deliveries: 1, deliveredAt, attempt, priority },
+          worker,
+        ),
+      )
+    }
+    return true
+  }
+
+  /** Adds limits to the messages that a request has just leased. */
+  limit(requestId: string, ranges: readonly LimitedRange[]): void {
+    this.splitByKey()
+    for (const { from, to, ...limits } of ranges)
+      for (const lease of this.#index.within(from, to))
+        if (lease.state === 'leased' && lease.requestId === requestId)
+          this.add({ ...this.cutOut(lease, from, to), ...limits })
+  }
+
+  /** The offsets must be higher than all others in the table. */
+  prioritise({ offsets, priorities }: Pick<PriorityList, 'offsets' | 'priorities'>): void {
+    const last = this.#index.priorities?.lastList
+    let at = 0
+    if (last !== undefined && last.offsets.length < BLOCKED_TOGETHER_MAX) {
+      at = BLOCKED_TOGETHER_MAX - last.offsets.length
+      this.remove(last)
+      this.#addList(
+        last.offsets.concat(offsets.slice(0, at)),
+        last.priorities.concat(priorities.slice(0, at)),
+      )
+    }
+    for (; at < offsets.length; at += BLOCKED_TOGETHER_MAX)
+      this.#addList(
+        offsets.slice(at, at + BLOCKED_TOGETHER_MAX),
+        priorities.slice(at, at + BLOCKED_TOGETHER_MAX),
+      )
+  }
+
+  #addList(offsets: readonly number[], priorities: readonly number[]): void {
+    if (offsets.length > 0)
+      this.add({ state: 'blocked', from: offsets[0]!, key: PRIORITY_KEY, offsets, priorities })
+  }
+
+  setAside(from: number, to: number, key: number | undefined, priority?: number): void {
+    if (key === undefined) this.add(ready(from, to, undefined, priority))
     else this.block({ key, offsets: Array.from({ length: to - from }, (_, i) => from + i) })
   }
 
@@ -164,7 +239,10 @@ export class LeaseRanges {
     const taken: number[] = []
     for (const key of keys)
       for (let before = to; before > from;) {
-        const lease = this.#index.lastOfKey(key, before)
+        const lease =
+          key === PRIORITY_KEY
+            ? this.#index.priorities?.listAround(before - 1)
+            : this.#index.lastOfKey(key, before)
         before = lease?.from ?? from
         if (lease?.state !== 'blocked') continue
         const kept: number[] = []
@@ -198,13 +276,16 @@ export class LeaseRanges {
     this.splitByKey()
     const [found] = this.#index.within(offset, offset + 1)
     if (found !== undefined && found.state !== 'blocked') return this.cutOut(found, offset, offset + 1)
-    const list = found ?? (key === undefined ? undefined : this.#index.lastOfKey(key, offset))
+    const list =
+      found ??
+      this.#index.priorities?.listOf(offset) ??
+      (key === undefined ? undefined : this.#index.lastOfKey(key, offset))
     if (list?.state !== 'blocked' || !list.offsets.includes(offset)) return undefined
     this.keepBlocked(
       list,
       list.offsets.filter((one) => one !== offset),
     )
-    return ready(offset, offset + 1, list.key)
+    return ready(offset, offset + 1, list.key, list.priorities?.[placeIn(list, offset)])
   }
 
   /** Returns the number of dropped messages. Leased ones stay, because the worker may still acknowledge them. */
@@ -267,7 +348,13 @@ export class LeaseRanges {
 
   protected keepBlocked(lease: Lease & { readonly state: 'blocked' }, offsets: readonly number[]): void {
     this.remove(lease)
-    if (offsets.length > 0) this.add({ state: 'blocked', from: offsets[0]!, key: lease.key, offsets })
+    if (isPriorityList(lease)) {
+      let place = 0
+      this.#addList(
+        offsets,
+        offsets.map((offset) => lease.priorities[(place = lease.offsets.indexOf(offset, place))]!),
+      )
+    } else if (offsets.length > 0) this.add({ state: 'blocked', from: offsets[0]!, key: lease.key, offsets })
   }
 
   protected remove(lease: Lease): void {

@@ -223,7 +223,8 @@ export class LeaseTable extends LeaseRanges {
     return true
   }
 
-  redrive(offset: number, key: number | undefined): void {
+  redrive(offset: number, key: number | undefined, priority?: number): void {
+    if (this.index.priorities?.listOf(offset) !== undefined) return
     this.splitByKey()
     for (const lease of this.index.within(offset, offset + 1)) {
       if (lease.state === 'blocked') return
@@ -240,7 +241,7 @@ export class LeaseTable extends LeaseRanges {
       this.add({ ...around, from: later[0]!, offsets: later })
     }
     this.outcomes?.remove(offset)
-    this.add(ready(offset, offset + 1, key))
+    this.add(ready(offset, offset + 1, key, priority))
   }
 
   /** Returns false, without a change, if the job is not finished. */

@@ -59,8 +59,9 @@ export function partOf(range: LeaseRange, from: number, to: number): LeaseRange 
   return { ...range, from, to, keys: range.keys.slice(from - range.from, to - range.from) }
 }
 
-export function ready(from: number, to: number, key: number | undefined): LeaseRange {
+export function ready(from: number, to: number, key: number | undefined, priority?: number): LeaseRange {
   const range: LeaseRange = { state: 'ready', from, to, requestId: NO_REQUEST, until: 0, ...NO_HISTORY }
+  if (priority !== undefined) return { ...range, priority }
   return key === undefined ? range : { ...range, key }
 }
 

@@ -11,6 +11,7 @@
  *                                 ▼ │  ▼                              leased ────────▶ parked ── discard ──▶ finished
  *          redrive ──▶  ready ── lease ── backing-off                                    ╰─ redrive ──▶ ready
  *
+ * `prioritise` is like `block`, but its messages wait only for more urgent ones.
  * `expire` makes a message that no worker holds `ready`, but only for the move to the dead-letter topic.
  * `fail` changes no state, but marks a message that is on its way there as failed.
  * A cancellation finishes a message in any state but `parked`. A leased one is finished when its lease ends.
@@ -28,6 +29,8 @@ export const LEASE_MS_MAX = 24 * 3_600_000
 export const LEASE_STACK_MAX = 4000
 /** The placeholder request id of messages that have never been delivered. */
 export const NO_REQUEST = '0'.repeat(32)
+const STALLED_ERROR =
+  "The job's lease expired more often than max_stalls allows. Its worker crashed, disconnected or took too long."
 
 /**
  * How a crash of the worker affects a message's last attempt.
@@ -36,7 +39,15 @@ export const NO_REQUEST = '0'.repeat(32)
  */
 export type Isolation = 'required' | 'waived'
 
-export interface DeliveryHistory {
+/** What a lease records about the end of its job's attempts, because replicas read neither messages nor settings. */
+export interface AttemptLimits {
+  /** Overrides the group's limit. */
+  readonly deliveriesMax?: number
+  /** The group's setting at the latest delivery. */
+  readonly stallsMax?: number
+}
+
+export interface DeliveryHistory extends AttemptLimits {
   /** A released delivery does not count. */
   readonly deliveries: number
   /** The newest attempts, oldest first, in milliseconds since the epoch. */
@@ -58,6 +69,8 @@ export interface DeliveryHistory {
   /** The job was retried manually. */
   readonly ignoresDeadline?: true
   readonly isolation?: Isolation
+  /** The leases that have expired while the group had a `stallsMax`. */
+  readonly stalls?: number
   /** The worker of the latest attempt, and the progress that it reported as JSON. Either can be empty. */
   readonly worker?: string
   readonly progress?: string
@@ -93,6 +106,8 @@ export interface LeaseRange extends DeliveryHistory {
    * It is split into single messages before that could change, and before any update other than an ack.
    */
   readonly keys?: readonly number[]
+  /** Only in the order `any`. It can be absent if it is 0. */
+  readonly priority?: number
   /** Only for a single leased message. Unless it is acknowledged, it is cancelled when its lease ends. */
   readonly cancellation?: Cancellation
 }
@@ -101,13 +116,15 @@ export interface LeaseRange extends DeliveryHistory {
  * Undelivered messages that wait for an earlier message with the same key, or for their key's turn. Only the offset of each is stored, so even a
  * long backlog takes little memory.
  */
-interface BlockedMessages {
+export interface BlockedMessages {
   readonly state: 'blocked'
   /** Equals `offsets[0]`. */
   readonly from: number
   readonly key: number
   /** In ascending order, never empty. */
   readonly offsets: readonly number[]
+  /** One for each offset, if the key is `PRIORITY_KEY`. */
+  readonly priorities?: readonly number[]
 }
 
 export type Lease = LeaseRange | BlockedMessages
@@ -132,6 +149,11 @@ export function historyOf(lease: Lease): DeliveryHistory {
 }
 
 export function afterExpiry(range: LeaseRange): LeaseRange {
+  if (range.stallsMax !== undefined && range.state === 'leased' && range.isDead !== true) {
+    const stalls = (range.stalls ?? 0) + 1
+    if (stalls <= range.stallsMax) return { ...withoutLastDelivery(range), stalls }
+    return { ...range, stalls, deliveriesMax: range.deliveries, error: STALLED_ERROR, stack: '' }
+  }
   return range.isolation === 'waived' ? { ...withoutLastDelivery(range), isolation: 'required' } : range
 }
 

@@ -75,9 +75,62 @@ const EXEMPTING: LeaseForm<OperationOf<'set-aside' | 'redrive' | 'end-backoff'>>
   },
 }
 
+/** Zigzag encoding, which keeps the varint of a small negative priority short. */
+const toUnsigned = (priority: number): number => ((priority << 1) ^ (priority >> 31)) >>> 0
+const toSigned = (field: number): number => (field >>> 1) ^ -(field & 1)
+
+const PRIORITISING: LeaseForm<OperationOf<'set-aside' | 'redrive'>> = {
+  opcode: 111,
+  feature: 'jobOptions',
+  isPrefix: true,
+  write: ({ priority }) => (priority === undefined ? undefined : [toUnsigned(priority)]),
+  read(reader, consumerId) {
+    const priority = toSigned(reader.number())
+    const operation = reader.operation(reader.u8(), consumerId)
+    if ((operation.kind !== 'set-aside' && operation.kind !== 'redrive') || 'priority' in operation)
+      return reader.reject(`has a priority in the operation ${operation.kind}`)
+    return Object.assign(operation, { priority })
+  },
+}
+
 /** Every opcode of a lease entry, by the kind of operation that it encodes. */
 export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } = {
   lease: [
+    {
+      opcode: 112,
+      feature: 'jobOptions',
+      isPrefix: true,
+      write: ({ limits }) =>
+        limits && [
+          limits.length,
+          ...limits.flatMap(({ from, to, deliveriesMax, stallsMax }) => [
+            from,
+            to,
+            ...optionalFields(deliveriesMax),
+            ...optionalFields(stallsMax),
+          ]),
+        ],
+      read(reader, consumerId) {
+        const limits = reader.list(() => {
+          const [from, to, deliveriesMax, stallsMax] = [
+            reader.number(),
+            reader.number(),
+            reader.optional(),
+            reader.optional(),
+          ]
+          return {
+            from,
+            to,
+            ...(deliveriesMax !== undefined && { deliveriesMax }),
+            ...(stallsMax !== undefined && { stallsMax }),
+          }
+        })
+        const lease = reader.operation(reader.u8(), consumerId)
+        if (lease.kind !== 'lease' || 'limits' in lease)
+          return reader.reject('limits attempts without a lease')
+        return Object.assign(lease, { limits })
+      },
+    },
     {
       opcode: 24,
       feature: 'jobs',
@@ -292,6 +345,7 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
     },
   ],
   'set-aside': [
+    PRIORITISING,
     EXEMPTING,
     {
       opcode: 6,
@@ -334,6 +388,20 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
         const [from, to] = [reader.number(), reader.number()]
         const keys = reader.list(() => ({ key: reader.number(), offsets: reader.offsets(from) }))
         return { kind: 'block', consumerId, from, to, keys }
+      },
+    },
+  ],
+  prioritise: [
+    {
+      opcode: 110,
+      feature: 'jobOptions',
+      write: ({ from, to, knownFrom, offsets, priorities }) =>
+        appendOffsets([from, to, knownFrom], from, offsets).concat(priorities.map(toUnsigned)),
+      read(reader, consumerId) {
+        const [from, to, knownFrom] = [reader.number(), reader.number(), reader.number()]
+        const offsets = reader.offsets(from)
+        const priorities = reader.list(() => toSigned(reader.number()), offsets.length)
+        return { kind: 'prioritise', consumerId, from, to, knownFrom, offsets, priorities }
       },
     },
   ],
@@ -388,6 +456,7 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
     },
   ],
   redrive: [
+    PRIORITISING,
     EXEMPTING,
     {
       opcode: 16,

@@ -12,6 +12,8 @@ export interface ConsumeInFlight extends ConsumerIdentity {
   readonly defersLast?: true | undefined
   /** A last attempt is delivered alone only after an expired lease. */
   readonly sharesLast?: true | undefined
+  /** Every message of the response goes straight to a free handler. */
+  readonly startsAtOnce?: true | undefined
   /** Only used with `order: partition`. */
   readonly member: string | undefined
   readonly worker?: string | undefined
@@ -32,6 +34,7 @@ export interface PassRequest extends Pick<
   | 'hasOthers'
   | 'defersLast'
   | 'sharesLast'
+  | 'startsAtOnce'
   | 'member'
   | 'worker'
   | 'requestId'

@@ -35,6 +35,8 @@ export interface PartitionSource {
   take(partition: PartitionInfo, timeoutMs: number): Promise<boolean>
   /** Consumes nothing. */
   isEmpty(partition: PartitionInfo, timeoutMs: number): Promise<boolean>
+  /** Returns true to leave the remaining partitions unread. Without a message, the caller must then read them all again. */
+  isInterrupted?(): boolean
   /** A partition is not read while messages are being requeued in it, because those must be delivered first. */
   readonly requeues?: {
     isPending(partition: PartitionInfo): boolean
@@ -199,13 +201,23 @@ export class Pass {
     }
   }
 
-  /** Reads one partition at a time until the response is full. If that yields nothing, retries those that failed. */
-  async takeSerially(partitions: readonly PartitionInfo[], source: PartitionSource): Promise<void> {
+  /** Returns the partitions in round-robin order, with those that have failed recently at the end. */
+  ordered(partitions: readonly PartitionInfo[]): readonly PartitionInfo[] {
     const { served, suspects } = this.#parts
-    let turn = served.order(this.request.consumer.id, partitions, ({ groupId }) => suspects.has(groupId))
+    return served.order(this.request.consumer.id, partitions, ({ groupId }) => suspects.has(groupId))
+  }
+
+  /** Reads one partition at a time until the response is full. If that yields nothing, retries those that failed. */
+  takeSerially(partitions: readonly PartitionInfo[], source: PartitionSource): Promise<void> {
+    return this.takeInOrder(this.ordered(partitions), source)
+  }
+
+  /** Like `takeSerially`, in the given order. */
+  async takeInOrder(partitions: readonly PartitionInfo[], source: PartitionSource): Promise<void> {
+    let turn = partitions
     for (;;) {
       await this.#takeOnce(turn, source)
-      if (this.messages.count > 0 || this.isOver) return
+      if (this.messages.count > 0 || this.isOver || source.isInterrupted?.() === true) return
       // The empty partitions are queried again too, so that a long scan in one partition does not delay their new
       // messages.
       turn = turn.filter((one) => !this.#unfinished.has(one) || this.#unfinished.get(one)!.hasMore)
@@ -252,7 +264,7 @@ export class Pass {
         this.#unfinished.set(partition, { error: stillRequeuing(partition) })
       else if (isEmpty) this.#unfinished.delete(partition)
       else await this.#take(partition, source, limits.partitionTimeoutMs)
-      if (this.#isStopped) return
+      if (this.#isStopped || source.isInterrupted?.() === true) return
       if (this.messages.count === countBefore)
         (ahead ??= this.#lookAhead(source)).checkAfter(partitions, place)
     }

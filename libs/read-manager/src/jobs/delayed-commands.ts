@@ -14,7 +14,7 @@ import type { Caller } from '../consume/caller.js'
 import {
   applyCancellations,
   applyFilter,
-  deadlineFieldOf,
+  optionFieldsOf,
   type DelayedJobsParts,
   delayedMessage,
   withReceiptOf,
@@ -91,7 +91,7 @@ async function move(
       offset: sequence,
       ...call.job,
     })
-    return { ...withReceiptOf(parts, view, message), ...deadlineFieldOf({ ...message, dueAt: call.dueAt }) }
+    return { ...withReceiptOf(parts, view, message), ...optionFieldsOf({ ...message, dueAt: call.dueAt }) }
   })
 }
 

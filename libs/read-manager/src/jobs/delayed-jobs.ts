@@ -94,7 +94,7 @@ export function listedViewOf(
   return {
     ...withReceiptOf(parts, view, message),
     ...keyFieldOf(key),
-    ...(!cancelled && deadlineFieldOf(message)),
+    ...(!cancelled && optionFieldsOf(message)),
     ...titleFieldsOf({ name: jobNameOf((name) => headers?.[name]), dedupKey }),
     ...(cancelled && { finished_at: cancelled.at }),
     ...(isTombstone !== true && {
@@ -247,7 +247,7 @@ export async function withDelayedKey(parts: DelayedJobsParts, view: JobView): Pr
   return {
     ...withReceiptOf(parts, { ...view, job_id: formatJobId(idOf(parts, message), view.topic) }, message),
     ...keyFieldOf(message.key),
-    ...deadlineFieldOf(message),
+    ...optionFieldsOf(message),
   }
 }
 
@@ -265,9 +265,17 @@ function idOf({ metadata }: DelayedJobsParts, message: ScheduledPage['messages']
   return { kind: 'key', key, ticket: ticketOf(message) }
 }
 
-export function deadlineFieldOf({ details, dueAt }: ScheduledMessage): Pick<JobView, 'expires_at'> {
+export function optionFieldsOf({
+  details,
+  dueAt,
+}: ScheduledMessage): Pick<JobView, 'expires_at' | 'priority' | 'max_deliveries'> {
   const expiresAt = expiresAtOf(details, dueAt)
-  return expiresAt === undefined ? {} : { expires_at: expiresAt }
+  const { priority = 0, deliveriesMax } = details.options ?? {}
+  return {
+    ...(expiresAt !== undefined && { expires_at: expiresAt }),
+    ...(priority !== 0 && { priority }),
+    ...(deliveriesMax !== undefined && { max_deliveries: deliveriesMax }),
+  }
 }
 
 function keyFieldOf(key: Uint8Array | null): Pick<JobView, 'key'> {

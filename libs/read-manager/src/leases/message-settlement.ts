@@ -12,6 +12,7 @@ import {
   type LeasedRange,
   type NackRequest,
   type ReleaseMessagesRequest,
+  retryPartOf,
   type SettleMessagesRequest,
   type Settlement,
 } from '@sluice/contracts'
@@ -85,11 +86,15 @@ export class MessageSettlement {
     const error = request.error === '' ? NACKED : request.error
     if (isDeadLetter) await this.#checkLevel('A nack with dead_letter', 'deliveryStates')
     const canReject = hasFeature(this.#featureLevel, 'deliveryStates')
-    const settlementOf: SettlementOf = ({ deliveries, expiry }) => {
-      if (canReject && (isDeadLetter || deliveries >= terms.deliveriesMax))
-        return { kind: 'reject', error, stack }
+    const settlementOf: SettlementOf = ({ deliveries, expiry, retry }) => {
+      const deliveriesMax =
+        retry === undefined || retry.deliveriesMax === 0 ? terms.deliveriesMax : retry.deliveriesMax
+      if (canReject && (isDeadLetter || deliveries >= deliveriesMax)) return { kind: 'reject', error, stack }
       const afterMs =
-        delayMs ?? expiry?.retryDelayMs ?? retryDelayMs(terms.retry, deliveries, this.#parts.random)
+        delayMs ??
+        retry?.delayMs ??
+        expiry?.retryDelayMs ??
+        retryDelayMs(terms.retry, deliveries, this.#parts.random)
       return expiry === undefined ? { kind: 'nack', afterMs, error } : { kind: 'nack', afterMs, error, stack }
     }
     const hasJitter = delayMs === undefined && terms.retry.jitter && !isSequential(terms)
@@ -160,14 +165,17 @@ export class MessageSettlement {
     const shares = new Map<string, Share>()
     // Every partition is looked up before anything is changed.
     for (const run of runsOf(messages)) {
-      const { partition, deliveries, expiry } = run[0]!
-      const key = `${partition}/${deliveries}/${expiry?.retryDelayMs ?? ''}`
+      const { partition, deliveries, expiry, retry } = run[0]!
+      const key = `${partition}/${deliveries}/${expiry?.retryDelayMs ?? ''}${retry ? retryPartOf(retry) : ''}`
       let share = shares.get(key)
       if (share === undefined) {
         const settlement = settlementOf(run[0]!)
         // Values are sent by offset, so those of an expired and a current delivery must not share a request.
         const hasValues = (request.results ?? request.progress) !== undefined
-        const delay = 'stack' in settlement && settlement.kind === 'nack' ? settlement.afterMs : ''
+        const delay =
+          settlement.kind === 'nack' && (expiry ?? retry) !== undefined
+            ? `${settlement.afterMs}:${expiry !== undefined}`
+            : ''
         const commonKey =
           settlement.kind === 'nack' || hasValues ? `${partition}:${deliveries}:${delay}` : String(partition)
         share = shares.get(commonKey) ?? {
@@ -331,7 +339,7 @@ function splitByDelay(share: Share, settlementOf: SettlementOf): readonly Share[
   return [...byDelay.values()]
 }
 
-/** Splits messages wherever the partition, the delivery count or the announced retry delay changes. */
+/** Splits messages wherever the partition, the delivery count or the announced retry delay or limit changes. */
 function runsOf(messages: readonly DeliveredMessage[]): readonly (readonly DeliveredMessage[])[] {
   const runs: DeliveredMessage[][] = []
   let run: DeliveredMessage[] = []
@@ -340,7 +348,9 @@ function runsOf(messages: readonly DeliveredMessage[]): readonly (readonly Deliv
     if (
       first?.partition === message.partition &&
       first.deliveries === message.deliveries &&
-      first.expiry?.retryDelayMs === message.expiry?.retryDelayMs
+      first.expiry?.retryDelayMs === message.expiry?.retryDelayMs &&
+      first.retry?.delayMs === message.retry?.delayMs &&
+      first.retry?.deliveriesMax === message.retry?.deliveriesMax
     )
       run.push(message)
     else runs.push((run = [message]))

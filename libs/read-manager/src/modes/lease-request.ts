@@ -3,7 +3,7 @@ import { identityOf, type PassRequest } from '../consume/consume-request.js'
 
 /** The fields of a lease request that change while a consume request collects its messages. */
 type Room = Pick<LeaseRequest, 'messagesMax' | 'bytesMax'> &
-  Partial<Pick<LeaseRequest, 'hasOthers' | 'lookupOnly'>>
+  Partial<Pick<LeaseRequest, 'hasOthers' | 'lookupOnly' | 'isRanked'>>
 
 export function leaseRequestOf(request: PassRequest, room: Room): LeaseRequest {
   const terms = request.consumer.leases!
@@ -19,6 +19,9 @@ export function leaseRequestOf(request: PassRequest, room: Room): LeaseRequest {
     hasOthers: request.hasOthers === true || room.hasOthers === true,
     defersLast: request.defersLast === true,
     sharesLast: request.sharesLast === true,
+    startsAtOnce: request.startsAtOnce,
+    isRanked: room.isRanked,
+    stallsMax: terms.stallsMax,
     worker: request.worker,
     lookupOnly: room.lookupOnly === true,
     leaseMs,

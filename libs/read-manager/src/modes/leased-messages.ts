@@ -1,11 +1,21 @@
-import { ackIdSuffix, expiryPartOf, type LeasedPart, type LeaseResponse } from '@sluice/contracts'
+import {
+  ackIdSuffix,
+  expiryPartOf,
+  type LeasedPart,
+  type LeaseResponse,
+  retryPartOf,
+} from '@sluice/contracts'
 import {
   deadlineOf,
   hasFeature,
   isLastDelivery,
   isSequential,
+  priorityOf,
   retryDelayMs,
+  type RetryOptions,
+  retryOptionsOf,
   timeOfDeadline,
+  withRetryOptions,
 } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { PushResult } from '../consume/consume-request.js'
@@ -24,6 +34,14 @@ interface Expiry {
 
 const NO_EXPIRY: Expiry = { fields: '', ackIdPart: '', isLast: false }
 
+/** What a job's own options add to its delivery. */
+interface OwnOptions extends Omit<Expiry, 'isLast'> {
+  readonly deliveriesMax?: number | undefined
+  readonly delayMs?: number
+}
+
+const NO_OPTIONS: OwnOptions = { fields: '', ackIdPart: '' }
+
 /**
  * Collects the messages that a consume request with `ack: each` has leased, whatever the consumer's `order` setting.
  */
@@ -34,6 +52,10 @@ export class LeasedMessages {
   hasLast = false
   /** A last attempt was left out, because the worker is processing other messages. */
   lastWaits = false
+  /** A job that must not wait in a prefetch buffer was delivered or left out. */
+  avoidsPrefetch = false
+  /** A job of the response has its own delivery limit. */
+  hasOwnLimit = false
   readonly #parts: ModeParts
   readonly #pass: Pass
   readonly #deliveriesMax: number
@@ -59,9 +81,11 @@ export class LeasedMessages {
     if (response.skipped > 0) pass.skipped.set(partition.name, response.skipped)
     const messages = await messagesOf(partition, response)
     if (response.parts.length > 0 || response.skipped > 0) pass.delivered(partition)
-    const dead = messages.filter(({ part }) => part.deliveries > this.#deliveriesMax)
+    this.avoidsPrefetch ||= response.avoidsPrefetch === true
+    const dead = messages.filter(({ part }) => !this.#isLive(part))
+    const live = messages.filter(({ part }) => this.#isLive(part))
     return {
-      live: messages.filter(({ part }) => part.deliveries <= this.#deliveriesMax),
+      live: live.length > 1 && (consumer.leases!.order ?? 'any') === 'any' ? byPriority(live) : live,
       moved: this.#parts.deadLetters.move(consumer, requestId, dead),
     }
   }
@@ -73,9 +97,10 @@ export class LeasedMessages {
   /** @param fields further JSON fields, each with a comma before it */
   add({ partition, part, record, logEpoch }: LeasedMessage, fields = ''): void {
     const { deliveries } = part
+    const own = this.#optionsOf(record, deliveries)
     const expiry =
-      part.respondedAt === undefined ? NO_EXPIRY : this.#expiryOf(record, deliveries, part.respondedAt)
-    const ackId = `${partition.number}.${record.offset}.${deliveries}.${this.#ackIdSuffix}${expiry.ackIdPart}`
+      part.respondedAt === undefined ? NO_EXPIRY : this.#expiryOf(record, deliveries, part.respondedAt, own)
+    const ackId = `${partition.number}.${record.offset}.${deliveries}.${this.#ackIdSuffix}${expiry.ackIdPart}${own.ackIdPart}`
     const isLast = this.#runsAlone(part)
     const last = isLast ? ',"last_attempt":true' : ''
     const flags = part.followsExpiry === undefined ? last : `${last},"previous_lease_expired":true`
@@ -84,11 +109,11 @@ export class LeasedMessages {
     const derived =
       this.#pass.request.isBinary === true
         ? ''
-        : `,"job_id":"${partition.name}:${record.offset}:${record.timestamp}"${deliveries < this.#deliveriesMax && !expiry.isLast ? '' : ',"is_last_attempt":true'}`
+        : `,"job_id":"${partition.name}:${record.offset}:${record.timestamp}"${deliveries < (own.deliveriesMax ?? this.#deliveriesMax) && !expiry.isLast ? '' : ',"is_last_attempt":true'}`
     this.#pass.add(
       partition,
       record,
-      `${fields}${epoch}${expiry.fields}${derived},"ack_id":"${ackId}","delivery_count":${deliveries}${flags}`,
+      `${fields}${epoch}${expiry.fields}${own.fields}${derived},"ack_id":"${ackId}","delivery_count":${deliveries}${flags}`,
     )
     this.counts.set(partition.groupId, (this.counts.get(partition.groupId) ?? 0) + 1)
     this.hasLast ||= isLast
@@ -117,18 +142,16 @@ export class LeasedMessages {
   }
 
   /** Draws the retry delay in advance, so that the worker can tell whether an attempt would follow. */
-  #expiryOf(record: LeasedMessage['record'], deliveries: number, now: number): Expiry {
+  #expiryOf(record: LeasedMessage['record'], deliveries: number, now: number, own: OwnOptions): Expiry {
     const stored = deadlineOf(record)
     if (stored === undefined) return NO_EXPIRY
-    const { clock, metadata, random } = this.#parts
+    const { clock, metadata } = this.#parts
     const deadline = Math.max(timeOfDeadline(stored, clock), 0)
     // A duration, because the worker's clock may be wrong.
     const leftMs = Math.max(deadline - now, 0)
     const fields = `,"expires_in_ms":${leftMs}`
     if (!hasFeature(metadata.state.settings.featureLevel, 'expiryErrors')) return { ...NO_EXPIRY, fields }
-    const terms = this.#pass.request.consumer.leases!
-    const jitter = isSequential(terms) ? { next: () => (this.#sharedDraw ??= random.next()) } : random
-    const delayMs = retryDelayMs(terms.retry, deliveries, jitter)
+    const delayMs = own.delayMs ?? this.#drawDelay(deliveries)
     return {
       fields: `${fields},"retry_delay_ms":${delayMs}`,
       ackIdPart: expiryPartOf({ deadline: Math.ceil(deadline), retryDelayMs: delayMs }),
@@ -136,14 +159,42 @@ export class LeasedMessages {
     }
   }
 
-  #runsAlone({ deliveries, isShared }: LeasedPart): boolean {
-    return isShared !== true && isLastDelivery(deliveries, this.#deliveriesMax)
+  #optionsOf(record: LeasedMessage['record'], deliveries: number): OwnOptions {
+    if (record.headers.length === 0) return NO_OPTIONS
+    const priority = priorityOf(record)
+    const fields = priority === 0 ? '' : `,"priority":${priority}`
+    const options = retryOptionsOf(record)
+    if (options === undefined) return priority === 0 ? NO_OPTIONS : { fields, ackIdPart: '' }
+    const { deliveriesMax } = options
+    const delayMs = this.#drawDelay(deliveries, options)
+    this.hasOwnLimit ||= deliveriesMax !== undefined
+    return {
+      fields: deliveriesMax === undefined ? fields : `${fields},"max_deliveries":${deliveriesMax}`,
+      ackIdPart: retryPartOf({ deliveriesMax: deliveriesMax ?? 0, delayMs }),
+      deliveriesMax,
+      delayMs,
+    }
+  }
+
+  #drawDelay(deliveries: number, options?: RetryOptions): number {
+    const { random } = this.#parts
+    const terms = withRetryOptions(this.#pass.request.consumer.leases!, options)
+    const jitter = isSequential(terms) ? { next: () => (this.#sharedDraw ??= random.next()) } : random
+    return retryDelayMs(terms.retry, deliveries, jitter)
+  }
+
+  #isLive({ deliveries, runsAlone }: LeasedPart): boolean {
+    return deliveries <= this.#deliveriesMax || runsAlone !== undefined
+  }
+
+  #runsAlone({ deliveries, isShared, runsAlone }: LeasedPart): boolean {
+    return runsAlone ?? (isShared !== true && isLastDelivery(deliveries, this.#deliveriesMax))
   }
 
   #fits({ parts, batches }: LeaseResponse): boolean {
     const pass = this.#pass
     if (pass.messages.count === 0) return true
-    const live = parts.filter(({ deliveries }) => deliveries <= this.#deliveriesMax)
+    const live = parts.filter((part) => this.#isLive(part))
     return (
       !this.hasLast &&
       !live.some((part) => this.#runsAlone(part)) &&
@@ -170,4 +221,13 @@ export class LeasedMessages {
       ],
     }
   }
+}
+
+/** A leader returns its messages in offset order, which equal priorities keep. */
+function byPriority(messages: readonly LeasedMessage[]): readonly LeasedMessage[] {
+  if (messages.every(({ record }) => record.headers.length === 0 || priorityOf(record) === 0)) return messages
+  return messages
+    .map((message) => ({ message, priority: priorityOf(message.record) }))
+    .sort((a, b) => b.priority - a.priority)
+    .map(({ message }) => message)
 }

@@ -5,6 +5,7 @@ import type { PartitionSource } from '../consume/pass.js'
 import { leaseRequestOf } from './lease-request.js'
 import { LeasedMessages } from './leased-messages.js'
 import type { Mode } from './mode.js'
+import { priorityShares } from './priority-shares.js'
 
 const NONE: ReadonlySet<number> = new Set()
 
@@ -15,16 +16,16 @@ export const leased: Mode = async (parts, pass) => {
   const messages = new LeasedMessages(parts, pass)
   /** The dead-letter moves in flight, by Raft group id, for partitions that this request has to query again. */
   const moves = new Map<number, Promise<void>>()
+  let needsRanking = false
+  /** Once the partitions are ranked: the shares of those that have not been read yet. */
+  let shares: Map<PartitionInfo, number> | undefined
 
-  const lease = (
-    { groupId }: PartitionInfo,
-    timeoutMs: number,
-    lookupOnly: boolean,
-  ): Promise<LeaseResponse> =>
+  const lease = (partition: PartitionInfo, timeoutMs: number, lookupOnly: boolean): Promise<LeaseResponse> =>
     leaseClient.lease(
-      groupId,
+      partition.groupId,
       leaseRequestOf(pass.request, {
-        messagesMax: pass.room,
+        messagesMax: Math.min(pass.room, shares?.get(partition) ?? pass.room),
+        isRanked: shares !== undefined,
         bytesMax: pass.bytesLeft,
         hasOthers: pass.messages.count > 0,
         lookupOnly,
@@ -40,6 +41,8 @@ export const leased: Mode = async (parts, pass) => {
       if (move !== undefined) await endedWithin([move], timeoutMs)
       if (moves.has(groupId)) return true
       const response = await lease(partition, timeoutMs, false)
+      needsRanking ||= response.needsRanking === true
+      shares?.delete(partition)
       const { live, moved } = await messages.receive(partition, response)
       await messages.addAll(live)
       messages.lastWaits ||= response.lastWaits
@@ -55,6 +58,17 @@ export const leased: Mode = async (parts, pass) => {
     },
     isEmpty: async ({ groupId }, timeoutMs) =>
       (await partitions.isEmpty(groupId, { ...pass.identity, isLeased: true }, { timeoutMs })).isEmpty,
+    isInterrupted: () => (shares === undefined ? needsRanking : shares.size === 0 && pass.messages.count > 0),
+  }
+
+  const takeFrom = async (some: readonly PartitionInfo[]): Promise<void> => {
+    await pass.takeSerially(some, source)
+    if (!needsRanking || shares !== undefined || pass.messages.count > 0) return
+    const all = pass.ordered(directory.partitions(consumer.topic))
+    shares = await priorityShares(parts, pass, all)
+    const ranked = [...shares.keys()]
+    const others = some.filter(({ groupId }) => !ranked.some((one) => one.groupId === groupId))
+    await pass.takeInOrder([...ranked, ...pass.ordered(others)], source)
   }
 
   const inDoubt = pushed === undefined ? NONE : await messages.addPushed(pushed)
@@ -67,11 +81,10 @@ export const leased: Mode = async (parts, pass) => {
   if (isRetry || inDoubt.size > 0)
     await pass.lookUp((partition) => lease(partition, limits.partitionTimeoutMs, true))
   for (const raftGroupId of inDoubt) if (pass.notLookedUp.has(raftGroupId)) pass.inDoubt.add(raftGroupId)
-  if (pushed === undefined || inDoubt.size > 0)
-    await pass.visitAll((all) => pass.takeSerially(all.filter(isRead), source))
+  if (pushed === undefined || inDoubt.size > 0) await pass.visitAll((all) => takeFrom(all.filter(isRead)))
   else if (consumer.isPaused !== true) {
     const ready = directory.partitions(consumer.topic).filter(({ groupId }) => pushed.ready.has(groupId))
-    await pass.takeSerially(ready.filter(isRead), source)
+    await takeFrom(ready.filter(isRead))
   }
   return messages.finish()
 }

@@ -11,7 +11,7 @@ import type { MemberPartitions } from '../leases/member-partitions.js'
 
 export interface ModeParts extends PassParts {
   readonly partitions: Pick<PartitionClient, 'fetch' | 'isEmpty'>
-  readonly leaseClient: Pick<LeaseClient, 'lease' | 'arrivals' | 'leaseChosen'>
+  readonly leaseClient: Pick<LeaseClient, 'lease' | 'arrivals' | 'leaseChosen' | 'nextPriorities'>
   readonly watch: PartitionWatch
   readonly requeues: Requeues
   readonly deadLetters: Pick<DeadLetters, 'move'>
@@ -33,6 +33,8 @@ export interface Delivery {
         readonly counts: ReadonlyMap<number, number>
         readonly hasLast: boolean
         readonly lastWaits: boolean
+        readonly avoidsPrefetch?: boolean
+        readonly hasOwnLimit?: boolean
       }
     | undefined
   /** Used by a long poll if the partitions had no messages. */

@@ -12,6 +12,7 @@ import { ReorderingWindow } from './reordering-window.js'
 
 interface Candidate extends Arrival {
   readonly partition: PartitionInfo
+  readonly handling: NonNullable<ArrivalsResponse['handlings']>[number]['handling']
 }
 
 /** The timeout for a partition that has failed recently. */
@@ -78,7 +79,13 @@ class Merge {
     for (const [i, response] of responses.entries()) {
       if (response === undefined) continue
       const partition = partitions[i]!
-      for (const arrival of response.arrivals) candidates.push({ ...arrival, partition })
+      const handlings = new Map(response.handlings?.map(({ offset, handling }) => [offset, handling]))
+      for (const arrival of response.arrivals)
+        candidates.push({
+          ...arrival,
+          partition,
+          handling: handlings.get(arrival.offset) ?? this.#handlingOf(arrival),
+        })
       completeTo = Math.min(completeTo, response.completeTo)
       newest = Math.max(newest, response.newest)
     }
@@ -122,26 +129,33 @@ class Merge {
     return Math.abs(skewMs) > halfMs + SKEW_MS ? shifted(response, skewMs) : response
   }
 
+  #handlingOf({ deliveries, isShared }: Arrival): Candidate['handling'] {
+    const { deliveriesMax } = this.#terms
+    if (deliveries >= deliveriesMax) return 'dead'
+    return isShared !== true && isLastDelivery(deliveries + 1, deliveriesMax) ? 'alone' : 'together'
+  }
+
   #choose(candidates: readonly Candidate[], completeTo: number): readonly Candidate[] {
-    const { windowMs, deliveriesMax } = this.#terms
+    const { windowMs } = this.#terms
     const window = new ReorderingWindow({ windowMs, messages: candidates, completeTo })
     const chosen: Candidate[] = []
     let liveCount = 0
     let deadCount = 0
     let { bytesLeft } = this.#pass
-    const { hasOthers = false } = this.#pass.request
+    const { hasOthers = false, startsAtOnce = false } = this.#pass.request
     while (liveCount < this.#pass.room && deadCount < TIME_ORDERED_DEAD_MAX && bytesLeft > 0) {
       const next = window.next()
       if (next === undefined) break
-      const { deliveries, size } = next
+      const { handling, size } = next
       if (chosen.length > 0 && size > bytesLeft) break
-      const isLast = next.isShared !== true && isLastDelivery(deliveries + 1, deliveriesMax)
+      const isLast = handling === 'alone' || (handling === 'at-once' && !startsAtOnce)
+      this.#messages.avoidsPrefetch ||= handling === 'at-once'
       if (isLast && (liveCount > 0 || hasOthers)) {
         this.#messages.lastWaits = true
         break
       }
       chosen.push(next)
-      if (deliveries >= deliveriesMax) deadCount++
+      if (handling === 'dead') deadCount++
       else liveCount++
       bytesLeft -= size + OVERHEAD_BYTES
       if (isLast) break
@@ -164,10 +178,9 @@ class Merge {
     const asked = [...chosen.map(({ partition }) => partition), ...skipping]
     const offsets = new Map(asked.map((partition) => [partition, [] as number[]]))
     for (const { partition, offset } of chosen) offsets.get(partition)!.push(offset)
-    const { sharesLast = false, worker } = pass.request
+    const { sharesLast = false, worker, startsAtOnce, consumer } = pass.request
     const isAlone =
-      pass.request.hasOthers !== true &&
-      chosen.filter(({ deliveries }) => deliveries < deliveriesMax).length === 1
+      pass.request.hasOthers !== true && chosen.filter(({ handling }) => handling !== 'dead').length === 1
     const newest = chosen.reduce((max, { time }) => Math.max(max, time), newestBefore)
     const live = new Map<string, LeasedMessage>()
     let count = 0
@@ -179,6 +192,8 @@ class Merge {
         newest,
         isAlone,
         sharesLast,
+        startsAtOnce,
+        stallsMax: consumer.leases!.stallsMax,
         worker,
         leaseMs,
         deliveriesMax,

@@ -8,6 +8,11 @@ import {
   ROTATING_KEYS_MAX,
   REVOKED_LEASES_MAX,
 } from '@sluice/partition'
+import {
+  countPrioritised,
+  PRIORITISED_JOBS_MAX,
+  PRIORITISED_JOBS_MIN,
+} from '../../delivery/priority-filing.js'
 import { REPLAY_GAPS_MAX, REPLAY_SEARCH_BYTES_MAX } from '../../delivery/replay-gaps.js'
 import { MARK_KEPT_MS, MARKED_PAGES_MAX } from '../../jobs/mark-retention.js'
 import { CANCELLED_PAGES_MAX } from '../../jobs/outcome-retention.js'
@@ -49,6 +54,13 @@ export const CONSUMING: readonly Limit[] = [
       kind: 'partition',
       read: (replica) => leaseBytes(replica).reduce((most, bytes) => Math.max(most, bytes), 0),
     },
+  },
+  {
+    what: 'Jobs that wait by priority per partition, in all groups together',
+    max: PRIORITISED_JOBS_MAX,
+    removedBy: 'A delivery, a cancellation, a seek or retention',
+    atLimit: `Delivery continues, but newer jobs cannot overtake until older ones have made room. Each group still chooses among at least ${PRIORITISED_JOBS_MIN.toLocaleString('en')} jobs.`,
+    meter: { name: 'prioritised_jobs_per_partition', kind: 'partition', read: countPrioritised },
   },
   {
     what: 'State of unfinished messages per partition',

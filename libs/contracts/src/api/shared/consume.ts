@@ -41,6 +41,11 @@ export const consumeFields = {
     false,
     'With `ack: each`: allows a final attempt that follows a nack to be delivered with other messages, without `last_attempt`. If its lease expires, the attempt is repeated alone.',
   ),
+  starts_at_once: withDefault(
+    BOOLEAN,
+    false,
+    'With `ack: each`: every message of the response goes straight to a free handler. Without it, a job that must not wait in a prefetch buffer is delivered alone, like a final attempt.',
+  ),
   member: memberField,
   worker: optional(
     WORKER_NAME,
@@ -99,6 +104,10 @@ export const consumeOperation = {
         key_rate_limit: settingDetails.key_rate_limit,
         last_attempt_waits: Marker(
           'The final attempt at a message is waiting for a worker that holds no other message.',
+        ),
+        max_stalls: settingDetails.max_stalls,
+        avoid_prefetch: Marker(
+          'A job that one expired lease would fail was delivered or withheld. Send `starts_at_once` to receive such jobs together with others.',
         ),
         paused: Marker('The consumer is paused, and receives no new messages until it is resumed.'),
       },

@@ -112,6 +112,13 @@ export const Job = Strict(
       ),
     ),
     retry_at: Time('When the backoff of a retrying job ends'),
+    priority: Type.Optional(
+      Type.Integer({ description: "The job's priority, unless it is 0 or its message was deleted." }),
+    ),
+    max_deliveries: Type.Optional(Count("The job's own delivery limit, which overrides the group's.")),
+    stalls: Type.Optional(
+      Count('In a group with `max_stalls`: how many leases of an unfinished job have expired.'),
+    ),
     expires_at: Time('The deadline for starting the job'),
     deliver_at: Time('When a delayed job is due'),
     worker: Type.Optional(Text('The worker of the latest attempt.')),

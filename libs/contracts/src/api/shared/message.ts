@@ -59,6 +59,12 @@ export const deliveredMessage = {
   delivery_count: Type.Optional(
     Positive('With `ack: each`: how many times the message has been delivered, including this delivery.'),
   ),
+  priority: Type.Optional(
+    Type.Integer({ description: "With `ack: each`: the job's priority, unless it is 0." }),
+  ),
+  max_deliveries: Type.Optional(
+    Positive("With `ack: each`: the job's own delivery limit, which overrides the group's."),
+  ),
   previous_lease_expired: Marker(
     'With `ack: each`: the previous attempt ended because its lease expired, as after a crash of its worker.',
   ),

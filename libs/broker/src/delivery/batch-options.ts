@@ -1,0 +1,46 @@
+import {
+  endOffsetOfBatch,
+  findHeaders,
+  PRIORITY_HEADER,
+  RETRY_HEADER,
+  type RetryOptions,
+} from '@sluice/domain'
+import type { MessageRange } from './gaps.js'
+
+/** One option of a batch's messages, by offset. It is `undefined` if none of them has the option. */
+type ByOffset = ReadonlyMap<number, number | undefined> | undefined
+
+/** Searching a batch up to this size again costs less than caching the result. */
+const SEARCHED_BYTES_MAX = 2048
+
+export const prioritiesIn = optionReader(PRIORITY_HEADER, Number)
+export const deliveryLimitsIn = optionReader(
+  RETRY_HEADER,
+  (text) => (JSON.parse(text) as RetryOptions).deliveriesMax,
+)
+
+/** Returns a function that takes ascending offsets of the range's messages, or `undefined` if no batch has the option. */
+export function optionsOf(
+  { batches }: MessageRange,
+  read: (batch: Uint8Array) => ByOffset,
+): ((offset: number) => number | undefined) | undefined {
+  if (!batches.some((batch) => read(batch) !== undefined)) return undefined
+  let [place, end] = [0, 0]
+  let values: ByOffset
+  return (offset) => {
+    for (; offset >= end; place++) [end, values] = [endOffsetOfBatch(batches[place]!), read(batches[place]!)]
+    return values?.get(offset)
+  }
+}
+
+function optionReader(
+  header: string,
+  parse: (text: string) => number | undefined,
+): (batch: Uint8Array) => ByOffset {
+  const known = new WeakMap<Uint8Array, ByOffset>()
+  return (batch) => {
+    if (batch.length <= SEARCHED_BYTES_MAX) return findHeaders(batch, header, parse)
+    if (!known.has(batch)) known.set(batch, findHeaders(batch, header, parse))
+    return known.get(batch)
+  }
+}

@@ -1,0 +1,163 @@
+import { type ConsumerLeases, NO_HISTORY } from '@sluice/partition'
+import { undecidedIn } from './batch-deadlines.js'
+import type { MessageRange } from './gaps.js'
+import type { OrderPass, PassParts, Step } from './lease-step.js'
+import type { RangePass } from './range-pass.js'
+
+/** Messages per lease operation. */
+export const LEASED_AT_ONCE = 1000
+/** The jobs have distant offsets, so a request loads several pages at once. After these rounds it returns what it has. */
+const LOADS = { atOnce: 8, roundsMax: 4 } as const
+/** How many lease operations of one request may find only offsets that compaction has removed. */
+const EMPTY_LEASES_MAX = 100
+
+/** Consecutive offsets. `rank` is the position of the earliest job among them. */
+interface Run {
+  readonly from: number
+  to: number
+  rank: number
+}
+
+interface FiledJob {
+  readonly offset: number
+}
+
+/** The steps of a lease request whose order chooses scattered jobs from the lists in the lease table. */
+export abstract class FiledPass<Job extends FiledJob> implements OrderPass {
+  protected readonly parts: PassParts
+  protected readonly ranges: RangePass
+  #loadRounds = 0
+  #emptyLeases = 0
+
+  constructor(parts: PassParts, ranges: RangePass) {
+    this.parts = parts
+    this.ranges = ranges
+  }
+
+  abstract step(): Step
+
+  /** The operation that leases filed jobs reports no deleted messages, so those get a response of their own. */
+  canReportDeleted(): boolean {
+    return false
+  }
+
+  protected served?(job: Job, leases: ConsumerLeases): void
+
+  /** Leaves the jobs at these offsets out of the request's later steps. Returns how many choices that removes. */
+  protected abstract hold(jobs: readonly Job[], offsets: ReadonlySet<number>): number
+
+  /** Leases as long a prefix of the jobs as is in memory and fits into the response. */
+  protected leaseFiled(jobs: readonly Job[], leases: ConsumerLeases, now: number): Step {
+    const { leader, reader, request, leased } = this.parts
+    const runs = runsOf(jobs)
+    const ranges: MessageRange[] = []
+    const batches = new Set<Uint8Array>()
+    let bytesLeft = request.bytesMax - leased.bytes
+    for (const { from, to, rank } of runs) {
+      const bounds = { messagesMax: to - from, bytesMax: bytesLeft, end: to, withProposed: leader.projection }
+      const { range, missing } = reader.peek(leader.replica, from, bounds)
+      const isOnly = jobs.length === 1 && leased.count === 0
+      if (missing !== undefined && (isOnly || this.#loadRounds < LOADS.roundsMax))
+        return this.#load(runs.slice(ranges.length))
+      for (const batch of range?.batches ?? []) {
+        if (!batches.has(batch)) bytesLeft -= batch.length
+        batches.add(batch)
+      }
+      if (range?.to === to && (bytesLeft >= 0 || isOnly)) ranges.push(range)
+      else if (jobs.length === 1) return 'done'
+      else return this.leaseFiled(jobs.slice(0, rank > 0 ? rank : jobs.length >> 1), leases, now)
+    }
+    return this.#lease(jobs, ranges, leases, now)
+  }
+
+  #lease(jobs: readonly Job[], ranges: readonly MessageRange[], leases: ConsumerLeases, now: number): Step {
+    const { leased } = this.parts
+    let overdue: number[] | undefined
+    for (const range of ranges) {
+      const offset = leased.firstOverdue(range)
+      if (offset !== undefined) (overdue ??= []).push(offset)
+    }
+    // Overdue jobs use neither their keys' turns nor their permits.
+    if (overdue !== undefined)
+      return (
+        this.#avoidUndecided(jobs, ranges, leases, now) ?? this.ranges.expire(overdue.sort((a, b) => a - b))
+      )
+    const isolating = this.#isolateFragile(jobs, ranges, leases, now)
+    if (isolating !== undefined) return isolating
+    const countBefore = leased.count
+    const gaps = leased.leaseFiled(ranges, now)
+    for (const job of jobs)
+      if (!gaps.some(({ from, to }) => from <= job.offset && job.offset < to)) this.served?.(job, leases)
+    if (leased.count > countBefore) return 'continue'
+    if (++this.#emptyLeases < EMPTY_LEASES_MAX) return leased.committed().then(() => 'continue')
+    leased.hasMore = leased.count === 0
+    return 'done'
+  }
+
+  /** Returns `undefined` if the expiry of every job is decided. */
+  #avoidUndecided(
+    jobs: readonly Job[],
+    ranges: readonly MessageRange[],
+    leases: ConsumerLeases,
+    now: number,
+  ): Step | undefined {
+    const { leader } = this.parts
+    const undecided = new Set(ranges.flatMap((range) => Array.from(undecidedIn(range, leader.replica.clock))))
+    const first = jobs.findIndex(({ offset }) => undecided.has(offset))
+    if (first === -1) return undefined
+    if (first > 0) return this.leaseFiled(jobs.slice(0, first), leases, now)
+    return this.ranges.afterUndecided(this.hold(jobs, undecided))
+  }
+
+  /** Leases the jobs before the first one that must run alone, or else that one. Returns `undefined` if there is none. */
+  #isolateFragile(
+    jobs: readonly Job[],
+    ranges: readonly MessageRange[],
+    leases: ConsumerLeases,
+    now: number,
+  ): Step | undefined {
+    const { leased } = this.parts
+    if (ranges.every((range) => leased.firstFragile(range) === undefined)) return undefined
+    if (jobs.length > 1) return this.leaseFiled(jobs.slice(0, jobs.length >> 1), leases, now)
+    const { offset } = jobs[0]!
+    const [countBefore, deferredBefore] = [leased.count, this.ranges.deferredCount]
+    const step = this.ranges.lease({ from: offset, to: offset + 1, earlier: NO_HISTORY }, leases, now)
+    if (leased.count > countBefore) this.served?.(jobs[0]!, leases)
+    // Every job may be fragile, so looking for one that is not could read the whole backlog.
+    return this.ranges.deferredCount > deferredBefore ? 'done' : step
+  }
+
+  async #load(runs: readonly Run[]): Promise<'continue'> {
+    const { leader, reader, request } = this.parts
+    const loads: Promise<void>[] = []
+    this.#loadRounds++
+    for (const { from, to } of runs) {
+      const bounds = {
+        messagesMax: to - from,
+        bytesMax: request.bytesMax,
+        end: to,
+        isWhole: true,
+        withProposed: leader.projection,
+      }
+      const { missing } = reader.peek(leader.replica, from, bounds)
+      if (missing !== undefined && loads.push(reader.load(leader.replica, missing)) === LOADS.atOnce) break
+    }
+    await Promise.all(loads)
+    return 'continue'
+  }
+}
+
+/** Sorted by rank, so that all jobs before a run's rank are in earlier runs. */
+function runsOf(jobs: readonly FiledJob[]): readonly Run[] {
+  const runs: Run[] = []
+  const singles = jobs.map(({ offset }, rank) => ({ from: offset, to: offset + 1, rank }))
+  for (const single of singles.sort((a, b) => a.from - b.from)) {
+    const last = runs.at(-1)
+    if (last?.to !== single.from) runs.push(single)
+    else {
+      last.to = single.to
+      last.rank = Math.min(last.rank, single.rank)
+    }
+  }
+  return runs.sort((a, b) => a.rank - b.rank)
+}

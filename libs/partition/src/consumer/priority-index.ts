@@ -1,0 +1,156 @@
+import { binarySearch } from '@sluice/foundation'
+import { type BlockedMessages, type Lease, type LeaseRange, NO_REQUEST } from './lease.js'
+import { PairTree } from './pair-tree.js'
+
+/** The `key` of the lists in which jobs wait by priority (ADR 83). No message key has it. */
+export const PRIORITY_KEY = 2 ** 34
+
+/** A job's place in the order of delivery. */
+export interface Rank {
+  readonly priority: number
+  readonly offset: number
+}
+
+export type PriorityList = Required<BlockedMessages>
+
+export function isPriorityList(lease: Lease): lease is PriorityList {
+  return lease.key === PRIORITY_KEY
+}
+
+export function byRank(a: Rank, b: Rank): number {
+  return b.priority - a.priority || a.offset - b.offset
+}
+
+export function rankOf({ priority = 0, from }: LeaseRange): Rank {
+  return { priority, offset: from }
+}
+
+/** Returns -1 if the list lacks the offset. */
+export function placeIn({ offsets }: BlockedMessages, offset: number): number {
+  const place = binarySearch(offsets, (other) => other < offset)
+  return offsets[place] === offset ? place : -1
+}
+
+/** Indexes the available leases that have a priority, most urgent first. A copy takes constant time. */
+export class PriorityIndex {
+  /** The lists never overlap, so an offset alone finds its list. */
+  readonly #listsByOffset: PairTree<PriorityList>
+  /** By their highest priority. */
+  readonly #lists: PairTree<PriorityList>
+  readonly #undelivered: PairTree<LeaseRange>
+  readonly #redeliveries: PairTree<LeaseRange>
+  #listedCount: number
+
+  constructor(source?: PriorityIndex) {
+    this.#listsByOffset = source ? source.#listsByOffset.clone() : new PairTree()
+    this.#lists = source ? source.#lists.clone() : new PairTree()
+    this.#undelivered = source ? source.#undelivered.clone() : new PairTree()
+    this.#redeliveries = source ? source.#redeliveries.clone() : new PairTree()
+    this.#listedCount = source ? source.#listedCount : 0
+  }
+
+  get isEmpty(): boolean {
+    return this.#lists.isEmpty && this.#undelivered.isEmpty && this.#redeliveries.isEmpty
+  }
+
+  /** The number of jobs in lists. */
+  get listedCount(): number {
+    return this.#listedCount
+  }
+
+  get lastList(): PriorityList | undefined {
+    return this.#listsByOffset.last
+  }
+
+  /** Returns the last list that begins at or before the offset. */
+  listAround(offset: number): PriorityList | undefined {
+    return this.#listsByOffset.before(offset + 1, 0)
+  }
+
+  listOf(offset: number): PriorityList | undefined {
+    const list = this.listAround(offset)
+    return list !== undefined && placeIn(list, offset) >= 0 ? list : undefined
+  }
+
+  /** Returns an available lease, which need not be the most urgent one. */
+  any({ onlyRedeliveries }: { readonly onlyRedeliveries: boolean }): Lease | undefined {
+    return (
+      this.#redeliveries.first ??
+      (onlyRedeliveries ? undefined : (this.#undelivered.first ?? this.#lists.first))
+    )
+  }
+
+  undelivered(): Iterable<LeaseRange> {
+    return this.#undelivered.values()
+  }
+
+  redeliveries(): Iterable<LeaseRange> {
+    return this.#redeliveries.values()
+  }
+
+  /**
+   * Returns the most urgent jobs in the lists, in order. It reads about one list for each job, or fewer.
+   * @param before selects only the jobs that precede it
+   */
+  listed(countMax: number, before?: Rank): readonly Rank[] {
+    let found: Rank[] = []
+    let last = before ?? { priority: -Infinity, offset: 0 }
+    let sortedAt = countMax
+    for (const { offsets, priorities } of countMax > 0 ? this.#lists.values() : []) {
+      const countBefore = found.length
+      for (let i = 0; i < offsets.length; i++) {
+        const priority = priorities[i]!
+        if (priority > last.priority || (priority === last.priority && offsets[i]! < last.offset))
+          found.push({ priority, offset: offsets[i]! })
+      }
+      // No later list has a job that precedes the most urgent one of this list.
+      if (found.length === countBefore) break
+      if (found.length < sortedAt) continue
+      found = found.sort(byRank).slice(0, countMax)
+      last = found.at(-1)!
+      sortedAt = 2 * countMax
+    }
+    return found.sort(byRank).slice(0, countMax)
+  }
+
+  addList(list: PriorityList): void {
+    this.#listsByOffset.set(list.from, 0, list)
+    this.#lists.set(-highestOf(list), list.from, list)
+    this.#listedCount += list.offsets.length
+  }
+
+  removeList(list: PriorityList): void {
+    this.#listsByOffset.delete(list.from, 0)
+    this.#lists.delete(-highestOf(list), list.from)
+    this.#listedCount -= list.offsets.length
+  }
+
+  has(range: LeaseRange): boolean {
+    return this.#treeOf(range).get(-range.priority!, range.from) === range
+  }
+
+  add(range: LeaseRange): void {
+    this.#treeOf(range).set(-range.priority!, range.from, range)
+  }
+
+  /** Returns false if the range was not available. */
+  remove(range: LeaseRange): boolean {
+    return this.#treeOf(range).delete(-range.priority!, range.from)
+  }
+
+  /** For the comparison with a rebuilt index. */
+  contents(): object {
+    const trees = [this.#listsByOffset, this.#lists, this.#undelivered, this.#redeliveries]
+    return [this.#listedCount, trees.map((tree) => [...tree.values()])]
+  }
+
+  #treeOf({ requestId }: LeaseRange): PairTree<LeaseRange> {
+    return requestId === NO_REQUEST ? this.#undelivered : this.#redeliveries
+  }
+}
+
+function highestOf({ priorities }: PriorityList): number {
+  let highest = priorities[0]!
+  for (let i = 1; i < priorities.length; i++) if (priorities[i]! > highest) highest = priorities[i]!
+  return highest
+}

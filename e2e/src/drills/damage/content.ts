@@ -26,7 +26,8 @@ export interface Round {
 
 export async function createTopics(sluice: Sluice): Promise<void> {
   const options = { partitions: 1, growth: 'off', dedupWindowMs: 2 * HOUR_MS } as const
-  for (const topic of ['events', 'jobs', 'reminders', 'ledger']) await sluice.createTopic(topic, options)
+  for (const topic of ['events', 'jobs', 'reminders', 'ledger', 'ranked'])
+    await sluice.createTopic(topic, options)
   await sluice.createTopic('prices', { partitions: 1, compacted: true })
   await sluice.createTopic('shrunk', { partitions: 1 })
   await sluice.alterTopic('shrunk', { partitions: 2 })
@@ -52,6 +53,7 @@ export async function writeRound(cluster: ClusterClients, number: number, dueAt:
     await sluice.publish('reminders', `reminder ${number}.${n}`, {
       deliverAt: dueAt + number * DUE_PER_ROUND + n,
     })
+  for (const priority of [0, number]) await sluice.publish('ranked', `priority ${priority}`, { priority })
   // A message with an id is fenced in the partition that it would have had before the topic shrank.
   for (let n = 0; n < 24; n++)
     await sluice.publish('shrunk', `message ${number}.${n}`, { id: `${number}-${n}` })

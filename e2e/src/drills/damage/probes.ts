@@ -76,6 +76,7 @@ export function clientProbes(cluster: ClusterClients, rounds: readonly Round[]):
       )
       return (partitions as { cursor: number }[])[0]!.cursor
     }),
+    probe('priorities', /priority 2/, () => mostUrgent(sluice)),
     probe('schedules', /report-1.*report-2/, () => sluice.schedules('jobs')),
     get('/topics/jobs/scheduled', 'messages', /kept-1.*kept-2/),
     get('/topics/jobs/sources', 'sources', /outbox-1.*outbox-2/),
@@ -137,6 +138,18 @@ async function consume(sluice: Sluice, topic: string, countMax = Infinity): Prom
   for await (const { offset, text } of sluice.subscribe(topic, { from: 'earliest', follow: false }))
     if (messages.push(`${offset} ${text}`) === countMax) break
   return messages
+}
+
+/** Returns the first job that a new consumer receives. */
+async function mostUrgent(sluice: Sluice): Promise<string | undefined> {
+  const topic = 'ranked'
+  const { consumer_id } = await sluice.request('POST', '/consumer/register', { topic, ack: 'each' })
+  const { messages } = await sluice.request('POST', '/consumer/consume', {
+    consumer_id,
+    topic,
+    max_messages: 1,
+  })
+  return (messages as { message: string }[])[0]?.message
 }
 
 async function browse(sluice: Sluice, topic: string): Promise<string[]> {

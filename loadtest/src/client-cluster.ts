@@ -2,7 +2,7 @@ import { Sluice } from '@sluice/client'
 import { LocalCluster } from '@sluice/e2e'
 import { Closers } from '@sluice/foundation'
 
-interface ClientCluster {
+export interface ClientCluster {
   readonly cluster: LocalCluster
   readonly sluice: Sluice
   /** Stops both early, so that they do not affect the next measurement. */

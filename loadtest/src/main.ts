@@ -6,8 +6,10 @@ import {
   parseConnections,
   parseCount,
   parseCountedWorkloads,
+  parseJobCounts,
   parseLoopbackUrl,
   parsePeers,
+  parsePriorityParts,
   parseRates,
   parseRows,
   parseScenarios,
@@ -23,6 +25,7 @@ import { SCENARIO_NAMES } from './original.js'
 import { DEFAULT_RESULTS_FILE } from './peers/results-file.js'
 import { PEER_NAMES } from './peers/system.js'
 import { PEER_SECONDS } from './peers/workloads.js'
+import { PRIORITY_PARTS } from './priorities/parts.js'
 import { runs } from './runner.js'
 import { CATCH_UP_RATE, STEADY_RATE } from './storage/rates.js'
 import { SIDE_LOAD_NAMES } from './tail/side-load.js'
@@ -324,6 +327,25 @@ program
   .summary('time to plan a rebalance')
   .description('Measures the replica planner, which blocks the metadata leader while it runs.')
   .action(runs(() => import('./benchmarks/planner.js')))
+
+program
+  .command('priorities')
+  .summary('prioritised jobs, against plain ones and BullMQ')
+  .description(
+    "Measures 1 kB jobs with priorities on three brokers: their throughput, their order across partitions, an urgent job's latency, and a replica's memory. The part drain needs redis-server. Exits with 1 if a goal is missed, or a job did not run exactly once.",
+  )
+  .option('--parts <list>', PRIORITY_PARTS.join(', '), parsePriorityParts, PRIORITY_PARTS)
+  .option('--jobs <number>', 'drain and inversions: number of jobs', parseWhole(100), 200_000)
+  .option('--rounds <number>', 'drain: number of rounds; the median is reported', parseWhole(1), 3)
+  .option('--partitions <list>', 'inversions: numbers of partitions', parseTimes, [1, 4, 16])
+  .option('--backlog <number>', 'urgent: number of waiting jobs', parseWhole(10_000), 1_000_000)
+  .option(
+    '--waiting <list>',
+    'memory: numbers of waiting jobs',
+    parseJobCounts,
+    [100_000, 1_000_000, 10_000_000],
+  )
+  .action(runs(() => import('./benchmarks/priorities.js')))
 
 program
   .command('filters')

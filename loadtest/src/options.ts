@@ -5,6 +5,7 @@ import { COUNTED_WORKLOADS } from './instructions/protocol.js'
 import { SCENARIO_NAMES, type ScenarioName } from './original.js'
 import { PEER_NAMES, type PeerName, SINGLE_NODE_PEERS } from './peers/system.js'
 import { allWorkloads, type Workload } from './peers/workloads.js'
+import { PRIORITY_PARTS, type PriorityPart } from './priorities/parts.js'
 
 export const WORKLOAD_NAMES = allWorkloads().map(({ name }) => name)
 
@@ -68,6 +69,14 @@ export function parseRows(list: string): readonly ReadRow[] {
 
 export function parseCountedWorkloads(list: string): readonly string[] {
   return namesIn(list, 'workload', COUNTED_WORKLOADS)
+}
+
+export function parsePriorityParts(list: string): readonly PriorityPart[] {
+  return namesIn(list, 'part', PRIORITY_PARTS)
+}
+
+export function parseJobCounts(list: string): readonly number[] {
+  return list.split(',').map(parseWhole(10_000, 100_000_000))
 }
 
 export function parseWorks(list: string): readonly string[] {

@@ -4,6 +4,9 @@ import type { Deployment } from '../system.js'
 import { CONCURRENCY } from '../workloads.js'
 import type { Driver } from './driver.js'
 
+/** BullMQ runs the lowest number first. */
+const LAST_PRIORITY = 2 ** 20
+
 export async function openDriver({ address: url }: Deployment): Promise<Driver> {
   const producer = new Redis(url)
   // BullMQ requires this option for the connection of a worker.
@@ -15,6 +18,14 @@ export async function openDriver({ address: url }: Deployment): Promise<Driver> 
       await queue.waitUntilReady()
       return {
         publish: (body) => queue.add('job', body, { removeOnComplete: true }),
+        insertPrioritised: (jobs) =>
+          queue.addBulk(
+            jobs.map(({ body, priority }) => ({
+              name: 'job',
+              data: body,
+              opts: { removeOnComplete: true, priority: priority === 0 ? 0 : LAST_PRIORITY - priority },
+            })),
+          ),
         async startWorker({ handle, onError }) {
           const processor = ({ data }: Job<string>): Promise<void> => {
             handle(data)

@@ -10,6 +10,8 @@ export interface Queue {
   publish(body: string, key?: string): Promise<unknown>
   /** Inserts many messages at once, for a system whose `publish` would take too long to build a backlog. */
   insert?(bodies: readonly string[]): Promise<unknown>
+  /** Inserts many jobs at once. A higher priority runs first, and 0 means none. */
+  insertPrioritised?(jobs: readonly { readonly body: string; readonly priority: number }[]): Promise<unknown>
   /** Waits until this many messages are in every replica's database. Only Sluice defers that write. */
   untilFlushed?(messages: number): Promise<void>
   /** Starts a worker that acknowledges each message after `handle` has returned. */

@@ -22,6 +22,11 @@ export async function openDriver(deployment: Deployment): Promise<Driver> {
       await producer.createTopic(topic, { partitions, growth: 'off' })
       return {
         publish: (body, key) => producer.publish(topic, body, key === undefined ? undefined : { key }),
+        insertPrioritised: (jobs) =>
+          producer.publishAll(
+            topic,
+            jobs.map(({ body, priority }) => ({ value: body, ...(priority !== 0 && { priority }) })),
+          ),
         untilFlushed: (messages) => untilFlushed(brokerPorts, topic, messages),
         startWorker: (options) => Promise.resolve(startWorker(new Sluice(url), topic, options)),
       }

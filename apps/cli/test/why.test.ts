@@ -2,7 +2,11 @@ import { describe, expect, test } from '@jest/globals'
 import type { AuditEvent } from '../src/commands/remote/audit-trail.js'
 import type { BrokerView } from '../src/commands/remote/broker-view.js'
 import type { HealthCheck } from '../src/commands/remote/health-checks.js'
-import type { ConsumerRecord, PartitionRecord } from '../src/commands/remote/why/delivery-records.js'
+import {
+  type ConsumerRecord,
+  leaseAt,
+  type PartitionRecord,
+} from '../src/commands/remote/why/delivery-records.js'
 import { explainBroker } from '../src/commands/remote/why/explain-broker.js'
 import { explainClient } from '../src/commands/remote/why/explain-client.js'
 import { explainMessage } from '../src/commands/remote/why/explain-message.js'
@@ -68,6 +72,31 @@ describe('a message', () => {
 
   test('is in the dead-letter topic after its last delivery', () => {
     expect(explanationOf(open({ deliveries: 5 }))).toContain('moves to the dead-letter topic orders.dead')
+  })
+
+  test.each([
+    ['its own lower limit', { deliveriesMax: 2 }, /of at most 2,.*moves to the dead-letter/],
+    ['its own higher limit', { deliveries: 5, deliveriesMax: 9 }, /of at most 9,.*ready for redelivery/],
+    ['a priority', { priority: -3 }, /It has the priority -3/],
+    ['a stall left', { stallsMax: 1, deliveriesMax: 2 }, /ready for redelivery.*stalled 1 time,/],
+    [
+      'no stall left',
+      { stallsMax: 1, stalls: 1 },
+      /moves to the dead-letter.*stalled 2 times, and max_stalls allows 1/,
+    ],
+    [
+      'a stall left after its last nack',
+      { state: 'backing-off', stallsMax: 1, deliveriesMax: 2 },
+      /orders.dead.$/,
+    ],
+  ] as const)('with %s is explained accordingly', (_name, fields, expected) => {
+    const expired = { state: 'leased', to: 6, until: T0 - 1, deliveries: 2, deliveredAt: [] } as const
+    expect(explanationOf(open(leaseAt({ ...expired, ...fields }, 4)))).toMatch(expected)
+  })
+
+  test('in a priority list waits for more urgent jobs, and not for a key', () => {
+    const lease = leaseAt({ state: 'blocked', offsets: [2, 4], priorities: [7, 0] }, 4)
+    expect(explanationOf(open(lease))).toContain('the priority 0, and follows the jobs with a higher one')
   })
 
   test('that waits for its key was not delivered', () => {

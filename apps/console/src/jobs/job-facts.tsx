@@ -36,11 +36,14 @@ export function StateBadge({ state }: Pick<Job, 'state'>) {
 }
 
 export function JobFacts({ job }: { readonly job: Job }) {
-  const { state, attempts, retry_at, key, dedup_key, worker } = job
+  const { state, attempts, max_deliveries, stalls, priority, retry_at, key, dedup_key, worker } = job
   return (
     <p class="place job-facts">
       <StateBadge state={state} />
       {attempts > 0 && <span>{attempts === 1 ? '1 attempt' : `${count(attempts)} attempts`}</span>}
+      {max_deliveries !== undefined && <span>maximum deliveries {max_deliveries}</span>}
+      {stalls !== undefined && <span>{stalls === 1 ? '1 stall' : `${stalls} stalls`}</span>}
+      {priority !== undefined && <span>priority {priority}</span>}
       {state === 'retrying' && retry_at === undefined && <span>waiting for a worker</span>}
       {worker !== undefined && (
         <span>

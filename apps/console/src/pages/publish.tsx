@@ -24,6 +24,8 @@ export function Publish({ topic, partitions, onPublished }: PublishParts) {
       key: fields.get('key') === '' ? null : fields.get('key'),
       partition: fields.get('partition') === '' ? null : fields.get('partition'),
       headers: headersOf(fields),
+      priority: numberOf(fields, 'priority'),
+      max_deliveries: numberOf(fields, 'max_deliveries'),
     })
     onPublished()
     return `Published to ${partition} at offset ${offset}.`
@@ -48,6 +50,14 @@ export function Publish({ topic, partitions, onPublished }: PublishParts) {
           <input name="key" />
         </label>
         <PartitionSelect partitions={partitions} unset="automatic" />
+        <label>
+          Priority
+          <input name="priority" type="number" placeholder="0" />
+        </label>
+        <label>
+          Maximum deliveries
+          <input name="max_deliveries" type="number" min={1} placeholder="set by the group" />
+        </label>
         {rows.map((row) => (
           <HeaderFields key={row} onRemove={() => setRows(rows.filter((other) => other !== row))} />
         ))}
@@ -82,6 +92,10 @@ function HeaderFields({ onRemove }: { readonly onRemove: () => void }) {
       </button>
     </div>
   )
+}
+
+function numberOf(fields: FormData, name: string): number | undefined {
+  return fields.get(name) === '' ? undefined : Number(fields.get(name))
 }
 
 /** @throws ApiFailure if a name is repeated, because the request could carry only one of its values */

@@ -2,7 +2,7 @@ import type { ResponseOf } from '@sluice/contracts'
 import type { ComponentChildren } from 'preact'
 import { at } from '../api.js'
 import { type Column, Table } from '../parts/table.js'
-import { overlapOf, previewOf, repeatOf, setterOf } from '../schedules/schedule-facts.js'
+import { optionsOf, overlapOf, previewOf, repeatOf, setterOf } from '../schedules/schedule-facts.js'
 import { useScheduledActions } from '../schedules/scheduled-actions.js'
 import { count, moment } from '../text.js'
 import { useResponse } from '../use-response.js'
@@ -25,6 +25,7 @@ const COLUMNS: readonly Column<Waiting>[] = [
   },
   { name: 'Repeats', cell: repeatOf },
   { name: 'Key', cell: ({ key }) => key },
+  { name: 'Options', cell: optionsOf },
   { name: 'Value', cell: (waiting) => <code class="wraps">{previewOf(waiting)}</code> },
 ]
 const OVERLAP: Column<Waiting> = { name: 'Overlap', cell: overlapOf }

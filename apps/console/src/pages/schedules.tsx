@@ -8,7 +8,7 @@ import { TopicLink } from '../parts/group-summary.js'
 import { Pager } from '../parts/pager.js'
 import { RelativeTime } from '../parts/relative-time.js'
 import { LastRun } from '../schedules/last-run.js'
-import { overlapOf, previewOf, repeatOf, setterOf } from '../schedules/schedule-facts.js'
+import { optionsOf, overlapOf, previewOf, repeatOf, setterOf } from '../schedules/schedule-facts.js'
 import { useScheduledActions } from '../schedules/scheduled-actions.js'
 import { count, duration, moment } from '../text.js'
 import { useResponse } from '../use-response.js'
@@ -69,6 +69,7 @@ interface ScheduleFactsParts {
 
 function ScheduleFacts({ schedule, groups }: ScheduleFactsParts) {
   const { topic, state = 'active', next_run_at, start_at, end_at, limit, tick_count = 0 } = schedule
+  const options = optionsOf(schedule)
   return (
     <div>
       <strong class="clamped">{schedule.schedule_id}</strong>
@@ -100,6 +101,7 @@ function ScheduleFacts({ schedule, groups }: ScheduleFactsParts) {
         {schedule.expires_in_ms !== undefined && (
           <span>ticks expire after {duration(schedule.expires_in_ms)}</span>
         )}
+        {options !== '' && <span>{options}</span>}
         {schedule.overlap !== undefined && <span>{overlapOf(schedule)}</span>}
         {schedule.set_by !== undefined && <span>set by {setterOf(schedule)}</span>}
       </p>

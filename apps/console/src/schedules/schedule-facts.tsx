@@ -1,5 +1,6 @@
 import type { ComponentChildren } from 'preact'
 import type { ScheduledEntry } from '../responses.js'
+import { duration } from '../text.js'
 
 /** An interval has its exact length in `cron`, as in `@every 90s`, and no time zone. */
 export function repeatOf({ cron, time_zone, every_ms }: ScheduledEntry): string {
@@ -23,6 +24,21 @@ export function setterOf({ set_by }: ScheduledEntry): ComponentChildren {
       {name} ({status})
     </strong>
   )
+}
+
+/** Returns an empty string if the job has no options of its own. */
+export function optionsOf(entry: ScheduledEntry): string {
+  const { priority, max_deliveries, retry_delay_ms, retry_backoff, retry_delay_max_ms, retry_jitter } = entry
+  return [
+    priority !== undefined && `priority ${priority}`,
+    max_deliveries !== undefined && `maximum deliveries ${max_deliveries}`,
+    retry_delay_ms !== undefined && `retry delay ${duration(retry_delay_ms)}`,
+    retry_backoff !== undefined && `${retry_backoff} backoff`,
+    retry_delay_max_ms !== undefined && `maximum retry delay ${duration(retry_delay_max_ms)}`,
+    retry_jitter !== undefined && (retry_jitter ? 'jitter' : 'no jitter'),
+  ]
+    .filter(Boolean)
+    .join(', ')
 }
 
 const VALUE_LENGTH_MAX = 100

@@ -129,3 +129,20 @@ test("a single message has its own limit in place of the group's", async () => {
     { max_deliveries: 5 },
   ])
 })
+
+test("statuses and lists have a job's priority, limit and stalls", async () => {
+  const member = await joinGroup(sluice, topic, { lease_ms: 1000, max_stalls: 2 })
+  const options = { priority: -4, maxDeliveries: 2 }
+  for (const [state, more, expected] of [
+    ['retrying', {}, { ...options, stalls: 1 }],
+    ['delayed', { delayMs: 600_000 }, options],
+  ] as const) {
+    const job = sluice.job(await sluice.publish(topic, state, { ...options, ...more }))
+    await member.take()
+    await delay(4000)
+    expect([await job.status(), (await sluice.jobs(topic, { state }).next()).value]).toMatchObject([
+      expected,
+      expected,
+    ])
+  }
+})

@@ -31,6 +31,12 @@ export interface JobStatus<Result = unknown> {
   readonly state: JobState
   /** The number of attempts, including a running one. It is 0 if a worker without `results` completed the job. */
   readonly attempts: number
+  /** The job's priority, unless it is 0 or its message was deleted. */
+  readonly priority?: number
+  /** The job's own limit of attempts, which overrides the group's. */
+  readonly maxDeliveries?: number
+  /** In a group with `maxStalls`: how many leases of an unfinished job have expired, if any. */
+  readonly stalls?: number
   /** The message key. */
   readonly key?: string
   /** The latest value that the handler passed to `message.progress()`. */
@@ -94,6 +100,7 @@ export interface JobFields extends Omit<
   JobStatus,
   | 'id'
   | 'receiptId'
+  | 'maxDeliveries'
   | 'progressText'
   | 'resultText'
   | 'resultError'
@@ -110,6 +117,7 @@ export interface JobFields extends Omit<
 > {
   readonly job_id: string
   readonly receipt_id?: string
+  readonly max_deliveries?: number
   readonly progress_text?: string
   readonly result_text?: string
   readonly result_error?: string
@@ -131,6 +139,9 @@ export function statusOf(fields: JobFields): JobStatus {
   const { result_error: resultError, retry_at: retryAt, deliver_at: deliverAt } = fields
   const { progress_text: progressText, result_text: resultText } = fields
   const optional = Object.entries({
+    priority: fields.priority,
+    maxDeliveries: fields.max_deliveries,
+    stalls: fields.stalls,
     key,
     progress,
     progressText,

@@ -7,6 +7,9 @@ type Rows = readonly (readonly string[])[]
 const FIELDS: Readonly<Record<string, (job: JobStatus) => string | undefined>> = {
   state: ({ state }) => state,
   attempts: ({ attempts }) => String(attempts),
+  'max deliveries': ({ maxDeliveries }) => maxDeliveries?.toString(),
+  stalls: ({ stalls }) => stalls?.toString(),
+  priority: ({ priority }) => priority?.toString(),
   name: ({ name }) => name,
   key: ({ key }) => key,
   'dedup key': ({ dedupKey }) => dedupKey,
@@ -45,6 +48,7 @@ export function jobJson(job: JobStatus): object {
   const {
     id,
     receiptId,
+    maxDeliveries,
     progressText,
     resultText,
     resultError,
@@ -66,6 +70,7 @@ export function jobJson(job: JobStatus): object {
     ...others,
     ...(progressText !== undefined && { progress: new RawJson(progressText) }),
     ...(resultText !== undefined && { result: new RawJson(resultText) }),
+    max_deliveries: maxDeliveries,
     result_error: resultError,
     last_error: lastError,
     retry_at: retryAt,

@@ -25,7 +25,7 @@ export interface ConsumerRecord {
 }
 
 /**
- * An offset range of messages that are delivered but unacknowledged, or blocked by earlier messages with the same key.
+ * An offset range of messages that are delivered but unacknowledged, or that wait for their key or by priority.
  */
 interface OpenMessages {
   readonly from: number
@@ -43,6 +43,14 @@ interface OpenMessages {
     readonly error?: string
     /** Whether the message is dead-lettered and blocks its key or partition. */
     readonly isParked?: boolean
+    /** Whether a worker holds the lease, or held it until it expired. */
+    readonly isHeld?: boolean
+    readonly priority?: number | undefined
+    /** Overrides the group's limit. */
+    readonly deliveriesMax?: number
+    readonly stallsMax?: number
+    /** The expired leases before this one. */
+    readonly stalls?: number
   }
 }
 
@@ -67,7 +75,7 @@ const CONSUMERS = `SELECT c.id::float8, c.group_name, c.ack, c.paused, c.leases,
 
 /**
  * Selects each consumer's lease rows that may cover an offset: the last that starts at or before it, and any that lists
- * it as blocked by its key.
+ * it as waiting for its key or by priority.
  */
 const LEASES = `SELECT c.consumer_id::float8 AS consumer, l.lease
   FROM consumer_cursors c, LATERAL (
@@ -187,19 +195,35 @@ async function readLeases(
   for (const { consumer, lease: json } of rows) {
     const stored = JSON.parse(json) as StoredLease
     if (stored.state === 'blocked' ? !stored.offsets.includes(offset) : stored.to <= offset) continue
-    const lease =
-      stored.state === 'blocked'
-        ? { until: 0, deliveries: 0, deliveredAt: [] }
-        : { ...stored, isParked: stored.state === 'parked' }
-    found.set(consumer, [{ from: offset, to: offset + 1, lease }])
+    found.set(consumer, [{ from: offset, to: offset + 1, lease: leaseAt(stored, offset) }])
   }
   return found
 }
 
+export function leaseAt(stored: StoredLease, offset: number): NonNullable<OpenMessages['lease']> {
+  if (stored.state === 'blocked')
+    return {
+      until: 0,
+      deliveries: 0,
+      deliveredAt: [],
+      priority: stored.priorities?.[stored.offsets.indexOf(offset)],
+    }
+  return {
+    ...stored,
+    isParked: stored.state === 'parked',
+    isHeld: stored.state === 'leased' && stored.isDead !== true,
+  }
+}
+
 type StoredLease =
-  | { readonly state: 'blocked'; readonly offsets: readonly number[] }
+  | {
+      readonly state: 'blocked'
+      readonly offsets: readonly number[]
+      readonly priorities?: readonly number[]
+    }
   | (NonNullable<OpenMessages['lease']> & {
       readonly state: 'ready' | 'leased' | 'backing-off' | 'parked'
+      readonly isDead?: true
       readonly to: number
     })
 

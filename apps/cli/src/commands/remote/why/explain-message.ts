@@ -71,45 +71,72 @@ function explainTo(consumer: ConsumerRecord, offset: number, now: number): reado
       `${who} will receive the message again: the response that contained it did not reach the client.`,
       ...pause,
     ]
+  const stalls = stallsOf(lease, now)
+  const notes =
+    stalls === 0
+      ? pause
+      : [
+          `The job has stalled ${counted(stalls, 'time')}${lease.stallsMax === undefined ? '' : `, and max_stalls allows ${lease.stallsMax}`}.`,
+          ...pause,
+        ]
   if (lease.deliveries === 0 && lease.until > now)
-    return [`${who} postponed the message until ${timeText(lease.until)}.`, ...pause]
+    return [`${who} postponed the message until ${timeText(lease.until)}.`, ...notes]
+  if (lease.deliveries === 0 && lease.priority !== undefined)
+    return [
+      `${who} is waiting for the message: it has the priority ${lease.priority}, and follows the jobs with a higher one and the earlier jobs with the same.`,
+      ...notes,
+    ]
   if (lease.deliveries === 0)
     return [
       `${who} is waiting for the message: it was released unprocessed, its key is waiting for a turn, or it is blocked by earlier messages with the same key.`,
-      ...pause,
+      ...notes,
     ]
   const times = lease.deliveredAt.map(timeText).join(', ')
-  const limit = consumer.terms === null ? '' : ` of at most ${consumer.terms.deliveriesMax}`
+  const limit =
+    consumer.terms === null ? '' : ` of at most ${lease.deliveriesMax ?? consumer.terms.deliveriesMax}`
   return [
     `${who} received the message ${counted(lease.deliveries, 'time')}${limit}, at ${times}.`,
     ...(ack === 'each' ? [reasonOf(consumer, lease, now), nextOf(consumer, lease, now)] : []),
-    ...pause,
+    ...((lease.priority ?? 0) === 0 ? [] : [`It has the priority ${lease.priority!}.`]),
+    ...notes,
   ]
 }
 
 type Lease = NonNullable<ConsumerRecord['open'][number]['lease']>
 
-function reasonOf({ terms }: ConsumerRecord, { error, deliveries, until }: Lease, now: number): string {
-  if (error !== undefined)
+/** The stored count omits an expiry until the lease next changes. */
+function stallsOf(lease: Lease, now: number): number {
+  return (lease.stalls ?? 0) + (isStalled(lease, now) ? 1 : 0)
+}
+
+function isStalled({ isHeld, stallsMax, until }: Lease, now: number): boolean {
+  return isHeld === true && stallsMax !== undefined && until <= now
+}
+
+function reasonOf({ terms }: ConsumerRecord, lease: Lease, now: number): string {
+  const { error, deliveries, until, stalls = 0, stallsMax = Infinity } = lease
+  if (error !== undefined && stalls <= stallsMax && !isStalled(lease, now))
     return error === ''
       ? 'A worker nacked the message without a reason.'
       : `A worker nacked the message: ${error}`
-  if (deliveries === 1 && until > now) return 'No delivery has failed so far.'
+  if (deliveries === 1 && until > now && stalls === 0) return 'No delivery has failed so far.'
   const limit = terms === null ? 'its lease' : `${durationText(terms.leaseMs)} (lease_ms)`
   return `The lease expired: ${deliveries === 1 ? 'the worker' : 'a worker'} neither acknowledged nor nacked the message within ${limit}.`
 }
 
-function nextOf(
-  { terms }: ConsumerRecord,
-  { deliveries, until, isParked, isolation }: Lease,
-  now: number,
-): string {
+function nextOf({ terms }: ConsumerRecord, lease: Lease, now: number): string {
+  const { until, isParked } = lease
   if (isParked === true)
     return 'The message is dead-lettered, and blocks later messages until it is redriven or discarded.'
-  if (terms !== null && deliveries >= terms.deliveriesMax && until <= now && isolation !== 'waived')
+  if (terms !== null && until <= now && isExhausted(lease, terms.deliveriesMax, now))
     return `That was the last allowed delivery: the message moves to the dead-letter topic ${terms.deadLetterTopic}.`
   if (until <= now) return 'The message is ready for redelivery to the next consume request.'
   return `The message is not redelivered before ${timeText(until)}: a worker holds its lease, or it is backing off after a nack.`
+}
+
+function isExhausted(lease: Lease, groupDeliveriesMax: number, now: number): boolean {
+  if (isStalled(lease, now)) return stallsOf(lease, now) > lease.stallsMax!
+  return lease.deliveries >= (lease.deliveriesMax ?? groupDeliveriesMax) && lease.isolation !== 'waived'
 }
 
 function withoutLease({ ack, cursor, terms }: ConsumerRecord, offset: number): string {

@@ -382,6 +382,17 @@ test('a group whose results were evicted early is named for an hour', async () =
   expect(await judged(evicted(HOUR_MS))).toBe('healthy')
 })
 
+test('a full priority index is a warning that names the partition and the effect', async () => {
+  const limits = [{ name: 'prioritised_jobs_per_partition', used: 100, max: 100, subject: 'jobs.1' }]
+  expect((await health({ limits })).problems).toMatchObject([
+    {
+      kind: 'limit_usage',
+      severity: 'warning',
+      detail: expect.stringMatching(/jobs\.1.*delivery continues, but newer jobs cannot overtake/),
+    },
+  ])
+})
+
 test('a dead consumer that blocks shrinking is named', async () => {
   expect((await health({ shrinkBlocks: [{ groupId, count: 3000, consumerId: 7 }] })).problems).toMatchObject([
     { kind: 'shrink_blocked', topic: 'jobs', detail: expect.stringContaining('consumer 7') },

@@ -16,6 +16,13 @@ const EVICTING: ReadonlySet<string> = new Set([
   'transactional_ids_per_coordinator',
   'transaction_bytes_per_coordinator',
 ])
+/** The effects of the limits that reject nothing when they are reached. */
+const DEGRADATIONS: ReadonlyMap<string, string> = new Map([
+  [
+    'prioritised_jobs_per_partition',
+    'At the limit, delivery continues, but newer jobs cannot overtake the waiting ones, whatever their priority.',
+  ],
+])
 /** The threshold of the alert SluiceDiskNearlyFull. */
 const FREE_SHARE_MIN = 0.1
 const DISK_ADVICE = 'Lower the retention of topics, delete topics, or enlarge the disk.'
@@ -127,12 +134,14 @@ function limitUsage(
   featureLevel: number,
 ): Problem {
   const evicts = EVICTING.has(name) && hasFeature(featureLevel, 'groupEviction')
+  const degradation = DEGRADATIONS.get(name)
+  const advice = [degradation ?? [], remedy ?? 'See the limits reference.'].flat().join(' ')
   const amountText = name.includes('bytes') ? bytesText : numberText
   return {
     kind: 'limit_usage',
-    severity: used >= max && !evicts ? 'error' : 'warning',
+    severity: used >= max && !evicts && degradation === undefined ? 'error' : 'warning',
     summary: `The limit ${name} is ${Math.floor((100 * used) / max)}% used`,
-    detail: `Broker ${id} reports ${amountText(used)} of ${amountText(max)}${subject === undefined ? '' : ` for ${subject}`}. ${remedy ?? 'See the limits reference.'}`,
+    detail: `Broker ${id} reports ${amountText(used)} of ${amountText(max)}${subject === undefined ? '' : ` for ${subject}`}. ${advice}`,
     broker_id: id,
   }
 }

@@ -8,7 +8,6 @@ import type {
   WeightedTopics,
   Worker,
 } from '@sluice/client'
-import { attemptHeaders, ATTEMPTS_MAX, withOwnAttempts } from './own-attempts.js'
 import { publishUnlessWaiting } from './unless-waiting.js'
 
 const HOUR_MS = 3_600_000
@@ -43,6 +42,7 @@ export class CrmQueue {
     this.#sluice = sluice
     this.#name = name
     this.#isPrioritized = prioritized
+    // Fair order takes precedence over a job's `priority`, so each priority has a topic.
     this.#topics = prioritized
       ? { [`${name}.high`]: 3, [`${name}.normal`]: 2, [`${name}.low`]: 1 }
       : { [name]: 1 }
@@ -52,16 +52,17 @@ export class CrmQueue {
   declare(): Promise<void> {
     return this.#queue.create({
       order: 'fair',
-      maxDeliveries: ATTEMPTS_MAX,
+      maxDeliveries: 1,
+      maxStalls: 1,
       retentionAckedMs: 4 * HOUR_MS,
       deadLetterRetentionMs: 7 * 24 * HOUR_MS,
     })
   }
 
   async add(name: string, data: unknown, options: AddOptions = {}): Promise<Job> {
-    const { tenant, priority = 'normal', attempts = 1, backoffMs = 0, unlessWaiting, delayMs } = options
+    const { tenant, priority = 'normal', attempts, backoffMs, unlessWaiting, delayMs } = options
     const topic = this.#isPrioritized ? `${this.#name}.${priority}` : this.#name
-    const message = { key: tenant, delayMs, headers: { name, ...attemptHeaders(attempts, backoffMs) } }
+    const message = { key: tenant, delayMs, maxDeliveries: attempts, backoffMs, headers: { name } }
     if (unlessWaiting !== undefined)
       return publishUnlessWaiting(this.#sluice, topic, data, { ...message, name: unlessWaiting })
     return this.#sluice.job(await this.#sluice.publish(topic, data, message))
@@ -74,7 +75,7 @@ export class CrmQueue {
       this.#topics,
       // Workaround: jobs without a key count as one key, so the limit for each key applies to all of them.
       { order: 'fair', keyConcurrency: globalConcurrency, strict: true, concurrency, results: true },
-      withOwnAttempts((message) => handlers[message.headers['name']!]!(message)),
+      (message) => handlers[message.headers['name']!]!(message),
     )
   }
 

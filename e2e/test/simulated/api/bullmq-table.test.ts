@@ -141,9 +141,11 @@ const ROWS: Record<string, () => Promise<readonly [observed: unknown, promised: 
   async '`attempts: 3`'() {
     await add('')
     const byDefault = await run({ group: 'default' }, fail)
+    const byGroup = await run({ maxDeliveries: 3 }, fail)
+    await add('', { maxDeliveries: 4 })
     return [
-      [byDefault.length, (await run({ maxDeliveries: 3 }, fail)).length],
-      [5, 3],
+      [byDefault.length, byGroup.length, (await run({}, fail)).length],
+      [5, 3, 4],
     ]
   },
   async '`attemptsMade`'() {
@@ -191,18 +193,9 @@ const ROWS: Record<string, () => Promise<readonly [observed: unknown, promised: 
     return [textsOf(await run()), ['fresh']]
   },
   async '`priority`'() {
-    const topics = { [`${topic}.high`]: 2, [`${topic}.low`]: 1 }
-    queue = sluice.queue(topics)
-    await queue.create()
-    for (const priority of ['low', 'high']) await sluice.publish(`${topic}.${priority}`, priority)
-    const before = await counts()
-    const ran: string[] = []
-    void sluice.work(topics, { strict: true }, ({ text }) => ran.push(text))
-    await delay(2000)
-    return [
-      [before, ran],
-      [{ waiting: 2 }, ['high', 'low']],
-    ]
+    for (const priority of [2, 1]) await add(String(priority), { priority: -priority })
+    await add('none')
+    return [textsOf(await run()), ['none', '1', '2']]
   },
   async '`limiter`'() {
     await addMany(50)
@@ -281,6 +274,12 @@ const ROWS: Record<string, () => Promise<readonly [observed: unknown, promised: 
         ['stalled', true],
       ],
     ]
+  },
+  async '`maxStalledCount`'() {
+    await queue.create({ leaseMs: 3000, maxDeliveries: 1, maxStalls: 1 })
+    await add('stalled')
+    await (await joinGroup(sluice, topic)).take()
+    return [(await run({}, fail, 8000)).map((job) => job.deliveryCount), [1]]
   },
   async '`returnvalue`, `updateProgress`'() {
     await queue.create()

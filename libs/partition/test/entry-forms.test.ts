@@ -253,6 +253,37 @@ const LEASES_OF_LEVEL_10: typeof LEASES_OF_LEVEL_6 = [
     { kind: 'inherit-marks', consumerId: 3, pages: [{ from: 32, discarded: -1, dropped: 2, claimed: 4 }] },
   ],
   ['7e0305', { kind: 'forget-marks', consumerId: 3, before: 5 }],
+  [
+    '6e03050900030001020afeffffff0fffffffff0f',
+    {
+      kind: 'prioritise',
+      consumerId: 3,
+      from: 5,
+      to: 9,
+      knownFrom: 0,
+      offsets: [5, 6, 8],
+      priorities: [5, 2 ** 31 - 1, -(2 ** 31)],
+    },
+  ],
+  ['6f0300080509', { kind: 'set-aside', consumerId: 3, from: 5, to: 9, priority: 0 }],
+  ['6f0301650f05', { kind: 'redrive', consumerId: 3, offset: 5, priority: -1, ignoresDeadline: true }],
+  [
+    `7003020506010700060900010001${'ab'.repeat(16)}0509010203`,
+    {
+      kind: 'lease',
+      consumerId: 3,
+      requestId: 'ab'.repeat(16),
+      from: 5,
+      to: 9,
+      attempt: 1,
+      at: 2,
+      until: 3,
+      limits: [
+        { from: 5, to: 6, deliveriesMax: 7 },
+        { from: 6, to: 9, stallsMax: 0 },
+      ],
+    },
+  ],
 ]
 const ALL_LEASES = [
   ...LEASES,

@@ -45,7 +45,9 @@ test('an urgent job overtakes a plain backlog, which keeps its order, its counts
   await sluice.job(late).cancel()
   const urgent = await sluice.publish(topic, 'urgent', { priority: 1 })
   expect(await member.take(1)).toMatchObject([{ message: 'urgent', priority: 1 }])
-  expect(await sluice.request('GET', `/topics/${topic}/jobs/${urgent.id}`)).toMatchObject({ priority: 1 })
+  expect(await sluice.request('GET', `/topics/${topic}/jobs/${sluice.job(urgent).id}`)).toMatchObject({
+    priority: 1,
+  })
   await sluice.job(early).cancel()
   await sluice.publish(topic, 'new')
   expect(await counts()).toEqual({ waiting: 702, active: 1, cancelled: 2 })

@@ -46,7 +46,7 @@ test('an urgent job overtakes a plain backlog, which keeps its order, its counts
   const urgent = await sluice.publish(topic, 'urgent', { priority: 1 })
   expect(await member.take(1)).toMatchObject([{ message: 'urgent', priority: 1 }])
   expect(await sluice.request('GET', `/topics/${topic}/jobs/${sluice.job(urgent).id}`)).toMatchObject({
-    priority: 1,
+    job: { priority: 1 },
   })
   await sluice.job(early).cancel()
   await sluice.publish(topic, 'new')

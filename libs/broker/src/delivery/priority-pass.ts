@@ -3,6 +3,7 @@ import type { ConsumerLeases, Rank } from '@sluice/partition'
 import { FiledPass, LEASED_AT_ONCE } from './filed-pass.js'
 import type { Next, PassParts, Step } from './lease-step.js'
 import { hasUnfiled, type PriorityFiling } from './priority-filing.js'
+import { PriorityReadAhead } from './priority-read-ahead.js'
 import type { RangePass } from './range-pass.js'
 import { type RankedRange, rankedRanges } from './ranked-jobs.js'
 
@@ -29,7 +30,10 @@ export class PriorityPass extends FiledPass<Rank> {
   #stepCount = 0
 
   constructor(parts: PassParts, ranges: RangePass, filing: PriorityFiling) {
-    super(parts, ranges)
+    super(
+      { ...parts, reader: new PriorityReadAhead(parts.leader, parts.reader, parts.request.consumerId) },
+      ranges,
+    )
     this.#filing = filing
     this.#end = parts.leader.projection.stableOffset
   }

@@ -13,6 +13,7 @@ import {
   PRIORITISED_JOBS_MAX,
   PRIORITISED_JOBS_MIN,
 } from '../../delivery/priority-filing.js'
+import { PRIORITY_READ_AHEAD_BYTES_MAX } from '../../delivery/priority-read-ahead.js'
 import { REPLAY_GAPS_MAX, REPLAY_SEARCH_BYTES_MAX } from '../../delivery/replay-gaps.js'
 import { MARK_KEPT_MS, MARKED_PAGES_MAX } from '../../jobs/mark-retention.js'
 import { CANCELLED_PAGES_MAX } from '../../jobs/outcome-retention.js'
@@ -61,6 +62,13 @@ export const CONSUMING: readonly Limit[] = [
     removedBy: 'A delivery, a cancellation, a seek or retention',
     atLimit: `Delivery continues, but newer jobs cannot overtake until older ones have made room. Each group still chooses among at least ${PRIORITISED_JOBS_MIN.toLocaleString('en')} jobs.`,
     meter: { name: 'prioritised_jobs_per_partition', kind: 'partition', read: countPrioritised },
+  },
+  {
+    what: 'Copies of the next prioritised jobs per broker, if their order jumps through the log',
+    max: PRIORITY_READ_AHEAD_BYTES_MAX,
+    unit: 'bytes',
+    removedBy: 'The jobs that follow, or ten seconds without a read',
+    atLimit: 'Further jobs are read from the database.',
   },
   {
     what: 'State of unfinished messages per partition',

@@ -97,7 +97,7 @@ class Proxy(AbstractContextManager):
                                 return
                             peers[source].sendall(data)
 
-            do_CONNECT = do_GET = do_POST = do_PATCH = do_DELETE = serve
+            do_CONNECT = do_GET = do_POST = do_PUT = do_PATCH = do_DELETE = serve
 
             def log_message(self, *_):
                 pass

@@ -56,3 +56,8 @@ describe('the worker command of version 0.7.0', () => {
     })
   })
 })
+
+test('the worker command of version 0.8.0 keeps singleAttempt', async () => {
+  const adapter = workerCommandOf(path.join(releasedBuild('0.8.0').root, 'clients/python'))
+  await expect(play('singleAttempt', WORKER_KINDS.processes, adapter)).resolves.toBeUndefined()
+})

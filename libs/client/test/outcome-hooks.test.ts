@@ -67,6 +67,7 @@ test.each<['ack' | 'nack', Reply, number[]]>([
 
 test.each<['ack' | 'nack', Reply, number[]]>([
   ['ack', { state: 'completed', attempts: 1 }, [0, 1]],
+  ['ack', { state: 'completed', attempts: 1, result: 'of another worker' }, []],
   ['ack', { state: 'completed', attempts: 0 }, []],
   ['ack', { state: 'completed', attempts: 2 }, []],
   ['ack', { state: 'failed', attempts: 1 }, []],

@@ -137,7 +137,14 @@ export {
 export { type Offset, toOffset } from './offset.js'
 export { FIRST_OUTCOME_SEQUENCE, OUTCOME_SEQUENCES_END, type OutcomeSequence } from './outcome-sequence.js'
 export { logEpochOf, markLogEpoch, newLogEpoch, withLogEpoch } from './log-epoch.js'
-export { endWithin, offsetsIn, recordAt, sliceBatch, withoutBatchHeaders } from './batch-slice.js'
+export {
+  endWithin,
+  offsetsIn,
+  recordAt,
+  recordStartFrom,
+  sliceBatch,
+  withoutBatchHeaders,
+} from './batch-slice.js'
 export {
   BATCH_HEADER_BYTES,
   type BatchHeader,

@@ -130,3 +130,11 @@ test('a request takes the most urgent jobs of all partitions', async () => {
     expect(textsOf(await member.take(count)).sort()).toEqual(left.splice(0, count).sort())
   expect(await member.take()).toEqual([])
 })
+
+test('a response has only its own jobs if it also redelivers most of their batch', async () => {
+  const member = await joinGroup(sluice, topic)
+  const priorities = [...Array(900).fill(9), ...scattered(100, 3)]
+  await add(priorities)
+  await member.settle('nack', await member.take(900))
+  expect(textsOf(await member.take(920))).toEqual(ranked(priorities).slice(0, 920))
+})

@@ -59,10 +59,12 @@ export abstract class FiledPass<Job extends FiledJob> implements OrderPass {
       const isOnly = jobs.length === 1 && leased.count === 0
       if (missing !== undefined && (isOnly || this.#loadRounds < LOADS.roundsMax))
         return this.#load(runs.slice(ranges.length))
-      for (const batch of range?.batches ?? []) {
-        if (!batches.has(batch)) bytesLeft -= batch.length
-        batches.add(batch)
-      }
+      if (range?.uncutBytes !== undefined) bytesLeft -= range.uncutBytes
+      else
+        for (const batch of range?.batches ?? []) {
+          if (!batches.has(batch)) bytesLeft -= batch.length
+          batches.add(batch)
+        }
       if (range?.to === to && (bytesLeft >= 0 || isOnly)) ranges.push(range)
       else if (jobs.length === 1) return 'done'
       else return this.leaseFiled(jobs.slice(0, rank > 0 ? rank : jobs.length >> 1), leases, now)

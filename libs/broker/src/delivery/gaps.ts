@@ -17,6 +17,8 @@ export interface MessageRange {
   readonly count: number
   /** Set by a filtered read, whose batches do not show why a message is missing. */
   readonly gaps?: readonly Gap[]
+  /** Set if the only batch is a stored one that a response must cut: the size of the messages. */
+  readonly uncutBytes?: number
   /** A filtered read has reached a limit of its work without finding a message. */
   readonly isLongGap?: boolean
 }

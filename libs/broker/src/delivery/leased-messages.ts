@@ -15,6 +15,7 @@ import { type Gap, gapsIn, type MessageRange, offsetsOf } from './gaps.js'
 import { canExpire } from './job-expiry.js'
 import { type AttemptRules, isFragile, lastAttemptOf, limitsOf } from './last-attempts.js'
 import { noteSkipped, settleGaps } from './lease-cleanup.js'
+import { cutParts, type ResponsePart } from './response-parts.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 
 /** Offset ranges per response. The next request gets the remaining messages. */
@@ -39,12 +40,6 @@ interface Delivery {
   readonly keys?: readonly number[] | undefined
 }
 
-interface Part {
-  readonly part: LeasedPart
-  readonly batches: readonly Uint8Array[]
-  readonly canExpire: boolean
-}
-
 /** Proposes one request's lease operations, and collects its messages in ranges that each have one delivery count. */
 export class LeasedMessages {
   liveCount = 0
@@ -60,7 +55,7 @@ export class LeasedMessages {
   expiresAt = Infinity
   /** A job with less time left until its deadline counts as overdue. */
   marginMs = 0
-  readonly #parts: Part[] = []
+  readonly #parts: ResponsePart[] = []
   /** The record batches that are counted in `bytes`. */
   readonly #batches = new Set<Uint8Array>()
   readonly #planned: (Offsets & { readonly decided: Promise<ConsumerOutcome> })[] = []
@@ -69,6 +64,7 @@ export class LeasedMessages {
   readonly #worker: string | undefined
   #skipped = 0
   #hasDeadlines = false
+  #hasUncut = false
   /** The limits of the range that was examined last. */
   #examined: MessageRange | undefined
   #limits: readonly LimitedRange[] | undefined
@@ -173,7 +169,7 @@ export class LeasedMessages {
     const offsets: number[] = []
     const limits: LimitedRange[] = []
     for (const range of ranges.toSorted((a, b) => a.from - b.from)) {
-      const { from, to, batches, count } = range
+      const { from, to, batches, count, uncutBytes } = range
       const own = this.#limitsOf(range)
       if (own !== undefined) limits.push(...own)
       for (let offset = from; offset < to; offset++) offsets.push(offset)
@@ -183,9 +179,12 @@ export class LeasedMessages {
         part: this.#withLimits({ from, to, deliveries: 1, deliveredAt: [now], error: '' }, own, undefined),
         batches,
         canExpire: true,
+        isUncut: uncutBytes !== undefined,
       })
       this.liveCount += count
-      this.#countBytes(batches)
+      this.#hasUncut ||= uncutBytes !== undefined
+      if (uncutBytes === undefined) this.#countBytes(batches)
+      else this.bytes += uncutBytes
     }
     const [from, to] = [offsets[0]!, offsets.at(-1)! + 1]
     this.propose({
@@ -282,7 +281,8 @@ export class LeasedMessages {
    */
   toResponse(): LeaseResponse {
     this.#leader.replica.wasRead(this.count)
-    const sorted = this.#parts.toSorted((a, b) => a.part.from - b.part.from)
+    const all = this.#parts.toSorted((a, b) => a.part.from - b.part.from)
+    const sorted = this.#hasUncut ? cutParts(all) : all
     const respondedAt = this.#hasDeadlines ? Math.ceil(laterTime(this.#leader.replica.clock)) : undefined
     const response = {
       parts: sorted.map((one) =>

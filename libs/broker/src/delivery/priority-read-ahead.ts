@@ -1,4 +1,4 @@
-import { sliceBatch } from '@sluice/domain'
+import { readBatchHeader, recordStartFrom, sliceBatch } from '@sluice/domain'
 import { binarySearch, processLocal, systemClock } from '@sluice/foundation'
 import type { HeldBatch } from '../replica/page-cache.js'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
@@ -14,6 +14,10 @@ const OVERHEAD_BYTES = 300
 /** A page of which a larger share is due soon is read before the cache evicts it. */
 const DENSITY_MAX = 0.3
 const WINDOW = { ageMsMin: 100, idleMsMax: 10_000 } as const
+/** A longer run of consecutive jobs is worth a batch of its own, and a smaller batch is sent whole. */
+const UNCUT = { messagesMax: 16, batchBytesMin: 8 * 1024 } as const
+/** For the header of a cut batch. */
+const CUT_BYTES = 128
 const WHOLE_PAGE = { messagesMax: Infinity, bytesMax: Infinity }
 
 /** One consumer's next jobs in a partition. The copies are stale once the partition has replaced its `pages` or its `info`. */
@@ -47,14 +51,14 @@ export class PriorityReadAhead implements MessageReader {
     this.#key = `${leader.replica.info.groupId}/${consumerId}`
   }
 
-  /** The bounds must have an `end`. */
+  /** The bounds must have an `end`, and `messagesMax` must reach it. */
   peek(replica: PartitionReplica, from: number, bounds: BoundsTo): Found {
     const copies = this.#window?.copies
     const to = bounds.end!
     const batches: Uint8Array[] = []
     for (let offset = from; offset < to; offset++) {
       const copy = copies?.get(offset)
-      if (copy === undefined) return this.#reader.peek(replica, from, bounds)
+      if (copy === undefined) return this.#peekUncut(replica, from, bounds)
       batches.push(copy)
     }
     return { range: { from, to, batches, count: to - from }, missing: undefined }
@@ -69,6 +73,19 @@ export class PriorityReadAhead implements MessageReader {
     if (window.expiry !== undefined) systemClock.clearTimeout(window.expiry)
     window.expiry = systemClock.setTimeout(() => windows().delete(key), WINDOW.idleMsMax).unref()
     this.#copy(window, page[0]!.baseOffset, page.at(-1)!.lastOffset + 1)
+  }
+
+  #peekUncut(replica: PartitionReplica, from: number, bounds: BoundsTo): Found {
+    const { messagesMax: count, bytesMax } = bounds
+    const to = from + count
+    const whole = { messagesMax: count, bytesMax, end: to, isWhole: true }
+    const range = count > UNCUT.messagesMax ? undefined : this.#reader.peek(replica, from, whole).range
+    const batch = range?.count === count && range.batches.length === 1 ? range.batches[0]! : undefined
+    if (batch === undefined || batch.length < UNCUT.batchBytesMin)
+      return this.#reader.peek(replica, from, bounds)
+    const header = readBatchHeader(batch)
+    const uncutBytes = CUT_BYTES + recordStartFrom(batch, header, to) - recordStartFrom(batch, header, from)
+    return { range: { from, to, batches: [batch], count, uncutBytes }, missing: undefined }
   }
 
   get #window(): Window | undefined {

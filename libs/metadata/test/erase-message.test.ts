@@ -111,10 +111,10 @@ test('either a discard or a redrive claims a dead letter, also after the log sta
 test('redrives either republish or requeue a dead letter', () => {
   const { state, groupId } = withTopic()
   const fields = { kind: 'claim-letters', at: 1, groupId, logStart: 0, isDiscard: false } as const
-  const contested = (offsets: readonly number[], purpose = {}) =>
-    state.apply(state.version + 1, { ...fields, offsets, ...purpose }).result!['contested']
-  expect(contested([1])).toEqual([])
-  expect(contested([1, 2], { isRequeue: true })).toEqual([1])
-  expect(contested([1, 2, 3])).toEqual([2])
-  expect(contested([1, 2, 3], { isRequeue: true })).toEqual([1, 3])
+  const claim = (offsets: readonly number[], purpose = {}) =>
+    state.apply(state.version + 1, { ...fields, offsets, ...purpose }).result
+  expect(claim([1])).toEqual({ lost: [], contested: [] })
+  expect(claim([1, 2], { isRequeue: true })).toEqual({ lost: [], contested: [1] })
+  expect(claim([1, 2, 3])).toEqual({ lost: [], contested: [2] })
+  expect(claim([1, 2, 3], { isRequeue: true })).toEqual({ lost: [], contested: [1, 3] })
 })

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { cluster, sluice, topic, useCluster } from '../fixture.js'
+import { cluster, connect, sluice, topic, useCluster } from '../fixture.js'
 import { joinGroup, type Leased } from './group-member.js'
 import { counts, previewsOf, valuesOf } from './queries.js'
 
@@ -129,6 +129,16 @@ test('a request takes the most urgent jobs of all partitions', async () => {
   for (const count of [1, 1, 1, 7, 20, 100])
     expect(textsOf(await member.take(count)).sort()).toEqual(left.splice(0, count).sort())
   expect(await member.take()).toEqual([])
+})
+
+test('a worker starts the jobs of several partitions by priority', async () => {
+  await sluice.alterTopic(topic, { partitions: 3 })
+  const priorities = scattered(60, 61)
+  await add(priorities, (i) => ({ partition: 1 + (i % 3) }))
+  const started: string[] = []
+  void connect().work(topic, { concurrency: 8 }, ({ text }) => void started.push(text))
+  await eventually(() => expect(started).toHaveLength(60), WAIT_MS)
+  expect(started).toEqual(ranked(priorities))
 })
 
 test('a response has only its own jobs if it also redelivers most of their batch', async () => {

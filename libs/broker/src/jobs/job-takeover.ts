@@ -196,7 +196,7 @@ export class JobTakeover {
   }
 
   #mayHavePriority(offset: number): boolean {
-    const { order = 'any' } = this.#request
+    const { order } = this.#request
     return (
       followsPriorities({ order }) &&
       (this.#leader.projection.nextPrioritySpan(offset)?.from ?? Infinity) <= offset

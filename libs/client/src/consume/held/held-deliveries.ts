@@ -44,13 +44,15 @@ export class HeldDeliveries {
     return this.#busyPartitions.get(partition) ?? []
   }
 
-  /** With `startsByPriority`, the deliveries must be sorted by priority, as those of a response are. */
   add(deliveries: readonly Delivery[]): void {
     const queue = this.#prefetched
-    const mayOvertake = this.#parts.startsByPriority && queue.length > 0 && deliveries.length > 0
-    const overtakes = mayOvertake && byPriority(deliveries[0]!, queue.at(-1)!) < 0
-    for (const delivery of deliveries) queue.push(delivery)
-    if (overtakes) queue.sort(byPriority)
+    // A response is sorted only within each partition.
+    let overtakes = false
+    for (const delivery of deliveries) {
+      overtakes ||= queue.length > 0 && byPriority(delivery, queue[queue.length - 1]!) < 0
+      queue.push(delivery)
+    }
+    if (overtakes && this.#parts.startsByPriority) queue.sort(byPriority)
   }
 
   remove(isRemoved: (delivery: Delivery, index: number) => boolean): Delivery[] {

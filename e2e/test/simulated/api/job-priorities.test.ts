@@ -148,3 +148,16 @@ test('a response has only its own jobs if it also redelivers most of their batch
   await member.settle('nack', await member.take(900))
   expect(textsOf(await member.take(920))).toEqual(ranked(priorities).slice(0, 920))
 })
+
+test.each(['ack', 'nack', 'release'])(
+  'a late %s of a job that a seek has reopened is rejected',
+  async (route) => {
+    const member = await joinGroup(sluice, topic)
+    await add([1, 2, 3])
+    const held = await member.take(2)
+    await member.send('seek', { to: 'earliest' })
+    await delay(3000)
+    await expect(member.settle(route, held)).rejects.toMatchObject({ code: 'LEASE_EXPIRED' })
+    expect(await member.drain()).toEqual([['2', '1', '0']])
+  },
+)

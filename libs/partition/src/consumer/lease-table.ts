@@ -349,9 +349,16 @@ export class LeaseTable extends LeaseRanges {
 
   #rejectFinished({ kind }: LoggedSettlement, messages: LeasedMessages, rejected: LeasedMessages[]): void {
     if (kind === 'extend') rejected.push(messages)
+    else if (this.index.priorities !== undefined) this.#rejectListed(messages, rejected)
     if (kind !== 'acknowledge') return
     for (const from of this.outcomes?.cancelledIn(messages.from, messages.to) ?? [])
       rejected.push({ requestId: messages.requestId, from, to: from + 1 })
+  }
+
+  /** After a seek, a job can wait inside a list, where its offset alone makes it look finished. */
+  #rejectListed({ requestId, from, to }: LeasedMessages, rejected: LeasedMessages[]): void {
+    for (const offset of this.index.priorities!.listAround(from)?.offsets ?? [])
+      if (from <= offset && offset < to) rejected.push({ requestId, from: offset, to: offset + 1 })
   }
 
   /** Deleted messages that no worker holds cannot be redelivered, so they count as skipped instead. */

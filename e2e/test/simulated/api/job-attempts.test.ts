@@ -146,3 +146,13 @@ test("statuses and lists have a job's priority, limit and stalls", async () => {
     ])
   }
 })
+
+test("the workers of a dead-letter topic follow their own limit, and not the failed job's", async () => {
+  const member = await joinGroup(sluice, topic)
+  await sluice.publish(topic, 'job', { maxDeliveries: 1 })
+  await member.settle('nack', await member.take())
+  await delay(3000)
+  const auditor = await joinGroup(sluice, `${topic}.dead`, { retry_delay_ms: 0 })
+  await auditor.settle('nack', await auditor.take())
+  expect(await auditor.take()).toMatchObject([{ delivery_count: 2 }])
+})

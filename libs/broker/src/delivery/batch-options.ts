@@ -1,6 +1,7 @@
 import {
   endOffsetOfBatch,
   findHeaders,
+  ORIGIN_HEADER,
   PRIORITY_HEADER,
   RETRY_HEADER,
   type RetryOptions,
@@ -13,11 +14,8 @@ type ByOffset = ReadonlyMap<number, number | undefined> | undefined
 /** Searching a batch up to this size again costs less than caching the result. */
 const SEARCHED_BYTES_MAX = 2048
 
-export const prioritiesIn = optionReader(PRIORITY_HEADER, Number)
-export const deliveryLimitsIn = optionReader(
-  RETRY_HEADER,
-  (text) => (JSON.parse(text) as RetryOptions).deliveriesMax,
-)
+export const prioritiesIn = cached((batch) => findHeaders(batch, PRIORITY_HEADER, Number))
+export const deliveryLimitsIn = cached(findDeliveryLimits)
 
 /** Returns a function that takes ascending offsets of the range's messages, or `undefined` if no batch has the option. */
 export function optionsOf(
@@ -33,14 +31,24 @@ export function optionsOf(
   }
 }
 
-function optionReader(
-  header: string,
-  parse: (text: string) => number | undefined,
-): (batch: Uint8Array) => ByOffset {
+/** Like `retryOptionsOf`, it ignores the header of a dead letter. */
+function findDeliveryLimits(batch: Uint8Array): ByOffset {
+  const limits = findHeaders(batch, RETRY_HEADER, parseDeliveryLimit)
+  if (limits === undefined) return undefined
+  const origins = findHeaders(batch, ORIGIN_HEADER, String)
+  if (origins === undefined) return limits
+  return new Map([...limits].filter(([offset]) => (origins.get(offset) ?? '') === ''))
+}
+
+function parseDeliveryLimit(text: string): number | undefined {
+  return (JSON.parse(text) as RetryOptions).deliveriesMax
+}
+
+function cached(find: (batch: Uint8Array) => ByOffset): (batch: Uint8Array) => ByOffset {
   const known = new WeakMap<Uint8Array, ByOffset>()
   return (batch) => {
-    if (batch.length <= SEARCHED_BYTES_MAX) return findHeaders(batch, header, parse)
-    if (!known.has(batch)) known.set(batch, findHeaders(batch, header, parse))
+    if (batch.length <= SEARCHED_BYTES_MAX) return find(batch)
+    if (!known.has(batch)) known.set(batch, find(batch))
     return known.get(batch)
   }
 }

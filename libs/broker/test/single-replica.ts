@@ -29,6 +29,7 @@ import { PartitionJobs } from '../src/jobs/partition-jobs.js'
 import { OutcomeMemory } from '../src/replica/outcome-memory.js'
 import { PageCache } from '../src/replica/page-cache.js'
 import { PartitionReader } from '../src/delivery/partition-reader.js'
+import { PriorityFiling } from '../src/delivery/priority-filing.js'
 import { PartitionReplica } from '../src/replica/partition-replica.js'
 import type { ReplicaLimits } from '../src/replica/replica-limits.js'
 import { TimeOrderedLeases } from '../src/delivery/time-ordered-leases.js'
@@ -92,6 +93,8 @@ export class SingleReplica {
   checkConsistency!: () => void
   inOrder!: TimeOrderedLeases
   jobs!: () => PartitionJobs
+  /** Files a consumer's prioritised jobs, as the leader's background task does. */
+  fileAhead!: (consumerId: number) => Promise<void>
   /** The clock for leases and append times. */
   readonly clock = new ManualClock()
   readonly terms = new Map<number, LeaseTerms>()
@@ -217,6 +220,10 @@ export class SingleReplica {
     }
     this.leases = new MessageLeases(leader, parts)
     this.inOrder = new TimeOrderedLeases(leader, parts, delivered)
+    this.fileAhead = async (consumerId) => {
+      await new PriorityFiling(leader, parts, consumerId).file()?.ended
+      await leader.appliedTo(leader.projection.newestIndex)
+    }
     this.jobs = () => new PartitionJobs(leader, parts)
   }
 

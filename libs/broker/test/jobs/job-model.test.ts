@@ -1,16 +1,22 @@
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
 import type { JobReport } from '@sluice/contracts'
-import type { LeaseOrder } from '@sluice/domain'
+import type { JobOptions, LeaseOrder } from '@sluice/domain'
 import { SeededRandom } from '@sluice/foundation'
 import { PartitionState } from '@sluice/partition'
 import { decodePartitionState, encodePartitionState } from '../../src/copying/partition-snapshot.js'
 import { SingleReplica } from '../single-replica.js'
-import { ACK, type Held, JobQueue, LEASE_MS } from './job-queue.js'
+import { ACK, DELIVERIES_MAX, type Held, JobQueue, LEASE_MS } from './job-queue.js'
 
 interface Job {
   state: JobReport['state']
   attempts: number
+  stalls?: number
+  /** A lease has expired, and no nack has followed. */
+  isSuspected?: boolean
+  /** Its latest lease has expired. */
+  isAbandoned?: boolean
+  isBackingOff?: boolean
   result?: string
   /** The partition may have forgotten how the job ended. */
   mayBeUnknown?: boolean
@@ -21,6 +27,16 @@ interface Job {
   /** How its failure has ended. */
   ending?: 'discarded' | 'dropped'
 }
+
+interface Run {
+  readonly order: LeaseOrder
+  readonly seed: number
+  /** Some jobs have a priority or their own limit, and some requests start their jobs at once. */
+  readonly hasOptions?: true
+  readonly stallsMax?: number
+}
+
+const PRIORITIES = [-(2 ** 31), -1, 0, 0, 1, 1, 2 ** 31 - 1]
 
 const isOpen = ({ state }: Job): boolean => !['completed', 'failed', 'cancelled', 'unknown'].includes(state)
 
@@ -35,18 +51,28 @@ class Model {
   readonly jobs: Job[] = []
   readonly #queue: JobQueue
   readonly #random: SeededRandom
-  readonly #isKeyed: boolean
+  /** Separate, so that a seed takes the same steps without options. */
+  readonly #optionRandom: SeededRandom | undefined
+  readonly #options: JobOptions[] = []
+  readonly #order: LeaseOrder
+  readonly #stallsMax: number | undefined
+  readonly #hasLists: boolean
   #held: Held[] = []
   /** The leases that seeks have ended, and that have not expired. */
   #revoked: (Held & { readonly attempts: number })[] = []
 
-  constructor(order: LeaseOrder, seed: number) {
+  constructor({ order, seed, hasOptions, stallsMax }: Run) {
     this.#queue = new JobQueue(partition, order)
-    this.#isKeyed = order === 'key' || order === 'fair'
+    this.#order = order
+    this.#stallsMax = stallsMax
+    this.#optionRandom = hasOptions && new SeededRandom(1000 + seed)
+    this.#hasLists = order === 'key' || order === 'fair' || (order === 'any' && hasOptions === true)
     this.#random = new SeededRandom(seed)
   }
 
   step(): Promise<void> {
+    if (this.#order === 'any' && this.#optionRandom?.below(8) === 0)
+      return partition.fileAhead(this.#queue.consumerId)
     const roll = this.#below(100)
     if (roll < 8 || this.jobs.length === 0) return this.#publish()
     if (roll < 30) return this.#lease()
@@ -65,12 +91,13 @@ class Model {
 
   async check(): Promise<void> {
     partition.checkConsistency()
-    for (const { offset, state, result, attempts, worker } of await this.#queue.statuses()) {
+    for (const { offset, state, result, attempts, stalls = 0, worker } of await this.#queue.statuses()) {
       const job = this.jobs[offset]!
       if (state === 'unknown' && job.mayBeUnknown === true && job.ending === undefined)
         this.jobs[offset] = { state, attempts: 0 }
       else assert.deepEqual({ offset, state, result }, { offset, state: job.state, result: job.result })
       if (isOpen(job) || state === 'failed') assert.equal(attempts, job.attempts)
+      if (isOpen(job) && job.isReinstated !== true) assert.equal(stalls, job.stalls ?? 0)
       if (job.ending !== undefined)
         assert.deepEqual(await this.#queue.resolve('redrive', offset), [job.ending])
       if (state === 'active') assert.equal(worker, 'mill')
@@ -92,19 +119,61 @@ class Model {
   async #publish(): Promise<void> {
     const keys = Array.from({ length: 1 + this.#below(8) }, () => 'aabc-'.charAt(this.#below(5)))
     this.jobs.push(...keys.map((): Job => ({ state: 'waiting', attempts: 0 })))
-    await this.#queue.publish(keys.join(''))
+    const random = this.#optionRandom?.below(4) === 0 ? undefined : this.#optionRandom
+    const options = keys.map(() => (random === undefined ? {} : drawOptions(random)))
+    this.#options.push(...options)
+    await this.#queue.publish(keys.join(''), options)
   }
 
   async #lease(): Promise<void> {
-    for (const held of await this.#queue.lease(1 + this.#below(4))) {
+    const [countMax, startsAtOnce] = [1 + this.#below(4), this.#optionRandom?.below(2) === 0]
+    const { skipped } = partition.replica.consumers.leases(this.#queue.consumerId)
+    const all = await this.#queue.lease(countMax, { startsAtOnce, stallsMax: this.#stallsMax })
+    const live = all.filter(({ isDead }) => !isDead).map(({ from }) => from)
+    // A report of deleted messages can take a response of its own.
+    if (this.#order === 'any' && (skipped === 0 || live.length > 0))
+      assert.deepEqual(new Set(live), new Set(this.#nextJobs(countMax, startsAtOnce)))
+    // In timestamp order, the read manager isolates a job.
+    if (this.#order !== 'time' && live.length > 1)
+      assert.equal(
+        live.find((offset) => this.#runsAlone(offset, startsAtOnce)),
+        undefined,
+      )
+    for (const held of all) {
       const job = this.jobs[held.from]!
       assert.match(job.state, /waiting|retrying/)
+      assert.equal(held.isDead, this.#isDead(held.from))
       if (held.isDead) await this.#deadLetter([held])
       else {
-        this.jobs[held.from] = { state: 'active', attempts: job.attempts + 1 }
+        const { attempts, stalls = 0, isSuspected = false } = job
+        this.jobs[held.from] = { state: 'active', attempts: attempts + 1, stalls, isSuspected }
         this.#held.push(held)
       }
     }
+  }
+
+  #nextJobs(countMax: number, startsAtOnce: boolean): readonly number[] {
+    const priorityOf = (offset: number): number => this.#options[offset]!.priority ?? 0
+    const next = this.jobs
+      .flatMap(({ state, isBackingOff = false }, offset) =>
+        /waiting|retrying/.test(state) && !isBackingOff && !this.#isDead(offset) ? offset : [],
+      )
+      .sort((a, b) => priorityOf(b) - priorityOf(a))
+      .slice(0, countMax)
+    const isolated = next.findIndex((offset) => this.#runsAlone(offset, startsAtOnce))
+    return isolated === -1 ? next : next.slice(0, Math.max(isolated, 1))
+  }
+
+  #runsAlone(offset: number, startsAtOnce: boolean): boolean {
+    const { attempts, stalls = 0, isSuspected = false } = this.jobs[offset]!
+    if (this.#stallsMax !== undefined) return stalls === this.#stallsMax && (isSuspected || !startsAtOnce)
+    const { deliveriesMax = DELIVERIES_MAX } = this.#options[offset]!
+    return deliveriesMax === 1 ? !startsAtOnce : attempts + 1 === deliveriesMax
+  }
+
+  #isDead(offset: number, groupLimit = DELIVERIES_MAX): boolean {
+    const { attempts, stalls = 0 } = this.jobs[offset]!
+    return attempts >= (this.#options[offset]!.deliveriesMax ?? groupLimit) || stalls > (this.#stallsMax ?? 0)
   }
 
   async #deadLetter(letters: readonly Held[]): Promise<void> {
@@ -136,6 +205,8 @@ class Model {
       const kind = (['release', 'nack', 'reject'] as const)[choice - 3]!
       await queue.settle({ kind, ...failure }, held)
       if (kind === 'release') job.attempts--
+      else job.isSuspected = false
+      job.isBackingOff = kind === 'nack' && failure.afterMs > 0
       if (isCancelling) this.#endCancelled(offset)
       else job.state = job.attempts === 0 ? 'waiting' : 'retrying'
       if (kind === 'reject') await this.#deadLetter(await queue.leaseDead())
@@ -166,7 +237,12 @@ class Model {
   }
 
   async #retry(offset: number): Promise<void> {
-    const { state } = this.jobs[offset]!
+    const job = this.jobs[offset]!
+    const { state } = job
+    // The request does not have the group's limit.
+    if (state === 'retrying' && job.isAbandoned === true && this.#isDead(offset, Infinity))
+      return assert.rejects(this.#queue.retry(offset), /attempt/)
+    job.isBackingOff = false
     const isRedriven = state === 'failed' && offset >= partition.replica.logStart
     assert.equal(await this.#queue.retry(offset), isRedriven || state === 'retrying')
     if (isRedriven) this.jobs[offset] = { state: 'waiting', attempts: 0 }
@@ -185,8 +261,15 @@ class Model {
     partition.clock.advance(LEASE_MS)
     // A cancelled job may wait for a revoked lease once more, until the next sweep.
     await this.#queue.settle({ kind: 'release' }, this.#revoked.splice(0))
-    for (const { from } of this.#held.splice(0))
-      this.jobs[from]!.state = this.jobs[from]!.state === 'cancelling' ? 'cancelled' : 'retrying'
+    for (const job of this.jobs) job.isBackingOff = false
+    for (const { from } of this.#held.splice(0)) {
+      const job = this.jobs[from]!
+      job.state = job.state === 'cancelling' ? 'cancelled' : 'retrying'
+      job.isSuspected = job.isAbandoned = true
+      if (this.#stallsMax === undefined) continue
+      job.stalls = (job.stalls ?? 0) + 1
+      if (job.stalls <= this.#stallsMax) job.attempts--
+    }
     await (this.#below(2) === 0 ? this.#queue.enforceRetention() : this.#lease())
   }
 
@@ -226,8 +309,9 @@ class Model {
       if (job.state.startsWith('cancel') && !(clears && isReplayed)) job.state = 'cancelled'
       else if (isReplayed || isOpen(job))
         this.jobs[offset] = { state: isReplayed ? 'waiting' : 'unknown', attempts: 0 }
-      // A blocked message is skipped together with the other keys' messages around it.
-      else if (this.#isKeyed && job.state === 'completed' && job.result === undefined) job.mayBeUnknown = true
+      // A blocked message is skipped together with the other messages that its list spans.
+      else if (this.#hasLists && job.state === 'completed' && job.result === undefined)
+        job.mayBeUnknown = true
     }
   }
 
@@ -261,19 +345,33 @@ class Model {
   }
 }
 
+function drawOptions(random: SeededRandom): JobOptions {
+  const deliveriesMax = [1, 3][random.below(3)]
+  return {
+    priority: PRIORITIES[random.below(PRIORITIES.length)],
+    ...(deliveriesMax !== undefined && { deliveriesMax }),
+  }
+}
+
 const ORDERS = ['any', 'key', 'partition', 'time', 'fair'] as const
 const SEEDS = [1, 2]
+const RUNS: readonly Run[] = [
+  ...ORDERS.flatMap((order): Run[] => [
+    ...SEEDS.map((seed) => ({ order, seed })),
+    { order, seed: 3, hasOptions: true },
+    { order, seed: 4, hasOptions: true, stallsMax: 1 },
+  ]),
+  { order: 'any', seed: 5, hasOptions: true, stallsMax: 0 },
+]
 
-test.each(ORDERS.flatMap((order) => SEEDS.map((seed) => [order, seed] as const)))(
-  'in order %s with seed %i, every status matches the model, and no finished job is delivered',
-  async (order, seed) => {
-    const model = new Model(order, seed)
-    for (let step = 0; step < 300; step++) {
-      await model.step()
-      await model.check()
-    }
-    await model.drain()
+test.each(RUNS)('with %j, every status matches the model, and no finished job is delivered', async (run) => {
+  const model = new Model(run)
+  const stepCount = run.hasOptions === true && run.order !== 'any' ? 150 : 300
+  for (let step = 0; step < stepCount; step++) {
+    await model.step()
     await model.check()
-    expect(model.jobs.filter(isOpen)).toEqual([])
-  },
-)
+  }
+  await model.drain()
+  await model.check()
+  expect(model.jobs.filter(isOpen)).toEqual([])
+})

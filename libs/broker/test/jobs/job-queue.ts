@@ -7,13 +7,19 @@ import type {
   ResolveFailuresRequest,
   Settlement,
 } from '@sluice/contracts'
-import { encodeRecordBatch, type LeaseOrder, OUTCOME_SEQUENCES_END } from '@sluice/domain'
+import {
+  encodeRecordBatch,
+  jobOptionHeaders,
+  type JobOptions,
+  type LeaseOrder,
+  OUTCOME_SEQUENCES_END,
+} from '@sluice/domain'
 import { LetterVerdicts } from '../../src/dead-letters/letter-verdicts.js'
 import { OutcomeRetention } from '../../src/jobs/outcome-retention.js'
 import { LIMITS, requestId, type SingleReplica } from '../single-replica.js'
 
 export const LEASE_MS = 1000
-const DELIVERIES_MAX = 2
+export const DELIVERIES_MAX = 2
 export const ACK = { kind: 'acknowledge' } as const
 
 export interface Held extends LeasedRange {
@@ -36,20 +42,23 @@ export class JobQueue {
   }
 
   /** Publishes a message for each letter, which is its key. A dash stands for no key. */
-  async publish(keys: string): Promise<void> {
+  async publish(keys: string, options: readonly JobOptions[] = []): Promise<void> {
     const { nextOffset } = this.#partition.replica
     const records = Array.from(keys, (key, i) => ({
       timestamp: timestampOf(nextOffset + i),
       key: key === '-' ? null : Buffer.from(key),
       value: Buffer.from('job'),
-      headers: [],
+      headers: jobOptionHeaders(options[i] ?? {}),
     }))
     await this.#partition.replica.leader().appends.produce(encodeRecordBatch({ records }))
   }
 
   /** Includes the messages that are due for the dead-letter topic. */
-  async lease(messagesMax = 1): Promise<Held[]> {
-    const request = this.#request(messagesMax)
+  async lease(
+    messagesMax = 1,
+    rules: Pick<LeaseRequest, 'stallsMax' | 'startsAtOnce'> = {},
+  ): Promise<Held[]> {
+    const request = { ...this.#request(messagesMax), ...rules }
     const { leases, inOrder } = this.#partition
     if (this.#order !== 'time') return heldOf(request, await leases.lease(request))
     const { arrivals } = await inOrder.arrivals({
@@ -195,12 +204,12 @@ export class JobQueue {
 }
 
 function heldOf(request: LeaseRequest, { parts }: LeaseResponse): Held[] {
-  return parts.flatMap(({ from, to, deliveries }) =>
+  return parts.flatMap(({ from, to, deliveries, runsAlone }) =>
     Array.from({ length: to - from }, (_, i) => ({
       requestId: request.requestId,
       from: from + i,
       to: from + i + 1,
-      isDead: deliveries > DELIVERIES_MAX,
+      isDead: deliveries > DELIVERIES_MAX && runsAlone === undefined,
     })),
   )
 }

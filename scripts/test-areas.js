@@ -50,6 +50,7 @@ export const AREAS = {
     'libs/raft/test/wal/{bulk,copy-forward,crash,damage,damage-records,decode,incarnation,model,reserve}.test.ts',
   ],
   storage: [
+    'libs/broker/test/copying/full-priority-lists.test.ts',
     'libs/broker/test/repair/{maintenance,silent-damage}.test.ts',
     'libs/broker/test/retention/{batch-joining,topic-compaction}.test.ts',
     'libs/persistence/test/{contract/compacted-batches,contract/differential,large-databases,slice-cleanup,slice-compression}.test.ts',

@@ -25,6 +25,7 @@ import {
 const AT = 1_700_000_000_000
 const PRODUCER_ID = 2n ** 63n - 1n
 const WORKERS = { consumerId: 2 }
+const URGENT = { consumerId: 3 }
 
 const id = (digit: string): string => digit.repeat(32)
 const transaction = (number: number) => ({
@@ -48,6 +49,19 @@ function append(offset: number, entry: Partial<DedupEntry> = {}, producerId = -1
   stampBatch(batch, toOffset(offset), 1)
   return encodeAppend(batch)
 }
+
+const limitedLease = (digit: string): Uint8Array =>
+  encodeLease({
+    ...URGENT,
+    kind: 'lease',
+    requestId: id(digit),
+    from: 1,
+    to: 2,
+    attempt: 1,
+    at: AT,
+    until: AT + 9,
+    limits: [{ from: 1, to: 2, deliveriesMax: 7, stallsMax: 2 }],
+  })
 
 /** For each part, Raft log entries that fill all of its tables. They are applied in this order. */
 const ENTRIES: Record<PartName, readonly Uint8Array[]> = {
@@ -86,6 +100,18 @@ const ENTRIES: Record<PartName, readonly Uint8Array[]> = {
       messages: [{ requestId: id('2'), from: 0, to: 1 }],
       finished: { at: AT, jobs: [{ offset: 0, timestamp: AT, isError: false, text: '"✓"' }] },
     }),
+    encodeLease({
+      ...URGENT,
+      kind: 'prioritise',
+      from: 0,
+      to: 3,
+      offsets: [1, 2],
+      priorities: [5, -6],
+      knownFrom: 0,
+    }),
+    limitedLease('3'),
+    // The first lease becomes a stall.
+    limitedLease('4'),
   ],
 }
 

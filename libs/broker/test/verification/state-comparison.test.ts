@@ -37,9 +37,27 @@ test.each(PART_NAMES.filter((name) => name !== 'fenced' && name !== 'storedTicke
   },
 )
 
+test.each([{ priorities: [-5] }, { priority: 4 }, { deliveriesMax: 6 }, { stallsMax: 1 }, { stalls: 2 }])(
+  'a replica whose lease has %j differs in its cursors',
+  async (change) => {
+    const snapshot = filledPartition().snapshot()
+    const cursors = snapshot.cursors.map(({ leases = [], ...row }) => ({
+      ...row,
+      leases: leases.map((lease) => (Object.keys(change)[0]! in lease ? { ...lease, ...change } : lease)),
+    }))
+    const states = [
+      filledPartition(),
+      new PartitionState(snapshot),
+      new PartitionState({ ...snapshot, cursors }),
+    ]
+    const ballots = (await Promise.all(states.map(digestsAt))).map((digests, broker) => ({ broker, digests }))
+    expect(vote(ballots)).toEqual({ parts: ['cursors'], same: [0, 1], different: [2], unchecked: [] })
+  },
+)
+
 test('digests change only together with their format', async () => {
   expect(`${DIGEST_FORMAT} ${Object.values(await digestsAt(filledPartition())).join(' ')}`).toBe(
-    '3 1:7ec1994f 6:716bda7f 2:6b72a6ca 0:0 1:8ea809f3 1:a2c283a2 1:5f1031f5 2:aa7dadbf 0:0 1:dfb9710e',
+    '3 1:7ec1994f 9:bd94efe4 2:6b72a6ca 0:0 1:8ea809f3 1:a2c283a2 1:5f1031f5 2:aa7dadbf 0:0 1:dfb9710e',
   )
 })
 
@@ -70,7 +88,7 @@ test('later entries and expiries do not change a capture', async () => {
 test('hashing a large part yields to the event loop', async () => {
   let hasYielded = false
   setImmediate(() => (hasYielded = true))
-  await digestsOf({ cursors: new Int32Array(5000) })
+  await digestsOf({ cursors: new Int32Array(500_000) })
   expect(hasYielded).toBe(true)
 })
 

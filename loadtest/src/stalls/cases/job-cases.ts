@@ -15,6 +15,8 @@ import {
   headers,
   HOUR_MS,
   NEEDLE,
+  prioritised,
+  prioritisedBacklog,
   retrying,
   shared,
   STORED,
@@ -70,6 +72,7 @@ const reads: readonly StallCase[] = [
   http('countJobs: many partitions', wide, { group }, 'waiting.count', ALL),
   http('listJobs: oldest of many partitions', wide, { group, order: 'oldest' }, 'jobs'),
   http('listJobs: newest of many partitions', wide, { group, order: 'newest' }, 'jobs'),
+  http('listJobs: prioritised backlog', prioritisedBacklog, { group, state: 'waiting' }, 'jobs'),
   http('listJobs: by finish time', STORED.completed, { group, order: 'finished' }, 'jobs'),
   http(
     'listJobs: text in JSON inside JSON',
@@ -134,6 +137,7 @@ const bulk: readonly StallCase[] = [
     ...ALL,
     ...ALONE,
   }),
+  http('cancelJobs: all prioritised', prioritised, { group, all: true }, 'cancelled', { ...ALL, ...ALONE }),
   http('cancelJobs: by filter', waiting, { group, filter: MAIL }, 'cancelled', { ...HALF, ...ALONE }),
   http('cancelJobs: dry run in a backlog', backlog, { group, all: true, dry_run: true }, 'cancelled', ALL),
   ...each({ retrying, failed, expired }, (name, data) => [

@@ -5,6 +5,7 @@ import type { StallCase } from '../stall-case.js'
 import { ALONE, http, LARGE } from './http-case.js'
 import {
   active,
+  activeWithOptions,
   backlog,
   completed,
   consumed,
@@ -23,6 +24,8 @@ import {
   NEEDLE,
   newGroup,
   nightly,
+  prioritised,
+  prioritisedBacklog,
   range,
   resultsOf,
   schedules,
@@ -159,6 +162,21 @@ const consuming: readonly StallCase[] = [
     ALONE,
   ),
   http('consumeByBody: large page', newGroup(backlog), page(10_000), 'messages', ALONE),
+  http('consumeByBody: prioritised backlog', newGroup(prioritisedBacklog), page(1), 'messages'),
+  http(
+    'consumeByBody: large page of prioritised jobs',
+    newGroup(prioritisedBacklog, { max_stalls: 1 }),
+    page(10_000),
+    'messages',
+    ALONE,
+  ),
+  http(
+    'consumeByBody: jobs that start at once',
+    newGroup(prioritised, { max_stalls: 0 }),
+    { ...page(10_000), starts_at_once: true },
+    'messages',
+    ALONE,
+  ),
   http('consumeByBody: many partitions', newGroup(wide), page(2), 'messages'),
   http('consumeByBody: large values', newGroup(webhooks), page(100), 'messages', ALONE),
   http('consumeByBody: many headers', newGroup(headers), page(10_000), 'messages', ALONE),
@@ -202,6 +220,7 @@ const consuming: readonly StallCase[] = [
     'returned',
     ALONE,
   ),
+  http('nack: jobs with their own backoffs', activeWithOptions, allAckIds, 'returned', ALONE),
   http('release: one job', active, byAckId, 'released'),
   http('release: all jobs', active, allAckIds, 'released', ALONE),
   http(

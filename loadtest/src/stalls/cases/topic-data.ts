@@ -239,6 +239,27 @@ export const backlog = shared(async (site) => {
   return filled(site, await queue(site, { partitions: 2 }), count, messageOf)
 })
 
+/** Scattered priorities, and limits that differ between neighbours, so that no two jobs share a lease. */
+const jobOptions = (index: number): Fields => ({
+  priority: (index * 7919) % 100_003,
+  max_deliveries: 2 + (index % 7),
+  retry_delay_ms: HOUR_MS + (index % 100),
+})
+
+export const prioritised: Fixture = (site) => jobs(site, { max_stalls: 1 }, jobOptions)
+
+export const activeWithOptions: Fixture = async (site, requestCount) => {
+  const data = await prioritised(site, requestCount)
+  return consumed(site, data, undefined, Math.min(data.count, LEASES_MAX))
+}
+
+export const prioritisedBacklog = shared(async (site) =>
+  filled(site, await queue(site, { partitions: 2 }), site.size * 20, (index) => ({
+    ...job(site, index),
+    ...jobOptions(index),
+  })),
+)
+
 export const wide = shared(async (site) =>
   filled(
     site,

@@ -24,6 +24,7 @@ const CLOCKS_NOTICED_MS = 1000
  * - Every message is eventually acknowledged, dead-lettered or cancelled.
  * - A request that starts after a successful ack never receives that message.
  * - A message is leased to one worker at a time, unless a clock jumps.
+ * - A job gets no more attempts than its own limit.
  * - With key order, a message is delivered only after the previous message with its key is finished.
  */
 export function checkLeases(
@@ -39,6 +40,7 @@ export function checkLeases(
       ...summed('lease-lost', consumer, lost(consumer, messages, dead, contents)),
       ...summed('lease-after-acknowledgement', consumer, afterAcknowledgement(messages)),
       ...summed('lease-shared', consumer, shared(consumer, messages, jumps)),
+      ...summed('lease-attempts', consumer, beyondLimit(consumer)),
       ...(consumer.order === 'key'
         ? summed('lease-key-order', consumer, disorder(consumer, { sent, messages, dead }))
         : []),
@@ -120,6 +122,12 @@ function lost(
     }
   }
   return found
+}
+
+function beyondLimit({ deliveries }: LeasedHistory): readonly string[] {
+  return deliveries
+    .filter(({ deliveryCount, deliveriesMax = Infinity }) => deliveryCount > deliveriesMax)
+    .map((one) => `${placeOf(one)} has the limit ${one.deliveriesMax!}, but was delivered ${described(one)}`)
 }
 
 function afterAcknowledgement(messages: Deliveries): readonly string[] {

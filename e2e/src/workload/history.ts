@@ -78,6 +78,8 @@ export interface LeasedDelivery extends Place {
   readonly value: string
   readonly ackId: string
   readonly deliveryCount: number
+  /** The job's own limit. */
+  readonly deliveriesMax?: number | undefined
   /** When the consume request was sent. `atMs` is when its response arrived. */
   readonly askedMs: number
   readonly atMs: number

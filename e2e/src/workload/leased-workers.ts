@@ -11,6 +11,7 @@ interface LeasedWorkersOptions extends GroupClientOptions {
   readonly keyConcurrency: number | undefined
   /** Whether to store results, and to read and cancel jobs. The consumer must be the group `name`. */
   readonly hasJobs: boolean
+  readonly startsAtOnce?: true | undefined
   readonly leaseMs: number
   readonly poisonEvery: number
   readonly deadLetters: () => ReadonlySet<string>
@@ -22,6 +23,7 @@ interface Delivered {
   readonly message: string
   readonly ack_id: string
   readonly delivery_count: number
+  readonly max_deliveries?: number
 }
 
 const WORKERS = 3
@@ -111,17 +113,22 @@ export class LeasedWorkers {
   async #take(giveUp: AbortSignal): Promise<readonly LeasedDelivery[] | undefined> {
     const askedMs = performance.now()
     const headers = retriableAs(newRequestId(this.#options.random))
-    const fields = { max_messages: MESSAGES_MAX, wait_ms: WAIT_MS }
+    const fields = {
+      max_messages: MESSAGES_MAX,
+      wait_ms: WAIT_MS,
+      starts_at_once: this.#options.startsAtOnce,
+    }
     const final = await this.#call('/consumer/consume', fields, giveUp, headers)
     if (final?.kind !== 'success') return undefined
     const atMs = performance.now()
     const deliveries = (final.body['messages'] as readonly Delivered[]).map(
-      ({ partition, offset, message, ack_id, delivery_count }): LeasedDelivery => ({
+      ({ partition, offset, message, ack_id, delivery_count, max_deliveries }): LeasedDelivery => ({
         partition,
         offset,
         value: message,
         ackId: ack_id,
         deliveryCount: delivery_count,
+        deliveriesMax: max_deliveries,
         askedMs,
         atMs,
         settlements: [],

@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto'
+import type { JobOptionFields } from '@sluice/domain'
 import { delay } from '@sluice/foundation'
 import { type Api, retriableAs } from '../harness/api.js'
 import { attempt } from './request-outcome.js'
@@ -21,6 +22,7 @@ export interface LaneShape {
   readonly knownBy: 'message-id' | 'idempotency-key' | 'nothing'
   readonly paddingLength?: number
   readonly acks?: 'quorum'
+  readonly optionsOf?: ((number: number) => JobOptionFields) | undefined
 }
 
 export interface LaneOptions extends LaneShape {
@@ -102,9 +104,10 @@ export class ProducerLane {
   }
 
   #body(messages: readonly SentMessage[]): Record<string, unknown> {
-    const { producerId, topic, knownBy, acks } = this.#options
+    const { producerId, topic, knownBy, acks, optionsOf } = this.#options
     const entries = messages.map(({ value, lane, number, key }) => ({
       message: value,
+      ...optionsOf?.(number),
       ...(key === undefined ? {} : { key }),
       ...(knownBy === 'message-id' ? { message_id: `${lane}#${number}` } : {}),
     }))

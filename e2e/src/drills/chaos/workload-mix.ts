@@ -17,8 +17,8 @@ const CLIENT_SETS = [
   'fair',
 ] as const
 
-/** Clients that run together: those of a topic, of a protocol, or the workers of one order. */
-export type ClientSet = (typeof CLIENT_SETS)[number] | 'transactions'
+/** Clients that run together: those of a topic, of a protocol, or the workers of one order. The jobs of `urgent` have their own options. */
+export type ClientSet = (typeof CLIENT_SETS)[number] | 'transactions' | 'urgent'
 
 export interface WorkloadMix {
   readonly clients: readonly ClientSet[]

@@ -1,5 +1,5 @@
 import { setMaxListeners } from 'node:events'
-import { type Feature, hasFeature } from '@sluice/domain'
+import { type Feature, hasFeature, type JobOptionFields } from '@sluice/domain'
 import { delay, type Random } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { attempt } from '../../workload/request-outcome.js'
@@ -39,6 +39,7 @@ interface TopicShape {
   readonly partitions: number
   readonly lanes: number
   readonly paceMs: number
+  readonly optionsOf?: LaneOptions['optionsOf']
 }
 
 /** The topic that Kafka clients share with HTTP clients. It has one Kafka producer for each partition. */
@@ -61,6 +62,7 @@ const REQUIRED_FEATURES: Partial<Record<ClientSet, Feature>> = {
   kafka: 'kafka',
   any: 'jobs',
   fair: 'fairOrder',
+  urgent: 'jobOptions',
   transactions: 'kafkaTransactions',
 }
 /** The topic for leased workers. */
@@ -70,6 +72,7 @@ const KEPT = { topic: 'trail', partitions: 1, lanes: 3, paceMs: 40 } as const
 /** A consumer pace that is slower than the producers, so that retention repeatedly overtakes the consumer. */
 const SLOW_PACE_MS = 3000
 const KEY_CONCURRENCY = 2
+const STALLS_MAX = 1
 const BATCH_LANE = 4
 const BATCH_MESSAGES = 8
 const BATCH_PACE_MS = 200
@@ -237,6 +240,9 @@ export class Workload {
       case 'key':
       case 'fair':
         return this.#startWorkers(clients)
+      case 'urgent':
+        await this.#startWorkers('any', STALLS_MAX)
+        return this.#startProducers({ ...WORK, optionsOf: jobOptionsOf }, this.#parts.mix.keys)
     }
   }
 
@@ -253,7 +259,7 @@ export class Workload {
     await this.#startProducers(shape)
   }
 
-  async #startProducers({ topic, lanes, paceMs }: TopicShape, keyCount = 1): Promise<void> {
+  async #startProducers({ topic, lanes, paceMs, optionsOf }: TopicShape, keyCount = 1): Promise<void> {
     const producerId = await this.#register('producer', topic)
     for (let lane = 1; lane <= lanes; lane++) {
       const name = `${topic}-p${producerId}-l${lane}`
@@ -267,6 +273,7 @@ export class Workload {
           paceMs: isBatch ? BATCH_PACE_MS : paceMs,
           key: topic === WORK.topic || lane % 2 === 0 ? name : undefined,
           keyCount,
+          optionsOf,
         }),
       )
     }
@@ -355,7 +362,7 @@ export class Workload {
     this.#reading.push(this.#transactions.run())
   }
 
-  async #startWorkers(order: LeasedHistory['order']): Promise<void> {
+  async #startWorkers(order: LeasedHistory['order'], stallsMax?: number): Promise<void> {
     const { topic, leaseMs } = WORK
     if (this.#workers.length === 0) {
       await this.#createTopic(WORK)
@@ -363,7 +370,7 @@ export class Workload {
     }
     const hasJobs = order !== 'key'
     const keyConcurrency = order === 'fair' ? KEY_CONCURRENCY : undefined
-    const name = `${topic}-${order}`
+    const name = `${topic}-${stallsMax === undefined ? order : 'urgent'}`
     const deadLetterTopic = `${name}-dead`
     await this.#createTopic({ topic: deadLetterTopic, partitions: 1 })
     const consumerId = await this.#register('consumer', topic, {
@@ -372,6 +379,7 @@ export class Workload {
       key_concurrency: keyConcurrency,
       order,
       lease_ms: leaseMs,
+      max_stalls: stallsMax,
       dead_letter_topic: deadLetterTopic,
     })
     const reader = new ConsumerReader({
@@ -391,6 +399,7 @@ export class Workload {
       order,
       keyConcurrency,
       hasJobs,
+      startsAtOnce: stallsMax === undefined ? undefined : true,
       leaseMs,
       consumerId,
       poisonEvery: this.#parts.mix.poisonEvery,
@@ -480,5 +489,13 @@ export class Workload {
   #httpLane(lane: Omit<LaneOptions, 'api' | 'knownBy' | 'onAcknowledged' | 'onWrongResponse'>): ProducerLane {
     const knownBy = lane.messagesPerCall > 1 ? 'idempotency-key' : 'message-id'
     return new ProducerLane({ ...lane, ...this.#laneOptions(lane.name), knownBy })
+  }
+}
+
+/** The periods have no common factor, so that all combinations occur. */
+function jobOptionsOf(number: number): JobOptionFields {
+  return {
+    priority: (number % 5) - 2,
+    ...(number % 3 === 0 && { max_deliveries: 1 + (number % 7), retry_delay_ms: RETRY_MS }),
   }
 }

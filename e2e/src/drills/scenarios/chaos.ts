@@ -19,6 +19,8 @@ const BROKER_COUNTS = [3, 3, 3, 5]
 const RAISE_COUNTS = [0, 0, 0, 1, 2, 3]
 /** Every nth seed starts at the feature level of a release, in round-robin order. */
 const RELEASED_LEVEL_EVERY = 5
+/** Every nth seed also has jobs with their own options. None of them is the recorded seed of a mutant. */
+const JOB_OPTIONS_EVERY = 7
 const KINDS_AT_HIGHEST_LEVEL = ALL_FAULT_KINDS.filter((kind) => kind !== 'level-raised')
 /** Each seed draws one value of each setting. A light load must reach the low ones. */
 const SETTINGS = {
@@ -34,7 +36,7 @@ const SETTINGS = {
 
 /** The chaos run, with settings, clients and a feature level that the seed draws. */
 export const chaos: Scenario = (world, context) =>
-  runChaos(world, context, drawMix(world.random), ALL_FAULT_KINDS)
+  runChaos(world, context, chaosMix(world, context), ALL_FAULT_KINDS)
 
 /** The chaos run with the transactional clients, at the highest feature level. */
 export const transactions: Scenario = (world, context) =>
@@ -43,6 +45,11 @@ export const transactions: Scenario = (world, context) =>
 /** The same with online backups, each of which is restored at the end. */
 export const backups: Scenario = (world, context) =>
   runChaos(world, context, transactionMix(world), KINDS_AT_HIGHEST_LEVEL, { takesBackups: true })
+
+function chaosMix({ random }: World, { seed }: ScenarioContext): WorkloadMix {
+  const mix = drawMix(random)
+  return (seed + 1) % JOB_OPTIONS_EVERY === 0 ? { ...mix, clients: [...mix.clients, 'urgent'] } : mix
+}
 
 function transactionMix({ random }: World): WorkloadMix {
   return { ...drawMix(random), clients: ['transactions'], hasLongTransactions: true }

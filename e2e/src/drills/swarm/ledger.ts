@@ -56,6 +56,8 @@ export interface Message {
   dueAt: number
   /** A manual retry or a redrive may have exempted one of its jobs from its deadline. */
   wasRetried?: true
+  /** One of its jobs has run, so it may be backing off. */
+  wasDelivered?: true
   /** A crashed worker or a restore may have left a lease that `Swarm.leases` lacks. */
   mayHaveUnknownLease?: true
   /** A group has cancelled it for itself alone while it was delayed. */

@@ -155,4 +155,52 @@ export const SWARM_MUTANTS: readonly SwarmMutant[] = [
     features: ['inbox', 'batchInbox', 'backUp', 'restore'],
     caughtBy: ['job-lost'],
   },
+  {
+    id: 'files-without-priorities',
+    bug: 'The leader files every job with the priority 0.',
+    changes: [
+      {
+        file: 'libs/broker/dist/delivery/priority-filing.js',
+        find: 'priorityAt?.(offset) ?? 0',
+        replace: '0',
+      },
+    ],
+    features: ['message.priority'],
+    caughtBy: ['job-priority'],
+  },
+  {
+    id: 'forgets-own-limit',
+    bug: "Expired leases count towards the group's delivery limit instead of the job's own.",
+    changes: [
+      {
+        file: 'libs/partition/dist/consumer/consumer-leases.js',
+        find: 'history.deliveriesMax ?? deliveriesMax',
+        replace: 'deliveriesMax',
+      },
+    ],
+    features: ['message.max_deliveries', 'group.lease_ms', 'keepRunning', 'jumpInTime'],
+    caughtBy: ['job-attempts'],
+  },
+  {
+    id: 'forgets-own-backoff',
+    bug: "A nack uses the group's backoff instead of the job's own.",
+    changes: [
+      { file: 'libs/read-manager/dist/leases/message-settlement.js', find: 'retry?.delayMs ??', replace: '' },
+    ],
+    features: ['message.retry_delay_ms', 'message.retry_jitter', 'fail'],
+    caughtBy: ['job-backoff'],
+  },
+  {
+    id: 'stall-uses-attempt',
+    bug: 'An expired lease uses an attempt although the job has stalls left.',
+    changes: [
+      {
+        file: 'libs/partition/dist/consumer/lease.js',
+        find: '{ ...withoutLastDelivery(range), stalls }',
+        replace: '{ ...range, stalls }',
+      },
+    ],
+    features: ['group.max_stalls', 'group.lease_ms', 'keepRunning', 'jumpInTime'],
+    caughtBy: ['job-stalls'],
+  },
 ]

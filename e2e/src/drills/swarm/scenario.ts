@@ -1,3 +1,4 @@
+import { SeededRandom } from '@sluice/foundation'
 import { pick } from '../pick.js'
 import { checkExits, startCluster } from '../scenarios/cluster-scenario.js'
 import type { Scenario } from '../simulate/scenario.js'
@@ -6,6 +7,7 @@ import { checkBounds } from './checks/bounds.js'
 import { restore } from './commands/cluster.js'
 import { createTopic } from './commands/topics.js'
 import { drain } from './drain.js'
+import { JOB_FEATURES } from './features/options.js'
 import { OPTION_NAMES, validPairs } from './features/pairs.js'
 import { INBOX_METHODS } from './inbox-worker.js'
 import { Finding } from './journal.js'
@@ -45,8 +47,13 @@ export const swarm: Scenario = async (world, context) => {
   const share = pick(random, [0.25, 0.5, 0.75])
   const brokers = random.below(12) === 0 ? 3 : 1
   const enabled = new Set(
-    context.features?.split(',') ??
-      SWARM_FEATURES.filter((feature) => random.next() < (FAVOURED.has(feature) ? 0.75 : share)),
+    context.features?.split(',') ?? [
+      ...SWARM_FEATURES.filter(
+        (feature) =>
+          !JOB_FEATURES.includes(feature) && random.next() < (FAVOURED.has(feature) ? 0.75 : share),
+      ),
+      ...jobFeaturesOf(context.seed),
+    ],
   )
   context.say(`--features ${[...enabled].join()}`)
   const cluster = await startCluster(world, context, {
@@ -77,6 +84,12 @@ export const swarm: Scenario = async (world, context) => {
     violations: [...checkExits(cluster), ...cluster.inconsistencies()],
     pairs: { covered: run.pairs.list(), valid: () => validPairs(SWARM_FEATURES) },
   }
+}
+
+/** It has its own random numbers, so the seed's other features do not depend on it. */
+function jobFeaturesOf(seed: number): readonly string[] {
+  const random = new SeededRandom(seed)
+  return seed % 2 === 0 ? JOB_FEATURES.filter(() => random.next() < 0.75) : []
 }
 
 async function playEpisode(run: Swarm): Promise<void> {

@@ -17,6 +17,9 @@ export interface Lease {
   readonly group: Group
   readonly message: Message
   readonly ackId: string
+  readonly attempt: number
+  /** The group had `max_stalls` at this delivery. */
+  readonly hasStallLimit: boolean
   /** An ack is certain to complete the job only before this time. A seek sets it to 0. */
   validUntil: number
 }

@@ -4,6 +4,7 @@ import { pick } from '../pick.js'
 import { jobFinding } from './checks/accounting.js'
 import { latestStartOf } from './checks/deadlines.js'
 import { checkFinalNack } from './checks/final-nacks.js'
+import { checkAttempt, checkPriorities, checkRetry } from './checks/job-options.js'
 import { retry } from './commands/jobs.js'
 import { type Fields, optionsIn } from './features/option-sets.js'
 import {
@@ -80,17 +81,24 @@ export async function fetchJobs(swarm: Swarm, topic: Topic, group: Group, fields
     .request('consumeByBody', { ...addressOf(group), member: group.member, ...fields })
     .catch(ignoreCode('OFFSET_OUT_OF_RANGE'))
   if (response === undefined || !('messages' in response)) return 0
+  const delivered: Message[] = []
   for (const record of response.messages) {
     const message = identify(swarm, topic, record)
-    startJob(swarm, topic, group, message, { attempt: record.delivery_count!, sentAt })
+    const attempt = record.delivery_count!
+    startJob(swarm, topic, group, message, { attempt, sentAt })
+    delivered.push(message)
     swarm.leases.push({
       group,
       message,
       ackId: record.ack_id!,
+      attempt,
+      hasStallLimit: response.max_stalls !== undefined,
       validUntil: sentAt + response.lease_ms!,
     })
     swarm.pairs.add(topic.name, optionsIn('consume', fields))
   }
+  // Such a request passes the urgent jobs that must run alone.
+  if (!('defer_last_attempts' in fields)) await checkPriorities(swarm, topic, group, delivered, sentAt)
   return response.messages.length
 }
 
@@ -109,11 +117,13 @@ export function startJob(
     throw jobFinding('job-rerun', group, message, 'it ran')
   if (latestStartOf(topic, message) < sentAt)
     throw jobFinding('job-state', group, message, 'it ran after its deadline')
+  checkAttempt(swarm, topic, group, message, attempt)
   recordDelivery(topic, group, message)
   swarm.leases = swarm.leases.filter((lease) => lease.group !== group || lease.message !== message)
 }
 
 function recordDelivery(topic: Topic, group: Group, message: Message): void {
+  message.wasDelivered = true
   if (expectationOf(group, message) !== 'replayed') group.jobs.set(message.name, 'open')
   releaseLetter(topic, group, message)
   if (expectationOf(group, message) === 'replayed') group.letters.add(message.name)
@@ -139,6 +149,11 @@ async function nack(swarm: Swarm, lease: Lease, fields: Fields): Promise<void> {
   const response = await settle(swarm, lease, 'nack', fields)
   if (response === undefined) return
   const isRejection = fields['dead_letter'] === true
+  if (!isRejection && !('delay_ms' in fields))
+    await checkRetry(swarm, topicOf(swarm, lease.group), lease, {
+      sentAt,
+      isFinal: response.final !== undefined,
+    })
   if (isRejection || response.final !== undefined) await checkFinalNack(swarm, lease, sentAt, !isRejection)
 }
 

@@ -1,4 +1,4 @@
-import { groupSettings } from '@sluice/domain'
+import { FEATURE_LEVELS, groupSettings } from '@sluice/domain'
 import { randomId, randomUuid } from '@sluice/foundation'
 import { type Filter, GROUP_NAMES, KEYS } from '../ledger.js'
 
@@ -55,7 +55,26 @@ const GROUP = withDeclaredRules({
   result_retention_ms: { values: [1000, 60_000] },
   expired_retention_ms: { values: [1000, 60_000] },
   filter: { values: FILTERS },
+  max_stalls: { values: [0, 1, 2] },
 })
+
+const JOB: OptionTable = Object.fromEntries(
+  Object.entries({
+    priority: [-(2 ** 31), -1, 1, 2],
+    max_deliveries: [1, 2, 7],
+    retry_delay_ms: [500, 20_000],
+    retry_backoff: ['fixed', 'exponential'],
+    retry_delay_max_ms: [30_000],
+    retry_jitter: [false, true],
+  }).map(([name, values]) => [name, { values, level: FEATURE_LEVELS.jobOptions }]),
+)
+
+/** They change how every job of a topic is delivered, so only some seeds use any of them. */
+export const JOB_FEATURES: readonly string[] = [
+  ...Object.keys(JOB).flatMap((name) => [`message.${name}`, `schedule.${name}`]),
+  'group.max_stalls',
+  'consume.starts_at_once',
+]
 
 const MESSAGE: OptionTable = {
   tombstone: ON,
@@ -79,6 +98,7 @@ const MESSAGE: OptionTable = {
   expires_in_ms: { values: [1, 20_000, 7_200_000] },
   expires_at: { values: () => [Date.now() - 1000, Date.now() + 60_000], excludes: ['expires_in_ms'] },
   schedule_id: { values: ['s1', 's2'], needs: [DELAYS], excludes: ['dedup_key'] },
+  ...JOB,
 }
 
 /** The optional fields of each kind of request, with values that matter in a short run. */
@@ -92,6 +112,7 @@ export const OPTIONS = {
     share_last_attempts: ON,
     has_others: ON,
     defer_last_attempts: { ...ON, needs: [['has_others']] },
+    starts_at_once: ON,
   },
   nack: {
     delay_ms: { values: [0, 20_000] },
@@ -120,6 +141,7 @@ export const OPTIONS = {
     expires_in_ms: { values: [1000] },
     'overlap=skip': { excludes: ['missed=all'] },
     group: { values: GROUP_NAMES, needs: [['overlap=skip']] },
+    ...JOB,
   },
   defaults: {
     default_retention: { values: [{ retention_acked_ms: 1000 }] },

@@ -45,6 +45,8 @@ const SEEDS: Readonly<Record<string, number>> = {
   'believes-incomplete-state': 3,
   'rewrite-drops-pending-offsets': 1,
   'deletes-other-groups-failures': 3,
+  'forgets-own-limit': 2,
+  'stall-uses-attempt': 2,
 }
 
 /** A light load rarely reaches these bugs, so they need other faults or more episodes. */

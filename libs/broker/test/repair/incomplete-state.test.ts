@@ -304,7 +304,7 @@ test('accepting the loss of one proof keeps the cursors, keys and positions that
     sequences,
     sources,
     dedupKeys,
-    cursors: [{ consumerId: 1 }, { consumerId: 2 }],
+    cursors: [{ consumerId: 1 }, { consumerId: 2 }, { consumerId: 3 }],
   })
 })
 

@@ -43,6 +43,10 @@ class Consumer:
         """Whether a crash could dead-letter the messages that the worker receives next."""
         return self.promises_starts or (self._max_stalls is None and self.max_deliveries == 1)
 
+    @property
+    def counts_stalls(self) -> bool:
+        return self._max_stalls is not None
+
     def is_exhausted(self, delivery: Delivery) -> bool:
         """Whether the job has no attempt left. The group's limit may have changed since the delivery."""
         limit: int = delivery.fields.get("max_deliveries", self.max_deliveries)

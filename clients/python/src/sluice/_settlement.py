@@ -14,13 +14,16 @@ _RESULT_BYTES_MAX = 64 * 1024
 
 
 class Settlement(NamedTuple):
-    """An ack, nack or release, with the fields of its request. Equal ones share a request."""
+    """An ack, nack, release or stall, with the fields of its request. Equal ones share a request."""
 
-    action: Literal["ack", "nack", "release"]
+    action: Literal["ack", "nack", "release", "extend"]
     delay_ms: int | None = None
     error: str | None = None
     stack: str | None = None
     dead_letter: bool | None = None
+    lease_ms: int | None = None
+    #: Not sent. With `max_stalls`, such a nack becomes a stall.
+    is_crash: bool = False
 
     @property
     def is_bare_nack(self) -> bool:
@@ -34,6 +37,8 @@ class Settlement(NamedTuple):
 
 ACK = Settlement("ack")
 RELEASE = Settlement("release")
+#: Shortens the lease to its minimum, because only an expiry uses a stall.
+STALL = Settlement("extend", lease_ms=1000)
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,6 +65,10 @@ def nack_for(error: BaseException | str | None, delay_ms: int | None = None) -> 
     if isinstance(error, UnrecoverableError):
         return Settlement("nack", None, _summary(error), stack, dead_letter=True)
     return Settlement("nack", delay_ms, _summary(error), stack)
+
+
+def crash_nack(ending: str) -> Settlement:
+    return Settlement("nack", error=_summary(f"The process {ending}."), is_crash=True)
 
 
 def timeout_nack(seconds: float | None, stack: str) -> Settlement:

@@ -13,7 +13,7 @@ from ._json import join_object, to_json
 from ._leases import Leases
 from ._outcome_hooks import OutcomeHooks
 from ._pending_nacks import PendingNack
-from ._settlement import Result, Settlement
+from ._settlement import STALL, Result, Settlement
 from ._work_options import MESSAGES_MAX
 
 #: Half of a read manager's limit for a request.
@@ -79,7 +79,15 @@ class Settlements:
                     delivery.outcome = outcome
                 return
             delivery.state = "settled"
-            if delivery.may_have_stopped and settlement.action != "release" and not settlement.dead_letter:
+            if settlement.is_crash and self._consumer.counts_stalls and delivery.stop_reason != "cancelled":
+                # Unlike a last expiry, a nack stores how the process ended, and calls `on_failed`.
+                is_final = self._consumer.may_fail_on_expiry(delivery)
+                settlement = settlement._replace(dead_letter=True) if is_final else STALL
+            if (
+                delivery.may_have_stopped
+                and settlement.action in ("ack", "nack")
+                and not settlement.dead_letter
+            ):
                 if delivery.stop_reason == "shutdown":
                     settlement = SHUTDOWN
                 elif settlement.action == "ack":
@@ -207,6 +215,7 @@ class Settlements:
             "ack_ids": [d.ack_id for d, _ in entries],
         }
         action = fields.pop("action")
+        del fields["is_crash"]
         if action == "nack" and self._consumer.settings.skips_backoff:
             fields["delay_ms"] = settlement.delay_ms or 0
         members = {name: to_json(value) for name, value in fields.items() if value is not None}
@@ -244,7 +253,7 @@ def _accepted(entries: Sequence[_Entry], error: SluiceError) -> Sequence[_Entry]
 def _report(settlement: Settlement, entries: Sequence[_Entry], error: SluiceError) -> None:
     is_expired = error.code == "LEASE_EXPIRED"
     # A message whose lease has expired is already available to others, which is all that a release does.
-    if is_expired and settlement.action == "release" and not settlement.delay_ms:
+    if is_expired and settlement.action in ("release", "extend") and not settlement.delay_ms:
         return
     count = len(error.response.get("ack_ids", entries) if is_expired else entries)
     log.warning(

@@ -93,6 +93,20 @@ def test_a_crash_or_a_time_limit_fails_only_the_job_at_fault(start, submit, tmp_
     output_of(command, 0)
 
 
+def test_a_crash_uses_a_stall_and_other_failures_use_an_attempt(start, submit, tmp_path):
+    command = start("--log-jobs", max_stalls=1)
+    killed = submit("wait")
+    os.kill(pid_of(killed), signal.SIGKILL)
+    (tmp_path / "proceed").touch()
+    assert killed.result(LIMIT) == ["wait", 1]
+    poison = submit("crash", max_deliveries=3)
+    assert (error_of(poison), poison.status().attempts) == ("The process exited with code 7.", 1)
+    assert error_of(submit("watch", "-limited")) == "The handler was still running after 1 s."
+    assert error_of(submit("bad", "-batch")) == "ValueError: bad"
+    command.terminate()
+    assert output_of(command, 0).count("and stalled.") == 2
+
+
 def test_holding_the_gil_loses_no_lease_and_a_waiting_job_can_expire(start, submit, tmp_path):
     start(lease=9, max_deliveries=5)
     job = submit("gil 11")

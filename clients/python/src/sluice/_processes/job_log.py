@@ -24,5 +24,7 @@ def _outcome(delivery: Delivery) -> str:
         return "was cancelled."
     if settlement.action == "release":
         return "was released."
+    if settlement.action == "extend":
+        return "stalled."
     # An error can contain line breaks.
     return "failed." if settlement.error is None else f"failed: {settlement.error!r}"

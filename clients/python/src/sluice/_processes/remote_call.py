@@ -9,7 +9,7 @@ from .._call import Call
 from .._errors import HandlerTimeout, SluiceError, log
 from .._message import MessageOwner
 from .._registry import Registration
-from .._settlement import RELEASE, nack_for, timeout_nack
+from .._settlement import RELEASE, crash_nack, timeout_nack
 from .._settlements import SHUTDOWN
 from .child import TICK_SECONDS, Child, ChildEnded
 from .job_log import log_attempt
@@ -157,9 +157,7 @@ class RemoteCall:
         elif self.call.is_abandoned:
             settlement = SHUTDOWN
         else:
-            settlement = (
-                timeout_nack(self._timeout, stack) if is_overdue else nack_for(f"The process {ending}.")
-            )
+            settlement = timeout_nack(self._timeout, stack) if is_overdue else crash_nack(ending)
         if settlement.error:
             job_id = self.call.deliveries[0].job_id
             log.error("Process %d has ended during job %s. %s", child.pid, job_id, settlement.report)

@@ -7,8 +7,8 @@ export interface FetchGate {
   readonly countMin: number
   /** Whether a long poll that begins now may be interrupted. */
   readonly isInterruptible: boolean
-  /** Whether the offered handlers wait for the response of a fetch that begins now. */
-  readonly keepsHandlersFree: boolean
+  /** Keeps this many handlers free for the response of a fetch that begins now. Returns false if it cannot. */
+  reserve(handlerCount: number, isAlone: boolean): boolean
   /** @param isAlone the fetch may receive a last attempt that must run alone */
   mayLongPoll(isAlone: boolean): boolean
   /** Each of these three is called after `FetchPolicy` has adapted to the same event. */
@@ -23,7 +23,7 @@ export const OPEN_GATE: FetchGate = {
   offeredCount: Infinity,
   countMin: 0,
   isInterruptible: false,
-  keepsHandlersFree: true,
+  reserve: () => true,
   mayLongPoll: () => true,
   fetched: () => undefined,
   expectBacklog: () => undefined,

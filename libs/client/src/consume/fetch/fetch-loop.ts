@@ -123,7 +123,10 @@ export class FetchLoop {
     const isAlone = isolation.beginFetch(workload)
     invariant(wasIdle || !isAlone, 'only an idle consumer fetches an isolated attempt')
     const defers = isolation.isDeferring
-    const startsAtOnce = hasRoom && (isAlone || (gate.keepsHandlersFree && !policy.isSequential))
+    const startsAtOnce =
+      hasRoom &&
+      (isAlone || !policy.isSequential) &&
+      gate.reserve(Math.ceil(countMax / capacity.batchSize), isAlone)
     const holding = holdingFields(isAlone, defers)
     // Only a fetch that begins after the consumer has stopped following can show that no earlier message remains.
     const { isFollowing } = policy

@@ -4,6 +4,7 @@ import type { FetchGate } from '../fetch/fetch-gate.js'
 import type { FetchPolicy } from '../fetch/fetch-policy.js'
 import type { Intake } from '../intake.js'
 import type { Concurrency } from '../concurrency.js'
+import type { Reservation } from './reservation.js'
 
 /**
  * How a topic of a pool fetches. The last three states replace the long poll while the pool is busy, for a topic that is
@@ -46,6 +47,7 @@ export class PooledTopic implements FetchGate {
   time = 0
   readonly #policy: FetchPolicy
   readonly #concurrency: Concurrency
+  readonly #reservation: Reservation<PooledTopic>
   #state = WATCHING
   #offeredCount = Infinity
   /** The monotonic time since which free handlers have been set aside for the topic's next messages. */
@@ -54,12 +56,18 @@ export class PooledTopic implements FetchGate {
   #vacatingSince: number | undefined
 
   /** The consumer must not have fetched yet. */
-  constructor(consumer: Consumer, weight: number, concurrency: Concurrency) {
+  constructor(
+    consumer: Consumer,
+    weight: number,
+    concurrency: Concurrency,
+    reservation: Reservation<PooledTopic>,
+  ) {
     this.consumer = consumer
     this.intake = consumer.intake
     this.weight = weight
     this.#policy = consumer.intake.policy
     this.#concurrency = concurrency
+    this.#reservation = reservation
     this.intake.fetches.gate = this
     // Until its first fetch returns, a topic must not lose its share.
     this.#policy.expectBacklog()
@@ -69,6 +77,11 @@ export class PooledTopic implements FetchGate {
   /** Whether the consumer holds prefetched messages, or the topic probably has more. */
   get hasBacklog(): boolean {
     return this.intake.hasPrefetched || this.#isAwaited
+  }
+
+  /** Returns how many of these handlers it may fetch for. Messages with a reservation cannot wait until their topic is next. */
+  shareOf(count: number, isNext: boolean): number {
+    return isNext || !this.#policy.promisesStarts || this.#isExclusive ? count : 0
   }
 
   /**
@@ -88,6 +101,10 @@ export class PooledTopic implements FetchGate {
 
   /** Returns how much longer the topic's share of the free handlers waits for its next messages, in milliseconds. */
   awaitRefill(share: number): number {
+    if (this.#reservation.holder === this) {
+      this.#awaitedSince ??= performance.now()
+      return this.#reservation.leftMs
+    }
     if (!this.#isRefilling) this.#awaitedSince = undefined
     else if (share > 0) this.#awaitedSince ??= performance.now()
     return this.#awaitedSince === undefined ? 0 : this.#awaitedSince + REFILL_MS_MAX - performance.now()
@@ -142,8 +159,10 @@ export class PooledTopic implements FetchGate {
     return this.#policy.avoidsPrefetch
   }
 
-  get keepsHandlersFree(): boolean {
-    return this.#isAwaited
+  reserve(handlerCount: number, isAlone: boolean): boolean {
+    if (this.mayLongPoll(isAlone)) return false
+    // An exclusive topic vacates the worker instead.
+    return this.#isExclusive || this.#reservation.begin(this, handlerCount, REFILL_MS_MAX)
   }
 
   /** The other topics wait for an awaited fetch, and for one that may receive an isolated attempt. */
@@ -152,6 +171,7 @@ export class PooledTopic implements FetchGate {
   }
 
   fetched(): void {
+    this.#reservation.fetched(this)
     const { hasBacklog, isRateLimited, permitMs } = this.#policy
     if (!this.#isProbed) this.#stopProbing()
     else if (this.#isExclusive) this.#state = hasBacklog ? PROBING : PARKED

@@ -4,6 +4,7 @@ import type { Consumer } from '../consumer.js'
 import type { Batch } from '../held/held-deliveries.js'
 import { Isolation } from '../held/isolation.js'
 import { PooledTopic } from './pooled-topic.js'
+import { Reservation } from './reservation.js'
 import { SharedRateLimit } from './shared-rate-limit.js'
 
 /** The topics of one worker, each with its share of the handlers when all have a backlog, such as `{ urgent: 8, mail: 1 }`. */
@@ -25,6 +26,9 @@ export class WorkerPool {
   readonly #topics: PooledTopic[] = []
   readonly #concurrency: Concurrency
   readonly #isStrict: boolean
+  readonly #reservation = new Reservation<PooledTopic>(() =>
+    Math.min(this.#freeCount, this.#limit?.batchCount ?? Infinity),
+  )
   #limit: SharedRateLimit | undefined
   /** Whether no batch could start despite a permit, and no consumer has changed since. */
   #isDry = false
@@ -43,7 +47,7 @@ export class WorkerPool {
   readonly isolation = new Isolation(this.onChange, { isPooled: true })
 
   add(consumer: Consumer, weight: number): void {
-    this.#topics.push(new PooledTopic(consumer, weight, this.#concurrency))
+    this.#topics.push(new PooledTopic(consumer, weight, this.#concurrency, this.#reservation))
   }
 
   /** Call it after every consumer has been added. */
@@ -57,7 +61,7 @@ export class WorkerPool {
     for (;;) {
       for (const { consumer } of this.#topics) if (consumer.mustYield) await consumer.yield()
       if (this.#topics.some(({ consumer }) => consumer.hasEnded)) break
-      const freeCount = Math.max(this.#concurrency.limit - this.#runningCount, 0)
+      const freeCount = this.#freeCount
       const { started, waitMs } =
         this.#limit === undefined ? this.#poll(freeCount) : this.#pollWithin(this.#limit, freeCount)
       if (started !== undefined) return started
@@ -93,11 +97,23 @@ export class WorkerPool {
     return {}
   }
 
+  #poll(freeCount: number): Polled {
+    const { holder } = this.#reservation
+    return holder !== undefined && freeCount > 0 ? this.#pollReserved(holder) : this.#pollInOrder(freeCount)
+  }
+
+  #pollReserved(topic: PooledTopic): Polled {
+    const batch = topic.intake.start()
+    if (batch === undefined) return { waitMs: this.#reservation.leftMs }
+    this.#recordStart(topic, this.#reservation.time)
+    return { started: { consumer: topic.consumer, batch } }
+  }
+
   /**
    * Starts a batch of the topic that is next in order. Until one can start, divides the free handlers among the topics, so that
    * together they fetch no more than the pool can start.
    */
-  #poll(freeCount: number): Polled {
+  #pollInOrder(freeCount: number): Polled {
     const topics = this.#topics.sort((a, b) => (this.#isStrict ? 0 : a.time - b.time) || b.weight - a.weight)
     const totalWeight = topics.reduce((sum, { hasBacklog, weight }) => sum + (hasBacklog ? weight : 0), 0)
     for (const topic of topics) topic.checkVacated()
@@ -105,14 +121,17 @@ export class WorkerPool {
     let waitMs: number | undefined
     for (const topic of topics) {
       const fraction = this.#isStrict || !topic.hasBacklog ? 1 : topic.weight / totalWeight
-      const share = Math.min(Math.ceil(freeCount * Math.min(fraction, 1)), spareCount)
       const mayStart = freeCount > 0 && waitMs === undefined
+      const share = topic.shareOf(
+        Math.min(Math.ceil(freeCount * Math.min(fraction, 1)), spareCount),
+        mayStart,
+      )
       const vacateMs = mayStart ? this.#vacateFor(topic) : 0
       if (vacateMs > 0) return { waitMs: vacateMs }
       const batch = mayStart ? topic.intake.start() : undefined
       topic.offer(batch === undefined ? share : share - 1, mayStart && batch === undefined)
       if (batch !== undefined) {
-        this.#recordStart(topic)
+        this.#recordStart(topic, topic.time)
         return { started: { consumer: topic.consumer, batch } }
       }
       const leftMs = topic.awaitRefill(share)
@@ -123,7 +142,8 @@ export class WorkerPool {
     return { waitMs }
   }
 
-  #recordStart(topic: PooledTopic): void {
+  /** @param time the virtual time at which the topic was chosen */
+  #recordStart(topic: PooledTopic, time: number): void {
     if (areInvariantsChecked())
       invariant(
         this.#runningCount <= this.#concurrency.limit,
@@ -131,7 +151,7 @@ export class WorkerPool {
       )
     for (const other of this.#topics) {
       // A topic that had no messages must not save up its share.
-      other.time = Math.max(other.time, topic.time)
+      other.time = Math.max(other.time, time)
       other.batchStarted(topic)
     }
     topic.time += 1 / topic.weight
@@ -145,6 +165,10 @@ export class WorkerPool {
     // Without a handler set aside for it, the waiting message would be released as a surplus.
     if (waitMs > 0) next.offer(1, false)
     return waitMs
+  }
+
+  get #freeCount(): number {
+    return Math.max(this.#concurrency.limit - this.#runningCount, 0)
   }
 
   get #runningCount(): number {

@@ -1,0 +1,47 @@
+import type { Intake } from '../intake.js'
+
+/**
+ * Keeps a pool's free handlers for the one topic that has sent `starts_at_once`, until the messages of the response have
+ * started. Otherwise another topic's job could take a handler, and its crash would fail jobs that have not run.
+ */
+export class Reservation<Topic extends { readonly intake: Intake; readonly time: number }> {
+  readonly #freeCount: () => number
+  #holder: Topic | undefined
+  #isFetching = false
+  #until = 0
+  #time = 0
+
+  constructor(freeCount: () => number) {
+    this.#freeCount = freeCount
+  }
+
+  get holder(): Topic | undefined {
+    if (this.#holder === undefined) return undefined
+    const isNeeded = this.#isFetching || this.#holder.intake.hasPrefetched
+    if (!isNeeded || this.leftMs === 0) this.#holder = undefined
+    return this.#holder
+  }
+
+  get leftMs(): number {
+    return Math.max(this.#until - performance.now(), 0)
+  }
+
+  /** The holder's virtual time when it was next in order. */
+  get time(): number {
+    return this.#time
+  }
+
+  /** Returns false if another topic holds the reservation, or if too few handlers are free. */
+  begin(topic: Topic, handlerCount: number, timeoutMs: number): boolean {
+    if (this.holder !== undefined || handlerCount > this.#freeCount()) return false
+    this.#holder = topic
+    this.#isFetching = true
+    this.#until = performance.now() + timeoutMs
+    this.#time = topic.time
+    return true
+  }
+
+  fetched(topic: Topic): void {
+    if (topic === this.#holder) this.#isFetching = false
+  }
+}

@@ -41,7 +41,10 @@ const job = (fields: object = {}): MessageFields => ({
 })
 
 /** @param respond returns the response to a fetch, or undefined if no message is waiting */
-async function start(respond: (body: Body, nth: number) => Body | undefined, settings = {}): Promise<Sluice> {
+async function start(
+  respond: (body: Body, nth: number) => Body | Promise<Body> | undefined,
+  settings = {},
+): Promise<Sluice> {
   stub = await StubCluster.start(({ path, body }, nth) =>
     path === '/consumer/consume'
       ? (respond(body, nth) ?? (body['wait_ms'] === 0 ? { messages: [] } : 'silence'))
@@ -99,6 +102,68 @@ test.each([{}, { rate_limit: 100 }])(
     expect([new Set(waits), offset]).toEqual([new Set([0]), 3])
   },
 )
+
+/** Starts a pool of two handlers. A job of `urgent` arrives while a fetch of `t` with `starts_at_once` is in flight. */
+async function overtakePromise(): Promise<() => void> {
+  let onPromised!: () => void
+  let respond!: () => void
+  const promised = new Promise<void>((resolve) => (onPromised = resolve))
+  const responds = new Promise<void>((resolve) => (respond = resolve))
+  const client = await start(async (body) => {
+    if (body['topic_name'] === 'urgent') {
+      if (body['wait_ms'] !== 0) await promised
+      else if (offset === 0) return { messages: [] }
+      return { messages: [job()] }
+    }
+    if (body['starts_at_once'] === true) {
+      // The stopped clock runs only timers below a second.
+      clock.advance(900)
+      onPromised()
+      await responds
+    }
+    return fragile(body)
+  })
+  const add = jest.spyOn(HeldDeliveries.prototype, 'add')
+  void client.work({ urgent: 2, t: 1 }, { concurrency: 2, strict: true }, endless)
+  await eventually(() => expect(add.mock.calls.flat(2)).not.toHaveLength(0), 30_000)
+  return respond
+}
+
+test('no other topic takes the handlers that a fetch has promised', async () => {
+  const respond = await overtakePromise()
+  respond()
+  await untilStarted(2)
+  expect(started.map(({ topic }) => topic)).toEqual(['t', 't'])
+})
+
+test('topics of fragile jobs share the handlers by weight, and release none', async () => {
+  void (await start(fragile)).work({ a: 3, b: 1 }, { concurrency: 4 }, (message) =>
+    started.length < 80 ? void started.push(message) : endless(message),
+  )
+  await untilStarted(84)
+  expect(Math.abs(started.filter(({ topic }) => topic === 'b').length - 21)).toBeLessThanOrEqual(4)
+  expect(offset).toBe(84)
+})
+
+test('a topic that does not respond loses its reserved handlers', async () => {
+  await overtakePromise()
+  clock.advance(101)
+  await untilStarted(2)
+  expect(started.map(({ topic }) => topic)).toEqual(['urgent', 'urgent'])
+})
+
+test.each([
+  ['delay', { has_own_delay: true, delivery_count: 5 }, 0],
+  ['limit', { max_deliveries: 2, delivery_count: 2 }, 1],
+])('the warning about immediate retries fits a job with its own %s', async (group, fields, count) => {
+  const warn = jest.spyOn(process, 'emitWarning').mockImplementation(() => undefined)
+  const client = await start((_, nth) => (nth === 1 ? { messages: [job(fields)] } : undefined), {
+    retry_delay_ms: 0,
+  })
+  void client.work('t', { group, onError: () => undefined }, () => Promise.reject(new Error('down')))
+  await eventually(() => expect(stub!.of('/consumer/nack')).toHaveLength(1), 30_000)
+  expect(warn.mock.calls.filter(([text]) => String(text).includes('no retry delay'))).toHaveLength(count)
+})
 
 test('a loop with a fixed prefetch never promises a start', async () => {
   for await (const message of (await start(fragile)).subscribe('t', { group: 'g', aheadMax: 5 }))

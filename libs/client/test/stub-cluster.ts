@@ -34,7 +34,9 @@ export class StubCluster {
     this.url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
   }
 
-  static async start(respond: (request: ReceivedRequest, nth: number) => Reply): Promise<StubCluster> {
+  static async start(
+    respond: (request: ReceivedRequest, nth: number) => Reply | Promise<Reply>,
+  ): Promise<StubCluster> {
     const serve = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
       if (request.url === '/health/live') {
         stub.livenessCheckCount++
@@ -51,7 +53,7 @@ export class StubCluster {
         body: (text === '' ? {} : JSON.parse(text)) as Record<string, unknown>,
       }
       stub.requests.push(received)
-      const reply = respond(received, stub.requests.filter(({ path }) => path === received.path).length)
+      const reply = await respond(received, stub.requests.filter(({ path }) => path === received.path).length)
       if (reply === 'silence') return
       if (reply === 'hang up') request.socket.destroy()
       else if ('html' in reply) {

@@ -156,3 +156,16 @@ test("the workers of a dead-letter topic follow their own limit, and not the fai
   await auditor.settle('nack', await auditor.take())
   expect(await auditor.take()).toMatchObject([{ delivery_count: 2 }])
 })
+
+test('a delivery says whether its job has its own retry delay', async () => {
+  const member = await joinGroup(sluice, topic, {})
+  for (const [options, hasOwnDelay] of [
+    [{ backoffMs: 10 }, true],
+    [{ retryDelayMs: 0 }, true],
+    [{ retryBackoff: 'exponential' }, true],
+    [{ maxDeliveries: 3 }, false],
+  ] as const) {
+    await sluice.publish(topic, 'job', options)
+    expect((await member.take()).map((one) => 'has_own_delay' in one)).toEqual([hasOwnDelay])
+  }
+})

@@ -15,6 +15,7 @@ import {
   type RetryOptions,
   retryOptionsOf,
   timeOfDeadline,
+  withFirstDelay,
   withRetryOptions,
 } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
@@ -168,8 +169,10 @@ export class LeasedMessages {
     const { deliveriesMax } = options
     const delayMs = this.#drawDelay(deliveries, options)
     this.hasOwnLimit ||= deliveriesMax !== undefined
+    const limit = deliveriesMax === undefined ? '' : `,"max_deliveries":${deliveriesMax}`
+    const { retryDelayMs: ownDelayMs } = withFirstDelay(options, this.#pass.request.consumer.leases!.retry)
     return {
-      fields: deliveriesMax === undefined ? fields : `${fields},"max_deliveries":${deliveriesMax}`,
+      fields: `${fields}${limit}${ownDelayMs === undefined ? '' : ',"has_own_delay":true'}`,
       ackIdPart: retryPartOf({ deliveriesMax: deliveriesMax ?? 0, delayMs }),
       deliveriesMax,
       delayMs,

@@ -26,6 +26,7 @@ export interface MessageFields {
   readonly delivery_count?: number
   /** Present only if the job has its own limit. */
   readonly max_deliveries?: number
+  readonly has_own_delay?: boolean
   readonly priority?: number
   readonly last_attempt?: boolean
   readonly previous_lease_expired?: boolean

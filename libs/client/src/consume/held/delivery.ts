@@ -51,6 +51,8 @@ export class Delivery implements MessageDelivery {
   readonly isIsolated: boolean
   /** The limit that the job was published with. */
   readonly ownDeliveriesMax: number | undefined
+  /** Whether the job was published with a retry delay, which can be 0. */
+  readonly hasOwnDelay: boolean
   /** When the lease may expire, in monotonic milliseconds. */
   expiresAt = Number.POSITIVE_INFINITY
   /** The deadline for starting the job, in monotonic milliseconds. */
@@ -98,6 +100,7 @@ export class Delivery implements MessageDelivery {
     this.logEpoch = fields.log_epoch
     this.isIsolated = isIsolated
     this.ownDeliveriesMax = fields.max_deliveries
+    this.hasOwnDelay = fields.has_own_delay === true
     const { expires_in_ms: leftMs, retry_delay_ms: delayMs } = fields
     this.#expiry =
       delayMs === undefined ? undefined : { deadline: performance.now() + leftMs!, retryDelayMs: delayMs }

@@ -190,10 +190,9 @@ export class Settler implements DeliveryOwner {
   #sendNack(delivery: Delivery, failure: Failure | undefined, delayMs: number | undefined): void {
     const { cancellation, message } = delivery
     this.#settlements.nack(delivery, failure, delayMs)
-    // A job with its own limit probably has its own retry delay too.
-    const isExhausted =
-      delivery.ownDeliveriesMax === undefined && message.deliveryCount >= Math.max(this.deliveriesMax, 2)
-    if (isExhausted && (delayMs ?? cancellation) === undefined && failure?.isUnrecoverable !== true)
+    const isExhausted = message.deliveryCount >= Math.max(delivery.deliveriesMax, 2)
+    const hasOwnDelay = delivery.hasOwnDelay || delayMs !== undefined
+    if (isExhausted && !hasOwnDelay && cancellation === undefined && failure?.isUnrecoverable !== true)
       warnOfNoBackoff(this.#parts.registration, message)
     this.#holdBackPartition(delivery)
   }

@@ -62,6 +62,7 @@ export const deliveredMessage = {
   priority: Type.Optional(
     Type.Integer({ description: "With `ack: each`: the job's priority, unless it is 0." }),
   ),
+  has_own_delay: Marker("With `ack: each`: the job's own options replace the group's `retry_delay_ms`."),
   max_deliveries: Type.Optional(
     Positive("With `ack: each`: the job's own delivery limit, which overrides the group's."),
   ),

@@ -56,6 +56,7 @@ class _Recorder:
         if delivery.state != "open":
             return
         delivery.state = "settled"
+        assert settlement.action != "extend", "only a supervisor stalls a job"
         self._message.settled = settlement.action
         self._message.result = json.loads(result.json) if result and result.json else None
         self._message.error = settlement.error

@@ -105,6 +105,10 @@ function rowsOf(
           .map(({ lastOffset }) => lastOffset)
           .filter((offset) => offset >= state.log_start)
       : [],
+    // A dead-letter topic keeps its messages, and so their spans.
+    priority_spans: (
+      [...(parts['priority_spans']?.values() ?? [])].flat() as { readonly to: number }[]
+    ).filter(({ to }) => TOPIC_NAMES.includes(state.topic) || to <= state.log_start),
     consumer_leases: consumers.flatMap((consumer) => [...consumer.leases.values()]),
     job_outcomes: consumers.flatMap((consumer) => [...consumer.outcomes.values()]),
     outcome_chunks: [...(outcomes.get(id)?.values() ?? [])].flatMap((rows) => [...rows.values()]),

@@ -11,6 +11,8 @@ export async function jumpOverTicks(swarm: Swarm, ms: number): Promise<void> {
   const expiries = new Map<string, number>()
   for (const { name: topic } of swarm.topics) {
     const [schedule] = (await swarm.request('listSchedules', { topic })).schedules
+    // The last tick that a limit allows keeps its own deadline.
+    if ((schedule?.tick_count ?? 0) + 1 >= (schedule?.limit ?? Infinity)) continue
     if (schedule?.expires_in_ms !== undefined && schedule.missed === 'one' && schedule.end_at === undefined)
       expiries.set(topic, schedule.expires_in_ms)
   }

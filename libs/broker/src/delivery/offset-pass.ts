@@ -26,7 +26,13 @@ export class OffsetPass implements OrderPass {
 
   /** Takes the step for messages that the consumer has not reached before. */
   protected leaseNew(next: Available, leases: ConsumerLeases, now: number): Step {
-    return this.ranges.lease(next, leases, now)
+    const { leader, leased } = this.parts
+    const countBefore = leased.count
+    const step = this.ranges.lease(next, leases, now)
+    // Redeliveries have come first, so another step would find nothing.
+    return step === 'continue' && leased.count - countBefore === leader.projection.stableOffset - next.from
+      ? 'done'
+      : step
   }
 
   #next(leases: ConsumerLeases): Available | undefined {

@@ -71,7 +71,8 @@ export class Intake {
   /** Returns the next batch and marks it as running, if a handler is free and a prefetched message may start. */
   start(): Batch | undefined {
     const { held, lifecycle, isolation } = this.#parts
-    const batch = this.#freeCount() > 0 ? held.start(performance.now()) : undefined
+    const batch =
+      held.prefetchedCount > 0 && this.#freeCount() > 0 ? held.start(performance.now()) : undefined
     if (batch !== undefined && areInvariantsChecked()) {
       invariant(!lifecycle.isClosing, 'a closing consumer starts no handler')
       invariant(!isolation.isBreached, 'no handler starts beside an isolated attempt')
@@ -84,6 +85,7 @@ export class Intake {
    * @param isDry `start` has just returned no batch
    */
   refill(isDry: boolean): void {
+    if (this.fetches.isFetching) return
     this.fetches.fetchIfWanted(isDry && !this.isChecking && this.#offeredCount() > 0)
   }
 

@@ -162,6 +162,12 @@ export class MessageSettlement {
     hasJitter = false,
   ): Promise<readonly DeliveredMessage[]> {
     const { messages } = request
+    if (messages.length === 1 && !hasJitter) {
+      const message = messages[0]!
+      const partition = await this.#parts.directory.partition(consumer.topic, message.partition)
+      const share = { partition, settlement: settlementOf(message), messages: [message] }
+      return finalOf([await this.#settleShare(consumer, withValues(share, request))], consumer.topic, 1)
+    }
     const shares = new Map<string, Share>()
     // Every partition is looked up before anything is changed.
     for (const run of runsOf(messages)) {
@@ -203,10 +209,7 @@ export class MessageSettlement {
         this.#inFlightCount -= settling.length
       }
     }
-    if (results.every((result) => result === PLAIN)) return []
-    if (results.some(({ lost, cancelled }) => lost.length + cancelled.length > 0))
-      throw leaseExpired(results, consumer.topic, messages.length)
-    return results.flatMap(({ final }) => final)
+    return finalOf(results, consumer.topic, messages.length)
   }
 
   async #settleShare({ id: consumerId }: ConsumerInfo, share: Share): Promise<Settled> {
@@ -279,6 +282,14 @@ interface Settled {
 }
 
 const PLAIN: Settled = { lost: [], cancelled: [], final: [] }
+
+/** Returns the nacked messages that get no further attempt. @throws BrokerError LEASE_EXPIRED */
+function finalOf(results: readonly Settled[], topic: string, count: number): readonly DeliveredMessage[] {
+  if (results.every((result) => result === PLAIN)) return []
+  if (results.some(({ lost, cancelled }) => lost.length + cancelled.length > 0))
+    throw leaseExpired(results, topic, count)
+  return results.flatMap(({ final }) => final)
+}
 
 function leaseExpired(rejections: readonly Settled[], topic: string, count: number): BrokerError {
   const lost = rejections.flatMap((rejection) => rejection.lost).map(ackIdOf)

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals'
 import type { Message } from '@sluice/client'
-import { jsonFormat, parseFormat } from '../src/commands/remote/consume/message-format.js'
+import { hasField, jsonFormat, parseFormat } from '../src/commands/remote/consume/message-format.js'
 import { TimeLimit } from '../src/commands/remote/consume/time-limit.js'
 import { unescapeText } from '../src/commands/remote/escapes.js'
 import { parsePosition, parseTime } from '../src/commands/remote/position.js'
@@ -140,4 +140,11 @@ test('a JSON line can be a tombstone without a timestamp, but cannot have a head
 
 test('an absent header is printed as nothing, even if objects inherit its name', () => {
   expect(parseFormat('{header:__proto__}{header:constructor}', false)(message({}))).toBe('\n')
+})
+
+test('escaped braces are not a field of a template', () => {
+  expect(['{key} {priority}', '{{priority}}'].map((text) => hasField(text, 'priority'))).toEqual([
+    true,
+    false,
+  ])
 })

@@ -7,7 +7,7 @@ import { interruption, type MessageContext } from '../message-context.js'
 import { parseTime } from '../position.js'
 import { remoteCommand, type RemoteFlags } from '../remote-command.js'
 import { parseStart, type StartPosition, startOf } from '../start-position.js'
-import { jsonFormat, type MessageFormat, parseFormat } from './message-format.js'
+import { hasField, jsonFormat, type MessageFormat, parseFormat } from './message-format.js'
 import { MessageOutput } from './message-output.js'
 import { TimeLimit } from './time-limit.js'
 
@@ -19,7 +19,7 @@ interface ConsumeFlags extends RemoteFlags {
   readonly group?: string
   readonly order?: 'time' | 'key' | 'fair'
   readonly filter?: SubscribeOptions['filter']
-  readonly format?: MessageFormat
+  readonly format?: { readonly render: MessageFormat; readonly hasPriority: boolean }
 }
 
 export function addConsumeCommand(program: Command, context: MessageContext): void {
@@ -58,8 +58,8 @@ export function addConsumeCommand(program: Command, context: MessageContext): vo
     .addOption(filterOption())
     .option(
       '--format <text>',
-      'output template, such as "{offset} {key}\\t{value}"; other fields are {partition}, {time}, {timestamp}, {priority}, {headers} and {header:NAME}',
-      (text) => parseFormat(text, isForTerminal),
+      'output template, such as "{offset} {key}\\t{value}"; other fields are {partition}, {time}, {timestamp}, {priority} (with --group), {headers} and {header:NAME}',
+      (text) => ({ render: parseFormat(text, isForTerminal), hasPriority: hasField(text, 'priority') }),
     )
   remoteCommand<ConsumeFlags, [string]>(
     command,
@@ -82,6 +82,8 @@ async function consume({ sluice, flags, topic, context }: ConsumeCall): Promise<
   if (json === true && flags.format !== undefined) throw new Error('--json cannot be combined with --format')
   if (group !== undefined && until !== undefined)
     throw new Error('--until cannot be combined with --group: later messages would be marked as consumed')
+  if (group === undefined && flags.format?.hasPriority === true)
+    throw new Error('{priority} in --format needs --group')
   if (group === undefined && from?.kind === 'kafka') throw new Error('--from kafka needs --group')
   if (from?.kind === 'group' && (group ?? from.group) === from.group)
     throw new Error(`--from group:${from.group} needs --group with the name of a new group`)
@@ -91,7 +93,8 @@ async function consume({ sluice, flags, topic, context }: ConsumeCall): Promise<
     await requireNewGroup(sluice, group, topic)
 
   const isTerminal = process.stdout.isTTY
-  const format = json === true ? jsonFormat(isTerminal) : (flags.format ?? parseFormat('{value}', isTerminal))
+  const format =
+    json === true ? jsonFormat(isTerminal) : (flags.format?.render ?? parseFormat('{value}', isTerminal))
   const output = new MessageOutput(process.stdout)
   const limit = until === undefined ? undefined : new TimeLimit(until, partitions as readonly string[])
   const follow = flags.follow && (limit?.follow(clock.now()) ?? true)

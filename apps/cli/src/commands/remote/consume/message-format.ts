@@ -44,6 +44,10 @@ export function parseFormat(template: string, isForTerminal: boolean): MessageFo
   return (message) => joined([...fields.map((field) => field(message)), '\n'])
 }
 
+export function hasField(template: string, field: string): boolean {
+  return [...template.matchAll(PARTS)].some(([, name]) => name === field)
+}
+
 /** Formats each message as one line of JSON, in the input format of `sluice produce --json`. */
 export function jsonFormat(isForTerminal: boolean): MessageFormat {
   return (message) => {

@@ -110,7 +110,11 @@ const GROUP_RETRIES: readonly Rule[] = [
 
 const OWN_RETRIES: readonly Rule[] = [
   ['Use "maxDeliveries", which includes the first attempt.', ATTEMPTS, 'anyValue'],
-  ['Use "backoffMs" for exponential backoff, or "retryDelayMs" for a fixed delay.', BACKOFF, 'anyValue'],
+  [
+    'Use "backoffMs" for exponential backoff, or "retryDelayMs" with retryBackoff: "fixed" for a fixed delay.',
+    BACKOFF,
+    'anyValue',
+  ],
 ]
 
 /** Released programs spread table rows into the messages of `publishAll()`, so these rules must not gain a name. */

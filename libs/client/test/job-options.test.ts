@@ -83,3 +83,22 @@ test('the getters of a class are options, except those of a received message', (
   expect(jobOptionFields(new Urgent(), caller)).toEqual({ priority: 3 })
   expect(jobOptionFields(received, caller)).toBeUndefined()
 })
+
+test("a row's limit may be a string of digits, and only warns if it is out of range", () => {
+  const rows: object[] = [{ maxDeliveries: '1' }, { maxDeliveries: '101' }, { maxDeliveries: 0 }]
+  expect(rows.map((row) => jobOptionFields(row, { method: 'A row', isRow: true }))).toEqual([
+    { max_deliveries: 1 },
+    undefined,
+    undefined,
+  ])
+  expect(warnings).toHaveLength(1)
+})
+
+test('the error for backoffMs on a listed schedule has advice that works', () => {
+  const changed = { retryDelayMs: 1000, backoffMs: 5000 }
+  const caller = { method: 'schedule()' }
+  expect(() => jobOptionFields(changed, caller)).toThrow('retryDelayMs: undefined')
+  expect(jobOptionFields({ ...changed, retryDelayMs: undefined }, caller)).toMatchObject({
+    retry_delay_ms: 5000,
+  })
+})

@@ -69,7 +69,9 @@ export function jobOptionFields(options: PerJobOptions, caller: Caller): JobOpti
   const backoffMs = checkedValue(options, BACKOFF, caller)
   if (backoffMs === undefined) return fields
   if (fields?.['retry_delay_ms'] !== undefined)
-    throw invalidMessage('backoffMs and retryDelayMs both set the first retry delay. Pass only one of them.')
+    throw invalidMessage(
+      'backoffMs and retryDelayMs both set the first retry delay. Pass only one of them. To change a listed schedule, set retryDelayMs, or pass retryDelayMs: undefined with backoffMs.',
+    )
   return { retry_delay_ms: backoffMs, retry_backoff: 'exponential', retry_jitter: true, ...fields }
 }
 
@@ -98,6 +100,10 @@ function checkedValue(
 ): unknown {
   const value: unknown = options[name] ?? undefined
   if (value === undefined || hasType(value, type)) return value
+  // Database drivers return some integer columns as strings.
+  const isDigits =
+    isRow !== undefined && isTolerated === undefined && typeof value === 'string' && /^\d+$/.test(value)
+  if (isDigits && hasType(Number(value), type)) return Number(value)
   const rule = (): string => `must be ${describeType(type)}, not ${shown(value)}`
   if ((isTolerated ?? isRow) === undefined) throw invalidMessage(`${name} ${rule()}`)
   warnOnce(`${method} ignores an invalid "${name}".`, () => `It ${rule()}.`)

@@ -4,6 +4,7 @@ import type { AddressInfo } from 'node:net'
 import { json } from 'node:stream/consumers'
 import { expect, test } from '@jest/globals'
 import { Command } from 'commander'
+import { groupOptionsOf } from '../src/commands/remote/forward/forward-group.js'
 import { settingsFields, withGroupSettings } from '../src/commands/remote/group-settings.js'
 import { addTopicCommands } from '../src/commands/remote/topic-commands.js'
 import { addRunCommand } from '../src/commands/run-command.js'
@@ -16,6 +17,15 @@ test.each([
     const flags = withGroupSettings(new Command()).parse(words, { from: 'user' }).opts()
     expect(settingsFields(flags)).toEqual({ deliveries_max: 7 })
   }
+})
+
+test.each([
+  ['0', 0],
+  ['none', null],
+])('--max-stalls %s reaches a group and a forwarder', (text, value) => {
+  const flags = withGroupSettings(new Command()).parse(['--max-stalls', text], { from: 'user' }).opts()
+  expect(settingsFields(flags)).toEqual({ max_stalls: value })
+  expect(groupOptionsOf(flags, { isNew: false })).toEqual({ maxStalls: value })
 })
 
 /** Runs a `sluice topic` command, and returns the bodies of the requests that it sent. */

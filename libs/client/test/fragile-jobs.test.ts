@@ -191,6 +191,15 @@ test.each([
   expect([policy.countFor(BUSY, false), policy.promisesStarts]).toEqual([count, promisesStarts])
 })
 
+test("a worker notices the removal of its group's maxStalls", () => {
+  const policy = policyWith({ deliveriesMax: 1, stallsMax: 1 })
+  const avoids = [{}, { max_deliveries: 1 }].map((settings) => {
+    policy.fetched({ messages: [], ...settings }, 1, BUSY)
+    return policy.avoidsPrefetch
+  })
+  expect(avoids).toEqual([false, true])
+})
+
 test("a message follows its own limit, or else its group's", async () => {
   const messages = [
     job({ max_deliveries: 2, delivery_count: 2, priority: 3 }),

@@ -30,6 +30,8 @@ interface Definition {
   readonly orders?: readonly LeaseOrder[]
   /** The setting changes a topic's retention, so a worker cannot set it when it joins. */
   readonly needsAdmin?: true
+  /** `null` removes the setting, because 0 is one of its values. */
+  readonly isNullable?: true
   /** The key in `LeaseTerms.retry`, if the value is stored there. */
   readonly retryKey?: 'delayMs' | 'growth' | 'delayMsMax' | 'jitter'
   /** The field in the HTTP API and the audit trail. */
@@ -238,9 +240,10 @@ export const GROUP_SETTINGS = {
   stallsMax: {
     type: { kind: 'count', min: 0, max: 100 },
     level: FEATURE_LEVELS.stallLimits,
+    isNullable: true,
     field: 'max_stalls',
     request:
-      "With `ack: each`: how often a job's lease may expire without using an attempt, for example because its worker crashed. One more expiry fails the job. By default, every expired lease uses an attempt.",
+      "With `ack: each`: how often a job's lease may expire without using an attempt, for example because its worker crashed. One more expiry fails the job. By default, every expired lease uses an attempt, and `null` restores that.",
     response:
       "How often a job's lease may expire without using an attempt. Absent if every expired lease uses one.",
     flag: ['--max-stalls <number>', 'expired leases of a job that use no attempt; one more fails the job'],
@@ -261,7 +264,9 @@ type ValueOf<K extends Key> = Values<Table[K]['type']>[Table[K]['type']['kind']]
 export type GroupSetting = Definition & { readonly key: Key }
 
 /** An absent setting keeps the group's value, or gets its default in a new group. */
-export type GroupSettingsChange = { readonly [K in Key]?: ValueOf<K> | undefined }
+export type GroupSettingsChange = {
+  readonly [K in Key]?: ValueOf<K> | (Table[K] extends { isNullable: true } ? null : never) | undefined
+}
 export type LeaseSettings = { readonly [K in Exclude<Key, 'autoOffsetReset' | RetryKey>]?: ValueOf<K> }
 export type GroupSettingFields = {
   readonly [K in Key as Table[K]['field']]: Table[K]['type'] extends { choices: unknown } | { kind: 'topic' }

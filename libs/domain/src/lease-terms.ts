@@ -28,10 +28,13 @@ export function leaseSettingOf(
 
 export function withLeaseChange(terms: LeaseTerms, change: GroupSettingsChange): LeaseTerms {
   const removable = LEASE_SETTINGS.filter(isRemovable).map(({ key }): string => key)
-  const kept = Object.entries(terms).filter(([key]) => key !== 'retry' && !removable.includes(key))
+  const kept = Object.entries(terms).filter(
+    ([key]) => key !== 'retry' && !removable.includes(key) && change[key as keyof LeaseSettings] !== null,
+  )
   const retry: Record<string, unknown> = { ...terms.retry }
   const changed: Record<string, unknown> = { ...Object.fromEntries(kept), retry }
   for (const setting of LEASE_SETTINGS) {
+    if (change[setting.key] === null) continue
     const value = change[setting.key] ?? leaseSettingOf(terms, setting)
     if (setting.retryKey !== undefined) retry[setting.retryKey] = value
     else if (isInEffect(setting, value)) changed[setting.key] = value

@@ -17,7 +17,7 @@ const RESULT_RETENTION_MS_DEFAULT = 86_400_000
 const INPUTS: Record<Exclude<keyof Values, 'order' | 'filter'>, Input> = {
   lease_ms: { label: 'Lease (ms)', format: duration },
   deliveries_max: { label: 'Maximum deliveries', field: 'max_deliveries' },
-  max_stalls: { label: 'Maximum stalls', appliesTo: ({ ack }) => ack === 'each' },
+  max_stalls: { label: 'Maximum stalls', unset: 'not set', appliesTo: ({ ack }) => ack === 'each' },
   retry_delay_ms: { label: 'Retry delay (ms)', format: duration },
   retry_backoff: { label: 'Retry backoff', choices: ['fixed', 'exponential'] },
   retry_delay_max_ms: { label: 'Maximum retry delay (ms)', format: duration },
@@ -84,8 +84,10 @@ export function GroupSettings({ group, topic: subscription, onDone }: GroupParts
     ({ appliesTo, read }) => appliesTo?.(subscription) ?? read(settings) !== undefined,
   )
   const save = async (changes: Readonly<Record<string, string | null>>): Promise<Values> => {
-    // Only limits can be removed, which the API does for the value 0.
-    const fields = Object.entries(changes).map(([field, value]) => [field, value ?? 0] as const)
+    // The value 0 removes a limit, but is a valid number of stalls.
+    const fields = Object.entries(changes).map(
+      ([field, value]) => [field, field === 'max_stalls' ? value : (value ?? 0)] as const,
+    )
     const body = { topic_name: topic, ...Object.fromEntries(fields) }
     const { topics } = await request<ResponseOf<'alterGroup'>>('PATCH', at('groups', group), body).finally(
       onDone,

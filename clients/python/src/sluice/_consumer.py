@@ -61,7 +61,8 @@ class Consumer:
         """Adapts to the response of a fetch."""
         self.lease = fetched.get("lease_ms", self.lease * 1000) / 1000
         self.max_deliveries = fetched.get("max_deliveries", self.max_deliveries)
-        self._max_stalls = fetched.get("max_stalls", self._max_stalls)
+        if "max_deliveries" in fetched:
+            self._max_stalls = fetched.get("max_stalls")
         if fetched.get("avoid_prefetch"):
             self._warned_at = time.monotonic()
         elif self._warned_at is not None and time.monotonic() - self._warned_at >= _AVOID_PREFETCH_SECONDS:

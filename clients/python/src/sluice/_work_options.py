@@ -57,7 +57,7 @@ class WorkOptions(TypedDict, total=False):
     max_deliveries: int | None
     #: How often a job's lease may expire without using an attempt, 0 to 100. One more expiry fails the job.
     #: By default, every expired lease uses an attempt.
-    max_stalls: int | None
+    max_stalls: int
     #: Default: the topic's name followed by `.dead`.
     dead_letter_topic: str | None
     #: With `order="key"`: whether a dead letter blocks its key. Default `skip`.
@@ -110,6 +110,11 @@ class WorkerSettings:
 
 
 def check_work_options(topic: object, options: WorkOptions, batch_size: int | None) -> WorkerSettings:
+    if options.get("max_stalls", 0) is None:
+        raise TypeError(
+            "max_stalls cannot be None. Omit it to keep the group's setting, "
+            "or remove that with `sluice group alter --max-stalls none`."
+        )
     given = expand_backoff(checks.check_options(options, {**_WORKER_CHECKS, **_GROUP_CHECKS}))
     own = {name: given.pop(name) for name in _WORKER_CHECKS if name in given}
     own.setdefault("worker_name", f"{socket.gethostname()[:53]}-{os.getpid()}")

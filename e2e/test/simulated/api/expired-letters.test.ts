@@ -152,7 +152,12 @@ test('the retention of a new group applies to the expired jobs that it has taken
 
 test('the retention needs feature level 9', async () => {
   await start({ featureLevel: 8 })
-  await expect(join({ expired_retention_ms: 1000 })).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
+  await expect(join({ expired_retention_ms: 1000 })).rejects.toMatchObject({
+    code: 'UNSUPPORTED_VERSION',
+    message: expect.stringContaining('expired_retention_ms needs'),
+  })
+  await join()
+  await expect(join({ max_stalls: 1 })).rejects.toThrow('max_stalls needs feature level 10')
 })
 
 test('health reports expired jobs once they add up, and never advises running them', async () => {

@@ -104,6 +104,21 @@ describe.each([
   })
 })
 
+test.each([
+  ['a PATCH', () => sluice.request('PATCH', '/groups/workers', { topic_name: topic, max_stalls: null })],
+  ['create()', () => sluice.queue(topic).create({ maxStalls: null })],
+  ['a new member', () => joinGroup(sluice, topic, { max_stalls: null })],
+])('after %s removes max_stalls, the expiry of a later lease uses an attempt', async (_, remove) => {
+  const member = await joinGroup(sluice, topic, { lease_ms: 1000, max_stalls: 5 })
+  await sluice.publish(topic, 'job')
+  await member.take()
+  await remove()
+  for (const count of [1, 2]) {
+    await delay(4000)
+    expect(await member.take()).toMatchObject([{ delivery_count: count }])
+  }
+})
+
 test('one nack gives each job its own backoff', async () => {
   const member = await joinGroup(sluice, topic, { retry_delay_ms: 20_000 })
   await sluice.publishAll(topic, [

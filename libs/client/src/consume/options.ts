@@ -31,9 +31,9 @@ export interface GroupOptions {
   readonly deliveriesMax?: number | undefined
   /**
    * How often a job's lease may expire without using an attempt, for example because its worker crashed, 0 to 100. One
-   * more expiry fails the job. By default, every expired lease uses an attempt.
+   * more expiry fails the job. By default, every expired lease uses an attempt, and `null` restores that.
    */
-  readonly maxStalls?: number | undefined
+  readonly maxStalls?: number | null | undefined
   /** The topic that receives messages after their last attempt. Default: the topic's name followed by `.dead`. */
   readonly deadLetterTopic?: string | undefined
   /**
@@ -150,7 +150,7 @@ export interface WorkOptions extends ConsumerOptions {
   readonly concurrency?: number | undefined
   /**
    * The maximum number of messages per second that the group's workers start from all these topics together, including
-   * retries. Unlike `rateLimit`, it keeps priorities and full batches, and every worker has to pass it. Default: no limit.
+   * retries. Unlike `rateLimit`, it keeps the topics' weights and full batches, and every worker has to pass it. Default: no limit.
    */
   readonly sharedRateLimit?: number | undefined
   /**

@@ -108,6 +108,7 @@ export const consumerChange: Reader<ConsumerChange> = object({
   ...settingReaders(
     LEASE_SETTINGS.filter(({ key }) => !FIXED_SETTINGS.some((fixed) => fixed === key)),
     { switch: isTrue, limit: natural },
+    (reader, { isNullable }) => (isNullable === true ? nullable(reader) : reader),
   ),
 })
 
@@ -119,7 +120,7 @@ export const retryDefaultsChange: Reader<RetryDefaultsChange> = object({
 function settingReaders(
   settings: readonly GroupSetting[],
   removable: Record<'switch' | 'limit', Reader<unknown>>,
-  wrap = (reader: Reader<unknown>): Reader<unknown> => reader,
+  wrap: (reader: Reader<unknown>, setting: GroupSetting) => Reader<unknown> = (reader) => reader,
 ): object {
   const readerOf = ({ type }: GroupSetting): Reader<unknown> => {
     if (type.kind === 'switch' || type.kind === 'limit') return removable[type.kind]
@@ -128,7 +129,9 @@ function settingReaders(
       ? oneOf(type.choices)
       : { rate, boolean: isTrue, topic: toTopicName, filter }[type.kind]
   }
-  return Object.fromEntries(settings.map((setting) => [setting.key, optional(wrap(readerOf(setting)))]))
+  return Object.fromEntries(
+    settings.map((setting) => [setting.key, optional(wrap(readerOf(setting), setting))]),
+  )
 }
 
 export const clusterSettings: Reader<ClusterSettings> = object({

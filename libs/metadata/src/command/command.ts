@@ -1,4 +1,4 @@
-import { BrokerError } from '@sluice/domain'
+import { BrokerError, type GroupSettingsChange, LEASE_SETTINGS } from '@sluice/domain'
 import { COMMAND_SCHEMAS, type CommandSchema } from './command-schemas.js'
 import { natural, record, text } from './readers.js'
 
@@ -58,4 +58,12 @@ function schemaOf(kind: unknown): CommandSchema<object> {
     `this version does not support the metadata command kind ${String(kind).slice(0, 100)}`,
     { field: 'kind' },
   )
+}
+
+/** Returns the API name of a group setting in the command that this feature level introduced. */
+export function settingAtLevel(command: MetadataCommand, level: number): string | undefined {
+  const settings: GroupSettingsChange | undefined =
+    'change' in command ? command.change : 'leases' in command ? command.leases : undefined
+  return LEASE_SETTINGS.find((setting) => setting.level === level && settings?.[setting.key] !== undefined)
+    ?.field
 }

@@ -1,6 +1,6 @@
 import { hasFeature, METADATA_GROUP, scheduleLogOf } from '@sluice/domain'
 import { invariant, unreachable } from '@sluice/foundation'
-import { levelOf, type MetadataCommand } from '../command/command.js'
+import { levelOf, type MetadataCommand, settingAtLevel } from '../command/command.js'
 import type { AccessKey } from '../entities/access-key.js'
 import type { AuditEvent } from '../entities/audit-trail.js'
 import type { ClientType } from '../entities/client-expiry.js'
@@ -353,7 +353,7 @@ export class MetadataState {
     if (level <= featureLevel) return undefined
     return rejected(
       'UNSUPPORTED_VERSION',
-      `${command.kind} needs feature level ${level}, but the cluster is at ${featureLevel}: upgrade every broker, then raise the feature level`,
+      `${settingAtLevel(command, level) ?? command.kind} needs feature level ${level}, but the cluster is at ${featureLevel}: upgrade every broker, then raise the feature level`,
     ).result
   }
 

@@ -92,7 +92,7 @@ export function leased(
   const deliveredAt = [...range.deliveredAt.slice(1 - TIMES_MAX), at]
   return named(
     {
-      ...range,
+      ...withoutStallLimit(range),
       state: 'leased',
       requestId,
       attempt,
@@ -104,6 +104,13 @@ export function leased(
     },
     worker ?? (range.worker === undefined ? undefined : ''),
   )
+}
+
+/** Each delivery records the limit again, unless the group no longer has one. */
+function withoutStallLimit(range: LeaseRange): LeaseRange {
+  if (range.stallsMax === undefined) return range
+  const { stallsMax: _stallsMax, ...rest } = range
+  return rest
 }
 
 /** An extension that arrives after a nack or release would delay the redelivery. */

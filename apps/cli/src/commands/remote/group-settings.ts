@@ -1,6 +1,6 @@
 import { type GroupSetting, groupSettings } from '@sluice/domain'
 import { type Command, InvalidArgumentError, Option } from 'commander'
-import { parseDuration, parseWhole } from './quantity.js'
+import { parseDuration, parseNatural, parseWhole } from './quantity.js'
 import type { SettingFlags } from './topic-flags.js'
 
 const SETTINGS = groupSettings(['windowMs', 'autoOffsetReset']).flatMap(({ flag, ...setting }) =>
@@ -10,13 +10,21 @@ export const WORKER_SETTINGS = SETTINGS.filter(({ needsAdmin }) => needsAdmin !=
 
 export function withGroupSettings(
   command: Command,
-  settings: readonly Pick<GroupSetting, 'type' | 'flag'>[] = SETTINGS,
+  settings: readonly Pick<GroupSetting, 'type' | 'flag' | 'isNullable'>[] = SETTINGS,
 ): Command {
-  for (const { type, flag } of settings) command.addOption(optionOf(type, ...flag!))
+  for (const setting of settings) command.addOption(optionOf(setting, ...setting.flag!))
   return command
 }
 
-function optionOf(type: GroupSetting['type'], syntax: string, help: string): Option {
+function optionOf(
+  { type, isNullable }: Pick<GroupSetting, 'type' | 'isNullable'>,
+  syntax: string,
+  help: string,
+): Option {
+  if (isNullable === true)
+    return new Option(syntax, `${help}; "none" removes the setting`).argParser((text) =>
+      text === 'none' ? text : parseNatural(text),
+    )
   if (type.kind === 'limit' || type.kind === 'rate') {
     const parse = type.kind === 'rate' ? parseRate : parseWhole
     return new Option(syntax, `${help}; "none" removes the limit`).argParser((text) =>
@@ -54,7 +62,9 @@ export function givenSettings(
   const fields: Record<string, unknown> = {}
   for (const { type, field, flag } of settings) {
     const value = flags[new Option(...flag).attributeName()]
-    if (value !== undefined) fields[field] = type.kind === 'boolean' ? value === 'on' : value
+    // Commander would replace a parser's null with an empty string.
+    if (value === 'none' && 'min' in type) fields[field] = null
+    else if (value !== undefined) fields[field] = type.kind === 'boolean' ? value === 'on' : value
   }
   return fields
 }

@@ -212,7 +212,8 @@ export class FetchPolicy {
     this.#hasBacklog = messages.length >= countMax
     if (wasStarved && this.#hasBacklog && !load.isRunning) this.#window.resume()
     this.#deliveriesMax = max_deliveries ?? this.#deliveriesMax
-    this.#stallsMax = fetched.max_stalls ?? this.#stallsMax
+    // A response that reports the group's settings omits `max_stalls` once it is removed.
+    if (max_deliveries !== undefined) this.#stallsMax = fetched.max_stalls
     if (fetched.avoid_prefetch === true) this.#warnedAt = performance.now()
     else if (this.#warnedAt !== undefined && performance.now() - this.#warnedAt >= AVOID_PREFETCH_MS)
       this.#warnedAt = undefined

@@ -58,7 +58,10 @@ export const consumerSettingFields = fieldsOf(SETTINGS.filter(({ needsAdmin }) =
 function fieldsOf(settings: readonly GroupSetting[]): Fields {
   return Object.fromEntries(
     settings.map((setting) =>
-      withCurrentName(setting.field, optional(valueTypeOf(setting), setting.request)),
+      withCurrentName(
+        setting.field,
+        (setting.isNullable === true ? resettable : optional)(valueTypeOf(setting), setting.request),
+      ),
     ),
   )
 }

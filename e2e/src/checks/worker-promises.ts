@@ -22,7 +22,7 @@ export const WORKER_PROMISES = {
   singleAttemptsTogether: 'Jobs with a single attempt of their own use every handler.',
   stalls: 'Up to `maxStalls` kills use no attempt, and one more fails the job.',
   severalTopics: "A topic's backlog does not starve the worker's other topics.",
-  priorities: 'With strict priorities, the urgent topic goes first.',
+  priorities: 'With `strict` weights, the urgent topic goes first.',
 } as const
 
 export type WorkerPromise = keyof typeof WORKER_PROMISES

@@ -169,7 +169,7 @@ export {
   ticketsIn,
 } from './dedup/ticket-pages.js'
 export type { Skips } from './consumer/lease-operation.js'
-export { PrioritySpans } from './priority-spans.js'
+export { PRIORITY_SPANS_MAX, PrioritySpans } from './priority-spans.js'
 export { withCancellations, withoutLeases, withUnknownEndings } from './lost-state.js'
 export { type JobRows, RebuiltCursor } from './rebuilt-cursor.js'
 export { isInSpans, type OffsetSpan } from './offset-span.js'

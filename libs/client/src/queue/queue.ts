@@ -21,7 +21,7 @@ export interface QueueOptions extends GroupOptions, Pick<ConsumerOptions, 'from'
 }
 
 /**
- * The jobs of one consumer group, in one topic or in one topic for each priority. `sluice.queue()` returns it.
+ * The jobs of one consumer group, in one topic or in several weighted topics. `sluice.queue()` returns it.
  *
  * Except for `create`, its methods fail with `TOPIC_NOT_FOUND` or `GROUP_NOT_FOUND`, and change nothing, unless every
  * topic has the group.

@@ -4,6 +4,7 @@ import {
   GROUP_MEMBERS_MAX,
   LEASED_MESSAGES_MAX,
   PARTITION_LEASE_BYTES_MAX,
+  PRIORITY_SPANS_MAX,
   REMEMBERED_DELIVERIES_MAX,
   ROTATING_KEYS_MAX,
   REVOKED_LEASES_MAX,
@@ -62,6 +63,13 @@ export const CONSUMING: readonly Limit[] = [
     removedBy: 'A delivery, a cancellation, a seek or retention',
     atLimit: `Delivery continues, but newer jobs cannot overtake until older ones have made room. Each group still chooses among at least ${PRIORITISED_JOBS_MIN.toLocaleString('en')} jobs.`,
     meter: { name: 'prioritised_jobs_per_partition', kind: 'partition', read: countPrioritised },
+  },
+  {
+    what: 'Offset ranges with prioritised jobs per partition',
+    max: PRIORITY_SPANS_MAX,
+    removedBy: 'Retention',
+    atLimit:
+      'The two closest ranges merge, so groups also scan the messages between them. No priority is lost.',
   },
   {
     what: 'Copies of the next prioritised jobs per broker, if their order jumps through the log',

@@ -3,6 +3,7 @@ import { describe, expect, test } from '@jest/globals'
 import type { JobReference, Message, WorkOptions } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { cluster, sluice, useCluster } from '../fixture.js'
+import { peek } from './queries.js'
 
 const HOUR = 3_600_000
 const UNIQUE = { dedupKey: 'user-7', dedupUntil: 'finished' } as const
@@ -56,6 +57,18 @@ async function work(
 function setClocks(offsetMs: number): void {
   for (const service of cluster.simulated.services) service.clockOffsetMs = offsetMs
 }
+
+test('an expired unique job frees its key although compaction has removed its message', async () => {
+  const topic = 'compacted'
+  await sluice.createTopic(topic, { partitions: 1, compacted: true })
+  await sluice.request('POST', '/consumer/register', { topic, group: 'workers', ack: 'each' })
+  await sluice.publish(topic, 'kept', { key: 'other' })
+  await sluice.publish(topic, 'old', { ...SHORT, key: 'user' })
+  await sluice.publish(topic, 'newer', { key: 'user' })
+  await delay(15 * 60_000)
+  expect(await peek(topic)).toEqual(['kept', 'newer'])
+  expect((await sluice.publish(topic, 'fresh', { ...FRESH, key: 'user' })).duplicate).not.toBe(true)
+})
 
 describe('a unique job in the topic', () => {
   test.each<[string, WorkOptions[]]>([

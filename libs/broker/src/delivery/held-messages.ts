@@ -1,4 +1,4 @@
-import { BrokerError } from '@sluice/domain'
+import { BrokerError, offsetsIn } from '@sluice/domain'
 import { endedWithin, nextTurn, Task } from '@sluice/foundation'
 import type { HeldKey } from '@sluice/partition'
 import { UnreadHolder } from '../replica/held-matches.js'
@@ -79,7 +79,9 @@ async function match(
   if (matches.of(row) !== undefined) return
   const batch = await reader.storedBatchesAt(replica, row.offset, ONE, ([first]) => first!.bytes)
   matches.record(row, batch)
-  deadlines.record(row, batch && deadlineIn(batch, row.offset))
+  // A job that compaction has removed can no longer start, like one whose deadline has passed.
+  const isCompacted = batch !== undefined && offsetsIn(batch, row.offset, row.offset + 1).length === 0
+  deadlines.record(row, isCompacted ? { at: 0 } : batch && deadlineIn(batch, row.offset))
 }
 
 function byOffset(rows: readonly HeldKey[]): readonly HeldKey[] {

@@ -72,7 +72,7 @@ async function installSnapshot(): Promise<PartitionSnapshot | undefined> {
   return partition.stores.partitions.load(copy.groupId)
 }
 
-async function digestOf(state: PartitionState): Promise<string | undefined> {
+async function digestOf(state: Pick<PartitionState, 'capture'>): Promise<string | undefined> {
   return (await digestsOf(state.capture(0)))['cursors']
 }
 

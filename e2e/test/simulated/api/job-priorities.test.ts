@@ -161,3 +161,13 @@ test.each(['ack', 'nack', 'release'])(
     expect(await member.drain()).toEqual([['2', '1', '0']])
   },
 )
+
+test('an idle worker receives an isolated attempt before the postponed jobs of its priority', async () => {
+  const member = await joinGroup(sluice, topic, { lease_ms: 1000, deliveries_max: 2 })
+  await add([1, 1])
+  await member.settle('release', (await member.take()).slice(0, 1), { delay_ms: 10 })
+  await delay(1100)
+  expect(await member.send('consume', { max_messages: 2, share_last_attempts: true })).toMatchObject({
+    messages: [{ message: '1', last_attempt: true }],
+  })
+})

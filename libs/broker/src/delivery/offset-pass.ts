@@ -28,11 +28,11 @@ export class OffsetPass implements OrderPass {
   protected leaseNew(next: Available, leases: ConsumerLeases, now: number): Step {
     const { leader, leased } = this.parts
     const countBefore = leased.count
+    const hasBackoffs = leases.counts['backing-off'] > 0
     const step = this.ranges.lease(next, leases, now)
-    // Redeliveries have come first, so another step would find nothing.
-    return step === 'continue' && leased.count - countBefore === leader.projection.stableOffset - next.from
-      ? 'done'
-      : step
+    if (step !== 'continue' || hasBackoffs) return step
+    // Redeliveries have come first, so after the last new message another step would find nothing.
+    return leased.count - countBefore === leader.projection.stableOffset - next.from ? 'done' : step
   }
 
   #next(leases: ConsumerLeases): Available | undefined {

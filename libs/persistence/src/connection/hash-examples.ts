@@ -4,6 +4,7 @@
  */
 export const HASH_EXAMPLES: readonly (readonly [type: string, value: string, hash: string])[] = [
   ['bigint', '-9007199254740991', '605571696536745507'],
+  ['bigint[]', '{{1,2},{3,9007199254740991}}', '9211366965336933423'],
   ['boolean', 'true', '-6069721017310467438'],
   ['bytea', 'more than twelve bytes', '-2621034435797366067'],
   ['integer', '-2', '-3883044960696412549'],

@@ -72,6 +72,7 @@ const OTHERS = [
   'MESSAGES_SKIPPED',
   'JOBS_LEFT_BEHIND',
   'JOBS_RERUN',
+  'OPTION_IGNORED',
   // Django's settings
   'CONN_MAX_AGE',
   'INSTALLED_APPS',

@@ -25,7 +25,7 @@ export async function checkPriorities(
     )
     if (overtaker === undefined || !isDecidedByOptions(topic, group, message)) continue
     const { groups } = await swarm.request('listGroups')
-    if ((groups.find(({ consumer_id: id }) => id === group.id)!.settings?.order ?? 'any') !== 'any') return
+    if ((groups.find(({ consumer_id: id }) => id === group.id)!.settings.order ?? 'any') !== 'any') return
     if ((await statusOf(swarm, group, message)).state === 'waiting')
       throw jobFinding('job-priority', group, message, `the less urgent ${overtaker.name} ran before it`)
   }

@@ -171,3 +171,13 @@ test('an idle worker receives an isolated attempt before the postponed jobs of i
     messages: [{ message: '1', last_attempt: true }],
   })
 })
+
+test('scattered jobs of a large batch keep their own delivery limits', async () => {
+  const member = await joinGroup(sluice, topic, { lease_ms: 1000 })
+  await add(scattered(900, 3), (i) => (i % 2 === 0 ? { maxDeliveries: 1 } : {}))
+  await member.send('consume', { max_messages: 100, starts_at_once: true })
+  await eventually(
+    async () => expect(await counts()).toEqual({ waiting: 800, retrying: 50, failed: 50 }),
+    WAIT_MS,
+  )
+})

@@ -30,6 +30,16 @@ const TYPOS_MAX = 2
 
 const VERDICTS_MAX = 1000
 
+/** Advice for the settings of a queue, in every method that has no hint of its own for them. */
+const QUEUE_HINTS: Readonly<Record<string, string>> = {
+  removeOnComplete: 'Use queue(topic).create({ retentionAckedMs }).',
+  retentionAckedMs: 'Use queue(topic).create({ retentionAckedMs }).',
+  removeOnFail: 'Use queue(topic).create({ deadLetterRetentionMs }).',
+  deadLetterRetentionMs: 'Use queue(topic).create({ deadLetterRetentionMs }).',
+  globalConcurrency:
+    "Use work(topic, { order: 'fair', keyConcurrency }, handler), on a topic with one partition whose jobs have no key.",
+}
+
 const warned = new Set<string>()
 /** Caches `ruleFor`, because every message of a stream may have the same unknown option. */
 const verdicts = new Map<string, Rule | undefined>()
@@ -137,6 +147,7 @@ function plainOf(name: string): string {
 
 function adviceFor(name: string, { known, hints }: OptionNames): string {
   if (Object.hasOwn(hints, name)) return hints[name]!
+  if (Object.hasOwn(QUEUE_HINTS, name)) return QUEUE_HINTS[name]!
   if (known.size === 0) return 'It has no options.'
   const plain = plainOf(name)
   const [closest] = Array.from(known, (option) => ({

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import { nackDelayOf } from '../src/consume/handler/message-options.js'
-import { Sluice } from '../src/index.js'
+import { Sluice, type SluiceError } from '../src/index.js'
 import { failure, placesOf, StubCluster } from './stub-cluster.js'
 
 let stub: StubCluster
@@ -17,6 +17,13 @@ afterEach(async () => {
   await sluice.close()
   await stub.stop()
 })
+
+async function forbidRequests(): Promise<void> {
+  await sluice.close()
+  await stub.stop()
+  stub = await StubCluster.start(() => failure('FORBIDDEN'))
+  sluice = new Sluice(stub.url)
+}
 
 const ANY = {
   '~standard': { version: 1, vendor: 'test', validate: (value: unknown) => ({ value }) },
@@ -159,6 +166,23 @@ test('publishAll() publishes rows whose columns resemble options for retries or 
   )
 })
 
+test.each([
+  ['removeOnComplete', 'create({ retentionAckedMs })', ['message', 'schedule', 'work', 'client']],
+  ['retentionAckedMs', 'create({ retentionAckedMs })', ['publish', 'work', 'workBatch', 'client']],
+  ['removeOnFail', 'create({ deadLetterRetentionMs })', ['publish', 'work', 'createTopic']],
+  ['deadLetterRetentionMs', 'create({ deadLetterRetentionMs })', ['work', 'createTopic']],
+  ['globalConcurrency', "work(topic, { order: 'fair', keyConcurrency }", ['publish', 'work', 'createTopic']],
+] as const)('%s in the wrong place causes a warning that names %s', async (name, advice, calls) => {
+  const warn = jest.spyOn(process, 'emitWarning').mockReturnValue()
+  await forbidRequests()
+  for (const call of calls) {
+    warn.mockClear()
+    const code = await CALLS[call]({ [name]: 5 }).catch((error: unknown) => (error as SluiceError).code)
+    expect(code).toBe(call === 'client' ? undefined : 'FORBIDDEN')
+    expect(warn.mock.calls.map(([text]) => text)).toEqual([expect.stringContaining(advice)])
+  }
+})
+
 const NOON = new Date('2030-01-01T12:00:00Z')
 
 test.each<[keyof typeof CALLS, object]>([
@@ -183,10 +207,7 @@ test.each<[keyof typeof CALLS, object]>([
   ['keyBacklogs', { group: 'g', concurrency: 2 }],
 ])('%s sends its request despite %j', async (call, options) => {
   jest.spyOn(process, 'emitWarning').mockReturnValue()
-  await sluice.close()
-  await stub.stop()
-  stub = await StubCluster.start(() => failure('FORBIDDEN'))
-  sluice = new Sluice(stub.url)
+  await forbidRequests()
   await expect(CALLS[call](options)).rejects.toMatchObject({ code: 'FORBIDDEN' })
 })
 

@@ -318,12 +318,22 @@ function printError(error: unknown, message?: Message): void {
   const subject =
     message === undefined
       ? 'Sluice: messages may be redelivered:'
-      : `Sluice: the handler failed for the message at offset ${message.offset} of ${message.partition}:`
+      : `Sluice: the handler failed for the message at offset ${message.offset} of ${message.partition} (${describeAttempt(message)}):`
+  // A placeholder in the job's name would consume the error.
+  const format = subject.replaceAll('%', '%%')
   try {
-    console.error(subject, error)
+    console.error(format, error)
   } catch {
-    console.error(subject, failureOf(error).error)
+    console.error(format, failureOf(error).error)
   }
+}
+
+const LOGGED_NAME_MAX = 100
+
+function describeAttempt({ headers, receiptId, deliveryCount, maxDeliveries }: Message): string {
+  const name = headers['name'] ?? headers['type']
+  const job = name === undefined ? 'job' : `job ${JSON.stringify(name.slice(0, LOGGED_NAME_MAX))},`
+  return `${job} id ${receiptId}, attempt ${deliveryCount} of ${maxDeliveries}`
 }
 
 function printHookError(error: unknown): void {

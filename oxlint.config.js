@@ -172,6 +172,7 @@ export default {
               'pair.check',
               'roundTrip',
               'load.drain',
+              'session.runCommand',
               'untilStored',
             ],
           },

@@ -38,6 +38,22 @@ const NEST_PROJECT = {
     }`,
 }
 
+/** Terminates its process once two jobs are running, and fails it if a third starts. The job that `SLOW` names finishes last. */
+const SHARED_MAILER = `
+  import { once } from 'node:events'
+  import { setTimeout } from 'node:timers/promises'
+  const terminated = once(process, 'SIGTERM')
+  let count = 0
+  export class Mailer {
+    async send(text) {
+      if (++count === 2) process.kill(process.pid, 'SIGTERM')
+      if (count > 2) process.exit(1)
+      await terminated
+      await setTimeout(text === process.env.SLOW ? 300 : 0)
+      console.log('sent', text)
+    }
+  }`
+
 /** Defines the tests that run the examples of the pages under `root` against the current library and cluster. */
 export function describeExamples(root: string, pages: readonly string[]): void {
   describePages(root, pages)
@@ -75,7 +91,7 @@ function describePages(root: string, pages: readonly string[]): void {
       },
     )
 
-    test('NestJS compile, start a worker, and finish its job after SIGTERM', async () => {
+    async function compileNestRecipe(): Promise<void> {
       const sources = examplesIn(textOf('docs/guides/recipes.md', root)).filter(
         ({ language }) => language === 'ts',
       )
@@ -83,6 +99,10 @@ function describePages(root: string, pages: readonly string[]): void {
       for (const { text } of sources) session.save(`nest/${/^\/\/ (\S+)/.exec(text)![1]!}`, text)
       for (const [file, text] of Object.entries(NEST_PROJECT)) session.save(`nest/${file}`, text)
       await session.runCommand(`"${path.join(ROOT, 'node_modules/.bin/tsc')}" -p nest >&2`)
+    }
+
+    test('NestJS compile, start a worker, and finish its job after SIGTERM', async () => {
+      await compileNestRecipe()
       await session.runCommand('npx sluice produce welcomes ada --dedup-key ada')
       // After its hooks, Nest ends the process with the signal that it received.
       await session.runCommand('node nest/main.js || test $? = 143', ['welcomed ada'])
@@ -90,6 +110,21 @@ function describePages(root: string, pages: readonly string[]): void {
         '…"state":"completed"…',
       ])
     })
+
+    // A released recipe may have only one worker.
+    if (root === ROOT)
+      test('NestJS start no job in either module after SIGTERM', async () => {
+        await compileNestRecipe()
+        session.save('nest/mailer.js', SHARED_MAILER)
+        const topics = ['welcomes', 'farewells']
+        for (const topic of topics)
+          await session.runCommand(`printf '${`${topic}\\n`.repeat(3)}' | npx sluice produce ${topic}`)
+        for (const slow of topics)
+          await session.runCommand(`SLOW=${slow} node nest/main.js || test $? = 143`, [
+            'sent welcomes',
+            'sent farewells',
+          ])
+      })
   })
 }
 

@@ -95,6 +95,16 @@ async function retryGaps(options: WorkOptions): Promise<number[]> {
   return times.slice(1).map((time, i) => Math.round((time - times[i]!) / 1000))
 }
 
+/** Returns the backoff that follows one of an hour, in a new topic. */
+async function secondBackoffHours(options: WorkOptions): Promise<number> {
+  topic += '-long'
+  const job = await add('')
+  await run({ backoffMs: HOUR, retryJitter: false, ...options }, fail)
+  await sluice.queue(topic).promoteJobs({ all: true })
+  await run({}, fail)
+  return Math.round(((await job.status()).retryAt! - Date.now()) / HOUR)
+}
+
 /** Each case returns what it has observed, and what the row promises. */
 const ROWS: Record<string, () => Promise<readonly [observed: unknown, promised: unknown]>> = {
   async '`new Queue`'() {
@@ -129,13 +139,19 @@ const ROWS: Record<string, () => Promise<readonly [observed: unknown, promised: 
     await addBoth('2')
     const first = await run()
     await addBoth('3')
-    return [textsOf([...first, ...(await run())]), ['a1', 'b1', 'b3']]
+    const second = await run()
+    topic += '-removed'
+    await sluice.queue(topic).create()
+    for (const job of await addBoth('4')) await job.cancel()
+    await addBoth('5')
+    return [textsOf([...first, ...second, ...(await run())]), ['a1', 'b1', 'b3', 'b5']]
   },
   async '`job.data`'() {
     const job = await add({ id: 7 })
+    for (const value of ['42', JSON.stringify('42')]) await add(value)
     return [
-      [(await run())[0]!.json(), (await job.data()).json()],
-      [{ id: 7 }, { id: 7 }],
+      [(await run()).map((message) => message.json()), (await job.data()).json()],
+      [[{ id: 7 }, 42, '42'], { id: 7 }],
     ]
   },
   async '`attempts: 3`'() {
@@ -163,11 +179,14 @@ const ROWS: Record<string, () => Promise<readonly [observed: unknown, promised: 
   async '`backoff`'() {
     const exponential = await retryGaps({ backoffMs: 4000, retryJitter: false })
     topic += '-fixed'
+    const fixed = await retryGaps({ retryDelayMs: 4000 })
+    const hours = [await secondBackoffHours({}), await secondBackoffHours({ retryDelayMaxMs: 24 * HOUR })]
     return [
-      [exponential, await retryGaps({ retryDelayMs: 4000 })],
+      [exponential, fixed, hours],
       [
         [4, 8, 16],
         [4, 4, 4],
+        [1, 2],
       ],
     ]
   },
@@ -196,6 +215,25 @@ const ROWS: Record<string, () => Promise<readonly [observed: unknown, promised: 
     for (const priority of [2, 1]) await add(String(priority), { priority: -priority })
     await add('none')
     return [textsOf(await run()), ['none', '1', '2']]
+  },
+  async '`priority`, as one topic per level'() {
+    await addMany(6, 'urgent')
+    await sluice.publish(`${topic}-bulk`, 'bulk')
+    const lastOf = async (strict: boolean) => {
+      const started: string[] = []
+      const options = { group: `strict-${strict}`, strict }
+      void sluice.work(
+        { [topic]: 2, [`${topic}-bulk`]: 1 },
+        options,
+        ({ text }) => (started.push(text), delay(200)),
+      )
+      await delay(5000)
+      return started[6]
+    }
+    return [
+      [await lastOf(true), await lastOf(false)],
+      ['bulk', 'urgent'],
+    ]
   },
   async '`limiter`'() {
     await addMany(50)

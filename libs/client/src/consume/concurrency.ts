@@ -1,4 +1,5 @@
 import { checkConcurrency } from './option-checks.js'
+import type { CloseOptions } from './options.js'
 
 /**
  * A running worker. As a promise, it resolves when the worker has stopped, and rejects when fetching fails permanently.
@@ -15,6 +16,11 @@ export interface Worker extends Promise<void> {
    * @throws TypeError, RangeError for a value that the `concurrency` option rejects
    */
   setConcurrency(concurrency: number): void
+  /**
+   * Stops this worker as `sluice.close()` would, and leaves the client open: it stops fetching, releases prefetched messages, and waits
+   * for running handlers. A handler must not await it without a `timeoutMs`. A failure of the worker rejects only the worker's own promise.
+   */
+  close(options?: CloseOptions): Promise<void>
 }
 
 /** The number of handlers that a worker may run at once. */
@@ -38,11 +44,13 @@ export class Concurrency {
     this.#onChange = onChange
   }
 
-  /** Adds the controls of this concurrency to the promise of its worker. */
-  attachTo(running: Promise<void>): Worker {
+  /** Adds the controls of this concurrency, and `close`, to the promise of its worker. */
+  attachTo(running: Promise<void>, close: Worker['close']): Worker {
     return Object.defineProperties(running, {
       concurrency: { get: () => this.#requested },
       setConcurrency: { value: (requested: number) => this.#set(requested) },
+      // Released programs may assign their own.
+      close: { value: close, writable: true, configurable: true },
     }) as Worker
   }
 

@@ -9,6 +9,8 @@ import type { OutcomeCallbacks } from './settle/outcome-hooks.js'
 import { register } from './registration/registration.js'
 
 export interface OpenRequest extends Omit<ConsumerParts, 'onSkipped' | 'jobOptions'> {
+  /** Identifies the worker for `closeWorker`. */
+  readonly worker?: object
   readonly topic: string
   readonly otherTopics?: readonly string[]
   readonly options: ConsumerOptions &
@@ -21,6 +23,7 @@ interface Hooks extends OutcomeCallbacks {
 
 interface Entry {
   readonly kind: OpenRequest['kind']
+  readonly worker: object | undefined
   readonly stopping: AbortController
   /** Resolves with undefined if the registration fails. */
   readonly consumer: Promise<Consumer | undefined>
@@ -41,6 +44,7 @@ export class OpenConsumers {
   readonly #requests: ClusterRequests
   readonly #timeoutMs: number
   readonly #entries = new Set<Entry>()
+  readonly #closedWorkers = new WeakSet<object>()
   #isClosing = false
 
   constructor(requests: ClusterRequests, timeoutMs: number, hooks: Hooks) {
@@ -61,11 +65,18 @@ export class OpenConsumers {
 
   /**
    * Registers a consumer with the cluster. The caller has to close it.
-   * @returns undefined if the client was closed, or the user's signal aborted, before the registration completed
+   * @returns undefined if the client or the worker was closed, or the user's signal aborted, before the registration completed
    * @throws SluiceError
    */
-  async open({ kind, topic, otherTopics, options, ...parts }: OpenRequest): Promise<Consumer | undefined> {
-    if (this.#isClosing) return undefined
+  async open({
+    kind,
+    worker,
+    topic,
+    otherTopics,
+    options,
+    ...parts
+  }: OpenRequest): Promise<Consumer | undefined> {
+    if (this.#isClosing || (worker !== undefined && this.#closedWorkers.has(worker))) return undefined
     const stopping = new AbortController()
     const { signal } = stopping
     const unlisten = options.signal && onAbort(options.signal, () => stopping.abort())
@@ -81,7 +92,7 @@ export class OpenConsumers {
           jobOptions: options,
         }),
     )
-    const entry = { kind, stopping, consumer: opening.catch(() => undefined) }
+    const entry = { kind, worker, stopping, consumer: opening.catch(() => undefined) }
     const remove = (): void => {
       unlisten?.()
       this.#entries.delete(entry)
@@ -106,6 +117,13 @@ export class OpenConsumers {
   async close(timeoutMs: number | undefined): Promise<void> {
     this.#isClosing = true
     await Promise.all(Array.from(this.#entries, (entry) => closeEntry(entry, timeoutMs)))
+  }
+
+  /** Like `close`, for the consumers of one worker, including those that it has not opened yet. */
+  async closeWorker(worker: object, timeoutMs: number | undefined): Promise<void> {
+    this.#closedWorkers.add(worker)
+    const own = [...this.#entries].filter((entry) => entry.worker === worker)
+    await Promise.all(own.map((entry) => closeEntry(entry, timeoutMs)))
   }
 }
 

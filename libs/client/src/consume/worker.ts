@@ -10,7 +10,7 @@ import { failureOf } from './handler/failure.js'
 import { type AroundHandler, handleWithHook } from './handler/handler-hook.js'
 import type { Message } from './message.js'
 import type { OpenConsumers } from './open-consumers.js'
-import { checkBatchOptions, checkWorkOptions, weightsOf } from './option-checks.js'
+import { checkBatchOptions, checkWorkOptions, closeTimeoutOf, weightsOf } from './option-checks.js'
 import {
   type BatchOptions,
   DEFAULT_GROUP,
@@ -164,7 +164,10 @@ function start(consumers: OpenConsumers, job: Job, handle: Handle): Worker {
   const concurrency = new Concurrency(options.concurrency ?? 1, job.inbox?.transactionsMax)
   const { aroundHandler } = consumers
   const hooked = aroundHandler === undefined ? handle : withHook(handle, aroundHandler, job)
-  return concurrency.attachTo(run(consumers, { ...job, options, concurrency }, hooked))
+  const running = { ...job, options, concurrency }
+  return concurrency.attachTo(run(consumers, running, hooked), async (given) =>
+    consumers.closeWorker(running, closeTimeoutOf(given)),
+  )
 }
 
 function withHook(handle: Handle, hook: AroundHandler, { options, inbox }: Job): Handle {
@@ -229,9 +232,10 @@ async function run(consumers: OpenConsumers, job: RunningJob, handle: Handle): P
  */
 async function open(
   consumers: OpenConsumers,
-  { weights, options, batchSize, concurrency }: RunningJob,
+  job: RunningJob,
   opened: Consumer[],
 ): Promise<() => Promise<StartedBatch | undefined>> {
+  const { weights, options, batchSize, concurrency } = job
   const grownMax = options.aheadMax ?? GROWN_MAX
   const perSecond = options.sharedRateLimit ?? undefined
   const isLimited = perSecond !== undefined
@@ -255,6 +259,7 @@ async function open(
     Array.from(weights, async ([topic, weight]) => {
       const consumer = await consumers.open({
         kind: 'worker',
+        worker: job,
         topic,
         otherTopics: [...weights.keys()].filter((other) => other !== topic),
         options,

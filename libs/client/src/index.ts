@@ -40,6 +40,7 @@ export type {
   JobCounts,
   JobListOptions,
   JobOptions,
+  JobQuery,
   KeyJobsOptions,
 } from './jobs/job-options.js'
 export type {

@@ -32,7 +32,7 @@ import { guardMethods } from './database/transaction-guard.js'
 import type { BulkCancelOptions, BulkRetryOptions, CancelledJobs, RetriedJobs } from './jobs/bulk-options.js'
 import { rejectExtraOptions } from './extra-options.js'
 import type { Job } from './jobs/job.js'
-import type { JobCounts, JobListOptions, JobOptions } from './jobs/job-options.js'
+import type { JobCounts, JobOptions, JobQuery } from './jobs/job-options.js'
 import { JobClient } from './jobs/job-client.js'
 import type { JobReference } from './jobs/job-reference.js'
 import type { JobStatus } from './jobs/job-status.js'
@@ -320,7 +320,7 @@ export class Sluice {
    *
    * @param topic a topic, or several that share the worker's handlers by weight, such as `{ urgent: 8, mail: 1 }`
    * @returns a promise that resolves when `signal` or `close` has stopped the worker and its handlers have finished. It
-   * rejects with a `SluiceError` when fetching fails permanently. Its `setConcurrency()` changes the running worker.
+   * rejects with a `SluiceError` when fetching fails permanently. Its `setConcurrency()` changes the running worker, and its `close()` stops it.
    * @throws TypeError, RangeError immediately for an invalid option
    */
   work(topic: string | WeightedTopics, ...given: WorkArguments<WorkOptions, Handler>): Worker
@@ -366,10 +366,7 @@ export class Sluice {
   }
 
   /** Shorthand for `queue(topic, { group }).jobs(options)`. */
-  jobs(
-    topic: string | WeightedTopics,
-    options: JobListOptions = {},
-  ): AsyncGenerator<JobStatus, void, undefined> {
+  jobs(topic: string | WeightedTopics, options: JobQuery = {}): AsyncGenerator<JobStatus, void, undefined> {
     return this.#jobs.list(topic, options)
   }
 

@@ -19,8 +19,14 @@ export type { PromoteJobsRequest } from './api/promote-jobs.js'
 export type { RetryJobsRequest } from './api/retry-jobs.js'
 export { type BulkCursor, formatBulkCursor, type JobRange } from './api/shared/bulk-cursor.js'
 export type { BulkJobsRequest } from './api/shared/bulk-jobs.js'
-export { type FinishCursor, formatJobCursor, type JobCursor } from './api/shared/job-cursor.js'
-export type { JobListRequest } from './api/list-jobs.js'
+export {
+  type FinishCursor,
+  formatJobCursor,
+  formatListCursor,
+  type JobCursor,
+} from './api/shared/job-cursor.js'
+export type { JobListRequest, ListedJobView } from './api/list-jobs.js'
+export type { AgeSelection } from './api/shared/job-age.js'
 export type { JobGroup, JobIdRequest, JobView } from './api/shared/job.js'
 export type { WatchJobsRequest } from './api/watch-jobs.js'
 export { formatJobId, type JobId, type KeyedJobId, parseJobId } from './job-id.js'

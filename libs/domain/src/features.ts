@@ -191,6 +191,8 @@ export const FEATURE_LEVELS = {
   jobOptions: 10,
   /** A group can limit the expired leases of a job separately from its attempts. */
   stallLimits: 10,
+  /** Lists and bulk operations can select jobs by age. */
+  jobAge: 10,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

@@ -5,6 +5,7 @@ import { KafkaRouter } from '../../../src/workload/transactions/kafka-router.js'
 import { TransactionalProducer } from '../../../src/workload/transactions/producer.js'
 import { sluice as command } from '../command.js'
 import { cluster, connect, sluice, useCluster } from '../fixture.js'
+import { listed } from './queries.js'
 
 type Fields = Readonly<Record<string, unknown>>
 
@@ -187,6 +188,14 @@ test('once retention has deleted its message, only a failed job has data, for a 
   await expect(data('deleted.1:0:1')).rejects.toMatchObject(missing('retention'))
   await join({ group: 'heir', start: { group: 'workers' } })
   expect(await data(failed, { group: 'heir' })).toEqual(content)
+  const query = { state: 'failed', data: true } as const
+  expect((await listed('deleted', query)).map((job) => job.data?.text)).toEqual([content.message])
+  const { key } = await sluice.request('POST', '/access-keys', { scopes: ['consume:deleted'] })
+  const { value: denied } = await connect({ key: key as string })
+    .jobs('deleted', query)
+    .next()
+  expect(denied).toHaveProperty('dataError', expect.stringContaining('needs the scope consume:deleted.dead'))
+  expect(denied).not.toHaveProperty('data')
   for (const [scope, error] of [
     ['consume:deleted', missing('needs the scope consume:deleted.dead')],
     ['publish:deleted', { code: 'FORBIDDEN' }],

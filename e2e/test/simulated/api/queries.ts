@@ -1,11 +1,12 @@
 import type {
   JobCounts,
-  JobListOptions,
+  JobQuery,
   JobReference,
   JobState,
   JobStatus,
   Message,
   SubscribeOptions,
+  WeightedTopics,
 } from '@sluice/client'
 import { sluice, topic } from '../fixture.js'
 
@@ -29,7 +30,7 @@ export async function stateOf(job: JobReference, group = 'workers'): Promise<Job
   return (await sluice.job(job, { group }).status()).state
 }
 
-export function listed(name: string, options: JobListOptions): Promise<JobStatus[]> {
+export function listed(name: string | WeightedTopics, options: JobQuery): Promise<JobStatus[]> {
   return collect(sluice.jobs(name, options))
 }
 

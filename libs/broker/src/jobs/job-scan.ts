@@ -13,6 +13,7 @@ import type { Task } from '@sluice/foundation'
 import { type ConsumerLeases, FINAL_STATES, type JobStatus, jobStatusOf } from '@sluice/partition'
 import { timestampIn } from '../delivery/batch-timestamps.js'
 import type { JobMessages, KeyedMessage } from '../delivery/job-messages.js'
+import { toClusterTime } from '../replica/append-clock.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { candidatesOf, isListed } from './job-candidates.js'
 import { reportOf, RESPONSE_LIMITS, sizeOf } from './job-report.js'
@@ -112,7 +113,7 @@ export class JobScan {
         }
         if (!this.#matches(offset) || (this.#needsMatch && this.#messages.isFilteredOut(offset))) continue
         const job = await this.#jobAt(offset)
-        if (!this.#matchesWithError(job)) continue
+        if (!this.#matchesWithError(job) || !this.#isOldEnough(job.status)) continue
         if (this.#filter.isUnranked === true && rankTimeOf(job.status) !== undefined) continue
         if (isListed(job.status.state, this.#filter.states) && !visit(job)) return offset
       }
@@ -159,6 +160,17 @@ export class JobScan {
   #matchesWithError({ offset, status }: FoundJob): boolean {
     if (this.#search?.needsError !== true || this.#messages.timestampAt(offset) === undefined) return true
     return this.#search.matchesJob(this.#messages.recordAt(offset), status)
+  }
+
+  /** A job of unknown age is not: it has finished without a stored time, or a Kafka producer gave it no timestamp. */
+  #isOldEnough({ state, timestamp = 0, finishedAt }: JobStatus): boolean {
+    const { cutoffAt, isAgeFromPublish } = this.#filter
+    if (cutoffAt === undefined) return true
+    const since =
+      isAgeFromPublish !== true && isListed(state, FINAL_STATES)
+        ? toClusterTime(finishedAt ?? 0, this.#leader.replica.appendLead)
+        : timestamp
+    return since > 0 && since <= cutoffAt
   }
 
   /** Includes the messages that are not the consumer's jobs. */

@@ -16,6 +16,7 @@ import type {
 } from './bulk-options.js'
 import { runSteps } from './bulk-steps.js'
 import { sendSelection } from './compat/all-with-filter.js'
+import { checkAge } from './job-list.js'
 import type { JobRequests } from './job-requests.js'
 
 const boolean = oneOf(true, false)
@@ -30,6 +31,7 @@ const CHECKS = {
   ...CRITERIA,
   group: ofType('string'),
   all: boolean,
+  olderThanMs: checkAge,
   limit: integer(1, 10 ** 15 - 1),
   signal: abortSignal,
   states: mustBe('an array of job states', Array.isArray),
@@ -42,6 +44,7 @@ const HINTS = hintsFor({
   '"filter"': ['headers'],
   '"cursor"': ['after'],
   '"limit"': ['count'],
+  '"olderThanMs"': ['olderThan', 'age', 'grace'],
 })
 export const checkRetryOptions = checker('retryJobs()', CHECKS, HINTS, rejectUnknownOptions)
 export const checkDiscardOptions = checker('discardJobs()', CHECKS, HINTS, rejectUnknownOptions)
@@ -87,7 +90,8 @@ export function retryJobs(
   limits: () => RequestOptions,
 ): Promise<RetriedJobs> {
   const { key, ...others } = fieldsOf(options)
-  const isIdempotent = [...Object.values(others), options.limit].some(Boolean)
+  const isIdempotent =
+    [...Object.values(others), options.limit].some(Boolean) || options.olderThanMs !== undefined
   return runSteps<RetriedJobs>(topics, options, {
     start: { retried: 0, skipped: 0 },
     send: (topic, step) =>
@@ -113,7 +117,7 @@ export function discardJobs(
     send: (topic, step) =>
       sendSelection({ ...fields, ...step }, (body) =>
         topic.discardMany(body, { ...limits(), signal: options.signal }),
-      ),
+      ).catch(explainOldCluster),
     isChange: (reply) => countOf(reply, 'discarded') > 0,
     add: ({ discarded, skipped }, reply) => ({
       discarded: discarded + countOf(reply, 'discarded'),
@@ -130,20 +134,25 @@ export function checkSelection(options: JobSelection & { readonly states?: unkno
   if ((options.limit as unknown) === null) CHECKS.limit(null, 'limit')
   const isOpen = options.filter !== undefined && hasOnlyEmptyPrefixes(options.filter)
   const isNarrowed = given.length > (isOpen ? 1 : 0)
+  if ('olderThanMs' in options) {
+    checkAge(options.olderThanMs, 'olderThanMs')
+    // An age is a selection, with or without `all`.
+    if (!isNarrowed) return
+  }
   if (isOpen && !isNarrowed && options.all !== true)
     throw new TypeError(
       'An empty prefix matches every value. Pass all: true with this filter, or a longer prefix.',
     )
   if ((options.all === true) === isNarrowed)
     throw new TypeError(
-      'Select the jobs either with all: true, or with a key, a filter, a dedupKey, a text or a search.',
+      'Select the jobs either with all: true, or with a key, a filter, a dedupKey, a text, a search or olderThanMs.',
     )
 }
 
 export function fieldsOf(
   options: Omit<BulkJobsOptions<string, never>, 'onProgress'>,
 ): Readonly<Record<string, unknown>> {
-  const { all, key, filter, dedupKey, text, search, states, dryRun } = options
+  const { all, key, filter, dedupKey, text, search, olderThanMs, states, dryRun } = options
   return {
     all: all || undefined,
     key,
@@ -151,6 +160,7 @@ export function fieldsOf(
     dedup_key: dedupKey,
     text,
     search,
+    older_than_ms: olderThanMs,
     states,
     dry_run: dryRun || undefined,
   }
@@ -158,9 +168,12 @@ export function fieldsOf(
 
 function explainOldCluster(cause: unknown): never {
   if (!(cause instanceof SluiceError) || !cause.message.startsWith('unknown field')) throw cause
-  const text = /^unknown field "(dedup_key|text|search|limit)"/.test(cause.message)
+  const earlier = /^unknown field "(dedup_key|text|search|limit)"/.test(cause.message)
     ? 'A bulk operation with dedupKey, text, search or limit needs Sluice 0.8.0. Upgrade the cluster.'
     : 'A bulk operation with options other than a key needs Sluice 0.7.0. Upgrade the cluster.'
+  const text = cause.message.startsWith('unknown field "older_than_ms"')
+    ? 'A bulk operation with olderThanMs needs Sluice 0.9.0. Upgrade the cluster.'
+    : earlier
   throw new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause })
 }
 

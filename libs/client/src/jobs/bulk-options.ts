@@ -1,8 +1,11 @@
 import type { JobListOptions, JobOptions } from './job-options.js'
 
 /** Selects jobs, with `all` or else with criteria that a job must all match. */
-export interface JobSelection extends Pick<JobListOptions, 'filter' | 'dedupKey' | 'text' | 'search'> {
-  /** Selects all of the group's jobs. A `filter` that has only empty prefixes needs it too. */
+export interface JobSelection extends Pick<
+  JobListOptions,
+  'filter' | 'dedupKey' | 'text' | 'search' | 'olderThanMs'
+> {
+  /** Selects all of the group's jobs, within any `olderThanMs`. A `filter` that has only empty prefixes needs it too. */
   readonly all?: boolean | undefined
   /** Selects the jobs with this message key. */
   readonly key?: string

@@ -22,7 +22,8 @@ export async function promoteJobs(
     })
   } catch (error) {
     const { states, dryRun, onProgress, cursor, ...selection } = options
-    const needsCommand = dryRun === true || (states ?? onProgress ?? cursor ?? undefined) !== undefined
+    const needsCommand =
+      dryRun === true || (states ?? onProgress ?? cursor ?? selection.olderThanMs ?? undefined) !== undefined
     if (needsCommand || !isOlderCluster(error)) throw error
     return promoteEach(topics, selection, limits)
   }

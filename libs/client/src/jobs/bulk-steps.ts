@@ -15,6 +15,7 @@ export interface Steps<Counts> {
 interface Step {
   readonly after: string | undefined
   readonly limit: number | undefined
+  readonly cutoff_at: number | undefined
 }
 
 /** The part of an operation that is left. */
@@ -23,6 +24,8 @@ interface Rest {
   readonly topics: readonly { readonly name: string; readonly after?: string | undefined }[]
   /** The limit of the first of them, which is the same in all of its requests. */
   readonly topicLimit?: number | undefined
+  /** In a selection by age, the first response fixes it for all topics. */
+  readonly cutoffAt?: number | undefined
 }
 
 /**
@@ -31,7 +34,7 @@ interface Rest {
  */
 export async function runSteps<Counts>(
   topics: readonly JobRequests[],
-  { cursor, limit, signal, onProgress, dryRun }: BulkJobsOptions<string, Counts>,
+  { cursor, limit, olderThanMs, signal, onProgress, dryRun }: BulkJobsOptions<string, Counts>,
   { start, send, add, isChange }: Steps<Counts>,
 ): Promise<Counts> {
   const byName = new Map(topics.map((requests) => [requests.topic, requests]))
@@ -41,10 +44,13 @@ export async function runSteps<Counts>(
   try {
     while (rest.topics.length > 0) {
       signal?.throwIfAborted()
-      const { topicLimit } = rest
-      const running = topicLimit === undefined ? rest.topics : rest.topics.slice(0, 1)
+      const { topicLimit, cutoffAt } = rest
+      const needsCutoff = olderThanMs !== undefined && cutoffAt === undefined
+      const running = topicLimit === undefined && !needsCutoff ? rest.topics : rest.topics.slice(0, 1)
       const results = await Promise.allSettled(
-        running.map(({ name, after }) => send(byName.get(name)!, { after, limit: topicLimit })),
+        running.map(({ name, after }) =>
+          send(byName.get(name)!, { after, limit: topicLimit, cutoff_at: cutoffAt }),
+        ),
       )
       const replies = results.map(progressOf)
       // A request with a cursor can end in the middle of a page, whose jobs a later one counts.
@@ -102,7 +108,8 @@ function advanced(rest: Rest, replies: readonly (Reply | undefined)[]): Rest {
   })
   // The counts cannot tell what is left of the limit, because they omit the jobs of a lost response.
   const topicLimit = (replies[0]?.['limit_left'] as number | undefined) ?? rest.topicLimit
-  return { topics: topicLimit === 0 ? [] : topics, topicLimit }
+  const cutoffAt = rest.cutoffAt ?? (replies[0]?.['cutoff_at'] as number | undefined)
+  return { topics: topicLimit === 0 ? [] : topics, topicLimit, cutoffAt }
 }
 
 /** The cursor of a single topic is the cluster's own, so it also works over HTTP and in the CLI. */

@@ -32,7 +32,7 @@ import { promoteJobs } from './bulk-promotion.js'
 import { allEnded } from './bulk-steps.js'
 import { type JobData, jobDataOf } from './job-data.js'
 import type { Job } from './job.js'
-import type { CancelOptions, JobCounts, JobListOptions, JobOptions } from './job-options.js'
+import type { CancelOptions, JobCounts, JobOptions, JobQuery } from './job-options.js'
 import { cancelJob, discardJob, moveJob, retryJob } from './job-commands.js'
 import { checkListOptions, listJobs } from './job-list.js'
 import { checkPromoteOptions, dueFieldsOf } from './job-moves.js'
@@ -40,7 +40,6 @@ import { isKeyId, locateJob } from './job-reference.js'
 import { JobRequests } from './job-requests.js'
 import { type JobFields, type JobStatus, statusOf } from './job-status.js'
 import { JobWatcher } from './job-watcher.js'
-import { mergeJobs } from './merged-jobs.js'
 import { type ResultOptions, ResultWait } from './result-wait.js'
 
 type Topics = string | WeightedTopics
@@ -151,10 +150,9 @@ export class JobClient {
     })
   }
 
-  async *list(target: Topics, options: JobListOptions): AsyncGenerator<JobStatus, void, undefined> {
+  async *list(target: Topics, options: JobQuery): AsyncGenerator<JobStatus, void, undefined> {
     checkListOptions(options)
-    const lists = this.#requestsOf(target, options).map((topic) => listJobs(topic, options, this.#options))
-    yield* lists.length === 1 ? lists[0]! : mergeJobs(lists, options)
+    yield* listJobs(this.#requestsOf(target, options), options, this.#options)
   }
 
   async count(target: Topics, options: JobOptions): Promise<JobCounts> {

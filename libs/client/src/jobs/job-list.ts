@@ -1,19 +1,38 @@
 import { messageFilter } from '../consume/message-filter.js'
 import type { RequestOptions } from '../requests/cluster-requests.js'
-import { SluiceError } from '../sluice-error.js'
+import { isCode, SluiceError } from '../sluice-error.js'
 import { rejectUnknownSelectors } from '../unknown-options.js'
 import { abortSignal, checker, hintsFor, integer, ofType, oneOf } from '../value-checks.js'
-import type { JobListOptions } from './job-options.js'
+import { jobDataOf } from './job-data.js'
+import type { JobQuery } from './job-options.js'
 import type { JobRequests } from './job-requests.js'
 import { type JobStatus, statusOf } from './job-status.js'
+import { mergeJobs } from './merged-jobs.js'
+
+/** What the lists of a queue's topics share. */
+interface SharedProgress {
+  cutoffAt?: number | undefined
+  /** The jobs of the merged list that are still to be skipped. */
+  skipCount: number
+}
 
 const PAGE_JOBS = 100
+const SKIPPED_MAX = 10_000
 /** The ids that one iteration remembers. They take about 100 MB. */
 const SEEN_MAX = 1_000_000
-const CRITERIA = ['filter', 'dedupKey', 'text', 'search'] as const
+const CRITERIA = ['filter', 'dedupKey', 'text', 'search', 'olderThanMs'] as const
+
+export const checkAge = integer(0, 10 ** 15 - 1)
+const checkState = oneOf('delayed', 'waiting', 'active', 'retrying', 'completed', 'failed', 'cancelled')
 
 const SELECTION_CHECKS = {
-  state: oneOf('delayed', 'waiting', 'active', 'retrying', 'completed', 'failed', 'cancelled'),
+  state(value: unknown, name: string): void {
+    const states: readonly unknown[] = Array.isArray(value) ? value : [value]
+    if (states.length === 0)
+      throw new TypeError(`The option "${name}" of jobs() is empty. Omit it to list every state.`)
+    for (const state of states) checkState(state, name)
+  },
+  olderThanMs: checkAge,
   filter: messageFilter,
   dedupKey: ofType('string'),
   text: ofType('string'),
@@ -28,21 +47,25 @@ const checkOptions = checker(
     group: ofType('string'),
     key: ofType('string'),
     order: oneOf('partition', 'oldest', 'newest', 'finished'),
+    data: oneOf(true, false),
+    skip: integer(0, SKIPPED_MAX),
     signal: abortSignal,
   },
   hintsFor({
     '"filter", as in { filter: { headers: { name: "welcome" } } }': ['headers', 'header', 'name', 'type'],
     '"filter", as in { filter: { key: ["a", "b"] } }': ['keys'],
-    '"text"': ['contains', 'query', 'data'],
+    '"text"': ['contains', 'query'],
     '"state"': ['status', 'types'],
     '"dedupKey"': ['jobId', 'singletonKey'],
-    '"limit"': ['start', 'end', 'count'],
+    '"olderThanMs"': ['olderThan', 'age', 'grace'],
+    '"skip"': ['start', 'offset'],
+    '"limit"': ['end', 'count'],
     '"order"': ['asc', 'sort'],
   }),
   rejectUnknownSelectors,
 )
 
-export function checkListOptions(options: JobListOptions): void {
+export function checkListOptions(options: JobQuery): void {
   checkOptions(options)
   // Elsewhere `null` counts as absent, which would select every job here.
   for (const [name, check] of Object.entries(SELECTION_CHECKS))
@@ -57,30 +80,84 @@ export function checkListOptions(options: JobListOptions): void {
 }
 
 export async function* listJobs(
-  requests: JobRequests,
-  { state, key, filter, dedupKey, text, search, order, limit = Infinity, signal }: JobListOptions,
+  topics: readonly JobRequests[],
+  options: JobQuery,
   requestOptions: () => RequestOptions,
 ): AsyncGenerator<JobStatus, void, undefined> {
-  const fields = {
+  const { limit = Infinity, data, signal } = options
+  if (limit === 0) return
+  // The cluster can skip only within one topic.
+  const shared: SharedProgress = { skipCount: topics.length > 1 ? (options.skip ?? 0) : 0 }
+  const query = topics.length > 1 ? { ...options, skip: 0, limit: shared.skipCount + limit } : options
+  const lists = topics.map((topic) => listTopic(topic, query, requestOptions, shared))
+  for await (const job of lists.length === 1 ? lists[0]! : mergeJobs(lists, query))
+    if (shared.skipCount > 0) shared.skipCount--
+    else if (data !== true || (job.data ?? job.dataError) !== undefined) yield job
+    else
+      yield await withData(
+        topics.find(({ topic }) => topic === job.topic)!,
+        job,
+        { ...requestOptions(), signal },
+      )
+}
+
+/** Fetches the data that a job's page has omitted. */
+async function withData(requests: JobRequests, job: JobStatus, options: RequestOptions): Promise<JobStatus> {
+  try {
+    return { ...job, data: jobDataOf(await requests.data(job.id, options), job.id, undefined) }
+  } catch (error) {
+    if (!isCode(error, 'JOB_DATA_NOT_FOUND')) throw error
+    return { ...job, dataError: (error as SluiceError).message }
+  }
+}
+
+async function* listTopic(
+  requests: JobRequests,
+  {
     state,
+    key,
+    filter,
+    dedupKey,
+    text,
+    search,
+    olderThanMs,
+    order,
+    data,
+    skip,
+    limit = Infinity,
+    signal,
+  }: JobQuery,
+  requestOptions: () => RequestOptions,
+  shared: SharedProgress,
+): AsyncGenerator<JobStatus, void, undefined> {
+  const states = [...new Set([state].flat())]
+  const fields = {
+    ...(states.length > 1 ? { states: states.join() } : { state: states[0] }),
     key,
     filter: filter && JSON.stringify(filter),
     dedup_key: dedupKey,
     text,
     search,
+    older_than_ms: olderThanMs?.toString(),
     order,
+    skip: skip === 0 ? undefined : skip?.toString(),
   }
   // Delayed jobs are listed by due time, so a loop that postpones them would otherwise never end.
   const delayedIds = new Set<string>()
   let after: string | undefined
   for (let left = limit; left > 0;) {
     signal?.throwIfAborted()
-    const query = Object.entries({ ...fields, after, limit: String(Math.min(left, PAGE_JOBS)) }).filter(
-      (entry): entry is [string, string] => typeof entry[1] === 'string',
-    )
+    const query = Object.entries({
+      ...fields,
+      after,
+      cutoff_at: shared.cutoffAt?.toString(),
+      data: data === true && shared.skipCount < PAGE_JOBS ? 'true' : undefined,
+      limit: String(Math.min(left, PAGE_JOBS)),
+    }).filter((entry): entry is [string, string] => typeof entry[1] === 'string')
     const page = await requests
       .list(Object.fromEntries(query), { ...requestOptions(), signal })
       .catch(explainOldCluster)
+    shared.cutoffAt ??= page.cutoff_at
     for (const job of page.jobs) {
       signal?.throwIfAborted()
       const status = statusOf(job)
@@ -100,7 +177,8 @@ export async function* listJobs(
 function explainOldCluster(cause: unknown): never {
   const isInvalid = cause instanceof SluiceError && cause.code === 'INVALID_REQUEST'
   if (!isInvalid || !/^(unknown field|state |order must be)/.test(cause.message)) throw cause
-  const version = cause.message.startsWith('unknown field "search"') ? '0.8.0' : '0.7.0'
+  const earlier = cause.message.startsWith('unknown field "search"') ? '0.8.0' : '0.7.0'
+  const version = /^unknown field "(states|older_than_ms|skip|data)"/.test(cause.message) ? '0.9.0' : earlier
   const text = `The cluster is too old for these options of jobs(): ${cause.message}. Upgrade it to Sluice ${version}.`
   throw new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause })
 }

@@ -12,7 +12,7 @@ export interface CancelOptions {
   readonly forAllGroups?: boolean | undefined
 }
 
-/** The options of `jobs()`. */
+/** The options of `jobs()` for one state, or for all. */
 export interface JobListOptions extends JobOptions {
   /** The state to list. `active` includes `cancelling`. Default: all states, with the delayed jobs first. */
   readonly state?:
@@ -35,14 +35,29 @@ export interface JobListOptions extends JobOptions {
   /** Like `text`, but also selects the jobs whose name, dedup key or error contains this string. */
   readonly search?: string
   /**
+   * Selects the jobs that are at least this old when the operation begins, by the cluster's clock. The age counts from `finishedAt` for a
+   * finished job, and otherwise from `publishedAt`. A job without that time, such as a delayed one, is not selected. It needs feature level 10.
+   */
+  readonly olderThanMs?: number
+  /**
    * `oldest` and `newest` order by publish time. `finished` lists finished jobs, the latest first, and then those without a
    * finish time. Delayed jobs are ordered by due time. Default: by topic, partition and offset.
    */
   readonly order?: 'partition' | 'oldest' | 'newest' | 'finished' | undefined
+  /** Gives each job its `data`, or else a `dataError`. Default: false. */
+  readonly data?: boolean | undefined
+  /** The number of jobs to omit at the start of the list, at most 10,000. They do not count towards `limit`. Default: 0. */
+  readonly skip?: number | undefined
   /** The maximum number of jobs. Default: no limit. */
   readonly limit?: number | undefined
   /** Stops a search, which then throws the signal's reason. */
   readonly signal?: AbortSignal | undefined
+}
+
+/** The options of `jobs()`. */
+export interface JobQuery extends Omit<JobListOptions, 'state'> {
+  /** The state to list, or several in any order. `active` includes `cancelling`, and delayed jobs come first. Default: all states. */
+  readonly state?: JobListOptions['state'] | readonly NonNullable<JobListOptions['state']>[]
 }
 
 /** The options of `retryJobs()` for a key. */

@@ -10,6 +10,7 @@ import type { JobFields } from './job-status.js'
 export const WATCHED_JOBS_MAX = 100
 
 interface JobPage {
+  readonly cutoff_at?: number
   readonly jobs: readonly JobFields[]
   readonly next?: string
 }

@@ -1,4 +1,5 @@
 import { SluiceError } from '../sluice-error.js'
+import { type DataFields, type JobData, jobDataOf } from './job-data.js'
 import { isDelayedId, mayBeInOutbox } from './job-reference.js'
 
 /**
@@ -75,6 +76,10 @@ export interface JobStatus<Result = unknown> {
   readonly dedupKey?: string
   /** Only from `jobs()`: the first 256 bytes of the message value, as UTF-8. */
   readonly messagePreview?: string
+  /** Only from `jobs()` with `data: true`: what `job.data()` returns. */
+  readonly data?: JobData
+  /** Only from `jobs()` with `data: true`: why the job has no `data`, for example because retention has deleted its message. */
+  readonly dataError?: string
   /** Only from `cancel()` of a delayed job: the other groups that have lost it, if any. */
   readonly otherGroups?: readonly string[]
 }
@@ -113,6 +118,8 @@ export interface JobFields extends Omit<
   | 'finishedAt'
   | 'dedupKey'
   | 'messagePreview'
+  | 'data'
+  | 'dataError'
   | 'otherGroups'
 > {
   readonly job_id: string
@@ -130,6 +137,8 @@ export interface JobFields extends Omit<
   readonly finished_at?: number
   readonly dedup_key?: string
   readonly message_preview?: string
+  readonly data?: DataFields
+  readonly data_error?: string
   readonly other_groups?: readonly string[]
   readonly version: string
 }
@@ -161,6 +170,8 @@ export function statusOf(fields: JobFields): JobStatus {
     name: fields.name,
     dedupKey: fields.dedup_key,
     messagePreview: fields.message_preview,
+    data: fields.data && jobDataOf(fields.data, job_id, undefined),
+    dataError: fields.data_error,
     otherGroups: fields.other_groups,
   })
   return {

@@ -9,13 +9,20 @@ type Rank = readonly [section: number, time: number]
 /** Merges the lists of several topics in the order that the cluster gives to each. Of equal jobs, the earlier list's goes first. */
 export async function* mergeJobs(
   lists: readonly JobList[],
-  { order, limit = Infinity, signal }: Pick<JobListOptions, 'order' | 'limit' | 'signal'>,
+  {
+    order,
+    limit = Infinity,
+    olderThanMs,
+    signal,
+  }: Pick<JobListOptions, 'order' | 'olderThanMs' | 'limit' | 'signal'>,
 ): JobList {
   const headOf = async (list: JobList): Promise<{ list: JobList; job: JobStatus; rank: Rank }[]> => {
     const { done, value: job } = await list.next()
     return done === true ? [] : [{ list, job, rank: rankOf(job, order) }]
   }
-  const heads = (await allEnded(lists.map(headOf))).flat()
+  // The first response fixes the cutoff for the other topics.
+  const leading = olderThanMs === undefined ? [] : [await headOf(lists[0]!)]
+  const heads = [...leading, ...(await allEnded(lists.slice(leading.length).map(headOf)))].flat()
   for (let left = limit; heads.length > 0;) {
     signal?.throwIfAborted()
     const first = heads.reduce((best, head) => (precedes(head.rank, best.rank) ? head : best))

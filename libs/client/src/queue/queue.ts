@@ -9,7 +9,7 @@ import type {
   PromotedJobs,
   RetriedJobs,
 } from '../jobs/bulk-options.js'
-import type { JobCounts, JobListOptions } from '../jobs/job-options.js'
+import type { JobCounts, JobQuery } from '../jobs/job-options.js'
 import type { JobStatus } from '../jobs/job-status.js'
 
 /** The options of `queue.create()`. A setting that you omit keeps its value. */
@@ -49,7 +49,7 @@ export interface Queue {
   /** Returns the number of jobs in each state. */
   countJobs(): Promise<JobCounts>
   /** Returns an async iterator over the jobs that match all given options. */
-  jobs(options?: Omit<JobListOptions, 'group'>): AsyncGenerator<JobStatus, void, undefined>
+  jobs(options?: Omit<JobQuery, 'group'>): AsyncGenerator<JobStatus, void, undefined>
   /** Cancels the selected unfinished jobs. Jobs that are published later still run. */
   cancelJobs(options: Omit<BulkCancelOptions, 'group'>): Promise<CancelledJobs>
   /** Retries the selected retrying and failed jobs once. */

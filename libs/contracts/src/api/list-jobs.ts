@@ -1,10 +1,12 @@
 import type { JobSearch } from '@sluice/domain'
+import Type from 'typebox'
 import { optional, withDefault } from '../definition/fields.js'
-import { defineOperation } from '../definition/operation.js'
+import { defineOperation, type ResponseBody } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
-import { BareSuccess, List } from '../definition/response.js'
-import { choice, integer } from '../definition/value-types.js'
+import { BareSuccess, Flag, List, Strict, Text } from '../definition/response.js'
+import { BOOLEAN, choice, converted, integer, nonEmptyString } from '../definition/value-types.js'
 import { invalidField } from '../request-fields.js'
+import { jobDataFields } from './get-job-data.js'
 import {
   Job,
   JOB_DEDUP_KEY,
@@ -14,6 +16,7 @@ import {
   jobGroupField,
   jobOperation,
 } from './shared/job.js'
+import { ageFields, type AgeSelection, CutoffAt, selectableStates, toAgeSelection } from './shared/job-age.js'
 import { checkCursor, LIST_CURSOR, type JobCursor } from './shared/job-cursor.js'
 import { FILTER_TEXT } from './shared/message-filter.js'
 import { NextPage } from './shared/scheduled.js'
@@ -21,12 +24,38 @@ import { topicParams } from './shared/topic.js'
 
 const STATES = ['delayed', 'waiting', 'active', 'retrying', 'completed', 'failed', 'cancelled'] as const
 const ORDERS = ['partition', 'oldest', 'newest', 'finished'] as const
+const SKIPPED_MAX = 10_000
 
-export interface JobListRequest extends JobGroup, JobSearch {
-  readonly state: (typeof STATES)[number] | undefined
+type State = (typeof STATES)[number]
+
+const STATE_LIST = converted(nonEmptyString(100), (text, field) =>
+  text.split(',').map((state) => choice(STATES).parse(state, field)),
+)
+
+const ListedJob = Strict(
+  {
+    ...Job.properties,
+    data: Type.Optional(
+      Strict(jobDataFields, { description: "With `data=true`: the job's value, key and headers." }),
+    ),
+    data_error: Type.Optional(Text('With `data=true`: why the job has no data, as in `JOB_DATA_NOT_FOUND`.')),
+    data_omitted: Type.Optional(
+      Flag(
+        'With `data=true`: present and true if the data did not fit into this response, or was not read in time. Request it for this job alone.',
+      ),
+    ),
+  },
+  { description: 'The status of the job.' },
+)
+export type ListedJobView = ResponseBody<typeof ListedJob>
+
+export interface JobListRequest extends JobGroup, JobSearch, AgeSelection {
+  readonly states: readonly State[]
   readonly order: (typeof ORDERS)[number]
   readonly after: JobCursor | undefined
+  readonly skipCount: number
   readonly countMax: number
+  readonly includesData: boolean
 }
 
 export const listJobs = defineOperation({
@@ -46,6 +75,10 @@ export const listJobs = defineOperation({
           choice(STATES),
           'By default, all states, with the delayed jobs first. `active` includes `cancelling`.',
         ),
+        states: optional(
+          STATE_LIST,
+          'In place of `state`: several states, separated by commas, such as `waiting,active`. Their order has no effect.',
+        ),
         key: optional(JOB_KEY, 'Returns only the jobs whose message has this key.'),
         filter: optional(
           FILTER_TEXT,
@@ -60,51 +93,84 @@ export const listJobs = defineOperation({
           JOB_TEXT,
           'Like `text`, but also returns the jobs whose `name`, `dedup_key`, `error` or `last_error` contains this string. It covers the first 200 characters of an error, and needs feature level 9.',
         ),
+        ...ageFields,
         order: withDefault(
           choice(ORDERS),
           'partition',
           '`partition` orders by partition and offset. `oldest` and `newest` merge the partitions by `published_at`. `finished` lists only finished jobs, the latest `finished_at` first, and then those without a finish time as for `newest`. Delayed jobs are always ordered by due time, and `state=delayed` rejects `newest`. Except with `finished`, the jobs that were cancelled while delayed come last.',
         ),
         after: optional(LIST_CURSOR, 'The value of `next` in the previous page.'),
+        skip: withDefault(
+          integer({ min: 0, max: SKIPPED_MAX }),
+          0,
+          'Number of jobs to omit at the start of the list. A request passes at most 1000 jobs, and `next` carries the remainder, so with `after` this field skips no further jobs.',
+        ),
+        data: withDefault(
+          BOOLEAN,
+          false,
+          "Includes each job's data, under the same rules as a request for the data of one job. A response has at most 2 MiB of data, and its other jobs have `data_omitted`.",
+        ),
         limit: withDefault(integer({ min: 1, max: 1000 }), 100, 'Maximum number of jobs to return.'),
       },
       input: ({ query }) => query ?? {},
     },
-    ({
-      topic,
-      group,
-      state,
-      key,
-      filter,
-      dedup_key: dedupKey,
-      text,
-      search,
-      order,
-      after,
-      limit,
-    }): JobListRequest => {
-      if (state === 'delayed' && order === 'newest')
-        throw invalidField('order', 'cannot be "newest" for delayed jobs, which are listed by due time')
-      if (
-        order === 'finished' &&
-        state !== undefined &&
-        !['completed', 'failed', 'cancelled'].includes(state)
-      )
-        throw invalidField('order', `cannot be "finished" for ${state} jobs`)
-      checkCursor(after, ...cursorKindsOf({ state, order }))
-      return { topic, group, state, key, filter, dedupKey, text, search, order, after, countMax: limit }
+    (values): JobListRequest => {
+      const { topic, group, key, filter, dedup_key: dedupKey, text, search, order, after } = values
+      const age = toAgeSelection(values, after)
+      const states = selectableStates(statesOf(values), age)
+      checkCursor(after?.position, ...cursorKindsOf({ states, order }))
+      return {
+        topic,
+        group,
+        states,
+        key,
+        filter,
+        dedupKey,
+        text,
+        search,
+        ...age,
+        order,
+        after: after?.position,
+        skipCount: after?.skipCount ?? values.skip,
+        countMax: values.limit,
+        includesData: values.data,
+      }
     },
   ),
   response: BareSuccess({
-    jobs: List(Job, 'One page of the jobs.'),
+    jobs: List(ListedJob, 'One page of the jobs.'),
     next: NextPage,
+    cutoff_at: CutoffAt,
   }),
   example: { params: { topic: 'orders' }, query: { state: 'failed' } },
 })
 
-function cursorKindsOf({ state, order }: Pick<JobListRequest, 'state' | 'order'>): JobCursor['kind'][] {
-  if (state === 'delayed') return [state]
+/** @throws BrokerError INVALID_REQUEST */
+function statesOf({
+  state,
+  states,
+  order,
+}: {
+  readonly state: State | undefined
+  readonly states: readonly State[] | undefined
+  readonly order: JobListRequest['order']
+}): readonly State[] {
+  if (state !== undefined && states !== undefined)
+    throw invalidField('states', 'cannot be combined with state')
+  const named = state === undefined ? states : [state]
+  if (named === undefined) return STATES
+  if (order === 'newest' && named.every((one) => one === 'delayed'))
+    throw invalidField('order', 'cannot be "newest" for delayed jobs, which are listed by due time')
+  const unfinished = named.find((one) => !['completed', 'failed', 'cancelled'].includes(one))
+  if (order === 'finished' && unfinished !== undefined)
+    throw invalidField('order', `cannot be "finished" for ${unfinished} jobs`)
+  return named
+}
+
+function cursorKindsOf({ states, order }: Pick<JobListRequest, 'states' | 'order'>): JobCursor['kind'][] {
   if (order === 'finished') return [order, 'newest']
-  if (state === 'cancelled') return [order, state]
-  return state === undefined ? ['delayed', order, 'cancelled'] : [order]
+  return states.flatMap((state): JobCursor['kind'][] => {
+    if (state === 'delayed') return [state]
+    return state === 'cancelled' ? [order, state] : [order]
+  })
 }

@@ -24,6 +24,8 @@ const cancelRangeRequest = json.object({
   delayedBefore: json.optional(json.natural),
   /** Examines only these offsets, which ascend. It needs the feature `cancelSearch`. */
   offsets: json.optional(json.array(json.natural)),
+  /** Selects only the jobs that were published by this time. It needs the feature `jobAge`. */
+  cutoffAt: json.optional(json.natural),
 })
 export type CancelRangeRequest = json.Of<typeof cancelRangeRequest>
 

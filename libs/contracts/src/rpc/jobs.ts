@@ -133,6 +133,10 @@ const scanJobsRequest = json.object({
   isUnranked: json.optional(json.boolean),
   /** It needs the feature `jobSearch`. */
   search: json.optional(json.string),
+  /** Returns only the jobs that finished by this cluster time, or are unfinished and were published by it. It needs the feature `jobAge`. */
+  cutoffAt: json.optional(json.natural),
+  /** Compares `cutoffAt` with the publish time of finished jobs too. */
+  isAgeFromPublish: json.optional(json.boolean),
   /** Divides the limit on work, for a request that scans many partitions. */
   workDivisor: json.optional(json.positive),
   /** Also returns the jobs that cannot be compared with the search, because their message was deleted. */

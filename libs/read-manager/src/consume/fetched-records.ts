@@ -5,6 +5,7 @@ import {
   isIntact,
   OWN_HEADER_PREFIX,
   readBatchHeader,
+  type RecordData,
   type StoredRecord,
   toOffset,
 } from '@sluice/domain'
@@ -109,7 +110,7 @@ class RangeDecoder {
 }
 
 /** Returns the approximate size of a message in a response. */
-export function sizeOfRecord(record: StoredRecord): number {
+export function sizeOfRecord(record: RecordData): number {
   let size = (record.value?.length ?? 0) + (record.key?.length ?? 0) + 100
   for (const { key, value } of record.headers)
     if (!key.startsWith(OWN_HEADER_PREFIX)) size += key.length + (value?.length ?? 0)

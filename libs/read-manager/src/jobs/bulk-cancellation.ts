@@ -118,6 +118,7 @@ async function cancelSlice(run: Run): Promise<CancelledJobs> {
         {
           ...start,
           ...searchOf(request),
+          cutoffAt: walk.cutoffAt,
           to,
           offsets: walk.page?.offsets,
           delayedBefore,
@@ -140,7 +141,7 @@ async function repeatInSuccessors(
   run: Run,
   to: number | undefined,
 ): Promise<Omit<CancelledJobs, 'cancelled'>> {
-  const { jobs, next } = await bulkPage(run, { states: ['active', 'cancelled'] }, to)
+  const { jobs, next } = await bulkPage(run, { states: ['active', 'cancelled'], isAgeFromPublish: true }, to)
   const cancelled = jobs.filter(({ state }) => state === 'cancelled')
   await cancelAll(run, cancelled)
   return { cancelling: jobs.filter(({ state }) => state === 'cancelling').length, next }
@@ -148,7 +149,10 @@ async function repeatInSuccessors(
 
 /** Cancels each job in its owner. It repeats older cancellations, like `repeatInSuccessors`. */
 async function cancelEach(run: Run): Promise<CancelledJobs> {
-  const { jobs, next } = await bulkPage(run, { states: [...statesOf(run), 'cancelled'] })
+  const { jobs, next } = await bulkPage(run, {
+    states: [...statesOf(run), 'cancelled'],
+    isAgeFromPublish: true,
+  })
   const views = run.request.isDryRun
     ? jobs.map((job) => ({ state: isRunning(job) ? 'cancelling' : 'cancelled' }))
     : await cancelAll(run, jobs)

@@ -5,6 +5,7 @@ import { BulkWalk, type BulkWalkParts } from './bulk-walk.js'
 import { isUnbounded, UnboundedWalk } from './compat/unbounded-walk.js'
 import type { FailedJobs } from './failed-jobs.js'
 import { inheritedPage } from './inherited-page.js'
+import { withCutoff } from './job-age.js'
 import type { CheckScope, JobCommands } from './job-commands.js'
 import type { JobDirectory } from './job-directory.js'
 import type { JobOwner } from './job-owners.js'
@@ -34,7 +35,7 @@ export interface CancelCounts {
   sharing: readonly string[]
 }
 
-interface PageSelection extends Pick<ScanJobsRequest, 'states' | 'includesDeleted'> {
+interface PageSelection extends Pick<ScanJobsRequest, 'states' | 'includesDeleted' | 'isAgeFromPublish'> {
   readonly limit?: number
   /** Also lists the failures that a takeover has not copied, because their messages were deleted. */
   readonly includesInherited?: boolean | undefined
@@ -52,7 +53,7 @@ export async function openWalk(
 ): Promise<BulkWalk> {
   const partitions = await parts.directory.freshPartitions(request.topic)
   const Walk = isUnbounded(request, parts.metadata.state.settings.featureLevel) ? UnboundedWalk : Bounded
-  const walk = new Walk(parts, request, partitions)
+  const walk = new Walk(parts, await withCutoff(parts, request), partitions)
   await walk.start()
   return walk
 }
@@ -70,6 +71,7 @@ export async function bulkPage(
     isBrief: true,
     ...selection,
     ...searchOf(request),
+    cutoffAt: walk.cutoffAt,
     offsets: walk.page?.offsets,
     from,
     delayedBefore,

@@ -78,11 +78,16 @@ export class BulkWalk {
     return this.partitions.get(this.range!.partition)!
   }
 
+  get cutoffAt(): number | undefined {
+    return this.request.cutoffAt
+  }
+
   /** The response's cursor, or the unused part of the limit once the operation has ended. */
-  get rest(): { readonly next?: string; readonly limit_left?: number } {
+  get rest(): { readonly next?: string; readonly limit_left?: number; readonly cutoff_at?: number } {
     const isDone = this.#hasReachedLimit || (this.delayed === undefined && this.range === undefined)
-    if (!isDone) return { next: this.cursor() }
-    return this.left === undefined ? {} : { limit_left: this.left }
+    const age = this.cutoffAt === undefined ? {} : { cutoff_at: this.cutoffAt }
+    if (!isDone) return { ...age, next: this.cursor() }
+    return this.left === undefined ? age : { ...age, limit_left: this.left }
   }
 
   /** Whether this request may have changed a job. */
@@ -146,8 +151,16 @@ export class BulkWalk {
   }
 
   protected cursor(): string {
-    const { delayed, page, left, ranges } = this
-    return formatBulkCursor({ kind: 'bulk', selection: this.#selection, delayed, page, left, ranges })
+    const { delayed, page, left, cutoffAt, ranges } = this
+    return formatBulkCursor({
+      kind: 'bulk',
+      selection: this.#selection,
+      delayed,
+      page,
+      left,
+      cutoffAt,
+      ranges,
+    })
   }
 
   get #hasReachedLimit(): boolean {

@@ -79,13 +79,14 @@ export class CancelledDelays {
   }
 
   async #search(
-    wanted: Pick<JobListRequest, 'countMax' | 'key'>,
+    wanted: Pick<JobListRequest, 'countMax' | 'key' | 'cutoffAt'>,
     from: ScheduledKey,
   ): ReturnType<typeof search> {
     const log = await this.#parts.jobKeys.scheduleLog(this.#owners[0]!.consumer.topic)
     if (log === undefined) return { found: [] }
+    const dueAtMin = Math.max(CANCELLED_FROM, CANCELLED_TO - (wanted.cutoffAt ?? Infinity))
     return search(this.#parts, log, {
-      from: from[0] < CANCELLED_FROM ? FIRST_CANCELLED : from,
+      from: from[0] < dueAtMin ? [dueAtMin, 0] : from,
       isCancelled: true,
       wanted,
       filters: filtersOf(this.#owners),

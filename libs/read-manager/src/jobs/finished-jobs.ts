@@ -47,7 +47,7 @@ export async function listByFinishTime(
   const { after, countMax } = request
   const cursor: FinishCursor =
     after?.kind === 'finished' ? after : { kind: 'finished', listId: systemRandom().below(2 ** 31), ...START }
-  const isSearch = request.key !== undefined || searchesContent(request)
+  const isSearch = (request.key ?? request.cutoffAt) !== undefined || searchesContent(request)
   const unstored = await cancelled?.rank(request, cursor.rank)
   const { candidates, end } = await rank(
     sources,

@@ -72,7 +72,9 @@ export async function countJobs(
   const listed = async (state: keyof JobCounts): Promise<JobCount> => {
     if (summed[state].accuracy === 'exact' || summed[state].count > LISTED_MAX) return summed[state]
     const query = {
-      state,
+      states: [state],
+      skipCount: 0,
+      includesData: false,
       key: undefined,
       order: 'partition',
       after: undefined,

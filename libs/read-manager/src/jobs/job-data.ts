@@ -7,11 +7,9 @@ import {
   type RecordData,
   releasedRecord,
   scheduledKeyOfTicket,
-  type StoredRecord,
   ticketOf,
 } from '@sluice/domain'
-import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
-import { recordsOf } from '../consume/fetched-records.js'
+import type { ConsumerInfo } from '@sluice/metadata'
 import { messageHeaders } from '../leases/dead-letter-headers.js'
 import { type DelayedJobsParts, delayedMessage } from './delayed-jobs.js'
 import type { FailedJobParts, FailedJobs } from './failed-jobs.js'
@@ -20,8 +18,9 @@ import { type CheckScope, denialOf } from './job-commands.js'
 import type { StoredJob } from './job-directory.js'
 import { type DelayedJob, jobChanged, type JobKeys } from './job-keys.js'
 import { filtersOf, type JobOwner, ownerAmong, statusLookups } from './job-owners.js'
+import { MessageReader, type Read } from './message-reader.js'
 
-interface Parts extends DelayedJobsParts {
+export interface JobDataParts extends DelayedJobsParts {
   readonly partitions: DelayedJobsParts['partitions'] & FailedJobParts['partitions']
   readonly jobKeys: JobKeys
   readonly failedJobs: FailedJobs
@@ -30,13 +29,8 @@ interface Parts extends DelayedJobsParts {
 interface Lookup extends JobIdRequest {
   readonly owners: readonly JobOwner[]
   readonly checkScope: CheckScope
+  readonly reader: MessageReader
 }
-
-/** What a partition has at an offset. */
-type Read =
-  | { readonly kind: 'found'; readonly record: StoredRecord }
-  /** `later` is at or after the last stable offset. */
-  | { readonly kind: 'deleted' | 'gap' | 'later' }
 
 const ATTEMPTS_MAX = 5
 const REASONS = {
@@ -55,18 +49,19 @@ const REASONS = {
  * @throws BrokerError JOB_DATA_NOT_FOUND, OVERLOADED
  */
 export async function readJobData(
-  parts: Parts,
+  parts: JobDataParts,
   request: JobIdRequest,
   checkScope: CheckScope,
+  reader = new MessageReader(parts),
 ): Promise<RecordData> {
-  const lookup = { ...request, owners: await parts.jobDirectory.owners(request), checkScope }
+  const lookup = { ...request, owners: await parts.jobDirectory.owners(request), checkScope, reader }
   const record = await findData(parts, lookup)
   if (filtersOf(lookup.owners)?.some((filter) => new FilterMatcher(filter).matchesRecord(record)) === false)
     throw notFound(request, REASONS.filtered)
   return record
 }
 
-async function findData(parts: Parts, lookup: Lookup): Promise<RecordData> {
+async function findData(parts: JobDataParts, lookup: Lookup): Promise<RecordData> {
   let { id } = lookup
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     const job = await parts.jobDirectory.locate(lookup.topic, id)
@@ -94,7 +89,11 @@ function delayedData(message: ScheduledPage['messages'][number]): RecordData {
   return releasedRecord(message, { now: message.dueAt, idOf: () => undefined })
 }
 
-async function cancelledData(parts: Parts, lookup: Lookup, { ticket }: DelayedJob): Promise<RecordData> {
+async function cancelledData(
+  parts: JobDataParts,
+  lookup: Lookup,
+  { ticket }: DelayedJob,
+): Promise<RecordData> {
   const { jobKeys, partitions } = parts
   const cancellation = await jobKeys.findCancellation(lookup.topic, ticket)
   const log = await jobKeys.scheduleLog(lookup.topic)
@@ -107,9 +106,9 @@ async function cancelledData(parts: Parts, lookup: Lookup, { ticket }: DelayedJo
   return delayedData(record)
 }
 
-async function storedData(parts: Parts, lookup: Lookup, job: StoredJob): Promise<RecordData> {
+async function storedData(parts: JobDataParts, lookup: Lookup, job: StoredJob): Promise<RecordData> {
   const { offset, timestamp } = job.position
-  const read = await readAt(parts, job.partition, offset)
+  const read = await lookup.reader.read(job.partition, offset)
   if (read.kind !== 'found') return dataWithoutMessage(parts, lookup, job, read.kind)
   const { record } = read
   // As in a status, all negative timestamps are equal.
@@ -120,7 +119,7 @@ async function storedData(parts: Parts, lookup: Lookup, job: StoredJob): Promise
 
 /** Unlike a read, a status confirms the leadership, and compares the id's timestamp with the job's outcome. */
 async function dataWithoutMessage(
-  parts: Parts,
+  parts: JobDataParts,
   lookup: Lookup,
   job: StoredJob,
   absence: Exclude<Read['kind'], 'found'>,
@@ -142,7 +141,7 @@ async function dataWithoutMessage(
 }
 
 async function deadLetterData(
-  parts: Parts,
+  parts: JobDataParts,
   lookup: Lookup,
   { job, failedIn }: { readonly job: StoredJob; readonly failedIn: ConsumerInfo },
   reason: string,
@@ -152,27 +151,12 @@ async function deadLetterData(
   const { topic } = letter.partition
   if (denialOf(() => lookup.checkScope('consume', topic)) !== undefined)
     throw notFound(lookup, `${reason}, and reading its dead letter needs the scope consume:${topic}`)
-  const read = await readAt(parts, letter.partition, letter.offset)
+  const read = await new MessageReader(parts).read(letter.partition, letter.offset)
   if (read.kind === 'found') return { ...read.record, headers: messageHeaders(read.record) }
   // A redrive moves the dead letters that it keeps to the end of their partition.
   throw new BrokerError('OVERLOADED', `the job's dead letter in ${topic} is being moved; retry the request`, {
     outcome: 'no',
   })
-}
-
-async function readAt(parts: Parts, { groupId }: PartitionInfo, offset: number): Promise<Read> {
-  const response = await parts.partitions
-    .read(groupId, { offset, messagesMax: 1, bytesMax: 1 }, parts)
-    .catch((error: unknown) => {
-      if (error instanceof BrokerError && error.code === 'OFFSET_OUT_OF_RANGE') return undefined
-      throw error
-    })
-  if (response === undefined) return { kind: 'later' }
-  if (offset < response.logStart) return { kind: 'deleted' }
-  if (offset >= response.end) return { kind: 'later' }
-  // After a gap, the response has the next message.
-  const [record] = recordsOf(response)
-  return record?.offset === offset ? { kind: 'found', record } : { kind: 'gap' }
 }
 
 function notFound({ topic, id }: JobIdRequest, reason: string): BrokerError {

@@ -1,6 +1,7 @@
 import type { PartitionClient } from '@sluice/broker-client'
 import {
   formatJobCursor,
+  formatListCursor,
   type JobCursor,
   type JobListRequest,
   type JobPage,
@@ -8,13 +9,14 @@ import {
   type ScanJobsRequest,
 } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { Task } from '@sluice/foundation'
+import { type Clock, Task } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { ConsumerDirectory } from '../consumer-directory.js'
 import { CancelledDelays, FIRST_CANCELLED } from './cancelled-delays.js'
 import { type DelayedJobsParts, listDelayedJobs } from './delayed-jobs.js'
 import { listByFinishTime, type RankSource } from './finished-jobs.js'
 import { inheritedPage } from './inherited-page.js'
+import { withCutoff } from './job-age.js'
 import { checkJobFilter } from './job-filter.js'
 import type { JobOwner } from './job-owners.js'
 import { type JobViewPage, storedJobView } from './job-view.js'
@@ -23,6 +25,7 @@ import { needsSearch, type ReadPage, scanJobs, SCANS_MAX } from './partition-sca
 import { walkPartitions } from './partition-walk.js'
 
 export interface JobListParts extends DelayedJobsParts {
+  readonly clock: Clock
   readonly directory: ConsumerDirectory
   readonly partitions: Pick<
     PartitionClient,
@@ -44,8 +47,29 @@ const STORED_STATES = ['waiting', 'active', 'retrying', ...FINAL_STATES] as cons
 const CALLS_MAX = 128
 /** The cursor of a merged list has an offset for each partition, and must fit into a URL. */
 const MERGED_PARTITIONS_MAX = 1000
+/** The jobs that one request skips and returns. */
+const PASSED_MAX = 1000
 
-export async function listJobs(parts: JobListParts, request: JobListRequest): Promise<JobViewPage> {
+export async function listJobs(
+  parts: JobListParts,
+  asked: JobListRequest,
+): Promise<JobViewPage & { readonly cutoff_at?: number }> {
+  const request = await withCutoff(parts, asked)
+  const { skipCount, countMax, cutoffAt } = request
+  const { jobs, next } = await listSections(parts, {
+    ...request,
+    countMax: Math.min(skipCount + countMax, PASSED_MAX),
+  })
+  return {
+    jobs: jobs.slice(skipCount),
+    ...(next !== undefined && {
+      next: formatListCursor(next, { skipCount: Math.max(skipCount - jobs.length, 0), cutoffAt }),
+    }),
+    ...(cutoffAt !== undefined && { cutoff_at: cutoffAt }),
+  }
+}
+
+async function listSections(parts: JobListParts, request: JobListRequest): Promise<JobViewPage> {
   const all = await sectionsOf(parts, request)
   const current = all.findIndex(({ start }) => start?.kind === request.after?.kind)
   const jobs: JobView[] = []
@@ -61,32 +85,35 @@ export async function listJobs(parts: JobListParts, request: JobListRequest): Pr
 
 /** The delayed jobs come first, because one that becomes due meanwhile is then found in its partition. */
 async function sectionsOf(parts: JobListParts, request: JobListRequest): Promise<readonly Section[]> {
-  const { state, order } = request
+  const { states, order } = request
   const owners = await parts.jobDirectory.owners(request)
-  checkJobFilter(parts.metadata.state, request, { includesFailed: state === undefined || state === 'failed' })
+  checkJobFilter(parts.metadata.state, request, { includesFailed: states.includes('failed') })
   const delayed: Section = { list: (rest) => listDelayedJobs(parts, rest, owners) }
-  if (state === 'delayed') return [delayed]
+  if (states.every((state) => state === 'delayed')) return [delayed]
   const stored = await storedSections(parts, request, owners)
   if (order === 'finished') return stored
   const cancelled: Section = {
     start: { kind: 'cancelled', from: FIRST_CANCELLED },
     list: (rest) => new CancelledDelays(parts, owners).list(rest),
   }
-  if (state === undefined) return [delayed, ...stored, cancelled]
-  return state === 'cancelled' ? [...stored, cancelled] : stored
+  return [
+    ...(states.includes('delayed') ? [delayed] : []),
+    ...stored,
+    ...(states.includes('cancelled') ? [cancelled] : []),
+  ]
 }
 
 async function storedSections(
   parts: JobListParts,
-  { topic, state, key, filter, dedupKey, text, search, order }: JobListRequest,
+  { topic, states: wanted, key, filter, dedupKey, text, search, cutoffAt, order }: JobListRequest,
   owners: readonly JobOwner[],
 ): Promise<readonly Section[]> {
   const partitions = await parts.directory.freshPartitions(topic)
   const { consumer, predecessors } = owners[0]!
-  const isWanted = (one: string): boolean => one === (state ?? one)
+  const isWanted = (state: (typeof wanted)[number]): boolean => wanted.includes(state)
   const finalStates = FINAL_STATES.filter(isWanted)
   const states = order === 'finished' ? finalStates : STORED_STATES.filter(isWanted)
-  const selection = { consumerId: consumer.id, states, key, filter, dedupKey, text, search }
+  const selection = { consumerId: consumer.id, states, key, filter, dedupKey, text, search, cutoffAt }
   const task = new Task('job list', { owner: topic })
   const read: ReadPage = ({ groupId }, range) =>
     owners.length === 1 && predecessors.length === 0

@@ -23,6 +23,7 @@ import { JobKeys } from './job-keys.js'
 import { listJobs } from './job-list.js'
 import type { JobPolls } from './job-polls.js'
 import { JobStatuses } from './job-statuses.js'
+import { withData } from './listed-data.js'
 
 interface JobRouteParts extends Pick<ManagerParts, 'cluster' | 'clock'> {
   readonly directory: ConsumerDirectory
@@ -45,7 +46,12 @@ export function addJobRoutes(app: FastifyInstance, { cluster, ...shared }: JobRo
     ...parts,
     signal: abandonmentOf(raw),
   })
-  serve(app, API.listJobs, (request, _http, reply) => listJobs(partsFor(reply), request))
+  serve(app, API.listJobs, async (request, http, reply) => {
+    const listParts = { ...partsFor(reply), failedJobs }
+    const page = await listJobs(listParts, request)
+    if (!request.includesData) return page
+    return { ...page, jobs: await withData(listParts, request, page.jobs, scopeCheckOf(http)) }
+  })
   serve(app, API.countJobs, (request, _http, reply) => countJobs(partsFor(reply), request))
   serve(app, API.cancelJobs, (request, http) => cancelJobs(bulkParts, request, scopeCheckOf(http)))
   serve(app, API.retryJobs, (request, http) => retryJobs(bulkParts, request, scopeCheckOf(http)))

@@ -19,7 +19,11 @@ interface Parts {
 
 /** Returns true if a broker before version 0.7.0 would ignore a field that selects jobs. */
 export function needsSearch(request: ScanJobsRequest): boolean {
-  return searchesContent(request) || request.offsets !== undefined || request.isUnranked === true
+  return (
+    searchesContent(request) ||
+    (request.offsets ?? request.cutoffAt) !== undefined ||
+    request.isUnranked === true
+  )
 }
 
 /** @throws BrokerError UNSUPPORTED_VERSION if the partition's leader cannot apply the request */

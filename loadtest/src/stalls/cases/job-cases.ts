@@ -73,6 +73,20 @@ const reads: readonly StallCase[] = [
   http('listJobs: oldest of many partitions', wide, { group, order: 'oldest' }, 'jobs'),
   http('listJobs: newest of many partitions', wide, { group, order: 'newest' }, 'jobs'),
   http('listJobs: prioritised backlog', prioritisedBacklog, { group, state: 'waiting' }, 'jobs'),
+  http('listJobs: several states', STORED.failed, { group, states: 'delayed,waiting,failed' }, 'jobs'),
+  http(
+    'listJobs: skip in a backlog',
+    backlog,
+    (_index, { count }) => ({ group, skip: Math.min(count - 1, 10_000) }),
+    'jobs',
+  ),
+  http('listJobs: by age', STORED.completed, { group, order: 'finished', older_than_ms: 0 }, 'jobs'),
+  ...each<Fixture>(
+    { 'a backlog': backlog, 'large values': webhooks, 'delayed jobs': STORED.delayed },
+    (name, data) => [
+      http(`listJobs: data of ${name}`, data, { group, data: true, limit: 1000 }, 'jobs.*.data', LARGE),
+    ],
+  ),
   http('listJobs: by finish time', STORED.completed, { group, order: 'finished' }, 'jobs'),
   http(
     'listJobs: text in JSON inside JSON',
@@ -156,6 +170,8 @@ const bulk: readonly StallCase[] = [
       ...ALONE,
     }),
   ]),
+  http('cancelJobs: by age', waiting, { group, older_than_ms: 0 }, 'cancelled', { ...ALL, ...ALONE }),
+  http('discardJobs: by age', failed, { group, older_than_ms: 0 }, 'discarded', { ...ALL, ...ALONE }),
   http('discardJobs: dry run', STORED.failed, { group, all: true, dry_run: true }, 'discarded', ALL),
   ...(
     [

@@ -33,6 +33,32 @@ export const SEARCH_COMMANDS: Commands = {
     }
   },
 
+  listJobPage(swarm, { topic, group }) {
+    const owner = ownerOf(topic, group.id)!
+    const states = ['waiting', ...['delayed', 'retrying', ...FINAL_STATES].filter(() => swarm.chance(0.6))]
+    const fields = { topic: topic.name, group: owner.name, states, data: true, skip: swarm.random.below(3) }
+    return {
+      scope: NOTHING,
+      async run() {
+        for (const job of (await swarm.request('listJobs', fields)).jobs) {
+          const message = topic.messages.find(({ id }) => id === job.message_preview)
+          const isRight =
+            states.includes(job.state) &&
+            (job.data === undefined
+              ? (job.data_error ?? job.data_omitted) !== undefined
+              : job.data.message === job.message_preview)
+          if (message !== undefined && !isRight)
+            throw jobFinding(
+              'job-state',
+              owner,
+              message,
+              `a list of ${states.join()} has ${JSON.stringify(job)}`,
+            )
+        }
+      },
+    }
+  },
+
   findJob(swarm, { topic, group, statuses, stored }) {
     const owner = ownerOf(topic, group.id)!
     const job = swarm.oneOf(

@@ -41,6 +41,19 @@ export const SEARCHED_JOB_COMMANDS: Commands = {
 
   promoteSearchedJobs: (swarm, target) =>
     hasFeature(swarm.featureLevel, 'bulkPromotion') ? promoteMany(swarm, target) : undefined,
+
+  changeOldJobs(swarm, target) {
+    if (!hasFeature(swarm.featureLevel, 'jobAge')) return undefined
+    const operation = pick(swarm.random, ['cancelJobs', 'retryJobs', 'discardJobs'] as const)
+    const ageMs = pick(swarm.random, [0, 2000, 30_000])
+    const cutoffAt = Date.now() - ageMs
+    const { scope, run } = changeMany(swarm, target, operation, { older_than_ms: ageMs, cutoff_at: cutoffAt })
+    const isYounger = (message: Message): boolean => {
+      const job = target.statuses.get(ownerOf(target.topic, target.group.id, message)!)?.get(message)
+      return (job?.finished_at ?? job?.published_at ?? 0) > cutoffAt
+    }
+    return { scope: { ...scope, messages: scope.messages!.filter((one) => !isYounger(one)) }, run }
+  },
 }
 
 function searchIn(swarm: Swarm, target: Target): Search {

@@ -31,6 +31,8 @@ const BULK_FIELDS = [
   'dedup_key',
   'text',
   'search',
+  'older_than_ms',
+  'cutoff_at',
   'states',
   'limit',
   'dry_run',

@@ -69,11 +69,13 @@ const JOB: OptionTable = Object.fromEntries(
   }).map(([name, values]) => [name, { values, level: FEATURE_LEVELS.jobOptions }]),
 )
 
-/** They change how every job of a topic is delivered, so only some seeds use any of them. */
+/** Only some seeds use any of them, because most change how every job of a topic is delivered. */
 export const JOB_FEATURES: readonly string[] = [
   ...Object.keys(JOB).flatMap((name) => [`message.${name}`, `schedule.${name}`]),
   'group.max_stalls',
   'consume.starts_at_once',
+  'changeOldJobs',
+  'listJobPage',
 ]
 
 const MESSAGE: OptionTable = {

@@ -5,7 +5,6 @@ import type { JobSelection, PromotedJobs } from '../bulk-options.js'
 import { allEnded, withProgress } from '../bulk-steps.js'
 import { listJobs } from '../job-list.js'
 import type { JobRequests } from '../job-requests.js'
-import { mergeJobs } from '../merged-jobs.js'
 
 /** The ids of this many jobs take about 100 MB. */
 const DELAYED_JOBS_MAX = 1_000_000
@@ -34,8 +33,7 @@ export async function promoteEach(
     limit: Math.min(limit, DELAYED_JOBS_MAX + 1),
   } as const
   const delayed: (DelayedJob & { readonly key: string | undefined })[] = []
-  const lists = topics.map((topic) => listJobs(topic, options, limits))
-  for await (const { topic, id, key } of mergeJobs(lists, options))
+  for await (const { topic, id, key } of listJobs(topics, options, limits))
     delayed.push({ topic: byName.get(topic)!, id, key })
   if (delayed.length > DELAYED_JOBS_MAX)
     throw new RangeError(`promoteJobs() promotes at most ${DELAYED_JOBS_MAX} delayed jobs. Pass a limit.`)

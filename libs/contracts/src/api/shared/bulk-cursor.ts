@@ -52,6 +52,7 @@ export interface BulkCursor {
     | undefined
   /** The remainder of the operation's limit, after the jobs that this cursor names. */
   readonly left?: number | undefined
+  readonly cutoffAt?: number | undefined
   readonly ranges: readonly JobRange[]
 }
 
@@ -60,6 +61,7 @@ const LENGTH_MAX = 1024 * 1024
 const NAMES_MAX = 1000
 const LIMIT_PREFIX = 'l'
 const BOUNDS_PREFIX = 'j'
+const CUTOFF_PREFIX = 't'
 /** A tally has the form of two ranges of this partition, which no topic has. Version 0.7.0 therefore ignores it. */
 const NO_PARTITION = 0
 
@@ -73,7 +75,7 @@ export const BULK_CURSOR: ValueType<BulkCursor | JobCursor> = {
 }
 
 /** The selection comes last, so that a truncated cursor is rejected. */
-export function formatBulkCursor({ selection, delayed, page, left, ranges }: BulkCursor): string {
+export function formatBulkCursor({ selection, delayed, page, left, cutoffAt, ranges }: BulkCursor): string {
   const { tally } = page ?? {}
   const delayedTally = delayed?.tally ? [delayed.tally.id, delayed.tally.count] : []
   const parts = [
@@ -92,12 +94,17 @@ export function formatBulkCursor({ selection, delayed, page, left, ranges }: Bul
     const names = delayed?.keys?.flat() ?? distancesOf(page?.offsets ?? [])
     parts.push(LIMIT_PREFIX + [left, ...names].join('-'))
   }
+  if (cutoffAt !== undefined) parts.push(`${CUTOFF_PREFIX}${cutoffAt}`)
   return `b${[...parts, selection].join('_')}`
 }
 
 function parseBulkCursor(text: string): BulkCursor {
   const [delayed, page, ...ranges] = text.slice(1).split('_')
   const [selection] = numbersOf(ranges.pop() ?? '', 1)
+  const [cutoffAt] =
+    ranges.at(-1)?.startsWith(CUTOFF_PREFIX) === true
+      ? numbersOf(ranges.pop()!.slice(CUTOFF_PREFIX.length), 1)
+      : []
   const [left, ...names] = ranges.at(-1)?.startsWith(LIMIT_PREFIX) === true ? parseLimit(ranges.pop()!) : []
   const bounds = ranges.at(-1)?.startsWith(BOUNDS_PREFIX) === true ? parseBounds(ranges.pop()!) : undefined
   const tally =
@@ -112,6 +119,7 @@ function parseBulkCursor(text: string): BulkCursor {
         ? undefined
         : { to: pageEnd!, attemptAt, tally, offsets: left === undefined ? undefined : offsetsOf(names) },
     left,
+    cutoffAt,
     ranges: ranges.map((range) => {
       const [partition, from, to, delayedBefore] = numbersOf(range, 4)
       return {

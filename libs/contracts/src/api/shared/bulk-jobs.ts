@@ -13,11 +13,12 @@ import { BOOLEAN, choice, integer, list } from '../../definition/value-types.js'
 import { invalidField } from '../../request-fields.js'
 import { BULK_CURSOR, type BulkCursor } from './bulk-cursor.js'
 import { JOB_DEDUP_KEY, JOB_KEY, JOB_TEXT, type JobGroup, jobGroupField, mergedInput } from './job.js'
+import { ageFields, type AgeSelection, CutoffAt, selectableStates, toAgeSelection } from './job-age.js'
 import type { JobCursor } from './job-cursor.js'
 import { FILTER } from './message-filter.js'
 
 /** One step of an operation on many jobs. Without a search, it selects all of the group's jobs. */
-export interface BulkJobsRequest<State extends string = string> extends JobGroup, JobSearch {
+export interface BulkJobsRequest<State extends string = string> extends JobGroup, JobSearch, AgeSelection {
   readonly key: string | undefined
   readonly filter: FilterJson | undefined
   readonly states: readonly State[]
@@ -36,7 +37,7 @@ export const bulkJobsFields = {
   all: withDefault(
     BOOLEAN,
     false,
-    "Selects all of the group's jobs. Otherwise, a search is required: `key`, `filter`, `dedup_key`, `text` or `search`. A job must match all that are given. A `filter` that has only empty prefixes is no search, and needs `all`.",
+    "Selects all of the group's jobs. Otherwise, `older_than_ms` or a search is required: `key`, `filter`, `dedup_key`, `text` or `search`. A job must match all that are given. A `filter` that has only empty prefixes is no search, and needs `all`.",
   ),
   key: optional(JOB_KEY, 'Selects the jobs with this message key.'),
   filter: optional(FILTER, 'Selects the jobs whose headers and key match, like the filter of a group.'),
@@ -49,6 +50,7 @@ export const bulkJobsFields = {
     JOB_TEXT,
     'Like `text`, but also selects the jobs whose name, dedup key or error contains this string, as in a list of jobs.',
   ),
+  ...ageFields,
   limit: optional(
     integer({ min: 1, max: LIMIT_MAX }),
     'Maximum number of jobs that the whole operation changes, or counts in a dry run. Send the same value with each request, and resume only from the latest `next`.',
@@ -72,7 +74,17 @@ export function statesField<State extends string>(
 /** Elsewhere, `null` stands for an omitted field. Here, that would select more jobs. @throws BrokerError INVALID_REQUEST */
 export function bulkInput(query: unknown, body: unknown): unknown {
   const input = mergedInput(query, body)
-  for (const name of ['key', 'filter', 'dedup_key', 'text', 'search', 'states', 'limit'])
+  for (const name of [
+    'key',
+    'filter',
+    'dedup_key',
+    'text',
+    'search',
+    'older_than_ms',
+    'cutoff_at',
+    'states',
+    'limit',
+  ])
     if ((Object(input) as Record<string, unknown>)[name] === null)
       throw invalidField(name, 'must not be null; give it a value, or omit it')
   return input
@@ -102,26 +114,33 @@ export function toBulkRequest<State extends string>(
   const search = { key, filter, dedupKey, text, search: values.search }
   const isOpen = filter !== undefined && hasOnlyEmptyPrefixes(filter)
   const isNarrowed = key !== undefined || searchesContent(isOpen ? { ...search, filter: undefined } : search)
-  if (isOpen && !all && !isNarrowed)
+  const age = toAgeSelection(values, after && (after.kind === 'bulk' ? after : {}))
+  const hasSelection = all || isNarrowed || age.olderThanMs !== undefined
+  if (isOpen && !hasSelection)
     throw invalidField(
       'filter',
       'has an empty prefix, which matches every value; add "all": true, or use a longer prefix',
     )
   if (all && isNarrowed)
     throw invalidField('all', 'cannot be combined with key, filter, dedup_key, text or search')
-  if (!all && !isNarrowed)
+  if (!hasSelection)
     throw invalidField(
       'key',
-      'is missing; select the jobs with key, filter, dedup_key, text, search or "all": true',
+      'is missing; select the jobs with key, filter, dedup_key, text, search, older_than_ms or "all": true',
     )
   return {
     topic,
     group,
     ...search,
+    ...age,
     limit,
-    states: allStates.filter((state) => states?.includes(state) !== false),
+    states: selectableStates(
+      allStates.filter((state) => states?.includes(state) !== false),
+      age,
+    ),
     isDryRun,
-    isKeyOnly: !all && !searchesContent(search) && (states ?? limit) === undefined && !isDryRun,
+    isKeyOnly:
+      !all && !searchesContent(search) && (states ?? limit ?? age.olderThanMs) === undefined && !isDryRun,
     after,
   }
 }
@@ -139,6 +158,7 @@ export const stepFields = {
   next: Type.Optional(
     Text('Present if jobs may be left. Send the request again with this value as `after`.'),
   ),
+  cutoff_at: CutoffAt,
   limit_left: Type.Optional(
     Count(
       'In the last response of an operation with a `limit`: the unused part of it, which another topic can use.',

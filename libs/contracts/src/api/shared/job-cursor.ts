@@ -19,18 +19,40 @@ export type JobCursor =
   /** A position for each partition, or `undefined` for one that has no more jobs. */
   | { readonly kind: 'oldest' | 'newest'; readonly offsets: readonly (number | undefined)[] }
 
+interface ListProgress {
+  /** The number of jobs that are still to be skipped. */
+  readonly skipCount: number
+  readonly cutoffAt?: number | undefined
+}
+
 const EXPECTED = 'the value of `next` in the previous response'
 
 const POSITION = '[0-9]{1,9}-[0-9]{1,15}|d[0-9]{1,15}-[0-9]{1,15}'
 const FINISHED = 'f[0-9]{1,10}-[0-9]{1,16}-[0-9]{1,15}-[0-9]{1,9}'
 const CANCELLED = 'c[0-9]{1,15}-[0-9]{1,15}'
 const MERGED = '[no][0-9]{0,16}_(?:[0-9]{0,16}_){0,999}'
+const PROGRESS = '(?:s[0-9]{1,5})?(?:t[0-9]{1,15})?'
 
 export const LIST_CURSOR = converted(
-  matching(new RegExp(`^(?:${POSITION}|${FINISHED}|${CANCELLED}|${MERGED})$`), EXPECTED),
-  parseJobCursor,
+  matching(new RegExp(`^(?:${POSITION}|${FINISHED}|${CANCELLED}|${MERGED})${PROGRESS}$`), EXPECTED),
+  parseListCursor,
 )
 export const KEY_CURSOR = converted(matching(new RegExp(`^(?:${POSITION})$`), EXPECTED), parseJobCursor)
+
+function parseListCursor(text: string): ListProgress & { readonly position: JobCursor } {
+  const [rest, cutoffAt] = text.split('t')
+  const [position, skipCount = 0] = rest!.split('s')
+  return {
+    position: parseJobCursor(position!),
+    skipCount: Number(skipCount),
+    cutoffAt: cutoffAt === undefined ? undefined : Number(cutoffAt),
+  }
+}
+
+/** @param position the result of `formatJobCursor` */
+export function formatListCursor(position: string, { skipCount, cutoffAt }: ListProgress): string {
+  return position + (skipCount > 0 ? `s${skipCount}` : '') + (cutoffAt === undefined ? '' : `t${cutoffAt}`)
+}
 
 function parseJobCursor(text: string): JobCursor {
   if (text.startsWith('f')) {

@@ -87,7 +87,7 @@ function withSelection(command: Command, states: readonly string[]): Command {
     .option('--dry-run', 'only count the jobs')
     .option(
       '--yes',
-      'do not count the jobs and ask for confirmation, which --all, --filter, --text and --search otherwise do',
+      'do not count the jobs and ask for confirmation, which --all, --filter, --text, --search and --older-than otherwise do',
     )
     .option('--cursor <text>', 'resume an interrupted command that had the same flags')
 }
@@ -173,14 +173,19 @@ async function perform<State, Counts>(
   context: MessageContext,
   { run, planText, doneText }: Operation<State, Counts>,
 ): Promise<{ readonly text: string; readonly counts: Counts }> {
-  const { group, all, filter, text, search, limit, state: states, dryRun, yes } = flags
+  const { group, all, filter, text, search, olderThan, limit, state: states, dryRun, yes } = flags
   const criteria = criteriaOf(flags)
   if (all === undefined && Object.keys(criteria).length === 0)
-    throw new Error('select the jobs with --all, --key, --filter, --dedup-key, --text or --search')
+    throw new Error(
+      'select the jobs with --all, --key, --filter, --dedup-key, --text, --search or --older-than',
+    )
   const selection = { group, all, limit, ...criteria, ...(states && { states }) }
   const show = progressPrinter(context)
   let { cursor } = flags
-  if ((all ?? filter ?? text ?? search) !== undefined && (dryRun ?? yes ?? cursor) === undefined) {
+  if (
+    (all ?? filter ?? text ?? search ?? olderThan) !== undefined &&
+    (dryRun ?? yes ?? cursor) === undefined
+  ) {
     const plan = await run({
       ...selection,
       dryRun: true,

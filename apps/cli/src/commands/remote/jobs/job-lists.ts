@@ -29,9 +29,9 @@ export async function listJobs(
   flags: ListFlags,
   context: RemoteContext,
 ): Promise<void> {
-  const { group, limit, json, filter, dedupKey, text, search, order } = flags
+  const { group, limit, json, filter, dedupKey, text, search, olderThan, order } = flags
   const criteria = criteriaOf(flags)
-  const isSearch = (filter ?? dedupKey ?? text ?? search) !== undefined || order === 'finished'
+  const isSearch = (filter ?? dedupKey ?? text ?? search ?? olderThan) !== undefined || order === 'finished'
   const states = flags.state === undefined && !isSearch ? DEFAULT_STATES : [flags.state]
   // A job that changes its state between two requests is listed once, with the later state.
   const found = new Map<string, JobStatus>()

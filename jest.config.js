@@ -68,6 +68,7 @@ const shared = {
     '^(\\.{1,2}/.*)\\.js$': '$1',
     '^@sluice/([^/]+)/testing$': '<rootDir>/libs/$1/src/testing/index.ts',
     '^sluice/testing$': '<rootDir>/apps/cli/src/test-broker/index.ts',
+    '^sluice/bullmq$': '<rootDir>/libs/bullmq/src/index.ts',
     '^@sluice/e2e$': '<rootDir>/e2e/src/index.ts',
     '^@sluice/([^/]+)$': ['<rootDir>/libs/$1/src/index.ts', '<rootDir>/apps/$1/src/index.ts'],
   },

@@ -13,9 +13,9 @@ import { dirname, join } from 'node:path'
 import { clearInterval, setInterval } from 'node:timers'
 import { fileURLToPath } from 'node:url'
 
-const PACKAGED = ['cli', 'broker', 'write-manager', 'read-manager', 'load-balancer'].map(
-  (name) => `apps/${name}`,
-)
+const PACKAGED = ['cli', 'broker', 'write-manager', 'read-manager', 'load-balancer']
+  .map((name) => `apps/${name}`)
+  .concat('libs/bullmq')
 const PROGRESS_INTERVAL_MS = 3000
 
 const root = fileURLToPath(new URL('..', import.meta.url))

@@ -9,6 +9,7 @@ import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join, posix, resolve } from 'node:path'
 import { build } from 'esbuild'
 import { buildPages } from './build-pages.js'
+import { bundleBackend } from './bundle-backend.js'
 import {
   bundleClient,
   common,
@@ -64,6 +65,7 @@ const [clientFiles, ...bundles] = await Promise.all([
   }),
 ])
 markAsCommonJs(join(out, testBrokerForRequire))
+await bundleBackend(join(out, 'libs/bullmq'))
 
 cpSync(join(root, 'migrations'), join(out, 'migrations'), { recursive: true })
 cpSync(join(root, '.env.example'), join(out, '.env.example'))

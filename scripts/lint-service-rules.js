@@ -1,9 +1,9 @@
 /**
  * Keeps the services reproducible in a simulation: time, randomness and I/O enter only through the files named here.
- * The client library is independent, and `libs/postgres` manages real processes.
+ * The client library and the BullMQ backend are independent, and `libs/postgres` manages real processes.
  */
 const SERVICES = ['libs/*/src/**/*.ts']
-const EXEMPT = ['libs/{client,postgres}/**', 'libs/*/src/testing/**']
+const EXEMPT = ['libs/{bullmq,client,postgres}/**', 'libs/*/src/testing/**']
 
 const TIMERS = '(set|clear)(Timeout|Interval|Immediate)'
 

@@ -1,0 +1,172 @@
+import type { JobStatus } from '@sluice/client'
+import type { JobProgress, RetryOptions } from 'bullmq'
+import { ignoring, notInState, unsupported } from '../errors.js'
+import { idOf } from '../jobs/envelope.js'
+import { findJob, requireJob, stateOf, timeOf } from '../jobs/lookup.js'
+import { clean, obliterate, removeJob } from '../jobs/removal.js'
+import { rejectNextTick } from '../jobs/schedulers.js'
+import { QueryMethods } from './query-methods.js'
+
+export interface JobRef {
+  readonly id?: string | undefined
+}
+
+const PROGRESS_BYTES_MAX = 1024
+const NO_HISTORY = { made: 0, started: 0, stalls: 0 }
+const RETRIED_AT_ONCE = 100
+
+/** The methods of `IQueueBackend` that change jobs without their locks. A bulk method returns 0 when it has finished. */
+export class EditMethods extends QueryMethods {
+  async updateData({ id }: JobRef, data: unknown = {}): Promise<void> {
+    const json = JSON.stringify(data)
+    await this.queue.notes.set('data', await this.#receiptOf(id!, 'updateData'), json)
+  }
+
+  async updateProgress(jobId: string, progress: JobProgress): Promise<void> {
+    const { locks, notes, events } = this.queue
+    const data = JSON.stringify(progress)
+    const lock = locks.get(jobId)
+    const isNative = lock !== undefined && Buffer.byteLength(data) <= PROGRESS_BYTES_MAX
+    if (lock !== undefined) lock.job.progress = JSON.parse(data) as JobProgress
+    if (isNative) lock.message.progress(lock.job.progress)
+    // A note overrides the broker's value.
+    if (!isNative || notes.get('progress', lock.message.receiptId) !== undefined) {
+      await notes.set('progress', await this.#receiptOf(jobId, 'updateProgress'), progress)
+      await notes.refresh()
+    }
+    events.add('progress', { jobId, data })
+  }
+
+  async addLog(id: string, row: string, keepCount = 0): Promise<number> {
+    const { locks, logs } = this.queue
+    const lock = locks.get(id)
+    const receiptId = await this.#receiptOf(id, 'addLog')
+    const keep = keepCount > 0 ? keepCount : undefined
+    await logs.edit(receiptId, { row, keep })
+    const count =
+      lock?.logCount === undefined
+        ? (await logs.read(receiptId)).length
+        : Math.min(lock.logCount + 1, keep ?? Infinity)
+    if (lock !== undefined) lock.logCount = count
+    return count
+  }
+
+  async clearLogs(id: string, keep = 0): Promise<void> {
+    const job = await findJob(this.queue, id)
+    if (job !== undefined) await this.queue.logs.edit(job.receiptId, { keep })
+    const lock = this.queue.locks.get(id)
+    if (lock !== undefined) lock.logCount = undefined
+  }
+
+  async changeDelay(jobId: string, delayMs: number): Promise<void> {
+    await rejectNextTick(this.queue, jobId, 'changeDelay()')
+    const { id, receiptId, state } = await requireJob(this.queue, jobId, 'changeDelay')
+    if (state === 'retrying')
+      throw unsupported(
+        'changeDelay() for a job that has already run',
+        'Use promote(), or remove the job and add it again.',
+      )
+    const moved =
+      state === 'delayed'
+        ? await this.queue.job(id).reschedule({ delayMs }).catch(ignoring('JOB_NOT_DELAYED'))
+        : undefined
+    if (moved === undefined) throw notInState(jobId, 'delayed', 'changeDelay')
+    await this.queue.notes.set('delayMs', receiptId, delayMs)
+    this.queue.events.add('delayed', { jobId, delay: moved.deliverAt ?? Date.now() })
+  }
+
+  async promote(jobId: string): Promise<void> {
+    await rejectNextTick(this.queue, jobId, 'promote()')
+    const { id, receiptId, state } = await requireJob(this.queue, jobId, 'promote')
+    const job = this.queue.job(id)
+    await this.queue.notes.delete('dueAt', receiptId)
+    const isPromoted =
+      state === 'retrying'
+        ? (await job.retry()).retried
+        : state === 'delayed' && (await job.promote().catch(ignoring('JOB_NOT_DELAYED'))) !== undefined
+    if (!isPromoted) throw notInState(jobId, 'delayed', 'promote')
+    this.queue.events.add('waiting', { jobId, prev: 'delayed' })
+  }
+
+  async promoteJobs(): Promise<number> {
+    const { notes, native } = this.queue
+    await this.queue.refresh()
+    await Promise.all(notes.names('dueAt').map((id) => notes.delete('dueAt', id)))
+    await native.promoteJobs({ all: true })
+    return 0
+  }
+
+  async retryFinishedJob({ id }: JobRef, state: string, options: RetryOptions = {}): Promise<void> {
+    const job = await requireJob(this.queue, id!, 'reprocessJob')
+    if (job.state === state) rejectCompleted(state, 'retry()')
+    if (job.state !== state || !(await this.#retry(job, options)))
+      throw notInState(id!, state, 'reprocessJob')
+  }
+
+  async retryFinishedJobs(state = 'failed', _count?: number, time = Date.now()): Promise<number> {
+    rejectCompleted(state, 'retryJobs()')
+    await this.queue.refresh()
+    const batch: JobStatus[] = []
+    const retryBatch = (): Promise<unknown> => Promise.all(batch.splice(0).map((job) => this.#retry(job, {})))
+    for await (const job of this.queue.native.jobs({ state: 'failed', data: true }))
+      if (timeOf(job) <= time && batch.push(job) === RETRIED_AT_ONCE) await retryBatch()
+    await retryBatch()
+    return 0
+  }
+
+  /** Returns 0 if a worker has the job. */
+  async remove(jobId: string): Promise<number> {
+    await rejectNextTick(this.queue, jobId, 'remove()')
+    const job = await findJob(this.queue, jobId)
+    if (job === undefined) return 1
+    if (!(await removeJob(this.queue, job))) return 0
+    this.queue.events.add('removed', { jobId, prev: stateOf(job).replace('waiting', 'wait') })
+    return 1
+  }
+
+  async drain(includesDelayed: boolean): Promise<void> {
+    await this.queue.ready()
+    await this.queue.native.cancelJobs({
+      all: true,
+      forAllGroups: false,
+      states: includesDelayed ? ['waiting', 'delayed', 'retrying'] : ['waiting'],
+    })
+  }
+
+  async cleanJobsByState(type: string, time: number, limit = 0): Promise<string[]> {
+    await this.queue.refresh()
+    const ids = await clean(this.queue, type, time, limit > 0 ? limit : Infinity)
+    this.queue.events.add('cleaned', { count: ids.length })
+    return ids
+  }
+
+  async obliterate({ force }: { readonly force: boolean }): Promise<number> {
+    await obliterate(this.queue, force)
+    await this.removeQueueMetaFields(this.queue.notes.names('meta'))
+    await this.queue.native.resume()
+    return 0
+  }
+
+  async #receiptOf(id: string, command: string): Promise<string> {
+    return (this.queue.locks.get(id)?.message ?? (await requireJob(this.queue, id, command))).receiptId
+  }
+
+  /** The broker resets a retried job's attempts, whereas BullMQ keeps counting. */
+  async #retry({ id, receiptId, attempts, data }: JobStatus, options: RetryOptions): Promise<boolean> {
+    const { notes, events } = this.queue
+    const history = notes.get('history', receiptId) ?? NO_HISTORY
+    await notes.set('history', receiptId, {
+      ...history,
+      made: options.resetAttemptsMade === true ? 0 : Math.max(history.made, attempts),
+      started: options.resetAttemptsStarted === true ? 0 : Math.max(history.started, attempts),
+      failedReason: undefined,
+    })
+    const { retried } = await this.queue.job(id).retry()
+    if (retried) events.add('waiting', { jobId: idOf(receiptId, data?.headers), prev: 'failed' })
+    return retried
+  }
+}
+
+function rejectCompleted(state: string, method: string): void {
+  if (state === 'completed') throw unsupported(`${method} for completed jobs`, 'Add the job again.')
+}

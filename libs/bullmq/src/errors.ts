@@ -1,0 +1,42 @@
+import { type ErrorCode, SluiceError } from '@sluice/client'
+
+export function unsupported(feature: string, alternative: string): SluiceError {
+  const message = `Sluice does not support ${feature}. ${alternative}`
+  return new SluiceError('INVALID_REQUEST', message, { retriable: false, outcome: 'no' })
+}
+
+export function noFlows(feature: string): SluiceError {
+  return unsupported(`flows (${feature})`, 'Add the next job from the processor, or see the guide to fan-in.')
+}
+
+export function codeOf(error: unknown): ErrorCode | undefined {
+  return (Object(error) as Partial<SluiceError>).code
+}
+
+/** Returns a rejection handler that ignores these codes. */
+export function ignoring(...codes: readonly ErrorCode[]): (error: unknown) => undefined {
+  return (error) => {
+    if (!codes.some((code) => code === codeOf(error))) throw error
+    return undefined
+  }
+}
+
+// Applications match the messages and codes of the following errors, so they are those of BullMQ.
+
+export function missingJob(id: string, command: string): Error {
+  return Object.assign(new Error(`Missing key for job ${id}. ${command}`), { code: -1 })
+}
+
+export function missingLock(id: string, command: string): Error {
+  return Object.assign(new Error(`Missing lock for job ${id}. ${command}`), { code: -2 })
+}
+
+export function notInState(id: string, state: string, command: string): Error {
+  return Object.assign(new Error(`Job ${id} is not in the ${state} state. ${command}`), { code: -3 })
+}
+
+export function lockMismatch(id: string, command: string): Error {
+  return Object.assign(new Error(`Lock mismatch for job ${id}. Cmd ${command} from active`), { code: -6 })
+}
+
+export const STALLED_TOO_OFTEN = 'job stalled more than allowable limit'

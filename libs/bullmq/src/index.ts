@@ -1,0 +1,2 @@
+export { sluiceBackend } from './sluice-backend.js'
+export { topicOf } from './topic-name.js'

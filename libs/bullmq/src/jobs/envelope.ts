@@ -1,0 +1,76 @@
+import type { JobData, PerJobOptions } from '@sluice/client'
+import type { JobsOptions, KeepJobs, RepeatOptions } from 'bullmq'
+import { noFlows, unsupported } from '../errors.js'
+import { DAY_MS } from '../queue/side-topic.js'
+
+export type StoredOptions = JobsOptions & { readonly repeat?: RepeatOptions }
+
+/** The JSON in the header `bullmq`. A job's data is the message value, and its name is the header `name`. */
+export interface Envelope {
+  readonly opts: StoredOptions
+  readonly timestamp?: number
+}
+
+type Headers = JobData['headers']
+
+const DELIVERIES_MAX = 100
+
+/** A native producer's message has an empty envelope. */
+export function envelopeOf(headers: Headers = {}): Envelope {
+  try {
+    const envelope = JSON.parse(headers['bullmq'] ?? '{}') as Partial<Envelope>
+    return { ...envelope, opts: envelope.opts ?? {} }
+  } catch {
+    return { opts: {} }
+  }
+}
+
+export function tickId(schedulerId: string, time: number): string {
+  return `repeat:${schedulerId}:${time}`
+}
+
+/** Returns the id by which BullMQ knows a job. */
+export function idOf(receiptId: string, headers: Headers = {}, { opts } = envelopeOf(headers)): string {
+  const { 'schedule-id': schedulerId, 'scheduled-at': time } = headers
+  if (schedulerId !== undefined && time !== undefined) return tickId(schedulerId, Date.parse(time))
+  return customIdOf(opts) ?? receiptId
+}
+
+export function customIdOf({ jobId }: JobsOptions): string | undefined {
+  return typeof jobId === 'string' && jobId !== '' ? jobId : undefined
+}
+
+/** A BullMQ worker computes each backoff. The retry options are for native workers. */
+export function messageOptionsOf(
+  name: string,
+  envelope: Envelope,
+): PerJobOptions & { readonly headers: Headers } {
+  const { priority = 0, attempts = 0, backoff, lifo, parent } = envelope.opts
+  if (lifo === true) throw unsupported('the option "lifo"', 'Use "priority".')
+  if (parent !== undefined) throw noFlows('the option "parent"')
+  const { type, delay = 0 } =
+    typeof backoff === 'number' ? { type: 'fixed', delay: backoff } : (backoff ?? {})
+  return {
+    headers: { name, bullmq: JSON.stringify(envelope) },
+    ...(priority !== 0 && { priority: -priority }),
+    ...(attempts > 1 && { maxDeliveries: Math.min(Math.ceil(attempts), DELIVERIES_MAX) }),
+    ...(delay > 0 && {
+      retryDelayMs: Math.min(Math.ceil(delay), DAY_MS),
+      retryBackoff: type === 'exponential' ? 'exponential' : 'fixed',
+      retryDelayMaxMs: DAY_MS,
+    }),
+  }
+}
+
+export interface Keep {
+  readonly count?: number
+  /** In seconds. */
+  readonly age?: number
+}
+
+/** Normalises `removeOnComplete` or `removeOnFail`. */
+export function keepOf(option: boolean | number | KeepJobs | undefined): Keep {
+  if (typeof option === 'number') return { count: option }
+  if (typeof option === 'boolean') return option ? { count: 0 } : {}
+  return option ?? {}
+}

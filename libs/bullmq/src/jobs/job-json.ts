@@ -1,0 +1,88 @@
+import type { JobData, JobStatus, Message } from '@sluice/client'
+import type { JobJson, JobProgress } from 'bullmq'
+import { STALLED_TOO_OFTEN } from '../errors.js'
+import type { Notes } from '../queue/notes.js'
+import { envelopeOf, idOf } from './envelope.js'
+
+type Content = Pick<JobData, 'headers' | 'bytes'>
+
+/** Returns a job as of its latest note. */
+export function baseJson(notes: Notes, receiptId: string, content: Content, publishedAt: number): JobJson {
+  const { headers } = content
+  const envelope = envelopeOf(headers)
+  const { opts, timestamp = publishedAt } = envelope
+  const history = notes.get('history', receiptId)
+  return {
+    id: idOf(receiptId, headers, envelope),
+    name: headers['name'] ?? '',
+    data: notes.get('data', receiptId) ?? dataOf(content),
+    opts,
+    timestamp,
+    delay: 0,
+    priority: opts.priority ?? 0,
+    progress: notes.get('progress', receiptId) ?? 0,
+    attemptsMade: history?.made ?? 0,
+    attemptsStarted: history?.started ?? 0,
+    stalledCounter: history?.stalls ?? 0,
+    failedReason: history?.failedReason ?? '',
+    stacktrace: history?.stacktrace ?? '[]',
+    returnvalue: 'null',
+    ...(opts.deduplication && { deduplicationId: opts.deduplication.id }),
+    ...(opts.repeat && { repeatJobKey: headers['schedule-id'] ?? '' }),
+  }
+}
+
+/** Returns a job whose attempt begins now. The broker's counters cover the attempts that have left no note. */
+export function startedJson(notes: Notes, message: Message): JobJson {
+  const job = baseJson(notes, message.receiptId, message, message.timestamp)
+  const stalls = message.previousLeaseExpired ? 1 : 0
+  job.attemptsMade = Math.max(job.attemptsMade, message.deliveryCount - 1)
+  job.attemptsStarted = Math.max(job.attemptsStarted + 1, message.deliveryCount) + stalls
+  job.stalledCounter += stalls
+  job.processedOn = Date.now()
+  if (message.headers['bullmq'] === undefined) job.opts.attempts = message.maxDeliveries
+  return job
+}
+
+export function storedJson(notes: Notes, status: JobStatus, content: Content): JobJson {
+  const { receiptId, state, attempts, startedAt, finishedAt, stack } = status
+  const job = baseJson(notes, receiptId, content, status.publishedAt ?? 0)
+  const running = state === 'active' || state === 'cancelling' ? 1 : 0
+  const completed = state === 'completed' ? 1 : 0
+  job.attemptsMade = Math.max(job.attemptsMade + completed, attempts - running)
+  job.attemptsStarted = Math.max(job.attemptsStarted + completed + running, attempts)
+  job.stalledCounter = Math.max(job.stalledCounter, status.stalls ?? 0)
+  job.progress = notes.get('progress', receiptId) ?? (status.progress as JobProgress | undefined) ?? 0
+  if (state === 'delayed' || state === 'retrying')
+    job.delay =
+      notes.get('history', receiptId)?.delayMs ?? notes.get('delayMs', receiptId) ?? job.opts.delay ?? 0
+  if (state === 'completed') job.returnvalue = resultOf(notes, status)
+  if (state === 'failed') job.failedReason = failedReasonOf(notes, status)
+  if (stack !== undefined && notes.get('history', receiptId) === undefined)
+    job.stacktrace = JSON.stringify([stack])
+  if (startedAt !== undefined) job.processedOn = startedAt
+  if (finishedAt !== undefined) job.finishedOn = finishedAt
+  const processedBy = /^(.+)@\w+$/.exec(status.worker ?? '')?.[1]
+  return processedBy === undefined ? job : { ...job, processedBy }
+}
+
+export function resultOf(notes: Notes, { receiptId, result }: JobStatus): string {
+  return result === undefined ? (notes.get('result', receiptId) ?? 'null') : JSON.stringify(result)
+}
+
+/** The broker stores only the start of a long error. */
+export function failedReasonOf(notes: Notes, { receiptId, error = STALLED_TOO_OFTEN }: JobStatus): string {
+  const whole = notes.get('history', receiptId)?.failedReason ?? ''
+  return whole.startsWith(error) ? whole : error
+}
+
+/** BullMQ parses the data, so a native producer's value that is not JSON becomes a string. */
+function dataOf({ headers, bytes }: Content): string {
+  const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString()
+  try {
+    if (headers['bullmq'] === undefined && text !== '') JSON.parse(text)
+    return text
+  } catch {
+    return JSON.stringify(text)
+  }
+}

@@ -1,0 +1,36 @@
+import { setTimeout as delay } from 'node:timers/promises'
+import type { JobStatus } from '@sluice/client'
+import { ignoring } from '../errors.js'
+import type { QueueEvent } from '../queue/event-writer.js'
+import type { SharedQueue } from '../queue/shared-queue.js'
+import { failedReasonOf, resultOf } from './job-json.js'
+import { isFinished, isGone } from './lookup.js'
+
+/** How long a worker's own event may take. */
+const GRACE_MS = 1000
+
+/** Waits until the broker reports a job's end, and returns the matching event. */
+export async function lastEventOf(
+  queue: SharedQueue,
+  jobId: string,
+  known: JobStatus,
+  signal: AbortSignal,
+): Promise<QueueEvent> {
+  const job = queue.job(known.id)
+  let status = known
+  while (!isFinished(status) && !isGone(status)) {
+    await delay(GRACE_MS, undefined, { signal })
+    await job
+      .result({ signal })
+      .catch(ignoring('JOB_FAILED', 'JOB_CANCELLED', 'JOB_UNKNOWN', 'JOB_TIMEOUT', 'INVALID_RESULT'))
+    status = await job.status()
+  }
+  await delay(GRACE_MS, undefined, { signal })
+  await queue.refresh()
+  if (status.state === 'completed')
+    return { event: 'completed', jobId, returnvalue: resultOf(queue.notes, status), prev: 'active' }
+  if (status.state === 'failed')
+    return { event: 'failed', jobId, failedReason: failedReasonOf(queue.notes, status), prev: 'active' }
+  // Only the job's own listeners receive an event with this name.
+  return { event: `failed:${jobId}`, failedReason: `Job ${jobId} was removed.` }
+}

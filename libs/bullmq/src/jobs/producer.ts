@@ -1,0 +1,124 @@
+import type { DelayOptions } from '@sluice/client'
+import type { JobJson, JobsOptions } from 'bullmq'
+import { unsupported } from '../errors.js'
+import type { SharedQueue } from '../queue/shared-queue.js'
+import { customIdOf, keepOf, messageOptionsOf } from './envelope.js'
+import { deduplicationKeyOf, findJob, isFinished, isGone, keyOf } from './lookup.js'
+
+/** Adds jobs in call order. */
+export class Producer {
+  readonly #queue: SharedQueue
+  /** Resolves when the latest job may be published. */
+  #turn: Promise<unknown> = Promise.resolve()
+  readonly #adding = new Set<Promise<unknown>>()
+
+  constructor(queue: SharedQueue) {
+    this.#queue = queue
+  }
+
+  /** Returns the ids once the jobs are durable. An unsupported option rejects all of them. */
+  async add(jobs: readonly JobJson[], onAdded?: (index: number, id: string) => void): Promise<string[]> {
+    const options = jobs.map(publishOptionsOf)
+    const previous = this.#turn
+    const checked = Promise.all([Promise.all(jobs.map(({ opts }) => this.#prepare(opts))), previous])
+    this.#turn = checked.then(
+      () => undefined,
+      () => previous,
+    )
+    const adding = checked.then(([exists]) =>
+      Promise.all(
+        jobs.map(async (job, index) => {
+          const id =
+            exists[index] === true
+              ? this.#duplicated(job.opts.jobId!)
+              : await this.#publish(job, options[index]!)
+          onAdded?.(index, id)
+          return id
+        }),
+      ),
+    )
+    this.#adding.add(adding)
+    return adding.finally(() => this.#adding.delete(adding))
+  }
+
+  async flush(): Promise<void> {
+    await Promise.allSettled(this.#adding)
+  }
+
+  /** Returns whether the job exists. A finished job has freed its dedup key, but keeps its custom id until it is removed. */
+  async #prepare(options: JobsOptions): Promise<boolean> {
+    await raiseFlags(this.#queue, options)
+    const id = customIdOf(options)
+    if (id === undefined) return false
+    const status = await this.#queue.statuses.read(`key:${keyOf(id)}`)
+    return isFinished(status) ? (await findJob(this.#queue, id)) !== undefined : !isGone(status)
+  }
+
+  async #publish({ name, data, opts }: JobJson, options: DelayOptions): Promise<string> {
+    const { sluice, topic, events } = this.#queue
+    const receipt = await sluice.publish(topic, data, options)
+    const job = sluice.job(receipt)
+    if (receipt.duplicate === true && opts.deduplication !== undefined) {
+      const { receiptId } = await job.status()
+      events.add('deduplicated', { jobId: receiptId, deduplicationId: opts.deduplication.id })
+      return receiptId
+    }
+    const jobId = customIdOf(opts) ?? job.id
+    if (receipt.duplicate === true && options.dedupKey !== undefined) return this.#duplicated(jobId)
+    events.add('added', { jobId, name })
+    if (options.deliverAt !== undefined) events.add('delayed', { jobId, delay: Number(options.deliverAt) })
+    else events.add('waiting', { jobId })
+    return jobId
+  }
+
+  #duplicated(jobId: string): string {
+    this.#queue.events.add('duplicated', { jobId })
+    return jobId
+  }
+}
+
+export async function raiseFlags(
+  queue: SharedQueue,
+  { priority = 0, removeOnComplete }: JobsOptions,
+): Promise<void> {
+  await queue.ready()
+  if (priority !== 0) await queue.raise('priorities')
+  if (keepOf(removeOnComplete).count === 0) await queue.raise('removeOnComplete')
+}
+
+function publishOptionsOf({ name, opts, timestamp }: JobJson): DelayOptions {
+  const { delay = 0 } = opts
+  const message = messageOptionsOf(name, { opts, timestamp })
+  const uniqueness = uniquenessOf(opts)
+  const { scheduleId } = uniqueness
+  return {
+    ...message,
+    ...uniqueness,
+    ...(scheduleId !== undefined && { headers: { ...message.headers, 'bullmq-debounce': scheduleId } }),
+    ...(delay > 0 && { deliverAt: timestamp + Math.ceil(delay) }),
+    acks: 'quorum',
+  }
+}
+
+function uniquenessOf(options: JobsOptions): DelayOptions {
+  const customId = customIdOf(options)
+  if (options.deduplication === undefined) return customId === undefined ? {} : uniqueJob(keyOf(customId))
+  const { id, ttl = 0, extend, replace, keepLastIfActive } = options.deduplication
+  if (keepLastIfActive === true)
+    throw unsupported(
+      '"deduplication.keepLastIfActive"',
+      'Use the recipe for a job that is unique only while it waits.',
+    )
+  if (customId !== undefined) throw unsupported('"jobId" together with "deduplication"', 'Pass one of them.')
+  if (ttl <= 0 && replace !== true) return uniqueJob(deduplicationKeyOf(id))
+  if (ttl > 0 && ttl === options.delay && extend === true && replace === true)
+    return { scheduleId: deduplicationKeyOf(id) }
+  throw unsupported(
+    'this use of "deduplication.ttl" or "deduplication.replace"',
+    'To debounce, pass "extend", "replace" and a "ttl" that equals "delay". To throttle, put the time slot into "jobId".',
+  )
+}
+
+export function uniqueJob(dedupKey: string): DelayOptions {
+  return { dedupKey, dedupUntil: 'finished' }
+}

@@ -1,0 +1,120 @@
+import type { ScheduleInfo, ScheduleOptions } from '@sluice/client'
+import type { JobJson, JobsOptions, RepeatableOptions } from 'bullmq'
+import { unsupported } from '../errors.js'
+import type { SharedQueue } from '../queue/shared-queue.js'
+import { envelopeOf, messageOptionsOf, tickId } from './envelope.js'
+import { baseJson } from './job-json.js'
+import { keyOf, parseTickId, tickHeaders } from './lookup.js'
+import { raiseFlags, uniqueJob } from './producer.js'
+
+interface Scheduler {
+  readonly id: string
+  readonly data: string
+  readonly jobOptions: JobsOptions
+  readonly repeat: RepeatableOptions
+  /** Whether BullMQ has computed that a pattern's first job is due now, as with `immediately`. */
+  readonly isDue: boolean
+}
+
+/** Marks a schedule whose first job was published beside it, because a schedule never ticks at once. */
+const EXTRA_RUN = 'bullmq-extra-run'
+
+/** Stores a job scheduler as a schedule. Returns the time of its next job. */
+export async function upsertScheduler(queue: SharedQueue, scheduler: Scheduler): Promise<number> {
+  const { id, data, jobOptions } = scheduler
+  const { name, ...repeat } = scheduler.repeat
+  if (jobOptions.deduplication !== undefined)
+    throw unsupported('"deduplication" in a job scheduler', 'Omit it, because its jobs never overlap.')
+  const message = messageOptionsOf(name, { opts: { ...jobOptions, repeat } })
+  await raiseFlags(queue, jobOptions)
+  const [existing] = await queue.sluice.schedules(queue.topic, { id })
+  const now = Date.now()
+  const timing = timingOf(scheduler.repeat, existing, now)
+  const runsNow = timing.every === undefined ? scheduler.isDue : timing.startAt === now
+  const hasExtraRun = runsNow || existing?.headers?.[EXTRA_RUN] !== undefined
+  const limit = repeat.limit === undefined ? undefined : repeat.limit - Number(hasExtraRun)
+  const { nextRunAt } = await queue.sluice.schedule(queue.topic, id, {
+    ...message,
+    ...timing,
+    ...(runsNow && timing.every !== undefined && { startAt: now + timing.every }),
+    ...(limit === 0 ? { startAt: undefined, endAt: now } : { limit, endAt: repeat.endDate }),
+    headers: { ...message.headers, ...(hasExtraRun && { [EXTRA_RUN]: 'true' }) },
+    overlap: 'skip',
+    value: data,
+  })
+  if (!runsNow) return nextRunAt ?? now
+  const headers = { ...message.headers, ...tickHeaders(id, now) }
+  await queue.sluice.publish(queue.topic, data, { ...message, ...uniqueJob(keyOf(`repeat:${id}`)), headers })
+  return now
+}
+
+function timingOf(
+  repeat: RepeatableOptions,
+  existing: ScheduleInfo | undefined,
+  now: number,
+): ScheduleOptions {
+  const { pattern, every, tz, offset = 0, startDate } = repeat
+  if (every === undefined)
+    return {
+      cron: pattern,
+      timeZone: tz ?? new Intl.DateTimeFormat().resolvedOptions().timeZone,
+      startAt: startDate,
+    }
+  if (existing?.every === every) return { every, startAt: existing.startAt }
+  if (startDate !== undefined) return { every, startAt: Math.max(startDate, now) }
+  return { every, startAt: offset > 0 ? now - (now % every) + offset : now }
+}
+
+/** Returns the schedules, with the earliest next tick first. */
+export async function listSchedulers(queue: SharedQueue, id?: string): Promise<ScheduleInfo[]> {
+  await queue.ready()
+  const schedules = await queue.sluice.schedules(queue.topic, id === undefined ? {} : { id })
+  return schedules.sort((a, b) => a.deliverAt - b.deliverAt)
+}
+
+export function nextTimeOf({ nextRunAt, lastRun }: ScheduleInfo): string {
+  return String(nextRunAt ?? lastRun?.publishedAt ?? 0)
+}
+
+/** Returns a schedule in the format that BullMQ parses. */
+export function schedulerFields(schedule: ScheduleInfo): Record<string, string> {
+  const { headers = {}, every, cron, timeZone, tickCount = 0, state, value } = schedule
+  const { repeat, ...options } = envelopeOf(headers).opts
+  const isNative = repeat === undefined
+  const fields = Object.entries<unknown>({
+    ...(repeat ?? (every === undefined ? { pattern: cron, tz: timeZone } : { every })),
+    name: headers['name'] ?? schedule.id,
+    ic: tickCount + Number(EXTRA_RUN in headers) + Number(state === 'active'),
+    data: isNative ? undefined : value,
+    opts: JSON.stringify(options),
+  })
+  return Object.fromEntries(
+    fields.filter(([, field]) => (field ?? '{}') !== '{}').map(([key, field]) => [key, String(field)]),
+  )
+}
+
+/** BullMQ shows each scheduler's next job as a delayed job. */
+export async function nextTicks(
+  queue: SharedQueue,
+): Promise<{ readonly id: string; readonly dueAt: number }[]> {
+  const active = (await listSchedulers(queue)).filter(({ state }) => state === 'active')
+  return active.map(({ id, deliverAt }) => ({ id: tickId(id, deliverAt), dueAt: deliverAt }))
+}
+
+export async function findNextTick(queue: SharedQueue, jobId: string): Promise<JobJson | undefined> {
+  const tick = parseTickId(jobId)
+  if (tick === undefined) return undefined
+  const [schedule] = await listSchedulers(queue, tick.schedulerId)
+  if (schedule?.nextRunAt !== tick.time) return undefined
+  const headers = { ...schedule.headers, ...tickHeaders(tick.schedulerId, tick.time) }
+  const job = baseJson(queue.notes, jobId, { headers, bytes: Buffer.from(schedule.value ?? '') }, Date.now())
+  return { ...job, delay: Math.max(tick.time - job.timestamp, 0) }
+}
+
+export async function rejectNextTick(queue: SharedQueue, jobId: string, method: string): Promise<void> {
+  if ((await findNextTick(queue, jobId)) !== undefined)
+    throw unsupported(
+      `${method} for the next job of a scheduler`,
+      'Use upsertJobScheduler(), removeJobScheduler() or sluice.runSchedule().',
+    )
+}

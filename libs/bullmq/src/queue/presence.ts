@@ -1,0 +1,38 @@
+import { randomUUID } from 'node:crypto'
+import type { Notes } from './notes.js'
+
+const HEARTBEAT_MS = 30_000
+
+/** Lists a `Worker` or a `QueueEvents` in its queue's notes while it is open. */
+export class Presence {
+  readonly #notes: Notes
+  readonly #id = randomUUID()
+  #timer: NodeJS.Timeout | undefined
+
+  constructor(notes: Notes) {
+    this.#notes = notes
+  }
+
+  async announce(name: string): Promise<void> {
+    const renew = (): Promise<void> =>
+      this.#notes.set('client', this.#id, { name, expiresAt: Date.now() + 3 * HEARTBEAT_MS })
+    this.#timer ??= setInterval(() => void renew().catch(() => undefined), HEARTBEAT_MS).unref()
+    await renew()
+  }
+
+  /** If this fails, the note expires. */
+  async withdraw(): Promise<void> {
+    if (this.#timer === undefined) return
+    clearInterval(this.#timer)
+    await this.#notes.topic.append(`client/${this.#id}`, undefined).catch(() => undefined)
+  }
+}
+
+/** Returns the open clients in the format that BullMQ parses. */
+export function clientListOf(notes: Notes): string {
+  const clients = notes.names('client').map((id) => ({ id, ...notes.get('client', id)! }))
+  return clients
+    .filter(({ expiresAt }) => expiresAt > Date.now())
+    .map(({ id, name }) => `id=${id} name=${name}`)
+    .join('\n')
+}

@@ -1,0 +1,18 @@
+import type { Notes } from './notes.js'
+
+export function perSecond({ max, duration }: { readonly max: number; readonly duration: number }): number {
+  if (!(max > 0 && duration > 0))
+    throw new RangeError(`A rate limit needs a positive max and duration, not ${max} and ${duration}.`)
+  return (max * 1000) / duration
+}
+
+/** Returns the rate of `setGlobalRateLimit()`, which overrides a worker's `limiter`. */
+export function globalRateOf(notes: Notes): number | undefined {
+  const [max, duration] = [Number(notes.get('meta', 'max')), Number(notes.get('meta', 'duration'))]
+  return max > 0 && duration > 0 ? perSecond({ max, duration }) : undefined
+}
+
+/** Returns what is left of the period that was passed to `rateLimit()`. */
+export function limitedMsOf(notes: Notes): number {
+  return Math.max((notes.get('time', 'limitedUntil') ?? 0) - Date.now(), 0)
+}

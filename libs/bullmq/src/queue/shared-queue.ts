@@ -1,0 +1,94 @@
+import type { Job, Queue, Sluice } from '@sluice/client'
+import { ignoring } from '../errors.js'
+import type { EventReader } from './event-reader.js'
+import { EventWriter } from './event-writer.js'
+import { JobLogs } from './job-logs.js'
+import type { Lock } from './lock.js'
+import { Notes } from './notes.js'
+import { DAY_MS, ONE_PARTITION } from './side-topic.js'
+import { Statuses } from './statuses.js'
+
+interface Group {
+  readonly consumer_id: number
+  readonly paused?: boolean
+  readonly settings: { readonly rate_limit?: number | null }
+}
+
+/** What the `Queue`, `Worker` and `QueueEvents` objects of one queue share within a process. */
+export class SharedQueue {
+  readonly sluice: Sluice
+  readonly topic: string
+  readonly native: Queue
+  readonly notes: Notes
+  readonly logs: JobLogs
+  readonly events: EventWriter
+  readonly statuses: Statuses
+  readonly readers = new Set<EventReader>()
+  /** By BullMQ's job id. */
+  readonly locks = new Map<string, Lock>()
+  /** Sluice's ids of recently listed jobs, by BullMQ's id. BullMQ reads each listed job again. */
+  readonly listed = new Map<string, string>()
+  readonly #raised = new Map<string, Promise<void>>()
+  #created: Promise<void> | undefined
+
+  constructor(sluice: Sluice, topic: string) {
+    this.sluice = sluice
+    this.topic = topic
+    this.native = sluice.queue(topic)
+    this.notes = new Notes(sluice, topic)
+    this.logs = new JobLogs(sluice, topic)
+    this.events = new EventWriter(sluice, topic)
+    this.statuses = new Statuses(sluice, topic)
+  }
+
+  /** Creates the topics and the group. Those that exist keep their settings. */
+  ready(): Promise<void> {
+    return (this.#created ??= this.#create().catch((error: unknown) => {
+      this.#created = undefined
+      throw error
+    }))
+  }
+
+  async refresh(): Promise<void> {
+    await this.ready()
+    await this.notes.refresh()
+  }
+
+  job(id: string): Job {
+    return this.sluice.job({ topic: this.topic, id })
+  }
+
+  async group(): Promise<Group> {
+    return (await this.sluice.request(
+      'GET',
+      `/topics/${this.topic}/groups/${this.native.group}`,
+    )) as unknown as Group
+  }
+
+  /** Records permanently that the queue uses a feature for which counts need a scan. */
+  raise(flag: 'priorities' | 'removeOnComplete'): Promise<void> {
+    const raised =
+      this.#raised.get(flag) ??
+      this.notes.set('flag', flag, true).catch((error: unknown) => {
+        this.#raised.delete(flag)
+        throw error
+      })
+    this.#raised.set(flag, raised)
+    return raised
+  }
+
+  async #create(): Promise<void> {
+    // An access key without the scope `admin` can use a queue that exists.
+    await Promise.all([
+      this.#createQueue().catch(ignoring('FORBIDDEN')),
+      this.notes.topic.create(),
+      this.events.topic.create(),
+    ])
+  }
+
+  async #createQueue(): Promise<void> {
+    await this.sluice.createTopic(this.topic, { ...ONE_PARTITION, retentionMs: null, dedupWindowMs: DAY_MS })
+    if ((await this.group().catch(ignoring('GROUP_NOT_FOUND'))) === undefined)
+      await this.native.create({ maxDeliveries: 1, maxStalls: 1, retentionAckedMs: DAY_MS })
+  }
+}

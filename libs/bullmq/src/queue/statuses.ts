@@ -1,0 +1,68 @@
+import { setTimeout as delay } from 'node:timers/promises'
+import type { JobState, Sluice, SluiceError } from '@sluice/client'
+import { nextRunOf } from '../next-run.js'
+
+/** The part of a job's status in the HTTP API that identifies its attempt. */
+export interface BriefStatus {
+  readonly state: JobState
+  readonly attempts: number
+  readonly worker?: string
+  readonly started_at?: number
+}
+
+interface Change {
+  readonly index: number
+  readonly job: BriefStatus
+}
+
+const REQUEST_JOBS_MAX = 100
+const RETRY_MS = 30_000
+
+/** Reads the states of many jobs in few requests. */
+export class Statuses {
+  readonly #sluice: Sluice
+  readonly #topic: string
+  readonly #wanted = new Set<string>()
+  readonly #readWanted = nextRunOf(() => this.#readAll())
+
+  constructor(sluice: Sluice, topic: string) {
+    this.#sluice = sluice
+    this.#topic = topic
+  }
+
+  /** @param id must be well-formed, or it fails the other reads too */
+  async read(id: string): Promise<BriefStatus> {
+    for (;;) {
+      this.#wanted.add(id)
+      // A response can omit jobs.
+      const status = (await this.#readWanted()).get(id)
+      if (status !== undefined) return status
+    }
+  }
+
+  async #readAll(): Promise<Map<string, BriefStatus>> {
+    const wanted = [...this.#wanted]
+    this.#wanted.clear()
+    const statuses = new Map<string, BriefStatus>()
+    while (wanted.length > 0) {
+      const ids = wanted.splice(0, REQUEST_JOBS_MAX)
+      for (const { index, job } of await this.#request(ids)) statuses.set(ids[index]!, job)
+    }
+    return statuses
+  }
+
+  /** `request()` does not retry a POST that may have arrived, but this one only reads. */
+  async #request(ids: readonly string[]): Promise<readonly Change[]> {
+    const body = { jobs: ids.map((id) => ({ job_id: id })) }
+    for (const deadline = performance.now() + RETRY_MS; ; await delay(100))
+      try {
+        return (await this.#sluice.request('POST', `/topics/${this.#topic}/job-changes`, body))[
+          'changes'
+        ] as Change[]
+      } catch (error) {
+        const { retriable, outcome, code } = error as SluiceError
+        if ((!retriable && outcome !== 'unknown') || code === 'CLOSED' || performance.now() > deadline)
+          throw error
+      }
+  }
+}

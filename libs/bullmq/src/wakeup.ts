@@ -1,0 +1,20 @@
+/** Lets callers wait for a change, with a timeout. */
+export class Wakeup {
+  readonly #waiters = new Set<() => void>()
+
+  wait(timeoutMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        clearTimeout(timer)
+        this.#waiters.delete(wake)
+        resolve()
+      }
+      const timer = setTimeout(wake, Math.min(timeoutMs, 2 ** 31 - 1))
+      this.#waiters.add(wake)
+    })
+  }
+
+  wakeAll(): void {
+    for (const wake of this.#waiters) wake()
+  }
+}

@@ -1,0 +1,142 @@
+import { setTimeout as delay } from 'node:timers/promises'
+import { UnrecoverableError } from '@sluice/client'
+import { lockMismatch, missingJob, missingLock, notInState } from '../errors.js'
+import { findJob, isGone, stateOf } from '../jobs/lookup.js'
+import type { Lock } from '../queue/lock.js'
+import type { History } from '../queue/notes.js'
+import type { SharedQueue } from '../queue/shared-queue.js'
+import { DAY_MS } from '../queue/side-topic.js'
+import type { BriefStatus } from '../queue/statuses.js'
+
+/** How an attempt ends without completing its job. `retry` and `fail` use up an attempt. */
+export interface Ending {
+  readonly kind: 'retry' | 'fail' | 'postpone' | 'stall'
+  /** BullMQ's name for the operation, for its errors. */
+  readonly command: string
+  readonly delayMs?: number
+  readonly failure?: Pick<History, 'failedReason' | 'stacktrace'> | undefined
+}
+
+const RESULT_BYTES_MAX = 64 * 1024
+const CONFIRMATION_MS = 60_000
+/** The token with which BullMQ skips the check of a lock. */
+const ANY_TOKEN = '0'
+
+/** Takes a lock from its queue, so that only one caller can end the attempt. */
+export async function claimLock(
+  queue: SharedQueue,
+  id: string,
+  token: string | undefined,
+  command: string,
+): Promise<Lock> {
+  const lock = queue.locks.get(id)
+  const skipsCheck = (token ?? ANY_TOKEN) === ANY_TOKEN
+  if (lock === undefined) {
+    const job = await findJob(queue, id)
+    if (job === undefined) throw missingJob(id, command)
+    throw skipsCheck && stateOf(job) !== 'active'
+      ? notInState(id, 'active', command)
+      : missingLock(id, command)
+  }
+  if (!skipsCheck && token !== lock.token) throw lockMismatch(id, command)
+  queue.locks.delete(id)
+  return lock
+}
+
+/** Resolves when the completion is durable. */
+export async function complete(queue: SharedQueue, lock: Lock, value: unknown): Promise<void> {
+  const { message, job } = lock
+  let returnvalue: string
+  try {
+    returnvalue = (JSON.stringify(value) as string | undefined) ?? 'null'
+    const isLarge = Buffer.byteLength(returnvalue) > RESULT_BYTES_MAX
+    if (isLarge) await queue.notes.set('result', message.receiptId, returnvalue)
+    message.ack({ result: isLarge || value === undefined ? undefined : (JSON.parse(returnvalue) as unknown) })
+  } catch (error) {
+    // BullMQ now fails the attempt.
+    queue.locks.set(job.id, lock)
+    throw error
+  }
+  lock.end()
+  const status = await statusAfter(queue, lock)
+  if (isGone(status)) throw missingJob(job.id, 'moveToFinished')
+  if (status.state !== 'completed' || status.worker !== lock.workerName)
+    throw missingLock(job.id, 'moveToFinished')
+  queue.events.add('completed', { jobId: job.id, returnvalue, prev: 'active' })
+}
+
+/** Resolves when the broker has ended the attempt. */
+export async function endAttempt(queue: SharedQueue, lock: Lock, ending: Ending): Promise<void> {
+  const { message, job } = lock
+  const { kind, command } = ending
+  try {
+    const before = await queue.statuses.read(message.jobId)
+    if (isGone(before) || before.state === 'cancelling') throw missingJob(job.id, command)
+    if (!isRunning(before, lock)) throw missingLock(job.id, command)
+    // BullMQ allows more attempts than the broker does.
+    const isNack = kind === 'fail' || (kind === 'retry' && !message.isLastAttempt)
+    const delayMs = Math.min(Math.max(Math.ceil(ending.delayMs ?? 0), 0), DAY_MS)
+    try {
+      await record(queue, lock, ending, isNack)
+    } finally {
+      if (isNack) message.nack({ error: errorOf(ending), delayMs })
+      else message.release({ delayMs })
+    }
+    await statusAfter(queue, lock, before)
+  } finally {
+    lock.end()
+  }
+}
+
+async function record(
+  { notes }: SharedQueue,
+  { message, job }: Lock,
+  ending: Ending,
+  isNack: boolean,
+): Promise<void> {
+  const { receiptId } = message
+  const { kind, delayMs = 0, failure } = ending
+  if (delayMs > DAY_MS) await notes.set('dueAt', receiptId, Date.now() + Math.ceil(delayMs))
+  // The broker counts a nack too, so this note is not essential.
+  if (isNack && notes.isCrowded && notes.get('history', receiptId) === undefined) return
+  if (job.progress !== 0) await notes.set('progress', receiptId, job.progress)
+  await notes.set('history', receiptId, {
+    made: job.attemptsMade + Number(kind === 'retry' || kind === 'fail'),
+    started: job.attemptsStarted,
+    stalls: job.stalledCounter + Number(kind === 'stall'),
+    endedInStall: kind === 'stall',
+    failedReason: failure?.failedReason ?? job.failedReason,
+    stacktrace: failure?.stacktrace ?? job.stacktrace,
+    delayMs,
+  })
+}
+
+function errorOf({ kind, failure }: Ending): Error {
+  const error = new (kind === 'fail' ? UnrecoverableError : Error)(failure?.failedReason)
+  error.stack = (JSON.parse(failure?.stacktrace ?? '[]') as string[]).at(-1) ?? error.message
+  return error
+}
+
+function isRunning({ state, worker, attempts }: BriefStatus, { workerName, message }: Lock): boolean {
+  return (
+    (state === 'active' || state === 'cancelling') &&
+    worker === workerName &&
+    attempts === message.deliveryCount
+  )
+}
+
+/** The library settles messages in the background, so the job's status is the confirmation. */
+async function statusAfter(queue: SharedQueue, lock: Lock, before?: BriefStatus): Promise<BriefStatus> {
+  const startedAt = performance.now()
+  for (;;) {
+    const status = await queue.statuses.read(lock.message.jobId)
+    if (!isRunning(status, lock) || (before !== undefined && status.started_at !== before.started_at))
+      return status
+    const elapsedMs = performance.now() - startedAt
+    if (elapsedMs > CONFIRMATION_MS)
+      throw new Error(
+        `Sluice has not confirmed the end of an attempt of job ${lock.job.id}, which may run again.`,
+      )
+    if (elapsedMs > 20) await delay(Math.min(elapsedMs / 4, 250))
+  }
+}

@@ -1,0 +1,70 @@
+import type { Keep } from '../jobs/envelope.js'
+import { isFinished, isGone } from '../jobs/lookup.js'
+import { trim } from '../jobs/removal.js'
+import { JOB_NOTES } from '../queue/notes.js'
+import type { SharedQueue } from '../queue/shared-queue.js'
+
+const TRIM_INTERVAL_MS = 1000
+const SWEEP_INTERVAL_MS = 30_000
+const SWEPT_JOBS_MAX = 10_000
+
+/** Trims the finished jobs, and deletes the notes that are no longer needed. */
+export class Housekeeping {
+  readonly #queue: SharedQueue
+  readonly #onError: (error: unknown) => void
+  readonly #trims = new Map<'completed' | 'failed', Keep>()
+  #unswept: string[] = []
+  #ranAt = -Infinity
+  #sweptAt = performance.now()
+  #running: Promise<void> | undefined
+
+  constructor(queue: SharedQueue, onError: (error: unknown) => void) {
+    this.#queue = queue
+    this.#onError = onError
+  }
+
+  trimSoon(state: 'completed' | 'failed', keep: Keep): void {
+    if ((keep.count ?? keep.age) !== undefined) this.#trims.set(state, keep)
+  }
+
+  tick(): void {
+    if (this.#running !== undefined || performance.now() - this.#ranAt < TRIM_INTERVAL_MS) return
+    this.#running = this.#trim()
+      .then(() => this.#sweep())
+      .catch(this.#onError)
+      .finally(() => {
+        this.#ranAt = performance.now()
+        this.#running = undefined
+      })
+  }
+
+  async close(): Promise<void> {
+    await this.#running
+    await this.#trim().catch(this.#onError)
+  }
+
+  async #trim(): Promise<void> {
+    const trims = [...this.#trims]
+    this.#trims.clear()
+    for (const [state, keep] of trims) await trim(this.#queue, state, keep)
+  }
+
+  async #sweep(): Promise<void> {
+    const { notes, statuses } = this.#queue
+    if (!notes.isCrowded && performance.now() - this.#sweptAt < SWEEP_INTERVAL_MS) return
+    this.#sweptAt = performance.now()
+    await notes.refresh()
+    const expired = notes.names('client').filter((id) => notes.get('client', id)!.expiresAt < Date.now())
+    await Promise.all(expired.map((id) => notes.delete('client', id)))
+    if (this.#unswept.length === 0)
+      this.#unswept = [...new Set(JOB_NOTES.flatMap((kind) => notes.names(kind)))]
+    const sweepJob = async (receiptId: string): Promise<void> => {
+      const status = await statuses.read(receiptId)
+      // A failed job can be retried, and then needs its data.
+      const kept = status.state === 'failed' ? 'data' : 'removed'
+      const evicted = notes.isCrowded && isFinished(status) ? JOB_NOTES.filter((kind) => kind !== kept) : []
+      await Promise.all((isGone(status) ? JOB_NOTES : evicted).map((kind) => notes.delete(kind, receiptId)))
+    }
+    await Promise.all(this.#unswept.splice(0, SWEPT_JOBS_MAX).map(sweepJob))
+  }
+}

@@ -1,0 +1,202 @@
+import type { JobJson, WorkerOptions } from 'bullmq'
+import { STALLED_TOO_OFTEN } from '../errors.js'
+import { startedJson } from '../jobs/job-json.js'
+import { nextRunOf } from '../next-run.js'
+import type { Lock } from '../queue/lock.js'
+import { limitedMsOf } from '../queue/rate-limit.js'
+import type { SharedQueue } from '../queue/shared-queue.js'
+import { endAttempt } from './attempts.js'
+import { type Arrival, Feed } from './feed.js'
+import { Housekeeping } from './housekeeping.js'
+import { groupOptionsOf, lockMsOf, workerNameOf } from './worker-options.js'
+
+export type NextJob = [job?: JobJson | undefined, id?: string | undefined, rateLimitMs?: number]
+
+const TICK_MS = 100
+/** How long a fetch waits for a job that the broker reports as waiting. */
+const DELIVERY_MS = 1000
+/** How long it waits for a job that is leased, perhaps to this worker. */
+const IN_FLIGHT_MS = 10
+const ERROR_PAUSE_MS = 1000
+const STALLED_IDS_MAX = 10_000
+
+/** Supplies one BullMQ worker with jobs, and owns their locks. */
+export class JobSource {
+  readonly housekeeping: Housekeeping
+  /** The jobs that this worker has received after a stall, until BullMQ's next check. */
+  readonly stalledIds: string[] = []
+  readonly #queue: SharedQueue
+  readonly #options: WorkerOptions
+  readonly #onError: (error: unknown) => void
+  readonly #workerName: string
+  readonly #feed: Feed
+  readonly #readBacklog = nextRunOf(() => this.#backlog())
+  #timer: NodeJS.Timeout | undefined
+  #consumerId: number | undefined
+  #interruptionCount = 0
+  #isClosed = false
+  #hasFinishedJobs = false
+
+  constructor(queue: SharedQueue, options: WorkerOptions, onError: (error: unknown) => void) {
+    const workerName = workerNameOf(options)
+    this.housekeeping = new Housekeeping(queue, onError)
+    this.#queue = queue
+    this.#options = options
+    this.#onError = onError
+    this.#workerName = workerName
+    this.#feed = new Feed(queue, options.concurrency ?? 1, () => ({
+      ...groupOptionsOf(options, queue.notes),
+      workerName,
+      onError,
+    }))
+  }
+
+  /** Returns the next job, without waiting for a new one. */
+  next(token: string, ready: Promise<void>): Promise<NextJob> {
+    const isInterrupted = this.#watchInterruption()
+    return this.#feed.wanting(async () => {
+      try {
+        await ready
+        return await this.#fetch(token, isInterrupted)
+      } catch (error) {
+        // BullMQ retries at once.
+        if (!isInterrupted()) await this.#feed.wakeup.wait(ERROR_PAUSE_MS)
+        throw error
+      }
+    })
+  }
+
+  /** Fetches the next job while an attempt ends. It rejects only if that ending does. */
+  nextAfter(token: string, ending: Promise<void>): Promise<NextJob> {
+    const isInterrupted = this.#watchInterruption()
+    return this.#feed.wanting(async () => {
+      await ending
+      this.#hasFinishedJobs = true
+      return this.#fetch(token, isInterrupted).catch((error: unknown): NextJob => {
+        this.#onError(error)
+        return []
+      })
+    })
+  }
+
+  /** Waits until a job is ready, or for the timeout. Returns false if it was interrupted. */
+  wait(timeoutMs: number): Promise<boolean> {
+    const isInterrupted = this.#watchInterruption()
+    return this.#feed.wanting(async () => {
+      if (!isInterrupted() && !this.#feed.hasReady && limitedMsOf(this.#queue.notes) === 0) {
+        this.#feed.start()
+        await this.#feed.wakeup.wait(timeoutMs)
+      }
+      return !isInterrupted()
+    })
+  }
+
+  interrupt(): void {
+    this.#interruptionCount++
+    this.#feed.stop()
+  }
+
+  /** The jobs that are still running stall when their locks expire. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    this.interrupt()
+    clearInterval(this.#timer)
+    await Promise.all(this.#ownLocks().map((lock) => this.#stall(lock)))
+    await Promise.all([this.#feed.close(), this.housekeeping.close()])
+  }
+
+  #watchInterruption(): () => boolean {
+    const count = this.#interruptionCount
+    return () => this.#isClosed || count !== this.#interruptionCount
+  }
+
+  async #fetch(token: string, isInterrupted: () => boolean): Promise<NextJob> {
+    const [feed, { notes }] = [this.#feed, this.#queue]
+    if (limitedMsOf(notes) > 0) await notes.refresh()
+    let deadline = performance.now() + DELIVERY_MS
+    while (!isInterrupted()) {
+      if (limitedMsOf(notes) > 0) return [undefined, undefined, limitedMsOf(notes)]
+      this.#timer ??= setInterval(() => this.#tick(), TICK_MS).unref()
+      feed.start()
+      const arrival = feed.take()
+      if (arrival !== undefined) return this.#lock(arrival, token)
+      if (feed.hasArriving) await feed.wakeup.wait(DELIVERY_MS)
+      else if (performance.now() >= deadline) break
+      else if (!(await this.#awaitDelivery())) deadline = 0
+    }
+    return []
+  }
+
+  /** Waits briefly for a message. Returns false if the broker has none for this worker. */
+  async #awaitDelivery(): Promise<boolean> {
+    const feed = this.#feed
+    const backlog = await this.#readBacklog()
+    if (backlog !== 'none' && !feed.hasReady) await feed.wakeup.wait(IN_FLIGHT_MS)
+    return backlog === 'waiting'
+  }
+
+  async #backlog(): Promise<'none' | 'leased' | 'waiting'> {
+    const { sluice, topic, events } = this.#queue
+    this.#consumerId ??= (await this.#queue.group()).consumer_id
+    const response = await sluice
+      .request('GET', `/consumer/lag?topic=${topic}&consumer_id=${this.#consumerId}`)
+      .catch((error: unknown) => {
+        this.#consumerId = undefined
+        throw error
+      })
+    const { lag = 0, leased = 0, backing_off: backingOff = 0 } = response as Record<string, number>
+    if (lag === backingOff && this.#hasFinishedJobs) {
+      this.#hasFinishedJobs = false
+      events.add('drained')
+    }
+    if (lag > leased + backingOff) {
+      const { paused, settings } = await this.#queue.group()
+      if (paused !== true && (settings.rate_limit ?? 0) === 0) return 'waiting'
+    }
+    return leased > this.#feed.takenCount ? 'leased' : 'none'
+  }
+
+  #lock(arrival: Arrival, token: string): NextJob {
+    const { notes, locks, events } = this.#queue
+    const { name, maxStalledCount = 1 } = this.#options
+    const { message } = arrival
+    const job = startedJson(notes, message)
+    if (name !== undefined) job.processedBy = name
+    if (message.previousLeaseExpired || notes.get('history', message.receiptId)?.endedInStall === true) {
+      if (job.stalledCounter > maxStalledCount) job.deferredFailure = STALLED_TOO_OFTEN
+      if (this.stalledIds.length < STALLED_IDS_MAX) this.stalledIds.push(job.id)
+      events.add('stalled', { jobId: job.id })
+    }
+    // An earlier attempt in this process has lost its lease.
+    locks.get(job.id)?.end()
+    locks.set(job.id, {
+      ...arrival,
+      job,
+      token,
+      workerName: this.#workerName,
+      expiresAt: performance.now() + lockMsOf(this.#options),
+      logCount: job.attemptsStarted === 1 ? 0 : undefined,
+    })
+    events.add('active', { jobId: job.id, prev: 'waiting' })
+    return [job, job.id]
+  }
+
+  #tick(): void {
+    this.#feed.releaseUnclaimed()
+    this.housekeeping.tick()
+    for (const lock of this.#ownLocks()) if (lock.expiresAt < performance.now()) void this.#stall(lock)
+  }
+
+  #ownLocks(): Lock[] {
+    return [...this.#queue.locks.values()].filter(({ workerName }) => workerName === this.#workerName)
+  }
+
+  /** The library would extend the lease forever, so a lock that BullMQ no longer renews ends with a release. */
+  async #stall(lock: Lock): Promise<void> {
+    this.#queue.locks.delete(lock.job.id)
+    const delayMs = Math.max(lock.expiresAt - performance.now(), 0)
+    await endAttempt(this.#queue, lock, { kind: 'stall', command: 'moveStalledJobsToWait', delayMs }).catch(
+      this.#onError,
+    )
+  }
+}

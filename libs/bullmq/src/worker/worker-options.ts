@@ -1,0 +1,35 @@
+import { randomBytes } from 'node:crypto'
+import { hostname } from 'node:os'
+import type { WorkOptions } from '@sluice/client'
+import type { WorkerOptions } from 'bullmq'
+import { unsupported } from '../errors.js'
+import type { Notes } from '../queue/notes.js'
+import { globalRateOf, perSecond } from '../queue/rate-limit.js'
+import { DAY_MS } from '../queue/side-topic.js'
+
+export function checkWorkerOptions({ metrics, limiter }: WorkerOptions): void {
+  if ((metrics?.maxDataPoints ?? 0) > 0)
+    throw unsupported('the option "metrics"', "Use Sluice's Prometheus metrics or its console.")
+  if (limiter) perSecond(limiter)
+}
+
+export function lockMsOf({ lockDuration = 30_000 }: WorkerOptions): number {
+  return lockDuration
+}
+
+export function groupOptionsOf(options: WorkerOptions, notes: Notes): WorkOptions {
+  const { maxStalledCount = 1, limiter } = options
+  return {
+    leaseMs: Math.min(Math.max(Math.ceil(lockMsOf(options)), 1000), DAY_MS),
+    maxStalls: Math.min(Math.floor(maxStalledCount), 100),
+    rateLimit: globalRateOf(notes) ?? (limiter ? perSecond(limiter) : 0),
+  }
+}
+
+/** It is unique, so that a job's status tells which worker has ended an attempt. */
+export function workerNameOf({ name }: WorkerOptions): string {
+  const suffix = randomBytes(4).toString('hex')
+  return name === undefined
+    ? `${hostname().slice(0, 40)}:${process.pid}:${suffix}`
+    : `${name.slice(0, 55)}@${suffix}`
+}

@@ -1,0 +1,39 @@
+/** Runs before each of BullMQ's test files, with the checkout as the working directory. */
+import { EventEmitter } from 'node:events'
+import { Socket } from 'node:net'
+import { resolve } from 'node:path'
+import { sluiceBackend } from '../../libs/bullmq/dist/index.js'
+import { Sluice } from '../../libs/client/dist/index.js'
+
+const url = new URL(process.env.SLUICE_URL)
+const rejecting = (what) => () => {
+  throw new Error(`This test needs ${what}.`)
+}
+
+// No test may reach a Redis server that happens to run on this machine.
+const { connect } = Socket.prototype
+Socket.prototype.connect = function (...args) {
+  const [{ host, port }] = args.flat()
+  if (`${host}:${port}` !== url.host) rejecting('Redis')()
+  return connect.apply(this, args)
+}
+
+// The broker would not follow a fake clock, and a test that fails would leave it installed.
+const RealDate = Date
+Object.defineProperty(globalThis, 'Date', { get: () => RealDate, set: rejecting('a fake clock') })
+
+const { setDefaultBackendFactory } = await import(resolve('src/utils/create-backend.ts'))
+const { setConnectionFactory } = await import(resolve('tests/utils/connection-factory.ts'))
+const factory = sluiceBackend(new Sluice(url))
+const redisOnly = { get: rejecting('Redis') }
+setDefaultBackendFactory((...args) =>
+  Object.defineProperties(factory(...args), {
+    client: redisOnly,
+    connection: redisOnly,
+    blockingClient: redisOnly,
+    blockingConnection: redisOnly,
+  }),
+)
+setConnectionFactory(() =>
+  Object.assign(new EventEmitter(), { quit: () => Promise.resolve(), disconnect: () => undefined }),
+)

@@ -17,7 +17,7 @@ const PHRASES = [
   ['patience', 'timeout'],
   ['(messages|calls|requests|entries|records) a second', 'throughput, msg/s, per second'],
   ['processor time', 'CPU time'],
-  ['boards?', 'dashboard'],
+  ['(?<!Bull )boards?', 'dashboard'],
   ['look(s|ed|ing)? after', 'manage'],
   ['call(s|ed|ing)? off', 'cancel'],
   ['mend(s|ed|ing)?', 'fix, repair'],

@@ -55,7 +55,7 @@ async function runVitest(url) {
     hookTimeout: 10_000,
     maxWorkers: 3,
     silent: true,
-    reporters: ['json', 'dot'],
+    reporters: ['json', 'verbose'],
     outputFile: report,
   }
   const config = join(folder, 'vitest.config.mjs')

@@ -2,7 +2,7 @@
 import { EventEmitter } from 'node:events'
 import { Socket } from 'node:net'
 import { resolve } from 'node:path'
-import { sluiceBackend } from '../../libs/bullmq/dist/index.js'
+import { sluiceBackend, topicOf } from '../../libs/bullmq/dist/index.js'
 import { Sluice } from '../../libs/client/dist/index.js'
 
 const url = new URL(process.env.SLUICE_URL)
@@ -24,7 +24,9 @@ Object.defineProperty(globalThis, 'Date', { get: () => RealDate, set: rejecting(
 
 const { setDefaultBackendFactory } = await import(resolve('src/utils/create-backend.ts'))
 const { setConnectionFactory } = await import(resolve('tests/utils/connection-factory.ts'))
-const factory = sluiceBackend(new Sluice(url))
+const { Worker, QueueEvents, Queue } = await import(resolve('src/classes/index.ts'))
+const sluice = new Sluice(url)
+const factory = sluiceBackend(sluice)
 const redisOnly = { get: rejecting('Redis') }
 setDefaultBackendFactory((...args) =>
   Object.defineProperties(factory(...args), {
@@ -37,3 +39,25 @@ setDefaultBackendFactory((...args) =>
 setConnectionFactory(() =>
   Object.assign(new EventEmitter(), { quit: () => Promise.resolve(), disconnect: () => undefined }),
 )
+
+// Leftover workers and thousands of topics would slow down the later tests.
+const opened = []
+for (const { prototype } of [Worker, QueueEvents, Queue]) {
+  const { createBackend } = prototype
+  prototype.createBackend = function () {
+    createBackend.call(this)
+    opened.push(this)
+  }
+}
+globalThis.afterEach(async () => {
+  const objects = opened.splice(0)
+  await Promise.allSettled(objects.filter(({ closing }) => !closing).map((object) => object.close(true)))
+  // Another test may use a fixed name again.
+  const unique = objects.filter(({ name }) => /[\da-f-]{36}/.test(name))
+  for (const topic of new Set(unique.map(({ name, opts }) => topicOf(name, opts.prefix))))
+    await Promise.allSettled(
+      ['', '.dead', '.bullmq-notes', '.bullmq-events'].map((suffix) =>
+        sluice.request('DELETE', `/topics/${topic}${suffix}`),
+      ),
+    )
+})

@@ -2,6 +2,7 @@ import type { JobStatus } from '@sluice/client'
 import type { JobProgress, RetryOptions } from 'bullmq'
 import { ignoring, notInState, unsupported } from '../errors.js'
 import { idOf } from '../jobs/envelope.js'
+import { dueRetries } from '../jobs/lists.js'
 import { findJob, requireJob, stateOf, timeOf } from '../jobs/lookup.js'
 import { clean, obliterate, removeJob } from '../jobs/removal.js'
 import { rejectNextTick } from '../jobs/schedulers.js'
@@ -131,6 +132,8 @@ export class EditMethods extends QueryMethods {
       forAllGroups: false,
       states: includesDelayed ? ['waiting', 'delayed', 'retrying'] : ['waiting'],
     })
+    if (!includesDelayed)
+      await Promise.all((await dueRetries(this.queue, Infinity)).map((job) => removeJob(this.queue, job)))
   }
 
   async cleanJobsByState(type: string, time: number, limit = 0): Promise<string[]> {

@@ -68,8 +68,10 @@ export class QueryMethods extends SettingMethods {
   async getCountsPerPriority(priorities: number[]): Promise<number[]> {
     await this.queue.ready()
     const counts = new Map<number, number>()
-    for await (const { priority = 0 } of this.queue.native.jobs({ state: 'waiting' }))
-      counts.set(-priority, (counts.get(-priority) ?? 0) + 1)
+    for await (const job of this.queue.native.jobs({ state: ['waiting', 'retrying'] })) {
+      const priority = -(job.priority ?? 0)
+      if (stateOf(job) !== 'delayed') counts.set(priority, (counts.get(priority) ?? 0) + 1)
+    }
     return priorities.map((priority) => counts.get(priority) ?? 0)
   }
 

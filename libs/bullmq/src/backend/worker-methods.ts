@@ -86,7 +86,7 @@ export abstract class WorkerMethods extends EditMethods {
       failure: options.fieldsToUpdate,
     })
     const reported = ended.then(() => this.queue.events.add('delayed', { jobId, delay: now + delayMs }))
-    return (await this.#finish(reported, token, options.fetchNext === true)).result
+    return (await this.#finish(reported, token, options.fetchNext === true)).result ?? []
   }
 
   async retryJob(jobId: string, _lifo: boolean, token?: string, options: RetryJobOpts = {}): Promise<void> {

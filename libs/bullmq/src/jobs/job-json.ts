@@ -72,6 +72,7 @@ export function resultOf(notes: Notes, { receiptId, result }: JobStatus): string
 
 /** The broker stores only the start of a long error. */
 export function failedReasonOf(notes: Notes, { receiptId, error = STALLED_TOO_OFTEN }: JobStatus): string {
+  if (error.startsWith('The lease expired before')) return STALLED_TOO_OFTEN
   const whole = notes.get('history', receiptId)?.failedReason ?? ''
   return whole.startsWith(error) ? whole : error
 }

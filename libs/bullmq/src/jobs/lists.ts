@@ -15,36 +15,48 @@ export async function* jobsOfType(queue: SharedQueue, type: string): AsyncGenera
   if (type === 'completed') yield* completedJobs(queue)
   else if (type === 'failed') yield* native.jobs({ state: 'failed', order: 'finished', data: true })
   else if (type === 'active') yield* native.jobs({ state: 'active', data: true })
-  else if (type === 'delayed') yield* native.jobs({ state: ['delayed', 'retrying'], data: true })
-  else if (type === 'wait' || type === 'waiting' || type === 'prioritized')
-    for await (const job of native.jobs({ state: 'waiting', data: true }))
-      if ((stateOf(job) === 'prioritized') === (type === 'prioritized')) yield job
+  else
+    for await (const job of native.jobs({
+      state: [type === 'delayed' ? 'delayed' : 'waiting', 'retrying'],
+      data: true,
+    }))
+      if (stateOf(job) === (type === 'wait' ? 'waiting' : type)) yield job
 }
 
-async function* completedJobs({ native, notes }: SharedQueue): AsyncGenerator<JobStatus> {
+/** A job stays `retrying` after its backoff, when BullMQ calls it waiting. */
+export async function dueRetries({ native }: SharedQueue, limit = SCANNED_MAX): Promise<JobStatus[]> {
+  return (await firstOf(native.jobs({ state: 'retrying', limit }))).filter(
+    (job) => stateOf(job) !== 'delayed',
+  )
+}
+
+export async function* completedJobs(
+  { native, notes }: SharedQueue,
+  hiddenMax = SCANNED_MAX,
+): AsyncGenerator<JobStatus> {
   let hiddenCount = 0
   for await (const job of native.jobs({ state: 'completed', order: 'finished', data: true })) {
     if (isCleaned(notes, job)) return
     if (!isHidden(notes, job)) yield job
-    else if (++hiddenCount >= SCANNED_MAX) return
+    else if (++hiddenCount >= hiddenMax) return
   }
 }
 
 /** Returns the prioritised jobs among the oldest waiting ones, in the order of their delivery. */
 async function prioritizedJobs({ native, notes }: SharedQueue, data: boolean): Promise<JobStatus[]> {
   if (notes.get('flag', 'priorities') === undefined) return []
-  const jobs = await firstOf(native.jobs({ state: 'waiting', limit: SCANNED_MAX, data }))
+  const jobs = await firstOf(native.jobs({ state: ['waiting', 'retrying'], limit: SCANNED_MAX, data }))
   return jobs.filter((job) => stateOf(job) === 'prioritized').sort((a, b) => b.priority! - a.priority!)
 }
 
 async function* waitingJobs(queue: SharedQueue, isAscending: boolean): AsyncGenerator<JobStatus> {
   const prioritized = new Set((await prioritizedJobs(queue, false)).map(({ id }) => id))
   for await (const job of queue.native.jobs({
-    state: 'waiting',
+    state: ['waiting', 'retrying'],
     order: isAscending ? 'oldest' : 'newest',
     data: true,
   }))
-    if (!prioritized.has(job.id)) yield job
+    if (!prioritized.has(job.id) && stateOf(job) !== 'delayed') yield job
 }
 
 /** Returns at least the `count` jobs that are due first. */
@@ -54,7 +66,7 @@ async function delayedJobs(queue: SharedQueue, count: number): Promise<{ id: str
     firstOf(queue.native.jobs({ state: 'retrying', data: true })),
     nextTicks(queue),
   ])
-  const jobs = [...delayed, ...retrying].map((job) => ({
+  const jobs = [...delayed, ...retrying.filter((job) => stateOf(job) === 'delayed')].map((job) => ({
     id: remember(queue, job),
     dueAt: job.retryAt ?? job.deliverAt ?? 0,
   }))
@@ -95,11 +107,12 @@ export async function countJobs(
   dueBefore?: number,
 ): Promise<number[]> {
   const counts = await queue.native.countJobs()
+  const due = counts.retrying.count > 0 ? (await dueRetries(queue)).length : 0
   const splitsWaiting =
-    counts.waiting.count > 0 && types.some((type) => ['wait', 'waiting', 'prioritized'].includes(type))
+    counts.waiting.count + due > 0 && types.some((type) => ['wait', 'waiting', 'prioritized'].includes(type))
   const prioritized = splitsWaiting ? (await prioritizedJobs(queue, false)).length : 0
   const countOf = async (type: string): Promise<number> => {
-    if (type === 'wait' || type === 'waiting') return Math.max(counts.waiting.count - prioritized, 0)
+    if (type === 'wait' || type === 'waiting') return Math.max(counts.waiting.count + due - prioritized, 0)
     if (type === 'prioritized') return prioritized
     if (type === 'active' || type === 'failed') return counts[type].count
     if (type === 'completed') return countCompleted(queue, counts.completed.count)
@@ -107,7 +120,7 @@ export async function countJobs(
     if (type !== 'delayed') return 0
     if (dueBefore !== undefined)
       return (await delayedJobs(queue, Infinity)).filter(({ dueAt }) => dueAt < dueBefore).length
-    return counts.delayed.count + counts.retrying.count + (await nextTicks(queue)).length
+    return counts.delayed.count + Math.max(counts.retrying.count - due, 0) + (await nextTicks(queue)).length
   }
   return Promise.all(types.map(countOf))
 }

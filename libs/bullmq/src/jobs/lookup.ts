@@ -49,9 +49,10 @@ export function timeOf(job: JobStatus): number {
   return job.finishedAt ?? envelopeOf(job.data?.headers).timestamp ?? job.publishedAt ?? 0
 }
 
-export function stateOf({ state, priority = 0 }: JobStatus): JobState | 'unknown' {
-  if (state === 'waiting') return priority === 0 ? 'waiting' : 'prioritized'
-  if (state === 'retrying') return 'delayed'
+export function stateOf({ state, priority = 0, retryAt = 0 }: JobStatus): JobState | 'unknown' {
+  if (state === 'retrying' && retryAt > Date.now()) return 'delayed'
+  if (state === 'waiting' || state === 'retrying') return priority === 0 ? 'waiting' : 'prioritized'
+
   if (state === 'cancelling') return 'active'
   return state === 'cancelled' ? 'unknown' : state
 }

@@ -3,8 +3,8 @@ import { unsupported } from '../errors.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { firstOf } from '../range.js'
 import { idOf, type Keep } from './envelope.js'
-import { jobsOfType } from './lists.js'
-import { isCleaned, isGone, isHidden, timeOf } from './lookup.js'
+import { completedJobs, jobsOfType } from './lists.js'
+import { isGone, timeOf } from './lookup.js'
 
 /** The maximum of the option `skip`. */
 const SKIPPED_MAX = 10_000
@@ -28,7 +28,7 @@ export async function clean(
   if (type === 'active') throw unsupported('clean() for active jobs', 'Use sluice.queue(topic).cancelJobs().')
   const isLatestFirst = type === 'completed' || type === 'failed'
   let old: JobStatus[] = []
-  for await (const job of type === 'completed' ? allCompleted(queue) : jobsOfType(queue, type)) {
+  for await (const job of type === 'completed' ? completedJobs(queue, Infinity) : jobsOfType(queue, type)) {
     if (timeOf(job) <= time) old.push(job)
     if (!isLatestFirst && old.length >= limit) break
     if (old.length > 2 * limit) old = old.slice(-limit - 1)
@@ -82,13 +82,6 @@ export async function obliterate(queue: SharedQueue, force: boolean): Promise<vo
   }
   await trim(queue, 'completed', { count: 0 })
   await notes.delete('time', 'limitedUntil')
-}
-
-async function* allCompleted({ native, notes }: SharedQueue): AsyncGenerator<JobStatus> {
-  for await (const job of native.jobs({ state: 'completed', order: 'finished', data: true })) {
-    if (isCleaned(notes, job)) return
-    if (!isHidden(notes, job)) yield job
-  }
 }
 
 async function hideBefore({ notes }: SharedQueue, time: number): Promise<void> {

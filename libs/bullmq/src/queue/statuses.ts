@@ -7,6 +7,7 @@ export interface BriefStatus {
   readonly state: JobState
   readonly attempts: number
   readonly worker?: string
+  readonly result?: unknown
   readonly started_at?: number
 }
 

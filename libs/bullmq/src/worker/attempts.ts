@@ -47,11 +47,13 @@ export async function claimLock(
 export async function complete(queue: SharedQueue, lock: Lock, value: unknown): Promise<void> {
   const { message, job } = lock
   let returnvalue: string
+  let result: unknown
   try {
     returnvalue = (JSON.stringify(value) as string | undefined) ?? 'null'
     const isLarge = Buffer.byteLength(returnvalue) > RESULT_BYTES_MAX
     if (isLarge) await queue.notes.set('result', message.receiptId, returnvalue)
-    message.ack({ result: isLarge || value === undefined ? undefined : (JSON.parse(returnvalue) as unknown) })
+    else if (value !== undefined) result = JSON.parse(returnvalue)
+    message.ack({ result })
   } catch (error) {
     // BullMQ now fails the attempt.
     queue.locks.set(job.id, lock)
@@ -60,8 +62,11 @@ export async function complete(queue: SharedQueue, lock: Lock, value: unknown): 
   lock.end()
   const status = await statusAfter(queue, lock)
   if (isGone(status)) throw missingJob(job.id, 'moveToFinished')
-  if (status.state !== 'completed' || status.worker !== lock.workerName)
-    throw missingLock(job.id, 'moveToFinished')
+  // A completed job does not name its worker.
+  const isOwn =
+    status.attempts === message.deliveryCount &&
+    JSON.stringify(status.result ?? null) === JSON.stringify(result ?? null)
+  if (status.state !== 'completed' || !isOwn) throw missingLock(job.id, 'moveToFinished')
   queue.events.add('completed', { jobId: job.id, returnvalue, prev: 'active' })
 }
 

@@ -1,6 +1,7 @@
 import type { JobJson, WorkerOptions } from 'bullmq'
 import { STALLED_TOO_OFTEN } from '../errors.js'
 import { startedJson } from '../jobs/job-json.js'
+import { dueRetries } from '../jobs/lists.js'
 import { nextRunOf } from '../next-run.js'
 import type { Lock } from '../queue/lock.js'
 import { limitedMsOf } from '../queue/rate-limit.js'
@@ -10,7 +11,12 @@ import { type Arrival, Feed } from './feed.js'
 import { Housekeeping } from './housekeeping.js'
 import { groupOptionsOf, lockMsOf, workerNameOf } from './worker-options.js'
 
-export type NextJob = [job?: JobJson | undefined, id?: string | undefined, rateLimitMs?: number]
+export type NextJob = [
+  job?: JobJson | undefined,
+  id?: string | undefined,
+  rateLimitMs?: number,
+  nextDueAt?: number,
+]
 
 const TICK_MS = 100
 /** How long a fetch waits for a job that the broker reports as waiting. */
@@ -83,7 +89,9 @@ export class JobSource {
   wait(timeoutMs: number): Promise<boolean> {
     const isInterrupted = this.#watchInterruption()
     return this.#feed.wanting(async () => {
-      if (!isInterrupted() && !this.#feed.hasReady && limitedMsOf(this.#queue.notes) === 0) {
+      // After `disconnect()`, BullMQ keeps asking.
+      if (this.#isClosed) await this.#feed.wakeup.wait(TICK_MS)
+      else if (!this.#feed.hasReady && limitedMsOf(this.#queue.notes) === 0) {
         this.#feed.start()
         await this.#feed.wakeup.wait(timeoutMs)
       }
@@ -145,11 +153,13 @@ export class JobSource {
         throw error
       })
     const { lag = 0, leased = 0, backing_off: backingOff = 0 } = response as Record<string, number>
-    if (lag === backingOff && this.#hasFinishedJobs) {
+    const hasWaiting =
+      lag > leased + backingOff || (backingOff > 0 && (await dueRetries(this.#queue, 100)).length > 0)
+    if (!hasWaiting && leased === 0 && this.#hasFinishedJobs) {
       this.#hasFinishedJobs = false
       events.add('drained')
     }
-    if (lag > leased + backingOff) {
+    if (hasWaiting) {
       const { paused, settings } = await this.#queue.group()
       if (paused !== true && (settings.rate_limit ?? 0) === 0) return 'waiting'
     }
@@ -178,7 +188,7 @@ export class JobSource {
       logCount: job.attemptsStarted === 1 ? 0 : undefined,
     })
     events.add('active', { jobId: job.id, prev: 'waiting' })
-    return [job, job.id]
+    return [job, job.id, 0, 0]
   }
 
   #tick(): void {

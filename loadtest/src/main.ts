@@ -386,6 +386,16 @@ program
   .action(runs(() => import('./benchmarks/results.js')))
 
 program
+  .command('bullmq')
+  .summary('one BullMQ program on Sluice and on Redis')
+  .description(
+    'Drains 1 kB jobs with 64 handlers, on a single process and on a Redis server that syncs every write. Needs redis-server. Exits with 1 if Redis is faster.',
+  )
+  .option('--jobs <number>', 'number of jobs in a round', parseWhole(100, 1_000_000), 30_000)
+  .option('--rounds <number>', 'number of alternating rounds; the median is reported', parseWhole(1), 5)
+  .action(runs(() => import('./benchmarks/bullmq.js')))
+
+program
   .command('python')
   .summary('the Python worker, against Celery and the Node library')
   .description(

@@ -29,10 +29,14 @@ export async function drainWithResults(
   queue: ResultQueue,
   payloads: Payloads,
   signal: AbortSignal,
+  jobCount = JOBS,
 ): Promise<number> {
   const readers: (() => Promise<unknown>)[] = []
-  while (readers.length < JOBS) {
-    const sequences = Array.from({ length: ADDED_TOGETHER }, (_, i) => readers.length + i)
+  while (readers.length < jobCount) {
+    const sequences = Array.from(
+      { length: Math.min(ADDED_TOGETHER, jobCount - readers.length) },
+      (_, i) => readers.length + i,
+    )
     readers.push(
       ...(await queue.add(sequences.map((i) => ({ key: tenantOf(i), value: payloads.bodyOf(i) })))),
     )
@@ -44,14 +48,14 @@ export async function drainWithResults(
   await queue.work((body) => {
     const sequence = payloads.sequenceOf(body)
     invariant(sequence !== undefined, 'a job arrives unchanged')
-    if (handled.add(sequence).size === JOBS || signal.aborted) drained.abort()
+    if (handled.add(sequence).size === jobCount || signal.aborted) drained.abort()
     return { sequence, file: `invoices/${tenantOf(sequence)}/${sequence}.pdf` }
   }, drained.signal)
   const seconds = (performance.now() - startedMs) / 1000
   signal.throwIfAborted()
-  for (let i = JOBS - 1; i >= 0; i -= CHECKED_STEP)
+  for (let i = jobCount - 1; i >= 0; i -= CHECKED_STEP)
     invariant(((await readers[i]!()) as Result | undefined)?.sequence === i, `job ${i} has its result`)
-  return JOBS / seconds
+  return jobCount / seconds
 }
 
 export function sluiceResults(url: string, topic: string, closers: Closers): ResultQueue {

@@ -379,11 +379,11 @@ const ROWS: Record<string, () => Promise<readonly [observed: unknown, promised: 
     await add('', { delayMs: HOUR })
     return [await counts(), { failed: 1, waiting: 2, delayed: 1 }]
   },
-  async '`getJobs` with `types`, `end`, `asc`'() {
+  async '`getJobs` with `types`, `start`, `end`, `asc`'() {
     await addFailed('a')
-    for (const value of ['b', 'c', 'd']) await add(value)
+    for (const value of ['first', 'b', 'c', 'd', 'last']) await add(value)
     const lists = (['oldest', 'newest'] as const).map((order) =>
-      listed({ state: 'waiting', limit: 2, order }),
+      listed({ state: ['waiting', 'active'], skip: 1, limit: 2, order }),
     )
     return [
       await Promise.all(lists),
@@ -442,7 +442,8 @@ const ROWS: Record<string, () => Promise<readonly [observed: unknown, promised: 
   async '`clean`'() {
     await addFailed('a', 'b', 'c')
     await addMany(3)
-    await queue.discardJobs({ all: true, limit: 2 })
+    await queue.discardJobs({ all: true, olderThanMs: HOUR })
+    await queue.discardJobs({ all: true, olderThanMs: 100, limit: 2 })
     await queue.cancelJobs({ all: true, limit: 1 })
     return [await counts(), { failed: 1, waiting: 2, cancelled: 1 }]
   },

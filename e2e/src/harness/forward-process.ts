@@ -1,56 +1,9 @@
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { until, WaitAbortedError } from '@sluice/foundation/testing'
 import { CLI } from './cli-program.js'
-
-const WAIT_MS = 120_000
+import { NodeProcess } from './node-process.js'
 
 /** A running `sluice forward`. */
-export class ForwardProcess {
-  readonly #child: ChildProcess
-  readonly #closed: Promise<unknown>
-  #output = ''
-
+export class ForwardProcess extends NodeProcess {
   constructor(topic: string, args: readonly string[], env: NodeJS.ProcessEnv) {
-    this.#child = spawn(process.execPath, [CLI, 'forward', topic, ...args], {
-      env: { ...process.env, ...env },
-      stdio: ['ignore', 'pipe', 'pipe'],
-    })
-    this.#closed = once(this.#child, 'close')
-    for (const stream of [this.#child.stdout!, this.#child.stderr!])
-      stream.on('data', (chunk: Buffer) => (this.#output += chunk.toString()))
-  }
-
-  /** The combined stdout and stderr. */
-  get output(): string {
-    return this.#output
-  }
-
-  /** Waits for a condition that needs the forwarder, and fails at once if it has exited. */
-  until(isMet: () => boolean | Promise<boolean>): Promise<void> {
-    return until(
-      () => {
-        if (this.#child.exitCode !== null)
-          throw new WaitAbortedError(`the forwarder exited:\n${this.#output}`)
-        return isMet()
-      },
-      WAIT_MS,
-      () => `the condition is still false: ${String(isMet)}\n${this.#output.slice(-4000)}`,
-    )
-  }
-
-  logged(text: string): Promise<void> {
-    return this.until(() => this.#output.includes(text))
-  }
-
-  /** Returns the exit code, or null if a signal killed the process. */
-  async exited(): Promise<number | null> {
-    await this.#closed
-    return this.#child.exitCode
-  }
-
-  stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<number | null> {
-    this.#child.kill(signal)
-    return this.exited()
+    super([CLI, 'forward', topic, ...args], env)
   }
 }

@@ -2,6 +2,7 @@ import path from 'node:path'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals'
 import { commandsOf, type Example, examplesIn, ROOT, stepsOf, textOf } from './documented-code.js'
 import { isRunHere } from './documented-commands.js'
+import { NEST_TSCONFIG } from './nest-config.js'
 import { ReaderSession } from './reader-session.js'
 
 const LANGUAGES_RUN = ['sh', 'js', 'sql', 'console']
@@ -15,18 +16,7 @@ export const USER_PAGES = /^(README|docs\/(start|concepts|guides)\/)/
 /** The files that the NestJS recipe leaves to the reader. The mailer terminates its own process in the middle of a job. */
 const NEST_PROJECT = {
   'package.json': '{ "type": "module" }',
-  'tsconfig.json': JSON.stringify({
-    compilerOptions: {
-      module: 'nodenext',
-      target: 'es2023',
-      strict: true,
-      skipLibCheck: true,
-      experimentalDecorators: true,
-      emitDecoratorMetadata: true,
-      types: ['node'],
-      typeRoots: [path.join(ROOT, 'node_modules/@types')],
-    },
-  }),
+  'tsconfig.json': NEST_TSCONFIG,
   'mailer.ts': `
     import { setTimeout } from 'node:timers/promises'
     export class Mailer {

@@ -17,7 +17,7 @@ const GENERATIONS = ['current', 'previous'] as const
 
 export type Generation = (typeof GENERATIONS)[number]
 
-type PackageName = Generation | 'recipes' | 'endpoints'
+type PackageName = Generation | 'recipes' | 'endpoints' | 'bullmq'
 
 export async function installDrivers(): Promise<void> {
   await Promise.all(GENERATIONS.map(install))
@@ -33,6 +33,12 @@ export async function installRecipePackages(): Promise<string> {
 export async function installEndpointPackages(): Promise<string> {
   await install('endpoints')
   return path.join(folderOf('endpoints'), 'node_modules')
+}
+
+/** Installs the packages of the applications that run on `sluice/bullmq`, and returns their `node_modules` folder. */
+export async function installBullmqPackages(): Promise<string> {
+  await install('bullmq')
+  return path.join(folderOf('bullmq'), 'node_modules')
 }
 
 /** Returns a `require` for installed packages. It is Node's own, because Jest's cannot load ES modules. */

@@ -1,9 +1,9 @@
 /** Runs before each of BullMQ's test files, with the checkout as the working directory. */
-import { EventEmitter } from 'node:events'
 import { Socket } from 'node:net'
 import { resolve } from 'node:path'
 import { sluiceBackend, topicOf } from '../../libs/bullmq/dist/index.js'
 import { Sluice } from '../../libs/client/dist/index.js'
+import NoRedis from './no-redis.js'
 
 const url = new URL(process.env.SLUICE_URL)
 const rejecting = (what) => () => {
@@ -36,9 +36,7 @@ setDefaultBackendFactory((...args) =>
     blockingConnection: redisOnly,
   }),
 )
-setConnectionFactory(() =>
-  Object.assign(new EventEmitter(), { quit: () => Promise.resolve(), disconnect: () => undefined }),
-)
+setConnectionFactory(() => new NoRedis())
 
 // Leftover workers and thousands of topics would slow down the later tests.
 const opened = []

@@ -1,15 +1,14 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
+import { Sequence } from './sequence.js'
 
 /** Returns a function whose concurrent callers share one run of `task`, which begins after their calls. Runs never overlap. */
 export function nextRunOf<Result>(task: () => Promise<Result>): () => Promise<Result> {
-  let previous: Promise<unknown> = Promise.resolve()
+  const runs = new Sequence()
   let next: Promise<Result> | undefined
-  const run = async (): Promise<Result> => {
-    await previous
-    await nextTurn()
-    previous = next!.catch(() => undefined)
-    next = undefined
-    return task()
-  }
-  return () => (next ??= run())
+  return () =>
+    (next ??= runs.run(async () => {
+      await nextTurn()
+      next = undefined
+      return task()
+    }))
 }

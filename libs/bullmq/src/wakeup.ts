@@ -2,7 +2,8 @@
 export class Wakeup {
   readonly #waiters = new Set<() => void>()
 
-  wait(timeoutMs: number): Promise<void> {
+  /** @param other also ends the wait when it settles */
+  wait(timeoutMs: number, other?: Promise<unknown>): Promise<void> {
     return new Promise((resolve) => {
       const wake = (): void => {
         clearTimeout(timer)
@@ -11,6 +12,7 @@ export class Wakeup {
       }
       const timer = setTimeout(wake, Math.min(timeoutMs, 2 ** 31 - 1))
       this.#waiters.add(wake)
+      void other?.then(wake, wake)
     })
   }
 

@@ -2,7 +2,7 @@ import type { IQueueBackend, JobJson, StreamReadRaw } from 'bullmq'
 import { Producer } from '../jobs/producer.js'
 import { EventReader } from '../queue/event-reader.js'
 import { Presence } from '../queue/presence.js'
-import { perSecond } from '../queue/rate-limit.js'
+import { perSecond, recordLimiter } from '../queue/rate-limit.js'
 import type { QueueParts } from './setting-methods.js'
 import { WorkerMethods } from './worker-methods.js'
 
@@ -74,13 +74,12 @@ export class SluiceBackend extends WorkerMethods implements IQueueBackend {
 
   async #open(): Promise<void> {
     const { name, limiter, lastEventId } = this.options
-    const { notes } = this.queue
+
     await this.queue.ready()
     if (this.#parts.readsEvents) await Promise.all([this.#reader.open(lastEventId), this.#announce(':qe')])
     if (this.#parts.isWorker)
       await Promise.all([
-        notes.refresh(),
-        notes.set('rate', 'limiter', limiter ? perSecond(limiter) : 0),
+        recordLimiter(this.queue, limiter ? perSecond(limiter) : 0),
         this.#announce(name === undefined ? '' : `:w:${name}`),
       ])
     this.emit('ready')

@@ -4,6 +4,7 @@ import { failedReasonOf, resultOf, storedJson } from '../jobs/job-json.js'
 import { lastEventOf } from '../jobs/last-event.js'
 import { countJobs, listIds } from '../jobs/lists.js'
 import { deduplicationKeyOf, findJob, findStatus, isFinished, isGone, stateOf } from '../jobs/lookup.js'
+import { applyTrims } from '../jobs/removal.js'
 import { findNextTick } from '../jobs/schedulers.js'
 import { clientListOf } from '../queue/presence.js'
 import { firstOf, rangeOf } from '../range.js'
@@ -61,6 +62,7 @@ export class QueryMethods extends SettingMethods {
   }
 
   async getCounts(types: JobType[], dueBefore?: number): Promise<number[]> {
+    await applyTrims(this.queue)
     await this.queue.refresh()
     return countJobs(this.queue, types, dueBefore)
   }
@@ -76,6 +78,7 @@ export class QueryMethods extends SettingMethods {
   }
 
   async getRanges(types: JobType[], start = 0, end = 1, isAscending = false): Promise<[string][]> {
+    await applyTrims(this.queue)
     await this.queue.refresh()
     const list = async (type: string): Promise<string[]> => {
       const ids = await listIds(this.queue, type, { start, end, isAscending })

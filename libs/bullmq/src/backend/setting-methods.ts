@@ -5,6 +5,7 @@ import { listSchedulers, nextTimeOf, schedulerFields, upsertScheduler } from '..
 import { limitedMsOf, perSecond } from '../queue/rate-limit.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { rangeOf } from '../range.js'
+import { Sequence } from '../sequence.js'
 import { UnsupportedMethods } from './unsupported-methods.js'
 
 export interface QueueParts {
@@ -31,6 +32,7 @@ export class SettingMethods extends UnsupportedMethods {
   readonly keys = {}
   protected readonly queue: SharedQueue
   protected readonly options: QueueParts['options']
+  readonly #schedulerEdits = new Sequence()
 
   constructor({ queue, name, options }: QueueParts) {
     super()
@@ -124,13 +126,8 @@ export class SettingMethods extends UnsupportedMethods {
         'the setting "repeatStrategy"',
         'Use a cron pattern, or add each delayed job from the previous one.',
       )
-    const time = await upsertScheduler(this.queue, {
-      id,
-      data,
-      jobOptions,
-      repeat,
-      isDue: nextAt <= Date.now(),
-    })
+    const scheduler = { id, data, jobOptions, repeat, isDue: nextAt <= Date.now() }
+    const time = await this.#schedulerEdits.run(() => upsertScheduler(this.queue, scheduler))
     return [tickId(id, time), Math.max(time - Date.now(), 0)]
   }
 
@@ -140,9 +137,11 @@ export class SettingMethods extends UnsupportedMethods {
   }
 
   /** Returns 0 if the scheduler existed. */
-  async removeJobScheduler(id: string): Promise<number> {
-    await this.queue.ready()
-    return (await this.queue.sluice.unschedule(this.queue.topic, id)) ? 0 : 1
+  removeJobScheduler(id: string): Promise<number> {
+    return this.#schedulerEdits.run(async () => {
+      await this.queue.ready()
+      return (await this.queue.sluice.unschedule(this.queue.topic, id)) ? 0 : 1
+    })
   }
 
   async getJobScheduler(id: string): Promise<[string[] | null, string | null]> {

@@ -1,6 +1,7 @@
 import type { KeepJobs, MoveToDelayedOpts, RetryJobOpts } from 'bullmq'
 import { ignoring } from '../errors.js'
-import { keepOf } from '../jobs/envelope.js'
+import { trimSoon } from '../jobs/removal.js'
+import { keepOf } from '../keep.js'
 import { limitedMsOf } from '../queue/rate-limit.js'
 import { DAY_MS } from '../queue/side-topic.js'
 import { claimLock, complete, endAttempt, type Ending } from '../worker/attempts.js'
@@ -53,7 +54,7 @@ export abstract class WorkerMethods extends EditMethods {
     const finished = await this.#finish(complete(this.queue, lock, value), token, fetchNext)
     // A job that removes only itself is hidden by its own options.
     if (keepOf(removal).count !== 0)
-      this.source.housekeeping.trimSoon('completed', keepOf(removal ?? this.options.removeOnComplete))
+      trimSoon(this.queue, 'completed', keepOf(removal ?? this.options.removeOnComplete))
     return finished
   }
 
@@ -70,7 +71,7 @@ export abstract class WorkerMethods extends EditMethods {
       if (attemptsMade >= (lock.job.opts.attempts ?? 0))
         queue.events.add('retries-exhausted', { jobId, attemptsMade })
       if (keep.count === 0) await queue.job(lock.message.jobId).discard()
-      else this.source.housekeeping.trimSoon('failed', keep)
+      else trimSoon(this.queue, 'failed', keep)
     }
     return this.#finish(fail(), token, fetchNext)
   }

@@ -1,5 +1,5 @@
 import type { JobData, PerJobOptions } from '@sluice/client'
-import type { JobsOptions, KeepJobs, RepeatOptions } from 'bullmq'
+import type { JobsOptions, RepeatOptions } from 'bullmq'
 import { noFlows, unsupported } from '../errors.js'
 import { DAY_MS } from '../queue/side-topic.js'
 
@@ -60,17 +60,4 @@ export function messageOptionsOf(
       retryDelayMaxMs: DAY_MS,
     }),
   }
-}
-
-export interface Keep {
-  readonly count?: number
-  /** In seconds. */
-  readonly age?: number
-}
-
-/** Normalises `removeOnComplete` or `removeOnFail`. */
-export function keepOf(option: boolean | number | KeepJobs | undefined): Keep {
-  if (typeof option === 'number') return { count: option }
-  if (typeof option === 'boolean') return option ? { count: 0 } : {}
-  return option ?? {}
 }

@@ -25,7 +25,7 @@ export async function* jobsOfType(queue: SharedQueue, type: string): AsyncGenera
 
 /** A job stays `retrying` after its backoff, when BullMQ calls it waiting. */
 export async function dueRetries({ native }: SharedQueue, limit = SCANNED_MAX): Promise<JobStatus[]> {
-  return (await firstOf(native.jobs({ state: 'retrying', limit }))).filter(
+  return (await firstOf(native.jobs({ state: 'retrying' }), limit)).filter(
     (job) => stateOf(job) !== 'delayed',
   )
 }

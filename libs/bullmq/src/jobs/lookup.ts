@@ -5,7 +5,8 @@ import { ignoring, missingJob } from '../errors.js'
 import type { Notes } from '../queue/notes.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { firstOf } from '../range.js'
-import { envelopeOf, keepOf } from './envelope.js'
+import { keepOf } from '../keep.js'
+import { envelopeOf } from './envelope.js'
 
 export type FoundJob = JobStatus & { readonly data: JobData }
 

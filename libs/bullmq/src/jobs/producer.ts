@@ -2,7 +2,8 @@ import type { DelayOptions } from '@sluice/client'
 import type { JobJson, JobsOptions } from 'bullmq'
 import { unsupported } from '../errors.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
-import { customIdOf, keepOf, messageOptionsOf } from './envelope.js'
+import { keepOf } from '../keep.js'
+import { customIdOf, messageOptionsOf } from './envelope.js'
 import { deduplicationKeyOf, findJob, isFinished, isGone, keyOf } from './lookup.js'
 
 /** Adds jobs in call order. */

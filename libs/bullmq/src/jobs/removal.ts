@@ -2,7 +2,8 @@ import { type JobStatus, SluiceError } from '@sluice/client'
 import { unsupported } from '../errors.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { firstOf } from '../range.js'
-import { idOf, type Keep } from './envelope.js'
+import type { Keep } from '../keep.js'
+import { idOf } from './envelope.js'
 import { completedJobs, jobsOfType } from './lists.js'
 import { isGone, timeOf } from './lookup.js'
 
@@ -48,8 +49,21 @@ export async function clean(
     .map((job) => idOf(job.receiptId, job.data?.headers))
 }
 
+export function trimSoon({ trims }: SharedQueue, state: 'completed' | 'failed', keep: Keep): void {
+  if ((keep.count ?? keep.age) !== undefined) trims.set(state, keep)
+}
+
+/** Runs once a second, and before this process counts or lists jobs. */
+export function applyTrims(queue: SharedQueue): Promise<void> {
+  return queue.trimming.run(async () => {
+    const trims = [...queue.trims]
+    queue.trims.clear()
+    for (const [state, keep] of trims) await trim(queue, state, keep)
+  })
+}
+
 /** Applies the `count` and `age` of `removeOnComplete` or `removeOnFail`. */
-export async function trim(
+async function trim(
   queue: SharedQueue,
   state: 'completed' | 'failed',
   { count = -1, age }: Keep,

@@ -33,11 +33,12 @@ export async function upsertScheduler(queue: SharedQueue, scheduler: Scheduler):
   const runsNow = timing.every === undefined ? scheduler.isDue : timing.startAt === now
   const hasExtraRun = runsNow || existing?.headers?.[EXTRA_RUN] !== undefined
   const limit = repeat.limit === undefined ? undefined : repeat.limit - Number(hasExtraRun)
+  const startAt = runsNow && timing.every !== undefined ? now + timing.every : timing.startAt
+  const neverTicks = limit === 0 || Number(startAt) > Number(repeat.endDate)
   const { nextRunAt } = await queue.sluice.schedule(queue.topic, id, {
     ...message,
     ...timing,
-    ...(runsNow && timing.every !== undefined && { startAt: now + timing.every }),
-    ...(limit === 0 ? { startAt: undefined, endAt: now } : { limit, endAt: repeat.endDate }),
+    ...(neverTicks ? { startAt: undefined, endAt: now } : { startAt, limit, endAt: repeat.endDate }),
     headers: { ...message.headers, ...(hasExtraRun && { [EXTRA_RUN]: 'true' }) },
     overlap: 'skip',
     value: data,
@@ -60,7 +61,9 @@ function timingOf(
       timeZone: tz ?? new Intl.DateTimeFormat().resolvedOptions().timeZone,
       startAt: startDate,
     }
-  if (existing?.every === every) return { every, startAt: existing.startAt }
+  const previous = envelopeOf(existing?.headers).opts.repeat
+  const hasMoved = (previous?.offset ?? 0) !== (repeat.offset ?? 0) || (startDate ?? 0) > now
+  if (existing?.every === every && !hasMoved) return { every, startAt: existing.startAt }
   if (startDate !== undefined) return { every, startAt: Math.max(startDate, now) }
   return { every, startAt: offset > 0 ? now - (now % every) + offset : now }
 }

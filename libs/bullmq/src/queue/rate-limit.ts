@@ -1,4 +1,5 @@
 import type { Notes } from './notes.js'
+import type { SharedQueue } from './shared-queue.js'
 
 export function perSecond({ max, duration }: { readonly max: number; readonly duration: number }): number {
   if (!(max > 0 && duration > 0))
@@ -15,4 +16,12 @@ export function globalRateOf(notes: Notes): number | undefined {
 /** Returns what is left of the period that was passed to `rateLimit()`. */
 export function limitedMsOf(notes: Notes): number {
   return Math.max((notes.get('time', 'limitedUntil') ?? 0) - Date.now(), 0)
+}
+
+/** A worker without a `limiter` removes the limit of an earlier worker, but not that of an operator. */
+export async function recordLimiter({ notes, native }: SharedQueue, rate: number): Promise<void> {
+  await notes.refresh()
+  if (rate === (notes.get('rate', 'limiter') ?? 0)) return
+  await native.create({ rateLimit: globalRateOf(notes) ?? rate })
+  await notes.set('rate', 'limiter', rate)
 }

@@ -1,5 +1,7 @@
 import type { Job, Queue, Sluice } from '@sluice/client'
 import { ignoring } from '../errors.js'
+import { Sequence } from '../sequence.js'
+import type { Keep } from '../keep.js'
 import type { EventReader } from './event-reader.js'
 import { EventWriter } from './event-writer.js'
 import { JobLogs } from './job-logs.js'
@@ -28,6 +30,9 @@ export class SharedQueue {
   readonly locks = new Map<string, Lock>()
   /** Sluice's ids of recently listed jobs, by BullMQ's id. BullMQ reads each listed job again. */
   readonly listed = new Map<string, string>()
+  /** The latest `removeOnComplete` and `removeOnFail` that have not been applied yet. */
+  readonly trims = new Map<'completed' | 'failed', Keep>()
+  readonly trimming = new Sequence()
   readonly #raised = new Map<string, Promise<void>>()
   #created: Promise<void> | undefined
 

@@ -87,7 +87,8 @@ export async function endAttempt(queue: SharedQueue, lock: Lock, ending: Ending)
       if (isNack) message.nack({ error: errorOf(ending), delayMs })
       else message.release({ delayMs })
     }
-    await statusAfter(queue, lock, before)
+    const after = await statusAfter(queue, lock, before)
+    if (kind === 'fail' && after.state !== 'failed' && !isGone(after)) throw missingLock(job.id, command)
   } finally {
     lock.end()
   }

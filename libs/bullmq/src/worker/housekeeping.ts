@@ -1,6 +1,5 @@
-import type { Keep } from '../jobs/envelope.js'
 import { isFinished, isGone } from '../jobs/lookup.js'
-import { trim } from '../jobs/removal.js'
+import { applyTrims } from '../jobs/removal.js'
 import { JOB_NOTES } from '../queue/notes.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 
@@ -12,7 +11,6 @@ const SWEPT_JOBS_MAX = 10_000
 export class Housekeeping {
   readonly #queue: SharedQueue
   readonly #onError: (error: unknown) => void
-  readonly #trims = new Map<'completed' | 'failed', Keep>()
   #unswept: string[] = []
   #ranAt = -Infinity
   #sweptAt = performance.now()
@@ -23,13 +21,9 @@ export class Housekeeping {
     this.#onError = onError
   }
 
-  trimSoon(state: 'completed' | 'failed', keep: Keep): void {
-    if ((keep.count ?? keep.age) !== undefined) this.#trims.set(state, keep)
-  }
-
   tick(): void {
     if (this.#running !== undefined || performance.now() - this.#ranAt < TRIM_INTERVAL_MS) return
-    this.#running = this.#trim()
+    this.#running = applyTrims(this.#queue)
       .then(() => this.#sweep())
       .catch(this.#onError)
       .finally(() => {
@@ -40,13 +34,7 @@ export class Housekeeping {
 
   async close(): Promise<void> {
     await this.#running
-    await this.#trim().catch(this.#onError)
-  }
-
-  async #trim(): Promise<void> {
-    const trims = [...this.#trims]
-    this.#trims.clear()
-    for (const [state, keep] of trims) await trim(this.#queue, state, keep)
+    await applyTrims(this.#queue).catch(this.#onError)
   }
 
   async #sweep(): Promise<void> {

@@ -6,6 +6,7 @@ import { nextRunOf } from '../next-run.js'
 import type { Lock } from '../queue/lock.js'
 import { limitedMsOf } from '../queue/rate-limit.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
+import { firstOf } from '../range.js'
 import { endAttempt } from './attempts.js'
 import { type Arrival, Feed } from './feed.js'
 import { Housekeeping } from './housekeeping.js'
@@ -28,7 +29,7 @@ const STALLED_IDS_MAX = 10_000
 
 /** Supplies one BullMQ worker with jobs, and owns their locks. */
 export class JobSource {
-  readonly housekeeping: Housekeeping
+  readonly #housekeeping: Housekeeping
   /** The jobs that this worker has received after a stall, until BullMQ's next check. */
   readonly stalledIds: string[] = []
   readonly #queue: SharedQueue
@@ -45,7 +46,7 @@ export class JobSource {
 
   constructor(queue: SharedQueue, options: WorkerOptions, onError: (error: unknown) => void) {
     const workerName = workerNameOf(options)
-    this.housekeeping = new Housekeeping(queue, onError)
+    this.#housekeeping = new Housekeeping(queue, onError)
     this.#queue = queue
     this.#options = options
     this.#onError = onError
@@ -110,7 +111,7 @@ export class JobSource {
     this.interrupt()
     clearInterval(this.#timer)
     await Promise.all(this.#ownLocks().map((lock) => this.#stall(lock)))
-    await Promise.all([this.#feed.close(), this.housekeeping.close()])
+    await Promise.all([this.#feed.close(), this.#housekeeping.close()])
   }
 
   #watchInterruption(): () => boolean {
@@ -138,8 +139,11 @@ export class JobSource {
   /** Waits briefly for a message. Returns false if the broker has none for this worker. */
   async #awaitDelivery(): Promise<boolean> {
     const feed = this.#feed
-    const backlog = await this.#readBacklog()
-    if (backlog !== 'none' && !feed.hasReady) await feed.wakeup.wait(IN_FLIGHT_MS)
+    const reading = this.#readBacklog()
+    await feed.wakeup.wait(DELIVERY_MS, reading)
+    if (feed.hasReady) return true
+    const backlog = await reading
+    if (backlog !== 'none') await feed.wakeup.wait(IN_FLIGHT_MS)
     return backlog === 'waiting'
   }
 
@@ -163,7 +167,15 @@ export class JobSource {
       const { paused, settings } = await this.#queue.group()
       if (paused !== true && (settings.rate_limit ?? 0) === 0) return 'waiting'
     }
-    return leased > this.#feed.takenCount ? 'leased' : 'none'
+    const { takenCount } = this.#feed
+    if (takenCount === 0 && lag > 0 && (await this.#hasLease())) return 'waiting'
+    return leased > takenCount ? 'leased' : 'none'
+  }
+
+  /** Whether a delivery to this worker is in flight. */
+  async #hasLease(): Promise<boolean> {
+    const active = await firstOf(this.#queue.native.jobs({ state: 'active', order: 'newest', limit: 100 }))
+    return active.some(({ worker }) => worker === this.#workerName)
   }
 
   #lock(arrival: Arrival, token: string): NextJob {
@@ -193,7 +205,7 @@ export class JobSource {
 
   #tick(): void {
     this.#feed.releaseUnclaimed()
-    this.housekeeping.tick()
+    this.#housekeeping.tick()
     for (const lock of this.#ownLocks()) if (lock.expiresAt < performance.now()) void this.#stall(lock)
   }
 

@@ -22,7 +22,7 @@ export function groupOptionsOf(options: WorkerOptions, notes: Notes): WorkOption
   return {
     leaseMs: Math.min(Math.max(Math.ceil(lockMsOf(options)), 1000), DAY_MS),
     maxStalls: Math.min(Math.floor(maxStalledCount), 100),
-    rateLimit: globalRateOf(notes) ?? (limiter ? perSecond(limiter) : 0),
+    rateLimit: globalRateOf(notes) ?? (limiter ? perSecond(limiter) : undefined),
   }
 }
 

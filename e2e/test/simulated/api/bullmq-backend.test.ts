@@ -1,0 +1,197 @@
+// What BullMQ's own suite cannot check: native clients, separate processes, and whatever it tests with a fake clock.
+import { beforeEach, expect, test } from '@jest/globals'
+import { sluiceBackend } from '@sluice/bullmq'
+import { delay } from '@sluice/foundation'
+import {
+  DelayedError,
+  FlowProducer,
+  type Job,
+  type JobsOptions,
+  type Processor,
+  Queue,
+  QueueEvents,
+  setDefaultBackendFactory,
+  Worker,
+  type WorkerOptions,
+} from 'bullmq'
+import { connect, onCleanup, sluice, useCluster } from '../fixture.js'
+
+const connection = {}
+const DAY = 86_400_000
+
+let queue: Queue
+let queueCount = 0
+
+useCluster()
+beforeEach(async () => {
+  // As in separate processes, no two objects share any state.
+  setDefaultBackendFactory((...args) => sluiceBackend(sluice)(...args))
+  queue = new Queue(`queue-${++queueCount}`, { connection })
+  onCleanup(() => queue.close())
+  await queue.waitUntilReady()
+})
+
+function work(processor: Processor | null, options: Partial<WorkerOptions> = {}): Worker {
+  const worker = new Worker(queue.name, processor, { connection, ...options })
+  onCleanup(() => worker.close(true))
+  return worker
+}
+
+/** Runs a worker for some time, and returns the jobs that it has started. */
+async function run(forMs: number, processor?: Processor, options?: Partial<WorkerOptions>): Promise<Job[]> {
+  const started: Job[] = []
+  const worker = work(async (job, token) => {
+    started.push(job)
+    return (await processor?.(job, token)) as unknown
+  }, options)
+  await delay(forMs)
+  await worker.close()
+  return started
+}
+
+const fail = (): Promise<never> => Promise.reject(new Error('no paper'))
+
+test('a completion resolves only once the broker has stored it', async () => {
+  const { id } = await queue.add('print', undefined)
+  const job = await work(null).getNextJob('token')
+  await job!.moveToCompleted({ pages: 2 }, 'token', false)
+  expect(await sluice.job(id!).status()).toMatchObject({ state: 'completed', result: { pages: 2 } })
+})
+
+test('a completion is rejected if the job has gone to another worker', async () => {
+  const { id } = await queue.add('print', {})
+  const job = await work(null, { lockDuration: 1000 }).getNextJob('token')
+  expect(await run(3000, () => Promise.resolve('second'))).toMatchObject([{ stalledCounter: 1 }])
+  await expect(job!.moveToCompleted('first', 'token', false)).rejects.toThrow('Missing lock')
+  expect(await sluice.job(id!).result()).toBe('second')
+})
+
+test('a forced close neither completes nor fails a running job', async () => {
+  const job = await queue.add('print', {})
+  const worker = work(() => new Promise(() => undefined), { lockDuration: 2000 })
+  await delay(500)
+  await worker.close(true)
+  expect(await run(3000)).toMatchObject([{ id: job.id, attemptsStarted: 2 }])
+  expect(await job.getState()).toBe('completed')
+})
+
+test('waitUntilFinished() returns the result of a native worker', async () => {
+  setDefaultBackendFactory(sluiceBackend(sluice))
+  const [own, events] = [new Queue(queue.name, { connection }), new QueueEvents(queue.name, { connection })]
+  onCleanup(() => own.close())
+  onCleanup(() => events.close())
+  const finished = (await own.add('double', 21)).waitUntilFinished(events)
+  await delay(500)
+  void connect().work(queue.name, { results: true }, (message) => 2 * message.json<number>())
+  expect(await finished).toBe(42)
+})
+
+test('a worker receives native jobs, even those that are not JSON', async () => {
+  await sluice.publish(queue.name, 'plain text', { headers: { name: 'print' } })
+  expect(await run(1000)).toMatchObject([{ name: 'print', data: 'plain text' }])
+})
+
+test("the next worker sees an attempt's data and logs", async () => {
+  const { id } = await queue.add('print', { step: 1 })
+  await run(1000, async (job, token) => {
+    await job.updateData({ step: 2 })
+    await job.log('step 1')
+    await job.moveToDelayed(Date.now() + 2000, token)
+    throw new DelayedError()
+  })
+  expect(await run(3000, (job) => job.log('step 2'))).toMatchObject([{ data: { step: 2 }, returnvalue: 2 }])
+  expect(await queue.getJobLogs(id!)).toEqual({ logs: ['step 1', 'step 2'], count: 2 })
+})
+
+test('a backoff of over a day outlasts its nack, and promote() ends it', async () => {
+  const job = await queue.add('print', {}, { attempts: 2, backoff: 3 * DAY })
+  await run(1000, fail)
+  await sluice.job(job.id!).retry()
+  expect(await run(1000)).toEqual([])
+  await job.promote()
+  expect(await run(1000)).toHaveLength(1)
+})
+
+test('a result can exceed the limit of an ack', async () => {
+  const { id } = await queue.add('print', {})
+  await run(1000, () => Promise.resolve('x'.repeat(100_000)))
+  expect((await queue.getJob(id!))!.returnvalue).toHaveLength(100_000)
+})
+
+test.each([
+  [false, 0],
+  [true, 1],
+])('with removeOnComplete: %s, a completed custom id runs %i more times', async (removeOnComplete, count) => {
+  await queue.add('print', {}, { jobId: 'a', removeOnComplete })
+  await run(1000)
+  await queue.add('print', {}, { jobId: 'a', removeOnComplete })
+  expect(await run(1000)).toHaveLength(count)
+})
+
+test.each([
+  [true, []],
+  [2, ['d', 'c']],
+  [{ age: 2 }, ['d', 'c']],
+])('removeOnComplete and removeOnFail of %j keep %j', async (keep, names) => {
+  for (const name of 'abcd') {
+    if (name === 'c') await delay(3000)
+    for (const fails of [true, false])
+      await queue.add(name, fails, { removeOnComplete: keep, removeOnFail: keep })
+    await run(600, (job) => (job.data === true ? fail() : Promise.resolve()))
+  }
+  for (const jobs of [await queue.getCompleted(), await queue.getFailed()])
+    expect(jobs.map(({ name }) => name)).toEqual(names)
+  expect(await queue.getJobCounts()).toMatchObject({ completed: names.length, failed: names.length })
+})
+
+test.each([1, 3])(
+  'an interval runs at once and %i times in all, however often it is upserted',
+  async (limit) => {
+    const upsert = () => queue.upsertJobScheduler('sync', { every: 2000, limit }, { data: { a: 1 } })
+    const first = await upsert()
+    await upsert()
+    expect(await run(1000)).toMatchObject([
+      { id: first.id, name: 'sync', data: { a: 1 }, repeatJobKey: 'sync' },
+    ])
+    await upsert()
+    expect(await run(8000)).toHaveLength(limit - 1)
+    expect(await first.getState()).toBe('completed')
+  },
+)
+
+test("a pattern's next job is delayed, and ends with its scheduler", async () => {
+  const { id } = await queue.upsertJobScheduler('sync', { pattern: '*/5 * * * * *', tz: 'UTC' })
+  expect(await queue.getDelayed()).toMatchObject([{ id }])
+  expect(await queue.getJobSchedulers()).toMatchObject([
+    { key: 'sync', pattern: '*/5 * * * * *', iterationCount: 1 },
+  ])
+  expect((await run(5500))[0]).toMatchObject({ id })
+  expect(await queue.removeJobScheduler('sync')).toBe(true)
+  expect(await queue.getDelayedCount()).toBe(0)
+})
+
+test('a native resume ends the pause of a BullMQ queue', async () => {
+  await queue.pause()
+  await queue.add('print', {})
+  expect(await run(1000)).toEqual([])
+  await sluice.queue(queue.name).resume()
+  expect(await run(1000)).toHaveLength(1)
+})
+
+test.each<[string, JobsOptions]>([
+  ['lifo', { lifo: true }],
+  ['parent', { parent: { id: 'a', queue: 'bull:b' } }],
+  ['deduplication.keepLastIfActive', { deduplication: { id: 'a', keepLastIfActive: true } }],
+])('the option %s rejects its whole bulk', async (name, opts) => {
+  await expect(
+    queue.addBulk([
+      { name: 'a', data: {} },
+      { name: 'b', data: {}, opts },
+    ]),
+  ).rejects.toThrow(`"${name}"`)
+  expect(await queue.count()).toBe(0)
+})
+
+test('a FlowProducer is rejected with an alternative', () => {
+  expect(() => new FlowProducer({ connection })).toThrow(/FlowProducer.*fan-in/)
+})

@@ -383,7 +383,7 @@ const ROWS: Record<string, () => Promise<readonly [observed: unknown, promised: 
     await addFailed('a')
     for (const value of ['first', 'b', 'c', 'd', 'last']) await add(value)
     const lists = (['oldest', 'newest'] as const).map((order) =>
-      listed({ state: ['waiting', 'active'], skip: 1, limit: 2, order }),
+      listed({ state: 'waiting', skip: 1, limit: 2, order }),
     )
     return [
       await Promise.all(lists),

@@ -9,7 +9,7 @@ export function noFlows(feature: string): SluiceError {
   return unsupported(`flows (${feature})`, 'Add the next job from the processor, or see the guide to fan-in.')
 }
 
-export function codeOf(error: unknown): ErrorCode | undefined {
+function codeOf(error: unknown): ErrorCode | undefined {
   return (Object(error) as Partial<SluiceError>).code
 }
 

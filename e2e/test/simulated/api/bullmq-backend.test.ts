@@ -54,7 +54,7 @@ const fail = (): Promise<never> => Promise.reject(new Error('no paper'))
 test('a completion resolves only once the broker has stored it', async () => {
   const { id } = await queue.add('print', undefined)
   const job = await work(null).getNextJob('token')
-  await job!.moveToCompleted({ pages: 2 }, 'token', false)
+  await job.moveToCompleted({ pages: 2 }, 'token', false)
   expect(await sluice.job(id!).status()).toMatchObject({ state: 'completed', result: { pages: 2 } })
 })
 
@@ -62,7 +62,7 @@ test('a completion is rejected if the job has gone to another worker', async () 
   const { id } = await queue.add('print', {})
   const job = await work(null, { lockDuration: 1000 }).getNextJob('token')
   expect(await run(3000, () => Promise.resolve('second'))).toMatchObject([{ stalledCounter: 1 }])
-  await expect(job!.moveToCompleted('first', 'token', false)).rejects.toThrow('Missing lock')
+  await expect(job.moveToCompleted('first', 'token', false)).rejects.toThrow('Missing lock')
   expect(await sluice.job(id!).result()).toBe('second')
 })
 
@@ -168,6 +168,36 @@ test("a pattern's next job is delayed, and ends with its scheduler", async () =>
   expect((await run(5500))[0]).toMatchObject({ id })
   expect(await queue.removeJobScheduler('sync')).toBe(true)
   expect(await queue.getDelayedCount()).toBe(0)
+})
+
+test('one handler keeps the order while confirmations are slow, and across pauses', async () => {
+  const client = connect()
+  const request = client.request.bind(client)
+  let requestCount = 0
+  client.request = async (method, path, body) => {
+    if (path.endsWith('/job-changes') && ++requestCount % 7 === 0) await delay(400)
+    return request(method, path, body)
+  }
+  setDefaultBackendFactory(sluiceBackend(client))
+  const numbers = Array.from({ length: 40 }, (_, index) => index)
+  await queue.addBulk(numbers.map((data) => ({ name: 'print', data })))
+  const seen: unknown[] = []
+  const worker = work((job) => Promise.resolve(seen.push(job.data)))
+  worker.on('completed', ({ data }) => {
+    if (data % 9 === 8) void worker.pause().then(() => worker.resume())
+  })
+  await delay(15_000)
+  expect(seen).toEqual(numbers)
+})
+
+test('drain() removes a job whose backoff has ended, and keeps a delayed one', async () => {
+  await queue.add('print', {}, { attempts: 2, backoff: 1500 })
+  await queue.add('print', {}, { delay: DAY })
+  await run(1000, fail)
+  await delay(1000)
+  expect(await queue.getJobCounts()).toMatchObject({ waiting: 1, delayed: 1 })
+  await queue.drain()
+  expect(await queue.getJobCounts()).toMatchObject({ waiting: 0, delayed: 1 })
 })
 
 test('a native resume ends the pause of a BullMQ queue', async () => {

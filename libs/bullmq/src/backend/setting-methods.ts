@@ -47,7 +47,8 @@ export class SettingMethods extends UnsupportedMethods {
 
   async pause(isPaused: boolean): Promise<void> {
     const { native, notes, events } = this.queue
-    await this.queue.ready()
+    await this.queue.refresh()
+    if (!isPaused) await notes.delete('flag', 'paused')
     await (isPaused ? native.pause() : native.resume())
     events.add(isPaused ? 'paused' : 'resumed')
     if (isPaused) await notes.set('flag', 'paused', true)

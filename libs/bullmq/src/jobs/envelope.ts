@@ -3,7 +3,7 @@ import type { JobsOptions, RepeatOptions } from 'bullmq'
 import { noFlows, unsupported } from '../errors.js'
 import { DAY_MS } from '../queue/side-topic.js'
 
-export type StoredOptions = JobsOptions & { readonly repeat?: RepeatOptions }
+type StoredOptions = JobsOptions & { readonly repeat?: RepeatOptions }
 
 /** The JSON in the header `bullmq`. A job's data is the message value, and its name is the header `name`. */
 export interface Envelope {

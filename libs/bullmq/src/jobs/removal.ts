@@ -69,9 +69,13 @@ async function trim(
   { count = -1, age }: Keep,
 ): Promise<void> {
   const { native } = queue
-  const finished = (skip: number, limit: number): Promise<JobStatus[]> =>
-    firstOf(native.jobs({ state, order: 'finished', skip, limit }))
-  const hasCount = count >= 0 && count <= SKIPPED_MAX
+  const finished = async (start: number, limit: number): Promise<JobStatus[]> => {
+    const skip = Math.min(start, SKIPPED_MAX)
+    return (
+      await firstOf(native.jobs({ state, order: 'finished', skip, limit: start - skip + limit }))
+    ).slice(start - skip)
+  }
+  const hasCount = count >= 0 && count < Number.MAX_SAFE_INTEGER
   if (state === 'failed') {
     if (age !== undefined) await native.discardJobs({ all: true, olderThanMs: Math.ceil(age * 1000) })
     if (hasCount) await Promise.all((await finished(count, SKIPPED_MAX)).map((job) => removeJob(queue, job)))

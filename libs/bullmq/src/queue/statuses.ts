@@ -55,7 +55,7 @@ export class Statuses {
   /** `request()` does not retry a POST that may have arrived, but this one only reads. */
   async #request(ids: readonly string[]): Promise<readonly Change[]> {
     const body = { jobs: ids.map((id) => ({ job_id: id })) }
-    for (const deadline = performance.now() + RETRY_MS; ; await delay(100))
+    for (const deadline = performance.now() + RETRY_MS; ;)
       try {
         return (await this.#sluice.request('POST', `/topics/${this.#topic}/job-changes`, body))[
           'changes'
@@ -64,6 +64,7 @@ export class Statuses {
         const { retriable, outcome, code } = error as SluiceError
         if ((!retriable && outcome !== 'unknown') || code === 'CLOSED' || performance.now() > deadline)
           throw error
+        await delay(100)
       }
   }
 }

@@ -49,7 +49,8 @@ export async function complete(queue: SharedQueue, lock: Lock, value: unknown): 
   let returnvalue: string
   let result: unknown
   try {
-    returnvalue = (JSON.stringify(value) as string | undefined) ?? 'null'
+    // In an array, a value that has no JSON becomes null.
+    returnvalue = JSON.stringify([value]).slice(1, -1)
     const isLarge = Buffer.byteLength(returnvalue) > RESULT_BYTES_MAX
     if (isLarge) await queue.notes.set('result', message.receiptId, returnvalue)
     else if (value !== undefined) result = JSON.parse(returnvalue)

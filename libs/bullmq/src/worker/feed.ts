@@ -26,13 +26,13 @@ export class Feed {
   readonly #workers = new Set<Promise<void>>()
   /** Each ends a native handler. */
   readonly #endings: (() => void)[] = []
-  #current: { readonly worker: Worker; readonly stopping: AbortController } | undefined
+  #current: { readonly worker: Worker; readonly stopping: AbortController; takenCount: number } | undefined
   #failure: Error | undefined
   #expectedConcurrency: number
   #takenCount = 0
   #arrivingCount = 0
   #wantedCount = 0
-  #resizing: NodeJS.Immediate | undefined
+  #willResize = false
 
   constructor(queue: SharedQueue, concurrency: number, options: () => WorkOptions) {
     this.#queue = queue
@@ -70,17 +70,20 @@ export class Feed {
     this.#failure = undefined
     if (failure !== undefined) throw failure
     if (this.#current !== undefined) return
+    // Later jobs must not overtake those that a stopped worker is still releasing.
+    if (this.#workers.size > 0 && this.#takenCount === 0) return
     const { sluice, topic } = this.#queue
     const stopping = new AbortController()
     const { signal } = stopping
     const options = { ...this.#options(), concurrency: Math.max(this.#demand, 1), signal }
     const worker = sluice.work(topic, options, (message) => this.#handle(message, signal))
-    this.#current = { worker, stopping }
+    this.#current = { worker, stopping, takenCount: 0 }
     const ended = worker
       .catch((error: unknown) => this.#fail(error))
       .finally(() => {
         this.#workers.delete(ended)
         if (this.#current?.worker === worker) this.#current = undefined
+        this.wakeup.wakeAll()
       })
     this.#workers.add(ended)
   }
@@ -89,20 +92,23 @@ export class Feed {
     const arrival = this.#ready.shift()
     if (arrival === undefined) return undefined
     this.#expectedConcurrency = Math.max(this.#expectedConcurrency, ++this.#takenCount)
+    const owner = this.#current!
+    owner.takenCount++
     let hasEnded = false
     const end = (): void => {
       if (hasEnded) return
       hasEnded = true
       this.#takenCount--
+      owner.takenCount--
       arrival.end()
     }
     return { message: arrival.message, end }
   }
 
   releaseUnclaimed(): void {
-    if (performance.now() - (this.#ready[0]?.readyAt ?? Infinity) < UNCLAIMED_MS) return
+    if (performance.now() - (this.#ready[this.#wantedCount]?.readyAt ?? Infinity) < UNCLAIMED_MS) return
     this.#expectedConcurrency = this.#takenCount
-    for (const arrival of this.#ready.splice(0)) arrival.end()
+    this.stop()
   }
 
   /** Stops fetching until `start()`, and releases the messages that were not taken. */
@@ -120,7 +126,11 @@ export class Feed {
 
   get #demand(): number {
     const expected = this.#wantedCount > 0 ? this.#expectedConcurrency : 0
-    return Math.min(Math.max(this.#takenCount + this.#wantedCount, expected), CONCURRENCY_MAX)
+    const takenFromStopped = this.#takenCount - (this.#current?.takenCount ?? 0)
+    return Math.min(
+      Math.max(this.#takenCount + this.#wantedCount, expected) - takenFromStopped,
+      CONCURRENCY_MAX,
+    )
   }
 
   async #handle(message: Message, signal: AbortSignal): Promise<void> {
@@ -155,15 +165,17 @@ export class Feed {
     if (limitedMsOf(notes) > 0) this.stop()
     // The broker's pause does not stop prefetched jobs, and the console can end it.
     if (notes.get('flag', 'paused') === undefined) return true
-    if (await native.isPaused()) return false
-    await notes.delete('flag', 'paused')
+    if (await native.isPaused()) this.stop()
+    else await notes.delete('flag', 'paused')
     return true
   }
 
   /** BullMQ asks for its next job within the same turn, so the demand is read after that, and before a handler becomes free. */
   #resizeSoon(): void {
-    this.#resizing ??= setImmediate(() => {
-      this.#resizing = undefined
+    if (this.#willResize) return
+    this.#willResize = true
+    setImmediate(() => {
+      this.#willResize = false
       if (this.#demand === 0) this.stop()
       else this.#current?.worker.setConcurrency(this.#demand)
       for (const end of this.#endings.splice(0)) end()

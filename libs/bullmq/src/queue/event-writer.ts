@@ -4,6 +4,8 @@ import { DAY_MS, SideTopic } from './side-topic.js'
 export type QueueEvent = Readonly<Record<string, string | number | undefined>>
 
 const LINGER_MS = 10
+/** After a large batch, the next one waits longer, so that events compete less with acks. */
+const BUSY = { eventCount: 50, lingerMs: 100 }
 const BATCH_CHARACTERS = 100_000
 
 /** Publishes events after the changes that they report. Each message is an array of events. */
@@ -14,6 +16,7 @@ export class EventWriter {
   #timer: NodeJS.Timeout | undefined
   #sent: Promise<unknown> = Promise.resolve()
   #isFailing = false
+  #lingerMs = LINGER_MS
 
   constructor(sluice: Sluice, topic: string) {
     const settings = { retentionMs: DAY_MS, retentionBytes: 16 * 1024 * 1024 }
@@ -25,7 +28,7 @@ export class EventWriter {
     if (this.#characters + json.length > BATCH_CHARACTERS) void this.flush()
     this.#batch.push(json)
     this.#characters += json.length
-    this.#timer ??= setTimeout(() => void this.flush(), LINGER_MS)
+    this.#timer ??= setTimeout(() => void this.flush(), this.#lingerMs)
   }
 
   /** Never rejects, because the changes have succeeded. */
@@ -33,6 +36,7 @@ export class EventWriter {
     clearTimeout(this.#timer)
     this.#timer = undefined
     if (this.#batch.length > 0) this.#sent = this.#send(`[${this.#batch.join()}]`)
+    this.#lingerMs = this.#batch.length > BUSY.eventCount ? BUSY.lingerMs : LINGER_MS
     this.#batch = []
     this.#characters = 0
     await this.#sent

@@ -6,8 +6,8 @@ import { common, copyDeclarations, markAsCommonJs, root } from './bundling.js'
 
 const SOURCE = 'libs/bullmq/dist'
 const FORMATS = [
-  { folder: 'dist', format: 'esm', js: "import '../peer-check.cjs';" },
-  { folder: 'commonjs', format: 'cjs', js: "'use strict';require('../peer-check.cjs');" },
+  { folder: 'dist', format: 'esm', js: "import checkPeer from '../peer-check.cjs';checkPeer();" },
+  { folder: 'commonjs', format: 'cjs', js: "'use strict';require('../peer-check.cjs')();" },
 ]
 
 export async function bundleBackend(target) {

@@ -26,8 +26,8 @@ from ._outbox_rows import take_rows
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
 
-#: The module `sluice/testing` in the Node package, in a checkout, and in a checkout's CLI.
-_MODULES = [f"{prefix}dist/test-broker/index.js" for prefix in ("dist/apps/cli/", "apps/cli/", "")]
+#: The module `sluice/testing` in a checkout, in the Node package, and in a checkout's CLI.
+_MODULES = [f"{prefix}dist/test-broker/index.js" for prefix in ("apps/cli/", "dist/apps/cli/", "")]
 
 
 class TestBroker:

@@ -8,7 +8,7 @@ import { CASES, EXEMPTIONS } from '../../src/stalls/cases/index.js'
 
 const LIBS = fileURLToPath(new URL('../../../libs', import.meta.url))
 /** These run in no service, or have no periodic work that can wait. */
-const OTHER_PACKAGES = new Set(['client', 'foundation', 'postgres', 'raft'])
+const OTHER_PACKAGES = new Set(['bullmq', 'client', 'foundation', 'postgres', 'raft'])
 /** It runs the named tasks. */
 const TASK_RUNNER = 'broker/background-tasks'
 

@@ -14,7 +14,7 @@ import pytest
 from sluice import OutgoingMessage, PartialPublishError, Sluice, SluiceError
 
 from proxy import Response, drop_response, failure
-from running import IS_FULL_SIZE, LIMIT, PROGRAMS, stored, topics, until
+from running import IS_FULL_SIZE, LIMIT, PROGRAMS, in_thread, stored, topics, until
 
 NOON = datetime(2026, 3, 1, 12, tzinfo=timezone.utc)
 
@@ -193,6 +193,37 @@ def test_a_request_that_is_unsafe_to_repeat_is_sent_once(proxy, proxied, sluice,
         proxied.request("POST", "/topics", {"topic_name": topic})
     assert (caught.value.outcome, len(proxy.requests)) == ("unknown", 1)
     until(lambda: topic in topics(sluice))
+
+
+@pytest.fixture
+def sockets(monkeypatch):
+    """The sockets that this process opens."""
+    opened, connect = [], socket.create_connection
+
+    def record(*args):
+        opened.append(connect(*args))
+        return opened[-1]
+
+    monkeypatch.setattr(socket, "create_connection", record)
+    return opened
+
+
+def test_a_request_that_outlasts_its_client_closes_its_connection(proxy, proxied, sockets):
+    proxy.once("/topics", lambda request: (proxied.close(), request.forward())[-1])
+    topics(proxied)
+    assert sockets[0].fileno() == -1
+
+
+def test_a_response_that_times_out_in_its_body_closes_its_connection(sockets):
+    with (
+        socket.create_server(("127.0.0.1", 0)) as server,
+        Sluice(f"http://127.0.0.1:{server.getsockname()[1]}", timeout=1) as sluice,
+    ):
+        outcome = in_thread(sluice.request, "POST", "/topics")
+        with server.accept()[0] as peer:
+            peer.sendall(b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 2\r\n\r\n{")
+            assert outcome.exception(LIMIT).code == "UNREACHABLE"
+    assert sockets[0].fileno() == -1
 
 
 def test_a_closed_client_rejects_requests(sluice, topic):

@@ -336,7 +336,7 @@ class Sluice:
         if not (is_on_event_loop() or any(thread in worker.threads for worker in workers)):
             for worker in workers:
                 worker.ended.wait()
-        self._requests.close()
+        self._close_requests_if_unused()
 
     def _register(self, topic: str, options: WorkOptions, batch_size: int | None) -> Callable[[Any], Any]:
         settings = check_work_options(topic, options, batch_size)
@@ -389,6 +389,7 @@ class Sluice:
         if self._is_closed:
             self._workers.discard(worker)
             worker.ended.set()
+            self._close_requests_if_unused()
             raise _closed()
         return worker
 
@@ -397,8 +398,7 @@ class Sluice:
             worker.run()
         finally:
             self._workers.discard(worker)
-            if self._is_closed:
-                self._requests.close()
+            self._close_requests_if_unused()
 
     def _prepare(self, topic: str, messages: Iterable[object]) -> list[OutgoingMessage]:
         checks.resource_name(topic, "topic")
@@ -418,8 +418,15 @@ class Sluice:
         """A forked process has none of its parent's threads."""
         return [worker for worker in self._workers.copy() if worker.pid == os.getpid()]
 
+    def _has_ended(self) -> bool:
+        return self._is_closed and all(worker.ended.is_set() for worker in self._own_workers())
+
+    def _close_requests_if_unused(self) -> None:
+        if self._has_ended():
+            self._requests.close()
+
     def _open_requests(self) -> Requests:
-        if self._is_closed and all(worker.ended.is_set() for worker in self._own_workers()):
+        if self._has_ended():
             raise _closed()
         return self._requests
 

@@ -60,6 +60,7 @@ class Endpoint:
         self._prefix = self.url if self._proxy and not self._tls else parts.path.rstrip("/")
         #: Each connection with the process that opened it, and the time of its last use.
         self._idle: deque[tuple[HTTPConnection, int, float]] = deque()
+        self._is_closed = False
 
     def send(self, attempt: Attempt) -> dict[str, Any]:
         if self._proxy and not self._tls:
@@ -72,7 +73,7 @@ class Endpoint:
         except SluiceError as error:
             if error.code != "UNREACHABLE":
                 raise
-            self.close()
+            self._close_idle()
             if isinstance(error.__cause__, TimeoutError):
                 raise
         # Only a request reveals that the server has closed an idle connection.
@@ -83,6 +84,11 @@ class Endpoint:
             raise
 
     def close(self) -> None:
+        """A request that ends later closes its own connection."""
+        self._is_closed = True
+        self._close_idle()
+
+    def _close_idle(self) -> None:
         while connection := self._take_idle():
             connection.close()
 
@@ -134,6 +140,9 @@ class Endpoint:
             raise SluiceError("UNREACHABLE", text, retriable=True, outcome="unknown") from error
         if connection.sock is not None and response.isclosed() and len(self._idle) < _IDLE_COUNT_MAX:
             self._idle.append((connection, os.getpid(), time.monotonic()))
+            # In this order, a concurrent `close` either finds the connection or is noticed.
+            if self._is_closed:
+                self._close_idle()
         else:
             connection.close()
         return self._parse(response, body)
@@ -183,10 +192,13 @@ def _round_trip(connection: HTTPConnection, path: str, attempt: Attempt) -> tupl
         response.will_close = True
     else:
         response = connection.getresponse()
-    body = response.read(_RESPONSE_BYTES_MAX)
-    if response.length:
-        raise IncompleteRead(b"", response.length)
-    if response.will_close:
-        response.close()
-        connection.close()
+    try:
+        body = response.read(_RESPONSE_BYTES_MAX)
+        if response.length:
+            raise IncompleteRead(b"", response.length)
+    finally:
+        # Such a response keeps the socket open, even after its connection is closed.
+        if response.will_close:
+            response.close()
+            connection.close()
     return response, body

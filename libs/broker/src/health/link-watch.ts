@@ -12,6 +12,12 @@ const CONFIRM_CHECKS = 3
 /** An impairment outlasts its cause by this long, so that a flapping link does not move leaders back and forth. */
 const HOLD_MS = 15_000
 
+interface Suspicion {
+  /** True if the peer cannot connect to this broker, and false if this broker cannot reach the peer. */
+  readonly isInbound: boolean
+  readonly count: number
+}
+
 interface Parts {
   readonly self: number
   readonly peerIds: () => readonly number[]
@@ -33,7 +39,7 @@ interface Parts {
 export class LinkWatch {
   readonly #parts: Parts
   /** For how many checks in a row each link has looked broken, by peer. */
-  #suspicions = new Map<number, number>()
+  #suspicions = new Map<number, Suspicion>()
   #broken: readonly number[] = []
   #impairedAt = -Infinity
 
@@ -64,11 +70,18 @@ export class LinkWatch {
       const report = reports.get(id)
       return report === undefined ? witnessed.has(id) : report.links?.lost.includes(self)
     })
-    this.#suspicions = new Map(suspects.map((id) => [id, (this.#suspicions.get(id) ?? 0) + 1]))
+    this.#suspicions = new Map(
+      suspects.map((id) => {
+        const isInbound = reports.get(id) !== undefined
+        const before = this.#suspicions.get(id)
+        // In a rolling restart, a peer can stop just after it has reconnected to this broker. Those do not add up.
+        return [id, { isInbound, count: before?.isInbound === isInbound ? before.count + 1 : 1 }]
+      }),
+    )
     // Under load, vitals can be late on a working link, but the connection stays open.
     this.#broken = suspects.filter(
       (id) =>
-        this.#suspicions.get(id)! >= CONFIRM_CHECKS &&
+        this.#suspicions.get(id)!.count >= CONFIRM_CHECKS &&
         (reports.get(id) !== undefined || !this.#isConnected(id)),
     )
     // A peer that reaches no broker is itself at fault.

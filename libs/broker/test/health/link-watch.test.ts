@@ -54,6 +54,12 @@ test('a peer that stops and returns is no broken link, although a third broker n
   expect(run(1, HEALTHY)).toEqual(FINE)
 })
 
+test('a peer that stops just after this broker has restarted is no broken link', () => {
+  const run = watched()
+  expect(run(2, { ...HEALTHY, 2: { reached: [3], lost: [1] } })).toEqual(FINE)
+  expect(run(1, CUT_FROM_2)).toEqual(FINE)
+})
+
 test('late vitals on an open connection are no broken link', () => {
   expect(watched()(60, CUT_FROM_2, [2])).toEqual(FINE)
 })

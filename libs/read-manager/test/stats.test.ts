@@ -64,6 +64,8 @@ describe('brokers and partitions', () => {
     const taken = snapshot([leading({ missing: [3] })])
     expect(outOfSyncProblems(taken, history.outOfSync, [])).toEqual([])
     runAtOnce(history.record(taken))
+    expect(outOfSyncProblems(taken, history.outOfSync, [])).toEqual([])
+    runAtOnce(history.record(taken))
     const problems = outOfSyncProblems(taken, history.outOfSync, [])
     expect(problems).toMatchObject([{ kind: 'broker_out_of_sync', severity: 'error', broker_id: 3 }])
     expect(outOfSyncProblems(taken, history.outOfSync, problems)).toEqual([])

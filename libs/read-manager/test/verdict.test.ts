@@ -76,6 +76,7 @@ interface Conditions {
 
 function health(leader: Partial<BrokerStats> = {}, conditions: Conditions = {}): Promise<Health> {
   const { others = IDLE, messageAgeMs = 0, refresh = () => Promise.resolve() } = conditions
+  let elapsedMs = 0
   const led = { ...IDLE, partitions: [{ groupId, start: 0, end: 9000, positions }], ...leader }
   const respond = (id: number, method: number, payload: Uint8Array): Promise<Uint8Array> => {
     if (method === RpcMethod.MESSAGE_TIMES)
@@ -96,7 +97,8 @@ function health(leader: Partial<BrokerStats> = {}, conditions: Conditions = {}):
     },
     partitions: { read: () => Promise.reject(new Error('there are no dead letters')) },
     activity: { lastSeen: () => undefined },
-    clock: { now: () => NOW, monotonic: () => 0 },
+    clock: { now: () => NOW, monotonic: () => elapsedMs },
+    delay: (ms) => Promise.resolve(void (elapsedMs += ms)),
     logger,
     expectsFaultTolerance: conditions.expectsFaultTolerance ?? false,
   }).health()

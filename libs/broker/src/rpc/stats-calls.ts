@@ -97,9 +97,11 @@ export class StatsCalls {
     const rejection = this.#rejection()
     const metadataGroup = this.#parts.metadataGroup()
     const disk = this.#parts.disk()
+    const newlyLed = this.#newlyLed(scanned)
     return {
       ...scanned,
       ...(isBrief && this.#revisions.report(scanned.partitions, since)),
+      ...(newlyLed.length > 0 && { newlyLed }),
       ...kafka,
       ...this.#parts.storage(),
       ...this.#parts.clockJumps(),
@@ -161,6 +163,13 @@ export class StatsCalls {
         ? readBatchHeader(batch.bytes).maxTimestamp
         : toClusterTime(appendedAt, replica.appendLead)
     return time > 0 ? time : null
+  }
+
+  #newlyLed({ partitions }: Scanned): readonly number[] {
+    const scannedIds = new Set(partitions.map(({ groupId }) => groupId))
+    const ids: number[] = []
+    for (const [id, { isLeading }] of this.#parts.replicas) if (isLeading && !scannedIds.has(id)) ids.push(id)
+    return ids
   }
 
   #rejection(): string | undefined {

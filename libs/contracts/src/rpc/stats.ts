@@ -132,6 +132,8 @@ const brokerStats = object({
   revision: optional(statsRevision),
   /** True if `partitions` omits those that are unchanged since the request's revision. */
   isDelta: optional(boolean),
+  /** The Raft groups that it has begun to lead since it scanned `partitions`, which are cached. Since version 0.9.0. */
+  newlyLed: optional(array(number)),
   kafkaGroups: array(kafkaGroupStats),
   /** The Raft group ids of the partitions of the group log whose groups are in `kafkaGroups`. */
   groupLogs: array(number),

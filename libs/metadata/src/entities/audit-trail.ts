@@ -102,6 +102,11 @@ export class AuditTrail {
       .sort((a, b) => a.id - b.id)
   }
 
+  /** Returns the events of one kind, oldest first, except for those about consumer groups. */
+  ofKind(kind: AuditKind): readonly AuditEvent[] {
+    return [...this.#events[AUDIT_KINDS[kind].of].values()].filter((event) => event.kind === kind)
+  }
+
   toJSON(): AuditSnapshot {
     return { nextId: this.#nextId, events: this.all() }
   }

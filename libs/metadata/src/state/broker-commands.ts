@@ -3,6 +3,7 @@ import type { BrokerStateCommand, CommandOf } from '../command/command.js'
 import { type BrokerInfo, type HealthCheck, isLeaving, type PartitionInfo } from '../entities/entities.js'
 import { type FeatureRange, supports } from '../entities/feature-level.js'
 import { forgetBroker, isHolder } from '../entities/replica-move.js'
+import { stateChangeText } from './maintenance.js'
 import { type MetadataOutcome, rejected } from './outcome.js'
 import type { ClusterTables } from './tables.js'
 
@@ -114,7 +115,7 @@ export function changeBroker(tables: ClusterTables, command: BrokerStateCommand)
     if (missing !== undefined) return rejected('NOT_ENOUGH_BROKERS', missing, 'broker_id')
     const changed = { ...broker, state: command.state }
     tables.brokers.set(broker.id, changed)
-    const reason = `from ${broker.state} to ${changed.state}`
+    const reason = stateChangeText(broker.state, changed.state)
     const event = tables.record(command, 'broker-state-changed', `broker/${broker.id}`, reason)
     return { result, changes: { brokers: [changed], auditEvents: [event] } }
   }

@@ -40,6 +40,7 @@ import { removeClients } from './remove-clients.js'
 import { changePlan, changeReplicas } from './replica-commands.js'
 import { createGroupLog, noteRemovedGroups, noteTransactionChange } from './group-log.js'
 import { changeSettings, raiseFeatureLevel } from './settings-commands.js'
+import { type Maintenance, maintenanceOf } from './maintenance.js'
 import { type LazySnapshot, lazySnapshotOf, type MetadataSnapshot, restored, snapshotOf } from './snapshot.js'
 import { ClusterTables } from './tables.js'
 import { NO_TICKET_BASES } from './ticket-bases.js'
@@ -312,6 +313,11 @@ export class MetadataState {
   /** The ids of the last few permanent standalone consumers that were marked as dead. */
   get recentlyDeadConsumers(): ReadonlySet<number> {
     return this.#tables.health.recentlyDead
+  }
+
+  /** Returns each broker's current or last maintenance, by broker id. */
+  maintenance(): ReadonlyMap<number, Maintenance> {
+    return maintenanceOf(this.#tables)
   }
 
   /** Returns the retained audit events, oldest first. */

@@ -1,7 +1,8 @@
 import type { ResponseOf } from '@sluice/contracts'
-import { SharedRun, systemClock, Task } from '@sluice/foundation'
+import { delay, SharedRun, systemClock, Task } from '@sluice/foundation'
 import type { Logger } from 'pino'
 import type { KafkaGroups } from '../kafka-groups.js'
+import { Doubts } from './doubts.js'
 import { Examiner, type ExaminerParts, STATISTICS } from './examiner.js'
 import type { GroupStats } from './group-stats.js'
 import { History, SAMPLE_MS } from './history.js'
@@ -13,6 +14,7 @@ import { partitionsByTopic, type TopicStats, topicStats } from './topic-stats.js
 
 interface StatsParts extends ExaminerParts {
   readonly logger: Logger
+  readonly delay?: typeof delay
 }
 
 /** Maximum number of unhealthy partitions in the overview. */
@@ -33,8 +35,9 @@ export class ClusterStats {
 
   constructor(parts: StatsParts) {
     this.#parts = parts
-    this.#brief = new Examiner(parts, this.#history, { isBrief: true })
-    this.#full = new Examiner(parts, this.#history, {})
+    const memory = { history: this.#history, doubts: new Doubts(parts.clock, parts.delay ?? delay) }
+    this.#brief = new Examiner(parts, memory, { isBrief: true })
+    this.#full = new Examiner(parts, memory, {})
   }
 
   start(): void {

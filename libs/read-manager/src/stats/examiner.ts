@@ -5,6 +5,7 @@ import { type Clock, endedWithin, SharedRun, Task } from '@sluice/foundation'
 import type { ProcessReports } from '@sluice/service'
 import { BrokerQueries } from './broker-queries.js'
 import { DeadLetterOwners, type ExpiredLetters } from './dead-letter-owners.js'
+import { CONFIRM_MS, type Doubts } from './doubts.js'
 import { type GroupStats, groupStats } from './group-stats.js'
 import type { History, Trends } from './history.js'
 import { brokerProblems } from './problems/broker-problems.js'
@@ -16,6 +17,7 @@ import { type FaultTolerance, faultToleranceOf, faultToleranceProblems } from '.
 import { groupProblem, idleGroups, mayBeStalled } from './problems/group-problems.js'
 import { HeldPartitions } from './problems/held-partitions.js'
 import { withBrokenLinks } from './problems/link-problems.js'
+import { longMaintenance, withPlannedStops } from './problems/maintenance-problems.js'
 import { outOfSyncProblems } from './problems/out-of-sync-brokers.js'
 import {
   blockedShrinks,
@@ -72,7 +74,7 @@ interface Examined {
 type TimeOf = (message: MessagePosition) => number | undefined
 
 export const STATISTICS = 'cluster statistics'
-/** Statistics are needed most when the metadata has no leader, so they wait only this long for a fresh copy. */
+/** Statistics are needed most when the metadata has no leader, so they then wait only this long for a fresh copy. */
 const REFRESH_MS = 1000
 /** The age of a backlog costs a database read, so the verdict looks it up only for recently active groups. */
 const TIMED = { groupsMin: 20, silentMsMax: 60_000 }
@@ -84,10 +86,17 @@ export class Examiner {
   readonly examined = new SharedRun(() => this.#examine())
   readonly #parts: ExaminerParts
   readonly #history: History
+  readonly #doubts: Doubts
   readonly #request: StatsRequest
   readonly #owners: DeadLetterOwners
+  #wasRefreshed = true
 
-  constructor(parts: ExaminerParts, history: History, request: StatsRequest) {
+  constructor(
+    parts: ExaminerParts,
+    { history, doubts }: { readonly history: History; readonly doubts: Doubts },
+    request: StatsRequest,
+  ) {
+    this.#doubts = doubts
     this.#parts = parts
     this.#history = history
     this.#request = request
@@ -97,14 +106,22 @@ export class Examiner {
 
   async freshSnapshot(): Promise<{ readonly snapshot: Snapshot; readonly isRefreshed: boolean }> {
     let isRefreshed = false
-    await endedWithin([this.#parts.metadata.refresh().then(() => (isRefreshed = true))], REFRESH_MS)
-    const snapshot = await this.snapshot.ask()
+    const refresh = this.#parts.metadata.refresh().then(() => (isRefreshed = true))
+    await endedWithin([refresh], REFRESH_MS)
+    const [snapshot] = await Promise.all([
+      this.#doubts.resolve(() => this.snapshot.ask()),
+      // The metadata's leadership may be moving.
+      this.#wasRefreshed && endedWithin([refresh], CONFIRM_MS - REFRESH_MS),
+    ])
+    this.#wasRefreshed = isRefreshed
     return { snapshot, isRefreshed }
   }
 
   async #takeSnapshot(): Promise<Snapshot> {
     const reports = await this.brokers.reports(this.#request)
-    return snapshotOf(this.#parts.metadata.state, reports, this.#parts.clock.now(), this.#request)
+    const snapshot = snapshotOf(this.#parts.metadata.state, reports, this.#parts.clock.now(), this.#request)
+    this.#doubts.observe(snapshot)
+    return snapshot
   }
 
   async #examine(): Promise<Examined> {
@@ -152,8 +169,10 @@ export class Examiner {
       ...reportsOf(snapshot).flatMap(({ stats }) => stats.certificates ?? []),
       ...(this.#parts.processes?.current ?? []),
     ]
+    const ofBrokers = withBrokenLinks(snapshot, brokerProblems(snapshot, state.settings.featureLevel))
     const problems = [
-      ...withBrokenLinks(snapshot, brokerProblems(snapshot, state.settings.featureLevel)),
+      ...(isRefreshed ? withPlannedStops(state, ofBrokers) : ofBrokers),
+      ...longMaintenance(snapshot),
       ...slowStorage(snapshot),
       ...rolledBackDatabases(snapshot),
       ...recoveringBrokers(snapshot),
@@ -184,7 +203,9 @@ export class Examiner {
     problems.push(...outOfSyncProblems(snapshot, this.#history.outOfSync, problems))
     const unchecked = [...gapsOf(snapshot)]
     for (const [id, clock] of clocks)
-      if (clock === undefined) unchecked.push(`Broker ${id} did not report its clock.`)
+      // A broker in maintenance may have stopped since it reported its statistics.
+      if (clock === undefined && state.broker(id)?.state !== 'maintenance')
+        unchecked.push(`Broker ${id} did not report its clock.`)
     if (!isRefreshed) unchecked.push('The metadata leader did not respond.')
     const undecided = groups.find(({ isUndecided }) => isUndecided)
     if (undecided !== undefined)

@@ -73,9 +73,10 @@ export class History {
   #counters: Counters | undefined
   #intervals: readonly Interval[] = []
   #samples: readonly Sample[] = []
+  #lastOutOfSync: readonly number[] = []
   #outOfSync: readonly number[] = []
 
-  /** The brokers that were out of sync at the last sample. */
+  /** The brokers that were out of sync at both of the last two samples. */
   get outOfSync(): readonly number[] {
     return this.#outOfSync
   }
@@ -87,7 +88,9 @@ export class History {
   /** Adds a sample. The first snapshot only sets the baseline. */
   *record(snapshot: Snapshot): Generator<number, void> {
     const { at } = snapshot
-    this.#outOfSync = [...outOfSyncBrokers(snapshot).keys()]
+    const outOfSync = [...outOfSyncBrokers(snapshot).keys()]
+    this.#outOfSync = outOfSync.filter((id) => this.#lastOutOfSync.includes(id))
+    this.#lastOutOfSync = outOfSync
     const before = this.#counters
     const { counters, interval } = yield* compare(before, snapshot)
     this.#counters = counters

@@ -45,6 +45,7 @@ export interface Snapshot {
   readonly at: number
   readonly brokers: ReadonlyMap<number, BrokerReport>
   readonly joiningIds: readonly number[]
+  readonly maintenance: ReturnType<MetadataState['maintenance']>
   /** By Raft group id. */
   readonly partitions: ReadonlyMap<number, PartitionSnapshot>
   readonly groups: readonly GroupSnapshot[]
@@ -67,11 +68,12 @@ export function snapshotOf(
       // A deposed leader may not know of its successor yet.
       if (one.end >= (claims.get(one.groupId)?.stats.end ?? 0))
         claims.set(one.groupId, { leader, stats: one })
+  const newlyLed = new Set(reports.flatMap(({ stats }) => stats.newlyLed ?? []))
   const partitions = new Map<number, PartitionSnapshot>()
   const positions = new Map<number, Map<number, Position>>()
   for (const info of state.partitions()) {
     const claim = claims.get(info.groupId)
-    const partition = partitionOf(info, claim, brokers, at)
+    const partition = partitionOf(info, claim, { brokers, newlyLed, at })
     partitions.set(info.groupId, partition)
     if (partition.led === undefined) continue
     for (const one of claim?.stats.positions ?? [])
@@ -87,6 +89,7 @@ export function snapshotOf(
     at,
     brokers,
     joiningIds: state.brokers().flatMap(({ id, state: its }) => (its === 'joining' ? [id] : [])),
+    maintenance: state.maintenance(),
     partitions,
     groups: [...own, ...[...kafka.values()].flatMap((group) => kafkaGroupOf(group, partitions))],
     lacksKafkaGroups: state.partitionsOf(GROUP_LOG).some(({ groupId }) => !groupLogs.has(groupId)),
@@ -133,8 +136,7 @@ interface Claim {
 function partitionOf(
   info: PartitionInfo,
   claim: Claim | undefined,
-  brokers: ReadonlyMap<number, BrokerReport>,
-  at: number,
+  { brokers, newlyLed, at }: Pick<Snapshot, 'brokers' | 'at'> & { readonly newlyLed: ReadonlySet<number> },
 ): PartitionSnapshot {
   const { replicas } = info
   const down = replicas.filter((id) => brokers.get(id) === 'down')
@@ -143,7 +145,8 @@ function partitionOf(
   // The leader of an idle partition does not notice that it has lost its quorum.
   if (2 * down.length >= replicas.length) return { info, led: undefined, health: 'leaderless', missing }
   if (claim === undefined) {
-    const isUnknown = isNew || replicas.some((id) => brokers.get(id) === 'unreported')
+    const isUnknown =
+      isNew || newlyLed.has(info.groupId) || replicas.some((id) => brokers.get(id) === 'unreported')
     return { info, led: undefined, health: isUnknown ? 'unknown' : 'leaderless', missing }
   }
   const { start, end, abortedFrom } = claim.stats

@@ -24,6 +24,7 @@ export const PROBLEM_KINDS = [
   'under_replicated',
   'missing_replicas',
   'not_fault_tolerant',
+  'broker_in_maintenance',
   'replica_lagging',
   'clock_jump',
   'clock_skew',

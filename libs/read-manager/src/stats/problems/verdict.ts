@@ -33,6 +33,7 @@ const PLURALS: Readonly<Partial<Record<Problem['kind'], string>>> = {
   limit_usage: 'limits are nearly or fully used',
   broker_recovering: 'brokers are recovering from data loss',
   database_rolled_back: 'databases went back in time',
+  broker_in_maintenance: 'brokers are still in maintenance',
   replica_lagging: 'brokers are lagging in replication',
   clock_skew: 'brokers have clock skew',
   schedules_late: 'topics have late scheduled messages',

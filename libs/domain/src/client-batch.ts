@@ -17,6 +17,7 @@ import {
   CRC_AT,
   isIntact,
   LAST_OFFSET_DELTA_AT,
+  LEADER_EPOCH_AT,
   LENGTH_OVERHEAD_BYTES,
   MAGIC,
   MAGIC_AT,
@@ -118,6 +119,29 @@ export function producerOfClientBatch(
     producerEpoch: view.getInt16(PRODUCER_EPOCH_AT),
     baseSequence: view.getInt32(BASE_SEQUENCE_AT),
     recordCount: view.getInt32(RECORD_COUNT_AT),
+  }
+}
+
+/** The header fields that client libraries fill in differently. */
+interface BatchHabits extends Pick<
+  BatchHeader,
+  'leaderEpoch' | 'producerId' | 'producerEpoch' | 'baseSequence'
+> {
+  /** True if the maximum timestamp is −1, although the first record has a timestamp. */
+  readonly omitsMaxTimestamp: boolean
+}
+
+/** Reads only the header, so the batch may be invalid. Returns `undefined` if it is too short for one. */
+export function habitsOfClientBatch(batch: Uint8Array): BatchHabits | undefined {
+  if (batch.length < BATCH_HEADER_BYTES) return undefined
+  const view = viewOf(batch)
+  return {
+    leaderEpoch: view.getInt32(LEADER_EPOCH_AT),
+    producerId: view.getBigInt64(PRODUCER_ID_AT),
+    producerEpoch: view.getInt16(PRODUCER_EPOCH_AT),
+    baseSequence: view.getInt32(BASE_SEQUENCE_AT),
+    omitsMaxTimestamp:
+      view.getBigInt64(MAX_TIMESTAMP_AT) === -1n && view.getBigInt64(BASE_TIMESTAMP_AT) >= 0n,
   }
 }
 

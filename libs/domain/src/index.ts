@@ -240,6 +240,7 @@ export {
   type SourceRecord,
 } from './source-position.js'
 export {
+  habitsOfClientBatch,
   InvalidRecords,
   isGzipBatch,
   isTransactionalBatch,

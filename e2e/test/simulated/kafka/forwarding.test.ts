@@ -28,7 +28,13 @@ const ARRIVAL_MS = 50
 /** Long enough for an election, but not for the brokers to close their silent connections. */
 const ELECTION_MS = 2000
 
+/** The producer epoch and the sequence number that each library sends without idempotence. */
+const LIBRARIES = { KafkaJS: [0, 0], Sarama: [-1, 0], 'kafka-python': [-1, -1] } as const
+
+type Library = keyof typeof LIBRARIES
+
 interface Batch {
+  readonly library?: Library
   readonly producerId?: bigint
   readonly baseSequence?: number
   readonly acks?: number
@@ -59,9 +65,10 @@ async function connect({ id }: SimulatedBroker, key = publisherKey): Promise<Wir
   return client
 }
 
-function requestOf(name: string, value: string, { producerId = -1n, baseSequence = -1, acks = -1 }: Batch) {
+function requestOf(name: string, value: string, batch: Batch) {
+  const { library = 'KafkaJS', producerId = -1n, baseSequence = LIBRARIES[library][1], acks = -1 } = batch
   const record = { timestamp: Date.now(), key: null, value: Buffer.from(value), headers: [] }
-  const producerEpoch = producerId < 0n ? -1 : 0
+  const producerEpoch = producerId < 0n ? LIBRARIES[library][0] : 0
   const records = encodeRecordBatch({ producerId, producerEpoch, baseSequence, records: [record] })
   return { acks, timeoutMs: 30_000, topicData: [{ name, partitionData: [{ index: 0, records }] }] }
 }
@@ -111,6 +118,12 @@ async function inMaintenance(broker: SimulatedBroker, topic: string, meanwhile?:
   await eventually(async () => expect((await leaderOf(topic)).id).toBe(broker.id), LIMIT_MS)
 }
 
+async function restart(broker: SimulatedBroker): Promise<void> {
+  await broker.stop()
+  broker.start()
+  await cluster.simulated.untilReady([broker])
+}
+
 test.each(['plain', 'idempotent'])(
   'pipelined %s batches are stored once and in order while the leader moves away and back',
   async (topic) => {
@@ -147,6 +160,13 @@ test('a client that names its software is redirected at once, unless it would no
   await expectStored('named', ['unacknowledged'])
 })
 
+test('Sarama is redirected, but the batches of other unnamed clients are forwarded', async () => {
+  const { others } = await createTopic('unnamed')
+  const send = async (library: Library) => produce(await connect(others[0]!), 'unnamed', library, { library })
+  expect(await send('Sarama')).toBe(String(NOT_LEADER_OR_FOLLOWER))
+  expect(await send('kafka-python')).toBe(1)
+})
+
 test('a forwarded batch needs its scope, and is stored under the alias of its key', async () => {
   const { leader, others } = await createTopic('guarded')
   const outsider = await connect(others[0]!, await createKey('publish:other'))
@@ -174,18 +194,23 @@ test('a client that switches to the new leader does not overtake its forwarded b
   })
 })
 
-test.each(['committed', 'overwritten'])(
-  'a batch without a sequence number is stored once if the next leader has %s it',
-  async (topic) => {
+test.each<[Library, string]>([
+  ['KafkaJS', 'committed'],
+  ['KafkaJS', 'overwritten'],
+  ['Sarama', 'committed'],
+])(
+  "%s's batch without a sequence number is stored once if the next leader has %s it",
+  async (library, fate) => {
+    const topic = `${fate}-${library}`
     const { leader, others } = await createTopic(topic)
     const client = await connect(leader)
     const { network } = currentWorld()
     const heals = others.map(({ name }) =>
-      topic === 'committed'
+      fate === 'committed'
         ? network.impair(name, leader.name, { isCut: true })
         : network.impair(leader.name, name, { isCut: true }),
     )
-    const result = produce(client, topic, 'doubtful')
+    const result = produce(client, topic, 'doubtful', { library })
     await delay(ARRIVAL_MS)
     leader.process.pause()
     await delay(ELECTION_MS)
@@ -194,24 +219,56 @@ test.each(['committed', 'overwritten'])(
     const rivalOffset = await produce(rival, topic, 'rival')
     for (const heal of heals) heal()
     leader.process.resume()
-    const isFirst = topic === 'committed'
+    const isFirst = fate === 'committed'
     expect([await result, rivalOffset]).toEqual(isFirst ? [1, 2] : [2, 1])
     await expectStored(topic, isFirst ? ['doubtful', 'rival'] : ['rival', 'doubtful'])
   },
 )
 
-test('a stopping broker stores a batch that crosses the end of its connection', async () => {
-  const { leader } = await createTopic('crossing')
-  const client = await connect(leader)
-  expect(await produce(client, 'crossing', 'before')).toBe(1)
-  client.socket.prependOnceListener('end', () =>
-    client.post(PRODUCE, 7, requestOf('crossing', 'crossed', {})),
-  )
-  await leader.stop()
-  leader.start()
-  await cluster.simulated.untilReady([leader])
-  await expectStored('crossing', ['before', 'crossed'])
-})
+test.each<[Library, number, string[]]>([
+  ['KafkaJS', -1, ['before', 'crossed']],
+  ['Sarama', -1, ['before']],
+  ['kafka-python', -1, ['before']],
+  ['Sarama', 0, ['before', 'crossed']],
+])(
+  'if a batch of %s with acks=%i crosses the end of its connection, a stopping broker stores %j',
+  async (library, acks, stored) => {
+    const topic = `crossing-${library}-${acks}`
+    const { leader } = await createTopic(topic)
+    // An idle KafkaJS producer that does not disconnect keeps the broker running.
+    const [client, lingering] = [await connect(leader), await connect(leader)]
+    lingering.socket.allowHalfOpen = true
+    await lingering.send(PRODUCE, 7, { acks: -1, topicData: [] })
+    const post = (value: string) => client.post(PRODUCE, 7, requestOf(topic, value, { library, acks }))
+    post('before')
+    await expectStored(topic, ['before'])
+    client.socket.prependOnceListener('end', () => post('crossed'))
+    await restart(leader)
+    expect(await produce(await connect(leader), topic, 'after')).toBe(stored.length + 1)
+    await expectStored(topic, [...stored, 'after'])
+  },
+)
+
+test.each<Library>(['Sarama', 'kafka-python'])(
+  'a stopping broker stores only those pipelined batches of %s that it confirms',
+  async (library) => {
+    const topic = `pipelined-${library}`
+    const { leader } = await createTopic(topic)
+    const client = await connect(leader)
+    const results: Promise<number | string>[] = []
+    const sending = setInterval(() => {
+      for (let i = 0; i < 2; i++)
+        results.push(produce(client, topic, String(results.length), { library }).catch(String))
+    }, 10)
+    await delay(ARRIVAL_MS)
+    await restart(leader).finally(() => clearInterval(sending))
+    const confirmed = (await Promise.all(results)).flatMap((result, i) =>
+      typeof result === 'number' ? [String(i)] : [],
+    )
+    expect(confirmed.length).toBeGreaterThan(0)
+    await expectStored(topic, confirmed)
+  },
+)
 
 test("only KafkaJS's version of AddPartitionsToTxn is forwarded, with the permissions of its sender", async () => {
   const [name, transactionalId] = ['added', 'adder']

@@ -1,3 +1,16 @@
+import type { ProducerLibrary } from './producer-library.js'
+
+/** What a broker does with the batches of a produce request. */
+export type Routing =
+  /** Rejects a batch unless this broker leads its partition until the commit. */
+  | 'local'
+  /** Rejects a batch unless this broker leads its partition on arrival, and forwards it if the leader then moves. */
+  | 'follow'
+  /** Forwards a batch to any leader. */
+  | 'forward'
+  /** Rejects every batch, because the broker is stopping. */
+  | 'reject'
+
 /** The client that names its software on its first connection only, and does not split a retry between new leaders. */
 const PLATFORMATIC = 'platformatic-kafka'
 
@@ -5,6 +18,10 @@ const PLATFORMATIC = 'platformatic-kafka'
 export class KafkaClient {
   /** From ApiVersions 3 or later, which KafkaJS does not send. */
   softwareName: string | undefined
+  /** From the connection's first batch. */
+  library: ProducerLibrary | undefined
+  /** True once the client has produced with acks=0. */
+  skipsAcks = false
   /** The client id of the latest request that could be forwarded. */
   forwardedId: string | undefined
   /** The monotonic time at which a leader last stored a batch that this broker had forwarded. */
@@ -15,12 +32,32 @@ export class KafkaClient {
   hasOverlappingCalls = false
   /** Set by a stopping broker, whose next response must make the client refresh its metadata. */
   needsRedirect = false
+  /** Set by a stopping broker that may be unable to respond to further requests. */
+  isDismissed = false
+
+  /** True until a request shows otherwise, because KafkaJS can lose messages if it is taken for another client. */
+  get mayBeKafkaJs(): boolean {
+    return this.softwareName === undefined && (this.library ?? 'kafkajs') === 'kafkajs'
+  }
+
+  /** True if the client may never resend a batch that gets no response. Others do, so storing it would duplicate it. */
+  get mayNotResend(): boolean {
+    return this.skipsAcks || this.mayBeKafkaJs
+  }
 
   /**
-   * True if the client may lose a batch that is rejected because its leader has moved. Other clients, such as Java's and
-   * librdkafka, learn the new leader from the rejection. A producer with acks=0 never retries.
+   * True if the client may lose or fail a batch that is rejected because its leader has moved. Clients that name their software
+   * learn the new leader from the rejection, but some older ones do not retry by default. A producer with acks=0 never retries.
    */
   needsForwarding(acks: number): boolean {
     return acks === 0 || this.softwareName === undefined || this.softwareName === PLATFORMATIC
+  }
+
+  routingOf(acks: number): Routing {
+    if (!this.needsForwarding(acks)) return 'local'
+    if (acks === 0 || this.mayBeKafkaJs) return 'forward'
+    if (this.isDismissed) return 'reject'
+    // Sarama changes a partition's broker only after an error, so its batches would take the extra hop forever.
+    return this.library === 'sarama' ? 'follow' : 'forward'
   }
 }

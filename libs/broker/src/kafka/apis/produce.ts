@@ -8,8 +8,10 @@ import type { QueuedBatch } from '../forwarding/forward-queue.js'
 import type { Forwarding } from '../forwarding/open-forwarding.js'
 import { handle, type Handler, type RequestContext } from '../handler.js'
 import type { KafkaAccess } from '../kafka-access.js'
+import type { Routing } from '../kafka-client.js'
 import { type Failure, failureOf, KafkaError } from '../kafka-errors.js'
 import type { KafkaParts } from '../kafka-parts.js'
+import { libraryOf } from '../producer-library.js'
 import { aliasOf } from '../transactions/producer-id.js'
 import { checkTransactScope } from '../transactions/transaction-access.js'
 import type { Converted, Sender } from './batch-intake.js'
@@ -58,11 +60,14 @@ class Producing {
 
   async respond(request: Request, context: RequestContext): Promise<ResponseOf<typeof PRODUCE> | undefined> {
     const { client, clientId } = context
-    const mayForward = client.needsForwarding(request.acks)
+    client.library ??= libraryOf(firstBatchOf(request), context.version)
+    if (request.acks === 0) client.skipsAcks = true
+    const routing = client.routingOf(request.acks)
+    const mayForward = routing !== 'local'
     if (mayForward) client.forwardedId = clientId
-    const isPlain = client.softwareName === undefined && request.acks !== 0 && !hasSequences(request)
+    const isPlain = client.mayBeKafkaJs && request.acks !== 0 && !hasSequences(request)
     if (isPlain && ++client.plainCount > 1) client.hasOverlappingCalls = true
-    const pending = await this.#proposeAll(request, context, mayForward)
+    const pending = await this.#proposeAll(request, context, routing)
     context.startNext()
     let results = await Promise.all(pending)
     if (isPlain) client.plainCount--
@@ -96,8 +101,9 @@ class Producing {
   async #proposeAll(
     request: Request,
     context: RequestContext,
-    mayForward: boolean,
+    routing: Routing,
   ): Promise<readonly Promise<BatchResult>[]> {
+    const mayForward = routing !== 'local'
     const { intake, unsettled, forwarder } = this.#forwarding
     const sender = this.#senderOf(request, context)
     const { budget } = sender
@@ -123,7 +129,7 @@ class Producing {
         const writer = writerOf(request, batch, context.access)
         const open = mayPublish ? unsettled.add(name, index, batch, writer) : undefined
         const producer = { ...writer, firstSequence: open?.firstSequence }
-        const target = 'errorCode' in topic ? topic : this.#admit(topic, index, seen, budget, mayForward)
+        const target = 'errorCode' in topic ? topic : this.#admit(topic, index, seen, budget, routing)
         let appending: Promise<BatchResult>
         if ('errorCode' in target) {
           if (target === DEFERRED) this.#deferred.add(context.access)
@@ -169,13 +175,14 @@ class Producing {
     index: number,
     seen: Set<number>,
     budget: ProduceBudget,
-    mayForward: boolean,
+    routing: Routing,
   ): Target | Failure {
     if (budget.isSpent) return DEFERRED
     try {
       const { topics } = this.#parts
       const partition = topics.partitionOf(topic, index)
-      if (!mayForward) topics.leaderOf(topic, index)
+      if (routing === 'reject') return NOT_LEADER
+      if (routing !== 'forward') topics.leaderOf(topic, index)
       if (seen.has(partition.groupId)) return REPEATED
       seen.add(partition.groupId)
       return { topic, partition }
@@ -234,9 +241,13 @@ class Producing {
   }
 }
 
+function firstBatchOf({ topicData }: Request): Uint8Array {
+  return topicData[0]?.partitionData[0]?.records ?? NO_BYTES
+}
+
 /** A producer is idempotent for all its batches or for none. */
-function hasSequences({ topicData }: Request): boolean {
-  return producerOfClientBatch(topicData[0]?.partitionData[0]?.records ?? NO_BYTES) !== undefined
+function hasSequences(request: Request): boolean {
+  return producerOfClientBatch(firstBatchOf(request)) !== undefined
 }
 
 function writerOf(

@@ -1,5 +1,6 @@
 import { type Clock, delay } from '@sluice/foundation'
 import type { Logger } from 'pino'
+import type { KafkaClient } from '../kafka-client.js'
 import type { KafkaConnection } from '../kafka-connection.js'
 import { HOLD_MS_MAX, type ResponseHolds } from './response-holds.js'
 
@@ -34,12 +35,18 @@ export const DRAIN_MS_MAX = 240_000
  *
  * A producer that awaits each call is paused by the other brokers. One whose calls overlap never pauses, and may have more
  * requests queued. It is redirected instead, and stays connected until those have arrived.
+ *
+ * Other clients resend a batch that gets no response, so none of theirs is stored unless it can be confirmed.
  * @returns false if there was no producer
  */
 export async function drainProducers({ connections, holds, clock, logger }: Parts): Promise<boolean> {
-  const producers = () => [...connections].filter(({ client }) => client.forwardedId !== undefined)
+  const ended = new Set<Producer>()
+  const producers = () =>
+    [...connections].filter(
+      (one) => one.client.forwardedId !== undefined && (one.client.mayNotResend || !ended.has(one)),
+    )
   if (producers().length === 0) return false
-  const awaiting = producers().filter(({ client }) => !client.hasOverlappingCalls)
+  const awaiting = producers().filter(({ client }) => !client.hasOverlappingCalls && !isRedirected(client))
   await holds.holdElsewhere(awaiting.map(({ client }) => client.forwardedId!))
   const heldAt = clock.monotonic()
   let redirectAt = heldAt
@@ -53,7 +60,14 @@ export async function drainProducers({ connections, holds, clock, logger }: Part
       for (const { client } of producers()) client.needsRedirect = client.hasOverlappingCalls
       redirectAt = now + REDIRECT_MS
     }
-    for (const connection of producers()) if (mayDisconnect(connection, heldAt, now)) connection.end()
+    for (const connection of producers()) {
+      const { client } = connection
+      const isEnding = mayDisconnect(connection, heldAt, now)
+      if (isEnding || isRedirected(client) || now - heldAt >= BUSY_MS_MAX) client.isDismissed = true
+      if (!isEnding) continue
+      ended.add(connection)
+      connection.end()
+    }
     await delay(POLL_MS)
   }
   const busy = producers().filter(({ client }) => client.plainCount > 0)
@@ -68,12 +82,20 @@ export async function drainProducers({ connections, holds, clock, logger }: Part
   return true
 }
 
+/** True if the client leaves after a rejection, so it needs no pause. */
+function isRedirected({ library, mayNotResend }: KafkaClient): boolean {
+  return library === 'sarama' && !mayNotResend
+}
+
 function mayDisconnect(
   { client, activity: { startedAt, idleSince } }: Producer,
   heldAt: number,
   now: number,
 ): boolean {
   if (client.hasOverlappingCalls) return idleSince !== undefined && now - idleSince >= NEXT_REQUEST_MS
+  // kafka-python discards a response that it reads together with the end of the connection.
+  if (!client.mayNotResend && (idleSince === undefined || now - idleSince < QUIET_MS)) return false
+  if (isRedirected(client)) return true
   if (idleSince === undefined) return now - heldAt >= BUSY_MS_MAX
   return (
     (startedAt >= heldAt && now - idleSince >= QUIET_MS) ||

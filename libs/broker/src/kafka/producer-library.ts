@@ -1,0 +1,33 @@
+import { habitsOfClientBatch } from '@sluice/domain'
+
+export type ProducerLibrary = 'kafkajs' | 'sarama' | 'other'
+
+const KAFKAJS_PRODUCE_VERSION_MAX = 7
+
+/**
+ * Recognises a producer's library by header fields that brokers ignore, and that no option of the library changes (ADR 76).
+ * The handshake cannot tell, because KafkaJS sends ApiVersions only to its seed broker.
+ *
+ * ```text
+ *                              leader epoch   producer epoch and sequence   max timestamp
+ *                                             without idempotence
+ * KafkaJS                           0              0,  0                    set
+ * Sarama                            0             −1,  0 (at first 0, 0)    −1 until 1.45
+ * kafka-python, librdkafka      0 or −1           −1, −1                    set
+ * Java, kafka-go                   −1             −1, −1                    set
+ * ```
+ *
+ * An idempotent producer of another library can look like KafkaJS. Its sequence numbers then prevent duplicates.
+ * @param version the version of the produce request
+ * @returns `undefined` if the batch has no header
+ */
+export function libraryOf(batch: Uint8Array, version: number): ProducerLibrary | undefined {
+  const habits = habitsOfClientBatch(batch)
+  if (habits === undefined) return undefined
+  const { leaderEpoch, omitsMaxTimestamp, producerId, producerEpoch, baseSequence } = habits
+  if (leaderEpoch !== 0) return 'other'
+  if (omitsMaxTimestamp) return 'sarama'
+  if (producerId < 0n && baseSequence !== 0) return 'other'
+  if (producerId < 0n && producerEpoch !== 0) return 'sarama'
+  return version <= KAFKAJS_PRODUCE_VERSION_MAX ? 'kafkajs' : 'other'
+}

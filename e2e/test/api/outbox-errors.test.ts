@@ -4,7 +4,7 @@ import path from 'node:path'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals'
 import type * as Client from '@sluice/client'
 import { DATABASE_SCHEMA, Sluice } from '@sluice/client'
-import { Closers } from '@sluice/foundation'
+import { Closers, nextTurn } from '@sluice/foundation'
 import { makeTemporaryFolder, startPostgres } from '@sluice/postgres'
 import { Kysely, PostgresDialect, sql } from 'kysely'
 import pg from 'pg'
@@ -109,6 +109,22 @@ describe.each(DRIVER_NAMES)('%s', (name) => {
     driver = openDriver(name, await use(schema), 1)
     closers.add(name, () => driver.close())
   }
+
+  test.each(['current', '0.7.0'] as const)(
+    'a publish after a raw COMMIT writes nothing, with the schema %s',
+    async (schema) => {
+      await open(schema)
+      const codes: unknown[] = []
+      // The first publish of a pool or transaction uses other statements than later ones.
+      for (const earlier of [[], [{ value: 'kept' }]])
+        await driver.transaction(async (transaction) => {
+          if (earlier.length > 0) await sluice.publishAll('t', earlier, { transaction })
+          await driver.run(transaction, 'COMMIT')
+          codes.push(await codeOf(() => sluice.publish('t', 'outside', { transaction })))
+        })
+      expect([codes, await published()]).toEqual([['NOT_IN_TRANSACTION', 'NOT_IN_TRANSACTION'], ['kept']])
+    },
+  )
 
   test.each(SCHEMAS)('commits its other work after each caught error, with the schema %s', async (schema) => {
     await open(schema)
@@ -245,6 +261,64 @@ test('a nested transaction of Prisma cannot hide a timeout during parsing', asyn
   expect(await orders()).toEqual([])
 })
 
+describe.each(['current', '0.7.0'] as const)('in the extended protocol, with the schema %s', (schema) => {
+  let db: Kysely<unknown>
+  /** Sends the publisher's statements through a middleware that can delay them. */
+  let delayOf: (text: string) => Promise<unknown> | undefined
+  let bare: { query(text: string): Promise<unknown> }
+
+  beforeEach(async () => {
+    const connection = new pg.Client(await use(schema))
+    await connection.connect()
+    closers.add('connection', () => connection.end())
+    delayOf = () => undefined
+    const query = async (text: string) => {
+      await delayOf(text)
+      return connection.query({ text, queryMode: 'extended' } as pg.QueryConfig)
+    }
+    bare = { query }
+    const pool = { connect: () => Promise.resolve({ query, release: () => undefined }) }
+    db = new Kysely({ dialect: new PostgresDialect({ pool: pool as never }) })
+  })
+
+  test('a publish outside a transaction writes nothing, before and after one inside', async () => {
+    const publish = (value: string, transaction: object) =>
+      codeOf(() => sluice.publish('t', value, { transaction }))
+    const ended = await db.transaction().execute((transaction) => Promise.resolve(transaction))
+    const codes = [await publish('first', ended), await publish('bare', bare)]
+    codes.push(await db.transaction().execute((transaction) => publish('inside', transaction)))
+    codes.push(await publish('late', ended))
+    expect([codes, await published()]).toEqual([
+      ['NOT_IN_TRANSACTION', 'NOT_IN_TRANSACTION', 'succeeded', 'NOT_IN_TRANSACTION'],
+      ['inside'],
+    ])
+  })
+
+  test('publishes that are not awaited commit in their order', async () => {
+    const publishes: Promise<unknown>[] = []
+    for (const values of ['abc', 'def'])
+      await db.transaction().execute((transaction) => {
+        for (const value of values) publishes.push(sluice.publish('t', value, { transaction }))
+        return sql`SELECT 1`.execute(transaction)
+      })
+    await Promise.all(publishes)
+    expect((await published()).join('')).toBe('abcdef')
+  })
+
+  test.each([
+    ['its mark', /^SELECT[^,]*set_config\('sluice.in_transaction/],
+    ['its mark and its block', /^SELECT[^,]*set_config\('sluice.in_transaction|^DO/],
+  ])('a publish is stored once if a middleware delays %s', async (_name, delayed) => {
+    delayOf = (text) => (delayed.test(text) ? nextTurn() : undefined)
+    for (const value of ['first', 'second']) {
+      await bare.query('BEGIN')
+      await sluice.publish('t', value, { transaction: bare })
+      await bare.query('COMMIT')
+    }
+    expect(await published()).toEqual(['first', 'second'])
+  })
+})
+
 describe('with a Kysely dialect that ignores a rollback at the commit', () => {
   let statements: string[]
   let onStatement: () => unknown
@@ -274,7 +348,7 @@ describe('with a Kysely dialect that ignores a rollback at the commit', () => {
   })
 
   test('a commit at any moment of a failing publish keeps the other work', async () => {
-    const statementCount = 8
+    const statementCount = 9
     for (let count = 1; count <= statementCount; count++) {
       let publishing: Promise<unknown> | undefined
       await db.transaction().execute(async (transaction) => {

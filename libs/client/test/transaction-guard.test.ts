@@ -8,10 +8,10 @@ let statements: string[]
 /** The key function runs before any request, and fails it. */
 let requestCount: number
 
-/** The outcome of a statement in a database without the function `outbox_try`: SQLSTATE 00000 in hex. */
-const SUCCESS = '03030303030'
-/** Such a database needs one statement to write, and one to read the outcome. */
-const STATEMENTS_PER_CALL = 2
+/** An open transaction, without the function `outbox_try`, in the extended protocol, and SQLSTATE 00000 in hex. */
+const SUCCESS = '1,0,0,3030303030'
+/** Such a database needs one statement each to mark the transaction, to write, and to read the outcome. */
+const STATEMENTS_PER_CALL = 3
 
 const query = (statement: string) => {
   statements.push(statement)

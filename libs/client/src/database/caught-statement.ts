@@ -4,11 +4,12 @@
  */
 import { CaughtError } from './caught-error.js'
 import { type Run, selectText } from './drivers/driver.js'
+import { IN_TRANSACTION, IS_SIMPLE_PROTOCOL, markTransaction } from './open-transaction.js'
 
-/** The two times are equal only in the first statement of a transaction, which is BEGIN in an explicit one. */
-const IN_TRANSACTION = 'statement_timestamp() <> now()'
 const SUCCESS = '00000'
 const NO_TRANSACTION = '25P01'
+/** The outcome of a statement that was not run, because its transaction had no mark. It is no SQLSTATE. */
+const UNMARKED = 'unmarked'
 /** A setting that lasts for the transaction, with the label and the outcome in hex of each call that has not read it yet. */
 const OUTCOMES = 'sluice.outbox_outcomes'
 
@@ -32,19 +33,41 @@ ${catching('statement')} $$;
 const HAS_FUNCTION = `CASE WHEN has_schema_privilege(to_regnamespace('sluice'), 'USAGE')
   THEN has_function_privilege(to_regprocedure('sluice.outbox_try(text)'), 'EXECUTE') END`
 
-/** The pools whose database had `sluice.outbox_try` at the last call. */
-const withFunction = new WeakSet<object>()
+/** What the last call in a pool has found. */
+interface Findings {
+  hasFunction: boolean
+  isSimpleProtocol: boolean
+}
+
+const findingsByPool = new WeakMap<object, Findings>()
 let callCount = 0
 
 /**
  * Sends the statement before it awaits anything, so that a later call cannot overtake it.
  * @param pool identifies the transaction's pool
+ * @param expectsSimpleProtocol saves a statement in the pool's first call
  * @throws CaughtError, or an error of `run`
  */
-export async function runCaught(run: Run, pool: object, statement: string): Promise<void> {
+export async function runCaught(
+  run: Run,
+  pool: object,
+  statement: string,
+  expectsSimpleProtocol: boolean,
+): Promise<void> {
+  const findings = findingsByPool.get(pool) ?? { hasFunction: false, isSimpleProtocol: expectsSimpleProtocol }
+  findingsByPool.set(pool, findings)
   const quoted = `$statement$${statement}$statement$`
-  const outcome =
-    (withFunction.has(pool) ? await inFunction(run, quoted) : undefined) ?? (await inBlock(run, pool, quoted))
+  const attempt = async (): Promise<string> =>
+    (findings.hasFunction ? await inFunction(run, quoted) : undefined) ??
+    (await inBlock(run, findings, quoted))
+  let outcome = await (findings.isSimpleProtocol ? attempt() : afterBoth(markTransaction(run), attempt()))
+  if (outcome === UNMARKED) {
+    // A driver's middleware may have let the statement overtake the mark.
+    findings.isSimpleProtocol = false
+    await markTransaction(run)
+    outcome = await attempt()
+  }
+  if (outcome === UNMARKED) outcome = NO_TRANSACTION
   if (outcome !== SUCCESS) throw new CaughtError(outcome.slice(0, 5), outcome.slice(5))
 }
 
@@ -55,33 +78,50 @@ function inFunction(run: Run, quoted: string): Promise<string | undefined> {
   const call = `SELECT word FROM ts_stat($call$SELECT array_to_tsvector(ARRAY[sluice.outbox_try(${quoted})])$call$)`
   return selectText(
     run,
-    `CASE WHEN NOT ${IN_TRANSACTION} THEN '${NO_TRANSACTION}' WHEN ${HAS_FUNCTION} THEN (${call}) END`,
+    `CASE ${IN_TRANSACTION} WHEN true THEN CASE WHEN ${HAS_FUNCTION} THEN (${call}) END
+      WHEN false THEN '${NO_TRANSACTION}' ELSE '${UNMARKED}' END`,
   )
 }
 
 /** Works with any schema, and without one. A DO block returns nothing, so a second statement reads the outcome. */
-async function inBlock(run: Run, pool: object, quoted: string): Promise<string> {
+async function inBlock(run: Run, findings: Findings, quoted: string): Promise<string> {
   const label = `<${++callCount}>`
   const outcomes = `coalesce(current_setting('${OUTCOMES}', true), '')`
   const entry = `'${label}([0-9a-f]*)'`
-  const read = (): Promise<string | undefined> =>
-    selectText(
+  const read = async (): Promise<Reading> => {
+    const text = await selectText(
       run,
-      `SELECT CASE WHEN NOT ${IN_TRANSACTION} THEN '0' || encode('${NO_TRANSACTION}', 'hex')
-        WHEN set_config('${OUTCOMES}', regexp_replace(unread, ${entry}, ''), true) IS NOT NULL
-        THEN coalesce(${HAS_FUNCTION}, false)::integer || substring(unread FROM ${entry})
-      END FROM (SELECT ${outcomes} AS unread OFFSET 0) AS outcomes`,
+      `SELECT concat_ws(',', coalesce(${IN_TRANSACTION}, false)::integer, coalesce(${HAS_FUNCTION}, false)::integer,
+        (${IS_SIMPLE_PROTOCOL})::integer, substring(unread FROM ${entry}))
+      FROM (SELECT ${outcomes} AS unread OFFSET 0) AS outcomes
+      WHERE set_config('${OUTCOMES}', regexp_replace(unread, ${entry}, ''), true) IS NOT NULL`,
     )
-  const block = `DO $block$ DECLARE outcome text; BEGIN IF ${IN_TRANSACTION} THEN ${catching(quoted)};
+    const [isOpen, hasFunction, isSimpleProtocol, hex] = text!.split(',')
+    findings.hasFunction = hasFunction === '1'
+    findings.isSimpleProtocol = isSimpleProtocol === '1'
+    return { isOpen: isOpen === '1', outcome: hex && Buffer.from(hex, 'hex').toString() }
+  }
+  const block = `DO $block$ DECLARE outcome text := '${UNMARKED}'; BEGIN IF (${IN_TRANSACTION}) THEN ${catching(quoted)}; END IF;
     PERFORM set_config('${OUTCOMES}', ${outcomes} || '${label}' || encode(convert_to(outcome, 'UTF8'), 'hex'), true);
-  END IF; END $block$`
-  const [written, first] = await Promise.allSettled([run(block), read()])
-  if (written.status === 'rejected') throw written.reason
-  if (first.status === 'rejected') throw first.reason
-  // A driver's middleware may let the read overtake the block.
-  const result = first.value ?? (await read())
-  if (result === undefined) throw new Error('A concurrent rollback has undone the write to the outbox.')
-  if (result.startsWith('1')) withFunction.add(pool)
-  else withFunction.delete(pool)
-  return Buffer.from(result.slice(1), 'hex').toString()
+  END $block$`
+  const first = await afterBoth(run(block), read())
+  // A driver's middleware may let the read overtake the block, and the mark.
+  const mayBeEarly = first.outcome === undefined && (first.isOpen || !findings.isSimpleProtocol)
+  const { isOpen, outcome } = mayBeEarly ? await read() : first
+  if (outcome === undefined && isOpen)
+    throw new Error('A concurrent rollback has undone the write to the outbox.')
+  return outcome ?? NO_TRANSACTION
+}
+
+interface Reading {
+  readonly isOpen: boolean
+  /** It is missing unless the block has run in the same transaction. */
+  readonly outcome: string | undefined
+}
+
+/** Unlike `Promise.all`, it leaves no statement running, and throws the earlier statement's error. */
+async function afterBoth<Result>(earlier: Promise<unknown>, later: Promise<Result>): Promise<Result> {
+  await Promise.allSettled([earlier, later])
+  await earlier
+  return later
 }

@@ -43,7 +43,8 @@ async function attempt(driver: Driver, transaction: object, statement: string): 
       throw error
     })
   try {
-    await runCaught(runOrAbandon, driver.describe(transaction).identity, statement)
+    const { identity, expectsSimpleProtocol = false } = driver.describe(transaction)
+    await runCaught(runOrAbandon, identity, statement, expectsSimpleProtocol)
   } catch (error) {
     // An error that becomes a SluiceError needs no class of the driver.
     if (!(error instanceof CaughtError) || explained(error) !== error) throw error

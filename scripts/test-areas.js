@@ -216,6 +216,7 @@ export const MEDIUM = [
   'libs/read-manager/test/web-socket-streams.test.ts',
   'libs/rpc/test/frame-parser.test.ts',
   'libs/service/test/json-body.test.ts',
+  'libs/service/test/thread-cpu.test.ts',
   'libs/write-manager/test/access.test.ts',
   'libs/write-manager/test/bad-input.test.ts',
   'libs/write-manager/test/sources.test.ts',

@@ -4,7 +4,7 @@ import { ProcessReports } from '../src/process-reports.js'
 import { stallCount, watchStalls } from '../src/stalls/stall-watch.js'
 import { openThreadCpu } from '../src/stalls/thread-cpu.js'
 
-const cpu = openThreadCpu()
+const cpu = openThreadCpu()!
 let logged: { cpuMs: number; activities: string[] }[]
 let unwatch: () => void
 

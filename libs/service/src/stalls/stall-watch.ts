@@ -2,7 +2,7 @@ import type { StallReport } from '@sluice/contracts'
 import { randomId, sharedInterval, systemClock, watchActivity } from '@sluice/foundation'
 import type { Logger } from 'pino'
 import { ActivityTimes } from './activity-times.js'
-import { openThreadCpu } from './thread-cpu.js'
+import { type CpuClock, openThreadCpu } from './thread-cpu.js'
 
 /** A turn of the event loop is a stall if it takes more CPU time than this. */
 const STALL_MS = 100
@@ -23,12 +23,16 @@ interface Stall {
 
 let current: StallWatch | undefined
 
-/** Reports the stalls of this process from now on. Call it after startup. Returns a function that stops it. */
+/**
+ * Reports the stalls of this process from now on, if its thread's CPU time is known. Call it after startup. Returns a function that
+ * stops it.
+ */
 export function watchStalls(logger: Pick<Logger, 'warn'>): () => void {
   current?.stop()
-  const watch = (current = new StallWatch(logger))
+  const cpu = openThreadCpu()
+  const watch = (current = cpu && new StallWatch(logger, cpu))
   return () => {
-    watch.stop()
+    watch?.stop()
     if (current === watch) current = undefined
   }
 }
@@ -46,17 +50,19 @@ class StallWatch {
   count = 0
   readonly #id = randomId()
   readonly #logger: Pick<Logger, 'warn'>
-  readonly #cpu = openThreadCpu()
+  readonly #cpu: CpuClock
   readonly #activities = new ActivityTimes()
   #recent: readonly Stall[] = []
-  #sample = { atMs: systemClock.monotonic(), cpuMs: this.#cpu.readMs() }
+  #sample: { readonly atMs: number; readonly cpuMs: number }
   #turnCount = 0
   #isStopped = false
   /** Only while the timer takes the samples. */
   #busy: { readonly cancel: () => void; usualCpuMs: number } | undefined
 
-  constructor(logger: Pick<Logger, 'warn'>) {
+  constructor(logger: Pick<Logger, 'warn'>, cpu: CpuClock) {
     this.#logger = logger
+    this.#cpu = cpu
+    this.#sample = { atMs: systemClock.monotonic(), cpuMs: cpu.readMs() }
     watchActivity((name) => this.#activities.begin(name))
     this.#awaitTurn()
   }

@@ -5,8 +5,12 @@ export interface CpuClock {
   close(): void
 }
 
-/** The process's CPU time includes its compilers and collectors, so Linux's figure for this thread is preferred. */
-export function openThreadCpu(): CpuClock {
+/** Returns `undefined` if only the process's CPU time is known, which includes its thread pool, compilers and collectors. */
+export function openThreadCpu(): CpuClock | undefined {
+  return openSchedstat() ?? openThreadCpuUsage()
+}
+
+function openSchedstat(): CpuClock | undefined {
   try {
     const file = openSync('/proc/thread-self/schedstat', 'r')
     const bytes = Buffer.alloc(64)
@@ -18,9 +22,19 @@ export function openThreadCpu(): CpuClock {
   } catch {
     // Other systems have no such file.
   }
+  return undefined
+}
+
+function openThreadCpuUsage(): CpuClock | undefined {
   const readMs = (): number => {
-    const { user, system } = process.cpuUsage()
+    const { user, system } = (process as unknown as { threadCpuUsage(): NodeJS.CpuUsage }).threadCpuUsage()
     return (user + system) / 1000
   }
-  return { readMs, close: () => undefined }
+  try {
+    readMs()
+    return { readMs, close: () => undefined }
+  } catch {
+    // Node has this function from 22.19 and 23.9 on, and not on every system.
+    return undefined
+  }
 }

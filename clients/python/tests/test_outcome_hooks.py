@@ -215,7 +215,7 @@ def test_the_status_read_of_a_late_ack_delays_no_other_ack(proxy, sluice, topic,
 
     resumed, events = threading.Event(), []
     # For the hooks, every lease has expired.
-    monkeypatch.setattr("sluice._outcome_hooks.time", Mock(monotonic=lambda: math.inf))
+    monkeypatch.setattr("sluice._outcome_hooks.monotonic", lambda: math.inf)
     proxy.rules["?group=workers"] = hold
     sluice.publish(topic, "a")
     with Workers(recording(proxy.url, events), topic) as workers:
@@ -311,9 +311,9 @@ def test_a_nack_is_sent_although_its_handler_continues(sluice, topic, workers):
     ],
 )
 def test_a_nack_delays_its_retry_by_at_most_a_moment(monkeypatch, fields, delay_ms, wait, sent_delay_ms):
-    monkeypatch.setattr("sluice._pending_nacks.time", clock := Mock(monotonic=lambda: 0))
-    monkeypatch.setattr("sluice._delivery.time", clock)
+    monkeypatch.setattr("sluice._pending_nacks.monotonic", clock := Mock(return_value=0))
+    monkeypatch.setattr("sluice._delivery.monotonic", clock)
     delivery = Delivery({"ack_id": "a", "job_id": "a", "delivery_count": 1, **fields}, 30, 0, 5)
     pending = PendingNack.of(delivery, delay_ms, is_exhausted=delivery.count == 5)
-    clock.monotonic = lambda: pending.due_at
+    clock.return_value = pending.due_at
     assert (pending.due_at, pending.finish(None).delay_ms) == (pytest.approx(wait), sent_delay_ms)

@@ -5,12 +5,12 @@ import concurrent.futures
 import inspect
 import os
 import threading
-import time
 from collections import deque
 from collections.abc import Mapping, Sequence, Set, ValuesView
 from contextlib import AsyncContextDecorator, ContextDecorator
 from typing import Any
 
+from ._clock import monotonic
 from ._delivery import Delivery
 from ._errors import log
 from ._forced_exit import exit_fork
@@ -45,7 +45,7 @@ class Call:
         self.is_abandoned = False
         self.is_cancelled = False
         #: The monotonic time at which the cluster last showed that the jobs are not cancelled.
-        self.checked_at = time.monotonic()
+        self.checked_at = monotonic()
         #: Whether only the age of that check has kept the handler from beginning.
         self.is_late = False
         #: Whether it waits for a busy runner, instead of being released.
@@ -72,7 +72,7 @@ class Call:
 
     def begin(self, task: asyncio.Task[Any] | None = None) -> bool:
         """Returns false if it is too late to call the handler, as after a wait for a blocked event loop."""
-        now = time.monotonic()
+        now = monotonic()
         # After its lease, another worker may have handled the message, and the next ones of its key.
         if not self.should_stop and all(now < min(d.start_by, d.expires_at) for d in self.deliveries):
             self.is_late = now - self.checked_at > _LATE_SECONDS

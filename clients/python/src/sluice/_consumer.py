@@ -1,9 +1,9 @@
 from __future__ import annotations
 
-import time
 from collections.abc import Mapping
 from typing import Any
 
+from ._clock import monotonic
 from ._delivery import Delivery
 from ._errors import SluiceError, log
 from ._interrupt import Interrupt
@@ -64,8 +64,8 @@ class Consumer:
         if "max_deliveries" in fetched:
             self._max_stalls = fetched.get("max_stalls")
         if fetched.get("avoid_prefetch"):
-            self._warned_at = time.monotonic()
-        elif self._warned_at is not None and time.monotonic() - self._warned_at >= _AVOID_PREFETCH_SECONDS:
+            self._warned_at = monotonic()
+        elif self._warned_at is not None and monotonic() - self._warned_at >= _AVOID_PREFETCH_SECONDS:
             self._warned_at = None
 
     def register(self, interrupt: Interrupt) -> None:

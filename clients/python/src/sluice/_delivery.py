@@ -2,10 +2,10 @@ from __future__ import annotations
 
 import math
 import threading
-import time
 from collections.abc import Mapping
 from typing import Any, Literal
 
+from ._clock import monotonic
 from ._settlement import Settlement
 
 StopReason = Literal["cancelled", "lost", "timeout", "shutdown"]
@@ -59,7 +59,7 @@ class Delivery:
         if self.count >= self.max_deliveries:
             self.last_from = -math.inf
         elif "retry_delay_ms" in fields:
-            self.last_from = time.monotonic() + (fields["expires_in_ms"] - fields["retry_delay_ms"]) / 1000
+            self.last_from = monotonic() + (fields["expires_in_ms"] - fields["retry_delay_ms"]) / 1000
         self.state: Literal["open", "settled", "lost"] = "open"
         self.settlement: Settlement | None = None
         #: The handler's result or error, if the client has a hook for it.
@@ -79,7 +79,7 @@ class Delivery:
 
     @property
     def is_last(self) -> bool:
-        return time.monotonic() >= self.last_from
+        return monotonic() >= self.last_from
 
     @property
     def may_have_stopped(self) -> bool:

@@ -6,13 +6,13 @@ import asyncio
 import concurrent.futures
 import functools
 import sys
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from importlib import import_module
 from typing import Any
 
+from ._clock import monotonic
 from ._errors import log
 from ._job_threads import JobExecutor
 
@@ -63,7 +63,7 @@ class _OrmThread:
         self.executor = JobExecutor(max_workers=1, thread_name_prefix="sluice-orm")
         self.executor.is_serial = True
         self.job_count = 0
-        self.idle_at = time.monotonic()
+        self.idle_at = monotonic()
 
 
 class AsyncConnections:
@@ -96,8 +96,8 @@ class AsyncConnections:
             yield
             return
         if not self._thread.job_count:
-            self._thread.idle_at = time.monotonic()
-        elif time.monotonic() - self._thread.idle_at > _SHARED_SECONDS_MAX:
+            self._thread.idle_at = monotonic()
+        elif monotonic() - self._thread.idle_at > _SHARED_SECONDS_MAX:
             self._thread = _OrmThread()
         thread = self._thread
 

@@ -4,7 +4,6 @@ import json
 import os
 import re
 import ssl
-import time
 import traceback
 from collections import deque
 from collections.abc import Mapping
@@ -14,6 +13,7 @@ from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnec
 from typing import Any
 from urllib.parse import urlsplit
 
+from ._clock import monotonic
 from ._errors import SluiceError
 from ._interrupt import Interrupt
 from ._proxy import proxy_for
@@ -99,7 +99,7 @@ class Endpoint:
             except IndexError:
                 return None
             # Unlike a fork hook, the pid also detects a fork by native code, such as uWSGI's.
-            if pid == os.getpid() and time.monotonic() - used_at < _IDLE_SECONDS_MAX:
+            if pid == os.getpid() and monotonic() - used_at < _IDLE_SECONDS_MAX:
                 return connection
             # This closes only the descriptor, so the parent of a forked process keeps its connection.
             connection.close()
@@ -139,7 +139,7 @@ class Endpoint:
             text = f"{self.url} did not respond: {error!r}"
             raise SluiceError("UNREACHABLE", text, retriable=True, outcome="unknown") from error
         if connection.sock is not None and response.isclosed() and len(self._idle) < _IDLE_COUNT_MAX:
-            self._idle.append((connection, os.getpid(), time.monotonic()))
+            self._idle.append((connection, os.getpid(), monotonic()))
             # In this order, a concurrent `close` either finds the connection or is noticed.
             if self._is_closed:
                 self._close_idle()

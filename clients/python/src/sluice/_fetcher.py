@@ -1,11 +1,11 @@
 from __future__ import annotations
 
 import math
-import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from ._clock import monotonic
 from ._consumer import Consumer
 from ._errors import SluiceError, log
 from ._interrupt import Interrupt, Interrupted
@@ -87,7 +87,7 @@ class Fetcher:
         _report_skipped(response)
 
         messages = response["messages"]
-        now = time.monotonic()
+        now = monotonic()
         leased_at = min(self._sent_at + response.get("waited_ms", 0) / 1000, now)
         expires_at = leased_at + consumer.lease
         stale_job_id = messages[0]["job_id"] if messages and expires_at <= now else None
@@ -131,7 +131,7 @@ class Fetcher:
             "share_last_attempts": True,
             "worker": self._consumer.settings.worker_name,
         }
-        self._sent_at = time.monotonic()
+        self._sent_at = monotonic()
         return self._consumer.requests.send(
             "POST",
             "/consumer/consume",
@@ -144,7 +144,7 @@ class Fetcher:
         )
 
     def _on_retry(self, error: SluiceError) -> None:
-        self._sent_at = time.monotonic()
+        self._sent_at = monotonic()
         # The retry does not report them again.
         _report_skipped(error.response)
 

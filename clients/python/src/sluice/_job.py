@@ -14,6 +14,7 @@ from typing import Any, Literal
 from urllib.parse import quote, urlencode
 
 from . import _checks as checks
+from ._clock import monotonic
 from ._content import Content
 from ._errors import SluiceError
 from ._interrupt import Interrupt
@@ -226,7 +227,7 @@ class Job:
         version = wait.job.get("version")
         if version is not None and requests.long_poll_threads.is_full:
             # In a queue, a finished job would wait for the long polls of unfinished ones.
-            await asyncio.sleep(min(_CROWDED_POLL_SECONDS, wait.deadline - time.monotonic()))
+            await asyncio.sleep(min(_CROWDED_POLL_SECONDS, wait.deadline - monotonic()))
             version = None
         threads = requests.read_threads if version is None else requests.long_poll_threads
         get = functools.partial(self._get, wait.job["job_id"], version, wait.deadline)
@@ -253,7 +254,7 @@ class Job:
         return status.id
 
     def _await_relay(self) -> str:
-        deadline = time.monotonic() + self._requests.timeout
+        deadline = monotonic() + self._requests.timeout
         while True:
             try:
                 status = self.status()
@@ -261,7 +262,7 @@ class Job:
                     raise _unknown(status)
                 return status.id
             except SluiceError as error:
-                if error.code not in ("JOB_UNKNOWN", "TOPIC_NOT_FOUND") or time.monotonic() >= deadline:
+                if error.code not in ("JOB_UNKNOWN", "TOPIC_NOT_FOUND") or monotonic() >= deadline:
                     raise
             time.sleep(_POLL_SECONDS)
 
@@ -273,7 +274,7 @@ class Job:
         interrupt: Interrupt | None = None,
     ) -> Mapping[str, Any]:
         """With a `version`, waits for a change."""
-        timeout = max(min(deadline - time.monotonic(), self._requests.timeout), 0)
+        timeout = max(min(deadline - monotonic(), self._requests.timeout), 0)
         wait = 0 if version is None else min(timeout, _LONG_POLL_SECONDS)
         query = {"group": self.group}
         if version is not None:
@@ -306,7 +307,7 @@ class _ResultWait:
     ) -> None:
         if on_progress is not None and not callable(on_progress):
             raise TypeError(f"on_progress must be a function, not {on_progress!r}")
-        self._seen_at = time.monotonic()
+        self._seen_at = monotonic()
         self._outage_seconds = outage_seconds
         self._on_progress = on_progress
         self._progress: object = None
@@ -323,7 +324,7 @@ class _ResultWait:
 
     def may_retry(self, error: SluiceError) -> bool:
         limit = self._seen_at + self._outage_seconds if self.deadline == math.inf else self.deadline
-        return _may_pass(error, self.job) and time.monotonic() < limit
+        return _may_pass(error, self.job) and monotonic() < limit
 
     def report_progress(self, status: JobStatus) -> object:
         previous, self._progress = self._progress, status.progress
@@ -334,7 +335,7 @@ class _ResultWait:
     def has_result(self, status: JobStatus) -> bool:
         """Raises a `JobError` if the wait ends without one."""
         _raise_for(status)
-        self._seen_at = time.monotonic()
+        self._seen_at = monotonic()
         if status.state != "completed" and self._seen_at >= self.deadline:
             text = f"Job {status.id} is still {status.state}. It has not been cancelled."
             raise JobError("JOB_TIMEOUT", text, status)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
@@ -10,6 +9,7 @@ from contextvars import ContextVar
 from typing import Any
 
 from ._call import Call
+from ._clock import monotonic
 
 #: A job's unfinished work, each with whether its executor is serial.
 _Unfinished = dict[Future[Any], bool]
@@ -50,7 +50,7 @@ class JobThreads:
             yield
         finally:
             if call.is_abandoned:
-                self._left = [job for job in [*self._left, (time.monotonic(), unfinished)] if job[1]]
+                self._left = [job for job in [*self._left, (monotonic(), unfinished)] if job[1]]
 
     def count_hung(self, ended_before: float) -> int:
         return sum(at < ended_before and any(one.running() for one in work.copy()) for at, work in self._left)

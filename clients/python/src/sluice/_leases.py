@@ -1,9 +1,9 @@
 from __future__ import annotations
 
 import threading
-import time
 from collections.abc import Sequence
 
+from ._clock import monotonic
 from ._consumer import Consumer
 from ._delivery import Delivery
 from ._errors import SluiceError, log
@@ -73,7 +73,7 @@ class Leases:
         return min(self._consumer.lease * _EXTEND_AFTER, self._consumer.requests.timeout)
 
     def _claim_due(self, lease: float) -> Sequence[Delivery]:
-        now = time.monotonic()
+        now = monotonic()
         due_before = now + lease * (1 - _EXTEND_AFTER)
         sends_progress = now >= self._progress_at
         with self._extended:
@@ -112,7 +112,7 @@ class Leases:
         members = {name: to_json(value) for name, value in fields.items()}
         if progress:
             members["progress"] = join_object({d.ack_id: value for d, value in progress.items()})
-        sent_at = time.monotonic()
+        sent_at = monotonic()
         rejected: set[str] = set()
         cancelled: set[str] = set()
         try:

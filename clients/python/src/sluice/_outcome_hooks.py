@@ -8,13 +8,13 @@ import inspect
 import math
 import pickle
 import threading
-import time
 from collections import deque
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import Any
 
 from ._call import Call
+from ._clock import monotonic
 from ._consumer import Consumer
 from ._delivery import Delivery
 from ._errors import SluiceError, log
@@ -143,7 +143,7 @@ class OutcomeHooks:
 
     def needs_attempt(self, delivery: Delivery) -> bool:
         """Whether the ack needs a result, so that the cluster stores its attempt for `LateOutcomes`."""
-        is_contested = delivery.count > 1 or delivery.expires_at <= time.monotonic()
+        is_contested = delivery.count > 1 or delivery.expires_at <= monotonic()
         return is_contested and self._callbacks.on_completed is not None
 
     def confirm(
@@ -155,7 +155,7 @@ class OutcomeHooks:
         """Needs no lock. `final` has the ack ids that get no retry, or is `None` if the response lacks it."""
         if (hook := self._callbacks.of(settlement)) is None:
             return
-        now = time.monotonic()
+        now = monotonic()
         for delivery, result in entries:
             if settlement.action == "nack" and delivery.stop_reason == "cancelled":
                 continue

@@ -1,9 +1,9 @@
 from __future__ import annotations
 
 import math
-import time
 from typing import NamedTuple
 
+from ._clock import monotonic
 from ._delivery import Delivery
 from ._settlement import Settlement
 
@@ -30,7 +30,7 @@ class PendingNack(NamedTuple):
 
     @classmethod
     def of(cls, delivery: Delivery, delay_ms: int | None, *, is_exhausted: bool) -> PendingNack:
-        now, delay = time.monotonic(), (delay_ms or 0) / 1000
+        now, delay = monotonic(), (delay_ms or 0) / 1000
         slack = delivery.start_by - now - delay
         if delay_ms is None:
             slack = min(slack, delivery.last_from - now)
@@ -43,7 +43,7 @@ class PendingNack(NamedTuple):
         """The nack has decided about the retry, so `failure` only describes it."""
         delay_ms = self.delay_ms
         if delay_ms is not None:
-            waited_ms = (min(time.monotonic(), self.due_at) - self.nacked_at) * 1000
+            waited_ms = (min(monotonic(), self.due_at) - self.nacked_at) * 1000
             # Whole steps are deducted, because only nacks with the same delay share a request.
             steps = max(math.ceil(waited_ms / self.lateness_ms) - 1, 0)
             delay_ms = max(delay_ms - steps * self.lateness_ms, 0)

@@ -1,7 +1,8 @@
 from __future__ import annotations
 
-import time
 from collections import deque
+
+from ._clock import monotonic
 
 #: Half of the time after which the worker command releases a job that waits for a process.
 _WINDOW_SECONDS = 0.05
@@ -14,12 +15,12 @@ class Prefetch:
         self._ended_at: deque[float] = deque(maxlen=calls_max)
 
     def finished(self, started_at: float) -> None:
-        if (now := time.monotonic()) - started_at < _WINDOW_SECONDS:
+        if (now := monotonic()) - started_at < _WINDOW_SECONDS:
             self._ended_at.append(now)
 
     @property
     def call_count(self) -> int:
-        before = time.monotonic() - _WINDOW_SECONDS
+        before = monotonic() - _WINDOW_SECONDS
         while self._ended_at and self._ended_at[0] < before:
             self._ended_at.popleft()
         return len(self._ended_at)

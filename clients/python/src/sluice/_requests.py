@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, ClassVar
 
 from ._access_key import AccessKey
+from ._clock import monotonic
 from ._encoding import Encoding
 from ._endpoint import Attempt, Endpoint
 from ._errors import SluiceError, log
@@ -91,7 +92,7 @@ class Requests:
         `is_repeatable`, it is not retried once it may have taken effect. `on_retry` is called after the
         backoff, with the error of the previous attempt.
         """
-        started_at = time.monotonic()
+        started_at = monotonic()
         deadline = started_at + (self.timeout if timeout is None else timeout)
         headers = {} if body is None else {"Content-Type": "application/json"}
         if is_repeatable and method != "GET":
@@ -99,7 +100,7 @@ class Requests:
         is_in_doubt = has_new_key = False
         for attempts in itertools.count(1):
             index = self._current
-            seconds = max(deadline - time.monotonic(), min(self.timeout, _RESPONSE_SECONDS_MIN))
+            seconds = max(deadline - monotonic(), min(self.timeout, _RESPONSE_SECONDS_MIN))
             seconds = min(seconds, _RESPONSE_SECONDS_MAX) + wait
             try:
                 if Requests.redirect is None and (authorization := self._key.header()):
@@ -120,7 +121,7 @@ class Requests:
                 has_new_key = error.code == "UNAUTHENTICATED"
                 pause = error.retry_after + min(0.05 * 2 ** min(attempts, 6), 2) * _jitter.uniform(0.5, 1)
                 limit = deadline if self._was_reached else min(deadline, started_at + self._startup)
-                remaining = limit - time.monotonic()
+                remaining = limit - monotonic()
                 if interrupt is not None and remaining > error.retry_after:
                     # A worker waits for its whole timeout.
                     pause = min(pause, remaining)

@@ -8,7 +8,6 @@ import functools
 import inspect
 import queue
 import threading
-import time
 import weakref
 from abc import ABC, abstractmethod
 from collections.abc import Callable
@@ -17,6 +16,7 @@ from contextvars import Context
 from typing import Any
 
 from ._call import Call
+from ._clock import monotonic
 from ._django_connections import AsyncConnections, after_job, before_job, close_connections, is_django_used
 from ._forced_exit import exit_if_blocked
 from ._job_context import JobContexts
@@ -141,9 +141,9 @@ class ThreadRunner(Runner):
         for _ in self._threads:
             self._calls.put(None)
         if is_django_used():
-            until = time.monotonic() + _THREADS_CLOSE_SECONDS
+            until = monotonic() + _THREADS_CLOSE_SECONDS
             for thread in self._threads:
-                thread.join(max(until - time.monotonic(), 0))
+                thread.join(max(until - monotonic(), 0))
 
     def _serve(self) -> None:
         for call in iter(self._calls.get, None):
@@ -269,7 +269,7 @@ class LoopRunner(Runner):
         def respond() -> None:
             self.starved_at = None
 
-        self.starved_at = time.monotonic()
+        self.starved_at = monotonic()
         try:
             self._loop.result().run_in_executor(None, respond)
         except RuntimeError:

@@ -1,10 +1,10 @@
 from __future__ import annotations
 
 import threading
-import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 
+from ._clock import monotonic
 from ._consumer import Consumer
 from ._delivery import Delivery
 from ._errors import SluiceError, log
@@ -139,7 +139,7 @@ class Settlements:
     ) -> None:
         lane.queues.setdefault((settlement, result is not None), []).append((delivery, result))
         self.count += 1
-        self.added_at = time.monotonic()
+        self.added_at = monotonic()
         lane.queued.notify()
 
     def _send_pending(self, delivery: Delivery, failure: Settlement | None) -> bool:
@@ -153,7 +153,7 @@ class Settlements:
 
     def _send_due(self, lane: _Lane) -> float | None:
         """Returns the seconds until the lane's next pending nack is due."""
-        now = time.monotonic()
+        now = monotonic()
         for delivery in [delivery for delivery, pending in lane.pending.items() if pending.due_at <= now]:
             self._send_pending(delivery, None)
         return min((pending.due_at - now for pending in lane.pending.values()), default=None)
@@ -223,7 +223,7 @@ class Settlements:
             members["results"] = join_object({id: r.json for id, r in results.items() if r.json})
             if problems := {id: r.problem for id, r in results.items() if r.problem}:
                 members["result_errors"] = to_json(problems)
-        sent_at = time.monotonic()
+        sent_at = monotonic()
         requests = self._consumer.requests
         # During an outage, the timeouts of the queued requests must not add up.
         timeout = max(self.added_at + requests.timeout - sent_at, min(requests.timeout, _TIMEOUT_SECONDS_MIN))

@@ -2,11 +2,11 @@ from __future__ import annotations
 
 import math
 import threading
-import time
 from collections.abc import Callable, Set
 from dataclasses import dataclass, field
 
 from ._call import Call
+from ._clock import monotonic
 from ._fetcher import Claim, Fetched
 from ._isolation import Isolation
 
@@ -60,7 +60,7 @@ class Slots:
 
     def free_count(self, ahead_count: int = 0) -> int:
         """`ahead_count` is the number of calls that may wait for a slot."""
-        now = time.monotonic()
+        now = monotonic()
         reserved = sum(share.reserved_count for share in self._shares if now < share.reserved_until)
         return max(self._size + ahead_count - reserved - sum(len(share.calls) for share in self._shares), 0)
 
@@ -70,7 +70,7 @@ class Slots:
 
     def claim(self, share: Share, wanted_count: int, ahead_count: int = 0) -> Claim | None:
         """Returns `None` until the topic may fetch. A `wanted_count` of 0 gives up its turn."""
-        now, running = time.monotonic(), self._running
+        now, running = monotonic(), self._running
         is_idle = not running and not any(one.is_settling() for one in self._shares)
         if not (wanted_count and self._isolation.may_fetch(now, share, running, is_idle=is_idle)):
             self._leave_queue(share)
@@ -105,7 +105,7 @@ class Slots:
         if may_start and fetched.has_isolated:
             isolation.hold()
         if fetched.last_attempt_waits and not claim.is_deferring:
-            isolation.drain(time.monotonic(), share)
+            isolation.drain(monotonic(), share)
         share.reserved_count = 0
         share.has_backlog = fetched.is_full or fetched.last_attempt_waits or fetched.awaits_promise
         self.changed.notify_all()

@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Sequence
 
 from ._call import Call
+from ._clock import monotonic
 from ._consumer import Consumer
 from ._delivery import Delivery, StopReason
 from ._errors import HandlerTimeout, SluiceError, log
@@ -126,7 +127,7 @@ class Worker:
     def stop(self, timeout: float | None = None) -> None:
         """Takes no lock, so a signal handler can call it. The earliest timeout applies."""
         limits = [seconds for seconds in (timeout, self._settings.shutdown_timeout) if seconds is not None]
-        self._deadlines.add(time.monotonic() + min(limits, default=math.inf))
+        self._deadlines.add(monotonic() + min(limits, default=math.inf))
 
     @property
     def is_stopping(self) -> bool:
@@ -158,7 +159,7 @@ class Worker:
         self._shut_down(fetching)
 
     def _shut_down(self, fetching: threading.Thread) -> None:
-        stopped_at = time.monotonic()
+        stopped_at = monotonic()
 
         def have_handlers_ended() -> bool:
             return all(call.is_abandoned and not self._is_killable(call) for call in self._calls)
@@ -169,12 +170,12 @@ class Worker:
         def is_done(patience: float) -> bool:
             is_flushed = not fetching.is_alive() and not self._unconfirmed_count
             until = max(stopped_at + patience, self._settlements.added_at + _FLUSH_SECONDS)
-            return have_handlers_ended() and (is_flushed or time.monotonic() >= until)
+            return have_handlers_ended() and (is_flushed or monotonic() >= until)
 
         def has_waited_enough() -> bool:
             deadline = min(self._deadlines.copy())
             patience = _OUTAGE_SECONDS if deadline == math.inf else math.inf
-            return time.monotonic() >= deadline or (is_done(patience) and have_hooks_ended())
+            return monotonic() >= deadline or (is_done(patience) and have_hooks_ended())
 
         self.stop()
         if self._hooks is not None:
@@ -206,11 +207,11 @@ class Worker:
         return self._runner.can_kill and call.started_at is not None
 
     def _watch_until(self, condition: Callable[[], bool], seconds: float = math.inf) -> None:
-        until = time.monotonic() + seconds
+        until = monotonic() + seconds
         while True:
             try:
                 with self._changed:
-                    now = time.monotonic()
+                    now = monotonic()
                     for call in self._calls:
                         self._watch(call, now)
                     self._watch_hung(now)
@@ -356,7 +357,7 @@ class Worker:
         with self._changed:
             call.is_late = False
             if is_checked and not self.is_stopping:
-                call.checked_at = time.monotonic()
+                call.checked_at = monotonic()
                 self._runner.start(call)
             else:
                 self._on_end(call)

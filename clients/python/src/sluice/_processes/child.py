@@ -15,6 +15,7 @@ from contextlib import contextmanager, nullcontext, suppress
 from types import ModuleType
 from typing import Any
 
+from .._clock import monotonic
 from . import watchdog
 from .application import Application
 from .child_main import main
@@ -96,7 +97,7 @@ class Child:
         return os.read(self._dump.fileno(), _DUMP_BYTES_MAX).decode(errors="replace")
 
     def watch(self) -> None:
-        if time.monotonic() >= self.kill_at or not self.is_usable:
+        if monotonic() >= self.kill_at or not self.is_usable:
             self.kill()
 
     def kill(self) -> None:
@@ -120,8 +121,8 @@ class Child:
         return f"exited with code {code}"
 
     def _wait(self, seconds: float) -> int | None:
-        until = time.monotonic() + seconds
-        while (code := self._exit_code()) is None and time.monotonic() < until:
+        until = monotonic() + seconds
+        while (code := self._exit_code()) is None and monotonic() < until:
             time.sleep(0.01)
         return code
 

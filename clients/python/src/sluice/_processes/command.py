@@ -10,6 +10,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
+from .._clock import monotonic
 from .._errors import log
 from .._forced_exit import limit_exit_time
 from .._registry import Registration, registrations
@@ -75,7 +76,7 @@ class _Supervisor:
         self._shutdown_timeout = shutdown_timeout
         self._was_signalled = False
         self._has_failed = False
-        self._watched_at = time.monotonic()
+        self._watched_at = monotonic()
 
     def run(self) -> int:
         threads = [threading.Thread(target=self._work, args=[one], daemon=True) for one in self._workers]
@@ -98,7 +99,7 @@ class _Supervisor:
     def check_live(self) -> str | None:
         """An unavailable cluster does not count, because a restart would not help."""
         lock = self._pool.slots.lock
-        if time.monotonic() - self._watched_at > _STALL_SECONDS or not lock.acquire(timeout=_STALL_SECONDS):
+        if monotonic() - self._watched_at > _STALL_SECONDS or not lock.acquire(timeout=_STALL_SECONDS):
             return "The supervisor has stalled."
         lock.release()
         return None
@@ -133,5 +134,5 @@ class _Supervisor:
     def _watch_until(self, condition: Callable[[], bool]) -> None:
         while not condition():
             self._pool.watch()
-            self._watched_at = time.monotonic()
+            self._watched_at = monotonic()
             time.sleep(TICK_SECONDS)

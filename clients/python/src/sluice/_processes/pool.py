@@ -9,6 +9,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from .._call import Call
+from .._clock import monotonic
 from .._errors import log
 from .._message import MessageOwner
 from .._registry import Registration
@@ -67,7 +68,7 @@ class Pool:
     def watch(self) -> None:
         for child in self._children.copy():
             child.watch()
-        held_before = time.monotonic() - _HOLD_SECONDS
+        held_before = monotonic() - _HOLD_SECONDS
         with self._submitted:
             surplus = [
                 one
@@ -81,8 +82,8 @@ class Pool:
 
     def close(self) -> None:
         self.drain()
-        until = time.monotonic() + _EXIT_SECONDS
-        while any(thread.is_alive() for thread in self._threads) and time.monotonic() < until:
+        until = monotonic() + _EXIT_SECONDS
+        while any(thread.is_alive() for thread in self._threads) and monotonic() < until:
             time.sleep(TICK_SECONDS)
         for child in self._children.copy():
             child.kill()
@@ -103,9 +104,9 @@ class Pool:
             call_count, wear, is_stable = 0, None, False
             try:
                 if self._await_start(child, application):
-                    ready_at = time.monotonic()
+                    ready_at = monotonic()
                     call_count, wear = self._serve(child)
-                    is_stable = call_count > 1 or time.monotonic() - ready_at > _STABLE_SECONDS
+                    is_stable = call_count > 1 or monotonic() - ready_at > _STABLE_SECONDS
             finally:
                 ending = child.end()
                 self._children.remove(child)

@@ -1,11 +1,11 @@
 from __future__ import annotations
 
 import math
-import time
 from collections.abc import Callable
 from typing import Any
 
 from .._call import Call
+from .._clock import monotonic
 from .._errors import HandlerTimeout, SluiceError, log
 from .._message import MessageOwner
 from .._registry import Registration
@@ -63,15 +63,15 @@ class RemoteCall:
                 self._fail(child)
         if self._options.log_jobs and self.has_begun and self.call.started_at is not None:
             for delivery in self.call.deliveries:
-                log_attempt(delivery, child.pid, time.monotonic() - self.call.started_at)
+                log_attempt(delivery, child.pid, monotonic() - self.call.started_at)
 
     @property
     def _is_overdue(self) -> bool:
-        return time.monotonic() >= self._deadline
+        return monotonic() >= self._deadline
 
     def _exchange(self, child: Child) -> bool:
         """Returns whether the handler has ended in time."""
-        self._deadline = time.monotonic() + (self._timeout or math.inf)
+        self._deadline = monotonic() + (self._timeout or math.inf)
         child.kill_at = self._deadline + self._options.cleanup_timeout
         child.send(
             "call",
@@ -97,7 +97,7 @@ class RemoteCall:
                 case (kind, ack_id, *arguments):
                     self._apply(child, kind, ack_id, arguments)
             # After every event, this would take quadratic time for a batch.
-            if (now := time.monotonic()) >= forward_at:
+            if (now := monotonic()) >= forward_at:
                 forward_at = now + TICK_SECONDS
                 self._forward_stops(child)
         return False
@@ -127,9 +127,9 @@ class RemoteCall:
     def _forward_stops(self, child: Child) -> None:
         is_overdue, is_cancelled = self._is_overdue, self.call.is_cancelled
         if is_overdue and self._dump_at is None:
-            self._dump_at = time.monotonic() + _STACK_SECONDS
+            self._dump_at = monotonic() + _STACK_SECONDS
             child.send("expire")
-        elif self._dump_at is not None and time.monotonic() >= self._dump_at:
+        elif self._dump_at is not None and monotonic() >= self._dump_at:
             self._dump_at = math.inf
             child.request_dump()
         reasons = {}

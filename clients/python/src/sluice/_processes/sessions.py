@@ -16,6 +16,7 @@ from importlib import import_module
 from typing import Any
 from weakref import WeakKeyDictionary
 
+from .._clock import monotonic
 from .._django_connections import for_each_connection, is_django_used, on_connect
 from .._errors import log
 
@@ -53,7 +54,7 @@ class Session:
         if "," in parameters.get("hostaddr", ""):
             del parameters["hostaddr"]
         pairs = tuple(sorted((name, value) for name, value in parameters.items() if value))
-        return cls(driver, pairs, info.backend_pid, time.monotonic())
+        return cls(driver, pairs, info.backend_pid, monotonic())
 
 
 class OpenSessions:
@@ -114,7 +115,7 @@ def end_sessions(sessions: Sequence[Session]) -> None:
 
 
 def _end_on_server(sessions: Sequence[Session]) -> None:
-    until = time.monotonic() + _END_SECONDS
+    until = monotonic() + _END_SECONDS
     timeouts = {"connect_timeout": _END_SECONDS, "tcp_user_timeout": _END_SECONDS * 1000}
     driver = import_module(sessions[0].driver)
     with closing(driver.connect(**{**dict(sessions[0].parameters), **timeouts})) as connection:
@@ -123,11 +124,11 @@ def _end_on_server(sessions: Sequence[Session]) -> None:
 
         def terminate(session: Session) -> bool:
             cursor.execute(
-                _TERMINATE, [connection.info.backend_pid, session.pid, time.monotonic() - session.seen_at]
+                _TERMINATE, [connection.info.backend_pid, session.pid, monotonic() - session.seen_at]
             )
             return bool(cursor.fetchall())
 
         while sessions := [one for one in sessions if terminate(one)]:
-            if time.monotonic() > until:
+            if monotonic() > until:
                 raise TimeoutError(f"its session {sessions[0].pid} has not ended within {_END_SECONDS} s")
             time.sleep(0.01)

@@ -8,6 +8,8 @@ import sys
 import time
 from pathlib import Path
 
+from .._clock import monotonic
+
 START_SECONDS = 300
 _SCRIPT_MARGIN_SECONDS = 20
 #: The supervisor's threads can hold a lock briefly, such as that of a log file.
@@ -19,11 +21,11 @@ class StartWatch:
     def __init__(self, pid: int, seconds: int) -> None:
         self._pid = pid
         self._seconds = seconds
-        self._began_at = self._checked_at = self._unblocked_at = time.monotonic()
+        self._began_at = self._checked_at = self._unblocked_at = monotonic()
 
     def problem(self) -> str | None:
         """Returns the reason to give up on the child, if there is one."""
-        now = time.monotonic()
+        now = monotonic()
         if now - self._checked_at > _LOCK_CHECK_SECONDS:
             self._checked_at = now
             if not _waits_for_our_lock(self._pid):

@@ -67,6 +67,7 @@ install_client_python() {
     python=3.10 django=5.2.9 gunicorn=23.0.0 hatchling=1.32.0 mypy=1.20.0 pip=26.2.1 psycopg=3.2.5 pytest=9.1.1 ruff=0.16.9
     asyncpg=0.31.0 fastapi-core=0.136.3 greenlet=3.5.1 httpx=0.28.1 opentelemetry-sdk=1.44.0 psycopg-pool=3.3.0 psycopg2=2.9.10
     pydantic=2.13.3 pytest-django=4.11.1 sentry-sdk=2.55.0 sqlalchemy=2.0.50 uvicorn=0.52.4
+    freezegun=1.5.5 time-machine=3.2.0
   )
   python_programs=$prefix/bin
   export SLUICE_TEST_CLIENT_PYTHON=$python_programs/python

@@ -6,6 +6,8 @@ import sys
 
 import pytest
 
+from running import LIMIT
+
 FILES = {
     "settings.py": """
 import os
@@ -18,6 +20,18 @@ if os.environ.get("VARIANT") == "pool":
     DATABASES["default"]["CONN_MAX_AGE"] = 0
 elif os.environ.get("VARIANT") == "memory":
     DATABASES["default"] = {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}
+if os.environ.get("VARIANT") == "several":
+    primary = DATABASES["default"]
+    primary.update(ATOMIC_REQUESTS=True, TEST={"NAME": "shop_under_test"})
+    read_only = {**options, "options": "-c default_transaction_read_only=on"}
+    DATABASES = {
+        "replica": {**primary, "OPTIONS": read_only, "TEST": {"MIRROR": "default"}},
+        "twin": {**primary, "TEST": {"NAME": "shop_under_test"}},
+        "default": primary,
+        "archive": {**primary, "NAME": "archive", "TEST": {}},
+        "cache": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"},
+    }
+    ROOT_URLCONF = "test_databases"
 SECRET_KEY, INSTALLED_APPS, DEFAULT_AUTO_FIELD = "x", ["shop"], "django.db.models.AutoField"
 """,
     "shop/__init__.py": "",
@@ -25,6 +39,8 @@ SECRET_KEY, INSTALLED_APPS, DEFAULT_AUTO_FIELD = "x", ["shop"], "django.db.model
 from django.db import models
 class Note(models.Model):
     text = models.TextField(unique=True)
+class Reply(models.Model):
+    note = models.ForeignKey(Note, models.CASCADE)
 """,
     "shop/jobs.py": """
 import os
@@ -202,6 +218,167 @@ def test_writing(run):
 def test_writing_without_a_transaction(run):
     assert run("write") == [1]
 """,
+    "test_databases.py": """
+import asyncio, threading
+import pytest
+from django.db import IntegrityError, connection, connections, transaction
+from django.http import HttpResponse
+from django.urls import path
+from sluice import SluiceError
+from shop.jobs import sluice
+from shop.models import Note, Reply
+
+def view(request):
+    for alias in ("default", "archive"):
+        sluice.publish("copies", alias, transaction=connections[alias])
+    return HttpResponse()
+
+urlpatterns = [path("", view)]
+
+class Router:
+    def db_for_write(self, model, **_):
+        return "archive"
+
+def mode(commits):
+    return pytest.mark.django_db(transaction=commits, databases="__all__")
+
+both_modes = pytest.mark.parametrize("commits", [pytest.param(one, marks=mode(one)) for one in (False, True)])
+
+@both_modes
+def test_each_outbox_is_relayed_once(sluice_jobs, client, settings, commits):
+    settings.DATABASE_ROUTERS = [Router()]
+    client.get("/")
+    sluice_jobs.run()
+    assert sorted(Note.objects.using("archive").values_list("text", flat=True)) == ["archive", "default"]
+
+@mode(True)
+def test_a_further_alias_is_relayed_in_its_own_transaction(sluice_jobs):
+    with transaction.atomic("twin"):
+        sluice.publish("copies", "twin", transaction=connections["twin"])
+        sluice_jobs.run()
+    assert Note.objects.get().text == "twin"
+
+@pytest.mark.parametrize("alias", ["default", "cache"])
+@both_modes
+def test_a_commit_checks_foreign_keys(sluice_jobs, commits, alias):
+    notes, replies, calls = Note.objects.using(alias), Reply.objects.using(alias), []
+
+    @sluice.handler("replies", max_deliveries=1)
+    def handle(message):
+        with pytest.raises(IntegrityError):
+            replies.create(note_id=-1)
+        with transaction.atomic(alias):
+            replies.create(note_id=-2)
+            notes.create(id=-2, text="in time")
+        with transaction.atomic(alias):
+            transaction.on_commit(lambda: calls.append("committed"), alias)
+            notes.create(text="undone")
+            replies.create(note_id=-3)
+            calls.append("deferred")
+
+    sluice.publish("replies", "a")
+    with pytest.raises(SluiceError, match="JOB_FAILED") as caught:
+        sluice_jobs.run()
+    assert isinstance(caught.value.__cause__, IntegrityError)
+    assert (notes.get().text, replies.get().note_id, calls) == ("in time", -2, ["deferred"])
+
+@mode(False)
+def test_a_commit_restores_the_mode_of_each_constraint(sluice_jobs):
+    execute = connection.cursor().execute
+    execute("CREATE TABLE ranks (a int UNIQUE DEFERRABLE, b int UNIQUE DEFERRABLE INITIALLY DEFERRED)")
+
+    @sluice.handler("ranks", max_deliveries=1)
+    def handle(message):
+        execute("INSERT INTO ranks VALUES (1, 1)")
+        with transaction.atomic():
+            execute("INSERT INTO ranks VALUES (2, 1)")
+            with pytest.raises(IntegrityError), transaction.atomic():
+                execute("INSERT INTO ranks VALUES (1, 3)")
+            execute("DELETE FROM ranks WHERE a = 2")
+
+    sluice.publish("ranks", "a")
+    sluice_jobs.run()
+
+def waits_for_the_test(message):
+    Note.objects.using("twin").create(text="test")
+
+def hangs(message):
+    threading.Event().wait()
+
+async def hangs_async(message):
+    await asyncio.Event().wait()
+
+@pytest.mark.parametrize("handler", [waits_for_the_test, hangs, hangs_async])
+@mode(False)
+def test_a_job_ends_at_the_timeout(sluice_jobs, handler):
+    Note.objects.create(text="test")
+    sluice.handler("stuck", shutdown_timeout=None)(handler)
+    sluice.publish("stuck", "a")
+    with pytest.raises(SluiceError, match="NOT_DRAINED"):
+        sluice_jobs.run(timeout=1)
+    assert (Note.objects.count(), Note.objects.using("twin").count()) == (1, 0)
+
+@mode(True)
+def test_a_locked_outbox_is_named(sluice_jobs, monkeypatch):
+    monkeypatch.setattr("sluice.testing._time_limits.STEP_SECONDS", 1)
+    with transaction.atomic("twin"):
+        connections["twin"].cursor().execute("LOCK sluice.outbox")
+        with pytest.raises(SluiceError, match="TIMEOUT.*locks the outbox"):
+            sluice_jobs.run()
+""",
+    "test_frozen_time.py": """
+import os
+from datetime import datetime, timedelta, timezone
+import freezegun, pytest, time_machine
+from django.db import connection, transaction
+from sluice import Sluice, SluiceError
+from shop.jobs import sluice
+
+PAST, FUTURE = (datetime(year, 6, 1, tzinfo=timezone.utc) for year in (2020, 2090))
+CLOCKS = {
+    "frozen": lambda: freezegun.freeze_time(PAST),
+    "ticking": lambda: freezegun.freeze_time(PAST, tick=True),
+    "stepping": lambda: freezegun.freeze_time(PAST, auto_tick_seconds=0.1),
+    "time-machine": lambda: time_machine.travel(PAST, tick=False),
+}
+
+@pytest.fixture(params=CLOCKS)
+def clock(request):
+    with CLOCKS[request.param]() as started:
+        yield started
+
+@pytest.mark.parametrize(
+    "commits", [pytest.param(one, marks=pytest.mark.django_db(transaction=one)) for one in (False, True)]
+)
+def test_jobs_run_once_and_see_the_clock(clock, sluice_jobs, commits):
+    seen = []
+
+    @sluice.handler("dates", max_deliveries=1)
+    def handle(message):
+        seen.append((message.json()[:4], datetime.now().year))
+        clock.move_to(FUTURE)
+
+    with transaction.atomic():
+        sluice.publish("dates", PAST.date(), transaction=connection, expires_in=3600)
+        sluice.publish("dates", FUTURE, transaction=connection, delay=timedelta(hours=1))
+    sluice_jobs.run()
+    clock.move_to(PAST + timedelta(days=365))
+    sluice_jobs.run(delayed=True)
+    assert seen == [("2020", 2020), ("2090", 2021)]
+
+def test_a_plain_client_works_and_times_out(clock, sluice_broker, sluice_client):
+    async def handle(message):
+        clock.move_to(FUTURE)
+        return message.delivery_count
+
+    job = sluice_client.job(sluice_client.publish("own", "a"))
+    sluice_broker.work_until_drained(sluice_client, "own", handle, results=True, handler_timeout=60)
+    assert job.result(timeout=60) == 1
+    with pytest.raises(SluiceError, match="JOB_TIMEOUT"):
+        sluice_client.job(sluice_client.publish("own", "b")).result(timeout=0.1)
+    with Sluice(os.environ["CLOSED_URL"], timeout=0.1) as lost, pytest.raises(SluiceError, match="UNREACH"):
+        lost.publish("own", "c")
+""",
 }
 
 
@@ -213,7 +390,7 @@ def run_pytest(tmp_path, file, **variables):
     package = os.environ.get("SLUICE_TEST_PACKAGE", os.path.abspath("../.."))
     env = {**os.environ, "SLUICE_TEST_PACKAGE": package, **variables}
     command = [sys.executable, "-m", "pytest", *options, file]
-    ended = subprocess.run(command, cwd=tmp_path, env=env, capture_output=True, text=True)
+    ended = subprocess.run(command, cwd=tmp_path, env=env, capture_output=True, text=True, timeout=4 * LIMIT)
     return ended.stdout + ended.stderr
 
 
@@ -230,3 +407,13 @@ def test_a_worker_of_the_test_may_read_but_not_write(tmp_path, variant):
     output = run_pytest(tmp_path, "test_own_worker.py", VARIANT=variant)
     assert "3 passed, 1 error in" in output, output
     assert "ERROR at teardown of test_writing _" in output
+
+
+def test_jobs_run_with_a_replica_and_several_databases(tmp_path, closed_url):
+    output = run_pytest(tmp_path, "test_databases.py", VARIANT="several", CLOSED_URL=closed_url)
+    assert "12 passed in" in output, output
+
+
+def test_jobs_run_while_time_is_frozen_or_moved(tmp_path, closed_url):
+    output = run_pytest(tmp_path, "test_frozen_time.py", CLOSED_URL=closed_url)
+    assert "12 passed in" in output, output

@@ -1,4 +1,5 @@
 import queue
+import signal
 import subprocess
 import sys
 from datetime import datetime, timezone
@@ -85,3 +86,23 @@ def test_a_failed_start_names_its_cause(tmp_path, monkeypatch):
     monkeypatch.setenv("SLUICE_TEST_PACKAGE", str(tmp_path))
     with pytest.raises(SluiceError, match=r"START_FAILED.*SLUICE_TEST_PACKAGE"):
         TestBroker()
+
+
+def test_a_broker_that_does_not_respond_is_killed(monkeypatch):
+    with TestBroker() as broker:
+        monkeypatch.setattr("sluice.testing._broker._RESPONSE_SECONDS", 0.1)
+        broker._process.send_signal(signal.SIGSTOP)
+        with pytest.raises(SluiceError, match=r"TIMEOUT.*'drained'"):
+            broker.drained("orders", timeout=0.1)
+
+
+def test_the_clock_of_a_client_that_is_imported_in_frozen_time_advances():
+    program = """
+import freezegun, time
+with freezegun.freeze_time("2020-01-01"):
+    from sluice._clock import monotonic
+    before = monotonic()
+    time.sleep(0.05)
+    assert monotonic() > before
+"""
+    subprocess.run([sys.executable, "-c", program], check=True)

@@ -7,6 +7,8 @@ from contextlib import closing, contextmanager
 from typing import Any
 from unittest.mock import patch
 
+from ._deferred_constraints import constraint_check
+
 _SAVEPOINT = "SAVEPOINT sluice_job"
 
 
@@ -15,8 +17,10 @@ def like_autocommit(connection: Any) -> Iterator[None]:
     """
     Hides the test's atomic blocks from Django. A savepoint marks what the job has committed so far.
 
-    A failed query then undoes only itself, and `on_commit` callbacks run when the job's own block ends.
+    A failed query then undoes only itself. When the job's own block ends, deferred constraints are checked
+    and `on_commit` callbacks run.
     """
+    check_constraints = constraint_check(connection)
 
     def send(*statements: str) -> None:
         # Django would count these among the job's queries.
@@ -24,11 +28,23 @@ def like_autocommit(connection: Any) -> Iterator[None]:
             for statement in statements:
                 cursor.execute(statement)
 
-    def commit() -> None:
+    def keep() -> None:
         send(f"RELEASE {_SAVEPOINT}", _SAVEPOINT)
 
     def roll_back() -> None:
         send(f"ROLLBACK TO {_SAVEPOINT}")
+
+    def check() -> None:
+        try:
+            with connection.wrap_database_errors:
+                check_constraints()
+        except BaseException:
+            roll_back()
+            raise
+
+    def commit() -> None:
+        check()
+        keep()
 
     def set_autocommit(autocommit: bool, **_: object) -> None:
         if connection.autocommit:
@@ -38,16 +54,20 @@ def like_autocommit(connection: Any) -> Iterator[None]:
             connection.run_commit_hooks_on_set_autocommit_on = False
             connection.run_and_clear_commit_hooks()
 
-    def execute(run: Callable[..., object], *arguments: object) -> object:
+    def execute(run: Callable[..., object], sql: object, *arguments: object) -> object:
         if not connection.autocommit:
-            return run(*arguments)
+            return run(sql, *arguments)
         # This commits the previous statement, whose rows have now been read.
-        commit()
+        keep()
         try:
-            return run(*arguments)
+            result = run(sql, *arguments)
         except BaseException:
             roll_back()
             raise
+        # SQLite's check reads every table, and its SELECT cannot write.
+        if connection.vendor != "sqlite" or not str(sql).startswith("SELECT"):
+            check()
+        return result
 
     send(_SAVEPOINT)
     with (
@@ -68,6 +88,9 @@ def like_autocommit(connection: Any) -> Iterator[None]:
     ):
         try:
             yield
+            # Django's wrappers do not see every statement, such as a COPY.
+            if connection.autocommit:
+                check()
         finally:
             if not connection.autocommit:
                 roll_back()

@@ -21,20 +21,24 @@ from .._time import DAY, Duration, to_ms
 from .._work_options import DEFAULT_GROUP, WorkerSettings, WorkOptions
 from ._django import is_test_database, open_transactions
 from ._draining import settings_of, work_until
-from ._outbox_rows import take_rows
+from ._outbox_rows import outbox_readers, take_rows
+from ._time_limits import time_limit
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
 
 #: The module `sluice/testing` in a checkout, in the Node package, and in a checkout's CLI.
 _MODULES = [f"{prefix}dist/test-broker/index.js" for prefix in ("apps/cli/", "dist/apps/cli/", "")]
+#: How long the broker has to respond, beyond a request's own timeout.
+_RESPONSE_SECONDS = 60
+_START_SECONDS = 240
 
 
 class TestBroker:
     """
     Starts a real, empty broker with its own PostgreSQL server. It ends with this process at the latest.
 
-    A failure is a `SluiceError`: START_FAILED, INVALID_ARGUMENT, NOT_DRAINED, STOPPED or CRASHED.
+    A failure is a `SluiceError`: START_FAILED, INVALID_ARGUMENT, NOT_DRAINED, TIMEOUT, STOPPED or CRASHED.
     """
 
     __test__ = False
@@ -54,9 +58,10 @@ class TestBroker:
         )
         self._lock = threading.Lock()
         self._last_id = 0
+        self._was_killed = False
         options = {"brokers": brokers, "env": dict(env or {})} | ({} if port is None else {"port": port})
         try:
-            self.url: str = self._request("start", **options)
+            self.url: str = self._request("start", _START_SECONDS, **options)
         except BaseException:
             self._end_process()
             raise
@@ -69,7 +74,8 @@ class TestBroker:
 
     def drained(self, topic: str, group: str = DEFAULT_GROUP, *, timeout: Duration = 30) -> None:
         """Waits until the group exists, and has acknowledged or dead-lettered every message of the topic."""
-        self._request("drained", topic=topic, group=group, timeoutMs=to_ms(timeout, "timeout", 0.001, DAY))
+        timeout_ms = to_ms(timeout, "timeout", 0.001, DAY)
+        self._request("drained", timeout_ms / 1000, topic=topic, group=group, timeoutMs=timeout_ms)
 
     def work_until_drained(
         self,
@@ -93,11 +99,11 @@ class TestBroker:
 
     def stop(self) -> None:
         """Stops the broker, and deletes its files. It can be called more than once."""
-        if self._process.returncode is None:
-            try:
+        try:
+            if not self._was_killed:
                 self._request("stop")
-            finally:
-                self._end_process()
+        finally:
+            self._end_process()
 
     def _drain(self, work: Work, settings: WorkerSettings, handler: Handler, timeout: Duration) -> None:
         work_until(
@@ -106,15 +112,20 @@ class TestBroker:
 
     def _relay(self, connections: Sequence[Any]) -> None:
         # Relaying deletes the rows, which in any other database are real jobs.
-        for connection in filter(is_test_database, connections):
+        for connection in outbox_readers(list(filter(is_test_database, connections))):
             if (rows := take_rows(connection)) is not None:
                 self._request("relay", rows=rows)
 
-    def _request(self, action: str, **options: object) -> Any:
+    def _request(self, action: str, seconds: float = 0, /, **options: object) -> Any:
+        problem = f"The test broker has not responded to {action!r}, and was killed."
+        with self._lock, time_limit(problem, self._kill, seconds + _RESPONSE_SECONDS):
+            return self._exchange(action, options)
+
+    def _exchange(self, action: str, options: Mapping[str, object]) -> Any:
         requests, responses = self._process.stdin, self._process.stdout
         assert requests is not None
         assert responses is not None
-        with self._lock, suppress(BrokenPipeError):
+        with suppress(BrokenPipeError):
             if requests.closed:
                 raise SluiceError("STOPPED", "The test broker was stopped.")
             self._last_id += 1
@@ -129,9 +140,15 @@ class TestBroker:
                 return response.get("result")
         raise SluiceError("CRASHED", "The test broker's Node process has exited. See its standard error.")
 
-    def _end_process(self) -> None:
+    def _kill(self) -> None:
+        self._was_killed = True
         self._process.kill()
-        self._process.communicate()
+
+    def _end_process(self) -> None:
+        self._kill()
+        # This closes the pipes. A request that the process has not read is dropped.
+        with suppress(BrokenPipeError), self._process:
+            pass
 
 
 def _find_registration(handler: object, topic: str, group: str | None) -> Registration | None:

@@ -22,7 +22,8 @@ def open_transactions() -> list[Any]:
     """Returns this thread's connections that are in an atomic block."""
     connections: list[Any] = []
     for_each_connection(connections.append)
-    return [connection for connection in connections if connection.in_atomic_block]
+    # Some projects let a replica's alias use the primary's connection.
+    return [connection for connection in dict.fromkeys(connections) if connection.in_atomic_block]
 
 
 def reject_autocommit(transaction: Any) -> None:
@@ -75,5 +76,7 @@ def reachable_postgresql() -> list[Any]:
 
 def is_test_database(connection: Any) -> bool:
     name = connection.settings_dict["NAME"] or ""
-    test_name = connection.settings_dict["TEST"]["NAME"]
+    mirrored = connection.settings_dict["TEST"]["MIRROR"]
+    primary = sys.modules["django.db"].connections[mirrored] if mirrored else connection
+    test_name = primary.settings_dict["TEST"]["NAME"]
     return bool(name.startswith(test_name or "test_"))

@@ -13,12 +13,15 @@ from importlib import import_module
 from typing import Any
 
 from .._call import Call
+from .._errors import SluiceError
 from .._job_context import JobContexts
 from .._registry import Registration, Work
 from .._runners import CreateRunner, Handler, Runner, in_this_process, is_async, run_call
 from .._work_options import WorkerSettings, WorkOptions, check_work_options
 from ._autocommit import like_autocommit
 from ._django import open_transactions
+from ._overdue_jobs import OverdueJobs
+from ._time_limits import STEP_SECONDS
 
 
 def settings_of(topic: str, registered: Registration | None, options: WorkOptions) -> WorkerSettings:
@@ -28,7 +31,8 @@ def settings_of(topic: str, registered: Registration | None, options: WorkOption
     if "backoff" in options or "retry_delay" in options:
         merged["backoff"] = merged["retry_delay"] = None
     merged.update(options)
-    merged.setdefault("shutdown_timeout", 1)
+    if merged.get("shutdown_timeout") is None:
+        merged["shutdown_timeout"] = 1
     return check_work_options(topic, merged, registered.settings.batch_size if registered else None)
 
 
@@ -37,11 +41,11 @@ def work_until(wait: Callable[[], None], work: Work, settings: WorkerSettings, h
     settings = replace(settings, stop=stop)
     with ThreadPoolExecutor(2) as executor:
         if transactions := open_transactions():
-            runner = _TestThread(transactions)
+            overdue = OverdueJobs(transactions)
+            runner = _TestThread(transactions, overdue)
             worker = executor.submit(work, replace(settings, concurrency=1), handler, runner.place)
             worker.add_done_callback(lambda _: runner.close())
-            waiting = executor.submit(wait)
-            waiting.add_done_callback(lambda _: stop.set())
+            waiting = executor.submit(_stop_after, wait, stop, overdue)
             wait = partial(runner.serve_then, waiting.result)
         else:
             worker = executor.submit(
@@ -54,11 +58,25 @@ def work_until(wait: Callable[[], None], work: Work, settings: WorkerSettings, h
             worker.result()
 
 
+def _stop_after(wait: Callable[[], None], stop: threading.Event, overdue: OverdueJobs) -> None:
+    grace_seconds = 0
+    try:
+        wait()
+        # A hook may still run, or a handler that has acknowledged its message.
+        grace_seconds = STEP_SECONDS
+    finally:
+        stop.set()
+        was_interrupted = overdue.interrupt_after(grace_seconds)
+    if was_interrupted:
+        raise SluiceError("NOT_DRAINED", f"A handler or hook has outlasted its job by {grace_seconds} s.")
+
+
 class _TestThread(Runner):
     """Runs the jobs in the test's own thread, because a Django connection belongs to one thread."""
 
-    def __init__(self, transactions: Sequence[Any]) -> None:
+    def __init__(self, transactions: Sequence[Any], overdue: OverdueJobs) -> None:
         self._transactions = transactions
+        self._overdue = overdue
         self._contexts = JobContexts()
         self._calls: queue.SimpleQueue[tuple[_TestThread, Call] | None] = queue.SimpleQueue()
         self._interrupt: KeyboardInterrupt | None = None
@@ -67,7 +85,7 @@ class _TestThread(Runner):
 
     def place(self, handler: Handler, _concurrency: int) -> CreateRunner:
         async def awaited(argument: Any) -> object:
-            return await handler(argument)
+            return await self._overdue.cancellable(handler(argument))
 
         def create(on_end: Callable[[Call], None], _: object) -> Runner:
             self._on_end = on_end
@@ -81,7 +99,7 @@ class _TestThread(Runner):
         self._calls.put((self, call))
 
     def place_hooks(self, hook: Handler, concurrency: int) -> CreateRunner:
-        hooks = _TestThread(self._transactions)
+        hooks = _TestThread(self._transactions, self._overdue)
         hooks._calls = self._calls
         return hooks.place(hook, concurrency)
 
@@ -89,11 +107,12 @@ class _TestThread(Runner):
         self._calls.put(None)
 
     def serve_then(self, finish: Callable[[], None]) -> None:
-        for runner, call in iter(self._calls.get, None):
-            run_call(runner._handle, call, self._contexts.create(), owns_connections=False)
-            runner._on_end(call)
-            if runner._interrupt is not None:
-                raise runner._interrupt
+        with self._overdue.around_all():
+            for runner, call in iter(self._calls.get, None):
+                run_call(runner._handle, call, self._contexts.create(), owns_connections=False)
+                runner._on_end(call)
+                if runner._interrupt is not None:
+                    raise runner._interrupt
         finish()
 
     def _handle(self, argument: Any) -> object:
@@ -101,7 +120,8 @@ class _TestThread(Runner):
             with ExitStack() as stack:
                 for connection in self._transactions:
                     stack.enter_context(like_autocommit(connection))
-                return self._handler(argument)
+                with self._overdue.around_job():
+                    return self._handler(argument)
         except KeyboardInterrupt as interrupt:
             self._interrupt = interrupt
             raise

@@ -2,13 +2,15 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
+from functools import partial
 from importlib import import_module
 from typing import TYPE_CHECKING
 
 from .._client import Sluice
+from .._clock import monotonic
 from .._connections import transaction_checks
 from .._consumer import Consumer
 from .._django_connections import is_django_used
@@ -24,7 +26,8 @@ from .._work_options import WorkOptions
 from ._broker import TestBroker
 from ._django import is_test_database, reachable_postgresql, reject_autocommit
 from ._draining import settings_of
-from ._outbox_rows import create_outbox, has_outbox, has_rows
+from ._outbox_rows import create_outbox, has_outbox, has_rows, one_per_database, outbox_readers
+from ._time_limits import time_limit
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -49,7 +52,7 @@ class TestJobs:
         self._outer: Endpoint | None = None
 
     def __enter__(self) -> Self:
-        for connection in filter(is_test_database, reachable_postgresql()):
+        for connection in one_per_database(list(filter(is_test_database, reachable_postgresql()))):
             if not has_outbox(connection):
                 create_outbox(connection, self._broker._request("schema"))
         self._outer, Requests.redirect = Requests.redirect, self._endpoint
@@ -65,8 +68,8 @@ class TestJobs:
     def relay(self) -> None:
         """Publishes the messages in Django's outbox, and creates their groups, without running any job."""
         connections = reachable_postgresql()
-        for connection in connections:
-            if not is_test_database(connection) and has_rows(connection):
+        for connection in outbox_readers([one for one in connections if not is_test_database(one)]):
+            if has_rows(connection):
                 name = connection.settings_dict["NAME"]
                 raise SluiceError(
                     "INVALID_ARGUMENT",
@@ -76,9 +79,7 @@ class TestJobs:
         self._broker._relay(connections)
         for handler in self._with_topics(_all_handlers()):
             if self._lag_of(handler) is None:
-                Consumer(handler.requests, settings_of(handler.settings.topic, handler, _AT_ONCE)).register(
-                    Interrupt()
-                )
+                _create_group(handler)
 
     def run(
         self, *topics: str, delayed: bool = False, raise_errors: bool = True, timeout: Duration = 30
@@ -89,10 +90,10 @@ class TestJobs:
         With `delayed`, the jobs that are delayed now run too. Retries have no backoff. A job that becomes a
         dead letter raises JOB_FAILED, unless `raise_errors` is false.
         """
-        deadline = time.monotonic() + to_seconds(timeout, "timeout", 0.001, DAY)
+        deadline = monotonic() + to_seconds(timeout, "timeout", 0.001, DAY)
 
         def seconds_for(handler: Registration) -> float:
-            if (seconds := deadline - time.monotonic()) < 0.001:
+            if (seconds := deadline - monotonic()) < 0.001:
                 raise SluiceError(
                     "NOT_DRAINED", f"{handler.settings.topic} still has jobs after {timeout} s."
                 )
@@ -101,7 +102,7 @@ class TestJobs:
         handlers = _handlers_of(topics)
         self.relay()
         for handler in self._with_topics(handlers) if delayed else ():
-            while self._promote_page(handler):
+            while self._promote_page(handler, partial(seconds_for, handler)):
                 seconds_for(handler)
         while lagging := next((one for one in self._with_topics(handlers) if self._lag_of(one) != 0), None):
             self._drain(lagging, seconds_for(lagging), raise_errors=raise_errors)
@@ -111,7 +112,7 @@ class TestJobs:
         topics = self._client.request("GET", "/topics")["topics"]
         return [one for one in handlers if one.settings.topic in topics]
 
-    def _promote_page(self, handler: Registration) -> bool:
+    def _promote_page(self, handler: Registration, check_deadline: Callable[[], object]) -> bool:
         """Returns whether any job was delayed."""
         topic, group = handler.settings.topic, handler.settings.group
         listed = self._client.request("GET", f"/topics/{topic}/jobs?group={group}&state=delayed")["jobs"]
@@ -123,6 +124,7 @@ class TestJobs:
                     raise
             # Until the broker has published it, it is not part of the lag.
             while job.status().state == "delayed":
+                check_deadline()
                 time.sleep(_POLL_SECONDS)
         return bool(listed)
 
@@ -162,6 +164,13 @@ class TestJobs:
             error = repr(cause) if cause else self._client.request("GET", path)["jobs"][0].get("error")
             text = f"{count} of the jobs of {topic} failed: {error}. To accept that, pass raise_errors=False."
             raise SluiceError("JOB_FAILED", text) from cause
+
+
+def _create_group(handler: Registration) -> None:
+    topic, interrupt = handler.settings.topic, Interrupt()
+    # The application's `startup_timeout` may be infinite.
+    with time_limit(f"The test broker has not created the group of {topic}.", interrupt.set):
+        Consumer(handler.requests, settings_of(topic, handler, _AT_ONCE)).register(interrupt)
 
 
 def _all_handlers() -> list[Registration]:

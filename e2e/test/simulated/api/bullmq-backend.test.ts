@@ -1,5 +1,5 @@
 // What BullMQ's own suite cannot check: native clients, separate processes, and whatever it tests with a fake clock.
-import { beforeEach, expect, test } from '@jest/globals'
+import { beforeEach, describe, expect, test } from '@jest/globals'
 import { sluiceBackend } from '@sluice/bullmq'
 import { delay } from '@sluice/foundation'
 import {
@@ -145,17 +145,20 @@ test.each([
 })
 
 test.each([1, 3])(
-  'an interval runs at once and %i times in all, however often it is upserted',
+  'an interval runs at once and %i times in all, and again if it is upserted after that',
   async (limit) => {
     const upsert = () => queue.upsertJobScheduler('sync', { every: 2000, limit }, { data: { a: 1 } })
     const first = await upsert()
-    await upsert()
+    expect(await (await upsert()).getState()).not.toBe('unknown')
     expect(await run(1000)).toMatchObject([
       { id: first.id, name: 'sync', data: { a: 1 }, repeatJobKey: 'sync' },
     ])
-    await upsert()
+    if (limit > 1) await upsert()
     expect(await run(8000)).toHaveLength(limit - 1)
     expect(await first.getState()).toBe('completed')
+    const again = await upsert()
+    expect(await run(8000)).toHaveLength(limit)
+    expect(await again.getState()).toBe('completed')
   },
 )
 
@@ -198,6 +201,119 @@ test('drain() removes a job whose backoff has ended, and keeps a delayed one', a
   expect(await queue.getJobCounts()).toMatchObject({ waiting: 1, delayed: 1 })
   await queue.drain()
   expect(await queue.getJobCounts()).toMatchObject({ waiting: 0, delayed: 1 })
+})
+
+test('processes that start an interval together run its first job once', async () => {
+  const running = run(10_000)
+  await delay(1000)
+  const backend = (delayMs: number): Queue => {
+    const client = connect()
+    const schedule = client.schedule.bind(client)
+    // Every process has seen no schedule, and the first job has completed before the last one writes.
+    client.schedule = (...args) => delay(delayMs).then(() => schedule(...args))
+    setDefaultBackendFactory(sluiceBackend(client))
+    const other = new Queue(queue.name, { connection })
+    onCleanup(() => other.close())
+    return other
+  }
+  await Promise.all([1000, 2000, 3000].map((ms) => backend(ms).upsertJobScheduler('sync', { every: DAY })))
+  expect(await running).toHaveLength(1)
+})
+
+async function finishOne(
+  worker: Worker,
+  state: 'completed' | 'failed',
+  jobId: string,
+  options: JobsOptions = {},
+) {
+  await queue.add('print', {}, { jobId, ...options })
+  const job = await worker.getNextJob('token')
+  expect(job.id).toBe(jobId)
+  await (state === 'completed'
+    ? job.moveToCompleted(1, 'token', false)
+    : job.moveToFailed(new Error('no paper'), 'token'))
+}
+
+const idsIn = async (state: 'completed' | 'failed') => (await queue.getJobs(state)).map(({ id }) => id)
+
+describe.each([
+  ['completed', 'removeOnComplete'],
+  ['failed', 'removeOnFail'],
+] as const)('%s jobs', (state, option) => {
+  test.each([{ count: 0 }, { age: 0 }])("free their ids at once under a worker's rule %j", async (keep) => {
+    const worker = work(null, { [option]: keep })
+    for (let i = 0; i < 3; i++) await finishOne(worker, state, 'a')
+    expect(await queue.getJobState('a')).toBe('unknown')
+  })
+
+  test("free their ids before a worker's count is applied, and keep them within it", async () => {
+    const worker = work(null, { [option]: { count: 1 } })
+    for (const id of ['a', 'b', 'a', 'b']) await finishOne(worker, state, id)
+    await queue.add('print', {}, { jobId: 'b' })
+    expect(await queue.getJobState('b')).toBe(state)
+  })
+
+  test("stay removed when the workers' rule changes", async () => {
+    const removing = work(null, { [option]: { count: 0 } })
+    await finishOne(removing, state, 'a')
+    await removing.close()
+    await finishOne(work(null), state, 'b')
+    expect(await idsIn(state)).toEqual(['b'])
+  })
+
+  test('are not removed by the count of an earlier job', async () => {
+    const worker = work(null)
+    for (const id of ['a', 'b', 'c', 'd']) await finishOne(worker, state, id, { [option]: id === 'b' && 1 })
+    await worker.close()
+    expect(await idsIn(state)).toEqual(['d', 'c', 'b'])
+  })
+
+  test('that were removed do not count as kept', async () => {
+    const worker = work(null)
+    for (const id of ['a', 'b', 'c', 'd', 'e'])
+      await finishOne(worker, state, id, { [option]: id === 'c' || id === 'd' || 2 })
+    await worker.close()
+    expect(await idsIn(state)).toEqual(['e', 'b'])
+  })
+})
+
+test('a job with removeOnFail frees its id after a native worker has failed it', async () => {
+  const add = () => queue.add('print', {}, { jobId: 'a', removeOnFail: true })
+  let runCount = 0
+  void connect().work(queue.name, { onError: () => undefined }, () => (runCount++, fail()))
+  for (const count of [1, 2]) {
+    await add()
+    await delay(3000)
+    expect(runCount).toBe(count)
+  }
+})
+
+test('drain() and clean() spare a job that a forced close has interrupted', async () => {
+  const worker = work(() => new Promise(() => undefined), { lockDuration: 10_000 })
+  await queue.add('print', {}, { jobId: 'a' })
+  await queue.add('print', {}, { delay: DAY })
+  await delay(1000)
+  await worker.close(true)
+  await queue.drain(true)
+  expect(await queue.clean(0, 0, 'delayed')).toEqual([])
+  expect(await queue.getDelayed()).toMatchObject([{ id: 'a' }])
+  expect(await run(12_000)).toMatchObject([{ id: 'a' }])
+})
+
+test('clean() with a limit removes the most urgent prioritised jobs', async () => {
+  for (const [i, priority] of [5, 1, 9, 7, 8, 1].entries())
+    await queue.add('print', {}, { jobId: `p${i}`, priority })
+  await delay(10)
+  expect(await queue.clean(0, 2, 'prioritized')).toEqual(['p1', 'p5'])
+})
+
+test('a bulk with an oversized job says which jobs it has added', async () => {
+  const jobs = ['a', 'x'.repeat(20_000_000), 'c'].map((data) => ({ name: 'print', data }))
+  await expect(queue.addBulk(jobs)).rejects.toMatchObject({
+    outcome: 'unknown',
+    message: expect.stringContaining('added 2 of 3 jobs. Those at the indexes 1 failed'),
+  })
+  expect(await queue.count()).toBe(2)
 })
 
 test('a native resume ends the pause of a BullMQ queue', async () => {

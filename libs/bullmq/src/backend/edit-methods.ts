@@ -2,9 +2,8 @@ import type { JobStatus } from '@sluice/client'
 import type { JobProgress, RetryOptions } from 'bullmq'
 import { ignoring, notInState, unsupported } from '../errors.js'
 import { idOf } from '../jobs/envelope.js'
-import { dueRetries } from '../jobs/lists.js'
 import { findJob, requireJob, stateOf, timeOf } from '../jobs/lookup.js'
-import { clean, obliterate, removeJob } from '../jobs/removal.js'
+import { clean, drain, obliterate, removeJob } from '../jobs/removal.js'
 import { rejectNextTick } from '../jobs/schedulers.js'
 import { QueryMethods } from './query-methods.js'
 
@@ -126,14 +125,8 @@ export class EditMethods extends QueryMethods {
   }
 
   async drain(includesDelayed: boolean): Promise<void> {
-    await this.queue.ready()
-    await this.queue.native.cancelJobs({
-      all: true,
-      forAllGroups: false,
-      states: includesDelayed ? ['waiting', 'delayed', 'retrying'] : ['waiting'],
-    })
-    if (!includesDelayed)
-      await Promise.all((await dueRetries(this.queue, Infinity)).map((job) => removeJob(this.queue, job)))
+    await this.queue.refresh()
+    await drain(this.queue, includesDelayed)
   }
 
   async cleanJobsByState(type: string, time: number, limit = 0): Promise<string[]> {

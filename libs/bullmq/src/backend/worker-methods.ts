@@ -1,7 +1,7 @@
 import type { KeepJobs, MoveToDelayedOpts, RetryJobOpts } from 'bullmq'
 import { ignoring } from '../errors.js'
-import { trimSoon } from '../jobs/removal.js'
-import { keepOf } from '../keep.js'
+import { applyTrims, recordRule, trimSoon } from '../jobs/trims.js'
+import { type FinalState, type Keep, KEEP_OPTIONS, keepOf, keepsNothing } from '../keep.js'
 import { limitedMsOf } from '../queue/rate-limit.js'
 import { DAY_MS } from '../queue/side-topic.js'
 import { claimLock, complete, endAttempt, type Ending } from '../worker/attempts.js'
@@ -50,11 +50,10 @@ export abstract class WorkerMethods extends EditMethods {
   }
 
   async moveToCompleted(...[{ id }, value, removal, token, fetchNext]: Finish<unknown>): Promise<Finished> {
+    const keep = await this.#ruleFor('completed', removal)
     const lock = await claimLock(this.queue, id!, token, 'moveToFinished')
     const finished = await this.#finish(complete(this.queue, lock, value), token, fetchNext)
-    // A job that removes only itself is hidden by its own options.
-    if (keepOf(removal).count !== 0)
-      trimSoon(this.queue, 'completed', keepOf(removal ?? this.options.removeOnComplete))
+    trimSoon(this.queue, { state: 'completed', keep, jobId: lock.message.jobId })
     return finished
   }
 
@@ -62,16 +61,19 @@ export abstract class WorkerMethods extends EditMethods {
     ...[{ id: jobId }, failedReason, removal, token, fetchNext, failure]: Finish<string>
   ): Promise<Finished> {
     const { queue } = this
+    const keep = await this.#ruleFor('failed', removal)
     const lock = await claimLock(queue, jobId!, token, 'moveToFinished')
-    const keep = keepOf(removal ?? this.options.removeOnFail)
     const fail = async (): Promise<void> => {
       await endAttempt(queue, lock, { kind: 'fail', command: 'moveToFinished', failure })
       const attemptsMade = lock.job.attemptsMade + 1
       queue.events.add('failed', { jobId, failedReason, prev: 'active' })
       if (attemptsMade >= (lock.job.opts.attempts ?? 0))
         queue.events.add('retries-exhausted', { jobId, attemptsMade })
-      if (keep.count === 0) await queue.job(lock.message.jobId).discard()
-      else trimSoon(this.queue, 'failed', keep)
+      trimSoon(queue, { state: 'failed', keep, jobId: lock.message.jobId })
+      if (!keepsNothing(keep)) return
+      // The trim needs its job's time.
+      if (keep.count !== 0) await applyTrims(queue)
+      await queue.job(lock.message.jobId).discard()
     }
     return this.#finish(fail(), token, fetchNext)
   }
@@ -127,15 +129,24 @@ export abstract class WorkerMethods extends EditMethods {
     return true
   }
 
+  async #ruleFor(state: FinalState, own: Finish<unknown>[2]): Promise<Keep> {
+    const keep = keepOf(own ?? this.options[KEEP_OPTIONS[state]])
+    if ((own ?? undefined) === undefined && this.#isWorker) await recordRule(this.queue, state, keep)
+    return keep
+  }
+
+  /** A `Queue` has no worker settings, so it must neither record them nor join the group. */
+  get #isWorker(): boolean {
+    return this.options.lockDuration !== undefined
+  }
+
   async #end(id: string, token: string | undefined, ending: Ending): Promise<void> {
     await endAttempt(this.queue, await claimLock(this.queue, id, token, ending.command), ending)
   }
 
   async #finish(ending: Promise<void>, token: string, fetchNext: boolean): Promise<Finished> {
     const finishedOn = Date.now()
-    // A `Queue` has no worker settings, so it must not join the group.
-    if (fetchNext && this.options.lockDuration !== undefined)
-      return { result: await this.source.nextAfter(token, ending), finishedOn }
+    if (fetchNext && this.#isWorker) return { result: await this.source.nextAfter(token, ending), finishedOn }
     await ending
     return { result: undefined, finishedOn }
   }

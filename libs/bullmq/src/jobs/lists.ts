@@ -46,7 +46,11 @@ export async function* completedJobs(
 async function prioritizedJobs({ native, notes }: SharedQueue, data: boolean): Promise<JobStatus[]> {
   if (notes.get('flag', 'priorities') === undefined) return []
   const jobs = await firstOf(native.jobs({ state: ['waiting', 'retrying'], limit: SCANNED_MAX, data }))
-  return jobs.filter((job) => stateOf(job) === 'prioritized').sort((a, b) => b.priority! - a.priority!)
+  return jobs.filter((job) => stateOf(job) === 'prioritized').sort(byPriority)
+}
+
+export function byPriority(a: JobStatus, b: JobStatus): number {
+  return b.priority! - a.priority!
 }
 
 async function* waitingJobs(queue: SharedQueue, isAscending: boolean): AsyncGenerator<JobStatus> {

@@ -5,7 +5,7 @@ import { ignoring, missingJob } from '../errors.js'
 import type { Notes } from '../queue/notes.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { firstOf } from '../range.js'
-import { keepOf } from '../keep.js'
+import { type FinalState, type Keep, KEEP_OPTIONS, keepOf, keepsNothing } from '../keep.js'
 import { envelopeOf } from './envelope.js'
 
 export type FoundJob = JobStatus & { readonly data: JobData }
@@ -38,7 +38,17 @@ export function isGone({ state }: Pick<JobStatus, 'state'>): boolean {
 export function isHidden(notes: Notes, job: JobStatus): boolean {
   if (job.state !== 'completed') return false
   if (isCleaned(notes, job) || notes.get('removed', job.receiptId) === true) return true
-  return keepOf(envelopeOf(job.data?.headers).opts.removeOnComplete).count === 0
+  return keepsNothing(ruleOf(notes, job, 'completed'))
+}
+
+/** Returns the job's own `removeOnComplete` or `removeOnFail`, or else the workers'. */
+export function ruleOf(notes: Notes, job: JobStatus, state: FinalState): Keep {
+  return keepOf(envelopeOf(job.data?.headers).opts[KEEP_OPTIONS[state]] ?? notes.get('keep', state))
+}
+
+/** On Redis, such a job is active until its lock expires. */
+export function isInterrupted(notes: Notes, job: JobStatus): boolean {
+  return stateOf(job) === 'delayed' && notes.get('history', job.receiptId)?.endedInStall === true
 }
 
 export function isCleaned(notes: Notes, job: JobStatus): boolean {

@@ -1,10 +1,13 @@
-import type { DelayOptions } from '@sluice/client'
+import { type DelayOptions, SluiceError } from '@sluice/client'
 import type { JobJson, JobsOptions } from 'bullmq'
-import { unsupported } from '../errors.js'
+import { ignoring, unsupported } from '../errors.js'
+import { nextRunOf } from '../next-run.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
-import { keepOf } from '../keep.js'
+import { type FinalState, keepOf, keepsNothing } from '../keep.js'
 import { customIdOf, messageOptionsOf } from './envelope.js'
-import { deduplicationKeyOf, findJob, isFinished, isGone, keyOf } from './lookup.js'
+import { deduplicationKeyOf, findJob, isFinished, isGone, keyOf, ruleOf } from './lookup.js'
+import { removeJob } from './removal.js'
+import { trimRecent } from './trims.js'
 
 /** Adds jobs in call order. */
 export class Producer {
@@ -12,6 +15,10 @@ export class Producer {
   /** Resolves when the latest job may be published. */
   #turn: Promise<unknown> = Promise.resolve()
   readonly #adding = new Set<Promise<unknown>>()
+  readonly #trimRecent: Readonly<Record<FinalState, () => Promise<void>>> = {
+    completed: nextRunOf(() => trimRecent(this.#queue, 'completed')),
+    failed: nextRunOf(() => trimRecent(this.#queue, 'failed')),
+  }
 
   constructor(queue: SharedQueue) {
     this.#queue = queue
@@ -27,7 +34,7 @@ export class Producer {
       () => previous,
     )
     const adding = checked.then(([exists]) =>
-      Promise.all(
+      idsOf(
         jobs.map(async (job, index) => {
           const id =
             exists[index] === true
@@ -52,7 +59,19 @@ export class Producer {
     const id = customIdOf(options)
     if (id === undefined) return false
     const status = await this.#queue.statuses.read(`key:${keyOf(id)}`)
-    return isFinished(status) ? (await findJob(this.#queue, id)) !== undefined : !isGone(status)
+    return isFinished(status) ? this.#isKept(id) : !isGone(status)
+  }
+
+  /** Redis removes jobs as a job finishes. A removal that is still outstanding here must not make a new job a duplicate. */
+  async #isKept(id: string): Promise<boolean> {
+    const queue = this.#queue
+    const job = await findJob(queue, id)
+    if (job?.state !== 'completed' && job?.state !== 'failed') return job !== undefined
+    const removing = keepsNothing(ruleOf(queue.notes, job, job.state))
+      ? removeJob(queue, job)
+      : this.#trimRecent[job.state]()
+    await removing.catch(ignoring('FORBIDDEN'))
+    return (await findJob(queue, id)) !== undefined
   }
 
   async #publish({ name, data, opts }: JobJson, options: DelayOptions): Promise<string> {
@@ -78,13 +97,25 @@ export class Producer {
   }
 }
 
+/** Jobs are added one by one, so the error of a bulk says which of them were added. */
+async function idsOf(adding: readonly Promise<string>[]): Promise<string[]> {
+  if (adding.length === 1) return [await adding[0]!]
+  const results = await Promise.allSettled(adding)
+  const failed = results.flatMap((result, index) => (result.status === 'rejected' ? index : []))
+  if (failed.length === 0 || failed.length === results.length) return Promise.all(adding)
+  const cause = (results[failed[0]!] as PromiseRejectedResult).reason as Error
+  const text = `addBulk() has added ${results.length - failed.length} of ${results.length} jobs. Those at the indexes ${failed.join(', ')} failed: ${cause.message}`
+  const code = cause instanceof SluiceError ? cause.code : 'INVALID_MESSAGE'
+  throw new SluiceError(code, text, { retriable: false, outcome: 'unknown', cause })
+}
+
 export async function raiseFlags(
   queue: SharedQueue,
   { priority = 0, removeOnComplete }: JobsOptions,
 ): Promise<void> {
   await queue.ready()
   if (priority !== 0) await queue.raise('priorities')
-  if (keepOf(removeOnComplete).count === 0) await queue.raise('removeOnComplete')
+  if (keepsNothing(keepOf(removeOnComplete))) await queue.raise('removeOnComplete')
 }
 
 function publishOptionsOf({ name, opts, timestamp }: JobJson): DelayOptions {

@@ -27,14 +27,19 @@ export async function upsertScheduler(queue: SharedQueue, scheduler: Scheduler):
     throw unsupported('"deduplication" in a job scheduler', 'Omit it, because its jobs never overlap.')
   const message = messageOptionsOf(name, { opts: { ...jobOptions, repeat } })
   await raiseFlags(queue, jobOptions)
-  const [existing] = await queue.sluice.schedules(queue.topic, { id })
+  const [stored] = await queue.sluice.schedules(queue.topic, { id })
+  const restarts = stored?.state === 'finished' && envelopeOf(stored.headers).opts.repeat?.limit !== undefined
+  if (restarts) await queue.sluice.unschedule(queue.topic, id)
+  const existing = restarts ? undefined : stored
   const now = Date.now()
   const timing = timingOf(scheduler.repeat, existing, now)
   const runsNow = timing.every === undefined ? scheduler.isDue : timing.startAt === now
   const hasExtraRun = runsNow || existing?.headers?.[EXTRA_RUN] !== undefined
   const limit = repeat.limit === undefined ? undefined : repeat.limit - Number(hasExtraRun)
-  const startAt = runsNow && timing.every !== undefined ? now + timing.every : timing.startAt
-  const neverTicks = limit === 0 || Number(startAt) > Number(repeat.endDate)
+  const startsNow = runsNow && timing.every !== undefined
+  // Without a start, the first tick is after one interval, and concurrent upserts store the same schedule.
+  const startAt = startsNow ? undefined : timing.startAt
+  const neverTicks = limit === 0 || Number(startsNow ? now + timing.every : startAt) > Number(repeat.endDate)
   const { nextRunAt } = await queue.sluice.schedule(queue.topic, id, {
     ...message,
     ...timing,
@@ -43,10 +48,22 @@ export async function upsertScheduler(queue: SharedQueue, scheduler: Scheduler):
     overlap: 'skip',
     value: data,
   })
-  if (!runsNow) return nextRunAt ?? now
+  const start = restarts ? `${stored.endAt}/${stored.lastRun?.publishedAt}` : nextRunAt
+  const isFirst = !startsNow || start === undefined || (await claimStart(queue, `${id}/${start}`))
+  if (!runsNow || !isFirst) return nextRunAt ?? now
   const headers = { ...message.headers, ...tickHeaders(id, now) }
-  await queue.sluice.publish(queue.topic, data, { ...message, ...uniqueJob(keyOf(`repeat:${id}`)), headers })
-  return now
+  const receipt = await queue.sluice.publish(queue.topic, data, {
+    ...message,
+    ...uniqueJob(keyOf(`repeat:${id}`)),
+    headers,
+  })
+  if (receipt.duplicate !== true) return now
+  return Date.parse((await queue.sluice.job(receipt).data()).headers['scheduled-at']!)
+}
+
+/** Returns true for one of the processes that start a scheduler together. The broker decides, by the dedup key of an empty batch of events. */
+async function claimStart({ sluice, events }: SharedQueue, start: string): Promise<boolean> {
+  return (await sluice.publish(events.topic.name, '[]', { dedupKey: keyOf(start) })).duplicate !== true
 }
 
 function timingOf(

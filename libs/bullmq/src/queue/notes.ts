@@ -1,6 +1,7 @@
 import { type Sluice, SluiceError } from '@sluice/client'
 import type { JobProgress } from 'bullmq'
 import { ignoring } from '../errors.js'
+import type { Keep } from '../keep.js'
 import { nextRunOf } from '../next-run.js'
 import { DAY_MS, SideTopic } from './side-topic.js'
 
@@ -27,6 +28,8 @@ interface Values {
   /** The argument of `changeDelay()`. */
   readonly delayMs: number
   readonly removed: true
+  /** The `removeOnComplete` or `removeOnFail` of the worker that has last finished a job without its own. */
+  readonly keep: Keep
   readonly meta: string
   readonly flag: true
   readonly time: number

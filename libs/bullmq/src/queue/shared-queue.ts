@@ -1,7 +1,7 @@
 import type { Job, Queue, Sluice } from '@sluice/client'
 import { ignoring } from '../errors.js'
 import { Sequence } from '../sequence.js'
-import type { Keep } from '../keep.js'
+import type { Trim } from '../keep.js'
 import type { EventReader } from './event-reader.js'
 import { EventWriter } from './event-writer.js'
 import { JobLogs } from './job-logs.js'
@@ -30,8 +30,8 @@ export class SharedQueue {
   readonly locks = new Map<string, Lock>()
   /** Sluice's ids of recently listed jobs, by BullMQ's id. BullMQ reads each listed job again. */
   readonly listed = new Map<string, string>()
-  /** The latest `removeOnComplete` and `removeOnFail` that have not been applied yet. */
-  readonly trims = new Map<'completed' | 'failed', Keep>()
+  /** The latest for each state and rule. */
+  readonly trims = new Map<string, Trim>()
   readonly trimming = new Sequence()
   readonly #raised = new Map<string, Promise<void>>()
   #created: Promise<void> | undefined

@@ -1,5 +1,5 @@
 import { isFinished, isGone } from '../jobs/lookup.js'
-import { applyTrims } from '../jobs/removal.js'
+import { applyTrims } from '../jobs/trims.js'
 import { JOB_NOTES } from '../queue/notes.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 

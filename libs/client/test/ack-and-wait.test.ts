@@ -1,4 +1,4 @@
-import { afterEach, expect, test } from '@jest/globals'
+import { afterEach, expect, jest, test } from '@jest/globals'
 import { type Message, Sluice } from '../src/index.js'
 import { StubCluster } from './stub-cluster.js'
 
@@ -7,7 +7,7 @@ const MESSAGE = { partition: 't.1', offset: 0, timestamp: 0, message: '', ack_id
 
 let stub: StubCluster
 afterEach(async () => {
-  Reflect.deleteProperty(performance, 'now')
+  jest.restoreAllMocks()
   await stub.stop()
 })
 
@@ -37,7 +37,7 @@ const failWith = (code: string) => () => ({ status: 'failure', code, message: co
 
 function succeedAfterLease() {
   const now = performance.now.bind(performance)
-  performance.now = () => now() + LEASE_MS
+  jest.spyOn(performance, 'now').mockImplementation(() => now() + LEASE_MS)
   return {}
 }
 

@@ -1,4 +1,4 @@
-import { afterEach, expect, test } from '@jest/globals'
+import { afterEach, expect, jest, test } from '@jest/globals'
 import { eventually } from '@sluice/foundation/testing'
 import { Sluice } from '../src/index.js'
 import { StubCluster } from './stub-cluster.js'
@@ -43,14 +43,14 @@ async function hooked(action: 'ack' | 'nack', response: Reply, job?: Reply): Pro
   const now = performance.now.bind(performance)
   void sluice.workBatch('t', { onError: () => undefined }, () => {
     // As if the handler had blocked the event loop.
-    if (job !== undefined) performance.now = () => now() + leaseMs
+    if (job !== undefined) jest.spyOn(performance, 'now').mockImplementation(() => now() + leaseMs)
     if (action === 'nack') throw new Error('boom')
   })
   try {
     await eventually(() => expect(stub.of(`/consumer/${action}`)).not.toEqual([]), 30_000)
     await sluice.close()
   } finally {
-    Reflect.deleteProperty(performance, 'now')
+    jest.restoreAllMocks()
   }
   return offsets.sort()
 }

@@ -2,8 +2,9 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { connect } from 'node:net'
 import { afterEach, expect, test } from '@jest/globals'
-import { adminKeyStatement } from '@sluice/contracts'
-import { freePorts } from '@sluice/foundation'
+import { adminKeyStatement, type PeersView } from '@sluice/contracts'
+import { BUILD_VERSION, freePorts } from '@sluice/foundation'
+import { FEATURES } from '@sluice/metadata'
 import { withHeldPorts } from '../src/machine/held-ports.js'
 import { JoinCheck } from '../src/machine/join-check.js'
 import { machineCredentials } from '../src/machine/machine-credentials.js'
@@ -25,7 +26,7 @@ afterEach(async () => {
 })
 
 /** Starts a broker that can reach its one peer. */
-async function clusterWithPeer() {
+async function clusterWithPeer(fields: Partial<PeersView> = {}) {
   const [port, peerPort] = (await freePorts(2)) as [number, number]
   const peer = { host, port: peerPort }
   const view = {
@@ -33,6 +34,7 @@ async function clusterWithPeer() {
     admin_key_proof: credentials.secrets.prove(adminKeyStatement(credentials.adminKeyHash)),
     has_quorum: true,
     brokers: [{ ...peer, broker_id: 2, node_uuid: 'peer' }],
+    ...fields,
   }
   broker.on('request', ({ url }, response) => {
     if (url === '/peers') response.end(JSON.stringify(view))
@@ -51,7 +53,7 @@ async function clusterWithPeer() {
 }
 
 test('a peer that is checking its own join does not block this one', async () => {
-  const { peer, check } = await clusterWithPeer()
+  const { peer, check } = await clusterWithPeer({ feature_level: FEATURES.max })
   expect(await withHeldPorts(host, [peer.port], check)).toEqual([peer])
 })
 
@@ -59,3 +61,16 @@ test('a peer that only the cluster can reach rejects the join', async () => {
   const { check } = await clusterWithPeer()
   await expect(check()).rejects.toThrow('Open that port to this machine')
 })
+
+test.each([
+  [FEATURES.max + 1, '9.0.0', 'and retry'],
+  [FEATURES.min - 1, '0.1.0', 'or upgrade the cluster and raise its level first'],
+])(
+  'a cluster at feature level %i rejects the join, and names both versions',
+  async (level, version, remedy) => {
+    const { check } = await clusterWithPeer({ feature_level: level, version })
+    await expect(check()).rejects.toThrow(
+      `the cluster is at feature level ${level}, but this machine runs version ${BUILD_VERSION}, which supports levels ${FEATURES.min} to ${FEATURES.max}. Install version ${version}, which that machine runs, ${remedy}`,
+    )
+  },
+)

@@ -1,5 +1,6 @@
 import { adminKeyStatement, type PeersView, type ReachResponse } from '@sluice/contracts'
-import { networkReason } from '@sluice/foundation'
+import { BUILD_VERSION, networkReason } from '@sluice/foundation'
+import { FEATURES, supports } from '@sluice/metadata'
 import { fetchWithProof } from '@sluice/service'
 import { BrokerClient, BrokerRejection } from '../recovery/broker-client.js'
 import { QUORUM_REMEDY } from '../recovery/quorum-remedy.js'
@@ -92,6 +93,7 @@ export class JoinCheck {
       undefined
     )
       throw new StartRejectedError(`The secrets in the join token differ from those of ${name}; ${remedy}`)
+    checkLevel(name, view)
     if (!view.has_quorum)
       throw new StartRejectedError(
         `Cannot join ${name}: it has no quorum among the cluster's machines (${view.brokers.map(addressText).join(', ')}). ${QUORUM_REMEDY}`,
@@ -136,6 +138,18 @@ export class JoinCheck {
   #get({ host, port }: MachineAddress, path: string): Promise<unknown> {
     return this.#client.request(hostAndPort(host, port), path)
   }
+}
+
+/** @throws StartRejectedError if this version does not support the cluster's feature level */
+function checkLevel(name: string, { feature_level: level, version }: PeersView): void {
+  if (level === undefined || supports(FEATURES, level)) return
+  const remedy =
+    level > FEATURES.max
+      ? `Install version ${version!}, which that machine runs, and retry`
+      : `Install version ${version!}, which that machine runs, or upgrade the cluster and raise its level first`
+  throw new StartRejectedError(
+    `Cannot join ${name}: the cluster is at feature level ${level}, but this machine runs version ${BUILD_VERSION}, which supports levels ${FEATURES.min} to ${FEATURES.max}. ${remedy}`,
+  )
 }
 
 /** Whether a connection was accepted, and closed without a response. */

@@ -1,6 +1,9 @@
 import { expect, test } from '@jest/globals'
 import type { RecoveryView } from '@sluice/contracts'
+import { BUILD_VERSION } from '@sluice/foundation'
 import { eventually, until } from '@sluice/foundation/testing'
+import { fetchWithProof } from '@sluice/service'
+import { machineCredentials } from '../../../../apps/cli/src/machine/machine-credentials.js'
 import { checkLoad } from '../../../src/checks/load.js'
 import { FAULT_SETTINGS } from '../../../src/harness/fault-settings.js'
 import type { SimulatedBroker } from '../../../src/simulation/simulated-broker.js'
@@ -178,4 +181,12 @@ test.each([2, 3])('a broker that disappears while it joins %i others is removed 
   await expectReplicas([1, 2, 3].slice(0, count))
   expect(performance.now() - startedAt).toBeLessThan(30_000)
   expect((await checkLoad(load)).faults).toEqual([])
+})
+
+test("a broker tells a machine that checks its join the broker's version and the cluster's feature level", async () => {
+  const token = { clusterId: '', clusterSecret: 's'.repeat(40), adminKey: 'k'.repeat(40) }
+  await startEmpty({ brokers: 1, featureLevel: 9, env: { SLUICE_CLUSTER_SECRET: token.clusterSecret } })
+  const { url } = cluster.simulated.brokers[0]!
+  const response = await fetchWithProof(`${url}/peers`, {}, machineCredentials(token, '127.0.0.1', {}))
+  expect(await response.json()).toMatchObject({ version: BUILD_VERSION, feature_level: 9 })
 })

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { adminKeyStatement, type PeersView, type ReachResponse } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { delay, networkReason, systemClock } from '@sluice/foundation'
+import { BUILD_VERSION, delay, networkReason, systemClock } from '@sluice/foundation'
 import { type createHttpService, isProofRequired } from '@sluice/service'
 import type { BrokerConfig } from '../config.js'
 import type { Membership } from '../membership.js'
@@ -35,6 +35,8 @@ async function peersOf({ credentials, keys }: BrokerConfig, { member }: Membersh
   return {
     cluster_id: state.clusterId,
     has_quorum: hasQuorum,
+    version: BUILD_VERSION,
+    feature_level: state.settings.featureLevel,
     admin_key_proof: credentials.secrets.prove(adminKeyStatement(keys.adminKeyHash ?? '')),
     brokers: state
       .brokers()

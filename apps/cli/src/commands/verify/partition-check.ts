@@ -4,6 +4,7 @@ import { delay, networkReason } from '@sluice/foundation'
 import { Rejection, request } from './broker-request.js'
 import type { SkipOptions } from './lost-state.js'
 import { ELECTION, METADATA, type Survey, topicOf } from './survey.js'
+import { uncheckedText } from './version-conflict.js'
 
 type Ask = (path: string, body: object) => Promise<unknown>
 type Reasons = readonly { readonly broker: number; readonly reason: string }[]
@@ -87,7 +88,7 @@ export async function verifyPartition(found: Found, survey: Survey, options: Ski
     else unchecked.add(networkReason(error))
   }
   const hasOutcomes = partition !== METADATA && (await verifyMessages(found, ask, options).catch(noteFailure))
-  await verifyState(found, ask).catch(noteFailure)
+  await verifyState(found, ask, survey).catch(noteFailure)
   if (hasOutcomes === true) await verifyOutcomes(found, ask).catch(noteFailure)
   // Replicas delete their rows at different times, so a deletion can look like any fault.
   if (differences.length + unchecked.size > 0 && (await survey.wasDeleted(partition))) {
@@ -99,16 +100,18 @@ export async function verifyPartition(found: Found, survey: Survey, options: Ski
 
 /** Follows the leadership, which moves when the leader itself is repaired. */
 function leaderRequests(partition: string, survey: Survey, options: SkipOptions): Ask {
-  const leaderless =
-    partition === METADATA
-      ? 'it has no leader whose version can compare state'
-      : 'the partition has no leader'
+  const leaderless = (): string => {
+    if (partition !== METADATA) return 'the partition has no leader'
+    // An older broker does not report its role in the metadata.
+    const mayLeadUnseen = survey.statuses.some(({ metadata }) => metadata?.role === undefined)
+    return mayLeadUnseen ? 'it has no leader whose version can compare state' : 'it has no leader'
+  }
   return async (path, body) => {
     for (let attempt = 1; ; attempt++)
       try {
         if (survey.leaderOf(partition) === undefined) await survey.refreshIfOld()
         const leader = survey.leaderOf(partition)
-        if (leader === undefined) throw new Rejection(leaderless, 'NOT_LEADER')
+        if (leader === undefined) throw new Rejection(leaderless(), 'NOT_LEADER')
         return await request(options, leader, path, { partition, ...body })
       } catch (error) {
         // A lost response may have reported a repair, which a retry would hide. Only later requests avoid that broker.
@@ -147,23 +150,24 @@ async function verifyMessages(
 }
 
 /** Returns the next slice, if one was given. */
-async function verifyStored(found: Found, ask: Ask, slice?: unknown): Promise<unknown> {
+async function verifyStored(found: Found, ask: Ask, survey: Survey, slice?: unknown): Promise<unknown> {
   const stored = (await ask('/verify/stored', { slice })) as StoredResponse
   noteDamage(found, stored)
-  for (const { broker, reason } of stored.unchecked) found.unchecked.add(`broker ${broker}: ${reason}`)
+  noteUnchecked(found, stored, survey)
   return stored.next
 }
 
-async function verifyState(found: Found, ask: Ask): Promise<void> {
-  await verifyStored(found, ask)
+async function verifyState(found: Found, ask: Ask, survey: Survey): Promise<void> {
+  await verifyStored(found, ask, survey)
   // A slice has batches of many partitions, and every broker has a replica of the metadata.
   let slice: unknown = found.partition === METADATA ? 0 : undefined
-  while (slice !== undefined) slice = await verifyStored(found, ask, slice)
+  while (slice !== undefined) slice = await verifyStored(found, ask, survey, slice)
   let next: unknown
   do {
     const page = (await ask('/verify/state', { schedules_from: next })) as StateResponse
     noteDamage(found, page)
-    noteVote(found, page.parts.join(', '), page)
+    noteUnchecked(found, page, survey)
+    noteVote(found, page.parts.join(', '), { ...page, unchecked: [] })
     next = page.next
   } while (next !== undefined)
 }
@@ -199,6 +203,11 @@ function noteDamage({ differences }: Found, { damaged }: StoredResponse): void {
     const line = `DAMAGED on broker ${broker}: ${reason}`
     if (!differences.includes(line)) differences.push(line)
   }
+}
+
+function noteUnchecked(found: Found, { unchecked }: Pick<Vote, 'unchecked'>, survey: Survey): void {
+  const leader = survey.leaderStatusOf(found.partition)
+  for (const replica of unchecked) found.unchecked.add(uncheckedText(replica, leader, survey.statuses))
 }
 
 function noteVote(found: Found, subject: string, { same, different, repaired = [], unchecked }: Vote): void {

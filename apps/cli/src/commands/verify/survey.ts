@@ -22,6 +22,7 @@ interface PartitionStatus {
 
 export interface BrokerStatus {
   readonly brokerId: number
+  readonly version?: string
   readonly partitions: readonly PartitionStatus[]
   readonly recovering?: readonly { readonly partition: string }[]
   readonly metadata?: { readonly role?: string }
@@ -94,6 +95,11 @@ export class Survey {
 
   leaderOf(partition: string): Address | undefined {
     return this.#groups.get(partition)?.leader
+  }
+
+  leaderStatusOf(partition: string): BrokerStatus | undefined {
+    const address = this.leaderOf(partition)
+    return address === undefined ? undefined : this.#statuses.get(address)
   }
 
   /** False if a partition has lost its state, or has lacked a leader for longer than an election takes. */

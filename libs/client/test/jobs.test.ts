@@ -4,6 +4,7 @@ import { API } from '@sluice/contracts'
 import { SeededRandom } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { Sluice } from '../src/index.js'
+import { unknownJobError } from '../src/jobs/job-status.js'
 import { failure, StubCluster } from './stub-cluster.js'
 
 let stub: StubCluster
@@ -136,4 +137,18 @@ test('below feature level 8, publishAll() rejects a delayed message without a jo
     outcome: 'no',
   })
   expect(stub.requests.map(({ path }) => path)).toEqual(['/settings'])
+})
+
+test('the error for an unknown job mentions the outbox and feature level 8 only where they can be the cause', async () => {
+  await connect(() => 'silence')
+  const messageOf = (id: string): string =>
+    unknownJobError({ id, receiptId: id, topic: 't', group: 'workers', state: 'unknown', attempts: 0 })
+      .message
+  const ticket = 'ticket:6f1c2a52-8d0e-4b7a-9c55-2f4f1f0b7e11:'
+  expect(messageOf('key:order-7')).toBe(
+    'Topic t has no job with the dedup key "order-7". None has arrived yet, its group\'s filter skips it, or its outcome is no longer stored.',
+  )
+  expect(messageOf(`${ticket}order-7`)).toMatch(/sluice\.outbox_failed\.$/)
+  expect(messageOf(ticket)).toMatch(/sluice\.outbox_failed.*feature level 8/)
+  expect(() => sluice.job({ topic: 't' } as never)).toThrow(/^(?!.*feature level).*expects the result/)
 })

@@ -47,10 +47,13 @@ export function locateJob(
     Record<string, unknown>
   >
   const id = idOf(fields)
-  if (typeof id !== 'string')
+  if (typeof id !== 'string') {
+    const hint =
+      fields['deliverAt'] === undefined ? '' : ' Below feature level 8, a delayed message needs a dedupKey.'
     throw invalid(
-      `job() expects the result of publish(), a job id or { topic, dedupKey }, not ${shown(reference)}. Below feature level 8, a delayed message needs a dedupKey.`,
+      `job() expects the result of publish(), a job id or { topic, dedupKey }, not ${shown(reference)}.${hint}`,
     )
+  }
   const position = POSITION.exec(id)
   if (position === null && !(KEYED.test(id) && id.isWellFormed()))
     throw invalid(

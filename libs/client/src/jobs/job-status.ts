@@ -1,6 +1,6 @@
 import { SluiceError } from '../sluice-error.js'
 import { type DataFields, type JobData, jobDataOf } from './job-data.js'
-import { isDelayedId, mayBeInOutbox } from './job-reference.js'
+import { isDelayedId, isKeyId, isOutboxId } from './job-reference.js'
 
 /**
  * The state of a job. `retrying`: it waits for its backoff to end. `cancelling`: it was cancelled while a worker holds it.
@@ -192,14 +192,27 @@ export function unknownJobError(job: JobStatus): JobError {
       `Job ${job.id} does not exist, was replaced through its scheduleId, is skipped by its group's filter, or its outcome is no longer stored.`,
       job,
     )
-  const hint = mayBeInOutbox(job.id)
-    ? ' If it was published in a transaction, it may still run: check the commit, the relay, and the tables sluice.outbox and sluice.outbox_failed. Without a dedupKey, its receipt needs feature level 8 and the current outbox schema.'
-    : ''
+  if (isKeyId(job.id))
+    return new JobError(
+      'JOB_UNKNOWN',
+      `Topic ${job.topic} has no job with the dedup key ${JSON.stringify(job.id.slice('key:'.length))}. None has arrived yet, its group's filter skips it, or its outcome is no longer stored.`,
+      job,
+    )
   return new JobError(
     'JOB_UNKNOWN',
-    `Job ${job.id} does not exist, its group's filter skips it, or its outcome is no longer stored.${hint}`,
+    `Job ${job.id} does not exist, its group's filter skips it, or its outcome is no longer stored.${outboxHint(job.id)}`,
     job,
   )
+}
+
+function outboxHint(id: string): string {
+  if (!isOutboxId(id)) return ''
+  const hint =
+    ' It was published in a transaction, so it may still run: check the commit, the relay, and the tables sluice.outbox and sluice.outbox_failed.'
+  const hasDedupKey = !/^ticket:[^:]+:$/.test(id)
+  return hasDedupKey
+    ? hint
+    : `${hint} Without a dedupKey, its receipt needs feature level 8 and the current outbox schema.`
 }
 
 /** Returns why a job that has ended has no result, or undefined if it has one or has not ended. */

@@ -366,3 +366,10 @@ test('clients show their topic, group and the hosts that they came from, which t
   expect(await row.getByRole('cell').nth(4).innerText()).toBe('127.0.0.1\n127.0.0.2')
   await page.getByRole('row', { name: /^\d+ alive hosted 127\.0\.0\.1 / }).waitFor()
 })
+
+test('the page of a topic shows how many replicas a single broker stores', async () => {
+  await call('POST', '/topics', { topic_name: 'alone' })
+  const page = await open('topics/alone')
+  await page.getByText('Replicas: 1 of 3, until more brokers are available').waitFor()
+  expect(await page.getByText('Retention:').textContent()).not.toContain('Replication factor')
+})

@@ -112,7 +112,7 @@ test('a group shows its lag, and can be paused', async () => {
   await page.getByText(/: lag 0$/).waitFor()
   await page.getByRole('button', { name: 'Pause' }).click()
   await page.getByRole('dialog').getByRole('button', { name: 'Pause' }).click()
-  await page.getByText(/is paused$/).waitFor()
+  await page.getByText('Group team.one in jobs is paused').waitFor()
   await page.getByRole('button', { name: 'Close' }).click()
   await page.getByRole('button', { name: 'Resume' }).waitFor()
   expect(await isWiderThanWindow(page)).toBe(false)
@@ -268,4 +268,24 @@ test('a page of another origin can link to the console, and can use the API only
   await page.getByText('brokers, all alive').waitFor()
   await page.goto(siteAt('127.0.0.1'))
   expect(await page.evaluate(tryEverything)).toEqual(['first', 1, 'open', 'open'])
+})
+
+test('the overview counts groups as their list does, and leads to the failed jobs of each', async () => {
+  const { api } = cluster
+  for (const topic of ['mails', 'texts']) {
+    const producer_id = await api.registerProducer(topic)
+    await api.must('POST', '/producer/produce', { producer_id, topic, message: `one of the ${topic}` })
+    const settings = { group: 'senders', ack: 'each', deliveries_max: 1, dead_letter_topic: 'unsent' }
+    const { consumer_id } = await api.must('POST', '/consumer/register', { topic, ...settings })
+    const { ack_id } = await api.must('POST', '/consumer/consume', { consumer_id, topic })
+    await api.must('POST', '/consumer/nack', { consumer_id, topic, ack_ids: [ack_id], error: `no ${topic}` })
+  }
+  const { groups } = await api.must('GET', '/group-stats')
+
+  const page = await open('console', PHONE)
+  await page.getByRole('link', { name: `${(groups as unknown[]).length} consumer groups` }).waitFor()
+  const summary = page.getByRole('link', { name: 'unsent has 2 dead letters' })
+  expect(await summary.getAttribute('href')).toMatch(/^#\/jobs\/(mails|texts)\/senders\/failed$/)
+  await page.getByRole('link', { name: 'senders in texts', exact: true }).click()
+  await page.getByText('no texts').waitFor()
 })

@@ -166,6 +166,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
         redrive,
         members,
         directory,
+        groupOf: (consumerId) => metadata.state.consumer(consumerId)?.groupName,
         clusterId: () => metadata.state.originId,
         lineage: (topic) => {
           const { state } = metadata

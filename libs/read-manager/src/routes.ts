@@ -51,6 +51,7 @@ export interface RouteParts {
   readonly members: MemberPartitions
   readonly directory: ConsumerDirectory
   readonly browser: TopicBrowser
+  readonly groupOf: (consumerId: number) => string | undefined
   readonly clusterId: () => string
   readonly lineage: (topic: string) => string
 }
@@ -141,10 +142,20 @@ function addConsumeRoutes(
     })
 }
 
-function addPauseRoutes(app: FastifyInstance, { offsets, groups }: RouteParts): void {
+/** Begins a message. The users of a group know it by its name, and rarely see its consumer id. */
+function subjectOf(
+  { consumerId, topic }: { readonly consumerId: number; readonly topic: string },
+  groupOf: RouteParts['groupOf'],
+): string {
+  const group = groupOf(consumerId)
+  return group === undefined ? `Consumer ID ${consumerId}` : `Group ${group} in ${topic}`
+}
+
+function addPauseRoutes(app: FastifyInstance, { offsets, groups, groupOf }: RouteParts): void {
   serve(app, API.pauseConsumer, async ({ consumerId, topic }) => {
     await offsets.pause({ consumerId, topic }, true)
-    return { consumer_id: consumerId, topic, paused: true, message: `Consumer ID ${consumerId} is paused` }
+    const message = `${subjectOf({ consumerId, topic }, groupOf)} is paused`
+    return { consumer_id: consumerId, topic, paused: true, message }
   })
 
   serve(app, API.resumeConsumer, async ({ consumerId, topic, keepsReplacement }) => {
@@ -152,7 +163,7 @@ function addPauseRoutes(app: FastifyInstance, { offsets, groups }: RouteParts): 
     const successors = await (keepsReplacement
       ? groups.resumeUnlessReplaced(identity)
       : groups.resume(identity))
-    const message = `Consumer ID ${consumerId} is not paused`
+    const message = `${subjectOf(identity, groupOf)} is not paused`
     const response = { consumer_id: consumerId, topic, paused: false, message }
     if (successors === undefined) return response
     if (keepsReplacement)
@@ -160,7 +171,7 @@ function addPauseRoutes(app: FastifyInstance, { offsets, groups }: RouteParts): 
         ...response,
         paused: true,
         replaced_by: successors,
-        message: `Consumer ID ${consumerId} stays paused, because another group replaces it`,
+        message: `${subjectOf(identity, groupOf)} stays paused, because another group replaces it`,
       }
     const effect =
       successors.length === 0
@@ -448,10 +459,10 @@ function addDeadLetterRoutes(app: FastifyInstance, { redrive }: RouteParts): voi
   })
 }
 
-function addOffsetRoutes(app: FastifyInstance, { offsets, groups, directory }: RouteParts): void {
+function addOffsetRoutes(app: FastifyInstance, { offsets, groups, directory, groupOf }: RouteParts): void {
   serve(app, API.seek, async (request) => {
     const moved = await offsets.seek(request)
-    return { ...moved, message: `Consumer ID ${request.consumerId} moved to the new position` }
+    return { ...moved, message: `${subjectOf(request, groupOf)} moved to the new position` }
   })
 
   serve(app, API.lag, async (request) => {

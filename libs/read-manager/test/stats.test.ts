@@ -165,7 +165,12 @@ describe('the problem of a group', () => {
 })
 
 test('dead letters are a problem for an hour, or until they are removed', () => {
-  const letters = { topic: 'jobs.dead', count: 1200, newestAgeMs: 5000, groups: ['billing'] }
+  const letters = {
+    topic: 'jobs.dead',
+    count: 1200,
+    newestAgeMs: 5000,
+    groups: [{ topic: 'jobs', group: 'billing' }],
+  }
   expect(deadLetterProblem(letters)).toMatchObject({
     summary: 'jobs.dead has 1,200 dead letters',
     detail: expect.stringContaining('Group billing'),

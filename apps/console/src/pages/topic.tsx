@@ -65,7 +65,7 @@ export function TopicPage({ name }: { readonly name: string }) {
       <Failure failure={failure ?? places.failure} />
       {topic === undefined ? null : (
         <>
-          <p>{settingsOf(topic).join(' · ')}</p>
+          <p>{[replicationText(topic, partitions), ...settingsOf(topic)].join(' · ')}</p>
           {isLeaderless && table}
           <Contents topic={topic} published={total} onChanged={reload} />
           {!isLeaderless && table}
@@ -76,6 +76,17 @@ export function TopicPage({ name }: { readonly name: string }) {
       )}
     </>
   )
+}
+
+/** A cluster with too few brokers stores fewer replicas than the replication factor asks for. */
+function replicationText(
+  { replication_factor: factor }: Topic,
+  partitions: readonly PartitionPlace[],
+): string {
+  const fewest = partitions.reduce((least, { replicas }) => Math.min(least, replicas.length), factor)
+  if (fewest === factor) return `Replication factor: ${factor}`
+  const isUniform = partitions.every(({ replicas }) => replicas.length === fewest)
+  return `Replicas: ${fewest} of ${factor}${isUniform ? '' : ' in some partitions'}, until more brokers are available`
 }
 
 function settingsOf(topic: Topic): readonly string[] {
@@ -89,7 +100,6 @@ function settingsOf(topic: Topic): readonly string[] {
     ...(retention_acked_ms === undefined ? [] : [`${duration(retention_acked_ms)} after ack`]),
   ]
   return [
-    `Replication factor: ${topic.replication_factor}`,
     `Retention: ${retention.length === 0 ? 'unlimited' : retention.join(', ')}`,
     ...(message_bytes_max === undefined ? [] : [`Maximum message size: ${bytes(message_bytes_max)}`]),
     ...(acks === undefined ? [] : [`Acks: ${acks}`]),

@@ -1,4 +1,6 @@
 import { at } from '../api.js'
+import { jobsLink } from '../jobs/job-place.js'
+import { useMay } from '../permissions.js'
 import type { ClusterOverview, Problem } from '../responses.js'
 import { count } from '../text.js'
 
@@ -7,12 +9,20 @@ const KEYED_BY_SUMMARY: readonly Problem['kind'][] = ['limit_usage', 'replicas_d
 
 /** Lists problems. Each links to the page that shows its cause, unless that is the current page. */
 export function Problems({ problems }: { readonly problems: readonly Problem[] }) {
+  const may = useMay()
   if (problems.length === 0) return null
+  const failedIn = ({ failed_in: groups = [] }: Problem) =>
+    groups.filter(({ topic }) => may('listJobs', topic))
+  const linkOf = (problem: Problem): string => {
+    const [first] = failedIn(problem)
+    return first === undefined ? `#/${causeOf(problem)}` : jobsLink(first, 'failed')
+  }
   return (
     <ul class="problems" aria-label="Problems">
       {problems.map((problem) => {
         const { kind, severity, summary, detail, topic = '', instances } = problem
-        const cause = `#/${causeOf(problem)}`
+        const cause = linkOf(problem)
+        const groups = failedIn(problem)
         return (
           <li
             key={`${kind} ${severity} ${cause} ${KEYED_BY_SUMMARY.includes(kind) ? summary : topic}`}
@@ -24,6 +34,19 @@ export function Problems({ problems }: { readonly problems: readonly Problem[] }
                 {cause === location.hash || instances !== undefined ? summary : <a href={cause}>{summary}</a>}
               </strong>
               <p>{detail}</p>
+              {groups.length > 1 && (
+                <p>
+                  Failed jobs:{' '}
+                  {groups.map((place, i) => (
+                    <>
+                      {i > 0 && ' · '}
+                      <a href={jobsLink(place, 'failed')}>
+                        {place.group} in {place.topic}
+                      </a>
+                    </>
+                  ))}
+                </p>
+              )}
               {instances === undefined ? null : (
                 <details>
                   <summary>
@@ -31,7 +54,7 @@ export function Problems({ problems }: { readonly problems: readonly Problem[] }
                   </summary>
                   {instances.map((instance) => (
                     <p>
-                      <a href={`#/${causeOf({ kind, severity, ...instance })}`}>{instance.summary}</a>
+                      <a href={linkOf({ kind, severity, ...instance })}>{instance.summary}</a>
                     </p>
                   ))}
                 </details>

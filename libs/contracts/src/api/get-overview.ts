@@ -50,6 +50,7 @@ export const getOverview = defineOperation({
     topic_count: Count('Number of topics.'),
     partition_count: Count('Number of partitions, including internal ones.'),
     group_count: Count('Number of consumer groups, including those of Kafka clients.'),
+    group_topic_count: Count('Number of consumer groups, counting each once per topic, as `problems` does.'),
     unhealthy_partitions: List(
       Strict({
         partition: PartitionName,

@@ -97,7 +97,7 @@ export class ClusterStats {
       fault_tolerance: faultTolerance,
       topic_count: partitionsByTopic(snapshot).size,
       partition_count: partitions.length,
-      group_count: this.#countGroups(snapshot),
+      ...this.#countGroups(snapshot),
       unhealthy_partitions: unhealthy.slice(0, LISTED_MAX).map(({ info, led, missing }) => ({
         partition: info.name,
         topic: info.topic,
@@ -136,10 +136,14 @@ export class ClusterStats {
     return topicStats(snapshot, trends, sizes)
   }
 
-  #countGroups(snapshot: Snapshot): number {
-    const own = new Set(Array.from(this.#parts.metadata.state.groupConsumers(), ({ groupName }) => groupName))
-    const kafka = new Set(snapshot.groups.flatMap((group) => group.kafka?.group ?? []))
-    return own.size + kafka.size + omittedKafkaGroups(snapshot)
+  #countGroups(snapshot: Snapshot): Pick<ResponseOf<'getOverview'>, 'group_count' | 'group_topic_count'> {
+    const own = Array.from(this.#parts.metadata.state.groupConsumers(), ({ groupName }) => groupName)
+    const kafka = snapshot.groups.flatMap((group) => group.kafka?.group ?? [])
+    const omittedCount = omittedKafkaGroups(snapshot)
+    return {
+      group_count: new Set(own).size + new Set(kafka).size + omittedCount,
+      group_topic_count: own.length + kafka.length + omittedCount,
+    }
   }
 }
 

@@ -309,13 +309,9 @@ function deadLetterProblems(
       expiredCount,
       unreadCount: owners.unreadCount(partitions),
       newestAgeMs: now - newestAt,
-      groups: [
-        ...new Set(
-          failing.flatMap((one) =>
-            one.dead_letter_topic === topic ? [`${one.group} in ${one.topic!}`] : [],
-          ),
-        ),
-      ],
+      groups: failing.flatMap((one) =>
+        one.dead_letter_topic === topic ? [{ topic: one.topic!, group: one.group }] : [],
+      ),
     })
     if (problem !== undefined) problems.set(topic, problem)
   }

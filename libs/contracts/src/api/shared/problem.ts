@@ -57,6 +57,12 @@ const DESCRIPTION = {
   broker_id: Type.Optional(BrokerId),
   group: Type.Optional(Text('The consumer group that has the problem.')),
   topic: Type.Optional(Text('The topic that has the problem, or that the group consumes.')),
+  failed_in: Type.Optional(
+    List(
+      Strict({ topic: Text('The topic that the group consumes.'), group: Text("The group's name.") }),
+      'For `dead_letters`, the first 10 groups whose failed jobs they are.',
+    ),
+  ),
 }
 
 export const Problem = Strict({

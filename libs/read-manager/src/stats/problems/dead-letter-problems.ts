@@ -7,6 +7,7 @@ import type { Problem } from './problem.js'
 
 /** How long a new dead letter is reported. */
 const RECENT_MS = 3_600_000
+const LISTED_GROUPS_MAX = 10
 /** Expiry is routine, so its dead letters are reported only once they add up. */
 const EXPIRED_MIN = { count: 1000, bytes: 64 * 1024 * 1024 }
 /** The error text is no evidence of an expiry, because a handler can fail with `expired` too. */
@@ -17,19 +18,20 @@ export function deadLetterProblem(letters: {
   readonly topic: string
   readonly count: number
   readonly newestAgeMs: number
-  /** The groups that are known to have failures in the topic, such as `workers in orders`. */
-  readonly groups: readonly string[]
+  /** The groups that are known to have failures in the topic. */
+  readonly groups: NonNullable<Problem['failed_in']>
   readonly expiredCount?: number
   /** The part of `count` that has not been read yet. */
   readonly unreadCount?: number
 }): Problem | undefined {
   const { topic, count, newestAgeMs, groups, expiredCount = 0, unreadCount = 0 } = letters
   if (count <= 0 || newestAgeMs >= RECENT_MS) return undefined
+  const names = groups.map((one) => `${one.group} in ${one.topic}`)
   const origin =
     groups.length === 1
-      ? `Group ${groups[0]!}`
+      ? `Group ${names[0]!}`
       : groups.length > 1
-        ? `Groups ${namesText(groups)}`
+        ? `Groups ${namesText(names)}`
         : 'A consumer'
   const evidence =
     expiredCount > 0 && unreadCount > 0
@@ -46,6 +48,7 @@ export function deadLetterProblem(letters: {
     summary: `${topic} has ${counted(count, 'dead letter', 'dead letters')}${rest}`,
     detail: `${evidence} ${remedy}`,
     topic,
+    ...(groups.length > 0 && { failed_in: groups.slice(0, LISTED_GROUPS_MAX) }),
   }
 }
 

@@ -96,13 +96,16 @@ function rowsOf(alike: readonly Problem[]): Health['problems'] {
     summary: `${numberText(alike.length)} ${PLURALS[kind]!}`,
     detail: `${summary}. ${detail}`,
     count: alike.length,
-    instances: alike.slice(0, INSTANCES_MAX).map(({ summary, detail, broker_id, group, topic }) => ({
-      summary,
-      detail,
-      ...(broker_id !== undefined && { broker_id }),
-      ...(group !== undefined && { group }),
-      ...(topic !== undefined && { topic }),
-    })),
+    instances: alike
+      .slice(0, INSTANCES_MAX)
+      .map(({ summary, detail, broker_id, group, topic, failed_in }) => ({
+        summary,
+        detail,
+        ...(broker_id !== undefined && { broker_id }),
+        ...(group !== undefined && { group }),
+        ...(topic !== undefined && { topic }),
+        ...(failed_in && { failed_in }),
+      })),
   }
   return [withTopics(row, alike)]
 }

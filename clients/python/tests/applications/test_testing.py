@@ -41,8 +41,8 @@ def test_a_test_message_has_the_properties_of_a_delivered_one(sluice, topic, wor
     options = {"key": key, "headers": {"a": "b"}, "dedup_key": "d", "timestamp": datetime.now(timezone.utc)}
     delivered = queue.Queue()
     sluice.publish(topic, value, **options)
-    workers.start(delivered.put)
-    real, made = delivered.get(timeout=LIMIT), make_message(value, topic=topic, **options)
+    workers.start(delivered.put, max_deliveries=5)
+    real, made = delivered.get(timeout=LIMIT), make_message(value, topic=topic, max_deliveries=5, **options)
     names = {name for name, member in vars(Message).items() if isinstance(member, property)}
     names -= {"offset", "job_id", "receipt_id", "stopping"}
     assert {name: getattr(made, name) for name in names} == {name: getattr(real, name) for name in names}

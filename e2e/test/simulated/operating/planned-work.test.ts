@@ -14,7 +14,7 @@ const POLL_MS = 40
 
 const startCluster = useClusterPerTest()
 
-const overview = (): Promise<Overview> => sluice.request('GET', '/overview')
+const overview = async (): Promise<Overview> => (await sluice.request('GET', '/overview')) as Overview
 const findingsOf = ({ problems }: Overview): string[] =>
   problems.map(({ severity, kind }) => `${severity} ${kind}`)
 const setMaintenance = (id: number, enabled: boolean): Promise<unknown> =>
@@ -24,7 +24,7 @@ const setMaintenance = (id: number, enabled: boolean): Promise<unknown> =>
 async function moveLeaderships(id: number, enabled: boolean): Promise<void> {
   await setMaintenance(id, enabled)
   await eventually(async () => {
-    const { brokers }: ResponseOf<'listBrokers'> = await sluice.request('GET', '/brokers')
+    const { brokers } = (await sluice.request('GET', '/brokers')) as ResponseOf<'listBrokers'>
     const { leads, preferred, leads_metadata: leadsMetadata } = brokers.find((one) => one.broker_id === id)!
     expect(leads).toBe(enabled ? 0 : preferred)
     expect(enabled && leadsMetadata).toBe(false)

@@ -2,9 +2,11 @@
 
 cache=$PWD/node_modules/.cache
 
-# Each Debian package, with the programs of which any one makes it unnecessary.
+# Each Debian package, with the programs of which any one makes it unnecessary, or with its folder if it is a library.
 declare -A DEBIAN_PACKAGES=(
   [chromium-headless-shell]='chromium-headless-shell chromium chromium-browser google-chrome'
+  [golang-github-shopify-sarama-dev]='/usr/share/gocode/src/github.com/Shopify/sarama'
+  [golang-go]='go'
   [iproute2]='ip /usr/sbin/ip'
   [kcat]='kcat'
   [nginx-light]='nginx /usr/sbin/nginx'
@@ -32,7 +34,7 @@ install_debian_packages() {
   local package missing=()
   for package in "$@"; do
     # shellcheck disable=SC2086
-    command -v ${DEBIAN_PACKAGES[$package]} >/dev/null || missing+=("$package")
+    command -v ${DEBIAN_PACKAGES[$package]} >/dev/null || [ -d "${DEBIAN_PACKAGES[$package]}" ] || missing+=("$package")
   done
   if ((${#missing[@]} == 0)); then return; fi
   apt-get update -qq &&

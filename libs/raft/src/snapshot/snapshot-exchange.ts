@@ -291,7 +291,7 @@ export class SnapshotExchange implements SnapshotCarrier {
       return
     }
     const { from, offer } = finished
-    const delivered = new DeliveredSource(source, () => this.#receiver.released(key))
+    const delivered = new DeliveredSource(source, () => this.#report(() => this.#receiver.released(key)))
     this.#options.onReceived(offer.group, from, offer.term, source.meta, delivered)
   }
 

@@ -60,8 +60,16 @@ interface FinishedReception {
   readonly offer: OfferFrame
 }
 
+interface WaitingOffer extends FinishedReception {
+  silentTicks: number
+}
+
 /** Finished transfers are remembered, so that DONE can be resent to a sender that missed it. */
 const FINISHED_MAX = 1024
+/** The sender of an offer that finds the queue full must offer it again. */
+const WAITING_MAX = 1024
+/** A waiting offer is forgotten unless its sender repeats it within this many ticks. */
+const WAITING_TICKS_MAX = 30
 
 /**
  * The receiving side of the snapshot protocol for all groups of a process, with one transfer per group. It has no I/O
@@ -72,6 +80,8 @@ export class SnapshotReceiver {
   readonly #limits: ReceiverLimits
   readonly #receptions = new Map<RaftGroupId, Reception>()
   readonly #finished = new Map<RaftGroupId, { readonly from: NodeId; readonly transfer: TransferId }>()
+  /** The offers that were rejected because of `transfersMax`, oldest first. */
+  readonly #waiting = new Map<RaftGroupId, WaitingOffer>()
   #nextKey: ReceptionKey = 1
   #actions: ReceiverAction[] = []
 
@@ -140,10 +150,16 @@ export class SnapshotReceiver {
     return { from, offer }
   }
 
-  /** The group no longer needs the snapshot, so it can receive another. */
+  /** The group no longer needs the snapshot, so it can receive another. The oldest waiting offer takes its place. */
   released(key: ReceptionKey): void {
     const reception = this.#byKey(key)
     if (reception !== undefined) this.#receptions.delete(reception.offer.group)
+    for (const [group, { from, offer }] of this.#waiting) {
+      if (this.#receptions.size >= this.#limits.transfersMax) break
+      this.#waiting.delete(group)
+      // To the protocol, this is an offer that the network has duplicated and delayed.
+      this.#offered(from, offer)
+    }
   }
 
   /** A file operation failed, and the file was cleaned up. */
@@ -160,6 +176,8 @@ export class SnapshotReceiver {
     for (const reception of this.#receptions.values())
       if (reception.phase === 'receiving' && ++reception.silentTicks >= this.#limits.silentTicksMax)
         this.#end(reception, true)
+    for (const [group, waiting] of this.#waiting)
+      if (++waiting.silentTicks >= WAITING_TICKS_MAX) this.#waiting.delete(group)
   }
 
   /** A snapshot that the group has already received stays usable. */
@@ -167,9 +185,11 @@ export class SnapshotReceiver {
     const reception = this.#receptions.get(group)
     if (reception !== undefined) this.#end(reception, true)
     this.#finished.delete(group)
+    this.#waiting.delete(group)
   }
 
   close(): void {
+    this.#waiting.clear()
     for (const reception of [...this.#receptions.values()]) this.#end(reception, true)
   }
 
@@ -189,6 +209,7 @@ export class SnapshotReceiver {
     const rejection = this.#rejectionOf(from, offer, reception)
     if (rejection === 'ignore') return
     if (rejection !== undefined) {
+      if (rejection === SnapshotRejection.BUSY && reception === undefined) this.#queue(from, offer)
       this.#reject(from, offer, rejection)
       return
     }
@@ -207,6 +228,11 @@ export class SnapshotReceiver {
     }
     this.#end(reception, false)
     this.#begin(from, offer)
+  }
+
+  #queue(from: NodeId, offer: OfferFrame): void {
+    if (this.#waiting.size < WAITING_MAX || this.#waiting.has(offer.group))
+      this.#waiting.set(offer.group, { from, offer, silentTicks: 0 })
   }
 
   /**
@@ -267,6 +293,9 @@ export class SnapshotReceiver {
   }
 
   #cancelled(from: NodeId, frame: CancelFrame): void {
+    const waiting = this.#waiting.get(frame.group)
+    if (waiting?.from === from && sameTransfer(waiting.offer.transfer, frame.transfer))
+      this.#waiting.delete(frame.group)
     const reception = this.#receptions.get(frame.group)
     if (reception === undefined || !isOf(reception, from, frame)) return
     // Keep the received data, because another sender may offer the same content.
@@ -278,6 +307,7 @@ export class SnapshotReceiver {
     const counts = { receivedTo: 0, writtenTo: 0, silentTicks: 0 }
     this.#receptions.set(offer.group, { key, from, offer, phase: 'opening', ...counts })
     this.#finished.delete(offer.group)
+    this.#waiting.delete(offer.group)
     this.#actions.push({ kind: 'open', key, offer })
   }
 

@@ -385,6 +385,36 @@ describe('a receiver', () => {
     ])
   })
 
+  test('gives a free slot to the oldest offer that it had no room for', () => {
+    const receiver = receiving({ transfersMax: 1 })
+    receiver.receive(FROM, offer())
+    receiver.receive(OTHER, offer({ group: groupId(GROUP + 1) }))
+    receiver.receive(FROM, offer({ group: groupId(GROUP + 2) }))
+    receiver.receive(OTHER, offer({ group: groupId(GROUP + 1) }))
+    wanted(receiver)
+    receiver.released(1)
+    expect(receiver.take()).toMatchObject([{ kind: 'open', offer: { group: GROUP + 1 } }])
+    receiver.opened(2, 0)
+    expect(wanted(receiver)).toEqual(['accept 0 to 2'])
+    receiver.released(2)
+    expect(receiver.take()).toMatchObject([{ kind: 'open', offer: { group: GROUP + 2 } }])
+  })
+
+  test.each<[string, (receiver: SnapshotReceiver) => void]>([
+    ['its sender cancels it', (it) => it.receive(FROM, { kind: CANCEL, ...HEAD })],
+    ['its sender falls silent', (it) => Array.from({ length: 30 }, () => it.tick())],
+    ['its group is closed', (it) => it.cancel(GROUP)],
+    ['the receiver is closed', (it) => it.close()],
+  ])('forgets a waiting offer when %s', (_, end) => {
+    const receiver = receiving({ transfersMax: 1 })
+    receiver.receive(FROM, offer({ group: groupId(GROUP + 1) }))
+    receiver.receive(FROM, offer())
+    end(receiver)
+    wanted(receiver)
+    receiver.released(1)
+    expect(wanted(receiver)).toEqual([])
+  })
+
   test('prefers a later term and a later transfer, and ignores an earlier one', () => {
     const receiver = receiving()
     const later = offer({ transfer: { epoch: 5, sequence: 2 }, meta: metaOf(20) })

@@ -1,6 +1,7 @@
+import { Batcher } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { PartitionSnapshot, StoredBatch } from '@sluice/partition'
-import type { RestoredOutcomes, Stores } from '@sluice/persistence'
+import type { RestoredOutcomes, StoredPartition, Stores } from '@sluice/persistence'
 import type { SnapshotMeta, SnapshotSource } from '@sluice/raft'
 import { BrokerError } from '@sluice/domain'
 import type { ReplicaSnapshots } from '../replica/partition-replica.js'
@@ -12,10 +13,22 @@ import {
   readPartitionSnapshot,
 } from './partition-snapshot.js'
 
+const LOADS_AT_ONCE = 64
+
 /** A snapshot omits the entries that are not flushed yet, because the Raft log still has those. */
 export class DatabaseSnapshots implements ReplicaSnapshots {
   readonly #stores: Stores
   readonly #mayOmitBatches: () => boolean
+  /** Hundreds of moves can start at once. Their loads share one connection, so that the database stays responsive. */
+  readonly #loads = new Batcher<number, StoredPartition | undefined>({
+    name: 'loading of snapshots',
+    countMax: LOADS_AT_ONCE,
+    serial: { stepsPerCall: 1, failsWaiting: () => false },
+    serve: async (groupIds) => {
+      const found = await this.#stores.partitions.loadCopies([...new Set(groupIds)])
+      return groupIds.map((groupId) => found.get(groupId))
+    },
+  })
 
   /**
    * @param mayOmitBatches returns true if snapshots may omit the record batches, because every broker in the cluster
@@ -56,7 +69,8 @@ export class DatabaseSnapshots implements ReplicaSnapshots {
     { groupId, name }: PartitionInfo,
     configurationAt: (index: number) => Uint8Array,
   ): Promise<{ readonly state: PartitionSnapshot; readonly meta: SnapshotMeta }> {
-    const state = await this.#stores.partitions.load(groupId)
+    // A shared load may have failed because another partition is damaged.
+    const state = await this.#loads.call('', groupId).catch(() => this.#stores.partitions.load(groupId))
     if (state === undefined || state.isRestoring === true)
       throw new BrokerError(
         'INTERNAL',

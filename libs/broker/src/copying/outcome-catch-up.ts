@@ -28,8 +28,10 @@ export async function stageOutcomes(parts: Parts, copy: Copy): Promise<RestoredO
   const { broker, groupId, signal } = copy
   const kept = new Map<number, OutcomeWindow>()
   let stagedCount = 0
-  await store.unstage(groupId)
-  for (const whole of rangesOf(copy)) {
+  const ranges = rangesOf(copy)
+  // What an earlier attempt has staged is otherwise never read, and the next start deletes it.
+  if (ranges.length > 0) await store.unstage(groupId)
+  for (const whole of ranges) {
     const { consumerId } = whole
     const own = await ownWindow(calls, whole)
     if (own !== undefined) kept.set(consumerId, own)

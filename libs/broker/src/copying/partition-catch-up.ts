@@ -64,6 +64,14 @@ export class PreparedSnapshot implements SnapshotSource {
   }
 }
 
+interface Fetching {
+  /** The partition's other replicas, starting with the one that created the snapshot. */
+  readonly brokers: readonly number[]
+  readonly signal: AbortSignal
+  /** True if the replica has never had a message, so that there is nothing to compare. */
+  readonly isEmpty?: boolean
+}
+
 /** Totals since the broker started. */
 export interface CatchUpCounters {
   readonly batches: number
@@ -116,13 +124,12 @@ export class PartitionCatchUp {
 
   /**
    * Fetches the batches that this broker needs in order to restore a snapshot.
-   * @param brokers the partition's other replicas, starting with the one that created the snapshot
    * @throws BrokerError, RpcError if none of them can supply the missing batches
    */
   async prepare(
     { groupId, name }: PartitionInfo,
     source: SnapshotSource,
-    { brokers, signal }: { readonly brokers: readonly number[]; readonly signal: AbortSignal },
+    { brokers, signal, isEmpty = false }: Fetching,
   ): Promise<PreparedSnapshot> {
     const { state } = await readPartitionHead(source)
     let failure: unknown = new BrokerError('BROKER_UNREACHABLE', `${name} has no other replica`)
@@ -130,7 +137,7 @@ export class PartitionCatchUp {
       for (const broker of brokers)
         try {
           await this.#checkSource(broker, groupId, state)
-          const { keepTo, from } = await this.#gather(broker, groupId, state, signal)
+          const { keepTo, from } = await this.#gather(broker, groupId, state, { signal, isEmpty })
           // The source may have lost its database in the meantime, and restored an older snapshot.
           await this.#checkSource(broker, groupId, state)
           const copied = { groupId, from, to: state.nextOffset }
@@ -167,10 +174,11 @@ export class PartitionCatchUp {
     broker: number,
     groupId: number,
     state: PartitionSnapshot,
-    signal: AbortSignal,
+    { signal, isEmpty }: Omit<Fetching, 'brokers'>,
   ): Promise<{ readonly keepTo: number | undefined; readonly from: number }> {
     const { logStart, nextOffset } = state
-    const keepTo = await this.#comparedTo(broker, groupId, state, signal)
+    if (nextOffset === 0) return { keepTo: undefined, from: 0 }
+    const keepTo = isEmpty === true ? undefined : await this.#comparedTo(broker, groupId, state, signal)
     const from = keepTo ?? (await this.#copied.batchAt(groupId, logStart)) ?? logStart
     let at = await this.#copiedTo(broker, { groupId, from, to: nextOffset }, signal)
     const before = at

@@ -27,8 +27,8 @@ export class SnapshotArrivals {
     const { replica, deliver } = this.#parts
     const found = replica(groupId)
     // A metadata snapshot is always complete. A partition's cannot be compared with a database that is being restored,
-    // and the Raft group discards it.
-    if (found === undefined || found.group.isRestoring) {
+    // and the Raft group discards it. It also discards a repeated snapshot, which the leader sends if a restore is slow.
+    if (found === undefined || found.group.isRestoring || source.meta.index <= found.group.commit) {
       deliver(groupId, source)
       return
     }
@@ -62,7 +62,8 @@ export class SnapshotArrivals {
       const { isWhole } = await readPartitionHead(source)
       const others = info.replicas.filter((id) => id !== brokerId && id !== from)
       const brokers = [from, ...others]
-      const complete = isWhole ? source : await catchUp.prepare(info, source, { brokers, signal })
+      const isEmpty = replica.nextOffset === 0
+      const complete = isWhole ? source : await catchUp.prepare(info, source, { brokers, signal, isEmpty })
       // If the replica was reopened in the meantime, the database has changed since it was compared.
       if (this.#parts.replica(info.groupId) === replica) deliver(info.groupId, complete)
       else await source.close()

@@ -7,6 +7,7 @@ import { CopiedBatches } from '../batches/copied-batches.js'
 import { beginsIn } from '../batches/rechecked.js'
 import type { Database } from '../connection/database.js'
 import { writeDeltas } from './delta-writer.js'
+import type { FirstRestores } from './first-restores.js'
 import { LeftoverBatches } from '../batches/leftover-batches.js'
 import type { Tables } from '../connection/tables.js'
 import { RESTORING_INDEX } from '../connection/restoring-index.js'
@@ -34,14 +35,20 @@ const PIECE_BYTES = 32 * 1024 * 1024
  * complete only when the returned promise resolves.
  */
 export async function restorePartition(
-  db: Database,
+  {
+    db,
+    clock,
+    firstRestores,
+  }: { readonly db: Database; readonly clock: Clock; readonly firstRestores: FirstRestores },
   partition: RestoredPartition,
   { keepTo, batches, outcomes }: RestoredContent,
-  clock: Clock,
 ): Promise<void> {
   const pieces = batches[Symbol.asyncIterator]()
   const first = await pieces.next()
   const second = first.done === true ? first : await pieces.next()
+  const hasOutcomes = outcomes !== undefined && outcomes.kept.size + outcomes.stagedCount > 0
+  const isSimple = second.done === true && keepTo === undefined && !hasOutcomes
+  if (isSimple && (await firstRestores.store(partition, first.done === true ? [] : first.value))) return
   const put = async (target: Database, step: RunStep): Promise<void> => {
     const restore = new Restore(target, step, partition, clock)
     const deltas = new RestoreDeltas(partition, keepTo)

@@ -7,6 +7,7 @@ import { isCurrent } from '../batches/replaced-ranges.js'
 import type { Database } from '../connection/database.js'
 import { type RestoredContent, restorePartition } from './partition-restore.js'
 import type { RestoredPartition } from './restore-deltas.js'
+import { FirstRestores } from './first-restores.js'
 
 /** A read always returns at least one batch. */
 export const READ_BYTES = 1024 * 1024
@@ -24,10 +25,12 @@ export interface PartitionContent {
 export class PartitionSnapshots {
   readonly #db: Database
   readonly #clock: Clock
+  readonly #firstRestores: FirstRestores
 
   constructor(db: Database, clock: Clock) {
     this.#db = db
     this.#clock = clock
+    this.#firstRestores = new FirstRestores(db, clock)
   }
 
   measure(
@@ -61,7 +64,11 @@ export class PartitionSnapshots {
 
   /** See `partition-restore.ts`. */
   restore(partition: RestoredPartition, content: RestoredContent): Promise<void> {
-    return restorePartition(this.#db, partition, content, this.#clock)
+    return restorePartition(
+      { db: this.#db, clock: this.#clock, firstRestores: this.#firstRestores },
+      partition,
+      content,
+    )
   }
 }
 

@@ -67,7 +67,12 @@ export class PartitionStore {
 
   /** Returns all parts, for a copy, or `undefined` if the partition has never been flushed. */
   async load(groupId: number): Promise<StoredPartition | undefined> {
-    return (await this.#load([groupId], () => true)).get(groupId)
+    return (await this.loadCopies([groupId])).get(groupId)
+  }
+
+  /** Like `load` for several partitions, which share most of the queries. */
+  loadCopies(groupIds: readonly number[]): Promise<ReadonlyMap<number, StoredPartition>> {
+    return this.#load(groupIds, () => true)
   }
 
   /**

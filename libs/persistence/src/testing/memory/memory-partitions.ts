@@ -37,6 +37,7 @@ export function memoryPartitions(transact: Transact, clock: Clock): Stores['part
     appliedIndexes: () => column('applied_index'),
     newestTimestamps: () => column('latest_timestamp'),
     load: (groupId) => transact(({ tables }) => loadAll(tables, [groupId], clock, () => true).get(groupId)),
+    loadCopies: (groupIds) => transact(({ tables }) => loadAll(tables, groupIds, clock, () => true)),
     loadAll: (groupIds) => transact(({ tables }) => loadAll(tables, groupIds, clock)),
     check: (groupId) =>
       transact(({ tables }) => {

@@ -17,6 +17,8 @@ export interface BackgroundTask {
   /** While it returns true, a run waits until the process wakes for other periodic work. Defaults to `isIdle`. */
   readonly isDeferrable?: () => boolean
   readonly runsImmediately?: boolean
+  /** Receives a function that starts an extra run, after the current one if there is one. */
+  readonly wakesOn?: (wake: () => void) => void
   /** A failure is logged, and the next run retries. It should return early when `signal` is aborted. */
   readonly run: (signal: AbortSignal) => Promise<void> | void
 }
@@ -28,6 +30,8 @@ export class BackgroundTasks {
   readonly #stopped = new AbortController()
   readonly #failing = new Set<BackgroundTask>()
   readonly #running = new Map<BackgroundTask, Promise<void>>()
+  /** The tasks that run again as soon as possible. */
+  readonly #woken = new Set<BackgroundTask>()
   #cancels: readonly (() => void)[] | undefined
 
   constructor(tasks: readonly BackgroundTask[], logger: Logger) {
@@ -54,6 +58,7 @@ export class BackgroundTasks {
 
   #repeat(task: BackgroundTask, phase: number): () => void {
     if (task.runsImmediately === true) this.#run(task)
+    task.wakesOn?.(() => this.#wake(task))
     let wasRunning = false
     let skippedMs = 0
     const runIfDue = (lateMs: number): void => {
@@ -67,6 +72,16 @@ export class BackgroundTasks {
     if (task.everyMs > SLOT_MS && task.everyMs % SLOT_MS === 0)
       return inSlots(task.everyMs / SLOT_MS, phase, () => runIfDue(0))
     return sharedInterval(task.everyMs, runIfDue, task.isDeferrable ?? task.isIdle)
+  }
+
+  /** The run begins after the caller has returned, which may be in the middle of applying a Raft entry. */
+  #wake(task: BackgroundTask): void {
+    if (this.#woken.has(task)) return
+    this.#woken.add(task)
+    void Promise.resolve(this.#running.get(task)).then(() => {
+      this.#woken.delete(task)
+      if (!this.#stopped.signal.aborted && !this.#running.has(task)) this.#run(task)
+    })
   }
 
   /** Creates no promise for a synchronous run, because that costs more than most runs do. */

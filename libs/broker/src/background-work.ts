@@ -75,10 +75,12 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
   const { config, clock, placement, metadata, upkeep, schedulers, forced, kafka } = parts
   const { replica, source, activity, balancer } = metadata
   const { replicas, mover, closer } = placement
-  const whenReady = (run: () => Promise<void>) => async (): Promise<void> => {
-    if (source.ready) await run()
-  }
-  const whenBootstrapped = (run: () => Promise<void>) => async (): Promise<void> => {
+  const whenReady =
+    (run: BackgroundTask['run']) =>
+    async (signal: AbortSignal): Promise<void> => {
+      if (source.ready) await run(signal)
+    }
+  const whenBootstrapped = (run: () => Promise<void> | void) => async (): Promise<void> => {
     if (replica.state.clusterId !== '') await run()
   }
   const sweeping = (
@@ -139,7 +141,11 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       name: 'replica moves',
       everyMs: FREQUENT_MS,
       isIdle,
-      run: whenReady(() => mover.round(replicas.moved())),
+      wakesOn: (wake) =>
+        source.onChange((changes = []) => {
+          if (mover.noteStarted(changes.flatMap(({ partitions }) => partitions))) wake()
+        }),
+      run: whenReady((signal) => mover.run(signal)),
     },
     { name: 'closing partitions', everyMs: FREQUENT_MS, isIdle, run: whenReady(() => closer.round()) },
     {
@@ -165,7 +171,16 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       everyMs: 1000,
       run: whenBootstrapped(() => activity.decide(replica)),
     },
-    { name: 'cluster rebalancing', everyMs: 1000, run: whenBootstrapped(() => balancer.round(replica)) },
+    { name: 'metadata members', everyMs: 1000, run: whenBootstrapped(() => balancer.changeMembers(replica)) },
+    {
+      name: 'cluster rebalancing',
+      everyMs: 1000,
+      wakesOn: (wake) =>
+        replica.onChange(() => {
+          if (balancer.hasProgressed(replica)) wake()
+        }),
+      run: whenBootstrapped(() => balancer.decide(replica)),
+    },
     {
       name: 'log truncation',
       everyMs: 1000,

@@ -46,6 +46,26 @@ test('a task repeats, one run at a time, until it is stopped', async () => {
   expect({ rounds, inFlight, most }).toEqual({ rounds: stopped, inFlight: 0, most: 1 })
 })
 
+test('a task that is woken runs at once, or once more after its current run, and never after the stop', async () => {
+  const wakes: (() => void)[] = []
+  const first = deferred<void>()
+  let runs = 0
+  const run = (): Promise<void> | undefined => (++runs === 1 ? first.promise : undefined)
+  const one = tasksOf([{ name: 'task', everyMs: 3_600_000, wakesOn: (wake) => wakes.push(wake), run }])
+  one.start()
+  const wake = async (): Promise<number> => {
+    wakes[0]!()
+    await new Promise((resolve) => setImmediate(resolve))
+    return runs
+  }
+  expect([await wake(), await wake(), await wake()]).toEqual([1, 1, 1])
+  first.resolve()
+  await new Promise((resolve) => setImmediate(resolve))
+  expect(runs).toBe(2)
+  await one.stop()
+  expect(await wake()).toBe(2)
+})
+
 test('a task can run immediately, before its first interval', async () => {
   const rounds = { now: 0, later: 0 }
   const count = (name: keyof typeof rounds): void => {

@@ -193,6 +193,8 @@ export const FEATURE_LEVELS = {
   stallLimits: 10,
   /** Lists and bulk operations can select jobs by age. */
   jobAge: 10,
+  /** A rebalance plan records its limit on the bytes in flight, and one command reports many replica moves. */
+  bulkMoves: 10,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

@@ -1,6 +1,11 @@
 export { type AccessKey, accessKeyStatus, type RequestLimit } from './entities/access-key.js'
 export { AUDIT_EVENTS_PER_CATEGORY_MAX, type AuditEvent } from './entities/audit-trail.js'
-export { encodeMetadataCommand, type MetadataCommand, parseMetadataCommand } from './command/command.js'
+export {
+  encodeMetadataCommand,
+  type MetadataCommand,
+  type MoveReport,
+  parseMetadataCommand,
+} from './command/command.js'
 export type {
   ActorType,
   BrokerInfo,
@@ -52,15 +57,9 @@ export { downloadSnapshot, snapshotChunks, unpackChunk } from './transfer/snapsh
 export { DEFAULT_SETTINGS } from './state/tables.js'
 export { type Layouts, planChanges, type PlannedChange } from './balance/planner.js'
 export { isReplicationSettled, replicatedPartitions } from './balance/replica-counts.js'
+export { byteLimitOf, type PlanLimits, planLimits } from './plan/plan-steps.js'
 export type { PlanBroker, PlanPartition } from './balance/layout.js'
-export {
-  emptied,
-  type LeaderView,
-  MOVE_TIMEOUT_MS,
-  MOVES_AT_ONCE,
-  nextAction,
-  ordersFor,
-} from './balance/next-action.js'
+export { emptied, type LeaderView, nextAction, ordersFor } from './balance/next-action.js'
 export { type BalancePlan, isRunning, type PlannedMove } from './plan/plan.js'
 export type { TopicGrowth } from './entities/topic-growth.js'
 export { type Joiners, withdrawals } from './balance/joiners.js'

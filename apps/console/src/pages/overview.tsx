@@ -7,7 +7,7 @@ import { Chart } from '../parts/chart.js'
 import { Failure } from '../parts/failure.js'
 import { Problems, problemsOf } from '../parts/problems.js'
 import { Allowed } from '../permissions.js'
-import { count, rate } from '../text.js'
+import { count, duration, rate } from '../text.js'
 import { useResponse } from '../use-response.js'
 
 const EVERY_MS = 3000
@@ -116,7 +116,8 @@ function counted(value: number, noun: string): string {
 
 function PlanOfMoves() {
   const { data: plan, failure, reload } = useResponse<Plan>('rebalance', 5000)
-  const done = plan?.moves.filter(({ state }) => state !== 'waiting' && state !== 'moving').length ?? 0
+  const { waiting = 0, moving = 0 } = plan?.moves_by_state ?? {}
+  const done = (plan?.moves_total ?? 0) - waiting - moving
   const change = (method: 'POST' | 'DELETE') => async (): Promise<string> => {
     const { message } = await request<{ readonly message: string }>(
       method,
@@ -136,9 +137,10 @@ function PlanOfMoves() {
       )}
       {plan === undefined ? null : (
         <p>
-          Rebalance {plan.rebalance_id} ({plan.reason}) is {plan.state}: {done} of {plan.moves.length} replica
-          moves have ended.{' '}
-          <progress value={done} max={Math.max(plan.moves.length, 1)} aria-label="Rebalance progress" />
+          Rebalance {plan.rebalance_id} ({plan.reason}) is {plan.state}: {count(done)} of{' '}
+          {count(plan.moves_total)} replica moves have ended.
+          {plan.expected_ms > 0 ? ` Time remaining: about ${duration(plan.expected_ms)}.` : ''}{' '}
+          <progress value={done} max={Math.max(plan.moves_total, 1)} aria-label="Rebalance progress" />
         </p>
       )}
       {plan?.state === 'running' ? (

@@ -1,5 +1,13 @@
 import type { Clock } from '@sluice/foundation'
-import { emptied, type Joiners, type LeaderView, type MetadataCommand, nextAction } from '@sluice/metadata'
+import {
+  type BalancePlan,
+  emptied,
+  isRunning,
+  type Joiners,
+  type LeaderView,
+  type MetadataCommand,
+  nextAction,
+} from '@sluice/metadata'
 import type { Configuration } from '@sluice/raft'
 import type { Logger } from 'pino'
 import { missingMembers } from '../replica/missing-replicas.js'
@@ -23,6 +31,8 @@ export class ClusterBalancer {
   #leadingSince: number | undefined
   /** The committed configuration and the commit index at the previous round. */
   #seen: { readonly configuration: Configuration; readonly commit: number } | undefined
+  /** The plan as it was at the last decision. */
+  #plan: BalancePlan | undefined
 
   constructor(parts: {
     readonly clock: Clock
@@ -37,18 +47,17 @@ export class ClusterBalancer {
     this.#logger = parts.logger
   }
 
-  async round(metadata: LedMetadata): Promise<void> {
-    if (!metadata.serving) {
-      this.#leadingSince = undefined
-      this.#seen = undefined
-      return
-    }
-    this.#leadingSince ??= this.#clock.monotonic()
-    // After a full cluster outage, brokers get one inactivity timeout to report before they count as dead.
-    const knowsTheDead =
-      this.#clock.monotonic() - this.#leadingSince > metadata.state.settings.deadAfterMs.broker
-    this.#changeMembers(metadata, knowsTheDead)
+  /** Returns true if the running plan has changed since the last decision, so that further moves may be able to start. */
+  hasProgressed({ serving, state }: LedMetadata): boolean {
+    return serving && isRunning(state.plan) && state.plan !== this.#plan
+  }
+
+  /** Proposes the rebalancing commands that are due. */
+  async decide(metadata: LedMetadata): Promise<void> {
+    if (!this.#leads(metadata)) return
+    const knowsTheDead = this.#knowsTheDead(metadata)
     for (let decisions = 0; decisions < DECISIONS_PER_ROUND; decisions++) {
+      this.#plan = metadata.state.plan
       const action = await this.#action(metadata, knowsTheDead)
       if (action === undefined) return
       const { result } = await metadata.propose(action)
@@ -56,6 +65,17 @@ export class ClusterBalancer {
         this.#logger.info({ decision: action.kind, result }, 'made a rebalancing decision')
       if ('error' in result) return
     }
+  }
+
+  #leads({ serving }: LedMetadata): boolean {
+    if (serving) this.#leadingSince ??= this.#clock.monotonic()
+    else this.#leadingSince = this.#seen = undefined
+    return serving
+  }
+
+  /** After a full cluster outage, brokers get one inactivity timeout to report before they count as dead. */
+  #knowsTheDead({ state }: LedMetadata): boolean {
+    return this.#clock.monotonic() - this.#leadingSince! > state.settings.deadAfterMs.broker
   }
 
   async #action(metadata: LedMetadata, knowsTheDead: boolean): Promise<MetadataCommand | undefined> {
@@ -72,7 +92,7 @@ export class ClusterBalancer {
     }
     const action = nextAction(metadata.state, view())
     if (action?.kind !== 'start-plan') return action
-    // The timeouts of the plan's moves depend on how much data they copy.
+    // The order, pace and timeouts of the plan's moves depend on how much data they copy.
     const sizes = await this.#sizes()
     return nextAction(metadata.state, { ...view(), sizes })
   }
@@ -81,7 +101,10 @@ export class ClusterBalancer {
    * Makes every broker a member of the metadata Raft group, with up to five voters, and replaces leaving or dead
    * voters.
    */
-  #changeMembers({ group, state }: LedMetadata, knowsTheDead: boolean): void {
+  changeMembers(metadata: LedMetadata): void {
+    if (!this.#leads(metadata)) return
+    const { group, state } = metadata
+    const knowsTheDead = this.#knowsTheDead(metadata)
     const { configuration, commit, isConfigurationCommitted } = group
     const before = this.#seen
     this.#seen = isConfigurationCommitted ? { configuration, commit } : undefined

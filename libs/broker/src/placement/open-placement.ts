@@ -1,5 +1,11 @@
 import { toError } from '@sluice/foundation'
-import type { MetadataCommand, MetadataResult, MetadataState, PartitionInfo } from '@sluice/metadata'
+import type {
+  MetadataCommand,
+  MetadataResult,
+  MetadataState,
+  MoveReport,
+  PartitionInfo,
+} from '@sluice/metadata'
 import type { RaftGroupId, RaftHost } from '@sluice/raft'
 import type { Copying } from '../copying/open-copying.js'
 import type { MemberParts } from '../member-parts.js'
@@ -7,6 +13,7 @@ import { loadWithKeys } from '../repair/key-gaps.js'
 import { partitionLoader } from '../repair/partition-loads.js'
 import type { Partitions } from '../replica/open-partitions.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
+import { sendReports } from './move-reports.js'
 import { PartitionCloser } from './partition-closer.js'
 import { ReplicaMover } from './replica-mover.js'
 import { ReplicaRemoval } from './replica-removal.js'
@@ -71,8 +78,9 @@ export function openPlacement(needs: Needs): Placement {
     if ('error' in result)
       logger.debug({ command, rejection: result.error }, 'the metadata rejected a command')
   }
-  const now = (): number => clock.now()
-  const mover = new ReplicaMover({ propose, now, logger })
+  const report = (reports: readonly MoveReport[]): Promise<void> =>
+    sendReports(reports, { featureLevel: metadata.state.settings.featureLevel, propose })
+  const mover = new ReplicaMover({ brokerId, replicas, report, clock, logger })
   const closer = new PartitionCloser({
     refresh: () => metadata.refresh(),
     failedOffsets: needs.failedOffsets,
@@ -83,9 +91,11 @@ export function openPlacement(needs: Needs): Placement {
     graceMs: config.closedPartitionGraceMs,
     logger,
   })
-  const reportDropped = async (): Promise<void> => {
-    for (const groupId of replicas.unconfirmed)
-      await propose({ kind: 'replica-dropped', at: now(), groupId, brokerId })
+  const reportDropped = (): Promise<void> => {
+    const at = clock.now()
+    return report(
+      Array.from(replicas.unconfirmed, (groupId) => ({ kind: 'replica-dropped', at, groupId, brokerId })),
+    )
   }
   return { replicas, removal, mover, closer, reopen, reportDropped }
 }

@@ -1,17 +1,26 @@
-import { type MetadataCommand, type PartitionInfo, wantedReplicas } from '@sluice/metadata'
+import { type Clock, delay } from '@sluice/foundation'
+import { isHolder, type MoveReport, type PartitionInfo, wantedReplicas } from '@sluice/metadata'
 import type { Configuration, ConfigurationChange, NodeId, RaftGroup } from '@sluice/raft'
 import type { Logger } from 'pino'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
-const REPORTS_PER_ROUND = 32
+/** A new move is checked frequently for this long. One that takes longer is copying data, or waiting for a broker. */
+const NEW_MOVE_MS = 10_000
+/** The pause between checks grows with the number of new moves, so that they share reports. */
+const PAUSE_MS_MIN = 20
+const PAUSE_MS_PER_MOVE = 0.25
+/** The time between checks of all moves. A member has caught up if it lags by no more than this. */
+const ROUND_MS = 200
+/** A report is repeated if this broker's metadata does not reflect it after this long. */
+const REPORT_MS = 1000
 
 export interface GroupView {
   readonly configuration: Configuration
   /** True if no configuration change is in progress. */
   readonly isCommitted: boolean
   /**
-   * The members that have reached the commit index of the previous check. Empty unless the current configuration was
-   * already committed then.
+   * The members that have reached a recent commit index. Empty unless the current configuration was already committed
+   * at that index.
    */
   readonly caughtUp: ReadonlySet<number>
 }
@@ -22,10 +31,25 @@ export type MoveStep =
   /** `isSettled` is true once every member has the new configuration. */
   | { readonly kind: 'done'; readonly isSettled: boolean }
 
-/** A Raft group's committed configuration and commit index at the previous check of its replica move. */
+/** A Raft group's committed configuration and commit index at a recent check of its replica move. */
 interface SeenGroup {
   readonly configuration: Configuration
   readonly commit: number
+  readonly atMs: number
+}
+
+type MovingReplica = Pick<PartitionReplica, 'info' | 'group'>
+
+interface MoverParts {
+  readonly brokerId: number
+  readonly replicas: {
+    get(groupId: number): MovingReplica | undefined
+    /** Returns the replicas that have ever had a move. */
+    moved(): Iterable<MovingReplica>
+  }
+  readonly report: (reports: readonly MoveReport[]) => Promise<void>
+  readonly clock: Clock
+  readonly logger: Logger
 }
 
 const WAIT: MoveStep = { kind: 'wait' }
@@ -63,49 +87,88 @@ export function nextMoveStep(group: GroupView, partition: PartitionInfo): MoveSt
 
 /** Changes the members of the Raft groups that this broker leads to match the metadata, one step at a time. */
 export class ReplicaMover {
-  readonly #propose: (command: MetadataCommand) => Promise<void>
-  readonly #now: () => number
-  readonly #logger: Logger
+  readonly #parts: MoverParts
+  /** When each new move started, by Raft group id. All times are on the monotonic clock. */
+  readonly #started = new Map<number, number>()
   #seen = new Map<number, SeenGroup>()
+  /** When a partition was last reported. Any change to its metadata replaces the key. */
+  readonly #reported = new WeakMap<PartitionInfo, number>()
 
-  constructor(parts: {
-    readonly propose: (command: MetadataCommand) => Promise<void>
-    readonly now: () => number
-    readonly logger: Logger
-  }) {
-    this.#propose = parts.propose
-    this.#now = parts.now
-    this.#logger = parts.logger
+  constructor(parts: MoverParts) {
+    this.#parts = parts
   }
 
-  async round(replicas: Iterable<PartitionReplica>): Promise<void> {
-    const seen = new Map<number, SeenGroup>()
-    const reports: MetadataCommand[] = []
+  /** Returns true if one of the changed partitions has a move that this broker may have to carry out. */
+  noteStarted(partitions: readonly PartitionInfo[]): boolean {
+    const { brokerId, clock } = this.#parts
+    const moving = partitions.filter((info) => info.move !== undefined && isHolder(info, brokerId))
+    for (const { groupId } of moving) this.#started.set(groupId, clock.monotonic())
+    return moving.length > 0
+  }
+
+  /** Checks every move, and continues until none is new. Call it every `ROUND_MS`, and when a move has started. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { replicas, clock } = this.#parts
+    for (let roundAtMs = -Infinity; ;) {
+      if (clock.monotonic() - roundAtMs < ROUND_MS) await this.#check(this.#newMoves(), this.#seen)
+      else {
+        roundAtMs = clock.monotonic()
+        await this.#check(replicas.moved(), new Map())
+      }
+      const count = this.#newMoves().length
+      if (this.#started.size === 0) return
+      await delay(Math.max(PAUSE_MS_MIN, Math.min(count * PAUSE_MS_PER_MOVE, ROUND_MS)), signal)
+    }
+  }
+
+  /** Forgets the moves that have ended or are no longer new, and returns the open replicas of the others. */
+  #newMoves(): readonly MovingReplica[] {
+    const { replicas, clock } = this.#parts
+    const moving = []
+    for (const [groupId, startedMs] of this.#started) {
+      const replica = replicas.get(groupId)
+      const hasEnded = replica !== undefined && replica.info.move === undefined
+      if (hasEnded || clock.monotonic() - startedMs > NEW_MOVE_MS) this.#started.delete(groupId)
+      else if (replica !== undefined) moving.push(replica)
+    }
+    return moving
+  }
+
+  /** @param seen receives what the next check needs to know about these replicas */
+  async #check(replicas: Iterable<MovingReplica>, seen: Map<number, SeenGroup>): Promise<void> {
+    const nowMs = this.#parts.clock.monotonic()
+    const reports: MoveReport[] = []
     for (const { info, group } of replicas) {
       if (info.moveId === 0 || !group.isLeader || !isMoveInProgress(info, group)) continue
       const { configuration, commit, isConfigurationCommitted } = group
-      const before = this.#seen.get(info.groupId)
-      if (isConfigurationCommitted) seen.set(info.groupId, { configuration, commit })
+      const known = this.#seen.get(info.groupId)
+      const current = isConfigurationCommitted ? { configuration, commit, atMs: nowMs } : undefined
+      const before = known?.configuration === configuration ? known : current
+      if (before !== undefined && current !== undefined)
+        seen.set(info.groupId, nowMs - before.atMs < ROUND_MS ? before : current)
       const step = nextMoveStep(viewOf(group, before), info)
       if (step.kind === 'change') this.#change(info, group, step.to)
       if (step.kind === 'done') reports.push(...this.#reportsOf(info, step.isSettled))
     }
     this.#seen = seen
-    for (const report of reports.slice(0, REPORTS_PER_ROUND)) await this.#propose(report)
+    await this.#parts.report(reports)
   }
 
   #change({ name, moveId }: PartitionInfo, group: RaftGroup, to: ConfigurationChange): void {
     const { kind } = group.changeConfiguration(to)
-    this.#logger.info(
+    this.#parts.logger.info(
       { partition: name, moveId, voters: to.voters, learners: to.learners, outcome: kind },
       'changing the Raft configuration for a replica move',
     )
   }
 
-  #reportsOf({ groupId, moveId, move }: PartitionInfo, isSettled: boolean): readonly MetadataCommand[] {
-    const at = this.#now()
-    if (move !== undefined) return [{ kind: 'move-done', at, groupId, moveId }]
-    return isSettled ? [{ kind: 'move-settled', at, groupId, moveId }] : []
+  #reportsOf(info: PartitionInfo, isSettled: boolean): readonly MoveReport[] {
+    const { clock } = this.#parts
+    const { groupId, moveId, move } = info
+    if (move === undefined && !isSettled) return []
+    if (clock.monotonic() - (this.#reported.get(info) ?? -Infinity) < REPORT_MS) return []
+    this.#reported.set(info, clock.monotonic())
+    return [{ kind: move === undefined ? 'move-settled' : 'move-done', at: clock.now(), groupId, moveId }]
   }
 }
 
@@ -122,7 +185,7 @@ function isMoveInProgress({ move, moveId, departed, departing }: PartitionInfo, 
 function viewOf(group: RaftGroup, before: SeenGroup | undefined): GroupView {
   const { configuration } = group
   const caughtUp = new Set<number>()
-  if (before?.configuration === configuration)
+  if (before !== undefined)
     for (const id of [...configuration.voters, ...configuration.learners]) {
       const progress = group.progress(id)
       // The leader has no progress entry for itself.

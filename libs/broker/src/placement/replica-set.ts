@@ -47,6 +47,8 @@ export interface ReplicaSetParts {
 const RETRY_MS = 500
 const REPLAY_POLL_MS = 10
 const LOADS_AT_ONCE = 200
+/** Drops run one after another, so a replica that a move is waiting for opens after at most this many. */
+const DROPS_IN_A_ROW = 8
 const AGEING_MS = 60_000
 
 /** Keeps this broker's replicas in line with the metadata: opens those assigned to it, and drops those moved away. */
@@ -213,11 +215,11 @@ export class ReplicaSet {
     const { signal } = this.#closed
     while ((this.#toOpen.size > 0 || this.#toDrop.size > 0) && !signal.aborted) {
       try {
-        const opening = [...this.#toOpen.values()].slice(0, LOADS_AT_ONCE).map((info) => this.#open(info))
+        const opening = firstOf(this.#toOpen, LOADS_AT_ONCE).map((info) => this.#open(info))
         // A retry must not overlap a running load: the later one would find the state older than the open replica's log.
         await Promise.allSettled(opening)
         await Promise.all(opening)
-        for (const info of [...this.#toDrop.values()].slice(0, LOADS_AT_ONCE)) await this.#drop(info)
+        for (const info of firstOf(this.#toDrop, DROPS_IN_A_ROW)) await this.#drop(info)
       } catch (err) {
         this.#parts.logger.error({ err }, 'could not load or drop a partition in the database; retrying')
         await delay(RETRY_MS, signal).catch(() => undefined)
@@ -295,6 +297,12 @@ export class ReplicaSet {
     this.#unconfirmed.add(groupId)
     logger.info({ partition: name, groupId }, 'dropped the replica of a partition that was moved away')
   }
+}
+
+function firstOf(partitions: ReadonlyMap<number, PartitionInfo>, count: number): readonly PartitionInfo[] {
+  const first = []
+  for (const info of partitions.values()) if (first.push(info) === count) break
+  return first
 }
 
 /** Returns the Raft group's initial voters, or none for a replica that joins later and learns them from the log. */

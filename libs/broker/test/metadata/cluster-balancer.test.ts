@@ -58,14 +58,15 @@ test('a broker that was added becomes a member of the metadata group and gets it
   const metadata = new Led(clock, [1, 2, 3])
   await metadata.propose({ kind: 'create-topic', at: clock.now(), topic: 'orders', partitions: 8 })
   const balancer = balancerOf(clock)
-  await balancer.round(metadata)
+  await balancer.decide(metadata)
   const before = metadata.proposed.length
   await metadata.propose({ kind: 'add-broker', at: clock.now(), host: 'h', port: 7004, uuid: 'new' })
   clock.advance(1000)
   const at = clock.now()
   await metadata.propose({ kind: 'activity', at, producers: [], consumers: [], brokers: [[4, at]] })
   for (let round = 0; round < 4; round++) {
-    await balancer.round(metadata)
+    balancer.changeMembers(metadata)
+    await balancer.decide(metadata)
   }
   const { voters, learners } = metadata.configuration
   expect([...voters, ...learners]).toContain(4)
@@ -78,6 +79,6 @@ test('a broker that does not lead the metadata decides nothing', async () => {
   await metadata.propose({ kind: 'add-broker', at: clock.now(), host: 'h', port: 7004, uuid: 'new' })
   const before = metadata.proposed.length
   metadata.serving = false
-  await balancerOf(clock).round(metadata)
+  await balancerOf(clock).decide(metadata)
   expect(metadata.proposed).toHaveLength(before)
 })

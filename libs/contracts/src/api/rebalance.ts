@@ -29,7 +29,7 @@ export const rebalance = defineOperation({
         dry_run: withDefault(BOOLEAN, false, 'Returns the plan without starting it.'),
         moves_at_once: optional(
           integer({ min: 1, max: 64 }),
-          'Maximum number of concurrent replica moves. The default is 4.',
+          'Maximum number of concurrent replica moves. By default, 4 large partitions move at a time, or from feature level 10 up to 256 small ones.',
         ),
         move_timeout_ms: optional(
           integer({ min: 1000, max: 86_400_000 }),

@@ -1,6 +1,6 @@
 import { type BrokerInfo, isLeaving, type PartitionInfo } from '../entities/entities.js'
 import { wantedReplicas } from '../entities/replica-move.js'
-import type { BalancePlan } from '../plan/plan.js'
+import type { PlannedMove } from '../plan/plan.js'
 import type { MetadataState } from '../state/metadata-state.js'
 
 /** What a broker has seen of the joining brokers. One that has only just appeared or disappeared is in neither list. */
@@ -33,10 +33,14 @@ export function withdrawals(
   })
 }
 
-/** Returns true if a plan has a move that could only time out, because of an absent broker. */
-export function awaitsAbsent(state: MetadataState, { moves }: BalancePlan, { absent }: Joiners): boolean {
+/** Returns true if one of a plan's open moves could only time out, because of an absent broker. */
+export function awaitsAbsent(
+  state: MetadataState,
+  moves: readonly PlannedMove[],
+  { absent }: Joiners,
+): boolean {
+  if (absent.length === 0) return false
   return moves.some(({ groupId, from, to, state: progress, moveId }) => {
-    if (progress !== 'waiting' && progress !== 'moving') return false
     const isReplaced = progress === 'moving' && state.partitionByGroup(groupId)?.moveId !== moveId
     return to.some((id) => absent.includes(id) && (isReplaced || !from.includes(id)))
   })

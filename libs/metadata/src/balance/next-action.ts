@@ -1,20 +1,19 @@
-import { hasFeature } from '@sluice/domain'
+import { type BrokerId, hasFeature } from '@sluice/domain'
 import type { CommandOf, MetadataCommand } from '../command/command.js'
 import { type BrokerInfo, isLeaving } from '../entities/entities.js'
 import { isHolder } from '../entities/replica-move.js'
-import { type BalancePlan, duePlanStep, isRunning, type PlanReason } from '../plan/plan.js'
+import { duePlanStep, frontOf, planLimits } from '../plan/plan-steps.js'
+import { type BalancePlan, isRunning, type PlannedMove, type PlanReason } from '../plan/plan.js'
 import type { MetadataState } from '../state/metadata-state.js'
 import { hasColocatedReplicas } from './colocation.js'
 import { awaitsAbsent, type Joiners, loneBroker, mayComplete, NO_JOINERS } from './joiners.js'
 import { isRebuildDue, layoutsOf, mayTake } from './layouts.js'
+import { leastProtectedFirst } from './move-order.js'
 import { planChanges, type PlanGoal } from './planner.js'
-import { dropsWantedReplicas, hasSurplusReplicas, lacksReplicas } from './replica-counts.js'
+import { dropsReplaceable, dropsWantedReplicas, hasSurplusReplicas, lacksReplicas } from './replica-counts.js'
+import { stuckMove } from './stuck-moves.js'
 import type { MoveOrder } from '../command/command-fields.js'
 
-/** Keeps copying from crowding out client traffic. */
-export const MOVES_AT_ONCE = 4
-/** Time for copying the partition's data is added. */
-export const MOVE_TIMEOUT_MS = 120_000
 /** The delay after a plan in which some moves did not succeed. */
 const RETRY_MS = 10_000
 /** A forced recovery that takes longer counts as abandoned, and no longer delays rebalancing. */
@@ -33,51 +32,77 @@ export interface LeaderView {
   readonly joiners?: Joiners
   /** The name under which the audit trail records the metadata leader's commands. */
   readonly by: string
-  /** Estimated partition sizes in bytes, by Raft group id. A missing partition counts as empty. */
+  /** Estimated partition sizes in bytes, by Raft group id. */
   readonly sizes?: ReadonlyMap<number, number>
 }
 
 /** Returns the next rebalancing command that the metadata leader should propose, if any. */
 export function nextAction(state: MetadataState, view: LeaderView): MetadataCommand | undefined {
   const { plan } = state
-  if (isRunning(plan)) {
-    const reason = plan.state === 'running' ? cancellationOf(plan, state, view) : undefined
-    if (reason !== undefined)
-      return { kind: 'cancel-plan', at: view.now, planId: plan.id, reason, by: view.by }
-    const completed = awaitedJoin(plan, state)
-    if (completed !== undefined) return { ...completionOf(completed, view), by: view.by }
-    const step = duePlanStep(plan, view.now)
-    return step === undefined
-      ? undefined
-      : { kind: 'step-plan', at: view.now, planId: plan.id, ...step, by: view.by }
-  }
-  const endedMs = plan?.state === 'incomplete' ? view.now - plan.endedAt! : RETRY_MS
-  // An end time in the future was recorded by a clock that was ahead, and does not delay the next plan.
-  const isRetry = endedMs >= 0 && endedMs < RETRY_MS
-  const action = isRecovering(state, view)
-    ? removal(state, view)
-    : ((isRetry ? undefined : planFor(state, view)) ?? removal(state, view) ?? welcome(state, view, isRetry))
+  const action = isRunning(plan) ? continuation(plan, state, view) : beginning(state, view)
   return action === undefined ? undefined : { ...action, by: view.by }
 }
 
+function continuation(
+  plan: BalancePlan,
+  state: MetadataState,
+  view: LeaderView,
+): MetadataCommand | undefined {
+  const about = { at: view.now, planId: plan.id }
+  const front = frontOf(plan, view.now)
+  const upcoming = [...front.moving, ...front.next]
+  const reason = plan.state === 'running' ? cancellationOf(plan, upcoming, state, view) : undefined
+  if (reason !== undefined) return { kind: 'cancel-plan', ...about, reason }
+  const completed = awaitedJoin(plan, state)
+  if (completed !== undefined) return completionOf(completed, view)
+  // The moves in flight finish first, because their rollback would need the broker that is being replaced.
+  const isSuperseded =
+    plan.reason === 'broker-removed' && dropsReplaceable(state, front.next, takersOf(state, view))
+  if (isSuperseded && front.moving.length + front.undoing.length === 0)
+    return { kind: 'cancel-plan', ...about, reason: 'another broker can take the replicas' }
+  const step = duePlanStep(plan, isSuperseded ? { ...front, next: [] } : front, view.now)
+  return step === undefined ? undefined : { kind: 'step-plan', ...about, ...step }
+}
+
+function beginning(state: MetadataState, view: LeaderView): MetadataCommand | undefined {
+  const { plan } = state
+  const endedMs = plan?.state === 'incomplete' ? view.now - plan.endedAt! : RETRY_MS
+  // An end time in the future was recorded by a clock that was ahead, and does not delay the next plan.
+  const isRetry = endedMs >= 0 && endedMs < RETRY_MS
+  if (isRecovering(state, view)) return removal(state, view)
+  return (isRetry ? undefined : planFor(state, view)) ?? removal(state, view) ?? welcome(state, view, isRetry)
+}
+
+/** @param known what the caller knows beyond the metadata */
 export function ordersFor(
   state: MetadataState,
   goal: PlanGoal,
-  sizes: ReadonlyMap<number, number> = new Map(),
-  now = Infinity,
-  absent: readonly number[] = [],
+  known: Partial<Pick<LeaderView, 'sizes' | 'now' | 'joiners' | 'missingBrokers'>> = {},
 ): readonly MoveOrder[] {
+  const { now = Infinity, joiners: { absent } = NO_JOINERS, missingBrokers = [] } = known
+  const sizes = withEstimates(state, known.sizes ?? new Map())
   const layouts = layoutsOf(state, sizes, now)
   const brokers = layouts.brokers.map((broker) =>
     absent.includes(broker.id) ? { ...broker, takes: false } : broker,
   )
-  return planChanges({ ...layouts, brokers }, goal).map(({ groupId, from, to }) => ({
+  const orders = planChanges({ ...layouts, brokers }, goal).map(({ groupId, from, to }) => ({
     groupId,
     from,
     to,
     // The partition is copied once for each new replica.
     bytes: (sizes.get(groupId) ?? 0) * to.filter((id) => !from.includes(id)).length,
   }))
+  return leastProtectedFirst(state, orders, missingBrokers)
+}
+
+/** A partition whose leader has not reported its size counts as average, so that it is not taken for an empty one. */
+function withEstimates(
+  state: MetadataState,
+  sizes: ReadonlyMap<number, number>,
+): ReadonlyMap<number, number> {
+  const totalBytes = [...sizes.values()].reduce((sum, bytes) => sum + bytes, 0)
+  const meanBytes = Math.round(totalBytes / Math.max(sizes.size, 1))
+  return new Map(Array.from(state.partitions(), ({ groupId }) => [groupId, sizes.get(groupId) ?? meanBytes]))
 }
 
 /**
@@ -90,11 +115,17 @@ function isRecovering(state: MetadataState, { now }: LeaderView): boolean {
     .some(({ at, endedAt }) => endedAt === undefined && Math.abs(now - at) < RECOVERY_MS_MAX)
 }
 
-function cancellationOf(plan: BalancePlan, state: MetadataState, view: LeaderView): string | undefined {
+/** @param upcoming the moves that are running or could start next */
+function cancellationOf(
+  plan: BalancePlan,
+  upcoming: readonly PlannedMove[],
+  state: MetadataState,
+  view: LeaderView,
+): string | undefined {
   if (isOverdue(state, plan))
     return plan.reason === 'broker-removed' ? 'the broker stays' : 'the broker is there again'
-  if (awaitsAbsent(state, plan, view.joiners ?? NO_JOINERS)) return 'a joining broker has disappeared'
-  if (dropsWantedReplicas(state, plan)) return 'a replication factor was raised'
+  if (awaitsAbsent(state, upcoming, view.joiners ?? NO_JOINERS)) return 'a joining broker has disappeared'
+  if (dropsWantedReplicas(state, upcoming)) return 'a replication factor was raised'
   // Spreading replicas can take hours. It restarts after the more urgent plan.
   if (isSpreading(plan) && evacuationFor(state, view) !== undefined)
     return 'a dead or leaving broker has priority'
@@ -119,7 +150,12 @@ function isOverdue(
 }
 
 function planFor(state: MetadataState, view: LeaderView): MetadataCommand | undefined {
-  return evacuationFor(state, view) ?? shareFor(state, view) ?? repairFor(state, view)
+  return (
+    stuckMove(state, view.now) ??
+    evacuationFor(state, view) ??
+    shareFor(state, view) ??
+    repairFor(state, view)
+  )
 }
 
 function evacuationFor(state: MetadataState, view: LeaderView): MetadataCommand | undefined {
@@ -161,10 +197,7 @@ function takesFrom({ id }: BrokerInfo, { from, to }: Pick<MoveOrder, 'from' | 't
 
 /** Plans for missing, surplus and colocated replicas. A negative result is cached, so frequent calls are cheap. */
 function repairFor(state: MetadataState, view: LeaderView): MetadataCommand | undefined {
-  const { absent } = view.joiners ?? NO_JOINERS
-  const takers = state
-    .brokers()
-    .flatMap((broker) => (mayTake(state, broker) && !absent.includes(broker.id) ? [broker.id] : []))
+  const takers = takersOf(state, view)
   const looked = `${state.topicsVersion} ${takers.join()}`
   if (soundWith.get(state) === looked) return undefined
   const plan =
@@ -181,6 +214,12 @@ function repairFor(state: MetadataState, view: LeaderView): MetadataCommand | un
   return plan
 }
 
+function takersOf(state: MetadataState, { joiners = NO_JOINERS }: LeaderView): readonly BrokerId[] {
+  return state
+    .brokers()
+    .flatMap((broker) => (mayTake(state, broker) && !joiners.absent.includes(broker.id) ? [broker.id] : []))
+}
+
 /**
  * Returns the most accurate reason that all brokers can parse. A less accurate one does no harm, because brokers
  * execute the listed moves instead of deriving them from the reason.
@@ -193,14 +232,14 @@ function spreadReason({ settings }: MetadataState): PlanReason {
 function startOf(
   plan: { readonly reason: PlanReason; readonly goal: PlanGoal; readonly brokerId?: number },
   state: MetadataState,
-  { now, sizes, joiners }: LeaderView,
+  view: LeaderView,
 ): CommandOf<'start-plan'> | undefined {
   const { reason, goal, brokerId } = plan
-  const moves = ordersFor(state, goal, sizes, now, joiners?.absent)
+  const moves = ordersFor(state, goal, view)
   if (moves.length === 0) return undefined
   const about = brokerId === undefined ? {} : { brokerId }
-  const limits = { movesAtOnce: MOVES_AT_ONCE, moveTimeoutMs: MOVE_TIMEOUT_MS }
-  return { kind: 'start-plan', at: now, reason, ...about, ...limits, moves }
+  const limits = planLimits(state.settings.featureLevel)
+  return { kind: 'start-plan', at: view.now, reason, ...about, ...limits, moves }
 }
 
 function removal(state: MetadataState, { now, metadataMembers }: LeaderView): MetadataCommand | undefined {

@@ -1,6 +1,7 @@
 import { type BrokerId, hasFeature } from '@sluice/domain'
 import type { PartitionInfo, TopicInfo } from '../entities/entities.js'
-import { type BalancePlan, isRunning } from '../plan/plan.js'
+import { mayHold } from '../entities/replica-move.js'
+import { isRunning, type PlannedMove } from '../plan/plan.js'
 import type { MetadataState } from '../state/metadata-state.js'
 
 /**
@@ -32,12 +33,12 @@ export function hasSurplusReplicas(state: MetadataState): boolean {
 }
 
 /**
- * Returns true if a rebalance plan has yet to remove replicas that are no longer surplus, because the replication factor
+ * Returns true if one of a plan's open moves removes replicas that are no longer surplus, because the replication factor
  * was raised after the plan started. A replica on an evicted or dead broker is never wanted.
  */
-export function dropsWantedReplicas(state: MetadataState, plan: BalancePlan): boolean {
-  return plan.moves.some(({ groupId, from, to, state: progress }) => {
-    if (to.length >= from.length || (progress !== 'waiting' && progress !== 'moving')) return false
+export function dropsWantedReplicas(state: MetadataState, moves: readonly PlannedMove[]): boolean {
+  return moves.some(({ groupId, from, to }) => {
+    if (to.length >= from.length) return false
     const partition = state.partitionByGroup(groupId)
     if (partition === undefined) return false
     const usable = from.filter(
@@ -46,6 +47,19 @@ export function dropsWantedReplicas(state: MetadataState, plan: BalancePlan): bo
         state.healthCheck('broker', id)?.status !== 'dead',
     )
     return to.length < Math.min(usable.length, state.topic(partition.topic)!.replicationFactor)
+  })
+}
+
+/** Returns true if a move leaves its partition with too few replicas, although a broker could now take one. */
+export function dropsReplaceable(
+  state: MetadataState,
+  moves: readonly PlannedMove[],
+  takers: readonly BrokerId[],
+): boolean {
+  return moves.some(({ groupId, from, to }) => {
+    const partition = to.length < from.length ? state.partitionByGroup(groupId) : undefined
+    if (partition === undefined || to.length >= state.topic(partition.topic)!.replicationFactor) return false
+    return takers.some((id) => !from.includes(id) && !to.includes(id) && mayHold(partition, id))
   })
 }
 

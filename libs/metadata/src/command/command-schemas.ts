@@ -66,6 +66,7 @@ function command<S extends Shape>(
 
 const groupName = named('group', toConsumerGroupName)
 const move = { groupId: positive, moveId: positive }
+const drop = { groupId: positive, brokerId }
 /** The client's IP address. Every broker ignores it without the feature `clientHosts`, so it needs no level. */
 const host = optional(text)
 
@@ -279,7 +280,13 @@ export const COMMAND_SCHEMAS = {
   /** Rolls a move back. Rejected unless the move is in progress. */
   'cancel-move': command(2, move),
   /** A former replica has deleted its data. */
-  'replica-dropped': command(2, { groupId: positive, brokerId }),
+  'replica-dropped': command(2, drop),
+  /** Combines `move-done`, `move-settled` and `replica-dropped` commands. An outdated report is ignored. */
+  'report-moves': command(LEVELS.bulkMoves, {
+    done: listOf(object(move)),
+    settled: listOf(object(move)),
+    dropped: listOf(object(drop)),
+  }),
 
   'start-plan': command(
     2,
@@ -287,11 +294,13 @@ export const COMMAND_SCHEMAS = {
       reason: oneOf(PLAN_REASONS),
       brokerId: optional(brokerId),
       movesAtOnce: positive,
+      bytesAtOnce: optional(positive),
       moveTimeoutMs: positive,
       moves: listOf(named('move', moveOrder)),
     },
-    ({ reason }) =>
+    ({ reason, bytesAtOnce }) =>
       Math.max(
+        ifSet(bytesAtOnce, LEVELS.bulkMoves),
         reason === 'replicas-missing' ? LEVELS.missingReplicas : 0,
         reason === 'replicas-colocated' ? LEVELS.rackPlacement : 0,
         reason === 'replicas-surplus' ? LEVELS.replicationChange : 0,

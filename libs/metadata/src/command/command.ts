@@ -15,6 +15,7 @@ export type CommandOf<Kinds extends Kind> = {
 export type MetadataCommand = CommandOf<Kind>
 export type BrokerStateCommand = CommandOf<'set-broker-state' | 'remove-broker'>
 export type PlanCommand = CommandOf<'start-plan' | 'step-plan' | 'cancel-plan'>
+export type MoveReport = CommandOf<'move-done' | 'move-settled' | 'replica-dropped'>
 export type MoveCommand = CommandOf<
   'move-replicas' | 'move-done' | 'move-settled' | 'cancel-move' | 'replica-dropped'
 >

@@ -1,5 +1,6 @@
 import { unreachable } from '@sluice/foundation'
 import type { AuditKind } from '../entities/audit-trail.js'
+import type { PlanChange } from './live-plan.js'
 import { type BalancePlan, isRunning, type PlannedMove } from './plan.js'
 
 export interface PlanEvent {
@@ -15,26 +16,23 @@ export interface PlanEvent {
  * @param why the reason why the plan was cancelled
  */
 export function planEvents(
-  before: BalancePlan | undefined,
-  after: BalancePlan,
+  { stateBefore, plan: after, moves }: PlanChange,
   { nameOf, why }: { readonly nameOf: (groupId: number) => string | undefined; readonly why?: string },
 ): readonly PlanEvent[] {
   const subject = `plan/${after.id}`
-  const known = before?.id === after.id ? before : undefined
   const events: PlanEvent[] = []
-  if (known === undefined) events.push({ kind: 'plan-started', subject, reason: startText(after) })
-  else if (known.state === 'running' && isCancelled(after))
+  if (stateBefore === undefined) events.push({ kind: 'plan-started', subject, reason: startText(after) })
+  else if (stateBefore === 'running' && isCancelled(after))
     events.push({ kind: 'plan-cancelled', subject, reason: why ?? 'asked for' })
-  for (const [position, move] of after.moves.entries()) {
-    const earlier = known?.moves[position]
-    if (earlier === undefined || earlier.state === move.state) continue
+  for (const { before: earlier, after: move } of moves) {
+    if (earlier.state === move.state) continue
     const event = moveEvent(earlier, move)
     const name = nameOf(move.groupId)
     const its = name === undefined ? `group/${move.groupId}` : `partition/${name}`
     if (event !== undefined)
       events.push({ kind: event.kind, subject: its, reason: `plan ${after.id}: ${event.reason}` })
   }
-  if (!isRunning(after) && (known === undefined || isRunning(known)))
+  if (!isRunning(after) && stateBefore !== after.state)
     events.push({ kind: 'plan-ended', subject, reason: endText(after) })
   return events
 }
@@ -69,9 +67,10 @@ function isCancelled({ state }: BalancePlan): boolean {
   return state === 'cancelling' || state === 'cancelled'
 }
 
-function startText({ reason, brokerId, moves, movesAtOnce }: BalancePlan): string {
+function startText({ reason, brokerId, moves, movesAtOnce, bytesAtOnce }: BalancePlan): string {
   const about = brokerId === undefined ? '' : ` (broker ${brokerId})`
-  return `${reason}${about}: ${moves.length} moves, ${movesAtOnce} at once`
+  const limit = bytesAtOnce === undefined ? `${movesAtOnce}` : `${bytesAtOnce} bytes or ${movesAtOnce}`
+  return `${reason}${about}: ${moves.length} moves, ${limit} at once`
 }
 
 /**

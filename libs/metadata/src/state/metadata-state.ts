@@ -37,7 +37,7 @@ import { type MetadataResult, type MetadataOutcome, rejected } from './outcome.j
 import { createQueue, pauseQueue } from './queue-commands.js'
 import { beginRecovery, endRecovery, recoverPartitions } from './recovery-commands.js'
 import { removeClients } from './remove-clients.js'
-import { changePlan, changeReplicas } from './replica-commands.js'
+import { changePlan, changeReplicas, reportMoves } from './replica-commands.js'
 import { createGroupLog, noteRemovedGroups, noteTransactionChange } from './group-log.js'
 import { changeSettings, raiseFeatureLevel } from './settings-commands.js'
 import { type Maintenance, maintenanceOf } from './maintenance.js'
@@ -450,6 +450,8 @@ export class MetadataState {
       case 'cancel-move':
       case 'replica-dropped':
         return changeReplicas(this.#tables, command)
+      case 'report-moves':
+        return reportMoves(this.#tables, command)
       case 'set-broker-state':
       case 'remove-broker':
         return changeBroker(this.#tables, command)

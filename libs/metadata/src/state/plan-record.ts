@@ -3,14 +3,8 @@ import { unreachable } from '@sluice/foundation'
 import type { PlanCommand } from '../command/command.js'
 import type { PartitionInfo } from '../entities/entities.js'
 import { isRejection, type MoveRejection, startMove } from '../entities/replica-move.js'
-import {
-  type BalancePlan,
-  isRunning,
-  moveEnded,
-  partitionsGone,
-  type PlannedMove,
-  withMoves,
-} from '../plan/plan.js'
+import { LivePlan, type PlanChange } from '../plan/live-plan.js'
+import type { BalancePlan, PlannedMove } from '../plan/plan.js'
 
 export interface PlansSnapshot {
   readonly nextId: number
@@ -23,67 +17,86 @@ export interface PlanSubjects {
   replace(known: PartitionInfo, changed: PartitionInfo): void
 }
 
+export interface EndedMove {
+  readonly groupId: number
+  readonly moveId: number
+}
+
 type Step = Extract<PlanCommand, { kind: 'step-plan' }>
 
 /** Holds the newest plan. Only one runs at a time. */
 export class PlanRecord {
   #nextId = 1
-  #newest: BalancePlan | undefined
+  #newest: LivePlan | undefined
 
   get plan(): BalancePlan | undefined {
-    return this.#newest
+    return this.#newest?.copy
   }
 
-  carryOut(command: PlanCommand, subjects: PlanSubjects): { readonly planId: number } | MoveRejection {
+  carryOut(command: PlanCommand, subjects: PlanSubjects): PlanChange | MoveRejection {
     if (command.kind === 'start-plan') return this.#start(command)
     const plan = this.#newest
-    if (plan?.id !== command.planId || !isRunning(plan))
+    if (plan?.id !== command.planId || !plan.isRunning)
       return { code: 'PLAN_NOT_FOUND', message: `rebalance plan ${command.planId} is not running` }
     switch (command.kind) {
       case 'cancel-plan':
-        this.#newest = withMoves({ ...plan, state: 'cancelling' }, (move) => move, command.at)
-        break
+        return plan.cancel(command.at)
       case 'step-plan': {
-        const context = { step: command, subjects, isCancelling: plan.state === 'cancelling' }
-        this.#newest = withMoves(plan, (move) => afterStep(move, context), command.at)
-        break
+        const { start, undo, giveUp, at } = command
+        const context = { step: command, subjects, isCancelling: plan.isCancelling }
+        return plan.change([...start, ...undo, ...giveUp], (move) => afterStep(move, context), at)
       }
       default:
-        unreachable(command)
+        return unreachable(command)
     }
-    return { planId: plan.id }
   }
 
-  moveEnded(ended: { readonly groupId: number; readonly moveId: number }, at: number): void {
-    if (this.#newest !== undefined) this.#newest = moveEnded(this.#newest, ended, at)
+  movesEnded(ended: readonly EndedMove[], at: number): PlanChange | undefined {
+    const moveIds = new Map(ended.map(({ groupId, moveId }) => [groupId, moveId]))
+    const end = (move: PlannedMove): PlannedMove =>
+      move.moveId === moveIds.get(move.groupId)
+        ? { ...move, state: move.state === 'undoing' ? 'undone' : 'done', since: at }
+        : move
+    return this.#newest?.change([...moveIds.keys()], end, at)
   }
 
-  partitionsGone(groupIds: ReadonlySet<number>, at: number): void {
-    if (this.#newest !== undefined) this.#newest = partitionsGone(this.#newest, groupIds, at)
+  partitionsGone(groupIds: readonly number[], at: number): PlanChange | undefined {
+    const end = (move: PlannedMove): PlannedMove => {
+      const { state } = move
+      if (state !== 'waiting' && state !== 'moving' && state !== 'undoing') return move
+      return {
+        ...move,
+        state: state === 'waiting' ? 'skipped' : 'failed',
+        since: at,
+        reason: 'the partition is gone',
+      }
+    }
+    return this.#newest?.change(groupIds, end, at)
   }
 
   toJSON(): PlansSnapshot {
-    return { nextId: this.#nextId, ...(this.#newest === undefined ? {} : { newest: this.#newest }) }
+    return { nextId: this.#nextId, ...(this.#newest === undefined ? {} : { newest: this.#newest.copy }) }
   }
 
   /** Snapshots of Sluice's first version have none. */
   load(snapshot: PlansSnapshot | undefined): void {
     this.#nextId = snapshot?.nextId ?? 1
-    this.#newest = snapshot?.newest
+    this.#newest = snapshot?.newest && new LivePlan(snapshot.newest)
   }
 
-  #start(command: Extract<PlanCommand, { kind: 'start-plan' }>): { readonly planId: number } | MoveRejection {
-    if (isRunning(this.#newest))
+  #start(command: Extract<PlanCommand, { kind: 'start-plan' }>): PlanChange | MoveRejection {
+    if (this.#newest?.isRunning === true)
       return {
         code: 'PLAN_RUNNING',
         message: `rebalance plan ${this.#newest.id} is still running; wait for it to end, or cancel it`,
       }
-    const { at, reason, brokerId, movesAtOnce, moveTimeoutMs } = command
+    const { at, reason, brokerId, movesAtOnce, bytesAtOnce, moveTimeoutMs } = command
     const plan: BalancePlan = {
       id: this.#nextId++,
       reason,
       ...(brokerId === undefined ? {} : { brokerId: brokerId as BrokerId }),
       movesAtOnce,
+      ...(bytesAtOnce !== undefined && { bytesAtOnce }),
       moveTimeoutMs,
       startedAt: at,
       state: 'running',
@@ -96,8 +109,8 @@ export class PlanRecord {
         since: at,
       })),
     }
-    this.#newest = withMoves(plan, (move) => move, at)
-    return { planId: plan.id }
+    this.#newest = new LivePlan(plan)
+    return this.#newest.begin(at)
   }
 }
 

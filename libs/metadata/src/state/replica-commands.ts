@@ -1,6 +1,6 @@
 import { type BrokerId, hasFeature } from '@sluice/domain'
 import { unreachable } from '@sluice/foundation'
-import type { MetadataCommand, MoveCommand, PlanCommand } from '../command/command.js'
+import type { CommandOf, MetadataCommand, MoveCommand, MoveReport, PlanCommand } from '../command/command.js'
 import type { AuditEvent, AuditKind } from '../entities/audit-trail.js'
 import type { PartitionInfo } from '../entities/entities.js'
 import {
@@ -12,29 +12,71 @@ import {
   startMove,
 } from '../entities/replica-move.js'
 import { planEvents } from '../plan/plan-events.js'
-import type { BalancePlan } from '../plan/plan.js'
+import type { PlanChange } from '../plan/live-plan.js'
+import type { EndedMove } from './plan-record.js'
 import { type MetadataOutcome, rejected } from './outcome.js'
 import type { ClusterTables } from './tables.js'
 import { briefMoveEvent, briefPlanEvents } from '../compat/brief-audit.js'
 
+interface ReplicaChanges {
+  readonly partitions: PartitionInfo[]
+  readonly auditEvents: AuditEvent[]
+}
+
 export function changeReplicas(tables: ClusterTables, command: MoveCommand): MetadataOutcome {
-  const partition = tables.partitions.get(command.groupId)
-  if (partition === undefined)
+  const changes: ReplicaChanges = { partitions: [], auditEvents: [] }
+  const changed = changePartition(tables, command, changes)
+  if (changed === undefined)
     return rejected('PARTITION_NOT_FOUND', `no partition has Raft group id ${command.groupId}`, 'groupId')
-  const changed = afterMoveCommand(tables, partition, command)
   if (isRejection(changed)) return rejected(changed.code, changed.message)
-  const planBefore = tables.plans.plan
-  if (command.kind === 'move-done') tables.plans.moveEnded(command, command.at)
-  const result = { moveId: changed.moveId }
-  if (changed === partition) return { result, changes: {} }
+  if (command.kind === 'move-done') changes.auditEvents.push(...endPlannedMoves(tables, command, [command]))
+  return { result: { moveId: changed.moveId }, changes }
+}
+
+export function reportMoves(tables: ClusterTables, command: CommandOf<'report-moves'>): MetadataOutcome {
+  const { at, done, settled, dropped } = command
+  const reports: readonly MoveReport[] = [
+    ...done.map((move) => ({ kind: 'move-done' as const, at, ...move })),
+    ...dropped.map((drop) => ({ kind: 'replica-dropped' as const, at, ...drop })),
+    ...settled.map((move) => ({ kind: 'move-settled' as const, at, ...move })),
+  ]
+  const changes: ReplicaChanges = { partitions: [], auditEvents: [] }
+  const ended: EndedMove[] = []
+  for (const report of reports) {
+    const changed = changePartition(tables, report, changes)
+    if (report.kind === 'move-done' && changed !== undefined && !isRejection(changed)) ended.push(report)
+  }
+  changes.auditEvents.push(...endPlannedMoves(tables, command, ended))
+  return { result: {}, changes }
+}
+
+/** Adds the command's effects to `changes`. Returns `undefined` if the partition does not exist. */
+function changePartition(
+  tables: ClusterTables,
+  command: MoveCommand,
+  changes: ReplicaChanges,
+): PartitionInfo | MoveRejection | undefined {
+  const partition = tables.partitions.get(command.groupId)
+  if (partition === undefined) return undefined
+  const changed = afterMoveCommand(tables, partition, command)
+  if (isRejection(changed) || changed === partition) return changed
   tables.replacePartition(partition, changed)
-  const isDetailed = tellsEveryStep(tables)
-  const event = isDetailed ? moveEvent(partition, changed, command) : briefMoveEvent(changed, command)
-  const subject = `partition/${partition.name}`
-  const auditEvents = event === undefined ? [] : [tables.record(command, event.kind, subject, event.reason)]
-  if (isDetailed && planBefore !== tables.plans.plan)
-    auditEvents.push(...recordPlan(tables, command, planBefore))
-  return { result, changes: { partitions: [changed], auditEvents } }
+  changes.partitions.push(changed)
+  const event = tellsEveryStep(tables)
+    ? moveEvent(partition, changed, command)
+    : briefMoveEvent(changed, command)
+  if (event !== undefined)
+    changes.auditEvents.push(tables.record(command, event.kind, `partition/${partition.name}`, event.reason))
+  return changed
+}
+
+function endPlannedMoves(
+  tables: ClusterTables,
+  command: MetadataCommand,
+  ended: readonly EndedMove[],
+): AuditEvent[] {
+  const change = tables.plans.movesEnded(ended, command.at)
+  return tellsEveryStep(tables) ? recordPlan(tables, command, change) : []
 }
 
 function tellsEveryStep({ settings }: ClusterTables): boolean {
@@ -107,7 +149,6 @@ function afterMoveCommand(
 
 export function changePlan(tables: ClusterTables, command: PlanCommand): MetadataOutcome {
   const partitions: PartitionInfo[] = []
-  const before = tables.plans.plan
   const outcome = tables.plans.carryOut(command, {
     partition: (groupId) => tables.partitions.get(groupId),
     knowsBroker: (id) => tables.brokers.has(id),
@@ -117,12 +158,13 @@ export function changePlan(tables: ClusterTables, command: PlanCommand): Metadat
     },
   })
   if ('code' in outcome) return rejected(outcome.code, outcome.message)
+  const planId = outcome.plan.id
   const auditEvents = tellsEveryStep(tables)
-    ? recordPlan(tables, command, before)
+    ? recordPlan(tables, command, outcome)
     : briefPlanEvents(command).map(({ kind, reason }) =>
-        tables.record(command, kind, `plan/${outcome.planId}`, reason),
+        tables.record(command, kind, `plan/${planId}`, reason),
       )
-  return { result: outcome, changes: { partitions, auditEvents } }
+  return { result: { planId }, changes: { partitions, auditEvents } }
 }
 
 /** Ends the rebalance plan's replica moves for deleted partitions, which would otherwise run until they time out. */
@@ -133,19 +175,19 @@ export function endMoves(
 ): AuditEvent[] {
   // Older versions let these moves time out, and every version must compute the same state.
   if (!tellsEveryStep(tables)) return []
-  const before = tables.plans.plan
-  tables.plans.partitionsGone(new Set(deleted.map(({ groupId }) => groupId)), command.at)
-  return before === tables.plans.plan ? [] : recordPlan(tables, command, before, deleted)
+  const groupIds = deleted.map(({ groupId }) => groupId)
+  return recordPlan(tables, command, tables.plans.partitionsGone(groupIds, command.at), deleted)
 }
 
 function recordPlan(
   tables: ClusterTables,
   command: MetadataCommand,
-  before: BalancePlan | undefined,
+  change: PlanChange | undefined,
   deleted: readonly PartitionInfo[] = [],
 ): AuditEvent[] {
+  if (change === undefined) return []
   const gone = new Map<number, PartitionInfo>(deleted.map((partition) => [partition.groupId, partition]))
-  const events = planEvents(before, tables.plans.plan!, {
+  const events = planEvents(change, {
     nameOf: (groupId) => (tables.partitions.get(groupId) ?? gone.get(groupId))?.name,
     ...(command.kind === 'cancel-plan' && command.reason !== undefined ? { why: command.reason } : {}),
   })

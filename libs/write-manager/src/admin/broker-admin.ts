@@ -12,17 +12,17 @@ import {
   type BrokerState,
   isLeaving,
   isRunning,
-  MOVE_TIMEOUT_MS,
   type MoveOrder,
-  MOVES_AT_ONCE,
   ordersFor,
+  type PlanLimits,
+  planLimits,
 } from '@sluice/metadata'
 import { brokerStatuses } from './broker-statuses.js'
 import { METADATA_TIMEOUT_MS } from './metadata-timeout.js'
 
 export interface ProposedPlan {
   readonly moves: readonly MoveOrder[]
-  readonly movesAtOnce: number
+  readonly limits: PlanLimits
   /** Absent for a dry run. */
   readonly planId?: number
 }
@@ -47,22 +47,26 @@ export class BrokerAdministration {
         'PLAN_RUNNING',
         `rebalance ${state.plan.id} is running; wait for it to finish, or cancel it`,
       )
-    const moves = ordersFor(state, 'even', partitionSizes(statuses.values()))
-    const movesAtOnce = request.movesAtOnce ?? MOVES_AT_ONCE
-    if (request.dryRun) return { moves, movesAtOnce }
+    const moves = ordersFor(state, 'even', { sizes: partitionSizes(statuses.values()) })
+    const limits = planLimits(state.settings.featureLevel, request)
+    if (request.dryRun) return { moves, limits }
     const result = await this.#metadata.propose(
       {
         kind: 'start-plan',
         at: this.#clock.now(),
         reason: 'asked-for',
-        movesAtOnce,
-        moveTimeoutMs: request.moveTimeoutMs ?? MOVE_TIMEOUT_MS,
+        ...limits,
         moves,
         by,
       },
       { timeoutMs: METADATA_TIMEOUT_MS },
     )
-    return { moves, movesAtOnce, planId: Number(result['planId']) }
+    return { moves, limits, planId: Number(result['planId']) }
+  }
+
+  /** The cluster time, against which a plan's progress is measured. */
+  now(): number {
+    return this.#clock.now()
   }
 
   /** Returns the most recent rebalance plan. @throws BrokerError PLAN_NOT_FOUND */

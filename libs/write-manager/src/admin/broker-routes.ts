@@ -62,12 +62,12 @@ export function addBrokerRoutes(app: FastifyInstance, parts: BrokerRouteParts): 
   serve(app, API.getRebalance, async () => {
     const plan = await brokers.plan()
     const message = `Rebalance ${plan.id}: ${plan.state}`
-    return { ...planView(plan, cluster.metadata.state), message }
+    return { ...planView(plan, cluster.metadata.state, brokers.now()), message }
   })
 
   serve(app, API.cancelRebalance, async (_request, http) => {
     const plan = await brokers.cancel(askerOf(http))
     const message = `Rebalance ${plan.id} is cancelled`
-    return { ...planView(plan, cluster.metadata.state), message }
+    return { ...planView(plan, cluster.metadata.state, brokers.now()), message }
   })
 }

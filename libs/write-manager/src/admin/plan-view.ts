@@ -1,18 +1,15 @@
 import type { ResponseOf } from '@sluice/contracts'
 import type { BalancePlan, MetadataState, MoveOrder, PlannedMove } from '@sluice/metadata'
 import type { ProposedPlan } from './broker-admin.js'
+import { expectedMs, remainingMs } from './plan-duration.js'
 
-/** One broker's approximate copy rate, measured with the whole cluster on two cores. */
-const BYTES_PER_SECOND = 20_000_000
-/** The estimated time of a move, apart from copying. */
-const MOVE_MS = 2000
 /** The maximum number of replica moves that a rebalance response lists. */
 const MOVES_SHOWN_MAX = 1000
 
 type MoveView = ResponseOf<'rebalance'>['moves'][number]
 
 export function proposedView(
-  { moves, movesAtOnce, planId }: ProposedPlan,
+  { moves, limits, planId }: ProposedPlan,
   state: MetadataState,
 ): Omit<ResponseOf<'rebalance'>, 'status' | 'message'> {
   return {
@@ -20,7 +17,7 @@ export function proposedView(
     dry_run: planId === undefined,
     moves_total: moves.length,
     bytes: bytesOf(moves),
-    expected_ms: expectedMs(moves, movesAtOnce),
+    expected_ms: expectedMs({ reason: 'asked-for', ...limits }, moves),
     moves: moves.slice(0, MOVES_SHOWN_MAX).map((move) => moveView(move, state)),
   }
 }
@@ -28,6 +25,7 @@ export function proposedView(
 export function planView(
   plan: BalancePlan,
   state: MetadataState,
+  now: number,
 ): Omit<ResponseOf<'getRebalance'>, 'status' | 'message'> {
   const counts: Record<PlannedMove['state'], number> = {
     waiting: 0,
@@ -39,7 +37,6 @@ export function planView(
     skipped: 0,
   }
   for (const move of plan.moves) counts[move.state]++
-  const left = plan.moves.filter((move) => move.state === 'waiting' || move.state === 'moving')
   return {
     rebalance_id: plan.id,
     reason: plan.reason,
@@ -51,7 +48,7 @@ export function planView(
     moves_by_state: counts,
     bytes: bytesOf(plan.moves),
     bytes_done: bytesOf(plan.moves.filter((move) => move.state === 'done')),
-    expected_ms: plan.endedAt === undefined ? expectedMs(left, plan.movesAtOnce) : 0,
+    expected_ms: remainingMs(plan, now),
     moves: plan.moves.slice(0, MOVES_SHOWN_MAX).map((move) => ({
       ...moveView(move, state),
       state: move.state,
@@ -67,11 +64,4 @@ function moveView({ groupId, from, to, bytes }: MoveOrder, state: MetadataState)
 
 function bytesOf(moves: readonly MoveOrder[]): number {
   return moves.reduce((sum, { bytes }) => sum + bytes, 0)
-}
-
-/** A move that only changes the preferred leader counts as instant. */
-function expectedMs(moves: readonly MoveOrder[], movesAtOnce: number): number {
-  const copying = moves.filter(({ from, to }) => to.some((id) => !from.includes(id)))
-  const copyMs = (bytesOf(copying) / BYTES_PER_SECOND) * 1000
-  return Math.round(Math.ceil(copying.length / movesAtOnce) * MOVE_MS + copyMs)
 }

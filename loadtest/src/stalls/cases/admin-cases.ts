@@ -241,7 +241,13 @@ export const MEMBERSHIP_CASES: readonly StallCase[] = [
   ),
   change(
     'addBroker',
-    ['cluster rebalancing', 'replica moves', 'reports of dropped replicas', 'abandoned joins'],
+    [
+      'cluster rebalancing',
+      'metadata members',
+      'replica moves',
+      'reports of dropped replicas',
+      'abandoned joins',
+    ],
     (site) => Promise.resolve(async () => Math.sign(await addedBroker(site))),
   ),
   change('getRebalance', [], async (site) => {

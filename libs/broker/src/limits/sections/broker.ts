@@ -49,6 +49,12 @@ export const BROKER: readonly Limit[] = [
     atLimit: 'A newer snapshot replaces it.',
   },
   {
+    what: 'Offers of snapshots that wait for a free slot',
+    max: '1,024',
+    removedBy: 'A free slot, or three seconds without a repeated offer',
+    atLimit: 'The sender repeats its offer every second.',
+  },
+  {
     what: 'Tombstones of deleted partitions and moved replicas',
     max: 'One per partition',
     removedBy: "The broker's next metadata snapshots after the partition is deleted",

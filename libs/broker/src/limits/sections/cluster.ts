@@ -68,6 +68,12 @@ export const CLUSTER: readonly Limit[] = [
     atLimit: 'While a plan runs, another fails with `PLAN_RUNNING`.',
   },
   {
+    what: 'Replica moves in flight',
+    max: '256 with 32 MiB together, or 4 of any size, unless `moves_at_once` is set',
+    removedBy: 'The end of a move',
+    atLimit: 'The next move waits.',
+  },
+  {
     what: 'Audit events per category in the API',
     max: AUDIT_EVENTS_PER_CATEGORY_MAX,
     removedBy: 'Newer events',

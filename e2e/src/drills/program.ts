@@ -11,6 +11,7 @@ import { killManagersCommand } from './kill-managers.js'
 import { leaderLossCommand } from './leader-loss.js'
 import { leavingCommand } from './leaving-readers.js'
 import { modelCommand } from './model/command.js'
+import { replacementCommand } from './replacement/command.js'
 import { requestsCommand } from './requests/command.js'
 import { restartsCommand } from './restarts.js'
 import { scaleCommand } from './scale/command.js'
@@ -46,6 +47,7 @@ for (const command of [
   killManagersCommand,
   leaderLossCommand,
   clusterChangeCommand,
+  replacementCommand,
   workersCommand,
   leavingCommand,
 ])

@@ -20,6 +20,10 @@ export class NodeProcess {
       stream.on('data', (chunk: Buffer) => (this.#output += chunk.toString()))
   }
 
+  get pid(): number {
+    return this.#child.pid!
+  }
+
   /** The combined stdout and stderr. */
   get output(): string {
     return this.#output

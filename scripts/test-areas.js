@@ -37,8 +37,7 @@ export const AREAS = {
   ],
   operating: [
     'e2e/test/operating/*.test.ts',
-    'e2e/test/simulated/operating/{abandoned-join,changed-addresses,planned-work}.test.ts',
-    'e2e/test/simulated/operating/replacement.test.ts',
+    'e2e/test/simulated/operating/{abandoned-join,changed-addresses,planned-work,replacement}.test.ts',
     'apps/cli/test/run-cluster.test.ts',
     'loadtest/test/bench/bench.test.ts',
     'loadtest/test/stalls/{probe,sample}.test.ts',

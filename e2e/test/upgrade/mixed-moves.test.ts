@@ -36,10 +36,12 @@ test('brokers of 0.8.0 carry out many moves at once, and finish the plan of a ne
   for (let leader = await metadataLeaderOf(cluster); leader !== 1; leader = await metadataLeaderOf(cluster))
     await cluster.replace(cluster.broker(leader), previous)
   const load = await BackgroundLoad.start(api, 'orders', { lanes: 2, paceMs: 50 })
-  closers.add('load', async () => void (await load.stop()))
+  closers.add('load', async () => {
+    await load.stop()
+  })
 
   const plan = async (): Promise<Partial<ResponseOf<'getRebalance'>>> =>
-    (await api.raw('GET', '/rebalance', undefined)).body as Partial<ResponseOf<'getRebalance'>>
+    (await api.raw('GET', '/rebalance', undefined)).body
   await api.must('PATCH', '/topics/orders', { replication_factor: 3 })
   await until(async () => ((await plan()).moves_by_state?.['moving'] ?? 0) > 4, WAIT_MS)
   await cluster.broker(1).stop('SIGKILL')

@@ -48,7 +48,7 @@ test('a task repeats, one run at a time, until it is stopped', async () => {
 
 test('a task that is woken runs at once, or once more after its current run, and never after the stop', async () => {
   const wakes: (() => void)[] = []
-  const first = deferred<void>()
+  const first = deferred<undefined>()
   let runs = 0
   const run = (): Promise<void> | undefined => (++runs === 1 ? first.promise : undefined)
   const one = tasksOf([{ name: 'task', everyMs: 3_600_000, wakesOn: (wake) => wakes.push(wake), run }])
@@ -59,7 +59,7 @@ test('a task that is woken runs at once, or once more after its current run, and
     return runs
   }
   expect([await wake(), await wake(), await wake()]).toEqual([1, 1, 1])
-  first.resolve()
+  first.resolve(undefined)
   await new Promise((resolve) => setImmediate(resolve))
   expect(runs).toBe(2)
   await one.stop()

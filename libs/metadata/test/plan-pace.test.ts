@@ -72,10 +72,12 @@ class Cluster {
   /** Completes all moves in flight every 100 ms, and returns the size of each such wave. */
   waves(): number[] {
     const counts = []
-    for (this.lead(); this.moving.length > 0; this.lead()) {
+    this.lead()
+    while (this.moving.length > 0) {
       counts.push(this.moving.length)
       this.now += 100
       this.finish()
+      this.lead()
     }
     return counts
   }

@@ -16,7 +16,10 @@ export async function simulatedMachines(world: World): Promise<Machines> {
       const response = await fetch(`${cluster.brokers[brokerId - 1]!.url}/status`)
       return (await response.json()) as BrokerStatus
     },
-    killFirst: () => Promise.resolve(cluster.brokers[0]!.kill()),
+    killFirst() {
+      cluster.brokers[0]!.kill()
+      return Promise.resolve()
+    },
     async joinFourth() {
       const host = '127.0.0.4'
       const { port } = await cluster.newBroker({ BROKER_ADVERTISED_HOST: host })

@@ -27,9 +27,9 @@ async function startCluster(brokers: number): Promise<void> {
   await load.addConsumer()
 }
 
-/** The Raft groups of the first broker, beginning with the metadata. */
-async function raftGroups(): Promise<RecoveryView['groups']> {
-  const response = await fetch(`${cluster.simulated.brokers[0]!.url}/recovery`)
+/** The Raft groups of a broker, beginning with the metadata. */
+async function raftGroups(broker = cluster.simulated.brokers[0]!): Promise<RecoveryView['groups']> {
+  const response = await fetch(`${broker.url}/recovery`)
   return ((await response.json()) as RecoveryView).groups
 }
 
@@ -133,9 +133,13 @@ test('other brokers join although an abandoned one was never removed, and then t
   second.kill()
   await expectService('during')
   await startJoin(cluster)
-  await startJoin(cluster)
+  const fourth = await startJoin(cluster)
+  // A joint configuration still needs the first broker.
   await eventually(async () => {
-    for (const { voters } of await raftGroups()) expect(voters.toSorted()).toEqual([1, 3, 4])
+    const groups = await raftGroups(fourth)
+    expect(groups).toHaveLength((await raftGroups()).length)
+    for (const { voters, voters_outgoing: outgoing } of groups)
+      expect([voters.toSorted(), outgoing]).toEqual([[1, 3, 4], []])
   }, LIMIT_MS)
   cluster.simulated.brokers[0]!.kill()
   await load.progress(20)

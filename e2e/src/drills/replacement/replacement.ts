@@ -79,7 +79,7 @@ async function fill(
       Array.from({ length: TOPIC_PARTITIONS }, (_, i) => sluice.publish(topic, 'first', { key: `${i}` })),
     )
   }
-  const value = randomBytes(MESSAGE_BYTES)
+  const value = randomBytes(MESSAGE_BYTES).toString('base64').slice(0, MESSAGE_BYTES)
   for (let call = 0; call < mebibytes; call++)
     await Promise.all(
       Array.from({ length: MESSAGES_PER_CALL }, (_, i) =>

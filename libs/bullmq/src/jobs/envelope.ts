@@ -1,4 +1,4 @@
-import type { JobData, PerJobOptions } from '@sluice/client'
+import type { DelayOptions, JobData, PerJobOptions } from '@sluice/client'
 import type { JobsOptions, RepeatOptions } from 'bullmq'
 import { noFlows, unsupported } from '../errors.js'
 import { DAY_MS } from '../queue/side-topic.js'
@@ -60,4 +60,8 @@ export function messageOptionsOf(
       retryDelayMaxMs: DAY_MS,
     }),
   }
+}
+
+export function uniqueJob(dedupKey: string): DelayOptions {
+  return { dedupKey, dedupUntil: 'finished' }
 }

@@ -3,8 +3,9 @@ import type { JobJson, JobsOptions } from 'bullmq'
 import { ignoring, unsupported } from '../errors.js'
 import { nextRunOf } from '../next-run.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
-import { type FinalState, keepOf, keepsNothing } from '../keep.js'
-import { customIdOf, messageOptionsOf } from './envelope.js'
+import { type FinalState, keepsNothing } from '../keep.js'
+import { customIdOf, messageOptionsOf, uniqueJob } from './envelope.js'
+import { raiseFlags } from './flags.js'
 import { deduplicationKeyOf, findJob, isFinished, isGone, keyOf, ruleOf } from './lookup.js'
 import { removeJob } from './removal.js'
 import { trimRecent } from './trims.js'
@@ -109,15 +110,6 @@ async function idsOf(adding: readonly Promise<string>[]): Promise<string[]> {
   throw new SluiceError(code, text, { retriable: false, outcome: 'unknown', cause })
 }
 
-export async function raiseFlags(
-  queue: SharedQueue,
-  { priority = 0, removeOnComplete }: JobsOptions,
-): Promise<void> {
-  await queue.ready()
-  if (priority !== 0) await queue.raise('priorities')
-  if (keepsNothing(keepOf(removeOnComplete))) await queue.raise('removeOnComplete')
-}
-
 function publishOptionsOf({ name, opts, timestamp }: JobJson): DelayOptions {
   const { delay = 0 } = opts
   const message = messageOptionsOf(name, { opts, timestamp })
@@ -149,8 +141,4 @@ function uniquenessOf(options: JobsOptions): DelayOptions {
     'this use of "deduplication.ttl" or "deduplication.replace"',
     'To debounce, pass "extend", "replace" and a "ttl" that equals "delay". To throttle, put the time slot into "jobId".',
   )
-}
-
-export function uniqueJob(dedupKey: string): DelayOptions {
-  return { dedupKey, dedupUntil: 'finished' }
 }

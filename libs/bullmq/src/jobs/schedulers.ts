@@ -2,10 +2,10 @@ import type { ScheduleInfo, ScheduleOptions } from '@sluice/client'
 import type { JobJson, JobsOptions, RepeatableOptions } from 'bullmq'
 import { unsupported } from '../errors.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
-import { envelopeOf, messageOptionsOf, tickId } from './envelope.js'
+import { envelopeOf, messageOptionsOf, tickId, uniqueJob } from './envelope.js'
+import { raiseFlags } from './flags.js'
 import { baseJson } from './job-json.js'
 import { keyOf, parseTickId, tickHeaders } from './lookup.js'
-import { raiseFlags, uniqueJob } from './producer.js'
 
 interface Scheduler {
   readonly id: string

@@ -26,6 +26,8 @@ function hang(method: number): () => void {
 
 test('a change that is abandoned in the queue has no effect, and other operations pass the hung ones', async () => {
   const { initial } = ADMISSION_LIMITS.manager.lane
+  // The test cluster reports no statistics, and the first scrape confirms that for longer than a request may be queued.
+  await untilMetric(/sluice_queued_requests\S* 0\n/)
   const resume = hang(RpcMethod.CANCEL_JOB)
   const cancel = (offset: number, signal: AbortSignal | null = null): Promise<unknown> =>
     fetch(url(`/topics/t/jobs/t.1:${offset}:0/cancel`), {

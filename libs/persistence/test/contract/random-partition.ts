@@ -210,6 +210,7 @@ export class RandomPartition {
   async #readState(): Promise<void> {
     const { partitions, batches } = this.#stores
     await partitions.loadAll([this.#groupId, this.#groupId + 1])
+    await partitions.loadCopies([this.#groupId, this.#groupId + 1])
     await partitions.dedupEntries(this.#groupId)
     await partitions.appliedIndexes()
     await partitions.newestTimestamps()

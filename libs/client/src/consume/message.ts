@@ -114,11 +114,6 @@ export interface Message {
    */
   ack(options?: AckOptions): void
   /**
-   * Like `ack()`, but waits for the cluster's response. Resolves to true if the cluster has stored the ack and its result within
-   * the lease. After false, only the job's status tells whether it has completed. Requires a group.
-   */
-  ackAndWait(options?: AckOptions): Promise<boolean>
-  /**
    * Reports the job's progress, as JSON of up to 1 KiB. The newest value is sent once a second, and when the attempt ends. An invalid value goes to
    * `onError`, and does not fail the attempt. Requires a group.
    */

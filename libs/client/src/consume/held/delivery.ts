@@ -93,8 +93,6 @@ export class Delivery implements MessageDelivery {
   readonly #expiry: { readonly deadline: number; readonly retryDelayMs: number } | undefined
   /** Created on first use, because most handlers never read `message.signal`. */
   #controller: AbortController | undefined
-  /** Resolves `ackAndWait()`. */
-  #resolveAck: ((isConfirmed: boolean) => void) | undefined
 
   constructor(owner: DeliveryOwner, fields: MessageFields, isIsolated: boolean) {
     this.#owner = owner
@@ -186,26 +184,6 @@ export class Delivery implements MessageDelivery {
 
   ack(): void {
     if (!this.isAckDeferred) this.#owner.ack(this)
-  }
-
-  ackAndWait(): Promise<boolean> {
-    const wasAcked = this.#state === 'acked'
-    this.ack()
-    if (wasAcked || this.#state !== 'acked') return Promise.resolve(false)
-    return new Promise((resolve) => (this.#resolveAck = resolve))
-  }
-
-  get isAckAwaited(): boolean {
-    return this.#resolveAck !== undefined
-  }
-
-  /** After the lease, the cluster also accepts the ack of a job that another attempt has completed or failed. */
-  requestSucceeded(): void {
-    this.#resolveAck?.(this.expiresAt > performance.now() && this.result?.problem === undefined)
-  }
-
-  requestFailed(): void {
-    this.#resolveAck?.(false)
   }
 
   nack(options: NackOptions): void {

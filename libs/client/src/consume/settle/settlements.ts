@@ -149,7 +149,6 @@ export class Settlements {
   }
 
   readonly #lose = (error: unknown, deliveries: readonly Delivery[]): void => {
-    for (const delivery of deliveries) delivery.requestFailed()
     this.#parts.hooks?.reject(deliveries, error)
     this.#parts.onLost(asSluiceError(error))
   }
@@ -204,13 +203,13 @@ export class Settlements {
   async #drain(kind: string, queue: Delivery[], send: Send): Promise<void> {
     this.#queues.set(kind, queue)
     await nextTurn()
-    if (kind === 'ack' && this.#mayDefer(queue)) void this.#sendDeferredAck(this.#dequeue(queue))
+    if (kind === 'ack' && this.#acceptsMayWait && !this.#hasDeferredAck && this.#parts.mayAckWait())
+      void this.#sendDeferredAck(this.#dequeue(queue))
     while (queue.length > 0) {
       const deliveries = this.#dequeue(queue)
       if (deliveries.some(hasProgress)) await this.#sendLastProgress(deliveries.filter(hasProgress))
       try {
         await send(deliveries)
-        for (const sent of deliveries) sent.requestSucceeded()
         this.#parts.hooks?.confirm(deliveries)
       } catch (error) {
         this.#lose(error, deliveries)
@@ -218,10 +217,6 @@ export class Settlements {
     }
     this.#queues.delete(kind)
     if (!this.isSending) this.#parts.onIdle()
-  }
-
-  #mayDefer(acked: readonly Delivery[]): boolean {
-    return this.#acceptsMayWait && !this.#hasDeferredAck && this.#parts.mayAckWait() && !acked.some(isAwaited)
   }
 
   #dequeue(queue: Delivery[]): readonly Delivery[] {
@@ -253,10 +248,6 @@ export class Settlements {
 /** A nack can replace a release on an old cluster, and a release can replace the nack that follows invalid options. */
 function isReturned({ state }: Delivery): boolean {
   return state === 'nacked' || state === 'released'
-}
-
-function isAwaited({ isAckAwaited }: Delivery): boolean {
-  return isAckAwaited
 }
 
 function hasProgress({ lastProgress }: Delivery): boolean {

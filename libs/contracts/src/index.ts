@@ -186,6 +186,7 @@ export type {
   ResolveDeadRequest,
   SettleCall,
   SettleRequest,
+  SettleResponse,
   SubscribeCall,
   SubscribeResponse,
   SubscriptionId,

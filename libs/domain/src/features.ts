@@ -195,6 +195,8 @@ export const FEATURE_LEVELS = {
   jobAge: 10,
   /** A rebalance plan records its limit on the bytes in flight, and one command reports many replica moves. */
   bulkMoves: 10,
+  /** The response to an ack or nack lists the jobs that had already finished. */
+  finishedInResponses: 10,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

@@ -20,11 +20,12 @@ export function settlementHandlers({ settlement, offsets }: SettlementParts): Ha
   return {
     async acknowledge(request) {
       if ('messages' in request) {
-        await settlement.ack(request)
+        const { finished } = await settlement.ack(request)
         const acknowledged = request.messages.length
         return {
           acknowledged,
           message: `${acknowledged} messages were acknowledged`,
+          ...(finished && { already_finished: finished.map(ackIdOf) }),
           ...resultErrorsOf(request),
         }
       }
@@ -33,9 +34,14 @@ export function settlementHandlers({ settlement, offsets }: SettlementParts): Ha
       return { ...acknowledged, message }
     },
     async nack(request) {
-      const final = (await settlement.nack(request)).map(ackIdOf)
+      const { final, finished } = await settlement.nack(request)
       const returned = request.messages.length
-      return { returned, message: `${returned} messages were nacked`, ...(final.length > 0 && { final }) }
+      return {
+        returned,
+        message: `${returned} messages were nacked`,
+        ...(final.length > 0 && { final: final.map(ackIdOf) }),
+        ...(finished && { already_finished: finished.map(ackIdOf) }),
+      }
     },
     async release(request) {
       await settlement.release(request)

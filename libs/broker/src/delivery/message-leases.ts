@@ -13,6 +13,7 @@ import type {
   ResolveDeadRequest,
   Settlement,
   SettleRequest,
+  SettleResponse,
 } from '@sluice/contracts'
 import {
   BrokerError,
@@ -50,6 +51,7 @@ export interface LeaseParts {
   readonly clock: Clock
 }
 
+type Unsettled = Readonly<Record<keyof SettleResponse, readonly LeasedRange[]>>
 type Extension = SettleRequest & { readonly settlement: { readonly kind: 'extend' } }
 
 const UNPARKED_AT_ONCE = 10_000
@@ -118,27 +120,28 @@ export class MessageLeases {
     return { isEmpty: true, end: leader.replica.stableOffset }
   }
 
-  /** @returns the messages that are no longer leased to the given requests. Finished ones count only for an extension. */
-  settle(request: SettleRequest, rules?: AckRules): Promise<readonly LeasedRange[]> {
+  /** Rejects the messages that are no longer leased to the given requests. Finished ones count only for an extension. */
+  settle(request: SettleRequest, rules?: AckRules): Promise<Unsettled> {
     const { consumerId, settlement } = request
     return this.#fenced(request, async (messages) => {
       if (settlement.kind !== 'acknowledge')
         return this.#update(consumerId, messages, this.#toOperation(settlement))
       const ack = { consumerId, messages, ...settlement }
-      return (await acknowledge(this.#leader, this.#parts.reader, ack, rules)).rejected ?? []
+      const { rejected = [], finished = [] } = await acknowledge(this.#leader, this.#parts.reader, ack, rules)
+      return { rejected, finished }
     })
   }
 
   /** Nacks jobs that have a deadline, and keeps the stack for their dead letters. No backoff outlasts a deadline. */
   async nackExpiring(
     request: NackExpiringRequest,
-  ): Promise<{ readonly rejected: readonly LeasedRange[]; readonly late: readonly number[] }> {
+  ): Promise<Unsettled & { readonly late: readonly number[] }> {
     const { consumerId, error, stack } = request
     const keepsStack =
       stack !== '' && this.#leader.proposedLeases(consumerId).counts.bytes < STACKS_UNTIL_BYTES
     const nack = { kind: 'nack', error, ...(keepsStack && { stack }) } as const
     let late: readonly number[] = []
-    const rejected = await this.#fenced(request, async (messages) => {
+    const unsettled = await this.#fenced(request, async (messages) => {
       const admitted = { ...request, messages }
       const retries = findLateRetries(this.#leader, admitted)
       late = retries.late
@@ -146,9 +149,13 @@ export class MessageLeases {
         this.#update(consumerId, ranges, { ...nack, until: this.#after(ms) }),
       )
       const expiring = expireOverdue(this.#leader, admitted, retries.overdue)
-      return (await Promise.all([Promise.all(nacking), expiring]))[0].flat()
+      const [nacked] = await Promise.all([Promise.all(nacking), expiring])
+      return {
+        rejected: nacked.flatMap(({ rejected }) => rejected),
+        finished: nacked.flatMap(({ finished }) => finished),
+      }
     })
-    return { rejected, late }
+    return { ...unsettled, late }
   }
 
   /** Extends leases, including those of cancelled jobs, whose handlers may still be running. */
@@ -161,7 +168,7 @@ export class MessageLeases {
     // The read manager can learn of a new feature level before this broker does.
     const keepsCancelled = hasFeature(replica.featureLevel, 'cancelledLeases')
     const operation = { ...this.#toOperation(settlement), ...(keepsCancelled && { at: replica.appendTime }) }
-    const rejected = await this.#fenced({ consumerId, messages }, (admitted) =>
+    const { rejected } = await this.#fenced({ consumerId, messages }, (admitted) =>
       this.#update(consumerId, admitted, operation),
     )
     const leases = replica.consumers.leases(consumerId)
@@ -298,8 +305,8 @@ export class MessageLeases {
   /** Also rejects the expired leases of a group that another takes over, because their jobs may have been copied. */
   #fenced(
     { consumerId, messages }: Omit<SettleRequest, 'settlement'>,
-    settle: (admitted: readonly LeasedRange[]) => Promise<readonly LeasedRange[]>,
-  ): Promise<readonly LeasedRange[]> {
+    settle: (admitted: readonly LeasedRange[]) => Promise<Unsettled>,
+  ): Promise<Unsettled> {
     const [leader, { takeovers }] = [this.#leader, this.#parts]
     if (!takeovers.mayBeReplaced(leader, consumerId)) return settle(messages)
     const expired = leader.proposedLeases(consumerId).expiredAmong(messages)
@@ -307,23 +314,28 @@ export class MessageLeases {
     const confirming = takeovers.confirm(leader)
     if (confirming !== undefined) return confirming.then(() => this.#fenced({ consumerId, messages }, settle))
     if (!takeovers.mayBeReplaced(leader, consumerId)) return settle(messages)
-    return settle(withoutRanges(messages, expired)).then((rejected) => [...rejected, ...expired])
+    return settle(withoutRanges(messages, expired)).then(({ rejected, finished }) => ({
+      rejected: [...rejected, ...expired],
+      finished,
+    }))
   }
 
-  /** Returns the rejected messages. */
   async #update(
     consumerId: number,
     messages: readonly LeasedRange[],
     settlement: LoggedSettlement,
-  ): Promise<readonly LeasedRange[]> {
+  ): Promise<Unsettled> {
     const queue =
       settlement.kind === 'extend' ? this.#parts.keyQueues.of(this.#leader, { consumerId }) : undefined
     const extensions = queue?.admitExtensions(messages)
     const operation = { consumerId, messages: extensions?.admitted ?? messages, ...settlement }
-    const { rejected = [] } = await (settlement.kind === 'nack'
+    const { rejected = [], finished = [] } = await (settlement.kind === 'nack'
       ? settleUnlessRejected(this.#leader, operation)
       : this.#leader.updateConsumer(operation))
-    return extensions === undefined ? rejected : [...rejected, ...extensions.displaced]
+    return {
+      rejected: extensions === undefined ? rejected : [...rejected, ...extensions.displaced],
+      finished,
+    }
   }
 
   #after(ms: number): number {

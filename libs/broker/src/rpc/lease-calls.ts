@@ -46,7 +46,7 @@ export const LEASE_HANDLERS = handlers({
 
   UNSUBSCRIBE: ({ subscriptions }, id) => subscriptions.unsubscribe(id),
 
-  async SETTLE(parts, { raftGroupId, request: { consumerId, settlement, messages } }) {
+  async SETTLE(parts, { raftGroupId, request: { consumerId, settlement, messages, listsFinished } }) {
     const call = { raftGroupId, consumerId, settlement, messages }
     const { consumers, info, appendLead } = replicaOf(parts, raftGroupId)
     const leases = consumers.leases(consumerId)
@@ -57,7 +57,8 @@ export const LEASE_HANDLERS = handlers({
       isCompacted: state.topic(info.topic)?.settings.retentionByKey,
       needsOutcome: parts.failures.outcomeRule(leaderOf(parts, raftGroupId)),
     }
-    return reading(() => leasesOf(parts, raftGroupId).settle(call, rules))
+    const settled = await reading(() => leasesOf(parts, raftGroupId).settle(call, rules))
+    return listsFinished === true ? settled : { rejected: settled.rejected }
   },
 
   async EXTEND(parts, { raftGroupId, request }) {
@@ -68,7 +69,7 @@ export const LEASE_HANDLERS = handlers({
     return reading(() => leases.extend({ consumerId, settlement, messages }))
   },
 
-  NACK_EXPIRING(parts, { raftGroupId, request }) {
+  async NACK_EXPIRING(parts, { raftGroupId, request }) {
     const { consumerId, messages, afterMs, error } = request
     const { consumers, appendLead } = replicaOf(parts, raftGroupId)
     const leases = consumers.leases(consumerId)
@@ -79,7 +80,8 @@ export const LEASE_HANDLERS = handlers({
       leases.now,
       appendLead,
     )
-    return reading(() => leasesOf(parts, raftGroupId).nackExpiring(request))
+    const nacked = await reading(() => leasesOf(parts, raftGroupId).nackExpiring(request))
+    return request.listsFinished === true ? nacked : { rejected: nacked.rejected, late: nacked.late }
   },
 
   FAIL: (parts, { raftGroupId, request }) => failJobs(leaderOf(parts, raftGroupId), withBoundedWait(request)),

@@ -57,7 +57,7 @@ const many = (key: string, length: number): string[] => Array.from({ length }, (
 const textsOf = (held: readonly Held[]): string[] => held.map(({ text }) => text)
 const isEmpty = async (): Promise<boolean> => (await partition.leases.isEmpty({ consumerId })).isEmpty
 const settle = (settlement: Settlement, messages: readonly Held[]): Promise<readonly LeasedRange[]> =>
-  partition.leases.settle({ consumerId, settlement, messages })
+  partition.leases.settle({ consumerId, settlement, messages }).then(({ rejected }) => rejected)
 
 async function take(messagesMax: number, fields: Partial<LeaseRequest> = {}): Promise<Held[]> {
   const requestId = id(++requestCount)

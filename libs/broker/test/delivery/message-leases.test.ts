@@ -63,11 +63,13 @@ describe('leased messages', () => {
     settlement: Settlement,
     messages: readonly (readonly [call: number, offset: number])[],
   ): Promise<readonly LeasedRange[]> =>
-    partition.leases.settle({
-      consumerId: CONSUMER,
-      settlement,
-      messages: messages.map(([call, from]) => ({ requestId: id(call), from, to: from + 1 })),
-    })
+    partition.leases
+      .settle({
+        consumerId: CONSUMER,
+        settlement,
+        messages: messages.map(([call, from]) => ({ requestId: id(call), from, to: from + 1 })),
+      })
+      .then(({ rejected }) => rejected)
 
   test('leave the partition empty until their lease expires', async () => {
     const isEmpty = async () => (await partition.leases.isEmpty({ consumerId: CONSUMER })).isEmpty

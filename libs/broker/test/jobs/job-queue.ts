@@ -80,10 +80,8 @@ export class JobQueue {
   /** Returns false if any message was rejected. */
   async settle(settlement: Settlement, messages: readonly LeasedRange[]): Promise<boolean> {
     const request = { consumerId: this.consumerId, settlement, messages }
-    return (
-      (await this.#partition.leases.settle(request, { terms: { deliveriesMax: DELIVERIES_MAX } })).length ===
-      0
-    )
+    const rules = { terms: { deliveriesMax: DELIVERIES_MAX } }
+    return (await this.#partition.leases.settle(request, rules)).rejected.length === 0
   }
 
   complete(messages: readonly LeasedRange[], text: string): Promise<boolean> {

@@ -46,7 +46,7 @@ test.each([5, 6, 7, 8])('at feature level %i, the ack of a batch skips its rejec
   const { requestId } = rejected!
   await queue.settle(REJECT, [rejected!])
   const ack = { consumerId: 1, settlement: ACK, messages: [{ requestId, from: 0, to: 3 }] }
-  expect(await partition.leases.settle(ack)).toEqual([{ requestId, from: 1, to: 2 }])
+  expect((await partition.leases.settle(ack)).rejected).toEqual([{ requestId, from: 1, to: 2 }])
   await expectDeadLetter(1)
   expect(partition.replica.consumers.leases(1).within(0, 3)).toEqual([])
 })

@@ -6,7 +6,13 @@ import { BOOLEAN, OFFSET, PARTITION } from '../definition/value-types.js'
 import { parseAck, parseAckMessages } from '../parsers/ack-request.js'
 import { BY_ACK_ID } from '../parsers/job-values.js'
 import { Cursor } from './shared/consumer-lag.js'
-import { ackIdsField, consumerFields, EXAMPLE_CONSUMER, LEASE_ERRORS } from './shared/consumer.js'
+import {
+  ackIdsField,
+  AlreadyFinished,
+  consumerFields,
+  EXAMPLE_CONSUMER,
+  LEASE_ERRORS,
+} from './shared/consumer.js'
 
 const position = {
   ...consumerFields,
@@ -68,6 +74,7 @@ export const acknowledge = defineOperation({
     Success(
       {
         acknowledged: Count('Number of messages that were acknowledged.'),
+        already_finished: AlreadyFinished,
         result_errors: Type.Optional(
           Type.Record(Type.String(), Type.String(), {
             description: 'Why results were not stored, by ack id.',

@@ -6,7 +6,14 @@ import { Count, Success, Text } from '../definition/response.js'
 import { BOOLEAN, STRING } from '../definition/value-types.js'
 import type { SettleMessagesRequest } from '../parsers/ack-request.js'
 import { RETRY_DELAY } from './shared/consumer-settings.js'
-import { ackIdsField, consumerFields, consumerOf, EXAMPLE_LEASES, LEASE_ERRORS } from './shared/consumer.js'
+import {
+  ackIdsField,
+  AlreadyFinished,
+  consumerFields,
+  consumerOf,
+  EXAMPLE_LEASES,
+  LEASE_ERRORS,
+} from './shared/consumer.js'
 
 export interface NackRequest extends SettleMessagesRequest {
   /** If absent, the consumer's retry settings apply. */
@@ -68,6 +75,7 @@ export const nack = defineOperation({
   ),
   response: Success({
     returned: Count('Number of messages that were nacked.'),
+    already_finished: AlreadyFinished,
     final: Type.Optional(
       Type.Array(Text('An ack id.'), {
         description:

@@ -11,6 +11,7 @@ import {
   struct,
   text,
   trailing,
+  trailingFlag,
   u32,
   unused,
   variants,
@@ -37,9 +38,21 @@ const RESOLVED_DEAD_MAX = 1000
 const leasedRange = struct({ requestId: hexId, ...RANGE })
 export type LeasedRange = Decoded<typeof leasedRange>
 
-const settleRequest = struct({ consumerId: u32, settlement, messages: list(leasedRange) })
+/** `listsFinished` asks for the response's `finished`, and needs the feature `finishedInResponses`. */
+const settleRequest = struct({
+  consumerId: u32,
+  settlement,
+  messages: list(leasedRange),
+  listsFinished: trailingFlag,
+})
 export type SettleRequest = Decoded<typeof settleRequest>
 export type SettleCall = SettleRequest & { readonly raftGroupId: number }
+
+/** The messages whose outcome was decided before the request, which therefore did not change it. */
+const finished = trailing(list(leasedRange))
+
+const settleResponse = struct({ rejected: list(leasedRange), finished })
+export type SettleResponse = Decoded<typeof settleResponse>
 
 const extendResponse = struct({ rejected: list(leasedRange), cancelled: list(leasedRange) })
 
@@ -50,6 +63,7 @@ const nackExpiringRequest = struct({
   stack: text,
   messages: list(leasedRange),
   deadlines: list(struct({ offset: natural, at: natural })),
+  listsFinished: trailingFlag,
 })
 export type NackExpiringRequest = Decoded<typeof nackExpiringRequest>
 
@@ -242,7 +256,7 @@ export const LEASE_RPCS = {
     isCommonPath: true,
     metricLabel: 'settle',
     request: settleRequest,
-    response: list(leasedRange),
+    response: settleResponse,
   }),
   /** Like SETTLE with an extension, but also extends the leases of cancelled jobs. Needs the feature `cancelledLeases`. */
   EXTEND: partitionRpc({
@@ -263,7 +277,7 @@ export const LEASE_RPCS = {
     isCommonPath: true,
     metricLabel: 'settle',
     request: nackExpiringRequest,
-    response: struct({ rejected: list(leasedRange), late: list(natural) }),
+    response: struct({ rejected: list(leasedRange), late: list(natural), finished }),
   }),
   /**
    * Returns once the dead jobs among the messages are `failed`, and waits up to `waitMs` for their dead letters. It lists the

@@ -19,6 +19,8 @@ import type { CursorRow } from '../rows.js'
 export interface ConsumerOutcome extends Omit<CursorOutcome, 'row'> {
   /** The messages that could not be settled, because they are not leased to the request. */
   readonly rejected?: readonly LeasedMessages[]
+  /** The messages whose outcome was decided before an ack or nack. Most are not rejected, so that a retry succeeds. */
+  readonly finished?: readonly LeasedMessages[]
 }
 
 /** One consumer's cursor and leases in one partition. */
@@ -226,7 +228,10 @@ export class Consumer {
         table.forgetRevoked(operation.at)
         return this.#outcome(true)
       case 'extend':
-        return { ...this.#outcome(true), rejected: table.settle(operation, operation.messages, logStart) }
+        return {
+          ...this.#outcome(true),
+          rejected: table.settle(operation, operation.messages, logStart).rejected,
+        }
       case 'acknowledge':
       case 'nack':
       case 'release':
@@ -234,10 +239,10 @@ export class Consumer {
       case 'reject':
       case 'park': {
         if (operation.kind === 'acknowledge' && operation.finished !== undefined) table.track(cursor)
-        const rejected = table.settle(operation, operation.messages, logStart)
+        const { rejected, finished } = table.settle(operation, operation.messages, logStart)
         for (const one of operation.messages)
           if (one.to > cursor) rejected.push({ ...one, from: Math.max(one.from, cursor) })
-        return { changed: true, from: cursor, to: cursor, skipped: 0, rejected }
+        return { changed: true, from: cursor, to: cursor, skipped: 0, rejected, finished }
       }
       default:
         return unreachable(operation)

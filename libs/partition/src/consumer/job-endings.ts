@@ -7,6 +7,11 @@ export function isFailure({ isDead, state }: LeaseRange): boolean {
   return isDead === true || state === 'parked'
 }
 
+/** Whether the job fails or is cancelled, whatever the holder of its lease reports. */
+export function isDecided(lease: LeaseRange): boolean {
+  return isFailure(lease) || lease.cancellation?.followsSeek === true
+}
+
 export function acknowledged(lease: LeaseRange, job: FinishedJob, at: number): JobOutcome {
   const { offset, timestamp, isError, text } = job
   if (isFailure(lease)) return { ...cancelled(lease, offset, { at, timestamp }), state: 'failed' }

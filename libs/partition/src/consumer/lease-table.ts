@@ -6,7 +6,7 @@ import type { OffsetRange, OutcomeChange } from '../outcomes/outcome-window.js'
 import type { TrackedOutcomes } from '../outcomes/tracked-outcomes.js'
 import type { CursorRow } from '../rows.js'
 import type { SetOperation } from './cursor-operation.js'
-import { acknowledged, cancelled, isFailure } from './job-endings.js'
+import { acknowledged, cancelled, isDecided, isFailure } from './job-endings.js'
 import type { LeasedMessages, LeaseOperation, LoggedSettlement } from './lease-operation.js'
 import { LeaseRanges, MULTI_KEYED_MAX } from './lease-ranges.js'
 import { maySettle, ready, settled } from './lease-transitions.js'
@@ -22,6 +22,11 @@ export interface SkipReport {
   readonly requestId: string
   readonly attempt: number
   readonly count: number
+}
+
+interface Unsettled {
+  readonly rejected: LeasedMessages[]
+  readonly finished: LeasedMessages[]
 }
 
 export type CancelOperation = Extract<LeaseOperation, { readonly kind: 'cancel' }>
@@ -168,14 +173,10 @@ export class LeaseTable extends LeaseRanges {
 
   /**
    * Returns the rejected messages: those that another request has leased since, for an ack also cancelled ones,
-   * and for an extension all finished ones.
+   * and for an extension all finished ones. `finished` has the messages whose outcome was decided before.
    */
-  settle(
-    settlement: LoggedSettlement,
-    messages: readonly LeasedMessages[],
-    logStart: number,
-  ): LeasedMessages[] {
-    const rejected: LeasedMessages[] = []
+  settle(settlement: LoggedSettlement, messages: readonly LeasedMessages[], logStart: number): Unsettled {
+    const unsettled: Unsettled = { rejected: [], finished: [] }
     const logEpoch = settlement.kind === 'acknowledge' ? settlement.logEpoch : undefined
     if (settlement.kind !== 'acknowledge') this.splitByKey()
     if (settlement.kind !== 'extend' && this.outcomeLog?.revoked !== undefined) {
@@ -189,18 +190,20 @@ export class LeaseTable extends LeaseRanges {
       for (const lease of this.index.within(from, to)) {
         const end = lease.state === 'blocked' ? lease.from + 1 : lease.to
         if (next < lease.from)
-          this.#rejectFinished(settlement, { requestId, from: next, to: lease.from }, rejected)
+          this.#rejectFinished(settlement, { requestId, from: next, to: lease.from }, unsettled)
         next = end
         if (logEpoch !== undefined && lease.state !== 'blocked' && lease.requestId === requestId)
           this.lastAcked = { offset: Math.min(to, end) - 1, logEpoch }
-        if (lease.state !== 'blocked' && lease.requestId === requestId && maySettle(lease, settlement))
-          settle(this.cutOut(lease, from, to))
-        else rejected.push({ requestId, from: Math.max(from, lease.from), to: Math.min(to, end) })
+        if (lease.state !== 'blocked' && lease.requestId === requestId && maySettle(lease, settlement)) {
+          const range = this.cutOut(lease, from, to)
+          if (isDecided(range)) unsettled.finished.push({ requestId, from: range.from, to: range.to })
+          settle(range)
+        } else unsettled.rejected.push({ requestId, from: Math.max(from, lease.from), to: Math.min(to, end) })
       }
-      if (next < to) this.#rejectFinished(settlement, { requestId, from: next, to }, rejected)
+      if (next < to) this.#rejectFinished(settlement, { requestId, from: next, to }, unsettled)
       this.splitByKey(MULTI_KEYED_MAX)
     }
-    return rejected
+    return unsettled
   }
 
   /**
@@ -347,7 +350,12 @@ export class LeaseTable extends LeaseRanges {
     }
   }
 
-  #rejectFinished({ kind }: LoggedSettlement, messages: LeasedMessages, rejected: LeasedMessages[]): void {
+  #rejectFinished(
+    { kind }: LoggedSettlement,
+    messages: LeasedMessages,
+    { rejected, finished }: Unsettled,
+  ): void {
+    finished.push(messages)
     if (kind === 'extend') rejected.push(messages)
     else if (this.index.priorities !== undefined) this.#rejectListed(messages, rejected)
     if (kind !== 'acknowledge') return

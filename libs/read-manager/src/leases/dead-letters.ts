@@ -122,7 +122,7 @@ export class DeadLetters {
         // The age is negative if the partition's append time is ahead.
         const ageMs = clock.now() - (letter.part.deliveredAt.at(-1) ?? 0)
         if (!isRepeated && Math.abs(ageMs) < UNCONFIRMED_MS) return
-        const rejected = await settle({ kind: 'extend', forMs: CONFIRMED_LEASE_MS })
+        const { rejected } = await settle({ kind: 'extend', forMs: CONFIRMED_LEASE_MS })
         if (rejected.length > 0) throw new BrokerError('LEASE_EXPIRED', 'the lease for the move has ended')
       }
       const stored = this.#store(consumer, batch, confirm)

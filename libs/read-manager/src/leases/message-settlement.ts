@@ -15,6 +15,7 @@ import {
   retryPartOf,
   type SettleMessagesRequest,
   type Settlement,
+  type SettleResponse,
 } from '@sluice/contracts'
 import {
   BrokerError,
@@ -43,6 +44,13 @@ interface SettlementParts {
   readonly sweep: Pick<DeadLetterSweep, 'collect'>
 }
 
+export interface SettlementReport {
+  /** The nacked messages that get no further attempt. */
+  readonly final: readonly DeliveredMessage[]
+  /** The messages whose outcome was decided before the request. Absent if the feature level cannot tell. */
+  readonly finished?: readonly DeliveredMessage[]
+}
+
 const ACK: Settlement = { kind: 'acknowledge' }
 const DEFERRABLE_ACK: Settlement = { kind: 'acknowledge', mayWait: true }
 /** The error that is recorded for a nack without one, so that a dead letter can tell it from an expired lease. */
@@ -67,20 +75,17 @@ export class MessageSettlement {
     this.#parts = parts
   }
 
-  async ack(request: SettleMessagesRequest): Promise<void> {
+  async ack(request: SettleMessagesRequest): Promise<SettlementReport> {
     const { consumer } = await this.#leased(request)
     const { logEpoch, results } = request
     if (results !== undefined) await this.#checkLevel('An ack with results', 'jobs', 'ack')
     const isRemembered = logEpoch !== undefined && hasFeature(this.#featureLevel, 'lastAck')
     const plain = request.mayWait ? DEFERRABLE_ACK : ACK
-    await this.#settle(consumer, request, () => (isRemembered ? { kind: 'acknowledge', logEpoch } : plain))
+    return this.#settle(consumer, request, () => (isRemembered ? { kind: 'acknowledge', logEpoch } : plain))
   }
 
-  /**
-   * A message on its last attempt goes to the dead-letter topic without a backoff, and its job is `failed` when this resolves.
-   * @returns the messages that get no further attempt
-   */
-  async nack(request: NackRequest): Promise<readonly DeliveredMessage[]> {
+  /** A message on its last attempt goes to the dead-letter topic without a backoff, and its job is `failed` when this resolves. */
+  async nack(request: NackRequest): Promise<SettlementReport> {
     const { consumer, terms } = await this.#leased(request)
     const { delayMs, stack, isDeadLetter } = request
     const error = request.error === '' ? NACKED : request.error
@@ -151,22 +156,19 @@ export class MessageSettlement {
     return { consumer, terms: consumer.leases }
   }
 
-  /**
-   * Sends one request per partition, and for a nack one per backoff, which depends on the delivery count and the jitter.
-   * @returns the nacked messages that get no further attempt
-   */
+  /** Sends one request per partition, and for a nack one per backoff, which depends on the delivery count and the jitter. */
   async #settle(
     consumer: ConsumerInfo,
     request: SettledMessages,
     settlementOf: SettlementOf,
     hasJitter = false,
-  ): Promise<readonly DeliveredMessage[]> {
+  ): Promise<SettlementReport> {
     const { messages } = request
     if (messages.length === 1 && !hasJitter) {
       const message = messages[0]!
       const partition = await this.#parts.directory.partition(consumer.topic, message.partition)
       const share = { partition, settlement: settlementOf(message), messages: [message] }
-      return finalOf([await this.#settleShare(consumer, withValues(share, request))], consumer.topic, 1)
+      return reportOf([await this.#settleShare(consumer, withValues(share, request))], consumer.topic, 1)
     }
     const shares = new Map<string, Share>()
     // Every partition is looked up before anything is changed.
@@ -209,7 +211,7 @@ export class MessageSettlement {
         this.#inFlightCount -= settling.length
       }
     }
-    return finalOf(results, consumer.topic, messages.length)
+    return reportOf(results, consumer.topic, messages.length)
   }
 
   async #settleShare({ id: consumerId }: ConsumerInfo, share: Share): Promise<Settled> {
@@ -227,31 +229,32 @@ export class MessageSettlement {
       const { rejected, cancelled } = await leaseClient.extend(partition.groupId, request, { timeoutMs })
       return { lost: messagesIn(rejected, messages), cancelled: messagesIn(cancelled, messages), final: [] }
     }
+    const listsFinished = hasFeature(this.#featureLevel, 'finishedInResponses')
     if (settlement.kind === 'nack' && 'stack' in settlement) {
       const deadlines = messages.map(({ offset, expiry }) => ({ offset, at: expiry!.deadline }))
-      const nack = { ...settlement, consumerId, messages: request.messages, deadlines }
-      const { rejected, late } = await leaseClient.nackExpiring(partition.groupId, nack, { timeoutMs })
-      const offsets = new Set(late)
+      const nack = { ...settlement, consumerId, messages: request.messages, deadlines, listsFinished }
+      const response = await leaseClient.nackExpiring(partition.groupId, nack, { timeoutMs })
+      const offsets = new Set(response.late)
       const final = messages.filter(({ offset }) => offsets.has(offset))
-      return this.#confirmFinal(partition, consumerId, messagesIn(rejected, messages), final)
+      return this.#confirmFinal(partition, consumerId, { ...settledOf(response, messages), final })
     }
-    const rejected = await leaseClient.settle(partition.groupId, request, { timeoutMs })
-    if (settlement.kind !== 'reject')
-      return rejected.length === 0 ? PLAIN : { ...PLAIN, lost: messagesIn(rejected, messages) }
-    return this.#confirmFinal(partition, consumerId, messagesIn(rejected, messages), messages)
+    const call = { consumerId, settlement, messages: request.messages, listsFinished }
+    const settled = settledOf(await leaseClient.settle(partition.groupId, call, { timeoutMs }), messages)
+    if (settlement.kind !== 'reject') return settled
+    return this.#confirmFinal(partition, consumerId, { ...settled, final: messages })
   }
 
   /** Resolves once the jobs of a nack's `final` messages are `failed`, unless they wait for their deadline. */
-  async #confirmFinal(
-    partition: PartitionInfo,
-    consumerId: number,
-    rejected: readonly DeliveredMessage[],
-    final: readonly DeliveredMessage[],
-  ): Promise<Settled> {
+  async #confirmFinal(partition: PartitionInfo, consumerId: number, nacked: Settled): Promise<Settled> {
+    const { lost, final, finished } = nacked
     const dead = final.length === 0 ? [] : await this.#fail(partition, consumerId, rangesOf(final))
     // A repeated nack is rejected once the move has begun, although its job fails.
     const failed = new Set(messagesIn(dead, final))
-    return { lost: rejected.filter((message) => !failed.has(message)), cancelled: [], final }
+    return {
+      ...nacked,
+      lost: lost.filter((message) => !failed.has(message)),
+      ...(finished && { finished: [...finished, ...lost.filter((message) => failed.has(message))] }),
+    }
   }
 
   /** Resolves once the rejected jobs are `failed`, with those that were on their way to the dead-letter topic, or parked. */
@@ -272,23 +275,29 @@ export class MessageSettlement {
   }
 }
 
-interface Settled {
+interface Settled extends SettlementReport {
   /** The worker no longer holds their leases. */
   readonly lost: readonly DeliveredMessage[]
   /** The worker holds their leases, but their jobs are cancelled. */
   readonly cancelled: readonly DeliveredMessage[]
-  /** They were nacked, and get no further attempt. */
-  readonly final: readonly DeliveredMessage[]
 }
 
-const PLAIN: Settled = { lost: [], cancelled: [], final: [] }
+const PLAIN: Settled = { lost: [], cancelled: [], final: [], finished: [] }
 
-/** Returns the nacked messages that get no further attempt. @throws BrokerError LEASE_EXPIRED */
-function finalOf(results: readonly Settled[], topic: string, count: number): readonly DeliveredMessage[] {
-  if (results.every((result) => result === PLAIN)) return []
+function settledOf({ rejected, finished }: SettleResponse, messages: readonly DeliveredMessage[]): Settled {
+  if (rejected.length === 0 && finished?.length === 0) return PLAIN
+  const settled = { lost: messagesIn(rejected, messages), cancelled: [], final: [] }
+  return finished === undefined ? settled : { ...settled, finished: messagesIn(finished, messages) }
+}
+
+/** @throws BrokerError LEASE_EXPIRED */
+function reportOf(results: readonly Settled[], topic: string, count: number): SettlementReport {
+  if (results.every((result) => result === PLAIN)) return PLAIN
   if (results.some(({ lost, cancelled }) => lost.length + cancelled.length > 0))
     throw leaseExpired(results, topic, count)
-  return results.flatMap(({ final }) => final)
+  const final = results.flatMap((result) => result.final)
+  if (results.some(({ finished }) => finished === undefined)) return { final }
+  return { final, finished: [...new Set(results.flatMap(({ finished }) => finished!))] }
 }
 
 function leaseExpired(rejections: readonly Settled[], topic: string, count: number): BrokerError {

@@ -77,7 +77,7 @@ export class StreamCommands {
     else if (ack !== undefined)
       await offsets.acknowledge(parseAck({ ...more, ...positionOf(ack), ...identity }))
     else if (nack !== undefined) {
-      const final = await settlement.nack(
+      const { final } = await settlement.nack(
         API.nack.request.parse({ body: { ...more, ...identity, ack_ids: nack } }),
       )
       if (final.length > 0) return { final: final.map(ackIdOf) }

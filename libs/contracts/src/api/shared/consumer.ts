@@ -1,7 +1,8 @@
+import Type from 'typebox'
 import { BrokerError, toConsumerId } from '@sluice/domain'
 import { optional, required, type ValuesOf } from '../../definition/fields.js'
 import { bodyOrQuery, validated } from '../../definition/request.js'
-import { Flag, Positive, TopicName } from '../../definition/response.js'
+import { Flag, Positive, Text, TopicName } from '../../definition/response.js'
 import { id, NAME, TIME, type ValueType } from '../../definition/value-types.js'
 import { ACK_IDS } from '../../parsers/ack-request.js'
 import type { ConsumerRequest } from '../../parsers/consumer-request.js'
@@ -52,6 +53,12 @@ export function position<const Word extends string>(
 }
 
 export const ConsumerId = Positive('Id of the consumer.')
+export const AlreadyFinished = Type.Optional(
+  Type.Array(Text('An ack id.'), {
+    description:
+      'The messages whose jobs had already finished, so that the request did not change their outcome. Another attempt may have finished them, or an earlier try of this request. Absent below feature level 10.',
+  }),
+)
 export const pauseFields = {
   consumer_id: ConsumerId,
   topic: TopicName,

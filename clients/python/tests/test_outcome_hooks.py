@@ -1,5 +1,4 @@
 import asyncio
-import math
 import threading
 from unittest.mock import Mock
 
@@ -208,14 +207,52 @@ def test_a_late_ack_has_a_hook_only_if_it_has_completed_the_job(proxy, sluice, t
     assert (events, len(proxy.sent("/consumer/ack"))) == ([] if has_rival else [("a", 7)], 1)
 
 
-def test_the_status_read_of_a_late_ack_delays_no_other_ack(proxy, sluice, topic, monkeypatch):
+def as_older_cluster(request):
+    response = request.forward()
+    del response.body["already_finished"]
+    return response
+
+
+@pytest.mark.parametrize("is_older", [False, True])
+@pytest.mark.parametrize("fails", [False, True])
+def test_an_attempt_that_another_overtook_after_a_seek_has_no_hook(
+    proxy, sluice, topic, workers, fails, is_older
+):
+    def end(is_failure):
+        if is_failure:
+            raise UnrecoverableError("boom")
+
+    def handle(message):
+        proxy.rules["/consume"] = lambda _: failure("OVERLOADED", retriable=True)
+        consumer_id = sluice.request("GET", f"/topics/{topic}/groups/workers")["consumer_id"]
+        seek = {"consumer_id": consumer_id, "topic_name": topic, "to": "earliest"}
+        sluice.request("POST", "/consumer/seek", seek)
+        workers.start(lambda _: end(not fails))
+        until(lambda: job.status().state in ("completed", "failed"))
+        returned.set()
+        end(fails)
+
+    path = "/consumer/nack" if fails else "/consumer/ack"
+    if is_older:
+        proxy.rules[path] = as_older_cluster
+    job = sluice.job(sluice.publish(topic, "a"))
+    events, returned = [], threading.Event()
+    client = recording(proxy.url, events)
+    worker = in_thread(client.work, topic, handle, lease=3600)
+    assert returned.wait(LIMIT)
+    client.close()
+    worker.result(LIMIT)
+    assert (events, len(proxy.sent(path))) == ([], 1)
+    assert job.status().state == ("completed" if fails else "failed")
+
+
+def test_the_status_read_of_an_ack_delays_no_other_ack(proxy, sluice, topic):
     def hold(request):
         resumed.wait(2 * LIMIT)
         return request.forward()
 
     resumed, events = threading.Event(), []
-    # For the hooks, every lease has expired.
-    monkeypatch.setattr("sluice._outcome_hooks.monotonic", lambda: math.inf)
+    proxy.rules["/consumer/ack"] = as_older_cluster
     proxy.rules["?group=workers"] = hold
     sluice.publish(topic, "a")
     with Workers(recording(proxy.url, events), topic) as workers:

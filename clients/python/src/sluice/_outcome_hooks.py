@@ -9,7 +9,7 @@ import math
 import pickle
 import threading
 from collections import deque
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -19,7 +19,7 @@ from ._consumer import Consumer
 from ._delivery import Delivery
 from ._errors import SluiceError, log
 from ._expiry_waits import ExpiryWaits
-from ._late_outcomes import LateOutcomes
+from ._late_outcomes import Check, LateOutcomes
 from ._message import Message, MessageOwner
 from ._runners import Runner, Spawn, is_async
 from ._settlement import Result, Settlement
@@ -150,27 +150,36 @@ class OutcomeHooks:
         self,
         settlement: Settlement,
         entries: Collection[tuple[Delivery, Result | None]],
-        final: Collection[str] | None,
+        response: Mapping[str, Any] | None,
     ) -> None:
-        """Needs no lock. `final` has the ack ids that get no retry, or is `None` if the response lacks it."""
+        """Needs no lock. `response` is `None` if the request has failed for other messages."""
         if (hook := self._callbacks.of(settlement)) is None:
             return
         now = monotonic()
+        final = None if response is None else set(response.get("final", ()))
+        is_reported = response is not None and "already_finished" in response
+        finished = set((response or {}).get("already_finished", ()))
         for delivery, result in entries:
             if settlement.action == "nack" and delivery.stop_reason == "cancelled":
                 continue
             call = _HookCall(hook, delivery, settlement, self._consumer.settings, self._owner, self._closed)
             schedule = functools.partial(self._schedule, call, settlement, final)
-            if delivery.expires_at <= now:
-                self._late_outcomes.add(delivery, settlement, result, schedule)
+            is_late = delivery.ack_id in finished if is_reported else delivery.expires_at <= now
+            # The next attempt may have finished the job by now, so a retried job's status proves nothing.
+            is_retried = settlement.action == "nack" and not self._is_final(delivery, settlement)
+            if is_late or not (is_reported or is_retried):
+                self._late_outcomes.add(Check(delivery, settlement, result, is_late, schedule))
             else:
                 schedule()
+
+    def _is_final(self, delivery: Delivery, settlement: Settlement) -> bool:
+        return bool(settlement.dead_letter) or self._consumer.is_exhausted(delivery)
 
     def _schedule(self, call: _HookCall, settlement: Settlement, final: Collection[str] | None) -> None:
         delivery = call.deliveries[0]
         if settlement.action != "nack":
             self._enqueue(call)
-        elif settlement.dead_letter or self._consumer.is_exhausted(delivery):
+        elif self._is_final(delivery, settlement):
             self._enqueue_failure(call, is_last=True)
         elif delivery.is_last if final is None else delivery.ack_id in final:
             self._expiry_waits.add(delivery, functools.partial(self._enqueue_failure, call))

@@ -239,7 +239,7 @@ class Settlements:
             if action == "ack" and is_final and delivery.expires_at <= sent_at:
                 log.warning("Job %s outlasted its last lease, and may be a dead letter.", delivery.job_id)
         if self._hooks is not None:
-            self._hooks.confirm(settlement, entries, set(response.get("final", ())))
+            self._hooks.confirm(settlement, entries, response)
 
 
 def _accepted(entries: Sequence[_Entry], error: SluiceError) -> Sequence[_Entry]:

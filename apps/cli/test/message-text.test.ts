@@ -29,6 +29,7 @@ const message = (more: Partial<Message>): Message => ({
   json: () => undefined as never,
   signal: new AbortController().signal,
   ack: () => undefined,
+  ackAndWait: () => Promise.resolve(true),
   nack: () => undefined,
   release: () => undefined,
   progress: () => undefined,

@@ -19,9 +19,15 @@ const failure = (code: string, more: object = {}): Reply => ({
 
 /**
  * Acks or nacks a batch of two jobs, and returns the offsets whose hooks have run.
- * @param job the status of both jobs. With it, their leases expire before the handler returns.
+ * @param job the status of both jobs
+ * @param isLate whether their leases expire before the handler returns
  */
-async function hooked(action: 'ack' | 'nack', response: Reply, job?: Reply): Promise<number[]> {
+async function hooked(
+  action: 'ack' | 'nack',
+  response: Reply,
+  job: Reply,
+  isLate = false,
+): Promise<number[]> {
   const messages = [0, 1].map((offset) => ({
     partition: 't.1',
     offset,
@@ -29,7 +35,7 @@ async function hooked(action: 'ack' | 'nack', response: Reply, job?: Reply): Pro
     message: '',
     ack_id: `${offset}`,
   }))
-  const leaseMs = job === undefined ? 86_400_000 : 1000
+  const leaseMs = isLate ? 1000 : 86_400_000
   stub = await StubCluster.start(({ path, body }, nth) => {
     if (path === '/consumer/consume' && nth === 1) return { messages }
     if (path === '/consumer/consume') return body['wait_ms'] === 0 ? { messages: [] } : 'silence'
@@ -43,7 +49,7 @@ async function hooked(action: 'ack' | 'nack', response: Reply, job?: Reply): Pro
   const now = performance.now.bind(performance)
   void sluice.workBatch('t', { onError: () => undefined }, () => {
     // As if the handler had blocked the event loop.
-    if (job !== undefined) jest.spyOn(performance, 'now').mockImplementation(() => now() + leaseMs)
+    if (isLate) jest.spyOn(performance, 'now').mockImplementation(() => now() + leaseMs)
     if (action === 'nack') throw new Error('boom')
   })
   try {
@@ -57,12 +63,14 @@ async function hooked(action: 'ack' | 'nack', response: Reply, job?: Reply): Pro
 
 test.each<['ack' | 'nack', Reply, number[]]>([
   ['ack', {}, [0, 1]],
+  ['ack', { already_finished: ['0'] }, [1]],
+  ['nack', { already_finished: ['1'] }, [0]],
   ['ack', failure('LEASE_EXPIRED', { ack_ids: ['0'] }), [1]],
   ['nack', failure('LEASE_EXPIRED', { ack_ids: ['1'] }), [0]],
   ['ack', failure('FORBIDDEN'), []],
   ['nack', failure('FORBIDDEN'), []],
 ])('an %s with the response %j runs the hooks of %j', async (action, response, offsets) => {
-  expect(await hooked(action, response)).toEqual(offsets)
+  expect(await hooked(action, response, { state: 'unknown' })).toEqual(offsets)
 })
 
 test.each<['ack' | 'nack', Reply, number[]]>([
@@ -78,6 +86,22 @@ test.each<['ack' | 'nack', Reply, number[]]>([
 ])(
   'after its lease, a confirmed %s of jobs that are %j runs the hooks of %j',
   async (action, job, offsets) => {
-    expect(await hooked(action, {}, job)).toEqual(offsets)
+    expect(await hooked(action, {}, job, true)).toEqual(offsets)
   },
 )
+
+test.each<[Reply, number[]]>([
+  [{ state: 'completed', attempts: 1 }, [0, 1]],
+  [{ state: 'completed', attempts: 1, result: 'of another worker' }, []],
+  [{ state: 'failed', attempts: 1 }, []],
+])(
+  'an older cluster confirms a timely ack of jobs that are %j, which runs the hooks of %j',
+  async (job, offsets) => {
+    expect(await hooked('ack', {}, job)).toEqual(offsets)
+  },
+)
+
+test('a late ack that has taken effect runs its hooks without reading a status', async () => {
+  expect(await hooked('ack', { already_finished: [] }, { state: 'unknown' }, true)).toEqual([0, 1])
+  expect(stub.requests.filter(({ path }) => path.includes('/jobs/'))).toEqual([])
+})

@@ -246,3 +246,16 @@ test('close() with a timeout does not wait for a hook that hangs', async () => {
 test.each(['onCompleted', 'onFailed'])('%s must be a function', (name) => {
   expect(() => connect({ [name]: 'log' })).toThrow(`${name} must be a function`)
 })
+
+test('1,000 awaited acks resolve only once their jobs have completed, also in an idle worker', async () => {
+  const states: unknown[] = []
+  void connect().work(topic, { concurrency: 1000 }, async (message) => {
+    const isConfirmed = await message.ackAndWait()
+    states.push([isConfirmed, (await sluice.job(message).status()).state])
+  })
+  await sluice.publish(topic, 'alone')
+  await eventually(() => states.length === 1)
+  await sluice.publishAll(topic, values(1000))
+  await eventually(() => states.length === 1001)
+  expect(states).toEqual(Array.from({ length: 1001 }, () => [true, 'completed']))
+})

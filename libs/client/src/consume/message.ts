@@ -114,6 +114,11 @@ export interface Message {
    */
   ack(options?: AckOptions): void
   /**
+   * Like `ack()`, but waits for the cluster's response. Resolves to true if this ack has completed the job, with its result.
+   * After false, only the job's status tells whether it has completed. Requires a group, and always resolves to false below feature level 10.
+   */
+  ackAndWait(options?: AckOptions): Promise<boolean>
+  /**
    * Reports the job's progress, as JSON of up to 1 KiB. The newest value is sent once a second, and when the attempt ends. An invalid value goes to
    * `onError`, and does not fail the attempt. Requires a group.
    */

@@ -160,6 +160,12 @@ class RecordedDelivery implements MessageDelivery {
     this.settlement ??= { kind: 'ack', ...(this.#result !== undefined && { result: this.#result }) }
   }
 
+  ackAndWait(): Promise<boolean> {
+    const isFirst = this.settlement === undefined
+    this.ack()
+    return Promise.resolve(isFirst)
+  }
+
   nack({ delayMs, error }: NackOptions): void {
     this.settlement ??= {
       kind: 'nack',

@@ -48,6 +48,7 @@ export interface MessageDelivery {
   setResult(value: unknown): void
   progress(value: unknown): void
   ack(): void
+  ackAndWait(): Promise<boolean>
   nack(options: NackOptions): void
   release(delayMs: number): void
   extend(leaseMs: number | undefined): Promise<void>
@@ -161,12 +162,14 @@ export class ReceivedMessage implements Message {
   }
 
   ack(options?: unknown): void {
-    if (options !== undefined) this.#checked('ack', () => checkNoTransaction('message.ack()', options))
-    if (typeof options === 'object' && options !== null && 'result' in options) {
-      this.#requireJob('message.ack({ result })')
-      this.#delivery.setResult(options.result)
-    }
+    if (options !== undefined) this.#prepareAck('ack', options)
     this.#delivery.ack()
+  }
+
+  ackAndWait(options?: unknown): Promise<boolean> {
+    this.#requireJob('message.ackAndWait()')
+    if (options !== undefined) this.#prepareAck('ackAndWait', options)
+    return this.#delivery.ackAndWait()
   }
 
   progress(value: unknown): void {
@@ -201,6 +204,13 @@ export class ReceivedMessage implements Message {
   [inspect.custom](_depth: number, options: object): string {
     const value = typeof this.#value === 'string' ? { text: this.#value } : { bytes: this.#value }
     return `Message ${inspect({ ...Object.fromEntries(Object.entries(this)), ...value }, options)}`
+  }
+
+  #prepareAck(method: string, options: unknown): void {
+    this.#checked('ack', () => checkNoTransaction(`message.${method}()`, options))
+    if (typeof options !== 'object' || options === null || !('result' in options)) return
+    this.#requireJob(`message.${method}({ result })`)
+    this.#delivery.setResult(options.result)
   }
 
   /** Runs the option check of a method, and records a rejection, so that it does not use up every attempt at once. */

@@ -66,6 +66,8 @@ export class Delivery implements MessageDelivery {
   wasStarted = false
   /** Set when the attempt has ended without an ack. */
   isRedelivered: boolean | undefined
+  /** Whether the ack or nack has decided the attempt's outcome. It stays undefined if the response does not say. */
+  hasTakenEffect: boolean | undefined
   rejectedCall: MessageDelivery['rejectedCall']
   /** If true, `message.ack()` does nothing, because the ack must wait for the handler's start, or for the commit of its transaction. */
   isAckDeferred = false
@@ -93,6 +95,8 @@ export class Delivery implements MessageDelivery {
   readonly #expiry: { readonly deadline: number; readonly retryDelayMs: number } | undefined
   /** Created on first use, because most handlers never read `message.signal`. */
   #controller: AbortController | undefined
+  /** Resolves `ackAndWait()`. */
+  #resolveAck: ((isConfirmed: boolean) => void) | undefined
 
   constructor(owner: DeliveryOwner, fields: MessageFields, isIsolated: boolean) {
     this.#owner = owner
@@ -184,6 +188,25 @@ export class Delivery implements MessageDelivery {
 
   ack(): void {
     if (!this.isAckDeferred) this.#owner.ack(this)
+  }
+
+  ackAndWait(): Promise<boolean> {
+    const wasAcked = this.#state === 'acked'
+    this.ack()
+    if (wasAcked || this.#state !== 'acked') return Promise.resolve(false)
+    return new Promise((resolve) => (this.#resolveAck = resolve))
+  }
+
+  get isAckAwaited(): boolean {
+    return this.#resolveAck !== undefined
+  }
+
+  requestSucceeded(): void {
+    this.#resolveAck?.(this.hasTakenEffect === true && this.result?.problem === undefined)
+  }
+
+  requestFailed(): void {
+    this.#resolveAck?.(false)
   }
 
   nack(options: NackOptions): void {

@@ -4,6 +4,7 @@ import type { RequestOptions } from '../../requests/cluster-requests.js'
 import { textBody } from '../../requests/request.js'
 import { SluiceError } from '../../sluice-error.js'
 import type { StandardSchema } from '../../standard-schema.js'
+import { recordEffects } from './confirmation.js'
 import type { Delivery } from '../held/delivery.js'
 import {
   encodeProgress,
@@ -176,7 +177,8 @@ export class JobReports {
   ): Promise<void> {
     const { requests, identity } = this.#parts.registration
     const json = JSON.stringify({ ack_ids: deliveries.map(({ ackId }) => ackId), ...identity, ...fields })
-    await requests.postBody(`consumer/${action}`, textBody(`${json.slice(0, -1)}${values}}`), options)
+    const body = textBody(`${json.slice(0, -1)}${values}}`)
+    recordEffects(deliveries, await requests.postBody(`consumer/${action}`, body, options))
   }
 
   #reportResult(delivery: Delivery): void {

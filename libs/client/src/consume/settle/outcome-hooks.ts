@@ -35,7 +35,7 @@ type Outcome =
 interface Confirmed {
   readonly delivery: Delivery
   readonly outcome: Outcome
-  /** Whether the lease may have expired before the cluster's response. */
+  /** Whether the job had already finished. If the response does not say, whether the lease may have expired before it. */
   readonly isLate: boolean
 }
 
@@ -76,7 +76,7 @@ export class OutcomeHooks {
   expectAck(delivery: Delivery): void {
     if (this.#parts.callbacks.onCompleted === undefined) return
     this.#unconfirmed.set(delivery, { kind: 'completed', result: resultOf(delivery) })
-    // With a result, the cluster stores which attempt has completed the job. See `#hasDecided`.
+    // With a result, the cluster stores which attempt has completed the job. See `#isStored`.
     if (delivery.message.deliveryCount > 1 || delivery.expiresAt <= performance.now())
       delivery.result ??= NO_RESULT
   }
@@ -96,7 +96,8 @@ export class OutcomeHooks {
       const outcome = this.#unconfirmed.get(delivery)
       if (outcome === undefined) continue
       this.#unconfirmed.delete(delivery)
-      const confirmed = { delivery, outcome, isLate: delivery.expiresAt <= now }
+      const isLate = !(delivery.hasTakenEffect ?? delivery.expiresAt > now)
+      const confirmed = { delivery, outcome, isLate }
       if (confirmed.isLate || !awaitsExpiry(confirmed)) this.#enqueue(confirmed)
       else this.#expiryWaits.add(delivery.message.jobId, () => this.#enqueue(confirmed))
     }
@@ -152,15 +153,15 @@ export class OutcomeHooks {
 
   /** Never rejects. */
   async #run(confirmed: Confirmed): Promise<void> {
-    const { delivery, outcome, isLate } = confirmed
+    const { delivery, outcome } = confirmed
     const { callbacks, onError } = this.#parts
     const { onCompleted, onFailed } = callbacks
     const { message } = delivery
     const name = outcome.kind === 'completed' ? 'onCompleted' : 'onFailed'
     try {
       if (awaitsExpiry(confirmed) && !(await this.#hasFailed(delivery))) delivery.isRedelivered = true
-      if (isLate && !(await this.#hasDecided(delivery, outcome))) {
-        const text = `The lease of job ${message.jobId} had expired, so ${name} is not called.`
+      if (delivery.hasTakenEffect !== true && !(await this.#isStored(confirmed))) {
+        const text = `The lease of job ${message.jobId} had ended, so ${name} is not called.`
         onError(new SluiceError('LEASE_EXPIRED', text, { retriable: false, outcome: 'unknown' }))
       } else if (outcome.kind === 'completed') await onCompleted!(message, outcome.result)
       else await onFailed!(message, (delivery.thrown ?? { error: notAcknowledged(delivery) }).error)
@@ -180,8 +181,12 @@ export class OutcomeHooks {
    * The cluster also confirms an ack or nack for a job that another worker has finished, or that the expired lease has
    * failed. The job's status tells whether this attempt's outcome is the stored one.
    */
-  async #hasDecided(delivery: Delivery, outcome: Outcome): Promise<boolean> {
+  async #isStored({ delivery, outcome, isLate }: Confirmed): Promise<boolean> {
+    // The next attempt may have finished the job by now, so the status of a job that is retried proves nothing.
+    if (!isLate && delivery.isRedelivered === true) return true
     const status = await this.#parts.jobs.statusOf(delivery)
+    // Only a seek or a jump of the clocks ends a lease early, so a job that has not finished otherwise has this outcome.
+    if (!isLate && status?.state !== 'completed' && status?.state !== 'failed') return true
     if (status === undefined) return false
     const { state, attempts, error, result } = status
     // After a stall, another worker's attempt has the same number.

@@ -3,6 +3,7 @@ import { invariant } from '../../invariant.js'
 import type { Reply } from '../../requests/request.js'
 import { isCode, SluiceError } from '../../sluice-error.js'
 import { warnOnce } from '../../unknown-options.js'
+import { recordEffects } from './confirmation.js'
 import type { Delivery } from '../held/delivery.js'
 import type { Failure } from '../handler/failure.js'
 import type { JobReports } from './job-reports.js'
@@ -149,6 +150,7 @@ export class Settlements {
   }
 
   readonly #lose = (error: unknown, deliveries: readonly Delivery[]): void => {
+    for (const delivery of deliveries) delivery.requestFailed()
     this.#parts.hooks?.reject(deliveries, error)
     this.#parts.onLost(asSluiceError(error))
   }
@@ -203,13 +205,13 @@ export class Settlements {
   async #drain(kind: string, queue: Delivery[], send: Send): Promise<void> {
     this.#queues.set(kind, queue)
     await nextTurn()
-    if (kind === 'ack' && this.#acceptsMayWait && !this.#hasDeferredAck && this.#parts.mayAckWait())
-      void this.#sendDeferredAck(this.#dequeue(queue))
+    if (kind === 'ack' && this.#mayDefer(queue)) void this.#sendDeferredAck(this.#dequeue(queue))
     while (queue.length > 0) {
       const deliveries = this.#dequeue(queue)
       if (deliveries.some(hasProgress)) await this.#sendLastProgress(deliveries.filter(hasProgress))
       try {
         await send(deliveries)
+        for (const sent of deliveries) sent.requestSucceeded()
         this.#parts.hooks?.confirm(deliveries)
       } catch (error) {
         this.#lose(error, deliveries)
@@ -217,6 +219,10 @@ export class Settlements {
     }
     this.#queues.delete(kind)
     if (!this.isSending) this.#parts.onIdle()
+  }
+
+  #mayDefer(acked: readonly Delivery[]): boolean {
+    return this.#acceptsMayWait && !this.#hasDeferredAck && this.#parts.mayAckWait() && !acked.some(isAwaited)
   }
 
   #dequeue(queue: Delivery[]): readonly Delivery[] {
@@ -241,13 +247,20 @@ export class Settlements {
     const { registration, signal } = this.#parts
     const fields = { ack_ids: deliveries.map(({ ackId }) => ackId), ...more }
     const deadline = performance.now() + registration.timeoutMs
-    return postWithNewerFields(registration, `consumer/${action}`, { fields, newer }, { deadline, signal })
+    const path = `consumer/${action}`
+    const reply = await postWithNewerFields(registration, path, { fields, newer }, { deadline, signal })
+    recordEffects(deliveries, reply)
+    return reply
   }
 }
 
 /** A nack can replace a release on an old cluster, and a release can replace the nack that follows invalid options. */
 function isReturned({ state }: Delivery): boolean {
   return state === 'nacked' || state === 'released'
+}
+
+function isAwaited({ isAckAwaited }: Delivery): boolean {
+  return isAckAwaited
 }
 
 function hasProgress({ lastProgress }: Delivery): boolean {

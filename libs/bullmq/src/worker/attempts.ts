@@ -48,19 +48,27 @@ export async function complete(queue: SharedQueue, lock: Lock, value: unknown): 
   const { message, job } = lock
   let returnvalue: string
   let result: unknown
+  let acked: Promise<boolean>
   try {
     // In an array, a value that has no JSON becomes null.
     returnvalue = JSON.stringify([value]).slice(1, -1)
     const isLarge = Buffer.byteLength(returnvalue) > RESULT_BYTES_MAX
     if (isLarge) await queue.notes.set('result', message.receiptId, returnvalue)
     else if (value !== undefined) result = JSON.parse(returnvalue)
-    message.ack({ result })
+    acked = message.ackAndWait({ result })
   } catch (error) {
     // BullMQ now fails the attempt.
     queue.locks.set(job.id, lock)
     throw error
   }
   lock.end()
+  if (!(await acked)) await checkCompleted(queue, lock, result)
+  queue.events.add('completed', { jobId: job.id, returnvalue, prev: 'active' })
+}
+
+/** An ack whose response was late or lost may still have completed the job. */
+async function checkCompleted(queue: SharedQueue, lock: Lock, result: unknown): Promise<void> {
+  const { message, job } = lock
   const status = await statusAfter(queue, lock)
   if (isGone(status)) throw missingJob(job.id, 'moveToFinished')
   // A completed job does not name its worker.
@@ -68,7 +76,6 @@ export async function complete(queue: SharedQueue, lock: Lock, value: unknown): 
     status.attempts === message.deliveryCount &&
     JSON.stringify(status.result ?? null) === JSON.stringify(result ?? null)
   if (status.state !== 'completed' || !isOwn) throw missingLock(job.id, 'moveToFinished')
-  queue.events.add('completed', { jobId: job.id, returnvalue, prev: 'active' })
 }
 
 /** Resolves when the broker has ended the attempt. */
@@ -132,7 +139,7 @@ function isRunning({ state, worker, attempts }: BriefStatus, { workerName, messa
   )
 }
 
-/** The library settles messages in the background, so the job's status is the confirmation. */
+/** The library sends nacks and releases in the background, so the job's status is the confirmation. */
 async function statusAfter(queue: SharedQueue, lock: Lock, before?: BriefStatus): Promise<BriefStatus> {
   const startedAt = performance.now()
   for (;;) {

@@ -3,7 +3,7 @@ import { rmSync } from 'node:fs'
 import path from 'node:path'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals'
 import type * as Client from '@sluice/client'
-import { DATABASE_SCHEMA, Sluice } from '@sluice/client'
+import { DATABASE_SCHEMA, Sluice, SluiceError } from '@sluice/client'
 import { Closers, nextTurn } from '@sluice/foundation'
 import { makeTemporaryFolder, startPostgres } from '@sluice/postgres'
 import { Kysely, PostgresDialect, sql } from 'kysely'
@@ -88,6 +88,15 @@ async function codeOf(call: () => Promise<unknown>): Promise<unknown> {
   }
 }
 
+/** Returns what a publish says about its message. Any other error than NOT_IN_TRANSACTION is returned as its text. */
+function outcomeOf(publishing: Promise<unknown>): Promise<string> {
+  return publishing.then(
+    () => 'yes',
+    (error: unknown) =>
+      error instanceof SluiceError && error.code === 'NOT_IN_TRANSACTION' ? error.outcome : String(error),
+  )
+}
+
 /** Returns the classes of an error and of its cause. */
 const classesOf = (error: unknown) => [error, (error as Error).cause].map((one) => one?.constructor)
 
@@ -123,6 +132,27 @@ describe.each(DRIVER_NAMES)('%s', (name) => {
           codes.push(await codeOf(() => sluice.publish('t', 'outside', { transaction })))
         })
       expect([codes, await published()]).toEqual([['NOT_IN_TRANSACTION', 'NOT_IN_TRANSACTION'], ['kept']])
+    },
+  )
+
+  test.each(['current', '0.7.0'] as const)(
+    'a publish that the commit interrupts reports no wrong outcome, with the schema %s',
+    async (schema) => {
+      await open(schema)
+      const outcomes: string[] = []
+      // The commit follows the publish's start by ever more turns of the event loop.
+      for (let turns = 0; outcomes.at(-1) !== 'yes'; turns = 2 * turns + 1) {
+        let publishing: Promise<string> | undefined
+        await driver.transaction(async (transaction) => {
+          publishing = outcomeOf(sluice.publish('t', String(outcomes.length), { transaction }))
+          for (let turn = 0; turn < turns; turn++) await nextTurn()
+        })
+        outcomes.push(await publishing!)
+      }
+      const stored = await published()
+      const isWrong = (outcome: string, index: number): boolean =>
+        outcome !== 'unknown' && outcome !== (stored.includes(String(index)) ? 'yes' : 'no')
+      expect(outcomes.filter(isWrong)).toEqual([])
     },
   )
 
@@ -306,8 +336,8 @@ describe.each(['current', '0.7.0'] as const)('in the extended protocol, with the
   })
 
   test.each([
-    ['its mark', /^SELECT[^,]*set_config\('sluice.in_transaction/],
-    ['its mark and its block', /^SELECT[^,]*set_config\('sluice.in_transaction|^DO/],
+    ['its mark', /set_config\('sluice.in_transaction|\|\| '\[/],
+    ['its mark and its block', /set_config\('sluice.in_transaction|\|\| '\[|^DO/],
   ])('a publish is stored once if a middleware delays %s', async (_name, delayed) => {
     delayOf = (text) => (delayed.test(text) ? nextTurn() : undefined)
     for (const value of ['first', 'second']) {
@@ -322,10 +352,11 @@ describe.each(['current', '0.7.0'] as const)('in the extended protocol, with the
 describe('with a Kysely dialect that ignores a rollback at the commit', () => {
   let statements: string[]
   let onStatement: () => unknown
+  let connection: pg.Client
   let db: Kysely<unknown>
 
   beforeEach(async () => {
-    const connection = new pg.Client(await use('current'))
+    connection = new pg.Client(await use('current'))
     await connection.connect()
     closers.add('connection', () => connection.end())
     statements = []
@@ -363,6 +394,31 @@ describe('with a Kysely dialect that ignores a rollback at the commit', () => {
       await publishing
     }
     expect(await orders()).toHaveLength(statementCount)
+  })
+
+  test.each([
+    ['commit', 'unknown', ['a']],
+    ['commit; begin', 'unknown', ['a']],
+    ['rollback', 'unknown', []],
+    ['rollback to mine', 'Error: A concurrent rollback has undone the write to the outbox.', []],
+  ])(
+    '"%s" between a write and the read of its outcome gives the outcome "%s"',
+    async (end, outcome, stored) => {
+      await db.transaction().execute(async (transaction) => {
+        await sql`savepoint mine`.execute(transaction)
+        onStatement = () => statements.at(-2)?.startsWith('DO') && connection.query(end)
+        expect(await outcomeOf(sluice.publish('t', 'a', { transaction }))).toBe(outcome)
+      })
+      expect(await published()).toEqual(stored)
+    },
+  )
+
+  test('the first publish outside a transaction has the outcome "no"', async () => {
+    const transaction = await db.transaction().execute((ended) => Promise.resolve(ended))
+    expect([await outcomeOf(sluice.publish('t', 'a', { transaction })), await published()]).toEqual([
+      'no',
+      [],
+    ])
   })
 
   test('invalid input sends no statement', async () => {

@@ -8,9 +8,9 @@ let statements: string[]
 /** The key function runs before any request, and fails it. */
 let requestCount: number
 
-/** An open transaction, without the function `outbox_try`, in the extended protocol, and SQLSTATE 00000 in hex. */
-const SUCCESS = '1,0,0,3030303030'
-/** Such a database needs one statement each to mark the transaction, to write, and to read the outcome. */
+/** The transaction's start, and SQLSTATE 00000 in hex. It lacks the field that confirms the function `outbox_try`. */
+const SUCCESS = '1,3030303030'
+/** Such a database needs one statement each to announce the write, to make it, and to read the outcome. */
 const STATEMENTS_PER_CALL = 3
 
 const query = (statement: string) => {

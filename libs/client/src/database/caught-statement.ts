@@ -4,13 +4,14 @@
  */
 import { CaughtError } from './caught-error.js'
 import { type Run, selectText } from './drivers/driver.js'
-import { IN_TRANSACTION, IS_SIMPLE_PROTOCOL, markTransaction } from './open-transaction.js'
+import { endedTooEarly, saysEnded } from './explained-error.js'
+import { IN_TRANSACTION, IS_SIMPLE_PROTOCOL, markTransaction, TRANSACTION_START } from './open-transaction.js'
 
 const SUCCESS = '00000'
 const NO_TRANSACTION = '25P01'
-/** The outcome of a statement that was not run, because its transaction had no mark. It is no SQLSTATE. */
+/** The outcome of a statement that was not run, because its transaction had no mark or announcement. It is no SQLSTATE. */
 const UNMARKED = 'unmarked'
-/** A setting that lasts for the transaction, with the label and the outcome in hex of each call that has not read it yet. */
+/** A setting that lasts for the transaction, with the announcement or the outcome in hex of each call that has not read it yet. */
 const OUTCOMES = 'sluice.outbox_outcomes'
 
 /** Sets `outcome` to a SQLSTATE followed by its message. OTHERS does not include a statement timeout. */
@@ -45,21 +46,29 @@ let callCount = 0
 /**
  * Sends the statement before it awaits anything, so that a later call cannot overtake it.
  * @param pool identifies the transaction's pool
- * @param expectsSimpleProtocol saves a statement in the pool's first call
- * @throws CaughtError, or an error of `run`
+ * @throws CaughtError, SluiceError NOT_IN_TRANSACTION, or an error of `run`
  */
-export async function runCaught(
-  run: Run,
-  pool: object,
-  statement: string,
-  expectsSimpleProtocol: boolean,
-): Promise<void> {
-  const findings = findingsByPool.get(pool) ?? { hasFunction: false, isSimpleProtocol: expectsSimpleProtocol }
+export async function runCaught(run: Run, pool: object, statement: string): Promise<void> {
+  const findings = findingsByPool.get(pool) ?? { hasFunction: false, isSimpleProtocol: false }
   findingsByPool.set(pool, findings)
   const quoted = `$statement$${statement}$statement$`
-  const attempt = async (): Promise<string> =>
-    (findings.hasFunction ? await inFunction(run, quoted) : undefined) ??
+  const outcome =
+    (findings.hasFunction ? await inFunction(run, findings, quoted) : undefined) ??
     (await inBlock(run, findings, quoted))
+  if (outcome !== SUCCESS) throw new CaughtError(outcome.slice(0, 5), outcome.slice(5))
+}
+
+/** Takes one statement in the simple protocol, and two otherwise. Returns `undefined` if the function has become unavailable. */
+async function inFunction(run: Run, findings: Findings, quoted: string): Promise<string | undefined> {
+  // A direct call of a missing function would abort the transaction, even in a branch that is not taken. `ts_stat` is the
+  // built-in way to run a query from a string that needs no libxml.
+  const call = `SELECT word FROM ts_stat($call$SELECT array_to_tsvector(ARRAY[sluice.outbox_try(${quoted})])$call$)`
+  const attempt = (): Promise<string | undefined> =>
+    selectText(
+      run,
+      `CASE ${IN_TRANSACTION} WHEN true THEN CASE WHEN ${HAS_FUNCTION} THEN (${call}) END
+      WHEN false THEN '${NO_TRANSACTION}' ELSE '${UNMARKED}' END`,
+    )
   let outcome = await (findings.isSimpleProtocol ? attempt() : afterBoth(markTransaction(run), attempt()))
   if (outcome === UNMARKED) {
     // A driver's middleware may have let the statement overtake the mark.
@@ -67,56 +76,73 @@ export async function runCaught(
     await markTransaction(run)
     outcome = await attempt()
   }
-  if (outcome === UNMARKED) outcome = NO_TRANSACTION
-  if (outcome !== SUCCESS) throw new CaughtError(outcome.slice(0, 5), outcome.slice(5))
+  return outcome === UNMARKED ? NO_TRANSACTION : outcome
 }
 
-/** Takes one statement. Returns `undefined` if the function has become unavailable. */
-function inFunction(run: Run, quoted: string): Promise<string | undefined> {
-  // A direct call of a missing function would abort the transaction, even in a branch that is not taken. `ts_stat` is the
-  // built-in way to run a query from a string that needs no libxml.
-  const call = `SELECT word FROM ts_stat($call$SELECT array_to_tsvector(ARRAY[sluice.outbox_try(${quoted})])$call$)`
-  return selectText(
-    run,
-    `CASE ${IN_TRANSACTION} WHEN true THEN CASE WHEN ${HAS_FUNCTION} THEN (${call}) END
-      WHEN false THEN '${NO_TRANSACTION}' ELSE '${UNMARKED}' END`,
-  )
-}
-
-/** Works with any schema, and without one. A DO block returns nothing, so a second statement reads the outcome. */
+/**
+ * Works with any schema, and without one. A DO block returns nothing, so it leaves its outcome in a setting for a later statement.
+ * It writes only after an earlier statement has announced it in the same transaction.
+ */
 async function inBlock(run: Run, findings: Findings, quoted: string): Promise<string> {
-  const label = `<${++callCount}>`
+  const id = ++callCount
   const outcomes = `coalesce(current_setting('${OUTCOMES}', true), '')`
-  const entry = `'${label}([0-9a-f]*)'`
-  const read = async (): Promise<Reading> => {
+  const entry = `'<${id}>([0-9a-f]*)'`
+  const announcement = `'[${id}]'`
+  const announce = async (): Promise<string[]> => {
     const text = await selectText(
       run,
-      `SELECT concat_ws(',', coalesce(${IN_TRANSACTION}, false)::integer, coalesce(${HAS_FUNCTION}, false)::integer,
-        (${IS_SIMPLE_PROTOCOL})::integer, substring(unread FROM ${entry}))
+      `SELECT concat_ws(',', ${TRANSACTION_START}, (${IS_SIMPLE_PROTOCOL})::integer, coalesce(${HAS_FUNCTION}, false)::integer,
+        coalesce(${IN_TRANSACTION}, true)::integer)
+      WHERE set_config('${OUTCOMES}', ${outcomes} || ${announcement}, true) IS NOT NULL`,
+    )
+    return text!.split(',')
+  }
+  const block = `DO $block$ DECLARE outcome text := '${UNMARKED}'; BEGIN
+    IF strpos(${outcomes}, ${announcement}) > 0 THEN ${catching(quoted)}; END IF;
+    PERFORM set_config('${OUTCOMES}', replace(${outcomes}, ${announcement}, '') || '<${id}>' || encode(convert_to(outcome, 'UTF8'), 'hex'), true);
+  END $block$`
+  const read = (): Promise<Reading> =>
+    selectText(
+      run,
+      `SELECT concat_ws(',', ${TRANSACTION_START}, substring(unread FROM ${entry}))
       FROM (SELECT ${outcomes} AS unread OFFSET 0) AS outcomes
       WHERE set_config('${OUTCOMES}', regexp_replace(unread, ${entry}, ''), true) IS NOT NULL`,
-    )
-    const [isOpen, hasFunction, isSimpleProtocol, hex] = text!.split(',')
-    findings.hasFunction = hasFunction === '1'
-    findings.isSimpleProtocol = isSimpleProtocol === '1'
-    return { isOpen: isOpen === '1', outcome: hex && Buffer.from(hex, 'hex').toString() }
+    ).then(readingOf, (error: unknown) => {
+      if (saysEnded(error)) return {}
+      throw error
+    })
+  const write = async (): Promise<Reading> => {
+    const first = await afterBoth(run(block), read())
+    // A driver's middleware may let the read overtake the block.
+    return first.outcome === undefined ? read() : first
   }
-  const block = `DO $block$ DECLARE outcome text := '${UNMARKED}'; BEGIN IF (${IN_TRANSACTION}) THEN ${catching(quoted)}; END IF;
-    PERFORM set_config('${OUTCOMES}', ${outcomes} || '${label}' || encode(convert_to(outcome, 'UTF8'), 'hex'), true);
-  END $block$`
-  const first = await afterBoth(run(block), read())
-  // A driver's middleware may let the read overtake the block, and the mark.
-  const mayBeEarly = first.outcome === undefined && (first.isOpen || !findings.isSimpleProtocol)
-  const { isOpen, outcome } = mayBeEarly ? await read() : first
-  if (outcome === undefined && isOpen)
-    throw new Error('A concurrent rollback has undone the write to the outbox.')
-  return outcome ?? NO_TRANSACTION
+
+  const announced = announce()
+  let reading = await afterBoth(announced, write())
+  const [start, isSimpleProtocol, hasFunction, mayBeOpen] = await announced
+  findings.isSimpleProtocol = isSimpleProtocol === '1'
+  findings.hasFunction = hasFunction === '1'
+  if (mayBeOpen === '0') return NO_TRANSACTION
+  if (reading.outcome === UNMARKED) {
+    if (reading.start !== start) return NO_TRANSACTION
+    // It may also let the block overtake the announcement.
+    reading = await write()
+  }
+  if (reading.outcome !== undefined) return reading.outcome === UNMARKED ? NO_TRANSACTION : reading.outcome
+  if (reading.start !== start) throw endedTooEarly()
+  throw new Error('A concurrent rollback has undone the write to the outbox.')
 }
 
 interface Reading {
-  readonly isOpen: boolean
+  /** The start of the read's transaction. It is missing if the driver has rejected the read because the transaction has ended. */
+  readonly start?: string | undefined
   /** It is missing unless the block has run in the same transaction. */
-  readonly outcome: string | undefined
+  readonly outcome?: string | undefined
+}
+
+function readingOf(text: string | undefined): Reading {
+  const [start, hex] = text!.split(',')
+  return { start, outcome: hex && Buffer.from(hex, 'hex').toString() }
 }
 
 /** Unlike `Promise.all`, it leaves no statement running, and throws the earlier statement's error. */

@@ -16,6 +16,21 @@ export function notInTransaction(reason: string): SluiceError {
   )
 }
 
+/** The end of a transaction also discards the outcome of a write that has not read it yet. */
+export function endedTooEarly(): SluiceError {
+  return new SluiceError(
+    'NOT_IN_TRANSACTION',
+    'The transaction option needs an open transaction, but it was not open when the call finished. If it was committed during the call, the message may be stored. Await each call before the commit.',
+    { retriable: false, outcome: 'unknown' },
+  )
+}
+
+/** Returns whether the driver has rejected a statement because its transaction has ended. */
+export function saysEnded(error: unknown): boolean {
+  const known = explained(error)
+  return known instanceof SluiceError && known.code === 'NOT_IN_TRANSACTION'
+}
+
 /** Converts the errors that Sluice's SQL causes. Some libraries wrap PostgreSQL's error, or quote it. */
 export function explained(error: unknown): unknown {
   const { cause } = error as { readonly cause?: unknown }

@@ -4,6 +4,9 @@ import { type Run, selectText } from './drivers/driver.js'
 /** A setting that lasts for the transaction, so a later statement sees it only in a transaction block. */
 const MARK = 'sluice.in_transaction'
 
+/** Tells the transactions of a connection apart. */
+export const TRANSACTION_START = 'extract(epoch FROM now())'
+
 /** Only the extended protocol's portals are listed as cursors. */
 export const IS_SIMPLE_PROTOCOL = 'NOT EXISTS (SELECT FROM pg_cursors WHERE statement = current_query())'
 

@@ -43,8 +43,7 @@ async function attempt(driver: Driver, transaction: object, statement: string): 
       throw error
     })
   try {
-    const { identity, expectsSimpleProtocol = false } = driver.describe(transaction)
-    await runCaught(runOrAbandon, identity, statement, expectsSimpleProtocol)
+    await runCaught(runOrAbandon, driver.describe(transaction).identity, statement)
   } catch (error) {
     // An error that becomes a SluiceError needs no class of the driver.
     if (!(error instanceof CaughtError) || explained(error) !== error) throw error

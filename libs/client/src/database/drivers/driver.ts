@@ -13,8 +13,6 @@ interface PoolInfo {
   readonly identity: object
   /** The maximum number of connections, if the driver exposes it. */
   readonly size?: number | undefined
-  /** Set if `run` normally uses PostgreSQL's simple query protocol. It affects only the number of statements. */
-  readonly expectsSimpleProtocol?: true
 }
 
 /** How to use the pools and transactions of one PostgreSQL library. The client depends on none of them. */

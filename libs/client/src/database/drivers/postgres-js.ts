@@ -38,7 +38,7 @@ interface Query extends Promise<unknown> {
 export const postgresJs: Driver<Sql> = {
   matches: (handle) => typeof handle.unsafe === 'function',
   isPool: (handle) => handle.savepoint === undefined && handle.begin !== undefined,
-  describe: (pool) => ({ identity: pool, size: pool.options?.max, expectsSimpleProtocol: true }),
+  describe: (pool) => ({ identity: pool, size: pool.options?.max }),
   run: (handle, sql) => handle.unsafe(sql),
   // Unlike a reserved connection, `begin` rejects if any of its queries has failed, even within a savepoint.
   runsScripts: (handle) => handle.savepoint === undefined,

@@ -47,7 +47,9 @@ let cluster: LocalCluster
 let unannouncedId: number | undefined
 const stop = new AbortController()
 beforeAll(async () => {
-  cluster = await LocalCluster.start({ env: FAULT_SETTINGS })
+  cluster = await LocalCluster.start({
+    env: { ...FAULT_SETTINGS, READ_MANAGER_TOLERATE_MAINTENANCE: 'true' },
+  })
 })
 afterAll(() => {
   stop.abort()

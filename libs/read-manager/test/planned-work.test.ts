@@ -1,4 +1,4 @@
-import { beforeEach, describe, expect, test } from '@jest/globals'
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals'
 import { type BrokerStats, RpcMethod } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import {
@@ -12,8 +12,7 @@ import { Metrics } from '@sluice/service'
 import { pino } from 'pino'
 import { ClusterStats } from '../src/stats/cluster-stats.js'
 import { describeHealth } from '../src/stats/describe-health.js'
-import { outOfSyncProblems } from '../src/stats/problems/out-of-sync-brokers.js'
-import { snapshotOf } from '../src/stats/snapshot.js'
+import { History } from '../src/stats/history.js'
 
 const NOW = 1_800_000_000_000
 const MINUTE_MS = 60_000
@@ -57,7 +56,15 @@ beforeEach(() => {
   apply({ kind: 'create-topic', at: 1, topic: 'jobs', partitions: 2 })
   elapsedMs = 0
   onFirstBroker(leading)
-  stats = new ClusterStats({
+  stats = statsWith({ toleratesMaintenance: true })
+})
+
+afterEach(() => {
+  jest.restoreAllMocks()
+})
+
+function statsWith(settings: { readonly toleratesMaintenance: boolean }): ClusterStats {
+  return new ClusterStats({
     metadata: {
       state,
       refresh: () => Promise.resolve(),
@@ -72,8 +79,9 @@ beforeEach(() => {
     delay: (ms) => Promise.resolve(void (elapsedMs += ms)),
     logger,
     expectsFaultTolerance: false,
+    ...settings,
   })
-})
+}
 
 describe('a finding that a leadership transfer can cause', () => {
   test.each<[string, () => BrokerStats | BrokerError, string]>([
@@ -146,14 +154,20 @@ describe('after its maintenance, a broker', () => {
   })
 
   test.each([
-    [5 * MINUTE_MS - 1, []],
-    [5 * MINUTE_MS, ['broker_out_of_sync']],
-  ])('that is out of sync %i ms later has the errors %j', (agoMs, kinds) => {
-    setState(3, 'maintenance', 10 * MINUTE_MS)
-    setState(3, 'active', agoMs)
-    const reports = new Map([1, 2, 3].map((id) => [id, id === 1 ? leading([1, 2], [3]) : IDLE]))
-    expect(outOfSyncProblems(snapshotOf(state, reports, NOW), [3], []).map(({ kind }) => kind)).toEqual(kinds)
-  })
+    [5 * MINUTE_MS - 1, true, []],
+    [5 * MINUTE_MS, true, ['error broker_out_of_sync']],
+    [0, false, ['error broker_out_of_sync']],
+  ])(
+    'that is out of sync %i ms later, with tolerated maintenance %s, has the errors %j',
+    async (agoMs, toleratesMaintenance, errors) => {
+      setState(3, 'maintenance', 10 * MINUTE_MS)
+      setState(3, 'active', agoMs)
+      onFirstBroker(() => leading([1, 2], [3]))
+      stats = statsWith({ toleratesMaintenance })
+      jest.spyOn(History.prototype, 'outOfSync', 'get').mockReturnValue([3])
+      expect((await findings()).filter((one) => one.startsWith('error'))).toEqual(errors)
+    },
+  )
 })
 
 describe('a broker in maintenance', () => {

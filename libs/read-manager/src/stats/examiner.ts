@@ -17,7 +17,7 @@ import { type FaultTolerance, faultToleranceOf, faultToleranceProblems } from '.
 import { groupProblem, idleGroups, mayBeStalled } from './problems/group-problems.js'
 import { HeldPartitions } from './problems/held-partitions.js'
 import { withBrokenLinks } from './problems/link-problems.js'
-import { longMaintenance, withPlannedStops } from './problems/maintenance-problems.js'
+import { isInOrAfterMaintenance, longMaintenance, withPlannedStops } from './problems/maintenance-problems.js'
 import { outOfSyncProblems } from './problems/out-of-sync-brokers.js'
 import {
   blockedShrinks,
@@ -51,6 +51,7 @@ export interface ExaminerParts {
   readonly activity: Pick<ActivityReporter, 'lastSeen'>
   readonly clock: Clock
   readonly expectsFaultTolerance: boolean
+  readonly toleratesMaintenance: boolean
   readonly processes?: Pick<ProcessReports, 'current'>
 }
 
@@ -169,9 +170,10 @@ export class Examiner {
       ...reportsOf(snapshot).flatMap(({ stats }) => stats.certificates ?? []),
       ...(this.#parts.processes?.current ?? []),
     ]
+    const { toleratesMaintenance } = this.#parts
     const ofBrokers = withBrokenLinks(snapshot, brokerProblems(snapshot, state.settings.featureLevel))
     const problems = [
-      ...(isRefreshed ? withPlannedStops(state, ofBrokers) : ofBrokers),
+      ...(toleratesMaintenance && isRefreshed ? withPlannedStops(state, ofBrokers) : ofBrokers),
       ...longMaintenance(snapshot),
       ...slowStorage(snapshot),
       ...rolledBackDatabases(snapshot),
@@ -200,11 +202,14 @@ export class Examiner {
       ),
       ...groups.toSorted((a, b) => liveLag(b) - liveLag(a)).flatMap(({ problem }) => problem ?? []),
     ]
-    problems.push(...outOfSyncProblems(snapshot, this.#history.outOfSync, problems))
+    const outOfSync = this.#history.outOfSync.filter(
+      (id) => !(toleratesMaintenance && isInOrAfterMaintenance(snapshot, id)),
+    )
+    problems.push(...outOfSyncProblems(snapshot, outOfSync, problems))
     const unchecked = [...gapsOf(snapshot)]
     for (const [id, clock] of clocks)
       // A broker in maintenance may have stopped since it reported its statistics.
-      if (clock === undefined && state.broker(id)?.state !== 'maintenance')
+      if (clock === undefined && !(toleratesMaintenance && state.broker(id)?.state === 'maintenance'))
         unchecked.push(`Broker ${id} did not report its clock.`)
     if (!isRefreshed) unchecked.push('The metadata leader did not respond.')
     const undecided = groups.find(({ isUndecided }) => isUndecided)

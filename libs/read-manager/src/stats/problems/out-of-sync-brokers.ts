@@ -1,6 +1,5 @@
 import type { Snapshot } from '../snapshot.js'
 import { counted, numberText } from './amount-text.js'
-import { isInOrAfterMaintenance } from './maintenance-problems.js'
 import type { Problem } from './problem.js'
 
 interface Share {
@@ -25,7 +24,7 @@ export function outOfSyncBrokers({ brokers, partitions }: Snapshot): ReadonlyMap
 }
 
 /**
- * Such a broker adds no more fault tolerance than one that is down. Around maintenance, it is expected to catch up.
+ * Such a broker adds no more fault tolerance than one that is down.
  * @param earlier the brokers that were also out of sync at the last two samples, which rules out a change of leader
  * @param known the other problems; a broken link, or an error that names the broker, already gives the cause
  */
@@ -39,7 +38,7 @@ export function outOfSyncProblems(
       ({ kind, severity, broker_id }) => kind === 'link_broken' || (severity === 'error' && broker_id === id),
     )
   return [...outOfSyncBrokers(snapshot)]
-    .filter(([id]) => earlier.includes(id) && !isInOrAfterMaintenance(snapshot, id) && !isExplained(id))
+    .filter(([id]) => earlier.includes(id) && !isExplained(id))
     .map(([id, { missing, followed }]) => ({
       kind: 'broker_out_of_sync',
       severity: 'error',

@@ -141,7 +141,13 @@ describe('the number of moves in flight', () => {
     const cluster = replacing({ partitions: 64 })
     cluster.setSizes(() => bytes)
     const moves = ordersFor(cluster.state, 'repair', cluster)
-    cluster.do({ kind: 'start-plan', at: AT, reason: 'asked-for', ...planLimits(10, { movesAtOnce }), moves })
+    cluster.do({
+      kind: 'start-plan',
+      at: AT,
+      reason: 'asked-for',
+      ...planLimits({ bySize: false, movesAtOnce }),
+      moves,
+    })
     expect(new Set(cluster.waves())).toEqual(new Set([movesAtOnce]))
   })
 })

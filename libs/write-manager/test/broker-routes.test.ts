@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
+import { byteLimitOf } from '@sluice/metadata'
 import { type Running, runWriteManager } from './running-write-manager.js'
 
 let running: Running
@@ -74,9 +75,19 @@ describe('POST /rebalance', () => {
   })
 
   test.each([
+    [{}, undefined],
+    [{ by_size: true }, 32 * 1024 * 1024],
+  ])('with %j limits the bytes in flight to %s', async (body, bytes) => {
+    await lopsided()
+    await running.request('POST', '/rebalance', body)
+    expect([state().plan!.movesAtOnce, byteLimitOf(state().plan!)]).toEqual([4, bytes])
+  })
+
+  test.each([
     ['moves_at_once', { moves_at_once: 0 }],
     ['move_timeout_ms', { move_timeout_ms: 'soon' }],
     ['dry_run', { dry_run: 'perhaps' }],
+    ['by_size', { by_size: true, moves_at_once: 4 }],
     ['speed', { speed: 1 }],
   ])('with a bad %s is rejected', async (field, body) => {
     expect(await running.request('POST', '/rebalance', body)).toMatchObject({

@@ -1,3 +1,4 @@
+import { BrokerError } from '@sluice/domain'
 import Type from 'typebox'
 import { optional, withDefault } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
@@ -10,6 +11,7 @@ import { planTotals, replicaMove } from './shared/rebalance-plan.js'
 export interface RebalanceRequest {
   readonly dryRun: boolean
   readonly movesAtOnce: number | undefined
+  readonly bySize: boolean
   readonly moveTimeoutMs: number | undefined
 }
 
@@ -29,7 +31,12 @@ export const rebalance = defineOperation({
         dry_run: withDefault(BOOLEAN, false, 'Returns the plan without starting it.'),
         moves_at_once: optional(
           integer({ min: 1, max: 64 }),
-          'Maximum number of concurrent replica moves. By default, 4 large partitions move at a time, or from feature level 10 up to 256 small ones.',
+          'Maximum number of concurrent replica moves. The default is 4.',
+        ),
+        by_size: withDefault(
+          BOOLEAN,
+          false,
+          'Limits the bytes in flight instead of the number of moves, so that 4 large partitions move at a time, or up to 256 small ones. It needs feature level 10, and excludes `moves_at_once`.',
         ),
         move_timeout_ms: optional(
           integer({ min: 1000, max: 86_400_000 }),
@@ -38,11 +45,18 @@ export const rebalance = defineOperation({
       },
       input: ({ query, body }) => mergedFields(query, body),
     },
-    (values): RebalanceRequest => ({
-      dryRun: values.dry_run,
-      movesAtOnce: values.moves_at_once,
-      moveTimeoutMs: values.move_timeout_ms,
-    }),
+    (values): RebalanceRequest => {
+      if (values.by_size && values.moves_at_once !== undefined)
+        throw new BrokerError('INVALID_REQUEST', 'by_size cannot be combined with moves_at_once', {
+          field: 'by_size',
+        })
+      return {
+        dryRun: values.dry_run,
+        movesAtOnce: values.moves_at_once,
+        bySize: values.by_size,
+        moveTimeoutMs: values.move_timeout_ms,
+      }
+    },
   ),
   response: Success({
     rebalance_id: Type.Optional(Positive('Id of the plan. Absent in a dry run.')),
@@ -51,5 +65,5 @@ export const rebalance = defineOperation({
     moves: List(Strict(replicaMove), 'The first 1,000 moves.'),
   }),
   example: { query: { dry_run: true } },
-  errors: ['PLAN_RUNNING'],
+  errors: ['PLAN_RUNNING', 'UNSUPPORTED_VERSION'],
 })

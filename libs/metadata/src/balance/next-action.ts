@@ -238,7 +238,7 @@ function startOf(
   const moves = ordersFor(state, goal, view)
   if (moves.length === 0) return undefined
   const about = brokerId === undefined ? {} : { brokerId }
-  const limits = planLimits(state.settings.featureLevel)
+  const limits = planLimits({ bySize: hasFeature(state.settings.featureLevel, 'bulkMoves') })
   return { kind: 'start-plan', at: view.now, reason, ...about, ...limits, moves }
 }
 

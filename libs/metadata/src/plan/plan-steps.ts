@@ -1,4 +1,3 @@
-import { hasFeature } from '@sluice/domain'
 import type { BalancePlan, PlannedMove } from './plan.js'
 
 /** The number of large moves that run at a time, which keeps copying from crowding out client traffic. */
@@ -42,15 +41,14 @@ export interface PlanFront {
   readonly recentCount: number
 }
 
-/** Returns the limits of a new plan, given those that an operator has chosen. */
-export function planLimits(
-  featureLevel: number,
-  chosen: { readonly movesAtOnce?: number | undefined; readonly moveTimeoutMs?: number | undefined } = {},
-): PlanLimits {
-  const { movesAtOnce, moveTimeoutMs = MOVE_TIMEOUT_MS } = chosen
-  if (movesAtOnce !== undefined || !hasFeature(featureLevel, 'bulkMoves'))
-    return { movesAtOnce: movesAtOnce ?? LARGE_MOVES_AT_ONCE, moveTimeoutMs }
-  return { movesAtOnce: LARGE_MOVES_AT_ONCE, bytesAtOnce: BYTES_AT_ONCE, moveTimeoutMs }
+/** Returns the limits of a new plan. `bySize` needs the feature `bulkMoves`. */
+export function planLimits(chosen: {
+  readonly bySize: boolean
+  readonly movesAtOnce?: number | undefined
+  readonly moveTimeoutMs?: number | undefined
+}): PlanLimits {
+  const { bySize, movesAtOnce = LARGE_MOVES_AT_ONCE, moveTimeoutMs = MOVE_TIMEOUT_MS } = chosen
+  return { movesAtOnce, ...(bySize && { bytesAtOnce: BYTES_AT_ONCE }), moveTimeoutMs }
 }
 
 /**

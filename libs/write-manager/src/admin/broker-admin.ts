@@ -5,7 +5,7 @@ import {
   type RebalanceRequest,
   type RemoveBrokerRequest,
 } from '@sluice/contracts'
-import { BrokerError } from '@sluice/domain'
+import { BrokerError, requireFeature } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import {
   type BalancePlan,
@@ -37,18 +37,20 @@ export class BrokerAdministration {
     this.#clock = parts.clock
   }
 
-  /** @throws BrokerError PLAN_RUNNING */
+  /** @throws BrokerError PLAN_RUNNING, UNSUPPORTED_VERSION */
   async rebalance(request: RebalanceRequest, by: string): Promise<ProposedPlan> {
     const statuses = await brokerStatuses(this.#metadata)
     await this.#metadata.refresh()
     const { state } = this.#metadata
+    if (request.bySize)
+      requireFeature(state.settings.featureLevel, 'bulkMoves', 'by_size', { field: 'by_size' })
     if (!request.dryRun && isRunning(state.plan))
       throw new BrokerError(
         'PLAN_RUNNING',
         `rebalance ${state.plan.id} is running; wait for it to finish, or cancel it`,
       )
     const moves = ordersFor(state, 'even', { sizes: partitionSizes(statuses.values()) })
-    const limits = planLimits(state.settings.featureLevel, request)
+    const limits = planLimits(request)
     if (request.dryRun) return { moves, limits }
     const result = await this.#metadata.propose(
       {

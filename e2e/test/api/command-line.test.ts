@@ -306,7 +306,7 @@ test('a group resumes at its position, and can be described, moved, paused and d
     /^group +topic +ack +state +members +lag +oldest +msg\/s +in-flight +backing-off +dead\nbilling +jobs +each +active +1\+ +1 +[\d.]+ s +\S+ +0 +0 +0\n$/,
   )
   expect(await respond('sluice topic list')).toMatch(
-    / messages +size +msg\/s +groups +lag\n[^]*^jobs .*Z +4 +\d+ B +\S+ +1 +1$/m,
+    / messages +size +msg\/s +groups +lag\n[^]*^jobs +\d+ +1 .*Z +4 +\d+ B +\S+ +1 +1$/m,
   )
   expect(await respond('sluice group describe billing')).toMatch(/\njobs\.1 +3 +4 +1 +active +20/)
 

@@ -19,6 +19,9 @@ export const listTopicStats = defineOperation({
       Strict({
         topic: TopicName,
         partitions: Count('Number of partitions.'),
+        replicas: Count(
+          'The lowest number of replicas that any partition has, whether or not they are in sync.',
+        ),
         leaderless: Count('Number of partitions that have no leader.'),
         under_replicated: Count('Number of partitions that have a leader, but lack a replica.'),
         messages: Nullable(

@@ -46,6 +46,7 @@ export function topicStats(
     return {
       topic,
       partitions: partitions.length,
+      replicas: partitions.reduce((fewest, { info }) => Math.min(fewest, info.replicas.length), Infinity),
       leaderless: partitions.filter(({ health }) => health === 'leaderless').length,
       under_replicated: partitions.filter(({ health }) => health === 'under-replicated').length,
       messages,

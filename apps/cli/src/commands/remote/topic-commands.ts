@@ -31,16 +31,15 @@ export function addTopicCommands(program: Command, context: RemoteContext): void
     const [response, stats] = await Promise.all([sluice.request('GET', '/topics'), topicStats(sluice)])
     const byName = new Map(stats.map((one) => [one.topic, one]))
     const topics = response['details'] as readonly Topic[]
-    const rows = topics.map(
-      ({ name, partitions, replication_factor: replicas, created_at: made, ...rest }) => [
-        name,
-        String(partitions.length),
-        String(replicas),
-        retentionText(rest),
-        made,
-        ...topicStatsCells(byName.get(name)),
-      ],
-    )
+    const rows = topics.map(({ name, partitions, replication_factor: factor, created_at: made, ...rest }) => [
+      name,
+      String(partitions.length),
+      // A cluster with too few brokers stores fewer replicas than the factor asks for.
+      String(Math.min(factor, byName.get(name)?.replicas ?? factor)),
+      retentionText(rest),
+      made,
+      ...topicStatsCells(byName.get(name)),
+    ])
     printRows(context, flags, {
       rows: [['topic', 'partitions', 'replicas', 'retention', 'created', ...TOPIC_STATS_HEADING], ...rows],
       response: { ...response, stats },

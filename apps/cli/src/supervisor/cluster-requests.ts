@@ -1,4 +1,4 @@
-import { delay, networkReason } from '@sluice/foundation'
+import { delay, networkReason, systemClock } from '@sluice/foundation'
 import { httpAddress } from './address.js'
 
 const RETRY_MS = 250
@@ -37,15 +37,21 @@ export async function addBroker(
   port: number,
   { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal: AbortSignal },
 ): Promise<number> {
-  const end = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)])
+  const endMs = systemClock.monotonic() + timeoutMs
   for (;;) {
     let problem: string
+    // On Node 20, `AbortSignal.timeout` inside `AbortSignal.any` can be garbage-collected before it fires.
+    const timeout = new AbortController()
+    const timer = systemClock.setTimeout(
+      () => timeout.abort(new DOMException('The operation was aborted due to timeout', 'TimeoutError')),
+      Math.min(Math.max(endMs - systemClock.monotonic(), 0), REQUEST_TIMEOUT_MS),
+    )
     try {
       const response = await fetch(`${httpAddress(manager.host, manager.port)}/broker`, {
         method: 'POST',
         headers: { 'content-type': 'application/json', ...authorization(manager) },
         body: JSON.stringify({ host: manager.host, port }),
-        signal: AbortSignal.any([end, AbortSignal.timeout(REQUEST_TIMEOUT_MS)]),
+        signal: AbortSignal.any([signal, timeout.signal]),
       })
       const reply = (await response.json()) as Reply
       if (response.ok && typeof reply.broker_id === 'number') return reply.broker_id
@@ -55,8 +61,10 @@ export async function addBroker(
       signal.throwIfAborted()
       if (error instanceof AddRejectedError) throw error
       problem = networkReason(error)
+    } finally {
+      systemClock.clearTimeout(timer)
     }
-    if (end.aborted) throw new Error(problem)
+    if (systemClock.monotonic() + RETRY_MS >= endMs) throw new Error(problem)
     await delay(RETRY_MS, signal)
   }
 }

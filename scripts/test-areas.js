@@ -37,7 +37,7 @@ export const AREAS = {
   ],
   operating: [
     'e2e/test/operating/*.test.ts',
-    'e2e/test/simulated/operating/{abandoned-join,changed-addresses,planned-work,replacement}.test.ts',
+    'e2e/test/simulated/operating/{abandoned-join,changed-addresses,planned-work,replacement,restored-growth}.test.ts',
     'apps/cli/test/run-cluster.test.ts',
     'loadtest/test/bench/bench.test.ts',
     'loadtest/test/stalls/{probe,sample}.test.ts',

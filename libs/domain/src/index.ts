@@ -1,6 +1,13 @@
 export { appendTimeOf, readAppendTime, stampAppendTime, withAppendTime } from './append-time.js'
 export { type FilteredFields, FilterMatcher } from './filter-matcher.js'
-export { jobNameOf, type JobSearch, recordNameOf, searchesContent, SearchMatcher } from './job-search.js'
+export {
+  type ErrorTest,
+  jobNameOf,
+  type JobSearch,
+  recordNameOf,
+  searchesContent,
+  SearchMatcher,
+} from './job-search.js'
 export { compareRanks, type FinishRank, rankTimeOf } from './finish-order.js'
 export { TextMatcher } from './text-matcher.js'
 export { filtersCover, filtersOverlap, type OptionalFilter } from './filter-relations.js'

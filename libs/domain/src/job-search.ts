@@ -24,6 +24,9 @@ interface JobErrors {
   readonly lastError?: string | undefined
 }
 
+/** Decides the part of a search that depends on a job's errors. */
+export type ErrorTest = (job: JobErrors) => boolean
+
 /** Returns true if the search examines more of a message than its key. */
 export function searchesContent({ filter, dedupKey, text, search }: JobSearch): boolean {
   return (filter ?? dedupKey ?? text ?? search) !== undefined
@@ -41,9 +44,8 @@ export function recordNameOf({ headers }: RecordData): string | undefined {
   return jobNameOf((name) => headers.findLast(({ key }) => key === name)?.value)
 }
 
+/** Its generators are steps for `Task.run`. */
 export class SearchMatcher {
-  /** True if a job's errors can decide, so that `matchesRecord` does not suffice. */
-  readonly needsError: boolean
   readonly #key: Buffer | undefined
   readonly #filter: FilterMatcher | undefined
   readonly #filtersError: boolean
@@ -60,36 +62,37 @@ export class SearchMatcher {
     this.#dedupKey = dedupKey
     this.#text = text === undefined ? undefined : new TextMatcher(text)
     this.#search = search === undefined ? undefined : { text: search, inValue: new TextMatcher(search) }
-    this.needsError = this.#filtersError || search !== undefined
   }
 
-  matchesRecord(record: RecordData, errors: readonly (string | undefined)[] = []): boolean {
-    return (
-      this.#hasKey(record.key) &&
-      (this.#dedupKey === undefined || this.#dedupKey === dedupKeyOf(record)) &&
-      this.#filter?.matchesRecord(record) !== false &&
-      this.#text?.matches(record.value) !== false &&
-      this.#contains(record.value, () => [recordNameOf(record), dedupKeyOf(record), ...errors])
-    )
+  /**
+   * Searches a job's message. The job's status can change meanwhile, so the caller reads it afterwards.
+   * @returns a test if the job's errors decide
+   */
+  *matchesRecord(record: RecordData): Generator<number, boolean | ErrorTest> {
+    if (!this.#hasKey(record.key)) return false
+    if (this.#dedupKey !== undefined && this.#dedupKey !== dedupKeyOf(record)) return false
+    if (!this.#filtersError && this.#filter?.matchesRecord(record) === false) return false
+    if (this.#text !== undefined && !(yield* this.#text.matches(record.value))) return false
+    const isFound = yield* this.#contains(record.value, () => [recordNameOf(record), dedupKeyOf(record)])
+    if (isFound && !this.#filtersError) return true
+    return ({ state, error, lastError }) => {
+      const failure = state === 'failed' ? (error ?? LEASE_EXPIRED_ERROR) : undefined
+      if (this.#filtersError && !this.#filter!.matchesRecord(withFailure(record, failure))) return false
+      return isFound || this.#isInAny([failure ?? error, lastError])
+    }
   }
 
-  /** To a filter, a message that is itself a dead letter keeps its own error, because the last header with a name decides. */
-  matchesJob(record: RecordData, { state, error, lastError }: JobErrors): boolean {
-    if (state !== 'failed') return this.matchesRecord(record, [error, lastError])
-    const failure = error ?? LEASE_EXPIRED_ERROR
-    const headers = this.#filtersError
-      ? [{ key: DEAD_LETTER_HEADERS.error, value: Buffer.from(failure) }, ...record.headers]
-      : record.headers
-    return this.matchesRecord({ ...record, headers }, [failure, lastError])
-  }
-
-  matchesDelayed({ key, value, details }: Pick<ScheduledMessage, 'key' | 'value' | 'details'>): boolean {
+  *matchesDelayed({
+    key,
+    value,
+    details,
+  }: Pick<ScheduledMessage, 'key' | 'value' | 'details'>): Generator<number, boolean> {
     return (
       this.#hasKey(key) &&
       (this.#dedupKey === undefined || this.#dedupKey === details.dedupKey) &&
       this.#filter?.matches({ key, headers: details.headers }) !== false &&
-      this.#text?.matches(value) !== false &&
-      this.#contains(value, () => [jobNameOf((name) => details.headers?.[name]), details.dedupKey])
+      (this.#text === undefined || (yield* this.#text.matches(value))) &&
+      (yield* this.#contains(value, () => [jobNameOf((name) => details.headers?.[name]), details.dedupKey]))
     )
   }
 
@@ -97,9 +100,22 @@ export class SearchMatcher {
     return this.#key === undefined || (key !== null && this.#key.equals(key))
   }
 
-  #contains(value: Uint8Array | null, otherTexts: () => readonly (string | undefined)[]): boolean {
+  *#contains(
+    value: Uint8Array | null,
+    otherTexts: () => readonly (string | undefined)[],
+  ): Generator<number, boolean> {
     if (this.#search === undefined) return true
-    const { text, inValue } = this.#search
-    return otherTexts().some((other) => other?.includes(text)) || inValue.matches(value)
+    return this.#isInAny(otherTexts()) || (yield* this.#search.inValue.matches(value))
   }
+
+  #isInAny(texts: readonly (string | undefined)[]): boolean {
+    return texts.some((text) => text?.includes(this.#search!.text))
+  }
+}
+
+/** To a filter, a message that is itself a dead letter keeps its own error, because the last header with a name decides. */
+function withFailure(record: RecordData, failure: string | undefined): RecordData {
+  if (failure === undefined) return record
+  const header = { key: DEAD_LETTER_HEADERS.error, value: Buffer.from(failure) }
+  return { ...record, headers: [header, ...record.headers] }
 }

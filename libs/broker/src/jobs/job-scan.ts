@@ -1,6 +1,7 @@
 import type { JobPage, JobReport, ScanJobsRequest } from '@sluice/contracts'
 import {
   dedupKeyOf,
+  type ErrorTest,
   previewOf,
   rankTimeOf,
   type RecordData,
@@ -111,9 +112,11 @@ export class JobScan {
           await task.yield()
           await this.#messages.seek(offset)
         }
-        if (!this.#matches(offset) || (this.#needsMatch && this.#messages.isFilteredOut(offset))) continue
+        const matching = this.#matches(offset)
+        const match = typeof matching === 'boolean' ? matching : await task.run(matching)
+        if (match === false || (this.#needsMatch && this.#messages.isFilteredOut(offset))) continue
         const job = await this.#jobAt(offset)
-        if (!this.#matchesWithError(job) || !this.#isOldEnough(job.status)) continue
+        if ((match !== true && !match(job.status)) || !this.#isOldEnough(job.status)) continue
         if (this.#filter.isUnranked === true && rankTimeOf(job.status) !== undefined) continue
         if (isListed(job.status.state, this.#filter.states) && !visit(job)) return offset
       }
@@ -139,7 +142,8 @@ export class JobScan {
     return Math.ceil(batch.bytes.length / (batch.lastOffset + 1 - batch.baseOffset) / 1024)
   }
 
-  #matches(offset: number): boolean {
+  /** Returns the steps of a search if the message's content decides. */
+  #matches(offset: number): boolean | Generator<number, boolean | ErrorTest> {
     const { delayedBefore } = this.#filter
     if (delayedBefore !== undefined) {
       if (this.#messages.timestampAt(offset) === undefined) return false
@@ -153,13 +157,7 @@ export class JobScan {
     for (const { key, value } of record.headers) this.#searchedBytes += key.length + (value?.length ?? 0)
     if ((this.#filter.text ?? this.#filter.search) !== undefined)
       this.#searchedBytes += record.value?.length ?? 0
-    return this.#search.needsError || this.#search.matchesRecord(record)
-  }
-
-  /** Completes `#matches` for a search that depends on the job's status. */
-  #matchesWithError({ offset, status }: FoundJob): boolean {
-    if (this.#search?.needsError !== true || this.#messages.timestampAt(offset) === undefined) return true
-    return this.#search.matchesJob(this.#messages.recordAt(offset), status)
+    return this.#search.matchesRecord(record)
   }
 
   /** A job of unknown age is not: it has finished without a stored time, or a Kafka producer gave it no timestamp. */

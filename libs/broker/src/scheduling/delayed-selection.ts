@@ -9,6 +9,7 @@ import {
   type ScheduledKey,
   SearchMatcher,
 } from '@sluice/domain'
+import { processLocal, TurnBudget } from '@sluice/foundation'
 import type { IndexedMessage } from '@sluice/partition'
 import { findWaiting } from './delayed-jobs.js'
 import { missedMoves } from './missed-moves.js'
@@ -29,6 +30,7 @@ interface Candidates extends Position {
 export const PAGE_MESSAGES_MAX = 500
 /** Pages of newer messages that one call passes. Producers wait before they have added as many, so an operation ends. */
 const PASSED_PAGES_MAX = 32
+const searchedKilobytes = processLocal(() => new TurnBudget(128))
 
 /** Finds a bulk operation's jobs in the next page that has messages from before it began. Some may have been replaced. */
 export async function selectDelayed(
@@ -43,10 +45,25 @@ export async function selectDelayed(
   const { candidates, ...position } = await (call.keys === undefined
     ? nextCandidates(decision, parts, call)
     : namedCandidates(decision, parts, call))
-  const selected = candidates
-    .filter((message) => message.dueAt > (call.dueAfter ?? -Infinity) && search.matchesDelayed(message))
-    .filter((message) => owners.some((matches) => matches(message)))
-  return { ...position, selected }
+  const owned = candidates.filter(
+    (message) => message.dueAt > (call.dueAfter ?? -Infinity) && owners.some((matches) => matches(message)),
+  )
+  return { ...position, selected: await searchInTurns(owned, search) }
+}
+
+/** The decision holds the index's lock. A `Task` could wait much longer than a turn, and with it the release of due messages. */
+async function searchInTurns(
+  messages: readonly IndexedMessage[],
+  search: SearchMatcher,
+): Promise<readonly IndexedMessage[]> {
+  const found: IndexedMessage[] = []
+  for (const message of messages) {
+    const steps = search.matchesDelayed(message)
+    let step = steps.next()
+    for (; step.done !== true; step = steps.next()) await searchedKilobytes().spend(step.value)
+    if (step.value) found.push(message)
+  }
+  return found
 }
 
 export function isCancelledFor({ details }: IndexedMessage, lineage: readonly number[] | undefined): boolean {

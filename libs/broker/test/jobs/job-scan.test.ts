@@ -187,6 +187,32 @@ test('concurrent searches share one slice per turn, and an abandoned one ends', 
   expect(visitedCount).toBe(20_000)
 })
 
+test.each(['text', 'search'])(
+  'a search by %s can yield within a large message, and reports the state that its job has afterwards',
+  async (field) => {
+    const queue = new JobQueue(partition)
+    const value = Buffer.from(`${'\\"'.repeat(400_000)}M\\u00fcller`)
+    const leader = partition.replica.leader()
+    await leader.appends.produce(
+      encodeRecordBatch({ records: [{ timestamp: 1, key: null, value, headers: [] }] }),
+    )
+    const task = new Task('search')
+    let yieldCount = 0
+    jest.spyOn(task, 'isDue').mockReturnValue(true)
+    jest.spyOn(task, 'yield').mockImplementation(async () => {
+      if (++yieldCount === 40) await queue.lease()
+    })
+    const filter = { consumerId: 1, states: ['waiting', 'active'], [field]: 'Müller' } as const
+    const states: string[] = []
+    await new JobScan(leader, new JobMessages(partition.replica, partition.reader), filter, task).forEach(
+      0,
+      1,
+      ({ status }) => states.push(status.state) > 0,
+    )
+    expect(states).toEqual(['active'])
+  },
+)
+
 test('a failed job whose message is deleted has no key, and is found only on request', async () => {
   const queue = new JobQueue(partition)
   await queue.publish('aa')

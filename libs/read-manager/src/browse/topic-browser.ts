@@ -208,14 +208,14 @@ function* matchesOf(
   const matches: StoredRecord[] = []
   for (const record of records) {
     yield sizeOfRecord(record) / 1024
-    if (isMatch(record, request)) matches.push(detached(record))
+    if (yield* isMatch(record, request)) matches.push(detached(record))
   }
   return matches
 }
 
-function isMatch(record: StoredRecord, { key, contains }: BrowseRequest): boolean {
+function* isMatch(record: StoredRecord, { key, contains }: BrowseRequest): Generator<number, boolean> {
   if (key !== undefined && (record.key === null || Buffer.compare(record.key, key) !== 0)) return false
-  return contains?.matches(record.value) !== false
+  return contains === undefined || (yield* contains.matches(record.value))
 }
 
 /** Copies a record's bytes, so that it does not keep its whole batch in memory. */

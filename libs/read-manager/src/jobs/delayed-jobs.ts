@@ -28,7 +28,7 @@ import {
   SearchMatcher,
   ticketOf,
 } from '@sluice/domain'
-import { asBuffer } from '@sluice/foundation'
+import { asBuffer, Task } from '@sluice/foundation'
 import { type ConsumerInfo, lineageOf, type PartitionInfo } from '@sluice/metadata'
 import type { JobDirectory, LocatedJob } from './job-directory.js'
 import { type DelayedJob, jobChanged, type JobKeys } from './job-keys.js'
@@ -159,6 +159,7 @@ export async function search(
   let hasUnsent = false
   const isJob = anyMatcher(wanted.key, filters)
   const matcher = searchesContent(wanted) ? new SearchMatcher(wanted) : undefined
+  const task = new Task('job list', { owner: log.name })
   let pageSize =
     (wanted.key ?? matcher ?? filters) === undefined
       ? Math.min(countMax + 1, READ.messagesMax)
@@ -177,7 +178,7 @@ export async function search(
     const { messages } = page
     hasUnsent ||= page.hasUnsent === true
     for (const message of messages.filter(isJob)) {
-      if (matcher?.matchesDelayed(message) === false) continue
+      if (matcher !== undefined && !(await task.run(matcher.matchesDelayed(message)))) continue
       if (cancelledAtFor(message.details.cancelledFor, lineage) !== undefined) continue
       if (found.length === countMax) return { found, next: [message.dueAt, message.sequence] }
       found.push(message)

@@ -7,6 +7,7 @@ import {
   type Data,
   deadLettersOf,
   delayed,
+  delayedWebhooks,
   erased,
   expired,
   failed,
@@ -92,6 +93,13 @@ const reads: readonly StallCase[] = [
     'listJobs: text in JSON inside JSON',
     webhooks,
     { group, text: NEEDLE, order: 'newest' },
+    'jobs',
+    SEARCH,
+  ),
+  http(
+    'listJobs: text in large delayed jobs',
+    delayedWebhooks,
+    { group, state: 'delayed', text: NEEDLE },
     'jobs',
     SEARCH,
   ),
@@ -188,6 +196,13 @@ const bulk: readonly StallCase[] = [
       proof,
       { ...HALF, ...ALONE },
     ),
+  ),
+  http(
+    'cancelJobs: dry run by text in large delayed jobs',
+    delayedWebhooks,
+    { group, text: NEEDLE, dry_run: true },
+    'cancelled',
+    SEARCH,
   ),
   ...each({ text: { text: NEEDLE }, search: { search: NEEDLE } }, (name, search) => [
     http(

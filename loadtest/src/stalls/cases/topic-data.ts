@@ -223,6 +223,15 @@ export const webhooks = shared(async (site) => {
   return filled(site, await queue(site, { partitions: 16 }), 17, messageOf)
 })
 
+export const delayedWebhooks = shared(async (site) => {
+  const message = webhook(webhookBytes(site))
+  const messageOf = (index: number): Fields => ({
+    ...(index === 16 ? needle : { message }),
+    delay_ms: HOUR_MS + 1000 * index,
+  })
+  return { ...(await filled(site, await queue(site), 17, messageOf)), hasSchedule: true as const }
+})
+
 export const headers = shared(async (site) => {
   const count = Math.ceil(site.size / 2)
   const messageOf = (index: number): Fields =>

@@ -19,6 +19,7 @@ class Cluster {
   now = AT
   sizes = new Map<number, number>()
   missingBrokers: readonly number[] = []
+  longMissingBrokers: readonly number[] = []
 
   constructor({ brokers = 3, partitions = 1000, featureLevel = DEFAULT_SETTINGS.featureLevel } = {}) {
     const seats = Array.from({ length: brokers }, (_, i) => ({ id: i + 1, host: `h${i}`, port: 1, uuid: '' }))
@@ -54,8 +55,16 @@ class Cluster {
 
   /** Applies the leader's decisions until none is due. */
   lead(): void {
-    const { now, sizes, missingBrokers } = this
-    const view: LeaderView = { now, sizes, missingBrokers, knowsTheDead: true, metadataMembers: [], by: 'b' }
+    const { now, sizes, missingBrokers, longMissingBrokers } = this
+    const view: LeaderView = {
+      now,
+      sizes,
+      missingBrokers,
+      longMissingBrokers,
+      knowsTheDead: true,
+      metadataMembers: [],
+      by: 'b',
+    }
     for (let count = 0; count < 2000; count++) {
       const action = nextAction(this.state, view)
       if (action === undefined) return
@@ -210,6 +219,72 @@ describe('a forced removal', () => {
     expect(cluster.moving.map(({ move }) => move!.target.toSorted().join())).toEqual(Array(4).fill('2,3'))
     cluster.waves()
     expect(cluster.state.broker(1)).toBeUndefined()
+  })
+})
+
+describe('a partition whose only replica is on a lost broker', () => {
+  function withSolos(): { cluster: Cluster; solos: () => readonly PartitionInfo[] } {
+    const cluster = new Cluster({ partitions: 20 })
+    cluster.do({ kind: 'create-topic', at: AT, topic: 'solo', partitions: 18, replicationFactor: 1 })
+    const solos = (): readonly PartitionInfo[] =>
+      cluster.state.partitionsOf('solo').filter(({ replicas }) => replicas.includes(1 as never))
+    expect(solos()).toHaveLength(6)
+    return { cluster, solos }
+  }
+
+  /** Completes every move that does not need broker 1. */
+  function work(cluster: Cluster): void {
+    for (let round = 0; round < 20; round++) {
+      cluster.lead()
+      cluster.finish(cluster.moving.filter(({ replicas }) => replicas.join() !== '1'))
+    }
+  }
+
+  const placements = ({ state }: Cluster): string[] => [
+    ...new Set(state.partitionsOf('orders').map(({ replicas }) => replicas.toSorted().join())),
+  ]
+
+  test('does not delay a replacement, keeps its replica, and moves when the broker returns', () => {
+    const { cluster, solos } = withSolos()
+    cluster.evict(1)
+    work(cluster)
+    cluster.add()
+    work(cluster)
+    expect(placements(cluster)).toEqual(['2,3,4'])
+    expect(solos().map(({ move }) => move)).toEqual(Array(6).fill(undefined))
+    cluster.missingBrokers = []
+    cluster.waves()
+    expect(cluster.state.broker(1)).toBeUndefined()
+  })
+
+  test('gives way to other repairs if the broker is lost during its move', () => {
+    const { cluster, solos } = withSolos()
+    cluster.do({ kind: 'set-broker-state', at: AT, brokerId: 1, state: 'evicted' })
+    work(cluster)
+    cluster.missingBrokers = cluster.longMissingBrokers = [1]
+    work(cluster)
+    expect(cluster.plan).toMatchObject({ id: 1, state: 'running' })
+    cluster.add()
+    cluster.longMissingBrokers = []
+    work(cluster)
+    expect(cluster.plan).toMatchObject({ id: 1, state: 'running' })
+    cluster.longMissingBrokers = [1]
+    work(cluster)
+    expect(placements(cluster)).toEqual(['2,3,4'])
+    expect(solos().map(({ move }) => move?.target)).toEqual(Array(6).fill([1]))
+    cluster.missingBrokers = cluster.longMissingBrokers = []
+    cluster.waves()
+    expect(solos().filter(({ move }) => move !== undefined)).toEqual([])
+  })
+
+  test('gets a higher replication factor when the broker returns', () => {
+    const { cluster, solos } = withSolos()
+    cluster.missingBrokers = [1]
+    cluster.do({ kind: 'alter-topic', at: AT, topic: 'solo', replicationFactor: 2 })
+    work(cluster)
+    cluster.missingBrokers = []
+    cluster.waves()
+    expect(solos().filter(({ replicas }) => replicas.length < 2)).toEqual([])
   })
 })
 

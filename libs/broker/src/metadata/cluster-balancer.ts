@@ -17,6 +17,7 @@ import type { MetadataReplica } from './metadata-replica.js'
 type LedMetadata = Pick<MetadataReplica, 'serving' | 'state' | 'group' | 'propose'>
 
 const DECISIONS_PER_ROUND = 8
+const LONG_MISSING_MS = 10_000
 
 /**
  * Rebalances the cluster from the metadata leader: advances the rebalance plans, assigns replicas to new brokers, and
@@ -33,6 +34,8 @@ export class ClusterBalancer {
   #seen: { readonly configuration: Configuration; readonly commit: number } | undefined
   /** The plan as it was at the last decision. */
   #plan: BalancePlan | undefined
+  /** When this leader first saw each missing broker as missing. */
+  #missingSince = new Map<number, number>()
 
   constructor(parts: {
     readonly clock: Clock
@@ -69,7 +72,10 @@ export class ClusterBalancer {
 
   #leads({ serving }: LedMetadata): boolean {
     if (serving) this.#leadingSince ??= this.#clock.monotonic()
-    else this.#leadingSince = this.#seen = undefined
+    else {
+      this.#leadingSince = this.#seen = undefined
+      this.#missingSince.clear()
+    }
     return serving
   }
 
@@ -78,15 +84,24 @@ export class ClusterBalancer {
     return this.#clock.monotonic() - this.#leadingSince! > state.settings.deadAfterMs.broker
   }
 
+  /** Records which brokers are missing now, and returns those that have been for a while. */
+  #trackMissing(missing: readonly number[]): readonly number[] {
+    const now = this.#clock.monotonic()
+    this.#missingSince = new Map(missing.map((id) => [id, this.#missingSince.get(id) ?? now]))
+    return missing.filter((id) => now - this.#missingSince.get(id)! >= LONG_MISSING_MS)
+  }
+
   async #action(metadata: LedMetadata, knowsTheDead: boolean): Promise<MetadataCommand | undefined> {
     const view = (): LeaderView => {
       const { voters, votersOutgoing, learners } = metadata.group.configuration
+      const missingBrokers = missingMembers(metadata.group, [...voters, ...learners])
       return {
         now: this.#clock.now(),
         knowsTheDead,
         by: `broker ${metadata.group.state.leader}`,
         metadataMembers: [...voters, ...votersOutgoing, ...learners],
-        missingBrokers: missingMembers(metadata.group, [...voters, ...learners]),
+        missingBrokers,
+        longMissingBrokers: this.#trackMissing(missingBrokers),
         joiners: this.#joiners(),
       }
     }

@@ -19,13 +19,11 @@ export function leastProtectedFirst(
   orders: readonly MoveOrder[],
   missing: readonly number[],
 ): readonly MoveOrder[] {
-  const isLive = (id: number): boolean =>
-    state.healthCheck('broker', id)?.status === 'alive' && !missing.includes(id)
   const degraded: Ranked[] = []
   const whole: MoveOrder[] = []
   const stalled: MoveOrder[] = []
   for (const order of orders) {
-    const liveCount = order.from.filter(isLive).length
+    const liveCount = liveCountOf(state, order.from, missing)
     const spareCount = liveCount - Math.floor(order.from.length / 2) - 1
     const { replicationFactor } = state.topic(state.partitionByGroup(order.groupId)!.topic)!
     if (spareCount < 0) stalled.push(order)
@@ -36,4 +34,18 @@ export function leastProtectedFirst(
     (a, b) => a.spareCount - b.spareCount || a.liveCount - b.liveCount || a.order.bytes - b.order.bytes,
   )
   return [...degraded.map(({ order }) => order), ...whole, ...stalled]
+}
+
+/** Returns true if a majority of the replicas that a move starts from is live. Only then can the move progress. */
+export function hasQuorum(
+  state: MetadataState,
+  { from }: Pick<MoveOrder, 'from'>,
+  missing: readonly number[] = [],
+): boolean {
+  return 2 * liveCountOf(state, from, missing) > from.length
+}
+
+function liveCountOf(state: MetadataState, ids: readonly number[], missing: readonly number[]): number {
+  return ids.filter((id) => state.healthCheck('broker', id)?.status === 'alive' && !missing.includes(id))
+    .length
 }

@@ -2,13 +2,13 @@ import { type BrokerId, hasFeature } from '@sluice/domain'
 import type { CommandOf, MetadataCommand } from '../command/command.js'
 import { type BrokerInfo, isLeaving } from '../entities/entities.js'
 import { isHolder } from '../entities/replica-move.js'
-import { duePlanStep, frontOf, planLimits } from '../plan/plan-steps.js'
+import { duePlanStep, frontOf, MOVES_AT_ONCE_MAX, planLimits } from '../plan/plan-steps.js'
 import { type BalancePlan, isRunning, type PlannedMove, type PlanReason } from '../plan/plan.js'
 import type { MetadataState } from '../state/metadata-state.js'
 import { hasColocatedReplicas } from './colocation.js'
 import { awaitsAbsent, type Joiners, loneBroker, mayComplete, NO_JOINERS } from './joiners.js'
 import { isRebuildDue, layoutsOf, mayTake } from './layouts.js'
-import { leastProtectedFirst } from './move-order.js'
+import { hasQuorum, leastProtectedFirst } from './move-order.js'
 import { planChanges, type PlanGoal } from './planner.js'
 import { dropsReplaceable, dropsWantedReplicas, hasSurplusReplicas, lacksReplicas } from './replica-counts.js'
 import { stuckMove } from './stuck-moves.js'
@@ -29,6 +29,8 @@ export interface LeaderView {
   readonly metadataMembers: readonly number[]
   /** The brokers that are unreachable or catching up, which is known long before they are marked as dead. */
   readonly missingBrokers?: readonly number[]
+  /** Those that have been missing for so long that the end of an earlier move would have been reported. */
+  readonly longMissingBrokers?: readonly number[]
   readonly joiners?: Joiners
   /** The name under which the audit trail records the metadata leader's commands. */
   readonly by: string
@@ -61,7 +63,25 @@ function continuation(
   if (isSuperseded && front.moving.length + front.undoing.length === 0)
     return { kind: 'cancel-plan', ...about, reason: 'another broker can take the replicas' }
   const step = duePlanStep(plan, isSuperseded ? { ...front, next: [] } : front, view.now)
-  return step === undefined ? undefined : { kind: 'step-plan', ...about, ...step }
+  if (step !== undefined) return { kind: 'step-plan', ...about, ...step }
+  if (!blocksRepairs([...front.moving, ...front.undoing], state, view)) return undefined
+  if (plan.state === 'running')
+    return { kind: 'cancel-plan', ...about, reason: 'its moves wait for partitions without a quorum' }
+  // An abandoned rollback stays with its partition, and completes when the quorum returns.
+  const giveUp = front.undoing.slice(0, MOVES_AT_ONCE_MAX).map(({ groupId }) => groupId)
+  return { kind: 'step-plan', ...about, start: [], undo: [], giveUp }
+}
+
+/** Returns true if no move in flight can progress, while another plan could repair other partitions. */
+function blocksRepairs(inFlight: readonly PlannedMove[], state: MetadataState, view: LeaderView): boolean {
+  if (inFlight.length === 0 || inFlight.some((move) => hasQuorum(state, move, view.longMissingBrokers)))
+    return false
+  return feasibleOrders(state, 'repair', view).length > 0
+}
+
+/** Leaves out the partitions without a quorum, whose moves would block every other plan until they timed out. */
+function feasibleOrders(state: MetadataState, goal: PlanGoal, view: LeaderView): readonly MoveOrder[] {
+  return ordersFor(state, goal, view).filter((order) => hasQuorum(state, order, view.missingBrokers))
 }
 
 function beginning(state: MetadataState, view: LeaderView): MetadataCommand | undefined {
@@ -198,7 +218,10 @@ function takesFrom({ id }: BrokerInfo, { from, to }: Pick<MoveOrder, 'from' | 't
 /** Plans for missing, surplus and colocated replicas. A negative result is cached, so frequent calls are cheap. */
 function repairFor(state: MetadataState, view: LeaderView): MetadataCommand | undefined {
   const takers = takersOf(state, view)
-  const looked = `${state.topicsVersion} ${takers.join()}`
+  const down = state
+    .brokers()
+    .filter((it) => isDead(state, it) || view.missingBrokers?.includes(it.id) === true)
+  const looked = `${state.topicsVersion} ${takers.join()} ${down.map(({ id }) => id).join()}`
   if (soundWith.get(state) === looked) return undefined
   const plan =
     (lacksReplicas(state, takers)
@@ -235,7 +258,7 @@ function startOf(
   view: LeaderView,
 ): CommandOf<'start-plan'> | undefined {
   const { reason, goal, brokerId } = plan
-  const moves = ordersFor(state, goal, view)
+  const moves = feasibleOrders(state, goal, view)
   if (moves.length === 0) return undefined
   const about = brokerId === undefined ? {} : { brokerId }
   const limits = planLimits({ bySize: hasFeature(state.settings.featureLevel, 'bulkMoves') })

@@ -3,7 +3,7 @@ import type { BalancePlan, PlannedMove } from './plan.js'
 /** The number of large moves that run at a time, which keeps copying from crowding out client traffic. */
 const LARGE_MOVES_AT_ONCE = 4
 /** The number of empty moves that run at a time. It also limits the rollbacks and abandoned moves of one command. */
-const MOVES_AT_ONCE_MAX = 256
+export const MOVES_AT_ONCE_MAX = 256
 /** One second of copying at the default throttle. */
 const BYTES_AT_ONCE = 32 * 1024 * 1024
 /** Each move that has completed within `RECENT_MS` allows this many more to run. */

@@ -62,6 +62,13 @@ test('a peer that only the cluster can reach rejects the join', async () => {
   await expect(check()).rejects.toThrow('Open that port to this machine')
 })
 
+test('a join at the address of a broker that is being removed is told so', async () => {
+  const { check } = await clusterWithPeer({
+    brokers: [{ ...address, broker_id: 3, node_uuid: 'old', is_leaving: true }],
+  })
+  await expect(check()).rejects.toThrow('is still being removed')
+})
+
 test.each([
   [FEATURES.max + 1, '9.0.0', 'and retry'],
   [FEATURES.min - 1, '0.1.0', 'or upgrade the cluster and raise its level first'],

@@ -13,6 +13,8 @@ export interface PeersView {
     readonly host: string
     readonly port: number
     readonly node_uuid: string
+    /** True while the broker is being removed. Absent before version 0.9.0. */
+    readonly is_leaving?: boolean
   }[]
 }
 

@@ -44,6 +44,10 @@ export class JoinCheck {
     })
     const others = brokers.filter(({ node_uuid: uuid }) => uuid !== nodeUuid)
     const previous = others.find((one) => isSameAddress(one, address))
+    if (previous?.is_leaving === true)
+      throw new StartRejectedError(
+        `Broker ${previous.broker_id} at ${addressText(address)} is still being removed. Retry when "sluice broker list" no longer shows it, or join at another address. On another machine, "sluice broker remove ${previous.broker_id} --force" shows what the removal waits for`,
+      )
     if (previous !== undefined)
       throw new StartRejectedError(
         `The cluster already has broker ${previous.broker_id} at ${addressText(address)}, with another data directory. If that data is lost, run "sluice broker remove ${addressText(address)} --force" on another machine, and then retry`,

@@ -5,6 +5,7 @@ import { until } from '@sluice/foundation/testing'
 import { checkLoad } from '../../../src/checks/load.js'
 import type { SimulatedBroker } from '../../../src/simulation/simulated-broker.js'
 import { BackgroundLoad } from '../../../src/workload/background-load.js'
+import { sluice } from '../command.js'
 import { cluster, onCleanup, useClusterPerTest } from '../fixture.js'
 
 const PARTITIONS = 64
@@ -69,6 +70,39 @@ test('a replacement needs fewer metadata entries than it has moves, and loses no
   expect((await metadataOf(survivor)).applied - before.applied).toBeLessThan(PARTITIONS)
   expect((await checkLoad(load)).faults).toEqual([])
 })
+
+test.each(['before', 'after'])(
+  'a partition whose only replica is lost %s the removal starts delays no other, and is named',
+  async (when) => {
+    await startCluster()
+    const { api } = cluster
+    await api.must('POST', '/topics', { topic_name: 'orders', partitions: 6 })
+    await api.must('POST', '/topics', { topic_name: 'solo', partitions: 3, replication_factor: 1 })
+    await delay(3000)
+    cluster.simulated.brokers[2]!.kill()
+    // The cluster notices the loss only after a moment.
+    if (when === 'before') await delay(5000)
+    else await api.must('DELETE', '/broker/3', { force: true })
+    const removal = sluice(['broker', 'remove', '3', '--force'], cluster)
+    await delay(15_000)
+    await api.must('POST', '/broker', { port: (await cluster.startExtraBroker()).port })
+    await delay(20_000)
+    const placements = async (topic: string): Promise<string[]> => {
+      const { partitions } = await api.must('GET', `/topics/${topic}/partitions`)
+      return (partitions as { replicas: number[] }[]).map(({ replicas }) => replicas.toSorted().join())
+    }
+    expect(await placements('orders')).toEqual(Array(6).fill('1,2,4'))
+    expect(await placements('solo')).toContain('3')
+    expect((await sluice(['health'], cluster)).output).toContain('It is being removed.')
+    await api.must('DELETE', '/topics/solo')
+    const { output } = await removal
+    expect(output).toMatch(
+      /waits for 1 partition without a quorum: solo\S+\. To keep the messages, restart broker 3/,
+    )
+    expect(output).toContain('Broker 3 is removed.')
+    expect(output).not.toMatch(/about 0 s|did not succeed/)
+  },
+)
 
 test.each([
   [10, 'the metadata leader'],

@@ -3,6 +3,7 @@ import { connect } from 'node:net'
 import { adminKeyStatement, type PeersView, type ReachResponse } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { BUILD_VERSION, delay, networkReason, systemClock } from '@sluice/foundation'
+import { isLeaving } from '@sluice/metadata'
 import { type createHttpService, isProofRequired } from '@sluice/service'
 import type { BrokerConfig } from '../config.js'
 import type { Membership } from '../membership.js'
@@ -40,7 +41,13 @@ async function peersOf({ credentials, keys }: BrokerConfig, { member }: Membersh
     admin_key_proof: credentials.secrets.prove(adminKeyStatement(keys.adminKeyHash ?? '')),
     brokers: state
       .brokers()
-      .map(({ id, host, port, uuid }) => ({ broker_id: id, host, port, node_uuid: uuid })),
+      .map((broker) => ({
+        broker_id: broker.id,
+        host: broker.host,
+        port: broker.port,
+        node_uuid: broker.uuid,
+        is_leaving: isLeaving(broker),
+      })),
   }
 }
 

@@ -8,7 +8,7 @@ import {
   type PositionStats,
 } from '@sluice/contracts'
 import { GROUP_LOG } from '@sluice/domain'
-import type { ConsumerInfo, MetadataState, PartitionInfo } from '@sluice/metadata'
+import { type ConsumerInfo, isLeaving, type MetadataState, type PartitionInfo } from '@sluice/metadata'
 
 /** A broker's statistics. `unreported` means that it responded with an error, as a broker of version 0.3.0 does. */
 export type BrokerReport = BrokerStats | 'down' | 'unreported'
@@ -45,6 +45,7 @@ export interface Snapshot {
   readonly at: number
   readonly brokers: ReadonlyMap<number, BrokerReport>
   readonly joiningIds: readonly number[]
+  readonly leavingIds: readonly number[]
   readonly maintenance: ReturnType<MetadataState['maintenance']>
   /** By Raft group id. */
   readonly partitions: ReadonlyMap<number, PartitionSnapshot>
@@ -89,6 +90,7 @@ export function snapshotOf(
     at,
     brokers,
     joiningIds: state.brokers().flatMap(({ id, state: its }) => (its === 'joining' ? [id] : [])),
+    leavingIds: state.brokers().flatMap((broker) => (isLeaving(broker) ? [broker.id] : [])),
     maintenance: state.maintenance(),
     partitions,
     groups: [...own, ...[...kafka.values()].flatMap((group) => kafkaGroupOf(group, partitions))],

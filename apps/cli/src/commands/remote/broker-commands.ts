@@ -8,16 +8,20 @@ import { type BrokerView, listBrokers } from './broker-view.js'
 import { addMaintenanceCommand } from './maintenance-command.js'
 import { interruptible, type OperatorContext } from './operator-context.js'
 import {
+  failedMoves,
   isOver,
+  isOverdue,
   moveLines,
   newestPlan,
   onChange,
+  type Plan,
   poll,
   progressText,
   shortfallText,
 } from './plan-progress.js'
 import { printRows, remoteCommand } from './remote-command.js'
 import { brokerText, checkLiveMajority, findBroker, isLeaving, stallWarning } from './removal-checks.js'
+import { strandedText } from './stranded-partitions.js'
 import { jsonText } from '../../terminal/printable.js'
 
 const RECHECK_MS = 1000
@@ -115,6 +119,7 @@ async function followRemoval(
   )
   const warn = onChange(say)
   const tell = onChange(say)
+  const explain = onChange(say)
   let shownPlan: number | undefined
   const end = await interruptible(context, (signal) =>
     poll(async () => {
@@ -125,15 +130,16 @@ async function followRemoval(
       const warning = stallWarning(brokers, now)
       if (warning !== undefined) warn(warning)
       const plan = await newestPlan(sluice)
-      if (plan?.reason !== 'broker-removed' || plan.broker_id !== id) {
-        if (plan !== undefined && !isOver(plan))
-          tell(`Waiting for rebalance plan ${plan.rebalance_id} to finish.`)
-        return undefined
+      if (plan?.reason === 'broker-removed' && plan.broker_id === id) {
+        if (shownPlan !== plan.rebalance_id) for (const line of moveLines(plan.moves)) say(line)
+        shownPlan = plan.rebalance_id
+        tell(removalProgress(plan))
+      } else if (plan !== undefined && !isOver(plan))
+        tell(`Waiting for rebalance plan ${plan.rebalance_id} to finish.`)
+      if (plan === undefined || isOver(plan) || isOverdue(plan)) {
+        const obstacle = await strandedText(sluice, brokers, now)
+        if (obstacle !== undefined) explain(obstacle)
       }
-      if (shownPlan !== plan.rebalance_id) for (const line of moveLines(plan.moves)) say(line)
-      shownPlan = plan.rebalance_id
-      tell(progressText(plan))
-      if (plan.state === 'incomplete') tell(`${shortfallText(plan)} The cluster will retry.`)
       return undefined
     }, signal),
   )
@@ -144,6 +150,11 @@ async function followRemoval(
     )
   else say(`Broker ${id} is removed. You can stop its process.`)
   return end === 'removed'
+}
+
+function removalProgress(plan: Plan): string {
+  if (plan.state !== 'incomplete') return progressText(plan)
+  return `${shortfallText(plan)}${failedMoves(plan).count > 0 ? ' The cluster will retry.' : ''}`
 }
 
 /** Parses an address such as `127.0.0.1:7004`, `broker-4.example:7001` or `[::1]:7004`. */

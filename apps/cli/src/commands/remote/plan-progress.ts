@@ -27,6 +27,10 @@ export interface Plan {
 
 const MOVES_SHOWN_MAX = 20
 const POLL_MS = 500
+/** A shorter estimate would be printed as 0 s. */
+const ESTIMATE_MS_MIN = 50
+/** This reason is replicated state, so every version words it alike. */
+const DELETED = 'the partition is gone'
 
 export async function newestPlan(sluice: Sluice): Promise<Plan | undefined> {
   try {
@@ -39,6 +43,11 @@ export async function newestPlan(sluice: Sluice): Promise<Plan | undefined> {
 
 export function isOver({ state }: Plan): boolean {
   return state === 'cancelled' || state === 'done' || state === 'incomplete'
+}
+
+/** Returns true if the estimate of the remaining time has run out. */
+export function isOverdue({ expected_ms: leftMs }: Plan): boolean {
+  return leftMs < ESTIMATE_MS_MIN
 }
 
 export function moveLines(
@@ -59,16 +68,32 @@ export function progressText(plan: Plan): string {
   const { moves_total: total, moves_by_state: states, bytes, bytes_done: copied, expected_ms: leftMs } = plan
   const done = `Plan ${plan.rebalance_id}: ${states['done'] ?? 0} of ${counted(total, 'move')} done`
   const copying = bytes === 0 ? '' : `, ${bytesText(copied)} of ${bytesText(bytes)} copied`
-  return `${done}${copying}${isOver(plan) || leftMs === 0 ? '' : `, about ${durationText(leftMs)} left`}`
+  return `${done}${copying}${isOver(plan) || isOverdue(plan) ? '' : `, about ${durationText(leftMs)} left`}`
 }
 
-export function shortfallText({ rebalance_id: id, state, moves }: Plan): string {
+/** Returns the failed moves of a finished plan. A large plan does not list them all, so `count` is an upper bound. */
+export function failedMoves(plan: Plan): { readonly count: number; readonly listed: readonly PlannedMove[] } {
+  const listed = plan.moves.filter(({ state, reason }) => state !== 'done' && reason !== DELETED)
+  return { count: plan.moves_total - (plan.moves_by_state['done'] ?? 0) - deletedCount(plan), listed }
+}
+
+function deletedCount({ moves }: Plan): number {
+  return moves.filter(({ reason }) => reason === DELETED).length
+}
+
+export function shortfallText(plan: Plan): string {
+  const { rebalance_id: id, state } = plan
   if (state === 'cancelled') return `Plan ${id} was cancelled.`
-  const open = moves.filter((move) => move.state !== 'done')
-  const reasons = open.map(
-    ({ partition, state: its, reason }) => `${partition} ${its} (${reason ?? 'no reason'})`,
-  )
-  return `Plan ${id} has finished, but ${counted(open.length, 'move')} did not succeed: ${reasons.slice(0, MOVES_SHOWN_MAX).join(', ')}.`
+  const { count, listed } = failedMoves(plan)
+  if (count === 0)
+    return `Plan ${id} has finished. It dropped ${counted(deletedCount(plan), 'move')} of deleted partitions.`
+  const reasons = listed
+    .slice(0, MOVES_SHOWN_MAX)
+    .map(({ partition, state: its, reason }) => `${partition} ${its} (${reason ?? 'no reason'})`)
+  const amount = `${count > listed.length ? 'up to ' : ''}${counted(count, 'move')}`
+  const details =
+    reasons.length > 0 ? `: ${reasons.join(', ')}` : `; see "sluice events --subject plan/${id}"`
+  return `Plan ${id} has finished, but ${amount} did not succeed${details}.`
 }
 
 /**

@@ -1,7 +1,7 @@
 import type { BrokerStats, LimitUsage } from '@sluice/contracts'
 import { hasFeature } from '@sluice/domain'
 import { bytesText } from '@sluice/foundation'
-import { type PartitionSnapshot, reportsOf, type Snapshot } from '../snapshot.js'
+import { reportsOf, type Snapshot } from '../snapshot.js'
 import { counted, durationText, numberText } from './amount-text.js'
 import type { Problem } from './problem.js'
 
@@ -30,7 +30,7 @@ const DISK_ADVICE = 'Lower the retention of topics, delete topics, or enlarge th
 export function brokerProblems(snapshot: Snapshot, featureLevel: number): readonly Problem[] {
   const problems = [...snapshot.brokers].flatMap(([id, report]) => {
     if (report === 'down' && snapshot.joiningIds.includes(id)) return [abandonedJoin(id)]
-    if (report === 'down') return [brokerDown(id, [...snapshot.partitions.values()])]
+    if (report === 'down') return [brokerDown(id, snapshot)]
     if (report === 'unreported') return []
     return [rejected, diskSpace, database].flatMap((rule) => rule(id, report) ?? [])
   })
@@ -46,13 +46,16 @@ export function brokerProblems(snapshot: Snapshot, featureLevel: number): readon
   return [...problems, ...limits.map(({ id, usage }) => limitUsage(id, usage, featureLevel))]
 }
 
-function brokerDown(id: number, partitions: readonly PartitionSnapshot[]): Problem {
-  const held = partitions.filter(({ info }) => info.replicas.some((replica) => replica === id))
+function brokerDown(id: number, { partitions, leavingIds }: Snapshot): Problem {
+  const held = [...partitions.values()].filter(({ info }) => info.replicas.some((replica) => replica === id))
+  const advice = leavingIds.includes(id)
+    ? 'It is being removed. A partition that has no quorum without it delays the removal until the broker returns with its data, a recovery is forced, or the topic is deleted.'
+    : 'Check its process, its machine and the network. It catches up automatically when it returns.'
   return {
     kind: 'broker_down',
     severity: 'error',
     summary: `Broker ${id} does not respond`,
-    detail: `It holds ${counted(held.length, 'replica', 'replicas')}. Check its process, its machine and the network. It catches up automatically when it returns.`,
+    detail: `It holds ${counted(held.length, 'replica', 'replicas')}. ${advice}`,
     broker_id: id,
   }
 }

@@ -3,6 +3,7 @@ import { eventually, until } from '@sluice/foundation/testing'
 import { checkLoad } from '../../../src/checks/load.js'
 import { BackgroundLoad } from '../../../src/workload/background-load.js'
 import { FAULT_SETTINGS } from '../../../src/harness/fault-settings.js'
+import { sluice } from '../command.js'
 import { cluster, onCleanup, useClusterPerTest } from '../fixture.js'
 
 const PARTITIONS = 9
@@ -85,4 +86,16 @@ test('the metadata leader hands over every leadership for maintenance', async ()
     expect(all.reduce((sum, { preferred, leads }) => sum + preferred - leads!, 0)).toBe(0)
     expect(await leaderIds()).toHaveLength(1)
   }, 10_000)
+})
+
+test('the command warns that a broker must not be stopped while another is down', async () => {
+  await startCluster()
+  await cluster.api.must('POST', '/topics', { topic_name: 'kept', partitions: PARTITIONS })
+  const begin = (id: string) => sluice(['broker', 'maintenance', id, '--wait', '1m'], cluster)
+  expect(await begin('2')).toEqual({ code: 0, output: 'Broker 2 has transferred its leaderships.\n' })
+  cluster.simulated.brokers[1]!.kill()
+  expect(await begin('3')).toEqual({
+    code: 0,
+    output: expect.stringMatching(/not safe to stop broker 3 while broker 2 \(.*\) is down/),
+  })
 })

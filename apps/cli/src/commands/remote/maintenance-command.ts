@@ -3,10 +3,11 @@ import { type Clock, delay, networkReason } from '@sluice/foundation'
 import { type Command, InvalidArgumentError } from 'commander'
 import { counted, durationText } from '../../terminal/amount-text.js'
 import { jsonText } from '../../terminal/printable.js'
-import { type BrokerView, listBrokers } from './broker-view.js'
+import { type BrokerView, listBrokers, livenessOf } from './broker-view.js'
 import type { OperatorContext } from './operator-context.js'
 import { parseDuration } from './quantity.js'
 import { remoteCommand } from './remote-command.js'
+import { brokerText } from './removal-checks.js'
 
 interface MaintenanceFlags {
   readonly off?: true
@@ -22,7 +23,7 @@ interface Goal {
 const POLL_MS = 250
 
 export function addMaintenanceCommand(broker: Command, context: OperatorContext): void {
-  const { say, clock } = context
+  const { say, notice, clock } = context
   const maintenance = broker
     .command('maintenance')
     .description(
@@ -40,7 +41,24 @@ export function addMaintenanceCommand(broker: Command, context: OperatorContext)
     const response = await sluice.request('POST', `/broker/${id}/maintenance`, { enabled })
     if (wait !== undefined) await waitForLeaders(sluice, { id, enabled }, wait, clock)
     say(json === true ? jsonText(response) : resultText({ id, enabled }, wait !== undefined))
+    if (!enabled) return
+    const warning = await listBrokers(sluice).then((brokers) => stopWarning(brokers, id), uncheckedWarning)
+    if (warning !== undefined) notice(warning)
   })
+}
+
+/** Warns if another broker with replicas is down, so that stopping this one can cost partitions their quorum. */
+function stopWarning(brokers: readonly BrokerView[], id: number): string | undefined {
+  const down = brokers.filter(
+    (one) => one.broker_id !== id && one.replicas > 0 && livenessOf(one) !== 'alive',
+  )
+  if (down.length === 0) return undefined
+  return `It is not safe to stop broker ${id} while ${down.map(brokerText).join(' and ')} ${down.length === 1 ? 'is' : 'are'} down: partitions that they share can lose their quorum, and have no leader. First restart what is down, and wait for "sluice health --fault-tolerant --wait 10m".`
+}
+
+/** Maintenance has begun, so a failed check does not fail the command. */
+function uncheckedWarning(error: unknown): string {
+  return `Could not check whether it is safe to stop the broker: ${networkReason(error)}. See "sluice health".`
 }
 
 function resultText({ id, enabled }: Goal, hasWaited: boolean): string {

@@ -110,6 +110,52 @@ def test_a_job_commits_as_in_production(sluice_jobs, commits, django_capture_on_
         sluice_jobs.run(delayed=True)
     assert (texts(), calls) == (["kept"], ["committed", "ended"])
 
+@both_modes
+def test_local_settings_end_with_their_transaction(sluice_jobs, commits):
+    seen = []
+
+    def look(cursor):
+        names = ["app.tenant", "app.name", "app.kept", "role", "timezone"]
+        query = "SELECT array_agg(coalesce(current_setting(n, true), '')) FROM unnest(%s::text[]) n"
+        cursor.execute(query, [names])
+        seen.append(cursor.fetchone()[0])
+
+    @sluice.handler("tenants", max_deliveries=1)
+    def handle(message):
+        cursor = connection.cursor()
+        cursor.execute("SET app.name = 'test'; SET app.kept = 'no'")
+        look(cursor)
+        with transaction.atomic():
+            cursor.execute("SET LOCAL app.tenant = 'acme'; set local time zone 'Asia/Tokyo'")
+            cursor.execute("SELECT set_config(%s, %s, %s)", ["app.name", "o'hara, (jo)", True])
+            cursor.execute("SELECT set_config('app.kept', 'yes', false)")
+            cursor.execute("SET LOCAL ROLE pg_monitor")
+            look(cursor)
+        cursor.execute("SET LOCAL app.tenant = 'outside'")
+        look(cursor)
+
+    sluice.publish("tenants", "a")
+    sluice_jobs.run()
+    assert seen == [
+        ["", "test", "no", "none", "UTC"],
+        ["acme", "o'hara, (jo)", "yes", "pg_monitor", "Asia/Tokyo"],
+        ["", "test", "yes", "none", "UTC"],
+    ]
+
+@both_modes
+def test_a_caught_error_rolls_its_transaction_back(sluice_jobs, commits):
+    @sluice.handler("caught", max_deliveries=1)
+    def handle(message):
+        with transaction.atomic():
+            Note.objects.create(text="undone")
+            with pytest.raises(Exception, match="division by zero"):
+                connection.cursor().execute("SELECT 1 / 0")
+        Note.objects.create(text="kept")
+
+    sluice.publish("caught", "a")
+    sluice_jobs.run()
+    assert texts() == ["kept"]
+
 def test_the_failure_of_a_batch_is_named(sluice_jobs):
     sluice.batch_handler("batch", max_deliveries=1)(lambda messages: [KeyError("sku")])
     sluice.publish("batch", "a", max_deliveries=2, backoff=3600)
@@ -396,7 +442,7 @@ def run_pytest(tmp_path, file, **variables):
 
 def test_views_and_jobs_are_tested_together(tmp_path, closed_url):
     output = run_pytest(tmp_path, "test_shop.py", CLOSED_URL=closed_url)
-    assert "15 passed, 1 error in" in output, output
+    assert "19 passed, 1 error in" in output, output
     assert "ERROR at teardown of test_escaping" in output
     assert "django_db(transaction=True)" in output
     assert "being accessed by other users" not in output

@@ -1,4 +1,4 @@
-"""Lets a job in a test's transaction commit and roll back as it does in production."""
+"""Lets a job in a test's transaction commit and roll back, as far as a savepoint can imitate that."""
 
 from __future__ import annotations
 
@@ -8,8 +8,11 @@ from typing import Any
 from unittest.mock import patch
 
 from ._deferred_constraints import constraint_check
+from ._local_settings import LocalSettings
 
 _SAVEPOINT = "SAVEPOINT sluice_job"
+#: libpq's PQTRANS_INERROR.
+_IN_ERROR = 3
 
 
 @contextmanager
@@ -17,10 +20,11 @@ def like_autocommit(connection: Any) -> Iterator[None]:
     """
     Hides the test's atomic blocks from Django. A savepoint marks what the job has committed so far.
 
-    A failed query then undoes only itself. When the job's own block ends, deferred constraints are checked
-    and `on_commit` callbacks run.
+    A failed query then undoes only itself. When the job's own block ends, deferred constraints are checked,
+    local settings end, and `on_commit` callbacks run.
     """
     check_constraints = constraint_check(connection)
+    local_settings = LocalSettings(connection)
 
     def send(*statements: str) -> None:
         # Django would count these among the job's queries.
@@ -33,16 +37,21 @@ def like_autocommit(connection: Any) -> Iterator[None]:
 
     def roll_back() -> None:
         send(f"ROLLBACK TO {_SAVEPOINT}")
+        local_settings.forget()
 
     def check() -> None:
         try:
             with connection.wrap_database_errors:
                 check_constraints()
+                local_settings.restore()
         except BaseException:
             roll_back()
             raise
 
     def commit() -> None:
+        # PostgreSQL turns the commit of a failed transaction into a rollback, without an error.
+        if connection.vendor == "postgresql" and connection.connection.info.transaction_status == _IN_ERROR:
+            roll_back()
         check()
         keep()
 
@@ -54,13 +63,19 @@ def like_autocommit(connection: Any) -> Iterator[None]:
             connection.run_commit_hooks_on_set_autocommit_on = False
             connection.run_and_clear_commit_hooks()
 
-    def execute(run: Callable[..., object], sql: object, *arguments: object) -> object:
+    def execute(
+        run: Callable[..., object], sql: object, values: object, many: bool, context: object
+    ) -> object:
+        def run_statement() -> object:
+            local_settings.remember(sql, None if many else values)
+            return run(sql, values, many, context)
+
         if not connection.autocommit:
-            return run(sql, *arguments)
+            return run_statement()
         # This commits the previous statement, whose rows have now been read.
         keep()
         try:
-            result = run(sql, *arguments)
+            result = run_statement()
         except BaseException:
             roll_back()
             raise

@@ -85,7 +85,7 @@ export class Intake {
    * @param isDry `start` has just returned no batch
    */
   refill(isDry: boolean): void {
-    if (this.fetches.isFetching) return
+    if (!this.fetches.mayBegin) return
     this.fetches.fetchIfWanted(isDry && !this.isChecking && this.#offeredCount() > 0)
   }
 

@@ -28,7 +28,7 @@ export interface FetchLoopParts {
 }
 
 /**
- * The state of a consumer's fetch.
+ * The state of one fetch.
  * ```
  * idle ──▶ scheduled ──▶ fetching | long-polling ──▶ idle
  * ```
@@ -42,36 +42,57 @@ type FetchState =
   | 'fetching'
   | 'long-polling'
 
+/** One of a consumer's two fetches. The second is used only while they overlap. */
+interface Slot {
+  readonly fetcher: Fetcher
+  state: FetchState
+  /** How many messages its request asks for, or 0 if none is in flight. */
+  countMax: number
+  /** Whether its request may receive an isolated attempt. */
+  isAlone: boolean
+}
+
 /** Runs the fetches that a consumer's policy asks for, until the consumer stops or its messages end. */
 export class FetchLoop {
   /** A pool replaces it before the first fetch. */
   gate: FetchGate = OPEN_GATE
   readonly #parts: FetchLoopParts
-  readonly #fetcher: Fetcher
-  #state: FetchState = 'idle'
+  readonly #slots: readonly [Slot, Slot]
   /** How often a surplus has been released. */
   #releaseCount = 0
 
   constructor(parts: FetchLoopParts) {
     this.#parts = parts
-    this.#fetcher = new Fetcher(parts.registration, parts.onSkipped)
+    const createSlot = (): Slot => ({
+      fetcher: new Fetcher(parts.registration, parts.onSkipped),
+      state: 'idle',
+      countMax: 0,
+      isAlone: false,
+    })
+    this.#slots = [createSlot(), createSlot()]
   }
 
   get isFetching(): boolean {
-    return this.#state !== 'idle'
+    return this.#slots[0].state !== 'idle' || this.#slots[1].state !== 'idle'
   }
 
   get isLongPolling(): boolean {
-    return this.#state === 'long-polling'
+    return this.#slots[0].state === 'long-polling' || this.#slots[1].state === 'long-polling'
+  }
+
+  /** Whether the fetches in flight allow another. */
+  get mayBegin(): boolean {
+    const slot = this.#idleSlot()
+    return slot !== undefined && this.#mayJoin(this.#otherOf(slot))
   }
 
   /** @param isStarved a handler is free, and none of the prefetched messages can run */
   fetchIfWanted(isStarved: boolean): void {
-    if (this.isFetching) return
-    const count = this.#wantedCount(isStarved)
+    const slot = this.#idleSlot()
+    const count = slot === undefined ? 0 : this.#wantedCount(slot, isStarved)
     if (count === 0) return
-    if (isStarved) void this.#fetch(count)
-    else void this.#fetchAfterTurn()
+    if (isStarved) void this.#fetch(slot!, count)
+    else void this.#fetchAfterTurn(slot!)
   }
 
   surplusReleased(): void {
@@ -82,46 +103,73 @@ export class FetchLoop {
 
   /** Ends the wait of an interruptible long poll, which then returns the messages that are available. */
   interrupt(): void {
-    this.#fetcher.interrupt()
+    for (const { fetcher } of this.#slots) fetcher.interrupt()
   }
 
   stop(): void {
-    this.#fetcher.stop()
+    for (const { fetcher } of this.#slots) fetcher.stop()
     this.#parts.isolation.endWaitFor(this.#parts.workload)
   }
 
-  #wantedCount(isStarved: boolean): number {
+  #idleSlot(): Slot | undefined {
+    const slots = this.#slots
+    return slots[0].state === 'idle' ? slots[0] : slots[1].state === 'idle' ? slots[1] : undefined
+  }
+
+  #otherOf(slot: Slot): Slot {
+    return this.#slots[slot === this.#slots[0] ? 1 : 0]
+  }
+
+  /** A pooled topic never overlaps, because its gate tracks one fetch. */
+  get #overlaps(): boolean {
+    return this.#parts.policy.overlaps && this.gate === OPEN_GATE && !this.#parts.isolation.isDraining
+  }
+
+  /** Returns whether a fetch may begin beside the one in this slot. */
+  #mayJoin({ state, isAlone }: Slot): boolean {
+    return state === 'idle' || (state === 'long-polling' && !isAlone && this.#overlaps)
+  }
+
+  #wantedCount(slot: Slot, isStarved: boolean): number {
     const { lifecycle, surplus, isolation, workload, policy } = this.#parts
     const { gate } = this
+    const other = this.#otherOf(slot)
     // A fetch that overtook a release would receive later messages first.
     if (!lifecycle.isOpen || surplus?.isReleasing === true) return 0
-    if (!isolation.mayFetch(workload) || !gate.mayFetch) return 0
-    return policy.countFor(this.#load(), isStarved, gate.countMin)
+    if (!isolation.mayFetch(workload) || !gate.mayFetch || !this.#mayJoin(other)) return 0
+    const count = policy.countFor(this.#load(), isStarved, gate.countMin)
+    return this.#overlaps ? Math.max(Math.min(Math.ceil(count / 2), count - other.countMax), 0) : count
   }
 
   /**
    * Fetches at the end of this turn of the event loop, so that the request does not delay the start of a handler. Fast
    * handlers have finished by then, so one request asks for all the room that they freed, and is sent with their acks.
    */
-  async #fetchAfterTurn(): Promise<void> {
-    this.#state = 'scheduled'
+  async #fetchAfterTurn(slot: Slot): Promise<void> {
+    slot.state = 'scheduled'
     await nextTurn()
-    const count = this.#wantedCount(false)
-    if (count > 0) return this.#fetch(count)
-    this.#state = 'idle'
+    const count = this.#wantedCount(slot, false)
+    if (count > 0) return this.#fetch(slot, count)
+    slot.state = 'idle'
     this.#parts.lifecycle.wake()
   }
 
-  async #fetch(countMax: number): Promise<void> {
+  async #fetch(slot: Slot, countMax: number): Promise<void> {
     const { capacity, policy, isolation, workload, lifecycle, surplus, onFetched, onSkipped } = this.#parts
     const { gate } = this
-    invariant(this.#state === 'idle' || this.#state === 'scheduled', 'a consumer has one fetch in flight')
+    const { fetcher } = slot
+    const other = this.#otherOf(slot)
+    invariant(slot.state === 'idle' || slot.state === 'scheduled', 'a slot has one fetch in flight')
     invariant(lifecycle.isOpen, 'only an open consumer fetches')
     invariant(surplus?.isReleasing !== true, 'no fetch overtakes the release of a surplus')
     const wasIdle = isIdle(workload)
     const hasRoom = policy.promisesStarts && this.#hasRoomFor(countMax)
-    const isAlone = isolation.beginFetch(workload)
+    const isAlone = isolation.beginFetch(workload, other.state !== 'idle' || this.#overlaps)
     invariant(wasIdle || !isAlone, 'only an idle consumer fetches an isolated attempt')
+    invariant(
+      other.state === 'idle' || !(isAlone || other.isAlone),
+      'no fetch overlaps that of an isolated attempt',
+    )
     const defers = isolation.isDeferring
     const startsAtOnce =
       hasRoom &&
@@ -131,10 +179,12 @@ export class FetchLoop {
     // Only a fetch that begins after the consumer has stopped following can show that no earlier message remains.
     const { isFollowing } = policy
     const waitMs = gate.mayLongPoll(isAlone) ? policy.waitMs : 0
-    this.#state = waitMs > 0 ? 'long-polling' : 'fetching'
+    slot.state = waitMs > 0 ? 'long-polling' : 'fetching'
+    slot.countMax = countMax
+    slot.isAlone = isAlone
     const releaseCount = this.#releaseCount
     try {
-      const fetched = await this.#fetcher.fetch(
+      const fetched = await fetcher.fetch(
         countMax,
         waitMs,
         startsAtOnce ? { starts_at_once: true, ...holding } : holding,
@@ -147,10 +197,10 @@ export class FetchLoop {
       if (needsPromise) policy.expectBacklog()
       gate.fetched()
       if (needsPromise) gate.expectBacklog()
-      onFetched(fetched, this.#fetcher.leasedAt(fetched), this.#releaseCount > releaseCount)
+      onFetched(fetched, fetcher.leasedAt(fetched), this.#releaseCount > releaseCount)
       onSkipped(fetched.skipped)
       if (needsPromise) return
-      if (fetched.last_attempt_waits === true && !this.#fetcher.isStopped) {
+      if (fetched.last_attempt_waits === true && !fetcher.isStopped) {
         if (!defers) isolation.drainFor(workload, capacity.concurrency > 1)
         else if (isEmpty) await delay(DEFERRING_POLL_MS)
       }
@@ -158,7 +208,8 @@ export class FetchLoop {
     } catch (error) {
       this.#end({ error })
     } finally {
-      this.#state = 'idle'
+      slot.state = 'idle'
+      slot.countMax = 0
       lifecycle.wake()
     }
   }
@@ -186,7 +237,7 @@ export class FetchLoop {
     if (registration.leases === undefined) this.#end()
     // The messages that the consumer holds may unblock other messages, or be redelivered.
     else if (!wasIdle) policy.fetchWhenIdle()
-    else if (await this.#fetcher.isDrained(empty)) this.#end()
+    else if (await this.#slots[0].fetcher.isDrained(empty)) this.#end()
     else policy.pollForRest()
   }
 
@@ -196,6 +247,8 @@ export class FetchLoop {
     if (!lifecycle.isOpen) return
     if (failure !== undefined) lifecycle.fail(failure.error)
     lifecycle.moveTo('ending')
+    // The other long poll would delay the end.
+    for (const { fetcher } of this.#slots) fetcher.stop()
   }
 
   #load(): Load {

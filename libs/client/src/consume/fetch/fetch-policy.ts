@@ -2,6 +2,7 @@ import { canRelease } from '../compat/legacy-cluster.js'
 import { FairPrefetch } from './fair-prefetch.js'
 import type { Fetched } from './fetcher.js'
 import { MESSAGES_MAX } from '../options.js'
+import { Overlap } from './overlap.js'
 import { PrefetchWindow } from './prefetch-window.js'
 import type { Registration } from '../registration/registration.js'
 
@@ -56,6 +57,7 @@ export class FetchPolicy {
   readonly #window: PrefetchWindow
   readonly #fair: FairPrefetch | undefined
   readonly #mayGrow: boolean
+  readonly #overlap: Overlap | undefined
   #hasBacklog = false
   #isRateLimited: boolean
   #hasKeyLimits: boolean
@@ -80,6 +82,8 @@ export class FetchPolicy {
     this.#stallsMax = leases?.stallsMax
     // A surplus must be released, which older clusters cannot do, and which would stall a partition's order.
     this.#mayGrow = !isPartitionOrdered && canRelease(registration)
+    const mayOverlap = isGroup && leases?.isUnordered === true && capacity.followsUntil === Infinity
+    this.#overlap = mayOverlap && this.#mayGrow ? new Overlap() : undefined
     this.#capacity = capacity
     this.#isPartitionOrdered = isPartitionOrdered
     this.#isTimeOrdered = isTimeOrdered
@@ -135,6 +139,14 @@ export class FetchPolicy {
   /** Whether the order can keep a message waiting beside running ones, although it was fetched for a free handler. */
   get isSequential(): boolean {
     return this.#isPartitionOrdered || this.#isTimeOrdered
+  }
+
+  /** Whether two long polls share the consumer's credit. Their responses can arrive in either order. */
+  get overlaps(): boolean {
+    if (this.#hasBacklog || this.#overlap?.isWanted !== true) return false
+    const { concurrency, throttle } = this.#capacity
+    const isLimited = this.#isRateLimited || this.#hasKeyLimits || throttle !== undefined
+    return concurrency > 1 && !isLimited && !this.expectsFragile
   }
 
   /** How long the messages of the latest fetch may wait for a handler, in milliseconds. */
@@ -210,6 +222,7 @@ export class FetchPolicy {
     this.#keyPermitMs = 1000 / (key_rate_limit ?? Infinity)
     const wasStarved = this.#hasBacklog && load.prefetched === 0 && load.freeCount > 0
     this.#hasBacklog = messages.length >= countMax
+    this.#overlap?.fetched(fetched, this.#hasBacklog)
     if (wasStarved && this.#hasBacklog && !load.isRunning) this.#window.resume()
     this.#deliveriesMax = max_deliveries ?? this.#deliveriesMax
     // A response that reports the group's settings omits `max_stalls` once it is removed.

@@ -53,6 +53,10 @@ export class Isolation {
     return running.length > 1 && running.some(({ isIsolated }) => isIsolated)
   }
 
+  get isDraining(): boolean {
+    return this.#next !== undefined
+  }
+
   get isDeferring(): boolean {
     if (this.#slow.length === 0) return false
     if (this.#slow.some((batch) => this.#members.some(({ held }) => held.running.has(batch)))) return true
@@ -73,9 +77,10 @@ export class Isolation {
   /**
    * Records the start of a fetch that `mayFetch` allowed, and returns whether it may receive a last attempt. In a
    * pool, an idle worker's long poll may not: another topic could start a handler before the response arrives.
+   * @param overlaps a second fetch may do the same
    */
-  beginFetch(member: Workload): boolean {
-    if (this.#next !== member) return !this.#isPooled && isIdle(member)
+  beginFetch(member: Workload, overlaps: boolean): boolean {
+    if (this.#next !== member) return !this.#isPooled && !overlaps && isIdle(member)
     this.#drainMs = FIRST_DRAIN_MS
     this.#isNextFetching = true
     this.#resumeAfter(FETCH_MS_MAX)

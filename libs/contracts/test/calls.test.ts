@@ -167,7 +167,7 @@ describe('RPC payloads are decoded as they were encoded', () => {
     )
     const messages = fc.array(fc.record({ requestId, from: natural, to: natural }), { maxLength: 4 })
     roundTrip(toPartition(fc.record({ consumerId: u32, settlement, messages })), RPC.SETTLE.request)
-    roundTrip(messages, RPC.SETTLE.response)
+    roundTrip(fc.record({ rejected: messages, finished: messages }), RPC.SETTLE.response)
     roundTrip(
       toPartition(fc.record({ consumerId: u32, waitMs: u32, isOrdered: fc.boolean() })),
       RPC.AWAIT_LEASE.request,

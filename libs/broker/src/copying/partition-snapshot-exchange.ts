@@ -40,7 +40,7 @@ export function snapshotExchange({
     },
     onSent: (group, peer) => {
       logger.info({ groupId: group, peer }, 'sent a snapshot of a partition')
-      host().snapshotEnded(group, peer)
+      host().snapshotEnded(group, peer, { isRestoring: true })
     },
     onFailed: (group, peer, err) => {
       logger.warn({ err, groupId: group, peer }, 'could not send a snapshot; retrying')

@@ -256,11 +256,12 @@ export class RaftHost implements GroupHost {
   /**
    * Reports that a snapshot transfer to a peer ended, successfully or not. If the peer still needs a snapshot after a
    * delay, which grows with each attempt, one is sent again.
+   * @param isRestoring the peer has stored the snapshot and may need long to restore it, so the delay is 100 ticks
    */
-  snapshotEnded(id: RaftGroupId, peer: NodeId): void {
+  snapshotEnded(id: RaftGroupId, peer: NodeId, { isRestoring = false } = {}): void {
     const group = this.#groups.get(id)
     if (group === undefined) return
-    this.#offers.retryLater(group, peer)
+    this.#offers.retryLater(group, peer, isRestoring)
     this.#ticker?.speedUp()
   }
 

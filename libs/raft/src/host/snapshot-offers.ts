@@ -5,6 +5,7 @@ import type { RaftGroup } from './raft-group.js'
 
 const RETRY_TICKS = 10
 const RETRY_TICKS_MAX = 40
+const RESTORE_TICKS = 100
 
 type Options = Pick<RaftHostOptions, 'snapshots' | 'onSnapshotFailed'>
 
@@ -41,9 +42,9 @@ export class SnapshotOffers {
     )
   }
 
-  retryLater(group: RaftGroup, peer: NodeId): void {
+  retryLater(group: RaftGroup, peer: NodeId, isRestoring: boolean): void {
     const retries = Math.max(0, (group.progress(peer)?.snapshotAttempts ?? 0) - 1)
-    const ticksLeft = Math.min(RETRY_TICKS * 2 ** retries, RETRY_TICKS_MAX)
+    const ticksLeft = isRestoring ? RESTORE_TICKS : Math.min(RETRY_TICKS * 2 ** retries, RETRY_TICKS_MAX)
     this.#retries.push({ group, peer, ticksLeft })
   }
 

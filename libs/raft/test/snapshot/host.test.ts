@@ -22,6 +22,9 @@ class Cluster {
   isolated = 0
   #queue: (() => void)[] = []
 
+  /** If set, members restore no snapshot, and it has an entry for each that has arrived. */
+  unrestored: unknown[] | undefined
+
   async start(id: number): Promise<void> {
     const store = await openSnapshotStore({
       directory: '/simulated',
@@ -41,8 +44,11 @@ class Cluster {
       limits: { sender: { chunkBytes: 50, windowBytes: 200 } },
       send,
       uuidOf: (group) => (group === GROUP ? UUID : undefined),
-      onReceived: (group, _from, _term, _meta, source) => host.snapshotReceived(group, source),
-      onSent: (group, peer) => host.snapshotEnded(group, peer),
+      onReceived: (group, _from, _term, _meta, source) => {
+        if (this.unrestored === undefined) host.snapshotReceived(group, source)
+        else this.unrestored.push(source.close())
+      },
+      onSent: (group, peer) => host.snapshotEnded(group, peer, { isRestoring: true }),
       onFailed: (group, peer) => host.snapshotEnded(group, peer),
       onFatal: (error) => this.failures.push(error),
     })
@@ -95,6 +101,24 @@ class Cluster {
 describe('hosts with an exchange', () => {
   let cluster: Cluster
   afterEach(() => cluster.end())
+
+  test('give a member 100 ticks to restore a snapshot before they send another', async () => {
+    cluster = new Cluster()
+    for (const id of [1, 2, 3]) await cluster.start(id)
+    cluster.group(1).campaign()
+    await cluster.settle()
+    cluster.isolated = 3
+    cluster.group(1).propose([bytesOf('text')])
+    await cluster.tick(3)
+    cluster.members.get(1)!.host.compact(cluster.group(1), cluster.group(1).applied)
+    cluster.unrestored = []
+    cluster.isolated = 0
+    await cluster.tick(90)
+    expect(cluster.unrestored).toHaveLength(1)
+    cluster.unrestored = undefined
+    await cluster.tick(60)
+    expect(cluster.members.get(3)!.machine.texts).toEqual(['text'])
+  })
 
   test('bring a member up to date whose entries are compacted, and it follows the log from there', async () => {
     cluster = new Cluster()

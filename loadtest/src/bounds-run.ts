@@ -1,5 +1,6 @@
 import { median } from '@sluice/foundation'
 import { addTopicScenario, registerConsumerScenario, registerProducerScenario } from './admin-scenarios.js'
+import { alternate } from './alternating-rounds.js'
 import { Api } from './api.js'
 import { inParallel } from './in-parallel.js'
 import { deleteRunTopics } from './run-cleanup.js'
@@ -86,17 +87,14 @@ async function compare(options: BoundsOptions): Promise<readonly BoundsRow[]> {
   }
   await warmUp(beside, options)
   await fill(cluster, options)
-  const rounds: { readonly small: readonly Measured[]; readonly full: readonly Measured[] }[] = []
-  for (let round = 1; round <= options.rounds; round++) {
-    const small = await measureAll(beside, options, `small-${round}`)
-    const full = await measureAll(cluster, options, `full-${round}`)
-    rounds.push({ small, full })
-  }
+  const [small, full] = await alternate([beside, cluster], options, (one, round) =>
+    measureAll(one, options, `${one === beside ? 'small' : 'full'}-${round}`),
+  )
   return SCENARIOS.map(({ name }, i) =>
     rowOf(
       name,
-      rounds.map(({ small }) => small[i]!),
-      rounds.map(({ full }) => full[i]!),
+      small.map((round) => round[i]!),
+      full.map((round) => round[i]!),
     ),
   )
 }

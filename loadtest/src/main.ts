@@ -258,7 +258,6 @@ program
   .description(
     "Compares workers with BullMQ's on slow and failing jobs. Needs redis-server. Exits with 1 if the goal is missed.",
   )
-  .option('--baseline <folder>', 'compare instant jobs with this built checkout instead')
   .option('--rounds <number>', 'number of rounds; the median is reported', parseWhole(1), 5)
   .action(runs(() => import('./benchmarks/jobs.js')))
 

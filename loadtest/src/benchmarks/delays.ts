@@ -1,6 +1,7 @@
 import type { Sluice } from '@sluice/client'
 import { killDuringRelease, type LocalCluster } from '@sluice/e2e'
 import { delay, median, quantile, SeededRandom } from '@sluice/foundation'
+import { alternate, ratiosOf } from '../alternating-rounds.js'
 import { startClientCluster } from '../client-cluster.js'
 import { closedLoop } from '../closed-loop.js'
 import { print } from '../output.js'
@@ -72,8 +73,9 @@ async function comparePublishing(filled: Sluice, empty: Sluice): Promise<void> {
     return loop.calls / loop.seconds
   }
   for (const sluice of [filled, empty]) await rateOf(sluice, 20)
-  const ratios: number[] = []
-  for (let pair = 0; pair < PAIRS; pair++) ratios.push((await rateOf(filled, 3)) / (await rateOf(empty, 3)))
+  const ratios = ratiosOf(
+    ...(await alternate([filled, empty], { rounds: PAIRS }, (sluice) => rateOf(sluice, 3))),
+  )
   const range = `${Math.min(...ratios).toFixed(2)} to ${Math.max(...ratios).toFixed(2)}`
   print(
     `ordinary publishing, 64 in flight: ${median(ratios).toFixed(2)} × an empty cluster (${PAIRS} pairs, ${range})`,

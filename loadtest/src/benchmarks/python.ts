@@ -4,6 +4,7 @@ import path from 'node:path'
 import { createInterface } from 'node:readline'
 import { Sluice } from '@sluice/client'
 import { Closers, invariant, median } from '@sluice/foundation'
+import { alternate, ratiosOf } from '../alternating-rounds.js'
 import { processorMs } from '../cpu-meter.js'
 import { print } from '../output.js'
 import { THIS_CHECKOUT } from '../peers/checkout.js'
@@ -58,26 +59,29 @@ export async function run({ rounds, python, concurrency }: Flags, context: RunCo
   // Warms up the JIT compilers, for the cluster's HTTP and WebSocket paths and for the Node library.
   for (const { name, jobs, drain } of contenders.slice(0, 2)) await drain(`warm-up-${name}`, jobs)
 
-  const rows = contenders.map((contender) => ({ ...contender, rates: [] as number[], costs: [] as number[] }))
-  for (let round = 1; round <= rounds; round++)
-    for (const { name, jobs, drain, rates, costs } of round % 2 === 0 ? rows.toReversed() : rows) {
-      signal.throwIfAborted()
-      const [first, last] = await drain(`jobs-${randomBytes(4).toString('hex')}`, jobs)
-      invariant(first !== undefined && last !== undefined, `${name} handles every job`)
-      rates.push((1000 * jobs) / (last.ms - first.ms))
-      costs.push((last.cpuMs - first.cpuMs) / jobs)
-      print(`round ${round}, ${name}: ${rates.at(-1)!.toFixed(0)} jobs/s`)
-    }
+  const results = await alternate(contenders, { rounds }, async ({ name, jobs, drain }, round) => {
+    signal.throwIfAborted()
+    const [first, last] = await drain(`jobs-${randomBytes(4).toString('hex')}`, jobs)
+    invariant(first !== undefined && last !== undefined, `${name} handles every job`)
+    const rate = (1000 * jobs) / (last.ms - first.ms)
+    print(`round ${round}, ${name}: ${rate.toFixed(0)} jobs/s`)
+    return { rate, cost: (last.cpuMs - first.cpuMs) / jobs }
+  })
+  const rows = contenders.map(({ name }, i) => ({
+    name,
+    rates: results[i]!.map(({ rate }) => rate),
+    costs: results[i]!.map(({ cost }) => cost),
+  }))
 
   const ratios = rows.map(({ name, rates, costs }) => {
-    const ratio = median(rates.map((rate, round) => rows[0]!.rates[round]! / rate))
+    const ratio = median(ratiosOf(rows[0]!.rates, rates))
     const figures = `${median(rates).toFixed(0)} jobs/s, ${median(costs).toFixed(3)} ms of CPU time per job`
     print(`${name}: ${figures}. Python has ${ratio.toFixed(2)} × this throughput.`)
     return ratio
   })
   const [plain, prefetching, prefork] = rows.slice(2)
   const commandRatios = [plain!, prefetching!].map(({ name, rates }) => {
-    const ratio = median(rates.map((rate, round) => rate / prefork!.rates[round]!))
+    const ratio = median(ratiosOf(rates, prefork!.rates))
     print(`${name}: ${ratio.toFixed(2)} × the throughput of Celery's prefork pool`)
     return ratio
   })

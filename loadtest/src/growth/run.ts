@@ -1,4 +1,5 @@
 import { type Closers, delay, median } from '@sluice/foundation'
+import { alternate, ratiosOf } from '../alternating-rounds.js'
 import { Api } from '../api.js'
 import { fillTopic } from '../behind/filled-topic.js'
 import { consumeWork } from '../bench/consume-work.js'
@@ -103,11 +104,10 @@ export async function compareRates<Workload>(
   rateOf: (workload: Workload) => Promise<number>,
   { rounds, signal }: GrowthOptions,
 ): Promise<string> {
-  const percents: number[] = []
-  for (let round = 0; round <= rounds; round++) {
+  const rates = await alternate([work, reference], { rounds, hasWarmUp: true }, (workload) => {
     signal.throwIfAborted()
-    const ratio = (await rateOf(work)) / (await rateOf(reference))
-    if (round > 0) percents.push(Math.round(ratio * 100))
-  }
+    return rateOf(workload)
+  })
+  const percents = ratiosOf(...rates).map((ratio) => Math.round(ratio * 100))
   return `${median(percents)} % (${Math.min(...percents)} to ${Math.max(...percents)} %)`
 }

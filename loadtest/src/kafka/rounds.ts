@@ -1,5 +1,6 @@
 import { median, messageOf } from '@sluice/foundation'
-import { print } from '../output.js'
+import { alternate, ratiosOf } from '../alternating-rounds.js'
+import { print, progress } from '../output.js'
 import { spreadOf } from '../peers/comparison.js'
 import { untilMachineIsIdle } from '../peers/idle-machine.js'
 import { formatRatio } from '../peers/tables.js'
@@ -25,25 +26,21 @@ export async function compare(
   print(`\n${markdownTable({ headings: ['workload', 'client', 'median msg/s', 'ratio', 'goal'], rows })}\n`)
 }
 
-/** Measures the contenders in turn, so that background load affects all of them equally. Returns msg/s by round. */
+/** Returns msg/s by round. */
 async function measureRounds(
   contenders: readonly Contender[],
   { rounds, seconds }: Rounds,
   signal: AbortSignal,
 ): Promise<ReadonlyMap<Contender, readonly number[]>> {
-  const rates = new Map(contenders.map((contender): [Contender, number[]] => [contender, []]))
-  for (let round = 0; round <= rounds; round++) {
-    print(round === 0 ? 'warming up' : `round ${round} of ${rounds}`)
-    for (const contender of contenders) {
-      if (round > 0) await untilMachineIsIdle(signal)
-      signal.throwIfAborted()
-      const rate = await contender.measure(seconds).catch((cause: unknown) => {
-        throw new Error(`${contender.name}: ${messageOf(cause)}`, { cause })
-      })
-      if (round > 0) rates.get(contender)!.push(rate)
-    }
-  }
-  return rates
+  const rates = await alternate(contenders, { rounds, hasWarmUp: true }, async (contender, round) => {
+    progress(`${round === 0 ? 'warming up' : `round ${round} of ${rounds}`}: ${contender.name}`)
+    if (round > 0) await untilMachineIsIdle(signal)
+    signal.throwIfAborted()
+    return contender.measure(seconds).catch((cause: unknown) => {
+      throw new Error(`${contender.name}: ${messageOf(cause)}`, { cause })
+    })
+  })
+  return new Map(contenders.map((contender, i) => [contender, rates[i]!]))
 }
 
 /** Returns a row for the baseline and for each client. A ratio divides two results of the same round. */
@@ -52,7 +49,7 @@ function rowsOf(
   rates: ReadonlyMap<Contender, readonly number[]>,
 ): string[][] {
   const base = rates.get(baseline)!
-  const ratios = clients.map((client) => spreadOf(rates.get(client)!.map((rate, i) => rate / base[i]!))!)
+  const ratios = clients.map((client) => spreadOf(ratiosOf(rates.get(client)!, base))!)
   const isMet = ratios.some((ratio) => ratio.median >= ratioMin)
   const cells = (one: Contender): string[] => [one.name, median(rates.get(one)!).toFixed(0)]
   return [

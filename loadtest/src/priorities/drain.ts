@@ -1,4 +1,5 @@
 import { median } from '@sluice/foundation'
+import { alternate, ratiosOf } from '../alternating-rounds.js'
 import { print } from '../output.js'
 import type { Driver } from '../peers/client/driver.js'
 import { Backlog } from './backlog.js'
@@ -12,28 +13,27 @@ export async function measureDrains(
   drivers: Readonly<Record<'Sluice' | 'BullMQ', Driver>>,
   { jobs, rounds }: { readonly jobs: number; readonly rounds: number },
 ): Promise<boolean> {
-  const caseOf = (system: keyof typeof drivers, distinctCount: number) => ({
-    system,
-    distinctCount,
-    rates: [] as number[],
-  })
+  const caseOf = (system: keyof typeof drivers, distinctCount: number) => ({ system, distinctCount })
   const plain = caseOf('Sluice', 0)
   const pairs = [FEW, MANY].map((count) => [caseOf('Sluice', count), caseOf('BullMQ', count)] as const)
   const cases = [plain, ...pairs.flat()]
-  // Round 0 is the warm-up.
-  for (let round = 0; round <= rounds; round++)
-    for (const { system, distinctCount, rates } of round % 2 === 0 ? cases.toReversed() : cases) {
+  const rates = await alternate(
+    cases,
+    { rounds, hasWarmUp: true },
+    async ({ system, distinctCount }, round) => {
       const queue = await drivers[system].createQueue(`drain-${distinctCount}-${round}`, 1)
       const backlog = new Backlog(round === 0 ? Math.min(jobs, WARM_UP_JOBS_MAX) : jobs, distinctCount)
       await backlog.publishTo(queue)
       const rate = jobs / (await backlog.drain(queue))
-      if (round === 0) continue
-      rates.push(rate)
-      print(`round ${round}: ${system} with ${titleOf(distinctCount)}: ${rate.toFixed(0)} msg/s`)
-    }
+      if (round > 0)
+        print(`round ${round}: ${system} with ${titleOf(distinctCount)}: ${rate.toFixed(0)} msg/s`)
+      return rate
+    },
+  )
+  const ratesOf = (one: typeof plain): readonly number[] => rates[cases.indexOf(one)]!
   let isMet = true
   for (const [ours, theirs] of pairs) {
-    const ratioTo = ({ rates }: typeof plain): number => median(ours.rates.map((rate, i) => rate / rates[i]!))
+    const ratioTo = (other: typeof plain): number => median(ratiosOf(ratesOf(ours), ratesOf(other)))
     print(
       `With ${titleOf(ours.distinctCount)}, the throughput is ${ratioTo(plain).toFixed(2)} × that of plain jobs, and ${ratioTo(theirs).toFixed(2)} × BullMQ's. The goals are at least ${PLAIN_RATIO_MIN} and ${BULLMQ_RATIO_MIN}.`,
     )

@@ -41,6 +41,7 @@ export interface BoundsRow {
   readonly costSmallMs: number | undefined
   readonly costFullMs: number | undefined
   readonly faults: readonly string[]
+  readonly missedGoals: readonly string[]
 }
 
 interface Measured {
@@ -136,7 +137,8 @@ function rowOf(scenario: string, small: readonly Measured[], full: readonly Meas
     p99FullMs: middle(full, 'p99Ms')!,
     costSmallMs: middle(small, 'costMs'),
     costFullMs: middle(full, 'costMs'),
-    faults: [...small, ...full].flatMap(({ faults }) => faults).concat(verdictOf(scenario, rates)),
+    faults: [...small, ...full].flatMap(({ faults }) => faults),
+    missedGoals: missedGoalsOf(scenario, rates),
   }
 }
 
@@ -145,19 +147,19 @@ function middle(measured: readonly Measured[], of: 'perSecond' | 'p99Ms' | 'cost
   return values.length === 0 ? undefined : median(values)
 }
 
-function verdictOf(
+function missedGoalsOf(
   name: string,
   rates: { readonly small: number; readonly full: number },
 ): readonly string[] {
-  const faults: string[] = []
+  const missed: string[] = []
   const wanted = WANTED[name] ?? 0
   if (rates.small < wanted)
-    faults.push(`${Math.round(rates.small)}/s in a small cluster is below the target of ${wanted}/s`)
+    missed.push(`${Math.round(rates.small)}/s in a small cluster is below the target of ${wanted}/s`)
   if (rates.full < rates.small * FULL_SHARE) {
     const percent = Math.round((rates.full / rates.small) * 100)
-    faults.push(`a full cluster reaches only ${percent} % of a small cluster's throughput`)
+    missed.push(`a full cluster reaches only ${percent} % of a small cluster's throughput`)
   }
-  return faults
+  return missed
 }
 
 async function fill({ url }: MeasuredCluster, options: BoundsOptions): Promise<void> {

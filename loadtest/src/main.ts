@@ -34,7 +34,9 @@ const MIB = 1024 ** 2
 
 const program = new Command('npm run bench --')
   .usage('[command] [options]')
-  .description('Runs a benchmark or a load test. Results are in docs/internals/performance.md.')
+  .description(
+    'Runs a benchmark or a load test. Exits with 1 if a check of correctness fails, and with 2 if only a goal is missed. Results are in docs/internals/performance.md.',
+  )
 
 program
   .command('cluster')
@@ -126,7 +128,7 @@ program
   .command('ageing')
   .summary('disk, memory, idle CPU and restart time after churn')
   .description(
-    "Churns a cluster's clients, groups, topics, keys, schedules and messages, measures it, and measures it again after much more churn. Then it replaces a broker, backs up and restores. Exits with 1 if data is wrong, or if a cost grew too much.",
+    "Churns a cluster's clients, groups, topics, keys, schedules and messages, measures it, and measures it again after much more churn. Then it replaces a broker, backs up and restores. Exits with 1 if data is wrong, and with 2 if a cost grew too much.",
   )
   .option('--rounds <number>', 'rounds of churn before the first measurement', parseWhole(1, 1000), 2)
   .action(runs(() => import('./benchmarks/ageing.js')))
@@ -205,7 +207,7 @@ program
   .command('fairness')
   .summary("a tenant's latency during another tenant's flood")
   .description(
-    'Measures a fair group with 10,000 tenants on three brokers. Exits with 1 if a goal is missed.',
+    'Measures a fair group with 10,000 tenants on three brokers. Exits with 2 if a goal is missed.',
   )
   .option('--jobs <count>', 'number of jobs in the flood', parseWhole(100_000), 1_000_000)
   .option('--rounds <number>', 'number of rounds; the median is reported', parseWhole(1), 5)
@@ -256,7 +258,7 @@ program
   .command('jobs')
   .summary('slow and failing jobs, against BullMQ')
   .description(
-    "Compares workers with BullMQ's on slow and failing jobs. Needs redis-server. Exits with 1 if the goal is missed.",
+    "Compares workers with BullMQ's on slow and failing jobs. Needs redis-server. Exits with 2 if the goal is missed.",
   )
   .option('--rounds <number>', 'number of rounds; the median is reported', parseWhole(1), 5)
   .action(runs(() => import('./benchmarks/jobs.js')))
@@ -292,7 +294,7 @@ program
   .command('outbox')
   .summary('outbox and inbox, against pg-boss')
   .description(
-    'Measures the outbox, the inbox and pg-boss in one application database. Exits with 1 if batches miss their goal.',
+    'Measures the outbox, the inbox and pg-boss in one application database. Exits with 2 if batches miss their goal.',
   )
   .action(runs(() => import('./benchmarks/outbox.js')))
 
@@ -310,7 +312,7 @@ program
   .command('disk')
   .summary('disk space of older messages')
   .description(
-    'Publishes JSON orders to a single process, and measures disk space and backlog reads before and after background compression. Needs Linux. Exits with 1 if the goal is missed.',
+    'Publishes JSON orders to a single process, and measures disk space and backlog reads before and after background compression. Needs Linux. Exits with 2 if the goal is missed.',
   )
   .option('--megabytes <number>', 'amount of messages in each row', parseWhole(2, 1000), 32)
   .option(
@@ -331,7 +333,7 @@ program
   .command('priorities')
   .summary('prioritised jobs, against plain ones and BullMQ')
   .description(
-    "Measures 1 kB jobs with priorities on three brokers: their throughput, their order across partitions, an urgent job's latency, and a replica's memory. The part drain needs redis-server. Exits with 1 if a goal is missed, or a job did not run exactly once.",
+    "Measures 1 kB jobs with priorities on three brokers: their throughput, their order across partitions, an urgent job's latency, and a replica's memory. The part drain needs redis-server. Exits with 1 if a job did not run exactly once, and with 2 if a goal is missed.",
   )
   .option('--parts <list>', PRIORITY_PARTS.join(', '), parsePriorityParts, PRIORITY_PARTS)
   .option('--jobs <number>', 'drain and inversions: number of jobs', parseWhole(100), 200_000)
@@ -350,7 +352,7 @@ program
   .command('filters')
   .summary('groups with a filter, against a check in the handler')
   .description(
-    'Drains a topic with filters that match all, half and 1% of the messages, and then skips a long backlog. Exits with 1 if a goal is missed.',
+    'Drains a topic with filters that match all, half and 1% of the messages, and then skips a long backlog. Exits with 2 if a goal is missed.',
   )
   .option('--rounds <number>', 'number of rounds; the median is reported', parseWhole(1), 5)
   .addOption(
@@ -365,7 +367,7 @@ program
   .command('expiry')
   .summary('a fresh job after a million expired ones')
   .description(
-    'Measures how long expired jobs delay a fresh one on three brokers, and checks their dead letters. Needs Linux. Exits with 1 if it waits for more than a minute, or a check fails.',
+    'Measures how long expired jobs delay a fresh one on three brokers, and checks their dead letters. Needs Linux. Exits with 1 if a check fails, and with 2 if the job waits for more than a minute.',
   )
   .option('--jobs <number>', 'number of expired jobs', parseWhole(1), 1_000_000)
   .addOption(
@@ -379,7 +381,7 @@ program
   .command('results')
   .summary('fair jobs with stored results, against BullMQ')
   .description(
-    'Compares a single process with BullMQ. Needs redis-server. Exits with 1 if the goal is missed.',
+    'Compares a single process with BullMQ. Needs redis-server. Exits with 2 if the goal is missed.',
   )
   .option('--rounds <number>', 'number of rounds; the median is reported', parseWhole(1), 5)
   .action(runs(() => import('./benchmarks/results.js')))
@@ -388,7 +390,7 @@ program
   .command('bullmq')
   .summary('one BullMQ program on Sluice and on Redis')
   .description(
-    'Drains 1 kB jobs with 64 handlers, on a single process and on a Redis server that syncs every write. Needs redis-server. Exits with 1 if Redis is faster.',
+    'Drains 1 kB jobs with 64 handlers, on a single process and on a Redis server that syncs every write. Needs redis-server. Exits with 2 if Redis is faster.',
   )
   .option('--jobs <number>', 'number of jobs in a round', parseWhole(100, 1_000_000), 30_000)
   .option('--rounds <number>', 'number of alternating rounds; the median is reported', parseWhole(1), 5)
@@ -398,7 +400,7 @@ program
   .command('python')
   .summary('the Python worker, against Celery and the Node library')
   .description(
-    'Uses a single process. Needs redis-server. Exits with 1 if Celery is faster, or the worker command is not twice as fast as its prefork pool.',
+    'Uses a single process. Needs redis-server. Exits with 2 if Celery is faster, or the worker command is not twice as fast as its prefork pool.',
   )
   .option('--python <program>', 'a Python with the packages celery and redis', 'python3')
   .option('--concurrency <number>', 'number of handlers or processes', parseWhole(1, 256), 16)
@@ -409,7 +411,7 @@ program
   .command('aborts')
   .summary('a million aborted transactions in one partition')
   .description(
-    'Aborts transactions in a topic without retention, restarts the broker, and reads the topic. Exits with 1 if the database stays 100 MB larger.',
+    'Aborts transactions in a topic without retention, restarts the broker, and reads the topic. Exits with 2 if the database stays 100 MB larger.',
   )
   .option('--aborts <number>', 'number of aborted transactions', parseWhole(1), 1_000_000)
   .option('--producers <number>', 'number of concurrent producers', parseWhole(1), 400)
@@ -419,7 +421,7 @@ program
   .command('bulk-cancel')
   .summary("another topic's latency while a queue is cancelled")
   .description(
-    "Cancels all waiting jobs of a topic on three brokers, and kills their leader near the end. Exits with 1 if a cancelled job runs, or if another topic's p99 more than doubles before the kill.",
+    "Cancels all waiting jobs of a topic on three brokers, and kills their leader near the end. Exits with 1 if a cancelled job runs, and with 2 if another topic's p99 more than doubles before the kill.",
   )
   .option('--jobs <number>', 'number of waiting jobs', parseWhole(50_000), 1_000_000)
   .option('--every <number>', 'cancel only every nth job, with a header filter', parseWhole(1), 1)
@@ -429,7 +431,7 @@ program
   .command('bulk-promote')
   .summary('the time to promote a queue of delayed jobs')
   .description(
-    'Promotes all delayed jobs of a topic in a single process. Exits with 1 below 100,000 jobs per minute.',
+    'Promotes all delayed jobs of a topic in a single process. Exits with 2 below 100,000 jobs per minute.',
   )
   .option('--jobs <number>', 'number of delayed jobs', parseWhole(10_000), 100_000)
   .action(runs(() => import('./benchmarks/bulk-promote.js')))
@@ -438,7 +440,7 @@ program
   .command('kept-results')
   .summary('memory use with millions of stored results')
   .description(
-    'Stores results in a single process, restarts it, and reads them back. Needs Linux. Exits with 1 if the process needs 350 MB.',
+    'Stores results in a single process, restarts it, and reads them back. Needs Linux. Exits with 2 if the process needs 350 MB.',
   )
   .option('--large <number>', 'number of large results', parseWhole(1), 100_000)
   .option('--large-bytes <number>', 'size of a large result', parseWhole(1), 20_000)
@@ -546,7 +548,7 @@ program
   .command('tail')
   .summary('tail latency of jobs, and its causes, against RabbitMQ')
   .description(
-    'Publishes jobs of 1 kB at a fixed rate, and measures the time until each reaches its handler. Blames each slow job on a task that ran meanwhile. Needs Linux and rabbitmq-server. Exits with 1 if a goal is missed.',
+    'Publishes jobs of 1 kB at a fixed rate, and measures the time until each reaches its handler. Blames each slow job on a task that ran meanwhile. Needs Linux and rabbitmq-server. Exits with 2 if a goal is missed.',
   )
   .option('--rates <list>', 'jobs per second, one comparison each', parseRates, [60, 500])
   .option('--seconds <number>', 'duration of each measurement', parseSeconds, 300)

@@ -14,7 +14,7 @@ export interface RunContext {
 }
 
 interface Benchmark<Flags> {
-  /** Resolves to false if a check failed. */
+  /** Resolves to false if a check of correctness failed. Goals go to `reportGoal`. */
   readonly run: (flags: Flags, context: RunContext) => Promise<boolean>
 }
 

@@ -9,6 +9,7 @@ import {
   TransactionalProducer,
 } from '@sluice/e2e'
 import { delay, invariant } from '@sluice/foundation'
+import { reportGoal } from '../goal.js'
 import { print } from '../output.js'
 import type { RunContext } from '../runner.js'
 
@@ -72,7 +73,8 @@ export async function run(flags: Flags, { closers, signal }: RunContext): Promis
   for (let i = 0; i < RECLAIM_SECONDS_MAX && !(await isReclaimed()); i++) await delay(1000, signal)
   await report(`After ${(flags.aborts * VALUE_BYTES) / 1e6} MB of aborted values`)
   print(`The goal is a growth of under ${LEFT_MB_MAX} MB.`)
-  return isReclaimed()
+  reportGoal(await isReclaimed())
+  return true
 
   async function report(step: string): Promise<void> {
     const { mb, ranges } = await usageOf(cluster)

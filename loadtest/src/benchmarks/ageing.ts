@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { AgeingCluster, type LocalCluster } from '@sluice/e2e'
 import { delay, median } from '@sluice/foundation'
 import { processorMs } from '../cpu-meter.js'
+import { reportGoal } from '../goal.js'
 import { print } from '../output.js'
 import type { RunContext } from '../runner.js'
 import { residentMb } from '../storage/cluster.js'
@@ -21,20 +22,19 @@ export async function run(
   const cluster = await AgeingCluster.start(closers)
   const young = await age(cluster, rounds, signal)
   const old = await age(cluster, rounds * CHURN_FACTOR, signal)
-  let isMet = true
   for (const [name, before] of Object.entries(young)) {
     const growth = old[name]! / before
     print(
       `${name}: ${before.toFixed(1)}, then ${old[name]!.toFixed(1)} (${growth.toFixed(2)} times, limit ${GROWTH_MAX})`,
     )
-    if (growth > GROWTH_MAX) isMet = false
+    reportGoal(growth <= GROWTH_MAX)
   }
   await cluster.replaceBroker()
   await cluster.expectLiveData()
   await cluster.restoreFromBackup()
   await cluster.expectLiveData()
   print('The live data is intact after a broker replacement and a restore.')
-  return isMet
+  return true
 }
 
 /** Churns the cluster, and returns what it costs afterwards. Memory and CPU time are measured before it restarts. */

@@ -5,12 +5,14 @@ import { fileURLToPath } from 'node:url'
 import { systemClock } from '@sluice/foundation'
 import { Api } from '../api.js'
 import { checkBlocks, writeBlocks } from '../generated-blocks.js'
+import { reportGoal } from '../goal.js'
 import { runLoadTest } from '../load-test.js'
 import { describeMachine, requireDisk, syncsReachDisk, thisMachine } from '../machine.js'
 import type { ScenarioName } from '../original.js'
 import { checkWritable, print, progress, writeJson } from '../output.js'
 import { reportPage } from '../page/page.js'
 import type { Comparison } from '../peers/comparison.js'
+import { missesGoal } from '../peers/goals.js'
 import { COMPARISON_BLOCKS } from '../peers/manual-blocks.js'
 import { describePeers } from '../peers/report.js'
 import { DEFAULT_RESULTS_FILE, readResults, type Results } from '../peers/results-file.js'
@@ -114,6 +116,7 @@ async function reportComparison(results: Results, { writeDocs }: Flags): Promise
     if (!results.isOnDisk) throw new Error(TMPFS_WARNING)
     await writeBlocks(COMPARISON_BLOCKS, results)
   }
+  reportGoal(!missesGoal(results.samples))
   return results.isFinished && results.failures.length === 0
 }
 

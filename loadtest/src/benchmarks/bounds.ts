@@ -1,5 +1,6 @@
 import { systemClock } from '@sluice/foundation'
 import { type BoundsRow, runBounds } from '../bounds-run.js'
+import { reportGoal } from '../goal.js'
 import { print, progress, writeJson } from '../output.js'
 import type { RunContext } from '../runner.js'
 
@@ -33,6 +34,7 @@ export async function run(
   })
   for (const row of rows) print(describe(row))
   if (json !== undefined) writeJson(json, rows)
+  reportGoal(rows.every(({ missedGoals }) => missedGoals.length === 0))
   return rows.every(({ faults }) => faults.length === 0)
 }
 
@@ -40,6 +42,9 @@ function describe(row: BoundsRow): string {
   const cost = (ms: number | undefined): string => (ms === undefined ? '' : `, ${ms.toFixed(2)} ms of CPU`)
   const small = `${Math.round(row.small)}/s (p99 ${Math.round(row.p99SmallMs)} ms${cost(row.costSmallMs)})`
   const full = `${Math.round(row.full)}/s (p99 ${Math.round(row.p99FullMs)} ms${cost(row.costFullMs)})`
-  const verdict = row.faults.length === 0 ? '' : ` FAILED: ${row.faults.join('; ')}`
+  const verdict = [
+    ...row.faults.map((fault) => `; FAILED: ${fault}`),
+    ...row.missedGoals.map((goal) => `; ${goal}`),
+  ].join('')
   return `${row.scenario}: small ${small}, full ${full}${verdict}`
 }

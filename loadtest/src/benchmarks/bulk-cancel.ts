@@ -1,6 +1,7 @@
 import type { Sluice } from '@sluice/client'
 import { delay, invariant } from '@sluice/foundation'
 import { startClientCluster } from '../client-cluster.js'
+import { reportGoal } from '../goal.js'
 import { print } from '../output.js'
 import { peakMbOf } from '../peak-memory.js'
 import type { RunContext } from '../runner.js'
@@ -58,7 +59,8 @@ export async function run({ jobs, every }: Flags, { closers, signal }: RunContex
   print(
     `Another topic's publish p99 was ${duringMs.toFixed(1)} ms, ${(duringMs / usualMs).toFixed(2)} × the usual ${usualMs.toFixed(1)} ms. The goal is at most ${LATENCY_RATIO_MAX}.`,
   )
-  return ran.selected === 0 && ran.kept >= jobs - selectedCount && duringMs <= LATENCY_RATIO_MAX * usualMs
+  reportGoal(duringMs <= LATENCY_RATIO_MAX * usualMs)
+  return ran.selected === 0 && ran.kept >= jobs - selectedCount
 }
 
 function* jobsOf({ jobs, every }: Flags): Generator<{ value: string; headers: { type: string } }> {

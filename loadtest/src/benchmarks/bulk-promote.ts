@@ -2,6 +2,7 @@ import { loadavg } from 'node:os'
 import { Sluice } from '@sluice/client'
 import { LocalCluster } from '@sluice/e2e'
 import { delay } from '@sluice/foundation'
+import { reportGoal } from '../goal.js'
 import { print } from '../output.js'
 import type { RunContext } from '../runner.js'
 
@@ -36,7 +37,8 @@ export async function run(
   print(
     `The load average was ${loadavg()[0]!.toFixed(1)}. The goal is ${JOBS_PER_MINUTE_MIN} jobs per minute.`,
   )
-  return promoted === jobs && (60 * jobs) / seconds >= JOBS_PER_MINUTE_MIN
+  reportGoal((60 * jobs) / seconds >= JOBS_PER_MINUTE_MIN)
+  return promoted === jobs
 }
 
 function* jobsOf(count: number): Generator<{ value: string; delayMs: number }> {

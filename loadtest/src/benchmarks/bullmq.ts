@@ -3,6 +3,7 @@ import { Sluice } from '@sluice/client'
 import { invariant } from '@sluice/foundation'
 import { setDefaultBackendFactory } from 'bullmq'
 import { type Measure, medianRatio } from '../alternating-rounds.js'
+import { reportGoal } from '../goal.js'
 import { bullmqResults, drainWithResults } from '../jobs/stored-results.js'
 import { requireDisk } from '../machine.js'
 import { print } from '../output.js'
@@ -42,5 +43,6 @@ export async function run(
   print(
     `On Sluice, BullMQ has ${ratio.toFixed(2)} × its throughput on Redis. The goal is at least ${RATIO_MIN}.`,
   )
-  return ratio >= RATIO_MIN
+  reportGoal(ratio >= RATIO_MIN)
+  return true
 }

@@ -1,3 +1,4 @@
+import { reportGoal } from '../goal.js'
 import { print, progress } from '../output.js'
 import { Payloads } from '../peers/client/payloads.js'
 import type { RunContext } from '../runner.js'
@@ -23,7 +24,6 @@ export async function run(
   { signal }: RunContext,
 ): Promise<boolean> {
   const rows: string[][] = []
-  let isMet = true
   for (const bytes of messageBytes === undefined ? SIZES : [messageBytes]) {
     const payloads = new Payloads(bytes)
     for (const inFlight of [BATCHED_IN_FLIGHT, 1]) {
@@ -37,7 +37,7 @@ export async function run(
         signal,
       )
       progress(`${name}: ${after.ratio.toFixed(3)}`)
-      if (inFlight > 1 || bytes >= SINGLE_BYTES_MIN) isMet &&= after.ratio <= RATIO_MAX
+      if (inFlight > 1 || bytes >= SINGLE_BYTES_MIN) reportGoal(after.ratio <= RATIO_MAX)
       rows.push([
         name,
         ...[before.ratio, after.ratio].map((ratio) => ratio.toFixed(3)),
@@ -48,5 +48,5 @@ export async function run(
   const headings = ['messages', 'disk per byte, new', 'older', 'backlog MB/s, new', 'older', 'CPU ms per MB']
   print(markdownTable({ headings, rows }))
   print(`The goal for older messages is ${RATIO_MAX}. Single messages of 1 kB wait for joining instead.`)
-  return isMet
+  return true
 }

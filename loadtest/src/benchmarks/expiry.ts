@@ -3,6 +3,7 @@ import type { LeaseOrder } from '@sluice/domain'
 import { delay } from '@sluice/foundation'
 import { startClientCluster } from '../client-cluster.js'
 import { processorMs } from '../cpu-meter.js'
+import { reportGoal } from '../goal.js'
 import { print } from '../output.js'
 import type { RunContext } from '../runner.js'
 
@@ -52,7 +53,8 @@ async function measure(sluice: Sluice, { jobs, order }: Flags): Promise<boolean>
 
   const faults = { startedLate: lateCount, ...(await checkLetters(sluice, jobs)) }
   print(`faults: ${JSON.stringify(faults)}`)
-  return freshMs <= GOAL_MS && Object.values(faults).every((count) => count === 0)
+  reportGoal(freshMs <= GOAL_MS)
+  return Object.values(faults).every((count) => count === 0)
 }
 
 async function awaitLetters(sluice: Sluice, isDone: (count: number) => boolean): Promise<void> {

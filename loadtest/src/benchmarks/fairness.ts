@@ -1,5 +1,6 @@
 import { medianRatio } from '../alternating-rounds.js'
 import { startClientCluster } from '../client-cluster.js'
+import { reportGoal } from '../goal.js'
 import { FloodedTopic } from '../jobs/flooded-topic.js'
 import { print } from '../output.js'
 import { peakMbOf } from '../peak-memory.js'
@@ -40,5 +41,6 @@ export async function run({ jobs, rounds }: Flags, { closers, signal }: RunConte
   )
   print(`${flooded.overtakenCount} of the flood's jobs overtook another tenant's.`)
   print(`The largest broker peaked at ${brokerMb} MB. The goal is under ${BROKER_MB_MAX}.`)
-  return ratio <= LATENCY_RATIO_MAX && brokerMb < BROKER_MB_MAX
+  reportGoal(ratio <= LATENCY_RATIO_MAX && brokerMb < BROKER_MB_MAX)
+  return true
 }

@@ -2,6 +2,7 @@ import type { Sluice, WorkOptions } from '@sluice/client'
 import { invariant } from '@sluice/foundation'
 import { medianRatio } from '../alternating-rounds.js'
 import { startClientCluster } from '../client-cluster.js'
+import { reportGoal } from '../goal.js'
 import { print, progress } from '../output.js'
 import { Payloads } from '../peers/client/payloads.js'
 import { untilMachineIsIdle } from '../peers/idle-machine.js'
@@ -27,8 +28,9 @@ const QUIET_PUBLISHES = 1000
 
 export async function run(flags: Flags, { closers, signal }: RunContext): Promise<boolean> {
   const { sluice } = await startClientCluster(closers)
-  const isFast = await compareWithHandler(sluice, flags, signal)
-  return (await skipBacklog(sluice, flags.skipped, signal)) && isFast
+  reportGoal(await compareWithHandler(sluice, flags, signal))
+  reportGoal(await skipBacklog(sluice, flags.skipped, signal))
+  return true
 }
 
 async function compareWithHandler(

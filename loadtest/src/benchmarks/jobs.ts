@@ -1,5 +1,6 @@
 import { Closers } from '@sluice/foundation'
 import { type Measure, medianRatio } from '../alternating-rounds.js'
+import { reportGoal } from '../goal.js'
 import { bullmqQueue, sluiceQueue } from '../jobs/job-queues.js'
 import { finishSlowJobs } from '../jobs/slow-jobs.js'
 import { print } from '../output.js'
@@ -29,5 +30,6 @@ export async function run(
   const ours = slowJobsOn(await sluice.start(closers, signal), sluiceQueue, signal)
   const ratio = await medianRatio(ours, theirs, { rounds, unit: 's' })
   print(`Slow jobs take ${ratio.toFixed(2)} × the time of BullMQ. The goal is at most ${TIME_RATIO_MAX}.`)
-  return ratio <= TIME_RATIO_MAX
+  reportGoal(ratio <= TIME_RATIO_MAX)
+  return true
 }

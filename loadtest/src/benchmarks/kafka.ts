@@ -1,5 +1,6 @@
 import { withBrokerMemory } from '../behind/broker-memory.js'
 import { startMeasuredCluster } from '../bench/measured-cluster.js'
+import { reportGoal } from '../goal.js'
 import { keepsUpWith } from '../kafka/baseline.js'
 import { batchComparisons, publishComparisons } from '../kafka/comparisons.js'
 import { kcatProgram } from '../kafka/kcat.js'
@@ -20,8 +21,8 @@ const CONNECTIONS_DURATIONS = 5
 
 export async function run(flags: Flags, context: RunContext): Promise<boolean> {
   kcatProgram()
-  if (flags.baseline !== undefined) return keepsUpWith(flags.baseline, flags, context.closers, context.signal)
-  await compareClients(flags, context)
+  if (flags.baseline === undefined) await compareClients(flags, context)
+  else reportGoal(await keepsUpWith(flags.baseline, flags, context.closers, context.signal))
   return true
 }
 
@@ -42,5 +43,6 @@ async function compareClients(flags: Flags, { closers, signal }: RunContext): Pr
   print(
     `largest broker with ${CONNECTIONS} active connections: ${brokerMb} MB (under ${BROKER_MB_MAX} MB: ${verdict(brokerMb < BROKER_MB_MAX)})`,
   )
+  reportGoal(brokerMb < BROKER_MB_MAX)
   print(`largest broker during the rounds: ${measured.brokerMb} MB`)
 }

@@ -1,6 +1,7 @@
 import { Sluice } from '@sluice/client'
 import { LocalCluster } from '@sluice/e2e'
 import { invariant } from '@sluice/foundation'
+import { reportGoal } from '../goal.js'
 import { print } from '../output.js'
 import { peakMbOf } from '../peak-memory.js'
 import type { RunContext } from '../runner.js'
@@ -64,7 +65,8 @@ export async function run(flags: Flags, { closers, signal }: RunContext): Promis
   print(
     `Every result that was read is intact. The process peaked at ${peakMb} MB, and the goal is under ${PEAK_MB_MAX}.`,
   )
-  return peakMb < PEAK_MB_MAX
+  reportGoal(peakMb < PEAK_MB_MAX)
+  return true
 }
 
 async function publish(

@@ -8,6 +8,7 @@ import pg from 'pg'
 import PgBoss from 'pg-boss'
 import { startClientCluster } from '../client-cluster.js'
 import { closedLoop } from '../closed-loop.js'
+import { reportGoal } from '../goal.js'
 import { print } from '../output.js'
 import { PG_BOSS_WORK_OPTIONS } from '../peers/client/pg-boss-options.js'
 import type { RunContext } from '../runner.js'
@@ -182,7 +183,8 @@ export async function run(_flags: object, { closers, interruptible }: RunContext
   const boss = await new PgBoss(url).start()
   closers.add('pg-boss', () => boss.stop())
   const { sluice } = await startClientCluster(closers)
-  return interruptible(compare(pool, sluice, boss))
+  reportGoal(await interruptible(compare(pool, sluice, boss)))
+  return true
 }
 
 async function compare(pool: pg.Pool, sluice: Sluice, boss: PgBoss): Promise<boolean> {

@@ -10,6 +10,7 @@ import {
   LocalCluster,
 } from '@sluice/e2e'
 import { systemClock } from '@sluice/foundation'
+import { reportGoal } from '../goal.js'
 import { print } from '../output.js'
 import { peakMbOf } from '../peak-memory.js'
 import type { RunContext } from '../runner.js'
@@ -27,6 +28,7 @@ interface Measurement {
   readonly durationMs: number
   readonly peakMb: number
   readonly electionCount: number
+  readonly isExpected: boolean
   readonly isPassed: boolean
 }
 
@@ -50,12 +52,13 @@ export async function run({ heapMib, only }: Flags, { closers, signal }: RunCont
   const results: Measurement[] = []
   for (const one of cases) if (!signal.aborted) results.push(await measure(one, brokers))
   const passedCount = results.filter(({ isPassed }) => isPassed).length
-  const worst = (name: Exclude<keyof Measurement, 'isPassed'>): number =>
+  const worst = (name: Exclude<keyof Measurement, 'isExpected' | 'isPassed'>): number =>
     Math.max(0, ...results.map((result) => result[name]))
   print(
     `${passedCount} of ${cases.length} requests passed. Worst: ${worst('durationMs')} ms, ${worst('peakMb')} MB of broker RSS, ${worst('electionCount')} elections.`,
   )
-  return passedCount > 0 && passedCount === cases.length
+  reportGoal(passedCount === cases.length)
+  return results.length > 0 && results.every(({ isExpected }) => isExpected)
 }
 
 async function measure(one: Case, brokers: readonly ClusterProcess[]): Promise<Measurement> {
@@ -77,7 +80,7 @@ async function measure(one: Case, brokers: readonly ClusterProcess[]): Promise<M
   print(
     `${isPassed ? 'ok  ' : 'FAIL'} ${String(durationMs).padStart(5)} ms  ${peakMb} MB  ${electionCount} elections  ${one.name}: ${outcome}, ${responseBytes} bytes`,
   )
-  return { durationMs, peakMb, electionCount, isPassed }
+  return { durationMs, peakMb, electionCount, isExpected, isPassed }
 }
 
 /** Returns the highest Raft term of each partition. */

@@ -1,4 +1,5 @@
 import { type ClientCluster, startClientCluster } from '../client-cluster.js'
+import { reportGoal } from '../goal.js'
 import { openDriver as openBullmq } from '../peers/client/bullmq.js'
 import type { Driver } from '../peers/client/driver.js'
 import { openDriver as openSluice } from '../peers/client/sluice.js'
@@ -33,7 +34,8 @@ export async function run(flags: Flags, context: RunContext): Promise<boolean> {
     goals.push(
       await onCluster(context, (driver, started) => measureUrgent(started, driver, { jobs, distinctCount })),
     )
-  return goals.every(Boolean)
+  reportGoal(goals.every(Boolean))
+  return true
 }
 
 async function onCluster<Result>(

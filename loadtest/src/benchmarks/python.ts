@@ -6,6 +6,7 @@ import { Sluice } from '@sluice/client'
 import { Closers, invariant, median } from '@sluice/foundation'
 import { alternate, ratiosOf } from '../alternating-rounds.js'
 import { processorMs } from '../cpu-meter.js'
+import { reportGoal } from '../goal.js'
 import { print } from '../output.js'
 import { THIS_CHECKOUT } from '../peers/checkout.js'
 import { bullmq } from '../peers/servers/bullmq.js'
@@ -85,7 +86,8 @@ export async function run({ rounds, python, concurrency }: Flags, context: RunCo
     print(`${name}: ${ratio.toFixed(2)} × the throughput of Celery's prefork pool`)
     return ratio
   })
-  return Math.max(...commandRatios) >= COMMAND_RATIO_MIN && ratios.slice(4).every((ratio) => ratio >= 1)
+  reportGoal(Math.max(...commandRatios) >= COMMAND_RATIO_MIN && ratios.slice(4).every((ratio) => ratio >= 1))
+  return true
 }
 
 function mark(): Mark {

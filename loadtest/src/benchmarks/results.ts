@@ -1,4 +1,5 @@
 import { type Measure, medianRatio } from '../alternating-rounds.js'
+import { reportGoal } from '../goal.js'
 import { bullmqResults, drainWithResults, sluiceResults } from '../jobs/stored-results.js'
 import { print } from '../output.js'
 import { Payloads } from '../peers/client/payloads.js'
@@ -27,5 +28,6 @@ export async function run(
   print(
     `Fair jobs with results have ${ratio.toFixed(2)} × BullMQ's throughput. The goal is at least ${RATIO_MIN}.`,
   )
-  return ratio >= RATIO_MIN
+  reportGoal(ratio >= RATIO_MIN)
+  return true
 }

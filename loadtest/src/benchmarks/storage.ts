@@ -1,3 +1,4 @@
+import { reportGoal } from '../goal.js'
 import { print } from '../output.js'
 import type { RunContext } from '../runner.js'
 import { catchUpReport } from '../storage/catch-up-report.js'
@@ -35,15 +36,16 @@ async function catchUp(flags: Flags, { signal }: RunContext): Promise<boolean> {
   print(
     `the broker misses ${missed} messages of ${messageBytes} B in batches of ${batchMessages}, at ${rate} msg/s`,
   )
-  let isMissed = false
+  let isComplete = true
   const ways = flags.catchUp === true ? (['log', 'snapshot'] as const) : [flags.catchUp!]
   for (const by of ways) {
     const result = await measureCatchUp({ by, missed, rate, batchMessages, messageBytes, partitions, signal })
     const { text, goalsMet } = catchUpReport(by, result)
     print(text)
-    isMissed ||= !goalsMet
+    reportGoal(goalsMet)
+    isComplete &&= result.stored >= result.acknowledged
   }
-  return !isMissed
+  return isComplete
 }
 
 async function report(cluster: RunningCluster, fed: FedTopic, flags: Flags): Promise<void> {

@@ -1,4 +1,5 @@
 import path from 'node:path'
+import { reportGoal } from '../goal.js'
 import { describeMachine, requireDisk, thisMachine } from '../machine.js'
 import { checkWritable, print, progress, writeJson } from '../output.js'
 import { THIS_CHECKOUT } from '../peers/checkout.js'
@@ -30,7 +31,6 @@ export async function run(flags: Flags, context: RunContext): Promise<boolean> {
   const machine = thisMachine()
   print(describeMachine(machine))
   const results: object[] = []
-  let isMet = true
   for (const perSecond of flags.rates) {
     const plan = { perSecond, seconds, warmUpSeconds, beside: flags.beside }
     const all = new Map(subjects.map(([name]): [SystemName, Round[]] => [name, []]))
@@ -46,9 +46,9 @@ export async function run(flags: Flags, context: RunContext): Promise<boolean> {
       }
     const goals = goalsOf(all, plan)
     print(['', `At ${perSecond} jobs/s:`, ...summaryLines(all), ...goals.map(goalLine)].join('\n'))
-    isMet &&= goals.every(({ ratio, ratioMax }) => ratio <= ratioMax)
+    reportGoal(goals.every(({ ratio, ratioMax }) => ratio <= ratioMax))
   }
-  return isMet
+  return true
 }
 
 function subjectsOf(flags: Flags): readonly (readonly [SystemName, Subject])[] {

@@ -1,5 +1,6 @@
 import { median, messageOf } from '@sluice/foundation'
 import { alternate, ratiosOf } from '../alternating-rounds.js'
+import { reportGoal } from '../goal.js'
 import { print, progress } from '../output.js'
 import { spreadOf } from '../peers/comparison.js'
 import { untilMachineIsIdle } from '../peers/idle-machine.js'
@@ -51,6 +52,7 @@ function rowsOf(
   const base = rates.get(baseline)!
   const ratios = clients.map((client) => spreadOf(ratiosOf(rates.get(client)!, base))!)
   const isMet = ratios.some((ratio) => ratio.median >= ratioMin)
+  reportGoal(isMet)
   const cells = (one: Contender): string[] => [one.name, median(rates.get(one)!).toFixed(0)]
   return [
     [title, ...cells(baseline), '', `${ratioMin} ×: ${verdict(isMet)}`],

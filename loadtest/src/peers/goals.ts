@@ -107,6 +107,12 @@ export function goalTable(samples: readonly PeerSample[]): Table {
   return { headings: ['goal', 'verdict', 'condition', 'measured', 'result'], rows }
 }
 
+export function missesGoal(samples: readonly PeerSample[]): boolean {
+  return Object.values(GOALS)
+    .flat()
+    .some((condition) => judge(samples, condition).verdict === 'missed')
+}
+
 function judge(
   samples: readonly PeerSample[],
   [dividend, relation, bound, other]: Condition,

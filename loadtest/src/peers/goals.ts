@@ -38,13 +38,13 @@ const GOALS: Readonly<Record<string, readonly Condition[]>> = {
     1.5,
     RABBITMQ,
   ]),
-  'p50 latency': ['publish-1', 'publish-1-1kb', 'latency', 'latency-1kb', 'latency-quiet'].map((work) => [
+  'p50 latency': ['publish-1', 'publish-1-1kb', 'latency', 'latency-steady', 'latency-quiet'].map((work) => [
     series(work, 'p50Ms'),
     'at most',
     1.5,
     RABBITMQ,
   ]),
-  'p99 latency': ['latency', 'latency-1kb', 'latency-after-bulk'].map((work) => [
+  'p99 latency': ['latency', 'latency-steady', 'latency-after-bulk'].map((work) => [
     series(work, 'p99Ms'),
     'at most',
     2,

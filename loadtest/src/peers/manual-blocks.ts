@@ -34,14 +34,16 @@ Measured with ${describeMachine(results.machine)}.`,
 }
 
 function renderComparison(results: Results): string[] {
-  const { machine, systems, rounds, seconds, warmUpSeconds } = results
+  const { machine, systems, rounds, seconds, warmUpSeconds, workloads } = results
+  const steady = workloads.find(({ name }) => name === 'latency-steady')
+  const steadySeconds = Math.round(seconds * (steady?.durationFactor ?? 0))
   return [
     ...resultTables(results).map(markdownTable),
     `Each throughput and latency is the median of ${rounds} rounds, and a dash means not measured.
 A ratio is Sluice's value divided by the other system's value in the same round, with
 the lowest and highest ratio in parentheses. Sluice is ahead where a throughput ratio is above 1, or a latency ratio is below 1.`,
     `Measured with ${describeMachine(machine)}.
-The warm-up lasts ${warmUpSeconds} s, and the base duration is ${seconds} s.`,
+The warm-up lasts ${warmUpSeconds} s, and the base duration is ${seconds} s. A round at 60 msg/s lasts ${steadySeconds} s.`,
     ...describeGaps(results),
     markdownTable({
       headings: ['system', 'versions', 'an acknowledged message is', 'workers and prefetch'],

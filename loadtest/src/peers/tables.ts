@@ -45,7 +45,7 @@ const MEMORY_ROW: Row = { title: 'Peak memory of the largest broker', metric: 'b
 const HEADLINE_WORKLOADS = [
   'publish-64-1kb',
   'workers-prefetch-1kb',
-  'latency-1kb',
+  'latency-steady',
   'publish-64-10kb',
   'publish-64-100kb',
 ]
@@ -132,8 +132,8 @@ function rowsOf(workload: Workload): Row[] {
   const { name: work, title } = workload
   const p50: Row = { title: `${title}, p50`, work, metric: 'p50Ms' }
   if (workload.kind === 'idle') return [{ title, work, metric: 'corePercent' }]
-  // A cold workload has too few messages for a p99.
-  if (workload.phase === 'cold') return [p50]
+  // At such a rate, a round has too few messages for a p99.
+  if (workload.kind === 'latency' && workload.intervalMs >= 100) return [p50]
   if (workload.kind === 'latency') return [p50, { title: `${title}, p99`, work, metric: 'p99Ms' }]
   if (workload.kind === 'publish' && workload.inFlight === 1) return [p50]
   return [{ title, work, metric: 'messagesPerSecond' }]

@@ -8,6 +8,7 @@ export const BULK_IN_FLIGHT = 2000
 export const LARGE_PREFETCH = 1000
 /** The default base duration of a workload, which is short because up to eight systems take turns. */
 export const PEER_SECONDS = 1.5
+const STEADY_SECONDS = 30
 
 interface Common {
   readonly name: string
@@ -103,11 +104,18 @@ export const WORKERS: WorkersWorkload = {
   prefetch: CONCURRENCY,
 }
 
+/** The source of the manual's latency for a 1 kB job. */
 const STEADY_JOBS: LatencyWorkload = {
   ...variantOf(latencyWorkload(KB), 'latency-steady', '60 msg/s'),
   intervalMs: 1000 / 60,
-  durationFactor: 3,
-  systems: WITH_BASELINE,
+  durationFactor: STEADY_SECONDS / PEER_SECONDS,
+}
+
+const QUIET_JOBS: LatencyWorkload = {
+  ...variantOf(latencyWorkload(KB), 'latency-quiet-warm', '10 msg/s'),
+  intervalMs: 100,
+  durationFactor: 2,
+  systems: PRIMARY,
 }
 
 export const WARM_UP_WORKLOADS: readonly Workload[] = [
@@ -128,25 +136,20 @@ export function allWorkloads(inFlight?: readonly number[]): Workload[] {
     { ...publishWorkload(BULK_IN_FLIGHT, KB), systems: CLUSTERS },
     workersWorkload(KB),
     publishWorkload(1, KB),
-    latencyWorkload(KB),
     STEADY_JOBS,
     {
       ...variantOf(STEADY_JOBS, 'latency-started', 'right after a start'),
       durationFactor: 20 / PEER_SECONDS,
       phase: 'first',
+      systems: WITH_BASELINE,
     },
     {
       ...variantOf(latencyWorkload(KB), 'latency-after-bulk', 'after a bulk load'),
       isAfterBulk: true,
       systems: PRIMARY,
     },
-    {
-      ...variantOf(latencyWorkload(KB), 'latency-quiet', '10 msg/s, before the warm-up'),
-      intervalMs: 100,
-      durationFactor: 2,
-      phase: 'cold',
-      systems: PRIMARY,
-    },
+    QUIET_JOBS,
+    { ...variantOf(QUIET_JOBS, 'latency-quiet', 'before the warm-up'), phase: 'cold' },
     { ...publishWorkload(64, 10 * KB), systems: [...CLUSTERS, 'baseline'] },
     { ...workersWorkload(10 * KB), systems: CLUSTERS },
     { ...publishWorkload(64, 100 * KB), systems: PRIMARY },

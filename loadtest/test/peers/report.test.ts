@@ -86,14 +86,14 @@ describe('the results', () => {
   })
 
   test('lead the headline with 1 kB, and mark where a peer beats Sluice', () => {
-    const series = ['publish-2000', 'latency-1kb', 'publish-64-1kb'].flatMap((work) => [
+    const series = ['publish-2000', 'latency-steady', 'publish-64-1kb'].flatMap((work) => [
       rounds('sluice', work, 2),
       rounds('rabbitmq', work, 1),
       rounds('nats', work, 3),
     ])
     expect(headlineTables(comparisonOf(...series))[0]?.rows.slice(0, 2)).toEqual([
       ['Publish 1 kB, 64 in flight', '2 msg/s', '1 msg/s', '**3 msg/s**'],
-      ['Publish to handler, 1 kB, p50', '2 ms', '**1 ms**', '3 ms'],
+      ['Publish to handler, 1 kB, 60 msg/s, p50', '2 ms', '**1 ms**', '3 ms'],
     ])
   })
 
@@ -111,7 +111,7 @@ describe('the results', () => {
     expect(headlineTables(everything)[0]?.rows.map(([title]) => title)).toEqual([
       'Publish 1 kB, 64 in flight',
       'Handle 1 kB, 64 handlers',
-      'Publish to handler, 1 kB, p50',
+      'Publish to handler, 1 kB, 60 msg/s, p50',
       'Publish 10 kB, 64 in flight',
       'Publish 100 kB, 64 in flight',
       'An acknowledged message is',
@@ -189,11 +189,43 @@ test('the manual gets all results and settings, and the README gets the main wor
   )
   expect(manual).toContain('| Handle 100 B, 64 handlers, 1000 ordered keys | 5 msg/s | - | - | - | - |')
   expect(manual).toContain('| nats | server 1.2, library 3.4 | stored by nats | A prefetch of 64. |')
-  expect(readme).toContain(`| Publish to handler, 1 kB, p50 |${' 5 ms |'.repeat(4)}`)
+  expect(readme).toContain(`| Publish to handler, 1 kB, 60 msg/s, p50 |${' 5 ms |'.repeat(4)}`)
   expect(readme).toContain('latency failed on nats')
   expect([manual, readme].join()).not.toContain('baseline')
   expect(summary).toContain('| How long does one publish of 1 kB take (p50)? | 5 ms | 5 ms |')
   expect(summary).not.toContain('? | - |')
   expect(readme).toContain('stored by nats')
   expect(readme).not.toContain('ordered keys')
+})
+
+test('the README, the summary and the comparison show one latency for a 1 kB job, from the longest run', () => {
+  const latencies = allWorkloads().filter(({ kind }) => kind === 'latency')
+  const longest = latencies.toSorted((a, b) => b.durationFactor! - a.durationFactor!)[0]!
+  const samples = everything.samples.map((sample) =>
+    sample.work === longest.name ? { ...sample, p50Ms: 77 } : sample,
+  )
+  const machine = { sluice: '1', node: 'v20', cores: 2, processor: 'a CPU', memoryGib: 8, system: 'Linux' }
+  const rows = COMPARISON_BLOCKS.map(({ render }) =>
+    render({ ...everything, samples, machine, isOnDisk: true })
+      .join('\n')
+      .match(/^\| (Publish to handler, 1 kB(, 60 msg\/s)?, p50|.*does a handler start).*/gm),
+  )
+  expect(rows.map((some) => some?.length)).toEqual([2, 2, 1])
+  expect(rows.flat().filter((row) => row?.includes('77 ms') !== true || row.includes(' 5 ms'))).toEqual([])
+})
+
+test('every cold workload follows the warm one with the same load', () => {
+  const workloads = allWorkloads()
+  const loadOf = (workload: object | undefined): object => ({
+    ...workload,
+    name: '',
+    title: '',
+    phase: '',
+    systems: [],
+    durationFactor: 0,
+  })
+  const cold = workloads.filter(({ phase }) => phase === 'first' || phase === 'cold')
+  const before = cold.map((one) => workloads[workloads.indexOf(one) - 1])
+  expect(before.map((one) => one?.phase)).toEqual([undefined, undefined])
+  expect(before.map(loadOf)).toEqual(cold.map(loadOf))
 })

@@ -39,7 +39,7 @@ test('the workloads without a warm-up come first, and the idle workload runs onc
 test('a failed workload is recorded and not retried, and the other workloads continue', async () => {
   const { failures, samples } = await run([contender('nats', (work) => work === 'publish-64-1kb')])
   expect(failures).toEqual([{ system: 'nats', work: 'publish-64-1kb', error: 'disk full' }])
-  expect(samples.filter(({ work }) => work === 'latency-1kb')).toHaveLength(2)
+  expect(samples.filter(({ work }) => work === 'latency-steady')).toHaveLength(2)
 })
 
 test('a system leaves the run after three failures', async () => {

@@ -78,6 +78,13 @@ install_client_python() {
     echo "${packages[*]}" >"$prefix/requested"
 }
 
+install_benchmark_peers() {
+  local prefix=$cache/benchmarks
+  export PATH="$PATH:$prefix/bin" SLUICE_TEST_CELERY_PYTHON=$prefix/bin/python
+  [ -x "$prefix/bin/celery" ] ||
+    micromamba create -y -q -p "$prefix" -c conda-forge rabbitmq-server=4.2 redis-server=8 celery=5 redis-py python=3.12 >/dev/null
+}
+
 install_database_drivers() {
   node -e "import('./e2e/dist/harness/drivers/packages.js').then(({ installDrivers }) => installDrivers())"
 }

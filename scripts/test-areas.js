@@ -15,6 +15,7 @@ export const AREAS = {
     'libs/read-manager/test/consume.test.ts',
     'libs/write-manager/test/{retried-requests,unique-jobs}.test.ts',
   ],
+  benchmarks: ['loadtest/test/bench/{bench,smoke}.test.ts'],
   browser: ['test/**/*.browser.ts'],
   drivers: [`e2e/test/api/@(${DRIVERS}).test.ts`, 'e2e/test/faults/bank.test.ts'],
   examples: [
@@ -39,7 +40,6 @@ export const AREAS = {
     'e2e/test/operating/*.test.ts',
     'e2e/test/simulated/operating/{abandoned-join,changed-addresses,planned-work,replacement,restored-growth}.test.ts',
     'apps/cli/test/run-cluster.test.ts',
-    'loadtest/test/bench/bench.test.ts',
     'loadtest/test/stalls/{probe,sample}.test.ts',
   ],
   packaging: ['e2e/test/packaging/*.test.ts', 'apps/cli/test/test-broker.test.ts'],

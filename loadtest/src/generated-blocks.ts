@@ -2,6 +2,7 @@ import { readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { FormatConfig } from 'oxfmt'
+import { IS_SMOKE_RUN } from './smoke.js'
 
 export const PERFORMANCE_PAGE = 'docs/internals/performance.md'
 const REPOSITORY = fileURLToPath(new URL('../..', import.meta.url))
@@ -28,6 +29,8 @@ export async function writeBlocks<Results>(
   results: Results,
   root = REPOSITORY,
 ): Promise<void> {
+  if (IS_SMOKE_RUN)
+    throw new Error('The figures of a smoke run do not belong in the manual. Unset BENCH_SMOKE.')
   // Only runs that write the manual pay for loading the formatter.
   const { format } = await import('oxfmt')
   const style = JSON.parse(await readFile(path.join(REPOSITORY, '.oxfmtrc.json'), 'utf8')) as FormatConfig

@@ -1,6 +1,7 @@
 import { statfsSync } from 'node:fs'
 import { availableParallelism, cpus, release, tmpdir, totalmem, type } from 'node:os'
 import { BUILD_VERSION } from '@sluice/foundation'
+import { IS_SMOKE_RUN } from './smoke.js'
 
 export interface Machine {
   readonly sluice: string
@@ -35,7 +36,7 @@ export function syncsReachDisk(directory = tmpdir()): boolean {
 
 /** @throws Error if the temporary directory is on tmpfs, because such results must not be published */
 export function requireDisk(): void {
-  if (!syncsReachDisk())
+  if (!IS_SMOKE_RUN && !syncsReachDisk())
     throw new Error(
       'The data would be on tmpfs, where fsync has no effect. Set TMPDIR to a directory on a disk.',
     )

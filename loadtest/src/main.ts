@@ -27,6 +27,7 @@ import { PEER_NAMES } from './peers/system.js'
 import { PEER_SECONDS } from './peers/workloads.js'
 import { PRIORITY_PARTS } from './priorities/parts.js'
 import { runs } from './runner.js'
+import { sized } from './smoke.js'
 import { CATCH_UP_RATE, STEADY_RATE } from './storage/rates.js'
 import { SIDE_LOAD_NAMES } from './tail/side-load.js'
 
@@ -209,7 +210,7 @@ program
   .description(
     'Measures a fair group with 10,000 tenants on three brokers. Exits with 2 if a goal is missed.',
   )
-  .option('--jobs <count>', 'number of jobs in the flood', parseWhole(100_000), 1_000_000)
+  .option('--jobs <count>', 'number of jobs in the flood', parseWhole(sized(100_000, 2000)), 1_000_000)
   .option('--rounds <number>', 'number of rounds; the median is reported', parseWhole(1), 5)
   .action(runs(() => import('./benchmarks/fairness.js')))
 

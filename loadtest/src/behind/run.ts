@@ -1,4 +1,5 @@
 import { LocalCluster } from '@sluice/e2e'
+import { sized } from '../smoke.js'
 import { findCluster, type RunningCluster } from '../storage/cluster.js'
 import { type BareRates, measureBare } from './bare-rates.js'
 import { fillTopic, type FilledTopic, MESSAGE_BYTES, messagesFor, partitionsFor } from './filled-topic.js'
@@ -30,9 +31,9 @@ const MEMORY_BYTES = 512 * 1024 ** 2
 const MEMORY_MESSAGES_MAX = 200_000
 /** A new process runs at a third of its speed until the JIT compiler has warmed up. */
 const WARM_UP = {
-  messages: 30_000,
+  messages: sized(30_000, 1500),
   partitions: 3,
-  rows: rowsNamed(['single-1', 'single-64', 'bulk-16', 'single-60']),
+  rows: rowsNamed(sized(['single-1', 'single-64', 'bulk-16', 'single-60'], [])),
 }
 
 interface Pair<T> {

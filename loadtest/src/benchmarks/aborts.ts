@@ -12,10 +12,11 @@ import { delay, invariant } from '@sluice/foundation'
 import { reportGoal } from '../goal.js'
 import { print } from '../output.js'
 import type { RunContext } from '../runner.js'
+import { sized } from '../smoke.js'
 
 const PARTITION = { topic: 'orders', index: 0 }
 const TIMEOUT_MS = 900_000
-const ABORTS_PER_COMMIT = 1000
+const ABORTS_PER_COMMIT = sized(1000, 10)
 const VALUE_BYTES = 1000
 /** The newest aborts are retained, and PostgreSQL keeps some space for reuse. */
 const LEFT_MB_MAX = 100

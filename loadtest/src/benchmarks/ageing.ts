@@ -5,15 +5,16 @@ import { processorMs } from '../cpu-meter.js'
 import { reportGoal } from '../goal.js'
 import { print } from '../output.js'
 import type { RunContext } from '../runner.js'
+import { sized } from '../smoke.js'
 import { residentMb } from '../storage/cluster.js'
 
-const ROUND_SIZE = 32
-const CHURN_FACTOR = 10
+const ROUND_SIZE = sized(32, 4)
+const CHURN_FACTOR = sized(10, 1)
 const GROWTH_MAX = 1.5
 /** The wait for slices to be reclaimed, and for PostgreSQL's autovacuum and V8's garbage collector. */
-const SETTLE_MS = 60_000
-const IDLE_MS = 20_000
-const RESTARTS = 3
+const SETTLE_MS = sized(60_000, 0)
+const IDLE_MS = sized(20_000, 100)
+const RESTARTS = sized(3, 1)
 
 export async function run(
   { rounds }: { readonly rounds: number },

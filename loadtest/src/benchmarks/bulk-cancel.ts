@@ -5,6 +5,7 @@ import { reportGoal } from '../goal.js'
 import { print } from '../output.js'
 import { peakMbOf } from '../peak-memory.js'
 import type { RunContext } from '../runner.js'
+import { sized } from '../smoke.js'
 
 interface Flags {
   readonly jobs: number
@@ -15,7 +16,7 @@ const TOPIC = 'cancelled'
 const LATENCY_RATIO_MAX = 2
 const PROBE_GAP_MS = 5
 /** The same time passes before it, in which the brokers flush the jobs and warm up. */
-const BASELINE_MS = 30_000
+const BASELINE_MS = sized(30_000, 200)
 /** The share of the jobs that is cancelled before the leader is killed. An election would dominate the latency. */
 const KILL_AT = 0.8
 

@@ -6,6 +6,7 @@ import { startClientCluster } from '../client-cluster.js'
 import { closedLoop } from '../closed-loop.js'
 import { print } from '../output.js'
 import type { RunContext } from '../runner.js'
+import { sized } from '../smoke.js'
 import { residentMb } from '../storage/cluster.js'
 
 interface Flags {
@@ -17,9 +18,11 @@ const TOPIC = 'delayed'
 const VALUE = 'x'.repeat(100)
 const DAY_MS = 86_400_000
 const DUE_PER_SECOND = 1000
-const PAIRS = 9
+const PAIRS = sized(9, 1)
+const KILLS = sized(6, 2)
+const SECONDS = sized({ warmUp: 20, pair: 3, lateness: 15 }, { warmUp: 0.1, pair: 0.2, lateness: 1 })
 /** The time that PostgreSQL gets to vacuum and checkpoint a filled index before the samples start. */
-const SETTLE_MS = 30_000
+const SETTLE_MS = sized(30_000, 0)
 
 const random = new SeededRandom(1)
 const brokersMb = (cluster: LocalCluster): number =>
@@ -39,7 +42,7 @@ export async function run(
 
   const { cluster } = await startClientCluster(closers)
   const { waitingAtKills, ...faults } = await interruptible(
-    killDuringRelease(cluster, { count: released, kills: 6 }),
+    killDuringRelease(cluster, { count: released, kills: KILLS }),
   )
   print(
     `release of ${released} messages, with leaders killed at ${waitingAtKills.join(', ')} waiting: ${JSON.stringify(faults)}`,
@@ -72,9 +75,9 @@ async function comparePublishing(filled: Sluice, empty: Sluice): Promise<void> {
       throw new Error(`publishing failed: ${JSON.stringify(loop.failures)}`)
     return loop.calls / loop.seconds
   }
-  for (const sluice of [filled, empty]) await rateOf(sluice, 20)
+  for (const sluice of [filled, empty]) await rateOf(sluice, SECONDS.warmUp)
   const ratios = ratiosOf(
-    ...(await alternate([filled, empty], { rounds: PAIRS }, (sluice) => rateOf(sluice, 3))),
+    ...(await alternate([filled, empty], { rounds: PAIRS }, (sluice) => rateOf(sluice, SECONDS.pair))),
   )
   const range = `${Math.min(...ratios).toFixed(2)} to ${Math.max(...ratios).toFixed(2)}`
   print(
@@ -113,14 +116,14 @@ async function latenessOf(
 }
 
 async function measureLateness(cluster: LocalCluster, sluice: Sluice): Promise<void> {
-  await latenessOf(sluice, 15)
-  const steady = await latenessOf(sluice, 30)
+  await latenessOf(sluice, SECONDS.lateness)
+  const steady = await latenessOf(sluice, 2 * SECONDS.lateness)
   const [min, p50, p99, max] = [0, 0.5, 0.99, 1].map((share) => quantile(steady, share).toFixed(0))
   print(
     `due time to handler at ${DUE_PER_SECOND} msg/s: min ${min} ms, p50 ${p50} ms, p99 ${p99} ms, max ${max} ms`,
   )
   print(`largest broker after these loads: ${brokersMb(cluster)} MB`)
-  const failover = await latenessOf(sluice, 15, async () =>
+  const failover = await latenessOf(sluice, SECONDS.lateness, async () =>
     cluster.kill(await cluster.leaderOf(`${TOPIC}:scheduled.1`)),
   )
   print(

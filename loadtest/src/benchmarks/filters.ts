@@ -7,6 +7,7 @@ import { print, progress } from '../output.js'
 import { Payloads } from '../peers/client/payloads.js'
 import { untilMachineIsIdle } from '../peers/idle-machine.js'
 import type { RunContext } from '../runner.js'
+import { sized } from '../smoke.js'
 
 interface Flags {
   readonly rounds: number
@@ -14,7 +15,7 @@ interface Flags {
   readonly skipped: number
 }
 
-const MESSAGES = 60_000
+const MESSAGES = sized(60_000, 500)
 const MESSAGE_BYTES = 1000
 const KEYS = 1000
 /** One in this many messages matches. Each has the lowest ratio that meets the goal. */
@@ -24,7 +25,7 @@ const GOALS = new Map([
   [100, 1],
 ])
 const P99_RATIO_MAX = 2
-const QUIET_PUBLISHES = 1000
+const QUIET_PUBLISHES = sized(1000, 10)
 
 export async function run(flags: Flags, { closers, signal }: RunContext): Promise<boolean> {
   const { sluice } = await startClientCluster(closers)

@@ -1,6 +1,6 @@
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { chmodSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { chmodSync, copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { createInterface } from 'node:readline'
@@ -9,12 +9,13 @@ import { freePort } from '@sluice/e2e'
 import { delay, median } from '@sluice/foundation'
 import { print } from '../output.js'
 import type { RunContext } from '../runner.js'
+import { sized } from '../smoke.js'
 import { tableLines } from '../table.js'
 
 const PACKAGED_CLI = 'dist/apps/cli/dist/main.js'
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
-const ROUNDS = 3
-const IDLE_MS = 3000
+const ROUNDS = sized(3, 1)
+const IDLE_MS = sized(3000, 0)
 const READY = 'Sluice is ready'
 
 const TEST_PROGRAM = `
@@ -40,7 +41,7 @@ function memoryKilobytes(pid: string): number {
 
 async function measure(
   args: readonly string[],
-  env: NodeJS.ProcessEnv,
+  { cwd, env }: { readonly cwd: string; readonly env: NodeJS.ProcessEnv },
   signal: AbortSignal,
 ): Promise<Footprint> {
   const folder = mkdtempSync(path.join(tmpdir(), 'sluice-footprint-'))
@@ -54,7 +55,7 @@ async function measure(
   }
   const startedMs = performance.now()
   const child = spawn(process.execPath, args, {
-    cwd: ROOT,
+    cwd,
     env: { ...process.env, ...place, ...env },
     stdio: ['ignore', 'pipe', 'inherit'],
   })
@@ -87,7 +88,15 @@ async function measure(
 }
 
 export async function run(_flags: object, { closers, signal }: RunContext): Promise<boolean> {
-  execFileSync(process.execPath, ['scripts/bundle.js'], { cwd: ROOT, stdio: 'inherit' })
+  // The checkout's own bundle may be in use. Inside the checkout, this one finds the dependencies.
+  mkdirSync(path.join(ROOT, '.sluice'), { recursive: true })
+  const cwd = mkdtempSync(path.join(ROOT, '.sluice/footprint-'))
+  closers.add('the package', () => rmSync(cwd, { recursive: true, force: true }))
+  copyFileSync(path.join(ROOT, 'package.json'), path.join(cwd, 'package.json'))
+  execFileSync(process.execPath, ['scripts/bundle.js', path.join(cwd, 'dist')], {
+    cwd: ROOT,
+    stdio: 'inherit',
+  })
   const caches = mkdtempSync(path.join(tmpdir(), 'sluice-footprint-caches-'))
   closers.add('the caches', () => rmSync(caches, { recursive: true, force: true }))
   chmodSync(caches, 0o755)
@@ -102,7 +111,11 @@ export async function run(_flags: object, { closers, signal }: RunContext): Prom
   for (let round = 0; round < ROUNDS; round++)
     for (const [i, [, args]] of forms.entries())
       samples[i]!.push(
-        await measure(args, args === testBroker ? { SLUICE_CACHE_DIR: `${caches}/${round}` } : {}, signal),
+        await measure(
+          args,
+          { cwd, env: args === testBroker ? { SLUICE_CACHE_DIR: `${caches}/${round}` } : {} },
+          signal,
+        ),
       )
   const rows = forms.map(([name], i) => {
     const of = (field: keyof Footprint): number => median(samples[i]!.map((sample) => sample[field]))

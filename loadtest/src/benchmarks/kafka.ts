@@ -9,12 +9,13 @@ import { compare, type Rounds, verdict } from '../kafka/rounds.js'
 import { print } from '../output.js'
 import { rabbitmq } from '../peers/servers/rabbitmq.js'
 import type { RunContext } from '../runner.js'
+import { sized } from '../smoke.js'
 
 interface Flags extends Rounds {
   readonly baseline?: string
 }
 
-const CONNECTIONS = 500
+const CONNECTIONS = sized(500, 10)
 const BROKER_MB_MAX = 300
 /** The duration of the load with many connections, in multiples of `--seconds`. */
 const CONNECTIONS_DURATIONS = 5

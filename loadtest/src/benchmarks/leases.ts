@@ -3,6 +3,7 @@ import { delay, median, quantile } from '@sluice/foundation'
 import { startClientCluster } from '../client-cluster.js'
 import { print } from '../output.js'
 import type { RunContext } from '../runner.js'
+import { sized } from '../smoke.js'
 
 interface Flags {
   readonly messages: number
@@ -10,11 +11,12 @@ interface Flags {
 }
 
 const KEYS = 5
-const SAMPLE_MS = 20_000
+const LEASE_SAMPLES = sized(3000, 10)
+const SAMPLE_MS = sized(20_000, 300)
 /** Just enough messages to keep a worker busy for one sample. This separates the worker's load from the backlog's cost. */
-const SMALL_BACKLOG = 20_000
+const SMALL_BACKLOG = sized(20_000, 100)
 /** The time that brokers get to flush a filled topic to PostgreSQL before a sample starts. */
-const SETTLE_MS = 3000
+const SETTLE_MS = sized(3000, 0)
 const VALUE = 'x'.repeat(100)
 
 export async function run(
@@ -110,7 +112,7 @@ async function measureBackoff(sluice: Sluice, count: number): Promise<void> {
     [none, []],
     [many, []],
   ])
-  for (let round = 0; round < 3000; round++)
+  for (let round = 0; round < LEASE_SAMPLES; round++)
     for (const [consumer, latencies] of samples) {
       const started = performance.now()
       await sluice.request('POST', '/consumer/ack', {

@@ -12,16 +12,18 @@ import { reportGoal } from '../goal.js'
 import { print } from '../output.js'
 import { PG_BOSS_WORK_OPTIONS } from '../peers/client/pg-boss-options.js'
 import type { RunContext } from '../runner.js'
+import { sized } from '../smoke.js'
 import { tableLines } from '../table.js'
 import { SHARED_POSTGRES } from '../shared-postgres.js'
 
-const BACKLOG = 200_000
-const INBOX_BACKLOG = 20_000
-const BATCHED_BACKLOG = 100_000
+const BACKLOG = sized(200_000, 500)
+const INBOX_BACKLOG = sized(20_000, 100)
+const BATCHED_BACKLOG = sized(100_000, 500)
 const BATCH_GAIN_MIN = 5
 const INBOX_PADDING = 'x'.repeat(1000)
-const ROUNDS = 3
-const LATENCY_SAMPLES = 400
+const ROUNDS = sized(3, 1)
+const WRITING_SECONDS = sized(8, 0.2)
+const LATENCY_SAMPLES = sized(400, 5)
 const WAIT_MS = 120_000
 const PADDING = 'x'.repeat(80)
 
@@ -105,7 +107,7 @@ async function endToEnd(
   const stop = await system.work(queue, ({ n }) => handledAt.set(n, performance.now()))
   let count = 0
   const started = performance.now()
-  await closedLoop({ inFlight: 8, seconds: 8 }, () => commitJob(pool, system, queue, count++))
+  await closedLoop({ inFlight: 8, seconds: WRITING_SECONDS }, () => commitJob(pool, system, queue, count++))
   await waitFor(queue, () => handledAt.size === count)
   const rate = (count * 1000) / (performance.now() - started)
   const committedAt = new Map<number, number>()

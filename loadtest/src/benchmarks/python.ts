@@ -12,13 +12,14 @@ import { THIS_CHECKOUT } from '../peers/checkout.js'
 import { bullmq } from '../peers/servers/bullmq.js'
 import { single } from '../peers/servers/sluice.js'
 import type { RunContext } from '../runner.js'
+import { sized } from '../smoke.js'
 
 const CLIENT = path.join(THIS_CHECKOUT, 'clients/python')
 const JOB_BYTES = 1000
 /** The throughput that the worker command should have, as a multiple of Celery's prefork pool. */
 const COMMAND_RATIO_MIN = 2
 /** Each takes a few seconds. */
-const JOBS = { sluice: 8000, command: 4000, celery: 1500 }
+const JOBS = sized({ sluice: 8000, command: 4000, celery: 1500 }, { sluice: 50, command: 50, celery: 50 })
 
 /** The time and the CPU time of this process, the servers and the workers together, in milliseconds. */
 interface Mark {

@@ -2,6 +2,7 @@ import { withBrokerMemory } from '../behind/broker-memory.js'
 import { startMeasuredCluster } from '../bench/measured-cluster.js'
 import { print } from '../output.js'
 import type { RunContext } from '../runner.js'
+import { sized } from '../smoke.js'
 import { SteadyLoad } from '../steady/steady-load.js'
 
 interface Flags {
@@ -9,7 +10,8 @@ interface Flags {
   readonly percent: number
 }
 
-const PEAK_SECONDS = 15
+const PEAK_SECONDS = sized(15, 1)
+const MINUTE_SECONDS = sized(60, 1)
 
 export async function run({ minutes, percent }: Flags, { closers, signal }: RunContext): Promise<boolean> {
   const { url, running } = await startMeasuredCluster({ brokers: 3, closers })
@@ -30,7 +32,8 @@ export async function run({ minutes, percent }: Flags, { closers, signal }: RunC
   const fullSpeed = { seconds: PEAK_SECONDS, rate: Number.POSITIVE_INFINITY }
   await measure('warming up', fullSpeed)
   const rate = ((await measure('peak', fullSpeed)) * percent) / 100
-  for (let minute = 1; minute <= minutes; minute++) await measure(`minute ${minute}`, { seconds: 60, rate })
+  for (let minute = 1; minute <= minutes; minute++)
+    await measure(`minute ${minute}`, { seconds: MINUTE_SECONDS, rate })
   await measure('peak at the end', fullSpeed)
   print('passed: no request failed, and every message was delivered once')
   return true

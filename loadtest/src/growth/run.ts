@@ -7,6 +7,7 @@ import { type MeasuredCluster, startMeasuredCluster } from '../bench/measured-cl
 import { produceWork } from '../bench/produce-work.js'
 import type { Work } from '../bench/work.js'
 import { processorMs } from '../cpu-meter.js'
+import { sized } from '../smoke.js'
 import { residentMb } from '../storage/cluster.js'
 
 export interface GrowthOptions {
@@ -20,13 +21,13 @@ export interface GrowthOptions {
 }
 
 /** The base size. Each topic has one partition and one consumer, and the messages are in a separate topic. */
-const USUAL = { topics: 100, messages: 50_000, connections: 16 }
+const USUAL = { topics: sized(100, 5), messages: sized(50_000, 500), connections: 16 }
 const CALLERS = 64
 const CREATED_AT_ONCE = 50
 const READ_TOPIC = { messages: 20_000, partitions: 1, batchMessages: 500 }
 /** The wait for new partitions to be flushed and go idle, and for V8 to collect garbage. */
-const SETTLE_MS = 90_000
-const IDLE_MS = 30_000
+const SETTLE_MS = sized(90_000, 0)
+const IDLE_MS = sized(30_000, 100)
 
 /** Grows one cluster in steps, and measures it alternately with a cluster that stays small. */
 export async function runGrowth(options: GrowthOptions): Promise<void> {

@@ -2,11 +2,12 @@ import { EventEmitter, once } from 'node:events'
 import type { Sluice } from '@sluice/client'
 import { type Closers, median } from '@sluice/foundation'
 import type { Payloads } from '../peers/client/payloads.js'
+import { sized } from '../smoke.js'
 
-const TENANTS = 10_000
+const TENANTS = sized(10_000, 100)
 const FLOODER = 'flooder'
 const CONCURRENCY = 4
-const SAMPLES = 200
+const SAMPLES = sized(200, 10)
 
 export function tenantOf(sequence: number): string {
   return `tenant-${sequence % TENANTS}`

@@ -1,13 +1,14 @@
 import { delay, SeededRandom } from '@sluice/foundation'
 import { until } from '@sluice/e2e'
 import { ATTEMPTS, type JobQueue } from './job-queues.js'
+import { sized } from '../smoke.js'
 
-const JOBS = 2000
+const JOBS = sized(2000, 200)
 const JOB_BYTES = 1000
-const DURATION_MS = { min: 10, max: 5000 }
+const DURATION_MS = { min: 10, max: sized(5000, 50) }
 const FAILING_PERCENT = 5
 /** When each worker starts. */
-const JOIN_MS = [0, 0, 5000, 10_000]
+const JOIN_MS = sized([0, 0, 5000, 10_000], [0, 0])
 const LIMIT_MS = 600_000
 
 /**

@@ -6,8 +6,9 @@ import type { Payloads } from '../peers/client/payloads.js'
 import { untilMachineIsIdle } from '../peers/idle-machine.js'
 import { CONCURRENCY } from '../peers/workloads.js'
 import { tenantOf } from './flooded-topic.js'
+import { sized } from '../smoke.js'
 
-const JOBS = 30_000
+const JOBS = sized(30_000, 200)
 const ADDED_TOGETHER = 1000
 /** Every job at a multiple of this is asked for its result. */
 const CHECKED_STEP = 100

@@ -16,6 +16,7 @@ import { publishWorkload } from '../peers/workloads.js'
 import { checkStored, checkSucceeded, createTopic } from './kafka-topic.js'
 import { consumeBatches, produceFile, writeInput } from './kcat.js'
 import type { PublisherName, PublishRequest } from './publisher.js'
+import { sized } from '../smoke.js'
 
 export interface Contender {
   readonly name: string
@@ -33,9 +34,9 @@ export interface Comparison {
 
 const PUBLISHERS: readonly PublisherName[] = ['kafkajs', '@platformatic/kafka']
 /** The size of kcat's input: for each message in flight, and for batches. */
-const INPUT_MESSAGES = { perInFlight: 500, batched: 500_000 }
+const INPUT_MESSAGES = { perInFlight: sized(500, 20), batched: sized(500_000, 5000) }
 const RESPONSE_MARGIN_MS = 120_000
-const STORED = { messages: 100_000, partitions: 1, batchMessages: 500 }
+const STORED = { messages: sized(100_000, 5000), partitions: 1, batchMessages: 500 }
 
 /** Starts RabbitMQ and the client processes, and returns the comparisons of single publishes. */
 export async function publishComparisons(

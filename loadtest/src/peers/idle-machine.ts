@@ -1,8 +1,9 @@
 import { cpus } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { sized } from '../smoke.js'
 
 const WINDOW_MS = 200
-const WINDOWS_MAX = 10
+const WINDOWS_MAX = sized(10, 0)
 const IDLE_SHARE_MIN = 0.75
 
 /**

@@ -5,12 +5,13 @@ import { print } from '../output.js'
 import type { Driver } from '../peers/client/driver.js'
 import { Backlog, STALL_MS } from './backlog.js'
 import { MANY, titleOf } from './parts.js'
+import { sized } from '../smoke.js'
 
 const LATENCY_MS_MAX = 500
 const WORKERS = 2
 const CONCURRENCY = 8
 const JOB_MS = 20
-const SAMPLES = 10
+const SAMPLES = sized(10, 2)
 const PAUSE_MS = 200
 const URGENT = 'urgent'
 

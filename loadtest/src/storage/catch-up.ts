@@ -11,6 +11,7 @@ import {
 import { type FedTopic, withTopic } from './fed-topic.js'
 import { Feed } from './feed.js'
 import { readDatabase } from './read-database.js'
+import { sized } from '../smoke.js'
 
 export interface CatchUpOptions {
   /** How the broker catches up: from the other brokers' logs, or from a snapshot because those logs were truncated. */
@@ -38,8 +39,8 @@ export interface CatchUpResult {
   readonly failed: number
 }
 
-const WARM_UP_MS = 5000
-const MEASURED_MS = 10_000
+const WARM_UP_MS = sized(5000, 0)
+const MEASURED_MS = sized(10_000, 1000)
 const LOOK_MS = 100
 /** The normal lag of a healthy broker's database. */
 const BEHIND_MS_MAX = 1000

@@ -45,7 +45,8 @@ const LEFTOVERS = [
   "consumers WHERE group_name IS NULL OR topic = 'prices'",
   "health_checks WHERE actor_type = 'producer' AND actor_id NOT IN (SELECT id FROM producers)",
   'consumer_cursors WHERE consumer_id NOT IN (SELECT id FROM consumers)',
-  'job_outcomes',
+  // A failure's mark outlasts its message by ten minutes, which no setting shortens.
+  'job_outcomes WHERE (discarded, dropped, claimed) = (0, 0, 0)',
   'outcome_chunks',
   'consumer_leases WHERE consumer_id NOT IN (SELECT id FROM consumers)',
   "topics WHERE name LIKE 'round-%'",

@@ -54,8 +54,6 @@ async function scriptOf(folder, names, options) {
   const body = outputFiles[0].text
     // A single process saves memory with frequent garbage collection, which would take a third of its CPU time in tests.
     .replace(/--heap-growing-percent=\d+(?= --expose-gc)/, '--heap-growing-percent=120')
-    // A service must not undo the loader's `optimiseOnlyHotCode`.
-    .replace(/(["'])--interrupt-budget=\d+\1/, '')
     // In Node 20, `import()` fails in a script that was loaded from a code cache.
     .replaceAll(/\bimport\(/g, 'importModule(')
     // A single character outside ASCII would double the size of the source in memory.

@@ -19,7 +19,6 @@ const EARLY_SCAVENGE = '--scavenger-max-new-space-capacity-mb=8'
 
 /** V8's flags change between versions, so a Node version that is not listed keeps its defaults (ADR 75). */
 const FLAGS_BY_NODE_MAJOR: Readonly<Record<number, readonly string[]>> = {
-  20: ['--interrupt-budget=8000'],
   24: [...EARLY_MAGLEV, EARLY_SCAVENGE],
   26: EARLY_MAGLEV,
 }

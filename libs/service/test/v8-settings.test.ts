@@ -15,8 +15,9 @@ test('an unknown Node version keeps its defaults', () => {
 })
 
 test('a flag on the command line takes precedence', () => {
-  expect(v8Flags('20.19.0', ['--max-semi-space-size=8'])).toEqual(['--interrupt-budget=8000'])
-  expect(v8Flags('20.19.0', ['--interrupt_budget=1000'])).toEqual([])
+  const flag = '--invocation-count-for-maglev=100'
+  expect(v8Flags('24.16.0', ['--max-semi-space-size=8'])).toContain(flag)
+  expect(v8Flags('24.16.0', ['--invocation_count_for_maglev=1000'])).not.toContain(flag)
 })
 
 test('a failure to set a flag is logged, and not thrown', () => {

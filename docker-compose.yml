@@ -184,6 +184,20 @@ x-manager: &manager
   READ_MANAGER_EXPECT_FAULT_TOLERANCE: ${READ_MANAGER_EXPECT_FAULT_TOLERANCE:-}
   READ_MANAGER_TOLERATE_MAINTENANCE: ${READ_MANAGER_TOLERATE_MAINTENANCE:-}
 
+# Each program gets flags for V8's garbage collector, unless SLUICE_TUNE_V8 is false.
+x-start-broker: &start-broker |
+  printenv SLUICE_TUNE_V8 | grep -qx false && exec node apps/broker/dist/main.js
+  exec node --heap-growing-percent=120 --max-semi-space-size=8 apps/broker/dist/main.js
+x-start-write-manager: &start-write-manager |
+  printenv SLUICE_TUNE_V8 | grep -qx false && exec node apps/write-manager/dist/main.js
+  exec node --initial-old-space-size=96 apps/write-manager/dist/main.js
+x-start-read-manager: &start-read-manager |
+  printenv SLUICE_TUNE_V8 | grep -qx false && exec node apps/read-manager/dist/main.js
+  exec node --initial-old-space-size=96 apps/read-manager/dist/main.js
+x-start-load-balancer: &start-load-balancer |
+  printenv SLUICE_TUNE_V8 | grep -qx false && exec node apps/load-balancer/dist/main.js
+  exec node --initial-old-space-size=96 apps/load-balancer/dist/main.js
+
 x-broker-check: &broker-check
   <<: *health
   test:
@@ -238,7 +252,7 @@ services:
       - host_ip: ${SLUICE_HOST:-127.0.0.1}
         published: '${SLUICE_KAFKA_PORT_1:-19092}'
         target: 19092
-    command: ['node', '--heap-growing-percent=120', '--max-semi-space-size=8', 'apps/broker/dist/main.js']
+    command: [sh, -c, *start-broker]
     healthcheck: *broker-check
 
   broker-2:
@@ -259,7 +273,7 @@ services:
       - host_ip: ${SLUICE_HOST:-127.0.0.1}
         published: '${SLUICE_KAFKA_PORT_2:-19093}'
         target: 19092
-    command: ['node', '--heap-growing-percent=120', '--max-semi-space-size=8', 'apps/broker/dist/main.js']
+    command: [sh, -c, *start-broker]
     healthcheck: *broker-check
 
   broker-3:
@@ -280,7 +294,7 @@ services:
       - host_ip: ${SLUICE_HOST:-127.0.0.1}
         published: '${SLUICE_KAFKA_PORT_3:-19094}'
         target: 19092
-    command: ['node', '--heap-growing-percent=120', '--max-semi-space-size=8', 'apps/broker/dist/main.js']
+    command: [sh, -c, *start-broker]
     healthcheck: *broker-check
 
   write-manager:
@@ -298,7 +312,7 @@ services:
       WRITE_MANAGER_ID: '1'
       WRITE_MANAGER_HOST: 0.0.0.0
       WRITE_MANAGER_PORT: '7101'
-    command: ['node', '--initial-old-space-size=96', 'apps/write-manager/dist/main.js']
+    command: [sh, -c, *start-write-manager]
     healthcheck: &write-check
       <<: *health
       test:
@@ -317,7 +331,7 @@ services:
       WRITE_MANAGER_ID: '2'
       WRITE_MANAGER_HOST: 0.0.0.0
       WRITE_MANAGER_PORT: '7101'
-    command: ['node', '--initial-old-space-size=96', 'apps/write-manager/dist/main.js']
+    command: [sh, -c, *start-write-manager]
     healthcheck: *write-check
 
   read-manager-1:
@@ -328,7 +342,7 @@ services:
       READ_MANAGER_ID: '1'
       READ_MANAGER_HOST: 0.0.0.0
       READ_MANAGER_PORT: '7201'
-    command: ['node', '--initial-old-space-size=96', 'apps/read-manager/dist/main.js']
+    command: [sh, -c, *start-read-manager]
     healthcheck: *read-check
 
   read-manager-2:
@@ -339,7 +353,7 @@ services:
       READ_MANAGER_ID: '2'
       READ_MANAGER_HOST: 0.0.0.0
       READ_MANAGER_PORT: '7201'
-    command: ['node', '--initial-old-space-size=96', 'apps/read-manager/dist/main.js']
+    command: [sh, -c, *start-read-manager]
     healthcheck: *read-check
 
   load-balancer:
@@ -382,7 +396,7 @@ services:
       - host_ip: ${SLUICE_HOST:-127.0.0.1}
         published: '${SLUICE_PORT:-8080}'
         target: 8080
-    command: ['node', '--initial-old-space-size=96', 'apps/load-balancer/dist/main.js']
+    command: [sh, -c, *start-load-balancer]
     healthcheck:
       <<: *health
       test:

@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process'
 import { realpathSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { describe, expect, test } from '@jest/globals'
@@ -43,6 +44,25 @@ test('Docker Compose passes every setting to the services that read it', async (
   expect(problems).toEqual([])
 })
 
+test.each([
+  ['', true],
+  ['true', true],
+  ['false', false],
+])('with SLUICE_TUNE_V8=%s, Docker Compose passes V8 flags: %j', async (value, hasFlags) => {
+  const folder = realpathSync(emptyFolder())
+  writeFileSync(path.join(folder, '.env'), `SLUICE_TUNE_V8=${value}\n`)
+  writeFileSync(path.join(folder, 'node'), '#!/bin/sh\necho "$@"\n', { mode: 0o755 })
+  for (const [name, service] of Object.entries((await resolveProject(folder)).services)) {
+    if (service.image !== undefined) continue
+    const [program, ...args] = service.command!
+    const { SLUICE_TUNE_V8 } = service.environment
+    const env = { PATH: `${folder}:${process.env['PATH']}`, SLUICE_TUNE_V8: SLUICE_TUNE_V8! }
+    const words = execFileSync(program!, args, { env, encoding: 'utf8' }).trim().split(' ')
+    expect(words.pop()).toBe(`apps/${name.replace(/-\d$/, '')}/dist/main.js`)
+    expect(words.length > 0).toBe(hasFlags)
+  }
+})
+
 describe('the Helm chart', () => {
   const render = (...values: readonly string[]): Promise<readonly Manifest[]> =>
     renderChart(
@@ -77,6 +97,15 @@ describe('the Helm chart', () => {
       'false',
       '0',
     ])
+  })
+
+  test.each([
+    ['settings.A=1', [3, 3, 3, 4]],
+    ['settings.SLUICE_TUNE_V8=false', [2, 2, 2, 2]],
+    ['settings.SLUICE_TUNE_V8=false,brokers.settings.SLUICE_TUNE_V8=true', [2, 2, 2, 4]],
+    ['front.settings.SLUICE_TUNE_V8=false', [2, 2, 2, 4]],
+  ])('with %s, passes V8 flags only to the programs that tune it', async (value, wordCounts) => {
+    expect(containersOf(await render(value)).map(({ command }) => command!.length)).toEqual(wordCounts)
   })
 
   test.each(['SLUICE_CLUSTER_SECRET', 'SLUICE_ADMIN_KEY'])(

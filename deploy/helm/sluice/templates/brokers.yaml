@@ -163,7 +163,13 @@ spec:
         - name: broker
           image: {{ include "sluice.image" . }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
-          command: [node, --heap-growing-percent=120, --max-semi-space-size=8, apps/broker/dist/main.js]
+          command:
+            - node
+            {{- if ne (get (include "sluice.settings" (dict "root" . "port" "broker") | fromJson) "SLUICE_TUNE_V8") "false" }}
+            - --heap-growing-percent=120
+            - --max-semi-space-size=8
+            {{- end }}
+            - apps/broker/dist/main.js
           env:
             {{- $env | nindent 12 }}
           ports:

@@ -99,7 +99,12 @@ spec:
         - name: {{ .program }}
           image: {{ include "sluice.image" $ }}
           imagePullPolicy: {{ $.Values.image.pullPolicy }}
-          command: [node, --initial-old-space-size=96, apps/{{ .program }}/dist/main.js]
+          command:
+            - node
+            {{- if ne (get (include "sluice.settings" (dict "root" $ "port" .port) | fromJson) "SLUICE_TUNE_V8") "false" }}
+            - --initial-old-space-size=96
+            {{- end }}
+            - apps/{{ .program }}/dist/main.js
           env:
             {{- $defaults := include "sluice.front-defaults" (dict "root" $ "program" .program "prefix" .prefix) }}
             {{- include "sluice.env" (dict "root" $ "port" .port "defaults" $defaults) | trim | nindent 12 }}

@@ -39,15 +39,13 @@ async function peersOf({ credentials, keys }: BrokerConfig, { member }: Membersh
     version: BUILD_VERSION,
     feature_level: state.settings.featureLevel,
     admin_key_proof: credentials.secrets.prove(adminKeyStatement(keys.adminKeyHash ?? '')),
-    brokers: state
-      .brokers()
-      .map((broker) => ({
-        broker_id: broker.id,
-        host: broker.host,
-        port: broker.port,
-        node_uuid: broker.uuid,
-        is_leaving: isLeaving(broker),
-      })),
+    brokers: state.brokers().map((broker) => ({
+      broker_id: broker.id,
+      host: broker.host,
+      port: broker.port,
+      node_uuid: broker.uuid,
+      is_leaving: isLeaving(broker),
+    })),
   }
 }
 

@@ -308,7 +308,7 @@ describe('a subscription leases nothing', () => {
     await produce(2)
     await subscribe(1)
     expect(await subscribe(1)).toEqual({ kind: 'ended', raftGroupIds: [partition.replica.info.groupId] })
-    expect(await settle({ kind: 'acknowledge' })).toEqual([])
+    expect(await settle({ kind: 'acknowledge' })).toEqual({ rejected: [], finished: [] })
   })
 
   test('at the leader of an idle partition that was replaced without noticing, and names the partition', async () => {

@@ -207,9 +207,9 @@ export const MUTANTS: readonly Mutant[] = [
     changes: [
       {
         file: 'libs/partition/dist/consumer/lease-table.js',
-        find: 'settle(this.cutOut(lease, from, to))',
+        find: 'const range = this.cutOut(lease, from, to)',
         replace:
-          "settle(settlement.kind === 'acknowledge' ? this.cutOut(lease, 0, Infinity) : this.cutOut(lease, from, to))",
+          "const range = settlement.kind === 'acknowledge' ? this.cutOut(lease, 0, Infinity) : this.cutOut(lease, from, to)",
       },
     ],
     faults: ['kill-read-manager', 'kill-one'],

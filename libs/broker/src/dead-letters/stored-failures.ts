@@ -249,7 +249,7 @@ export class StoredFailures {
     const round = new Task(FAILURE_CHECK.name)
     if (clock.monotonic() >= this.#sweepAtMs) {
       this.#sweepAtMs = clock.monotonic() + checkMs
-      await this.#sweep(round)
+      await this.#sweep(round, signal)
     }
     for (const leader of this.#pending) if (!leader.isCurrent) this.#pending.delete(leader)
     const due = [...this.#pending].filter((leader) => this.#termOf(leader).pausedUntilMs <= clock.monotonic())
@@ -262,6 +262,8 @@ export class StoredFailures {
     await source.refresh()
     const updates = new Map<string, Promise<readonly LetterView[]>>()
     for (const [i, leader] of due.entries()) {
+      // Without a quorum, every dead-letter topic takes a timeout, and their sum would delay the broker's stop.
+      signal.throwIfAborted()
       const task = new Task(FAILURE_CHECK, { owner: leader.replica.info.groupId, signal, clock })
       try {
         const views: LetterView[] = []
@@ -280,12 +282,16 @@ export class StoredFailures {
   }
 
   /** Finds the partitions whose dead letters or failures have changed. */
-  async #sweep(task: Task): Promise<void> {
+  async #sweep(task: Task, signal: AbortSignal): Promise<void> {
     const { letters, replicas } = this.#parts
     letters.prune()
     const hasChanged = letters.changeDetector()
     for (const replica of [...replicas.values()]) {
       if (task.isDue()) await task.yield()
+      if (signal.aborted) {
+        this.#sweepAtMs = 0
+        return
+      }
       if (!replica.isLeading || !hasFeature(replica.featureLevel, 'storedFailures')) continue
       const [leader, consumers] = [replica.leader(), this.#consumersOf(replica)]
       if (consumers.length === 0 || this.#pending.has(leader)) continue

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals'
 import type { Sluice } from '@sluice/client'
 import { delay } from '@sluice/foundation'
-import { until } from '@sluice/foundation/testing'
+import { eventually, until } from '@sluice/foundation/testing'
 import { SimulatedBackups } from '../../../src/simulation/simulated-backups.js'
 import type { SimulatedBroker } from '../../../src/simulation/simulated-broker.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
@@ -174,7 +174,8 @@ test('the state survives read errors on all replicas during their start', async 
   }
   await untilHealth('no other replica has sent')
   for (const { database } of brokers) database.damage({ kind: 'recovery' })
-  expect(await states()).toEqual(BEFORE)
+  // The partition stays stopped until a broker next tries to load it.
+  expect(await eventually(states, LIMIT_MS)).toEqual(BEFORE)
 })
 
 test('a job whose outcome an incomplete backup lacks is unknown, and the others keep their state', async () => {

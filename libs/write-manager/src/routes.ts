@@ -10,6 +10,7 @@ import {
   type ResponseOf,
 } from '@sluice/contracts'
 import { isInternalTopic, partitionName, toSettingFields } from '@sluice/domain'
+import { endedWithin } from '@sluice/foundation'
 import {
   enforcedKafkaSettings,
   isClosing,
@@ -42,6 +43,7 @@ export interface RouteParts extends BrokerRouteParts, ScheduleRouteParts {
   readonly topicPartitionsMax: number
 }
 
+const REFRESH_MS = 1000
 const DESCRIPTION = {
   status: 'success',
   name: 'sluice',
@@ -130,6 +132,8 @@ function addTopicRoutes(app: FastifyInstance, { administration, cluster }: Route
   })
 
   serve(app, API.getTopic, async (request) => {
+    // A queue changes its topics' retention through a read manager. Without a metadata leader, the local copy serves.
+    await endedWithin([cluster.metadata.refresh()], REFRESH_MS)
     const topic = await administration.topic(request)
     const view = topicView(topic)
     const indexes = view.partitions.map((name, index) => ({ name, index }))

@@ -6,6 +6,7 @@ import {
   type FinishRank,
   type ScheduledKey,
 } from '@sluice/domain'
+import { Task } from '@sluice/foundation'
 import { type DelayedJobsParts, listedViewOf, search } from './delayed-jobs.js'
 import { filtersOf, type JobOwner, lineageOfAll } from './job-owners.js'
 import type { JobViewPage } from './job-view.js'
@@ -36,8 +37,9 @@ export class CancelledDelays {
       request,
       after?.kind === 'cancelled' ? after.from : FIRST_CANCELLED,
     )
+    const task = new Task('job list', { owner: request.topic })
     return {
-      jobs: found.map((record) => listedViewOf(this.#parts, request, record)),
+      jobs: await task.map(found, (record) => listedViewOf(this.#parts, request, record)),
       ...(next && { next: formatJobCursor({ kind: 'cancelled', from: next }) }),
     }
   }

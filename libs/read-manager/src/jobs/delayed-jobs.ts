@@ -70,7 +70,8 @@ export async function listDelayedJobs(
     lineage: lineageOfAll(owners),
     countMax,
   })
-  const jobs = found.map((message) => listedViewOf(parts, request, message))
+  const task = new Task('job list', { owner: topic })
+  const jobs = await task.map(found, (message) => listedViewOf(parts, request, message))
   return { jobs, ...(next && { next: formatJobCursor({ kind: 'delayed', from: next }) }) }
 }
 

@@ -32,6 +32,8 @@ export async function withData(
   const deadline = parts.clock.monotonic() + RESPONSE.msMax
   let bytesLeft = RESPONSE.bytesMax
   const read = async ({ job, id }: WantedJob, reader: MessageReader): Promise<DataFields> => {
+    // Otherwise, all jobs that remain after the deadline would be omitted in one turn.
+    if (task.isDue()) await task.yield()
     if ((job.message_bytes ?? 0) >= bytesLeft || parts.clock.monotonic() > deadline) return OMITTED
     const record = await readJobData(parts, { topic, group, id }, checkScope, reader)
     if (task.isDue(Math.ceil(sizeOfRecord(record) / 64))) await task.yield()

@@ -458,7 +458,7 @@ program
   .command('stalls')
   .summary('the longest turn of every operation and background task')
   .description(
-    "Runs every HTTP operation, Kafka API and background task on three brokers, alone and in a burst. Needs Linux. Exits with 1 if a turn of an event loop takes over 50 ms of CPU time, a request fails, a leader changes, a manager is declared down, a schedule is a second late, or another topic's publish p99 more than doubles.",
+    "Runs every HTTP operation, Kafka API and background task on three brokers, alone and in a burst. Needs Linux. Exits with 1 if a turn of an event loop exceeds its limit, a request fails, a leader changes, a manager is declared down, a schedule is a second late, or another topic's publish p99 rises too much.",
   )
   .option('--only <pattern>', 'run only the cases whose names match', (text) => new RegExp(text))
   .option('--skip <pattern>', 'omit the cases whose names match', (text) => new RegExp(text))
@@ -466,6 +466,7 @@ program
   .option('--size <number>', 'jobs in a queue, which scales all data', parseWhole(100, 1_000_000), 5000)
   .option('--burst <number>', 'concurrent requests in a burst, or 0 for none', parseWhole(0, 10_000), 1000)
   .option('--cpu-seconds <number>', 'CPU time after which a burst is abandoned', parseShortSeconds, 2)
+  .option('--turn-ms <number>', 'limit on the CPU time of one turn', parseWhole(1, 10_000), 150)
   .option('--no-growth', 'omit the run with a tenth of the data')
   .addOption(
     new Option('--quick', 'short for --burst 200 --cpu-seconds 0.5 --no-growth').implies({

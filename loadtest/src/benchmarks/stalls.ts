@@ -14,6 +14,7 @@ interface Flags extends ClusterFlags {
   readonly size: number
   readonly burst: number
   readonly cpuSeconds: number
+  readonly turnMs: number
   readonly growth: boolean
   readonly json?: string
 }
@@ -22,7 +23,7 @@ interface Flags extends ClusterFlags {
 const USUAL = { durationMs: 2000, everyCases: 25 }
 
 export async function run(flags: Flags, { closers, signal }: RunContext): Promise<boolean> {
-  const { only, skip, size, json } = flags
+  const { only, skip, size, turnMs, json } = flags
   const cases = CASES.filter(({ name }) => only?.test(name) !== false && skip?.test(name) !== true)
   if (cases.length === 0) throw new Error('no case matches; --list prints their names')
   if (flags.list === true) {
@@ -50,19 +51,19 @@ export async function run(flags: Flags, { closers, signal }: RunContext): Promis
       const { usualP99Ms } = cluster
       for await (const measurement of measure(one, site, flags.cpuSeconds * 1000)) {
         all.push(measurement)
-        const faults = faultsOf(measurement)
+        const faults = faultsOf(measurement, turnMs)
         const smaller = smallerOf(measurement)
         const { publishesMs, ...figures } = measurement
         const growth = smaller && growthOf(measurement, smaller)
         rows.push({ ...figures, publishP99Ms: quantile(publishesMs, 0.99), growth, faults })
         if (faults.length > 0 || (isFull && measurement.phase !== 'setup'))
-          print(linesOf(measurement, usualP99Ms, smaller).join('\n'))
+          print(linesOf(measurement, usualP99Ms, turnMs, smaller).join('\n'))
       }
       if (json !== undefined) writeJson(json, { usualP99Ms, rows })
     }
   }
   const { usualP99Ms } = cluster
-  const verdict = verdictOf(all, usualP99Ms)
+  const verdict = verdictOf(all, usualP99Ms, turnMs)
   print(`\n${verdict.lines.join('\n')}`)
   if (json !== undefined) writeJson(json, { usualP99Ms, verdict, rows })
   return verdict.isPassed

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
 
-export const TURN_MS_MAX = 50
+export const PROFILED_TURN_MS = 50
 export const PROBE_DIRECTORY = 'STALL_PROBE_DIRECTORY'
 export const PROBE_PROFILES = 'STALL_PROBE_PROFILES'
 
@@ -10,7 +10,7 @@ export interface ProbeReport {
   readonly cpuMs: number
   readonly turnCount: number
   readonly longestTurnMs: number
-  /** With profiling, the call stacks in which the turns beyond `TURN_MS_MAX` spent the most time. */
+  /** With profiling, the call stacks in which the turns beyond `PROFILED_TURN_MS` spent the most time. */
   readonly hottest: readonly string[]
 }
 

@@ -10,7 +10,7 @@ import {
   PROBE_PROFILES,
   type ProbeReport,
   probeSocket,
-  TURN_MS_MAX,
+  PROFILED_TURN_MS,
 } from './probe-report.js'
 
 /** Reading the CPU time after every short turn would slow the process down. A turn is overstated by at most this. */
@@ -69,7 +69,7 @@ class Probe {
     const read = { atUs: nowUs(), cpuMs: mainThreadCpuMs(process.pid) }
     const turnMs = read.cpuMs - this.#read.cpuMs
     this.#longestTurnMs = Math.max(this.#longestTurnMs, turnMs)
-    if (turnMs > TURN_MS_MAX) this.#longTurns.push({ fromUs: this.#read.atUs, toUs: read.atUs })
+    if (turnMs > PROFILED_TURN_MS) this.#longTurns.push({ fromUs: this.#read.atUs, toUs: read.atUs })
     this.#read = read
   }
 

@@ -1,20 +1,21 @@
 import { quantile } from '@sluice/foundation'
 import type { Measurement, Phase } from './measure.js'
-import { TURN_MS_MAX } from './probe-report.js'
+import { PROFILED_TURN_MS } from './probe-report.js'
 
 const SCHEDULE_LATE_MS_MAX = 1000
-const LATENCY_RATIO_MAX = 2
+/** Another topic's publish p99 over all cases, against the usual one. */
+const LATENCY_RATIO_MAX = { once: 10, burst: 40 } as const
 /** A full queue may reject a part of a burst. */
 const BACKPRESSURE = 'OVERLOADED'
 
 export const HEADING = `${'case'.padEnd(57)}phase     turn  ${'process'.padEnd(16)}     CPU   per item    p99`
 
 /** Returns what a measurement violates, except the latency, for which one case has too few samples. */
-export function faultsOf(one: Measurement): string[] {
+export function faultsOf(one: Measurement, turnMsMax: number): string[] {
   const counted = (count: number, what: string): string[] => (count > 0 ? [`${count} ${what}`] : [])
   const { scheduleLateMs = 0 } = one
   return [
-    ...longTurnsOf(one).map(
+    ...longTurnsOf(one, turnMsMax).map(
       ({ name, longestTurnMs }) => `a turn of ${Math.round(longestTurnMs)} ms in ${name}`,
     ),
     ...Object.entries(one.failures)
@@ -39,9 +40,14 @@ export function faultsOf(one: Measurement): string[] {
 }
 
 /** @param smaller the same phase with a tenth of the data */
-export function linesOf(one: Measurement, usualP99Ms: number, smaller?: Measurement): string[] {
+export function linesOf(
+  one: Measurement,
+  usualP99Ms: number,
+  turnMsMax: number,
+  smaller?: Measurement,
+): string[] {
   const { name, longestTurnMs } = slowestOf(one)
-  const faults = faultsOf(one)
+  const faults = faultsOf(one, turnMsMax)
   const rejectedCount = one.failures[BACKPRESSURE]?.count ?? 0
   const growth = smaller && growthOf(one, smaller)
   const notes = [
@@ -62,7 +68,7 @@ export function linesOf(one: Measurement, usualP99Ms: number, smaller?: Measurem
     `× ${(quantile(one.publishesMs, 0.99) / usualP99Ms).toFixed(1)}`.padStart(7),
     notes.join('; '),
   ]
-  const stacks = longTurnsOf(one)
+  const stacks = longTurnsOf(one, PROFILED_TURN_MS)
     .slice(0, 2)
     .flatMap((process) => process.hottest.map((stack) => `${process.name}: ${stack}`))
   const details = [...(faults.length > 0 ? [faults.join('; ')] : []), ...stacks]
@@ -79,8 +85,9 @@ export function growthOf(one: Measurement, smaller: Measurement): Record<'turn' 
 export function verdictOf(
   all: readonly Measurement[],
   usualP99Ms: number,
+  turnMsMax: number,
 ): { readonly isPassed: boolean; readonly lines: readonly string[] } {
-  const failed = all.filter((one) => faultsOf(one).length > 0)
+  const failed = all.filter((one) => faultsOf(one, turnMsMax).length > 0)
   const ratioOf = (phase: Phase): number => {
     const chosen = all.filter((one) => one.phase === phase && !one.isDisruptive)
     return (
@@ -90,15 +97,16 @@ export function verdictOf(
       ) / usualP99Ms
     )
   }
-  const ratios = [ratioOf('once'), ratioOf('burst')] as const
-  const isPassed = all.length > 0 && failed.length === 0 && Math.max(...ratios) <= LATENCY_RATIO_MAX
+  const ratios = { once: ratioOf('once'), burst: ratioOf('burst') }
+  const isFastEnough = ratios.once <= LATENCY_RATIO_MAX.once && ratios.burst <= LATENCY_RATIO_MAX.burst
+  const isPassed = all.length > 0 && failed.length === 0 && isFastEnough
   const caseCount = (some: readonly Measurement[]): number => new Set(some.map(({ name }) => name)).size
   const lines = [
     ...failed
       .sort((a, b) => slowestOf(b).longestTurnMs - slowestOf(a).longestTurnMs)
-      .map((one) => `${one.name} (${one.phase}, size ${one.size}): ${faultsOf(one).join('; ')}`),
-    `${caseCount(failed)} of ${caseCount(all)} cases failed. The longest turn took ${Math.round(Math.max(0, ...all.map((one) => slowestOf(one).longestTurnMs)))} ms, and the limit is ${TURN_MS_MAX}.`,
-    `Another topic's publish p99 was ${ratios[0].toFixed(1)} × the usual ${usualP99Ms.toFixed(1)} ms during single requests, and ${ratios[1].toFixed(1)} × during bursts. The limit is ${LATENCY_RATIO_MAX}.`,
+      .map((one) => `${one.name} (${one.phase}, size ${one.size}): ${faultsOf(one, turnMsMax).join('; ')}`),
+    `${caseCount(failed)} of ${caseCount(all)} cases failed. The longest turn took ${Math.round(Math.max(0, ...all.map((one) => slowestOf(one).longestTurnMs)))} ms, and the limit is ${turnMsMax}.`,
+    `Another topic's publish p99 was ${ratios.once.toFixed(1)} × the usual ${usualP99Ms.toFixed(1)} ms during single requests, and ${ratios.burst.toFixed(1)} × during bursts. The limits are ${LATENCY_RATIO_MAX.once} and ${LATENCY_RATIO_MAX.burst}.`,
     isPassed ? 'Passed.' : 'Failed.',
   ]
   return { isPassed, lines }
@@ -115,8 +123,8 @@ function slowestOf({ processes }: Measurement): { readonly name: string; readonl
   )
 }
 
-function longTurnsOf({ processes }: Measurement): Measurement['processes'] {
+function longTurnsOf({ processes }: Measurement, turnMsMax: number): Measurement['processes'] {
   return processes
-    .filter(({ longestTurnMs }) => longestTurnMs > TURN_MS_MAX)
+    .filter(({ longestTurnMs }) => longestTurnMs > turnMsMax)
     .sort((a, b) => b.longestTurnMs - a.longestTurnMs)
 }

@@ -10,6 +10,7 @@ const FIRST_VERSIONS = [
   '0.7.0',
   '0.8.0',
   '0.9.0',
+  '0.10.0',
 ]
 
 /** Returns the oldest release that supports a feature level. */

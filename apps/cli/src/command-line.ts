@@ -54,7 +54,7 @@ export function createProgram(context = createCommandContext()): Command {
   addRunCommand(program, { ...remoteContext, notice: (text) => notes.notice(text) })
   addStatusCommand(program, context)
   addStorageCommands(program, context)
-  addTopicCommands(program, remoteContext)
+  addTopicCommands(program, { ...remoteContext, notice: (line) => notes.notice(line) })
   addKeyCommands(program, { ...remoteContext, clock, notes })
   addMessageCommands(program, { ...remoteContext, notes, process, clock })
   addOperatorCommands(program, broker, {

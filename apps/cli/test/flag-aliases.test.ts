@@ -41,7 +41,12 @@ async function requestsOf(command: string): Promise<readonly unknown[]> {
   try {
     const env = { SLUICE_URL: `http://127.0.0.1:${(server.address() as AddressInfo).port}` }
     const program = quietProgram()
-    addTopicCommands(program, { env, say: () => undefined, guarded: (action) => action() })
+    addTopicCommands(program, {
+      env,
+      say: () => undefined,
+      notice: () => undefined,
+      guarded: (action) => action(),
+    })
     await program.parseAsync(['topic', ...command.split(' ')], { from: 'user' })
     return bodies
   } finally {

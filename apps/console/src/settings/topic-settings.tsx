@@ -1,6 +1,7 @@
 import { at, request } from '../api.js'
 import type { Topic } from '../responses.js'
 import { bytes, duration } from '../text.js'
+import { compactionWarnings } from './compaction-warnings.js'
 import { RETENTION_SETTINGS } from './retention-settings.js'
 import { type Setting, SettingsForm } from './settings-form.js'
 
@@ -80,5 +81,13 @@ export function TopicSettings({ topic, onSaved }: { readonly topic: Topic; reado
     const body = needsBoth ? { growth, growth_limit: topic.growth_limit, ...changes } : changes
     return request<Topic>('PATCH', at('topics', topic.name), body).finally(onSaved)
   }
-  return <SettingsForm subject={topic.name} settings={SETTINGS} source={topic} save={save} />
+  return (
+    <SettingsForm
+      subject={topic.name}
+      settings={SETTINGS}
+      source={topic}
+      save={save}
+      warningsOf={(changes) => compactionWarnings(topic, changes)}
+    />
+  )
 }

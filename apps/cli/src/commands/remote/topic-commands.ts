@@ -1,6 +1,7 @@
 import type { ResponseOf } from '@sluice/contracts'
 import type { Command } from 'commander'
 import { topicSettings } from '@sluice/domain'
+import { compactionWarnings } from './compaction-warnings.js'
 import { TOPIC_STATS_HEADING, topicStats, topicStatsCells } from './list-stats.js'
 import { parseWhole } from './quantity.js'
 import { addRedriveCommand } from './redrive-command.js'
@@ -15,7 +16,12 @@ interface TopicFlags extends SettingFlags {
   readonly replicas?: number
 }
 
-export function addTopicCommands(program: Command, context: RemoteContext): void {
+interface TopicContext extends RemoteContext {
+  /** Prints a warning to standard error. */
+  readonly notice: (line: string) => void
+}
+
+export function addTopicCommands(program: Command, context: TopicContext): void {
   const topic = program.command('topic').description('create, list, change and delete topics')
   const { say } = context
 
@@ -78,6 +84,7 @@ export function addTopicCommands(program: Command, context: RemoteContext): void
         ? ''
         : ` Replicas are added or removed in the background, until "sluice topic describe ${name}" shows replication_settled as true.`
     say(flags.json === true ? JSON.stringify(response, null, 2) : `Updated topic ${name}.${pending}`)
+    for (const warning of compactionWarnings(settingsOf(flags), response)) context.notice(warning)
   })
 
   addDefaultsCommand(topic, context)

@@ -43,6 +43,14 @@ describe.each(Object.keys(WORKER_KINDS) as (keyof typeof WORKER_KINDS)[])('the w
   )
 })
 
+test.concurrent.each(['threads', 'processes'] as const)(
+  'the worker "%s" keeps stopTimeout with an async handler',
+  async (name) => {
+    const adapter: Adapter = (plan) => ADAPTERS[name]({ ...plan, isAsync: true })
+    await expect(play('stopTimeout', WORKER_KINDS[name], adapter)).resolves.toBeUndefined()
+  },
+)
+
 describe('the worker command of version 0.7.0', () => {
   test.concurrent.each<[WorkerPromise, string]>([
     ['cancelledWhileWaiting', 'startedAfterCancellation'],

@@ -1,7 +1,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Literal
 
 from ._clock import monotonic
 from ._delivery import Delivery
@@ -25,10 +25,10 @@ class Consumer:
         self.settings = settings
         #: The fields that name the consumer in a request. Empty until it is registered.
         self.identity: Mapping[str, object] = {}
-        #: The group's lease duration in seconds, and its delivery limit, from the latest response.
+        #: The group's lease duration in seconds, and its limits, from the latest response.
         self.lease = 30.0
         self.max_deliveries = 0
-        self._max_stalls: int | None = None
+        self.max_stalls: int | None = None
         self.is_time_ordered = False
         #: The monotonic time of a recent response with `avoid_prefetch`. Only a later response clears it.
         self._warned_at: float | None = None
@@ -36,33 +36,30 @@ class Consumer:
     @property
     def promises_starts(self) -> bool:
         """Whether a fetch should have `starts_at_once` if that is true. An older cluster would reject it."""
-        return self._warned_at is not None or self._max_stalls == 0
+        return self._warned_at is not None or self.max_stalls == 0
 
     @property
     def expects_fragile(self) -> bool:
         """Whether a crash could dead-letter the messages that the worker receives next."""
-        return self.promises_starts or (self._max_stalls is None and self.max_deliveries == 1)
-
-    @property
-    def counts_stalls(self) -> bool:
-        return self._max_stalls is not None
+        return self.promises_starts or (self.max_stalls is None and self.max_deliveries == 1)
 
     def is_exhausted(self, delivery: Delivery) -> bool:
         """Whether the job has no attempt left. The group's limit may have changed since the delivery."""
         limit: int = delivery.fields.get("max_deliveries", self.max_deliveries)
         return delivery.count >= limit
 
-    def may_fail_on_expiry(self, delivery: Delivery) -> bool:
-        if self._max_stalls is None:
-            return self.is_exhausted(delivery)
-        return self._max_stalls == 0 or bool(delivery.fields.get("last_attempt"))
+    def expiry_cost(self, delivery: Delivery) -> Literal["attempt", "stall", "failure"]:
+        """What the expiry of the lease would cost the job, as far as the delivery shows."""
+        if delivery.max_stalls is None:
+            return "failure" if self.is_exhausted(delivery) else "attempt"
+        return "failure" if delivery.max_stalls == 0 or delivery.fields.get("last_attempt") else "stall"
 
     def update(self, fetched: Mapping[str, Any]) -> None:
         """Adapts to the response of a fetch."""
         self.lease = fetched.get("lease_ms", self.lease * 1000) / 1000
         self.max_deliveries = fetched.get("max_deliveries", self.max_deliveries)
         if "max_deliveries" in fetched:
-            self._max_stalls = fetched.get("max_stalls")
+            self.max_stalls = fetched.get("max_stalls")
         if fetched.get("avoid_prefetch"):
             self._warned_at = monotonic()
         elif self._warned_at is not None and monotonic() - self._warned_at >= _AVOID_PREFETCH_SECONDS:
@@ -82,7 +79,7 @@ class Consumer:
         self.identity = {"consumer_id": response["consumer_id"], "topic_name": self.settings.topic}
         self.lease = response["settings"]["lease_ms"] / 1000
         self.max_deliveries = response["settings"]["deliveries_max"]
-        self._max_stalls = response["settings"].get("max_stalls")
+        self.max_stalls = response["settings"].get("max_stalls")
         self.is_time_ordered = response["settings"].get("order") == "time"
 
     def _send_at_startup(

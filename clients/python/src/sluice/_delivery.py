@@ -37,6 +37,7 @@ class Delivery:
         "job_id",
         "last_from",
         "max_deliveries",
+        "max_stalls",
         "outcome",
         "progress",
         "sent_progress",
@@ -47,13 +48,20 @@ class Delivery:
     )
 
     def __init__(
-        self, fields: Mapping[str, Any], expires_at: float, leased_at: float, max_deliveries: int
+        self,
+        fields: Mapping[str, Any],
+        expires_at: float,
+        leased_at: float,
+        max_deliveries: int,
+        max_stalls: int | None = None,
     ) -> None:
         self.fields = fields
         self.ack_id: str = fields["ack_id"]
         self.job_id: str = fields["job_id"]
         self.count: int = fields["delivery_count"]
         self.max_deliveries: int = fields.get("max_deliveries", max_deliveries)
+        #: The group's setting at this delivery. The lease records it, so a later change does not apply.
+        self.max_stalls = max_stalls
         #: The monotonic time from which no attempt follows a failure. It is never too early.
         self.last_from = math.inf
         if self.count >= self.max_deliveries:

@@ -79,10 +79,8 @@ class Settlements:
                     delivery.outcome = outcome
                 return
             delivery.state = "settled"
-            if settlement.is_crash and self._consumer.counts_stalls and delivery.stop_reason != "cancelled":
-                # Unlike a last expiry, a nack stores how the process ended, and calls `on_failed`.
-                is_final = self._consumer.may_fail_on_expiry(delivery)
-                settlement = settlement._replace(dead_letter=True) if is_final else STALL
+            if settlement.is_crash:
+                settlement = self._interrupted(delivery, settlement)
             if (
                 delivery.may_have_stopped
                 and settlement.action in ("ack", "nack")
@@ -92,6 +90,8 @@ class Settlements:
                     settlement = SHUTDOWN
                 elif settlement.action == "ack":
                     settlement = _CANCELLED
+            if settlement is SHUTDOWN:
+                settlement = self._interrupted(delivery, settlement)
             delivery.settlement = settlement
             if settlement.action != "ack":
                 result = None
@@ -133,6 +133,15 @@ class Settlements:
 
     def run_final(self) -> None:
         self._drain(self._final)
+
+    def _interrupted(self, delivery: Delivery, nack: Settlement) -> Settlement:
+        """Ends an attempt that a crash or a stop has interrupted, with a stall if the job has one left."""
+        if delivery.max_stalls is None or delivery.stop_reason == "cancelled":
+            return nack
+        if self._consumer.expiry_cost(delivery) == "stall":
+            return STALL
+        # Unlike a last expiry, a nack stores the reason, and calls `on_failed`. Only a crash is final.
+        return nack._replace(dead_letter=True) if nack.is_crash else nack
 
     def _enqueue(
         self, lane: _Lane, delivery: Delivery, settlement: Settlement, result: Result | None
@@ -235,7 +244,7 @@ class Settlements:
             if result and result.problem:
                 log.error("Job %s has completed without its result: %s", delivery.job_id, result.problem)
             # The cluster confirms the ack of a finished message, even if it finished as a dead letter.
-            is_final = self._consumer.may_fail_on_expiry(delivery)
+            is_final = self._consumer.expiry_cost(delivery) == "failure"
             if action == "ack" and is_final and delivery.expires_at <= sent_at:
                 log.warning("Job %s outlasted its last lease, and may be a dead letter.", delivery.job_id)
         if self._hooks is not None:

@@ -1,5 +1,6 @@
 """The adapters of e2e/test/python/worker-contract: a program for threads, and a module for processes."""
 
+import asyncio
 import json
 import os
 import select
@@ -34,6 +35,10 @@ def handle(message):
     post(message.text, message)
 
 
+async def handle_async(message):
+    await asyncio.to_thread(handle, message)
+
+
 def hook(event, message, _):
     post(f"{message.text} {event}: {sluice.job(message.job_id).status().state}", message)
     sluice.publish(f"{message.topic}-events", event)
@@ -41,9 +46,12 @@ def hook(event, message, _):
 
 HOOKS = {f"on_{event}": partial(hook, event) for event in ("completed", "failed") if "hasHooks" in PLAN}
 sluice = Sluice(PLAN["url"], **HOOKS)
+HANDLER = handle_async if "isAsync" in PLAN else handle
 
 if __name__ == "__main__":
-    sluice.work(PLAN["topics"][0], handle, concurrency=PLAN["concurrency"], **OPTIONS)
+    if "stopTimeoutMs" in PLAN:
+        OPTIONS["shutdown_timeout"] = PLAN["stopTimeoutMs"] / 1000
+    sluice.work(PLAN["topics"][0], HANDLER, concurrency=PLAN["concurrency"], **OPTIONS)
 else:
     for topic in PLAN["topics"]:
-        sluice.handler(topic, **OPTIONS)(handle)
+        sluice.handler(topic, **OPTIONS)(HANDLER)

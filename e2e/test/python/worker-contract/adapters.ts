@@ -15,6 +15,9 @@ export interface WorkerPlan {
   /** Turns prefetching on in a worker for which it is optional. */
   readonly prefetches?: true
   readonly timeLimitMs?: number
+  readonly stopTimeoutMs?: number
+  /** Gives a Python worker an `async` handler. */
+  readonly isAsync?: true
   /** The hooks read the job's state, and run a job of their own at the endpoint, such as `slow completed: completed`. */
   readonly hasHooks?: true
 }
@@ -22,13 +25,15 @@ export interface WorkerPlan {
 export type Adapter = (plan: WorkerPlan) => {
   readonly command: readonly string[]
   readonly env?: NodeJS.ProcessEnv
+  /** The worker has no `stopTimeoutMs`, and only a second signal interrupts its jobs. */
+  readonly needsSecondSignal?: true
 }
 
 const PROGRAMS = path.join(CLIENT, 'tests/programs')
 
 const NODE_WORKER = `
   import { Sluice } from '@sluice/client'
-  const { url, endpoint, topics, concurrency, isStrict, timeLimitMs, hasHooks } = JSON.parse(process.env.PLAN)
+  const { url, endpoint, topics, concurrency, isStrict, timeLimitMs, stopTimeoutMs = 15_000, hasHooks } = JSON.parse(process.env.PLAN)
   const post = (name, message, signal) => {
     const job = { message: name, delivery_count: message.deliveryCount, is_last_attempt: message.isLastAttempt }
     const headers = { 'content-type': 'application/json', connection: 'close' }
@@ -40,7 +45,7 @@ const NODE_WORKER = `
     await sluice.publish(message.topic + '-events', event)
   }
   const sluice = new Sluice(url, hasHooks ? { onCompleted: hook('completed'), onFailed: hook('failed') } : {})
-  process.once('SIGTERM', () => void sluice.close({ timeoutMs: 15_000 }))
+  process.once('SIGTERM', () => void sluice.close({ timeoutMs: stopTimeoutMs }))
   const weights = Object.fromEntries(topics.map((topic, index) => [topic, isStrict ? topics.length - index : 1]))
   await sluice.work(weights, { concurrency, strict: isStrict, handlerTimeoutMs: timeLimitMs }, async (message) => {
     if (message.text.endsWith('nacked')) message.nack()
@@ -60,6 +65,7 @@ export function workerCommandOf(client: string): Adapter {
       '--processes',
       String(plan.concurrency),
       ...(plan.prefetches ? ['--prefetch', '16'] : []),
+      ...(plan.stopTimeoutMs === undefined ? [] : ['--shutdown-timeout', String(plan.stopTimeoutMs / 1000)]),
     ],
     env: {
       PLAN: JSON.stringify(plan),
@@ -81,6 +87,6 @@ export const ADAPTERS: Readonly<Record<keyof typeof WORKER_KINDS, Adapter>> = {
   forward: ({ url, endpoint, topics, concurrency, timeLimitMs = 3_600_000 }) => {
     const flags = { url, to: endpoint, group: 'workers', concurrency, timeout: `${timeLimitMs}ms` }
     const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`)
-    return { command: [process.execPath, CLI, 'forward', topics[0]!, ...args] }
+    return { command: [process.execPath, CLI, 'forward', topics[0]!, ...args], needsSecondSignal: true }
   },
 }

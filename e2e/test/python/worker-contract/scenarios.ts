@@ -296,6 +296,30 @@ export const SCENARIOS: Readonly<Record<WorkerPromise, (stage: Stage) => Promise
     expect(stage.attempts.map(({ count }) => count)).toEqual([1, 1])
   },
 
+  async stopTimeout(stage) {
+    await stage.open({ lease_ms: LEASE_MS, max_deliveries: 1, max_stalls: 1 })
+    const names = ['slow 0', 'slow 1']
+    const first = stage.startWorker({ concurrency: 2, stopTimeoutMs: 200, hasHooks: true })
+    for (const [topic, name] of names.entries()) {
+      await stage.publish(name, topic)
+      await stage.started(name)
+    }
+    await stage.interrupt(first)
+    expect(await stage.statesOf(names)).not.toContain('failed')
+    // A hook would appear as another job.
+    expect(stage.names).toEqual(names)
+
+    const second = stage.startWorker({ stopTimeoutMs: 200 })
+    await stage.until(() => stage.attempts.length === 3)
+    const completed = stage.attempts[2]!
+    completed.end()
+    await stage.until(() => stage.attempts.length === 4)
+    await stage.interrupt(second)
+    stage.startWorker()
+    expect(await stage.outcomesOf([completed.name, stage.names[3]!])).toEqual(['completed', 'failed'])
+    expect(stage.attempts.map(({ count }) => count)).toEqual([1, 1, 1, 1])
+  },
+
   async severalTopics(stage) {
     await stage.open()
     const { slow } = await stage.startBusyWorker()

@@ -44,6 +44,7 @@ export class Stage {
   readonly #sluice: Sluice
   #plan: Pick<WorkerPlan, 'url' | 'endpoint'> | undefined
   #isCut = false
+  #needsSecondSignal = false
 
   constructor(port: number, adapter: Adapter, topicCount: number) {
     const prefix = randomUUID().slice(0, 8)
@@ -75,14 +76,22 @@ export class Stage {
   }
 
   startWorker(options: Partial<WorkerPlan> = {}): Worker {
-    const { command, env = {} } = this.#adapter({
+    const { command, env = {}, needsSecondSignal = false } = this.#adapter({
       ...this.#plan!,
       topics: this.topics,
       concurrency: 1,
       ...options,
     })
+    this.#needsSecondSignal = needsSecondSignal
     this.#workers.push(this.#programs.start(command, { env }))
     return this.#workers.at(-1)!
+  }
+
+  /** Stops a worker that has a `stopTimeoutMs`, although its jobs are still running. */
+  async interrupt(worker: Worker): Promise<void> {
+    const stopped = worker.kill('SIGTERM')
+    if (this.#needsSecondSignal) await this.letReact().then(() => worker.kill('SIGTERM'))
+    await stopped
   }
 
   /** Starts a worker whose only handler runs the job `slow`. */

@@ -216,7 +216,7 @@ export class Consumer {
     this.#hooks?.stopAwaitingCaller()
   }
 
-  /** Closes without waiting for user code: the signals of running messages abort, and those that it does not release are nacked. */
+  /** Closes without waiting for user code: the signals of running messages abort, and those that it does not release use a stall or an attempt. */
   async abort(reason: Error): Promise<void> {
     const closed = this.close()
     const { running } = this.#held

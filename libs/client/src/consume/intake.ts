@@ -119,6 +119,7 @@ export class Intake {
         this.#isIsolated(fields, this.policy.deliveriesMax) &&
         (!hasFragile || fields.previous_lease_expired === true)
       const delivery = new Delivery(settler, fields, isIsolated)
+      delivery.stallsMax = this.policy.stallsMax
       if (fields.expires_in_ms !== undefined) delivery.startBy = leasedAt + fields.expires_in_ms
       return delivery
     })

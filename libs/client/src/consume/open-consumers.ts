@@ -112,7 +112,7 @@ export class OpenConsumers {
 
   /**
    * Stops all consumers, and waits for their running handlers and loop bodies. After `timeoutMs`, the unfinished
-   * messages are nacked, unless user code releases them.
+   * messages use a stall or an attempt, unless user code releases them.
    */
   async close(timeoutMs: number | undefined): Promise<void> {
     this.#isClosing = true

@@ -198,8 +198,8 @@ export interface BatchOptions extends WorkOptions {
 export interface CloseOptions {
   /**
    * How long to wait for running handlers and loop bodies, in milliseconds. After that, `message.signal` aborts, and
-   * the messages that are not released within a second are nacked. Without a timeout nothing is aborted: `close()` waits indefinitely for handlers, and 4
-   * seconds for loop bodies.
+   * the messages that are not released within a second are nacked, or use a stall if the group's `maxStalls` leaves them one.
+   * Without a timeout nothing is aborted: `close()` waits indefinitely for handlers, and 4 seconds for loop bodies.
    */
   readonly timeoutMs?: number | undefined
 }

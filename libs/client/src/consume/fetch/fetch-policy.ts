@@ -123,7 +123,7 @@ export class FetchPolicy {
 
   /** Whether a crash could dead-letter the messages that the consumer receives next. */
   get expectsFragile(): boolean {
-    return this.#warnedAt !== undefined || this.survivedExpiries(this.#deliveriesMax) === 0
+    return this.#warnedAt !== undefined || this.#survivedExpiries === 0
   }
 
   /** Whether the consumer prefetches nothing, because it expects fragile jobs. */
@@ -169,9 +169,14 @@ export class FetchPolicy {
     return Math.max(Math.min(this.#capacity.followsUntil - Date.now(), LONG_POLL_MS), this.#drainPollMs)
   }
 
-  /** Returns how often the lease of a new job with this limit of attempts can expire without failing it. */
-  survivedExpiries(deliveriesMax: number): number {
-    return this.#stallsMax ?? deliveriesMax - 1
+  /** The group's `maxStalls`, as of the latest fetch. */
+  get stallsMax(): number | undefined {
+    return this.#stallsMax
+  }
+
+  /** How often the lease of a new job can expire without failing it. */
+  get #survivedExpiries(): number {
+    return this.#stallsMax ?? this.#deliveriesMax - 1
   }
 
   /**
@@ -234,7 +239,7 @@ export class FetchPolicy {
     this.#permitMs = 1000 / (rate_limit ?? Infinity)
     this.#waitsForIdle = false
     this.#drainPollMs = 0
-    if (this.survivedExpiries(this.#deliveriesMax) < GROWING_EXPIRIES_MIN) this.#window.shrinkTo(0)
+    if (this.#survivedExpiries < GROWING_EXPIRIES_MIN) this.#window.shrinkTo(0)
     else if (!this.#hasBacklog) this.#window.shrinkTo(messages.length / 2)
     else if (wasStarved && this.#mayGrow && this.#askedWith >= this.#window.limit) this.#window.grow()
   }

@@ -10,7 +10,7 @@ import { type MessageDelivery, type MessageFields, ReceivedMessage } from '../ha
  *      └────────────┴──────▶ released
  * ```
  * Only `running` counts as a delivery attempt. The lease is extended while a delivery is `prefetched` or `running`, and
- * afterwards only while its nack waits in `PendingNacks`.
+ * afterwards only while its nack waits in `PendingNacks`. An attempt that a stop ends with a stall is `nacked` too.
  */
 type DeliveryState = 'prefetched' | 'running' | 'acked' | 'nacked' | 'released' | 'lost'
 
@@ -53,6 +53,8 @@ export class Delivery implements MessageDelivery {
   readonly ownDeliveriesMax: number | undefined
   /** Whether the job was published with a retry delay, which can be 0. */
   readonly hasOwnDelay: boolean
+  /** The group's `maxStalls` at the time of this delivery. The lease records it, so a later change does not apply. */
+  stallsMax: number | undefined
   /** When the lease may expire, in monotonic milliseconds. */
   expiresAt = Number.POSITIVE_INFINITY
   /** The deadline for starting the job, in monotonic milliseconds. */
@@ -91,6 +93,8 @@ export class Delivery implements MessageDelivery {
   cancellation: Error | undefined
   #state: DeliveryState = 'prefetched'
   readonly #owner: DeliveryOwner
+  /** Whether the cluster has marked the job as one that a crash would fail. */
+  readonly #isMarked: boolean
   /** Unlike `startBy`, this monotonic deadline is never too early, so no attempt follows one that it marks as the last. */
   readonly #expiry: { readonly deadline: number; readonly retryDelayMs: number } | undefined
   /** Created on first use, because most handlers never read `message.signal`. */
@@ -103,6 +107,7 @@ export class Delivery implements MessageDelivery {
     this.ackId = fields.ack_id
     this.logEpoch = fields.log_epoch
     this.isIsolated = isIsolated
+    this.#isMarked = fields.last_attempt === true
     this.ownDeliveriesMax = fields.max_deliveries
     this.hasOwnDelay = fields.has_own_delay === true
     const { expires_in_ms: leftMs, retry_delay_ms: delayMs } = fields
@@ -158,6 +163,12 @@ export class Delivery implements MessageDelivery {
 
   get hasAttemptsLeft(): boolean {
     return this.message.deliveryCount < this.deliveriesMax
+  }
+
+  /** What the expiry of this lease would cost the job, as far as the delivery shows. The cluster decides when it happens. */
+  get expiryCost(): 'attempt' | 'stall' | 'failure' {
+    if (this.stallsMax === undefined) return this.isIsolated || this.deliveriesMax === 1 ? 'failure' : 'attempt'
+    return this.#isMarked || this.stallsMax === 0 ? 'failure' : 'stall'
   }
 
   get canExpire(): boolean {

@@ -41,6 +41,8 @@ export interface SettlementsParts {
 const REST_OF_BATCH_DELAY_MS = 1000
 /** A few requests' worth, so that a queued result reaches even a slow cluster before its lease expires. */
 const QUEUED_RESULT_BYTES_MAX = 1024 * 1024
+/** The shortest lease that an extension accepts. */
+const STALL_LEASE_MS = 1000
 const NOT_POSTPONED =
   'Postponing a message requires feature level 6, so it was nacked with the delay, which used up an attempt.'
 const UPGRADE = 'Upgrade the cluster and raise its feature level.'
@@ -48,7 +50,7 @@ const UPGRADE = 'Upgrade the cluster and raise its feature level.'
 type Send = (deliveries: readonly Delivery[]) => Promise<unknown>
 
 /**
- * Sends acks, nacks and releases. Those of one kind that accumulate while a request is in flight are batched into the
+ * Sends acks, nacks, releases and stalls. Those of one kind that accumulate while a request is in flight are batched into the
  * next request. Only an ack that the cluster may defer holds back no others.
  */
 export class Settlements {
@@ -100,6 +102,13 @@ export class Settlements {
     if (delivery.wasStarted) delivery.isRedelivered = true
     if (delayMs === 0) this.#enqueue('release', delivery, this.#sendRelease)
     else this.#enqueue(`release ${delayMs}`, delivery, (deliveries) => this.#postpone(deliveries, delayMs))
+  }
+
+  /** Shortens the lease to its minimum, because only an expiry uses a stall. */
+  stall(delivery: Delivery): void {
+    invariant(isReturned(delivery), 'a stall is sent only for a nacked or released delivery')
+    delivery.isRedelivered = true
+    this.#enqueue('stall', delivery, this.#sendStall)
   }
 
   /**
@@ -179,6 +188,17 @@ export class Settlements {
         this.#parts.onUnreleased(deliveries)
     } catch (error) {
       // The messages are already available to others, which is all that a release would do.
+      if (!isCode(error, 'LEASE_EXPIRED')) throw error
+    }
+  }
+
+  readonly #sendStall: Send = async (deliveries) => {
+    // An extension that arrived later would restore the full lease.
+    await extensionsOf(deliveries)
+    try {
+      await this.#post('extend', deliveries, { lease_ms: STALL_LEASE_MS })
+    } catch (error) {
+      // These leases have already expired, or their jobs are cancelled. The request has still shortened the others.
       if (!isCode(error, 'LEASE_EXPIRED')) throw error
     }
   }

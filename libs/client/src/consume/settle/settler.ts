@@ -19,7 +19,7 @@ interface SettlerParts
     Pick<SurplusParts, 'neededCount' | 'onRelease'> {
   readonly kind: 'worker' | 'loop'
   readonly capacity: Pick<Capacity, 'prefetch'>
-  readonly policy: Pick<FetchPolicy, 'deliveriesMax' | 'survivedExpiries'>
+  readonly policy: Pick<FetchPolicy, 'deliveriesMax'>
   readonly lifecycle: Lifecycle
   readonly held: HeldDeliveries
   readonly leases: Leases | undefined
@@ -84,7 +84,7 @@ export class Settler implements DeliveryOwner {
   }
 
   ack(delivery: Delivery): void {
-    const isFatal = this.#failsOnExpiry(delivery)
+    const isFatal = delivery.expiryCost === 'failure'
     if (delivery.state === 'lost') {
       delivery.moveTo('nacked')
       this.#parts.onLost(isFatal ? finalLeaseExpired(delivery) : leaseExpired(delivery))
@@ -115,10 +115,7 @@ export class Settler implements DeliveryOwner {
     const { interruption } = delivery
     if (!this.#settle(delivery, 'nacked')) this.#pendingNacks.send(delivery, failure)
     else if (interruption === undefined) this.#sendNack(delivery, failure, delayMs)
-    else {
-      this.#settlements.nack(delivery, { error: interruption.message }, 0)
-      this.#holdBackPartition(delivery)
-    }
+    else this.#interrupt(delivery, interruption)
   }
 
   release(delivery: Delivery, delayMs = 0): void {
@@ -151,7 +148,7 @@ export class Settler implements DeliveryOwner {
     for (const delivery of deliveries) {
       if (!this.#settle(delivery, 'lost')) continue
       // A last attempt that ran beside other messages is repeated alone.
-      delivery.isRedelivered = !this.#failsOnExpiry(delivery)
+      delivery.isRedelivered = delivery.expiryCost !== 'failure'
       this.#holdBackPartition(delivery)
       delivery.abort(leaseExpired(delivery))
     }
@@ -183,8 +180,14 @@ export class Settler implements DeliveryOwner {
     return delivery.ackId !== undefined
   }
 
-  #failsOnExpiry({ isIsolated, deliveriesMax }: Delivery): boolean {
-    return isIsolated || this.#parts.policy.survivedExpiries(deliveriesMax) === 0
+  /**
+   * Ends an attempt that has outlasted the timeout of `close()`. If a crash would only use a stall, so does the stop. Any other
+   * job is nacked, which stores the reason, and retries the job if it has attempts left.
+   */
+  #interrupt(delivery: Delivery, reason: Error): void {
+    if (delivery.expiryCost === 'stall' && delivery.cancellation === undefined) this.#settlements.stall(delivery)
+    else this.#settlements.nack(delivery, { error: reason.message }, 0)
+    this.#holdBackPartition(delivery)
   }
 
   #sendNack(delivery: Delivery, failure: Failure | undefined, delayMs: number | undefined): void {

@@ -1,0 +1,202 @@
+/** What a job is charged when it outlasts the timeout of `close()`. */
+import { once } from 'node:events'
+import { beforeEach, describe, expect, test } from '@jest/globals'
+import type { Job, Message, Sluice, WorkOptions } from '@sluice/client'
+import { eventually } from '@sluice/foundation/testing'
+import { connect, sluice, topic, useCluster } from '../fixture.js'
+import { joinGroup } from './group-member.js'
+
+const WAIT_MS = 30_000
+/** No test can wait for this lease to expire. */
+const LEASE_MS = 3_600_000
+const STOP_ERROR = 'The handler was still running 100 ms after close() was called.'
+const QUIET = { onError: () => undefined }
+
+/** Starts to consume the topic, and passes each message to `handler`. */
+type Start = (client: Sluice, handler: (message: Message) => Promise<unknown>) => unknown
+
+/** For each call of `onFailed`, whether the attempt was the last. */
+let failures: boolean[]
+
+useCluster({ clientPerTest: true, topics: { prefix: 'stop', partitions: 1 } })
+beforeEach(() => {
+  failures = []
+})
+
+const forever = (): Promise<never> => new Promise(() => undefined)
+const aborted = ({ signal }: Message): Promise<unknown> => once(signal, 'abort')
+const add = async (value: string, options = {}): Promise<Job> =>
+  sluice.job(await sluice.publish(topic, value, options))
+const setMaxStalls = (max_stalls: number | null): Promise<unknown> =>
+  sluice.request('PATCH', '/groups/workers', { topic_name: topic, max_stalls })
+const createGroup = (settings: object): Promise<unknown> =>
+  joinGroup(sluice, topic, { lease_ms: LEASE_MS, max_deliveries: 1, ...settings })
+
+function working(options: WorkOptions = {}): Start {
+  return (client, handler) => client.work(topic, { ...QUIET, ...options }, handler)
+}
+
+const looping: Start = async (client, handler) => {
+  for await (const message of client.subscribe(topic, { group: 'workers' })) await handler(message)
+}
+
+function startWorker(start = working(), handler: (message: Message) => Promise<unknown> = forever) {
+  const client = connect({ onFailed: ({ isLastAttempt }) => failures.push(isLastAttempt) })
+  const running: Message[] = []
+  void start(client, (message) => (running.push(message), handler(message)))
+  const started = (count = 1): Promise<void> => eventually(() => expect(running).toHaveLength(count), WAIT_MS)
+  return {
+    running,
+    started,
+    async stop(count = 1): Promise<void> {
+      await started(count)
+      await client.close({ timeoutMs: 100 })
+    },
+  }
+}
+
+async function expectStatus(job: Job, expected: Record<string, unknown>): Promise<void> {
+  await eventually(async () => expect(await job.status()).toMatchObject(expected), WAIT_MS)
+}
+
+/** Expects that the next worker receives the job as its first attempt, after one stall. */
+async function expectStall(job: Job): Promise<void> {
+  await expectStatus(job, { state: 'retrying', attempts: 0, stalls: 1 })
+  const next = startWorker(working(), () => Promise.resolve())
+  await job.result()
+  expect(next.running).toMatchObject([{ deliveryCount: 1, previousLeaseExpired: true }])
+  expect(failures).toEqual([])
+}
+
+test.each<[string, (message: Message) => Promise<unknown>]>([
+  ['ignores its signal', forever],
+  ['reads its signal, but continues', (message) => aborted(message).then(forever)],
+  ['throws at the abort', (message) => aborted(message).then(() => message.signal.throwIfAborted())],
+  ['returns at the abort', aborted],
+  ['nacks at the abort', (message) => aborted(message).then(() => message.nack())],
+  ['has reported progress', (message) => (message.progress(50), forever())],
+  ['has extended its lease', (message) => message.extend({ leaseMs: 2 * LEASE_MS }).then(forever)],
+])('a handler that %s costs its job a stall', async (_, handler) => {
+  await createGroup({ max_stalls: 1 })
+  const job = await add('long')
+  const worker = startWorker(working(), handler)
+  await worker.stop()
+  expect(worker.running[0]!.isLastAttempt).toBe(false)
+  await expectStall(job)
+})
+
+test.each<[string, Start]>([
+  [
+    'a batch worker',
+    (client, handler) => client.workBatch(topic, QUIET, ([message]) => handler(message!)),
+  ],
+  ['a worker of several topics', (client, handler) => client.work({ [topic]: 1, idle: 1 }, QUIET, handler)],
+  ['a loop', looping],
+])('the stop of %s uses a stall', async (_, start) => {
+  await createGroup({ max_stalls: 1 })
+  const job = await add('long')
+  await startWorker(start).stop()
+  await expectStall(job)
+})
+
+test('a job with a single attempt of its own uses a stall', async () => {
+  await createGroup({ max_deliveries: 5, max_stalls: 1 })
+  const job = await add('long', { maxDeliveries: 1 })
+  await startWorker().stop()
+  await expectStall(job)
+})
+
+test('a handler that releases its job at the abort uses neither a stall nor an attempt', async () => {
+  await createGroup({ max_stalls: 1 })
+  const job = await add('long')
+  await startWorker(working(), (message) => aborted(message).then(() => message.release())).stop()
+  const { state, attempts, stalls } = await job.status()
+  expect({ state, attempts, stalls }).toEqual({ state: 'waiting', attempts: 0, stalls: undefined })
+})
+
+test('a job that was cancelled unnoticed ends as cancelled, and the stop reports no error', async () => {
+  await createGroup({ max_stalls: 1 })
+  const job = await add('long')
+  const errors: unknown[] = []
+  const worker = startWorker(working({ onError: (error) => void errors.push(error) }))
+  await worker.started()
+  await job.cancel()
+  await worker.stop()
+  await expectStatus(job, { state: 'cancelled' })
+  expect([errors, failures]).toEqual([[], []])
+})
+
+describe.each(['any', 'key', 'fair', 'partition', 'time'])('in the order %s', (order) => {
+  const ordered = { order, ...(order === 'time' && { window_ms: 1 }) }
+
+  test.each([0, 1, 2])(
+    'with maxStalls %i, one more stop fails a job without attempts, and its error names the stop',
+    async (max_stalls) => {
+      await createGroup({ ...ordered, max_stalls })
+      const job = await add('long', { key: 'ada' })
+      for (let stalls = 1; stalls <= max_stalls; stalls++) {
+        await startWorker().stop()
+        await expectStatus(job, { state: 'retrying', attempts: 0, stalls })
+      }
+      await startWorker().stop()
+      expect(await job.status()).toMatchObject({ state: 'failed', attempts: 1, error: STOP_ERROR })
+      expect(failures).toEqual([true])
+    },
+  )
+})
+
+test.each([0, 1])('with maxStalls %i, a job without a stall left uses up its attempts', async (max_stalls) => {
+  await createGroup({ max_deliveries: 3, max_stalls })
+  const job = await add('long')
+  for (let stops = 0; stops < max_stalls + 3; stops++) await startWorker().stop()
+  expect(await job.status()).toMatchObject({ state: 'failed', attempts: 3, error: STOP_ERROR })
+  expect(failures).toEqual([false, false, true])
+})
+
+test.each(['key', 'partition'])('in the order %s, no later job overtakes a stalled one', async (order) => {
+  await createGroup({ order, max_stalls: 1 })
+  for (const value of 'abc') await add(value, { key: 'ada' })
+  await startWorker(working({ concurrency: 3 })).stop()
+  const next = startWorker(working({ concurrency: 3 }), () => Promise.resolve())
+  await next.started(3)
+  expect(next.running.map(({ text }) => text)).toEqual(['a', 'b', 'c'])
+})
+
+describe('the maxStalls at the delivery applies, as it does to a crash', () => {
+  /** Changes the setting while a worker waits for jobs, and then stops that worker during a job. */
+  async function stopAfterChange(from: number | null, to: number | null): Promise<Job> {
+    await createGroup({ max_stalls: from })
+    const worker = startWorker(working(), ({ text }) => (text === 'long' ? forever() : Promise.resolve()))
+    await (await add('short')).result()
+    await setMaxStalls(to)
+    const job = await add('long')
+    await worker.stop(2)
+    return job
+  }
+
+  test('if it was set after the worker started', async () => {
+    await expectStall(await stopAfterChange(null, 1))
+  })
+
+  test('if it was removed after the worker started', async () => {
+    const job = await stopAfterChange(1, null)
+    expect(await job.status()).toMatchObject({ state: 'failed', error: STOP_ERROR })
+    expect(failures).toEqual([true])
+  })
+
+  test.each([
+    [1, null],
+    [null, 1],
+  ])('if it changed from %s to %s between two running jobs', async (from, to) => {
+    await createGroup({ max_stalls: from })
+    const worker = startWorker(working({ concurrency: 2 }))
+    const earlier = await add('earlier')
+    await worker.started()
+    await setMaxStalls(to)
+    const later = await add('later')
+    await worker.stop(2)
+    const [stalled, failed] = from === null ? [later, earlier] : [earlier, later]
+    await expectStatus(stalled, { state: 'retrying', attempts: 0, stalls: 1 })
+    expect(await failed.status()).toMatchObject({ state: 'failed', error: STOP_ERROR })
+  })
+})

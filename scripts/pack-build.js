@@ -69,9 +69,9 @@ function linkDependencies(sources) {
 
 function compile(sources) {
   const compiler = createRequire(import.meta.url).resolve('@typescript/native/package.json')
-  // Version 0.2.0 has no client library.
-  const client = existsSync(join(sources, 'libs/client')) ? ['libs/client'] : []
-  const projects = [...PROCESSES.map((name) => join('apps', name)), ...client]
+  // The client library exists from version 0.3.0 on, and the BullMQ backend from 0.9.0 on.
+  const libraries = ['libs/client', 'libs/bullmq'].filter((folder) => existsSync(join(sources, folder)))
+  const projects = [...PROCESSES.map((name) => join('apps', name)), ...libraries]
   execFileSync(process.execPath, [join(dirname(compiler), 'bin/tsc'), '-b', ...projects], {
     cwd: sources,
     stdio: 'inherit',

@@ -3,12 +3,14 @@ import { gunzipSync } from 'node:zlib'
 import { RELEASES } from '../../harness/mixed/build.js'
 import type { Declarations } from './declarations.js'
 import type { Descriptions } from './descriptions.js'
+import type { Values } from './values.js'
 
-/** The types and descriptions of a release, which `record-contract.ts` saves. */
+/** The types, descriptions and values of a release, which `record-contract.ts` saves. */
 export interface Contract {
   readonly version: string
   readonly declarations: Declarations
   readonly descriptions: Descriptions
+  readonly values: Values
 }
 
 export const CONTRACT_FILE = new URL('../../../fixtures/released-contract.json.gz', import.meta.url)

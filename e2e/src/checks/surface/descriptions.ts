@@ -10,7 +10,7 @@ type Described = readonly [name: string, text: string]
 export function descriptionsOf(root: string): Descriptions {
   const read = (file: string): string => readFileSync(join(root, 'docs', file), 'utf8')
   const described = [
-    ...openApiDescriptions(JSON.parse(read('openapi.json')), ['http']),
+    ...openApiNodes(JSON.parse(read('openapi.json'))).flatMap(openApiDescriptions),
     ...['cli', 'client', 'python'].flatMap((page) => pageDescriptions(read(`reference/${page}.md`), page)),
   ]
   const descriptions: Record<string, string[]> = {}
@@ -24,22 +24,30 @@ export function descriptionsOf(root: string): Descriptions {
 /** Keys that only structure the document. Names omit them, so a field keeps its name when it moves into a union. */
 const STRUCTURE = /^(paths|components|content|schema|items|anyOf|oneOf|allOf|\w+\/[\w+-]+)$/
 
-function openApiDescriptions(node: unknown, path: readonly string[]): Described[] {
-  if (Array.isArray(node)) return node.flatMap((one) => openApiDescriptions(one, path))
+type Node = Readonly<Record<string, unknown>>
+
+/** Lists every object of an OpenAPI document, with the name of the operation, parameter or field that it belongs to. */
+export function openApiNodes(node: unknown, parent = 'http'): (readonly [name: string, node: Node])[] {
+  if (Array.isArray(node)) return node.flatMap((one) => openApiNodes(one, parent))
   if (typeof node !== 'object' || node === null) return []
-  const here = 'in' in node && 'name' in node ? [...path, String(node.name)] : path
-  return Object.entries(node).flatMap(([key, value]: [string, unknown]): Described[] => {
-    if (key === 'properties')
-      return Object.entries(value as object).flatMap(([field, one]) =>
-        openApiDescriptions(one, [...here, field]),
-      )
-    if (typeof value !== 'string')
-      return openApiDescriptions(value, STRUCTURE.test(key) ? here : [...here, key])
-    if (key === 'summary') return [[[...here, key].join(' '), value]]
+  const name = 'in' in node && 'name' in node ? `${parent} ${String(node.name)}` : parent
+  const inner = Object.entries(node).flatMap(([key, value]: [string, unknown]) => {
+    if (key === 'example' || key === 'default') return []
+    if (key !== 'properties') return openApiNodes(value, STRUCTURE.test(key) ? name : `${name} ${key}`)
+    return Object.entries(value as object).flatMap(([field, one]) => openApiNodes(one, `${name} ${field}`))
+  })
+  return [[name, node as Node], ...inner]
+}
+
+function openApiDescriptions([name, node]: readonly [string, Node]): Described[] {
+  return Object.entries(node).flatMap(([key, value]): Described[] => {
+    if (typeof value !== 'string') return []
+    // Only a reader can tell whether a new pattern accepts everything that the released one did.
+    if (key === 'summary' || key === 'pattern') return [[`${name} ${key}`, value]]
     if (key !== 'description') return []
     // An error response lists its codes. Each is a name of its own, so a new code changes no description.
     const parts = 'x-error-codes' in node ? value.split('\n') : [value]
-    return parts.map((part) => [[...here, ...(/^- `([A-Z_]+)`/.exec(part)?.slice(1) ?? [])].join(' '), part])
+    return parts.map((part) => [[name, ...(/^- `([A-Z_]+)`/.exec(part)?.slice(1) ?? [])].join(' '), part])
   })
 }
 

@@ -7,7 +7,9 @@ const PYTHON_COMMAND = 'clients/python/src/sluice/_processes'
 /** Lists a checkout's settings, flags, request fields and parameters, and the options of its client libraries. */
 export function optionNames(root: string): ReadonlySet<string> {
   const read = (...path: string[]): string => readFileSync(join(root, ...path), 'utf8')
-  const described = Object.keys(descriptionsOf(root)).join('\n')
+  const described = Object.keys(descriptionsOf(root))
+    .filter((name) => !name.endsWith(' pattern'))
+    .join('\n')
   const pythonCommand = readdirSync(join(root, PYTHON_COMMAND))
     .filter((file) => file.endsWith('.py'))
     .map((file) => read(PYTHON_COMMAND, file))

@@ -1,5 +1,6 @@
 import asyncio
 import json
+import threading
 from datetime import timedelta
 from pathlib import Path
 
@@ -70,3 +71,30 @@ def test_a_valid_job_id_is_accepted(sluice, name):
 def test_an_invalid_job_id_is_rejected(sluice, name):
     with pytest.raises(ValueError, match="job id"):
         sluice.job(IDS["invalid"][name], topic=IDS["topic"])
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+def test_only_a_wait_for_a_running_handlers_own_job_warns_and_only_once(
+    sluice, topic, workers, caplog, monkeypatch, is_async
+):
+    def wait(job):
+        with pytest.raises(JobError, match="still active"):
+            asyncio.run(job.result_async(0.2)) if is_async else job.result(0.2)
+
+    def handle(message):
+        sluice.job(message, group="workers").result(LIMIT)
+        wait(sluice.job(message.job_id, group="billing"))
+        counts = [caplog.text.count("job(message, group=")]
+        for _ in range(2):
+            wait(sluice.job(message))
+            counts.append(caplog.text.count("job(message, group="))
+        return counts
+
+    monkeypatch.setattr("sluice._job._own_result_warning", threading.Lock())
+    receipt = sluice.publish(topic, "a")
+    finished = []
+    workers.start(finished.append)
+    sluice.job(receipt).result(LIMIT)
+    sluice.job(finished[0]).result(LIMIT)
+    workers.start(handle, group="billing", results=True, max_deliveries=1)
+    assert sluice.job(receipt, group="billing").result(LIMIT) == [0, 1, 1]

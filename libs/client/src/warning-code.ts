@@ -17,5 +17,7 @@ type LibraryWarningCode =
   | 'SLUICE_OLD_SCHEMA'
   /** A job was published without its `priority`, because the cluster is below feature level 10. */
   | 'SLUICE_OPTION_IGNORED'
+  /** A handler waits for the result of its own job, which cannot finish before the handler does. For another group's job, pass `{ group }` to `job()`. */
+  | 'SLUICE_OWN_RESULT'
   /** An option is ignored, because its name or its value is unknown. */
   | 'SLUICE_UNKNOWN_OPTION'

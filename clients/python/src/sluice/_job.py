@@ -5,6 +5,7 @@ import functools
 import inspect
 import math
 import re
+import threading
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
@@ -16,10 +17,10 @@ from urllib.parse import quote, urlencode
 from . import _checks as checks
 from ._clock import monotonic
 from ._content import Content
-from ._errors import SluiceError
+from ._errors import SluiceError, log
 from ._interrupt import Interrupt
 from ._json import to_json
-from ._message import Message
+from ._message import Message, is_running
 from ._receipt import Receipt
 from ._requests import Requests
 from ._time import Duration, optional_time, to_epoch_ms, to_ms, to_seconds
@@ -36,6 +37,8 @@ _KEYED_ID = re.compile(r"key:(.+)|ticket:(?:[\da-f-]{36}|\d{1,15}\.\d{1,15}):(.*
 _check_label = checks.short_text(200)
 _TIMES = ("published_at", "started_at", "finished_at", "retry_at", "deliver_at", "expires_at")
 _VALUES = ("progress", "result", "result_error", "error", "last_error", "stack", "worker")
+#: The first wait of a handler for its own job takes it and never releases it, so that a process warns once.
+_own_result_warning = threading.Lock()
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,6 +118,8 @@ class Job:
         self.group = group
         self.id = id
         self._requests = requests
+        #: The received message by which the job was named, if it belongs to the same group.
+        self._message: Message | None = None
 
     def __repr__(self) -> str:
         return f"Job(id={self.id!r}, topic={self.topic!r}, group={self.group!r})"
@@ -145,6 +150,7 @@ class Job:
                     raise
                 time.sleep(_POLL_SECONDS)
                 continue
+            self._warn_if_own()
             wait.report_progress(status)
             if wait.has_result(status):
                 return status.result
@@ -171,6 +177,7 @@ class Job:
                     raise
                 await asyncio.sleep(_POLL_SECONDS)
                 continue
+            self._warn_if_own()
             if inspect.isawaitable(reported := wait.report_progress(status)):
                 await reported
             if wait.has_result(status):
@@ -221,6 +228,18 @@ class Job:
         if deliver_at is not None and delay is None:
             return self._move("reschedule", {"deliver_at": to_epoch_ms(deliver_at, "deliver_at")})
         raise ValueError("Pass either delay or deliver_at")
+
+    def _warn_if_own(self) -> None:
+        if self._message is None or not is_running(self._message):
+            return
+        if _own_result_warning.acquire(blocking=False):
+            log.warning(
+                "The handler of job %s in the group %s waits for the result of that job, which cannot finish "
+                "before the handler does. To wait for another group's job, use job(message, group=...). "
+                "To act on this job's result, use on_completed.",
+                self.id,
+                self.group,
+            )
 
     async def _poll(self, wait: _ResultWait) -> Mapping[str, Any]:
         requests = self._requests
@@ -349,6 +368,7 @@ def read_status(job: Job, interrupt: Interrupt) -> JobStatus:
 
 def locate_job(requests: Requests, reference: object, topic: str | None, group: str | None) -> Job:
     topics = {topic}
+    message = reference if isinstance(reference, Message) else None
     if isinstance(reference, Receipt | Message):
         if reference.job_id is None:
             raise ValueError("Below feature level 8, a delayed message has a job id only with a dedup_key")
@@ -370,12 +390,15 @@ def locate_job(requests: Requests, reference: object, topic: str | None, group: 
     if len(topics) != 1:
         problem = "belongs to another topic" if topics else "names no topic, so pass one"
         raise ValueError(f"The job id {reference!r} {problem}")
-    return Job(
+    job = Job(
         requests,
         topic=checks.resource_name(topics.pop(), "topic"),
         group=checks.resource_name(DEFAULT_GROUP if group is None else group, "group"),
         id=reference,
     )
+    if message is not None and message.group == job.group:
+        job._message = message
+    return job
 
 
 @contextmanager

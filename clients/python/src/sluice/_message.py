@@ -161,3 +161,8 @@ class Message(Content):
         encoded = self._owner.encoding.to_json(value, "the progress", _PROGRESS_BYTES_MAX)
         with self._owner.lock:
             self._delivery.report(encoded)
+
+
+def is_running(message: Message) -> bool:
+    """Whether the message's job cannot finish until its handler in this process settles it."""
+    return message._delivery.state == "open"

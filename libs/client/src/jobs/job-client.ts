@@ -1,11 +1,12 @@
 import { setMaxListeners } from 'node:events'
+import { ReceivedMessage } from '../consume/handler/received-message.js'
 import { topicsOf } from '../consume/option-checks.js'
 import { DEFAULT_GROUP } from '../consume/options.js'
 import type { WeightedTopics } from '../consume/pool/worker-pool.js'
 import { guardMethods } from '../database/transaction-guard.js'
 import type { ClusterRequests, RequestOptions } from '../requests/cluster-requests.js'
 import { type StandardSchema, validate, type Validated } from '../standard-schema.js'
-import { checkCancelArgument, rejectUnknownOptions } from '../unknown-options.js'
+import { checkCancelArgument, rejectUnknownOptions, warnOnce } from '../unknown-options.js'
 import { abortSignal, checker, hintsFor, number, ofType, oneOf, TIMER_MS_MAX } from '../value-checks.js'
 import {
   cancelJobs,
@@ -100,7 +101,11 @@ export class JobClient {
             watcher,
             options: given,
             clientTimeoutMs: this.#timeoutMs,
-            decode,
+            decode: (job) => {
+              // A handler that starts the wait and returns at once has ended before the first status arrives.
+              if (ReceivedMessage.isRunningIn(group, reference)) warnOfOwnResult(id, group)
+              return decode(job)
+            },
             resolve: (job, status) => resolve(read(job, status)),
             reject,
           }),
@@ -216,6 +221,16 @@ export class JobClient {
   }
 
   readonly #options = (): RequestOptions => ({ deadline: performance.now() + this.#timeoutMs, isPaced: true })
+}
+
+function warnOfOwnResult(id: string, group: string): void {
+  const code = 'SLUICE_OWN_RESULT'
+  warnOnce(
+    `The handler of job ${id} in the group "${group}" waits for the result of that job, which cannot finish before the handler does.`,
+    () =>
+      "To wait for another group's job, use job(message, { group }). To act on this job's result, use onCompleted.",
+    { code, key: code },
+  )
 }
 
 /** A sum is only as accurate as its least accurate part. */

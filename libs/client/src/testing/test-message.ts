@@ -129,6 +129,8 @@ class RecordedDelivery implements MessageDelivery {
   readonly topic: string
   readonly group: string
   readonly ackId = 'test'
+  /** No job of a cluster waits for a test message. */
+  readonly isRunning = false
   readonly signal: AbortSignal
   readonly isLastAttempt: boolean
   readonly deliveriesMax: number

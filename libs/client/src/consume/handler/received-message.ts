@@ -43,6 +43,8 @@ export interface MessageDelivery {
   readonly signal: AbortSignal
   readonly isLastAttempt: boolean
   readonly deliveriesMax: number
+  /** Whether user code has received the message, and the job cannot finish until it settles it. */
+  readonly isRunning: boolean
   /** The last method that rejected its options. */
   rejectedCall: 'ack' | 'nack' | 'release' | 'extend' | undefined
   setResult(value: unknown): void
@@ -186,6 +188,12 @@ export class ReceivedMessage implements Message {
   /** Nacks a group's message that no handler has received, unless it is settled. @internal */
   static failSkipped(message: Message, error: Error): void {
     if (#delivery in message && message.#delivery.ackId !== undefined) message.#delivery.nack({ error })
+  }
+
+  /** Returns true if the value is a message whose job in this group is running in this process. @internal */
+  static isRunningIn(group: string, value: unknown): boolean {
+    if (typeof value !== 'object' || value === null || !(#delivery in value)) return false
+    return value.#delivery.isRunning && value.#delivery.group === group
   }
 
   release(options: ReleaseOptions = {}): void {

@@ -120,6 +120,10 @@ export class Delivery implements MessageDelivery {
     return this.#state
   }
 
+  get isRunning(): boolean {
+    return this.#state === 'running'
+  }
+
   moveTo(state: DeliveryState): void {
     if (areInvariantsChecked()) {
       invariant(
@@ -167,7 +171,8 @@ export class Delivery implements MessageDelivery {
 
   /** What the expiry of this lease would cost the job, as far as the delivery shows. The cluster decides when it happens. */
   get expiryCost(): 'attempt' | 'stall' | 'failure' {
-    if (this.stallsMax === undefined) return this.isIsolated || this.deliveriesMax === 1 ? 'failure' : 'attempt'
+    if (this.stallsMax === undefined)
+      return this.isIsolated || this.deliveriesMax === 1 ? 'failure' : 'attempt'
     return this.#isMarked || this.stallsMax === 0 ? 'failure' : 'stall'
   }
 

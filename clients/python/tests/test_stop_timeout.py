@@ -128,7 +128,9 @@ def test_a_job_without_a_stall_left_uses_up_its_attempts(group, max_stalls):
     assert (charge_of(job), group.failures) == (("failed", 3, 0, STOP_ERROR), [False, False, True])
 
 
-@pytest.mark.parametrize(("before", "after", "charges"), [(1, None, [STALLED, FAILED]), (None, 1, [FAILED, STALLED])])
+@pytest.mark.parametrize(
+    ("before", "after", "charges"), [(1, None, [STALLED, FAILED]), (None, 1, [FAILED, STALLED])]
+)
 def test_the_max_stalls_at_each_delivery_applies(group, before, after, charges):
     group.create(max_stalls=before)
     client, running = group.start(return_at_stop, concurrency=2)

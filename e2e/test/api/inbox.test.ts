@@ -136,6 +136,27 @@ test('a job does not start if it expires while its claim waits for the database'
   expect(await sluice.listOffsets(`${topic}.dead`)).toMatchObject([{ end: 1 }])
 })
 
+test('a job that outlasts a stop is rolled back, and uses a stall', async () => {
+  const topic = 'stopped'
+  const options = { ...optionsOf(topic), maxDeliveries: 1, maxStalls: 1, leaseMs: 3_600_000 }
+  const job = sluice.job(await sluice.publish(topic, 1), { group: topic })
+  const recorded = deferred<undefined>()
+  const worker = sluice.work(topic, options, async (message, transaction) => {
+    await record(message, transaction)
+    recorded.resolve(undefined)
+    await once(message.signal, 'abort')
+  })
+  await recorded.promise
+  await worker.close({ timeoutMs: 0 })
+  await eventually(
+    async () => expect(await job.status()).toMatchObject({ state: 'retrying', attempts: 0, stalls: 1 }),
+    WAIT_MS,
+  )
+  expect(await effectsOf(topic)).toEqual([])
+  await drain(topic)
+  expect(await effectsOf(topic)).toEqual([1])
+})
+
 test('aroundHandler sees a failed commit and a timeout, and its context reaches the handler', async () => {
   await pool.query('ALTER TABLE effects ADD UNIQUE (n) DEFERRABLE INITIALLY DEFERRED')
   await publish('hooked', [1])

@@ -44,3 +44,17 @@ test('a worker runs each job once with brokers or a read manager of 0.6.0', asyn
   for (const broker of cluster.brokers) await cluster.replace(broker, current)
   expect(await runJobs('old-manager', () => cluster.replace(manager, previous))).toEqual(['a', 'b', 'c'])
 }, 240_000)
+
+test('a stop uses a stall on a cluster of 0.9.0', async () => {
+  cluster = await MixedCluster.start(releasedBuild('0.9.0'), POSTGRES_URL, 1)
+  sluice = new Sluice(`http://127.0.0.1:${cluster.loadBalancer.plan.port}`)
+  await sluice.queue('videos').create({ maxDeliveries: 1, maxStalls: 1, leaseMs: 3_600_000 })
+  const job = sluice.job(await sluice.publish('videos', 'long'))
+  const stopped = sluice.work('videos', () => new Promise(() => void stopped.close({ timeoutMs: 0 })))
+  await stopped
+  void sluice.work('videos', { results: true }, (message) => [
+    message.deliveryCount,
+    message.previousLeaseExpired,
+  ])
+  expect(await job.result()).toEqual([1, true])
+}, 240_000)

@@ -324,7 +324,9 @@ class Worker:
     def _start(self, fetched: Fetched, *, may_start: bool) -> None:
         consumer, size = self._consumer, self._settings.batch_size or 1
         deliveries = [
-            Delivery(fields, fetched.expires_at, fetched.leased_at, consumer.max_deliveries, consumer.max_stalls)
+            Delivery(
+                fields, fetched.expires_at, fetched.leased_at, consumer.max_deliveries, consumer.max_stalls
+            )
             for fields in fetched.messages
         ]
         # A crash would dead-letter prefetched jobs, and a release would waste a permit or break the order.

@@ -76,7 +76,11 @@ export class Stage {
   }
 
   startWorker(options: Partial<WorkerPlan> = {}): Worker {
-    const { command, env = {}, needsSecondSignal = false } = this.#adapter({
+    const {
+      command,
+      env = {},
+      needsSecondSignal = false,
+    } = this.#adapter({
       ...this.#plan!,
       topics: this.topics,
       concurrency: 1,

@@ -71,8 +71,9 @@ test('a forced close neither completes nor fails a running job', async () => {
   const worker = work(() => new Promise(() => undefined), { lockDuration: 2000 })
   await delay(500)
   await worker.close(true)
-  expect(await run(3000)).toMatchObject([{ id: job.id, attemptsStarted: 2 }])
+  expect(await run(3000)).toMatchObject([{ id: job.id, attemptsStarted: 2, stalledCounter: 1 }])
   expect(await job.getState()).toBe('completed')
+  expect(await sluice.job(job.id!).status()).toMatchObject({ attempts: 1 })
 })
 
 test('waitUntilFinished() returns the result of a native worker', async () => {

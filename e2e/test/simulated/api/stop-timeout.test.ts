@@ -18,7 +18,8 @@ type Start = (client: Sluice, handler: (message: Message) => Promise<unknown>) =
 /** For each call of `onFailed`, whether the attempt was the last. */
 let failures: boolean[]
 
-useCluster({ clientPerTest: true, topics: { prefix: 'stop', partitions: 1 } })
+// A stop needs nothing beyond the level that has `maxStalls`.
+useCluster({ featureLevel: 10, clientPerTest: true, topics: { prefix: 'stop', partitions: 1 } })
 beforeEach(() => {
   failures = []
 })
@@ -86,10 +87,7 @@ test.each<[string, (message: Message) => Promise<unknown>]>([
 })
 
 test.each<[string, Start]>([
-  [
-    'a batch worker',
-    (client, handler) => client.workBatch(topic, QUIET, ([message]) => handler(message!)),
-  ],
+  ['a batch worker', (client, handler) => client.workBatch(topic, QUIET, ([message]) => handler(message!))],
   ['a worker of several topics', (client, handler) => client.work({ [topic]: 1, idle: 1 }, QUIET, handler)],
   ['a loop', looping],
 ])('the stop of %s uses a stall', async (_, start) => {
@@ -145,13 +143,16 @@ describe.each(['any', 'key', 'fair', 'partition', 'time'])('in the order %s', (o
   )
 })
 
-test.each([0, 1])('with maxStalls %i, a job without a stall left uses up its attempts', async (max_stalls) => {
-  await createGroup({ max_deliveries: 3, max_stalls })
-  const job = await add('long')
-  for (let stops = 0; stops < max_stalls + 3; stops++) await startWorker().stop()
-  expect(await job.status()).toMatchObject({ state: 'failed', attempts: 3, error: STOP_ERROR })
-  expect(failures).toEqual([false, false, true])
-})
+test.each([0, 1])(
+  'with maxStalls %i, a job without a stall left uses up its attempts',
+  async (max_stalls) => {
+    await createGroup({ max_deliveries: 3, max_stalls })
+    const job = await add('long')
+    for (let stops = 0; stops < max_stalls + 3; stops++) await startWorker().stop()
+    expect(await job.status()).toMatchObject({ state: 'failed', attempts: 3, error: STOP_ERROR })
+    expect(failures).toEqual([false, false, true])
+  },
+)
 
 test.each(['key', 'partition'])('in the order %s, no later job overtakes a stalled one', async (order) => {
   await createGroup({ order, max_stalls: 1 })

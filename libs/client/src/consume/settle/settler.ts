@@ -185,7 +185,8 @@ export class Settler implements DeliveryOwner {
    * job is nacked, which stores the reason, and retries the job if it has attempts left.
    */
   #interrupt(delivery: Delivery, reason: Error): void {
-    if (delivery.expiryCost === 'stall' && delivery.cancellation === undefined) this.#settlements.stall(delivery)
+    if (delivery.expiryCost === 'stall' && delivery.cancellation === undefined)
+      this.#settlements.stall(delivery)
     else this.#settlements.nack(delivery, { error: reason.message }, 0)
     this.#holdBackPartition(delivery)
   }

@@ -28,8 +28,13 @@ const ARRIVAL_MS = 50
 /** Long enough for an election, but not for the brokers to close their silent connections. */
 const ELECTION_MS = 2000
 
-/** The producer epoch and the sequence number that each library sends without idempotence. */
-const LIBRARIES = { KafkaJS: [0, 0], Sarama: [-1, 0], 'kafka-python': [-1, -1] } as const
+/** The producer epoch and the sequence number that each library sends without idempotence, and its version of Produce. */
+const LIBRARIES = {
+  KafkaJS: [0, 0, 7],
+  'ruby-kafka': [0, 0, 3],
+  Sarama: [-1, 0, 7],
+  'kafka-python': [-1, -1, 7],
+} as const
 
 type Library = keyof typeof LIBRARIES
 
@@ -75,7 +80,8 @@ function requestOf(name: string, value: string, batch: Batch) {
 
 /** Returns the batch's offset, or the error code as a string. */
 async function produce(client: WireClient, topic: string, value: string, batch: Batch = {}) {
-  const { responses } = await client.send(PRODUCE, 7, requestOf(topic, value, batch))
+  const version = LIBRARIES[batch.library ?? 'KafkaJS'][2]
+  const { responses } = await client.send(PRODUCE, version, requestOf(topic, value, batch))
   const { errorCode, baseOffset } = responses[0]!.partitionResponses[0]!
   return errorCode === NONE ? baseOffset : String(errorCode)
 }
@@ -165,6 +171,7 @@ test('Sarama is redirected, but the batches of other unnamed clients are forward
   const send = async (library: Library) => produce(await connect(others[0]!), 'unnamed', library, { library })
   expect(await send('Sarama')).toBe(String(NOT_LEADER_OR_FOLLOWER))
   expect(await send('kafka-python')).toBe(1)
+  expect(await send('ruby-kafka')).toBe(2)
 })
 
 test('a forwarded batch needs its scope, and is stored under the alias of its key', async () => {
@@ -229,6 +236,7 @@ test.each<[Library, number, string[]]>([
   ['KafkaJS', -1, ['before', 'crossed']],
   ['Sarama', -1, ['before']],
   ['kafka-python', -1, ['before']],
+  ['ruby-kafka', -1, ['before']],
   ['Sarama', 0, ['before', 'crossed']],
 ])(
   'if a batch of %s with acks=%i crosses the end of its connection, a stopping broker stores %j',
@@ -239,7 +247,8 @@ test.each<[Library, number, string[]]>([
     const [client, lingering] = [await connect(leader), await connect(leader)]
     lingering.socket.allowHalfOpen = true
     await lingering.send(PRODUCE, 7, { acks: -1, topicData: [] })
-    const post = (value: string) => client.post(PRODUCE, 7, requestOf(topic, value, { library, acks }))
+    const post = (value: string) =>
+      client.post(PRODUCE, LIBRARIES[library][2], requestOf(topic, value, { library, acks }))
     post('before')
     await expectStored(topic, ['before'])
     client.socket.prependOnceListener('end', () => post('crossed'))
@@ -249,7 +258,7 @@ test.each<[Library, number, string[]]>([
   },
 )
 
-test.each<Library>(['Sarama', 'kafka-python'])(
+test.each<Library>(['Sarama', 'kafka-python', 'ruby-kafka'])(
   'a stopping broker stores only those pipelined batches of %s that it confirms',
   async (library) => {
     const topic = `pipelined-${library}`

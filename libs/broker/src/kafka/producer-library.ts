@@ -2,7 +2,8 @@ import { habitsOfClientBatch } from '@sluice/domain'
 
 export type ProducerLibrary = 'kafkajs' | 'sarama' | 'other'
 
-const KAFKAJS_PRODUCE_VERSION_MAX = 7
+/** KafkaJS sends the highest version of Produce that it implements: 5 since its release 1.8, and 7 since 1.14. */
+const KAFKAJS_PRODUCE_VERSIONS = { min: 5, max: 7 } as const
 
 /**
  * Recognises a producer's library by header fields that brokers ignore, and that no option of the library changes (ADR 76).
@@ -11,12 +12,13 @@ const KAFKAJS_PRODUCE_VERSION_MAX = 7
  * ```text
  *                              leader epoch   producer epoch and sequence   max timestamp
  *                                             without idempotence
- * KafkaJS                           0              0,  0                    set
+ * KafkaJS, ruby-kafka               0              0,  0                    set
  * Sarama                            0             −1,  0 (at first 0, 0)    −1 until 1.45
  * kafka-python, librdkafka      0 or −1           −1, −1                    set
  * Java, kafka-go                   −1             −1, −1                    set
  * ```
  *
+ * The request's version tells ruby-kafka from KafkaJS: it sends version 3, unless it compresses with zstd, which needs 7.
  * An idempotent producer of another library can look like KafkaJS. Its sequence numbers then prevent duplicates.
  * @param version the version of the produce request
  * @returns `undefined` if the batch has no header
@@ -29,5 +31,6 @@ export function libraryOf(batch: Uint8Array, version: number): ProducerLibrary |
   if (omitsMaxTimestamp) return 'sarama'
   if (producerId < 0n && baseSequence !== 0) return 'other'
   if (producerId < 0n && producerEpoch !== 0) return 'sarama'
-  return version <= KAFKAJS_PRODUCE_VERSION_MAX ? 'kafkajs' : 'other'
+  const { min, max } = KAFKAJS_PRODUCE_VERSIONS
+  return version >= min && version <= max ? 'kafkajs' : 'other'
 }

@@ -22,8 +22,7 @@ function header(
 }
 
 test.each<[string, ProducerLibrary | undefined, Buffer, number]>([
-  ['KafkaJS 1.4', 'kafkajs', header(0, [-1, 0, 0]), 3],
-  ['KafkaJS 1.12', 'kafkajs', header(0, [-1, 0, 0]), 5],
+  ['KafkaJS 1.8', 'kafkajs', header(0, [-1, 0, 0]), 5],
   ['KafkaJS 2.2', 'kafkajs', header(0, [-1, 0, 0]), 7],
   ['idempotent KafkaJS', 'kafkajs', header(0, [9, 2, 40]), 7],
   ['KafkaJS without timestamps', 'kafkajs', header(0, [-1, 0, 0], -1, -1), 7],
@@ -31,6 +30,8 @@ test.each<[string, ProducerLibrary | undefined, Buffer, number]>([
   ['Sarama 1.22', 'sarama', header(0, [-1, -1, 0], -1), 3],
   ['idempotent Sarama 1.22', 'sarama', header(0, [9, 0, 40], -1), 3],
   ['Sarama 1.45.2', 'sarama', header(0, [-1, -1, 0]), 7],
+  ['ruby-kafka', 'other', header(0, [-1, 0, 0]), 3],
+  ['idempotent ruby-kafka', 'other', header(0, [9, 0, 40]), 3],
   ['kafka-python', 'other', header(0, [-1, -1, -1]), 7],
   ['kafka-go', 'other', header(-1, [-1, -1, -1]), 7],
   ['idempotent Java', 'other', header(-1, [9, 0, 40]), 7],

@@ -38,7 +38,7 @@ export const AREAS = {
   ],
   operating: [
     'e2e/test/operating/*.test.ts',
-    'e2e/test/simulated/operating/{abandoned-join,changed-addresses,planned-work,replacement,restored-growth}.test.ts',
+    'e2e/test/simulated/operating/{abandoned-join,changed-addresses,plan-estimates,planned-work,replacement,restored-growth}.test.ts',
     'apps/cli/test/run-cluster.test.ts',
     'loadtest/test/stalls/{probe,sample}.test.ts',
   ],

@@ -138,7 +138,7 @@ describe('a delayed message', () => {
     [{ schedule_id: 'x' }, 'schedule_id needs delay_ms or deliver_at'],
     [{ delay_ms: 1, schedule_id: 'a\nb' }, 'without control characters'],
     [{ delay_ms: 1, dedup_key: 'x', schedule_id: 'x' }, 'cannot be combined with schedule_id'],
-    [{ delay_ms: 1, partition: 2 }, 'can go only to the 1 partitions'],
+    [{ delay_ms: 1, partition: 2 }, 'can go only to the 1 partition that'],
   ])('with %j fails its whole request', async (fields, text) => {
     const body = {
       producer_id: await sluice.createProducer('bad'),

@@ -23,6 +23,11 @@ export function count(value: number | null): string {
   return value === null ? '–' : WHOLE.format(value)
 }
 
+/** Formats a count with its noun, such as `1 job` or `3 jobs`. An irregular noun, or one with a verb, needs `plural`. */
+export function counted(value: number, noun: string, plural = `${noun}s`): string {
+  return `${count(value)} ${value === 1 ? noun : plural}`
+}
+
 /** Formats a rate per second. A low one keeps its decimals, so that it does not look like 0. */
 export function rate(value: number): string {
   return value < 10 ? SHORT.format(value) : WHOLE.format(value)

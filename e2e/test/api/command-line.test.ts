@@ -104,6 +104,11 @@ test('a new topic gets the default retention, unless it opts out', async () => {
   )
 })
 
+test('the list of topics has the singular for a retention of one day or one message', async () => {
+  await respond('sluice topic create daily --retention 1d --retention-messages 1 --retention-acked 36h')
+  expect(await respond('sluice topic list')).toMatch(/^daily .* 1 day, 1 message, 1\.5 days after ack /m)
+})
+
 test("a topic's acks setting is shown and can be changed", async () => {
   await respond('sluice topic create readings --partitions 1 --acks leader')
   expect(await respond('sluice topic describe readings')).toMatch(/^acks +leader$/m)

@@ -82,7 +82,7 @@ test('a user creates a topic, publishes to it, sees the message as text, and del
   const looking = page.locator('section', { hasText: 'From offset' })
   await looking.getByLabel('Key').fill('a & b')
   await looking.getByRole('button', { name: 'Search' }).click()
-  await page.getByText('Searched 1 of 1 messages').waitFor()
+  await page.getByText('Searched 1 of 1 message,').waitFor()
   expect(await page.locator('.messages pre').innerText()).toBe(text)
   expect(await page.locator('.messages code').innerText()).toBe('a & b')
   expect(await page.title()).toBe('Sluice')

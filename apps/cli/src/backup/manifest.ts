@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import type { Omission } from '@sluice/contracts'
 import { decodeText, makeDirectoryDurably, messageOf, writeDurably } from '@sluice/foundation'
 import type { DatabaseShape } from '@sluice/persistence'
+import { counted } from '../terminal/amount-text.js'
 
 const FILE_NAME = 'backup.json'
 const DIRECTORY_FORMAT = 1
@@ -161,7 +162,7 @@ async function problemOf(
 ): Promise<string | undefined> {
   try {
     const found = await digestOfFile(join(directory, path))
-    if (found.bytes !== bytes) return `has ${found.bytes} bytes instead of ${bytes}`
+    if (found.bytes !== bytes) return `has ${counted(found.bytes, 'byte')} instead of ${bytes}`
     return found.sha256 === sha256 ? undefined : 'has the wrong checksum'
   } catch (error) {
     return (error as NodeJS.ErrnoException).code === 'ENOENT' ? 'is missing' : messageOf(error)

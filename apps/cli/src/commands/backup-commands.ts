@@ -8,6 +8,7 @@ import { startParts } from './lifecycle-commands.js'
 import { addConnectionOptions, connect, type RemoteFlags } from './remote/remote-command.js'
 import { loadSettingsFiles } from './run-command.js'
 import { readSettings, type SettingsFlags } from '../settings/settings.js'
+import { counted } from '../terminal/amount-text.js'
 
 interface BackupFlags extends RemoteFlags {
   readonly incremental?: string
@@ -96,7 +97,9 @@ async function backUpOnline(
       flags.incremental === undefined
         ? ''
         : `; ${megabytes(reusedBytes)} are shared with ${flags.incremental}`
-    terminal.plain(`Backed up ${partitionCount} partitions with ${megabytes(bytes)} to ${target}${reused}.`)
+    terminal.plain(
+      `Backed up ${counted(partitionCount, 'partition')} with ${megabytes(bytes)} to ${target}${reused}.`,
+    )
     await warnIfTorn(target, terminal)
     if (await reportOmissions(target, terminal)) process.exitCode = EXIT_INCOMPLETE
   } finally {
@@ -152,7 +155,7 @@ async function restore(source: string, flags: RestoreFlags, context: CommandCont
     const { restoreBroker } = await import('@sluice/broker')
     const { brokerId, replicaCount } = await restoreBroker(process.env, await openContents(source, manifest))
     terminal.plain(
-      `Restored ${replicaCount} replicas on broker ${brokerId}. Restore the other brokers too, and start the cluster.`,
+      `Restored ${counted(replicaCount, 'replica')} on broker ${brokerId}. Restore the other brokers too, and start the cluster.`,
     )
     return
   }

@@ -12,6 +12,7 @@ import { leftovers } from '../supervisor/leftovers.js'
 import { redactedUrl } from '../supervisor/database-url.js'
 import { printable } from '../terminal/printable.js'
 import { table } from '../terminal/text-table.js'
+import { counted } from '../terminal/amount-text.js'
 
 export interface SqlOptions {
   readonly dataDirectory: string
@@ -78,10 +79,8 @@ async function select(broker: BrokerDatabase, { query, rowsMax }: SqlOptions): P
       timeoutMs: STATEMENT_TIMEOUT_MS,
     })
     const count = isCut
-      ? `the first ${rowsMax} rows; --rows shows more`
-      : rows.length === 1
-        ? '1 row'
-        : `${rows.length} rows`
+      ? `the first ${counted(rowsMax, 'row')}; --rows shows more`
+      : counted(rows.length, 'row')
     return [
       ...table([columns, ...rows.map((row) => row.map(shownValue))]),
       `(${count}, from the database of ${broker.name})`,

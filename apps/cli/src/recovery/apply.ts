@@ -21,6 +21,7 @@ import {
 } from './plan.js'
 import { recoveringMembers } from './rolled-back.js'
 import { checkTransactions, type TornTransaction } from './torn-transactions.js'
+import { counted } from '../terminal/amount-text.js'
 
 const RETRY_MS = 250
 /** A step must have time for elections, and for metadata changes to reach the brokers. */
@@ -57,7 +58,9 @@ export async function applyPlan(options: ApplyOptions): Promise<void> {
   }
   await recovery.record()
   if (plan.lost.length > 0)
-    say(`evicted the lost brokers ${plan.lost.map(({ broker_id }) => broker_id).join(', ')} from the cluster`)
+    say(
+      `evicted the lost ${plan.lost.length === 1 ? 'broker' : 'brokers'} ${plan.lost.map(({ broker_id }) => broker_id).join(', ')} from the cluster`,
+    )
   // The producers are fenced by now, and the coordinators cannot yet end transactions in the recovered partitions.
   const { torn, lines } = await checkTransactions(plan, brokers)
   for (const line of lines) say(line)
@@ -133,7 +136,12 @@ class Recovery {
     const { plan, operator } = this.#options
     const { lost, partitions, gone, metadata } = plan
     const ids = lost.map(({ broker_id }) => broker_id)
-    const evicted = ids.length === 0 ? 'no broker is evicted' : `brokers ${ids.join(', ')} are evicted`
+    const evicted =
+      ids.length === 0
+        ? 'no broker is evicted'
+        : ids.length === 1
+          ? `broker ${ids[0]!} is evicted`
+          : `brokers ${ids.join(', ')} are evicted`
     const losses =
       gone.length === 0 ? '' : `; no replica survives of ${shortened(gone.map(({ name }) => name))}`
     await this.#atLeader({
@@ -141,7 +149,7 @@ class Recovery {
       operator,
       lost: ids,
       skips_ids: metadata !== null,
-      summary: `${evicted}; ${groupsOf(plan).length} Raft groups continue with the survivors' data${losses}`,
+      summary: `${evicted}; ${counted(groupsOf(plan).length, 'Raft group continues', 'Raft groups continue')} with the survivors' data${losses}`,
     })
     for (let i = 0; i < partitions.length; i += RECOVERY_GROUPS_MAX)
       await this.#atLeader({
@@ -154,14 +162,15 @@ class Recovery {
 
   async end(torn: readonly TornTransaction[]): Promise<void> {
     const { partitions, gone } = this.#options.plan
-    const lost = gone.length === 0 ? '' : `, ${gone.length} are completely lost`
+    const lost = gone.length === 0 ? '' : `, ${counted(gone.length, 'is', 'are')} completely lost`
     const partial =
       torn.length === 0 ? '' : `; transactions may be partial for ${shortened(torn.map(({ name }) => name))}`
     await this.#atLeader({
       kind: 'end',
-      summary: `${partitions.length} partitions have a leader again${lost}${partial}`
-        .slice(0, SUMMARY_LENGTH_MAX)
-        .toWellFormed(),
+      summary:
+        `${counted(partitions.length, 'partition has', 'partitions have')} a leader again${lost}${partial}`
+          .slice(0, SUMMARY_LENGTH_MAX)
+          .toWellFormed(),
     })
     const more = withoutMajority(this.#options.plan, await this.#views())
     if (more.length > 0)

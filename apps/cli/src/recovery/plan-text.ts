@@ -19,7 +19,7 @@ export function describePlan(plan: RecoveryPlan): readonly string[] {
     ),
     ...gone.map(
       ({ name, replicas, why }) =>
-        `  ${name}: COMPLETELY LOST, with replicas on brokers ${replicas.join(', ')}: ${why}. The plan does not change it.`,
+        `  ${name}: COMPLETELY LOST, with ${replicas.length === 1 ? 'its replica on broker' : 'replicas on brokers'} ${replicas.join(', ')}: ${why}. The plan does not change it.`,
     ),
     ...later.map(({ name, why }) => `  ${name}: needs another plan after this one is applied: ${why}`),
     untouched === 1

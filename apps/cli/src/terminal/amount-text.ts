@@ -10,7 +10,7 @@ export function durationText(ms: number): string {
   return `${Math.round(seconds / 86_400)} days`
 }
 
-/** Formats a count with its noun, such as `1 replica` or `3 replicas`. */
-export function counted(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`
+/** Formats a count with its noun, such as `1 replica` or `3 replicas`. An irregular noun, or one with a verb, needs `plural`. */
+export function counted(count: number, noun: string, plural = `${noun}s`): string {
+  return `${count} ${count === 1 ? noun : plural}`
 }

@@ -1,5 +1,5 @@
 import { ApiFailure, at, request } from '../api.js'
-import { count } from '../text.js'
+import { count, counted } from '../text.js'
 import type { Letter } from './letter.js'
 
 export type Verb = 'Retry' | 'Discard'
@@ -54,5 +54,5 @@ export async function resolveLetters({ topic, verb, letters, isStopped, onResolv
 }
 
 export function lettersOf(size: number): string {
-  return `${count(size)} dead letter${size === 1 ? '' : 's'}`
+  return counted(size, 'dead letter')
 }

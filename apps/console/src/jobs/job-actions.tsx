@@ -5,7 +5,7 @@ import { ApiFailure, at, request } from '../api.js'
 import { Confirmation } from '../parts/confirmation.js'
 import { type May, useMay } from '../permissions.js'
 import type { Job } from '../responses.js'
-import { count } from '../text.js'
+import { counted } from '../text.js'
 import { isOverdue, titleOf } from './job-facts.js'
 import { MoveJob } from './move-job.js'
 
@@ -221,7 +221,7 @@ export function ExpiredNotice({ jobCount }: { readonly jobCount: number }) {
 }
 
 export function jobsText(jobCount: number): string {
-  return jobCount === 1 ? '1 job' : `${count(jobCount)} jobs`
+  return counted(jobCount, 'job')
 }
 
 /** Returns the sentence that follows the report of a cancellation, or an empty string. */

@@ -1,6 +1,6 @@
 import { RelativeTime } from '../parts/relative-time.js'
 import type { Job } from '../responses.js'
-import { bytes, count, duration } from '../text.js'
+import { bytes, counted, duration } from '../text.js'
 import { useNow } from '../use-now.js'
 import { jobsLink } from './job-place.js'
 
@@ -40,9 +40,9 @@ export function JobFacts({ job }: { readonly job: Job }) {
   return (
     <p class="place job-facts">
       <StateBadge state={state} />
-      {attempts > 0 && <span>{attempts === 1 ? '1 attempt' : `${count(attempts)} attempts`}</span>}
+      {attempts > 0 && <span>{counted(attempts, 'attempt')}</span>}
       {max_deliveries !== undefined && <span>maximum deliveries {max_deliveries}</span>}
-      {stalls !== undefined && <span>{stalls === 1 ? '1 stall' : `${stalls} stalls`}</span>}
+      {stalls !== undefined && <span>{counted(stalls, 'stall')}</span>}
       {priority !== undefined && <span>priority {priority}</span>}
       {state === 'retrying' && retry_at === undefined && <span>waiting for a worker</span>}
       {worker !== undefined && (

@@ -12,7 +12,7 @@ import { type Column, Table } from '../parts/table.js'
 import { Allowed } from '../permissions.js'
 import { GroupControls } from '../settings/group-controls.js'
 import { RetryDefaults } from '../settings/retry-defaults.js'
-import { count, lagText } from '../text.js'
+import { count, counted, lagText } from '../text.js'
 import { useResponse } from '../use-response.js'
 
 /** Only this selection is polled, because the full list can have tens of thousands of Kafka groups. */
@@ -55,7 +55,9 @@ function MoreKafkaGroups({
   return (
     <p>
       <button type="button" onClick={() => onSelect(query)}>
-        {omitted === undefined ? 'Show the next Kafka groups' : `Load ${count(omitted)} more Kafka groups`}
+        {omitted === undefined
+          ? 'Show the next Kafka groups'
+          : `Load ${counted(omitted, 'more Kafka group')}`}
       </button>
     </p>
   )

@@ -8,7 +8,7 @@ import { Failure } from '../parts/failure.js'
 import { Fold } from '../parts/fold.js'
 import { PartitionSelect } from '../parts/partition-select.js'
 import { type Column, Table } from '../parts/table.js'
-import { count } from '../text.js'
+import { count, counted } from '../text.js'
 
 const PAGE_SIZE = 50
 
@@ -116,7 +116,7 @@ function Results({ topic, search }: { readonly topic: string; readonly search: S
 function extentOf(ranges: readonly Range[], found: number): string {
   const searched = ranges.reduce((sum, { from, to }) => sum + to - from, 0)
   const stored = ranges.reduce((sum, { start, end }) => sum + end - start, 0)
-  return `Searched ${count(searched)} of ${count(stored)} messages, and found ${count(found)}.`
+  return `Searched ${count(searched)} of ${counted(stored, 'message')}, and found ${count(found)}.`
 }
 
 function offsetsOf(first: number, end: number): string {

@@ -7,7 +7,7 @@ import { Chart } from '../parts/chart.js'
 import { Failure } from '../parts/failure.js'
 import { Problems, problemsOf } from '../parts/problems.js'
 import { Allowed } from '../permissions.js'
-import { count, duration, rate } from '../text.js'
+import { count, counted, duration, rate } from '../text.js'
 import { useResponse } from '../use-response.js'
 
 const EVERY_MS = 3000
@@ -110,10 +110,6 @@ function brokersText(total: number, aliveCount: number, failingCount: number): s
   return failingCount > 0 ? `${brokers}, ${failingCount} with errors` : `${brokers}, all alive`
 }
 
-function counted(value: number, noun: string): string {
-  return `${count(value)} ${noun}${value === 1 ? '' : 's'}`
-}
-
 function PlanOfMoves() {
   const { data: plan, failure, reload } = useResponse<Plan>('rebalance', 5000)
   const { waiting = 0, moving = 0 } = plan?.moves_by_state ?? {}
@@ -138,7 +134,7 @@ function PlanOfMoves() {
       {plan === undefined ? null : (
         <p>
           Rebalance {plan.rebalance_id} ({plan.reason}) is {plan.state}: {count(done)} of{' '}
-          {count(plan.moves_total)} replica moves have ended.
+          {counted(plan.moves_total, 'replica move has', 'replica moves have')} ended.
           {plan.expected_ms > 0 ? ` Time remaining: about ${duration(plan.expected_ms)}.` : ''}{' '}
           <progress value={done} max={Math.max(plan.moves_total, 1)} aria-label="Rebalance progress" />
         </p>

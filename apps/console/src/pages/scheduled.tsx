@@ -4,7 +4,7 @@ import { at } from '../api.js'
 import { type Column, Table } from '../parts/table.js'
 import { optionsOf, overlapOf, previewOf, repeatOf, setterOf } from '../schedules/schedule-facts.js'
 import { useScheduledActions } from '../schedules/scheduled-actions.js'
-import { count, moment } from '../text.js'
+import { count, counted, moment } from '../text.js'
 import { useResponse } from '../use-response.js'
 
 type Page = ResponseOf<'listScheduled'>
@@ -68,7 +68,7 @@ function List({ page, actionsOf }: ListParts) {
   const actions: Column<Waiting> = { name: 'Actions', cell: actionsOf }
   const more =
     page.count > page.messages.length
-      ? `, of which ${page.messages.length} are shown: the earliest, and then the schedules`
+      ? `, of which ${counted(page.messages.length, 'is', 'are')} shown: the earliest, and then the schedules`
       : ''
   return (
     <section>

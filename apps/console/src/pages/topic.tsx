@@ -8,7 +8,7 @@ import { Fold } from '../parts/fold.js'
 import { type Column, Table } from '../parts/table.js'
 import { Allowed } from '../permissions.js'
 import { TopicSettings } from '../settings/topic-settings.js'
-import { bytes, count, duration, moment } from '../text.js'
+import { bytes, count, counted, duration, moment } from '../text.js'
 import { useResponse } from '../use-response.js'
 import { useRate } from '../use-rate.js'
 import { DeadLetters } from './dead-letters.js'
@@ -96,7 +96,7 @@ function settingsOf(topic: Topic): readonly string[] {
     ...(retention_by_key === true ? ['compacted by key'] : []),
     ...(retention_ms === undefined ? [] : [duration(retention_ms)]),
     ...(retention_bytes === undefined ? [] : [`${bytes(retention_bytes)} per partition`]),
-    ...(retention_messages === undefined ? [] : [`${count(retention_messages)} messages per partition`]),
+    ...(retention_messages === undefined ? [] : [`${counted(retention_messages, 'message')} per partition`]),
     ...(retention_acked_ms === undefined ? [] : [`${duration(retention_acked_ms)} after ack`]),
   ]
   return [

@@ -185,7 +185,7 @@ describe.each([7, 8])('at feature level %i', (level) => {
     )
     await expect(old.send('deregister')).rejects.toMatchObject({ code: 'GROUP_NOT_EMPTY' })
     expect(await run('group', 'delete', 'workers', '--topic', topic, '--discard-jobs')).toContain(
-      'Discarded 1 delayed, 2 waiting and 1 failed jobs. The delayed messages stay scheduled',
+      'Discarded 1 delayed, 2 waiting and 1 failed job. The delayed messages stay scheduled',
     )
   })
 

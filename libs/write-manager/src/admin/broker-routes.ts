@@ -55,7 +55,7 @@ export function addBrokerRoutes(app: FastifyInstance, parts: BrokerRouteParts): 
 
   serve(app, API.rebalance, async (request, http) => {
     const plan = await brokers.rebalance(request, askerOf(http))
-    const message = `${request.dryRun ? 'A rebalance would need' : 'Started a rebalance with'} ${plan.moves.length} moves`
+    const message = `${request.dryRun ? 'A rebalance would need' : 'Started a rebalance with'} ${plan.moves.length} ${plan.moves.length === 1 ? 'move' : 'moves'}`
     return { ...proposedView(plan, cluster.metadata.state), message }
   })
 

@@ -132,7 +132,7 @@ export function permanentPartition(
   if (number <= topic.keyPartitions) return topic.partitions[number - 1]
   throw new BrokerError(
     'INVALID_REQUEST',
-    `a message with a delay or a source can go only to the ${topic.keyPartitions} partitions that topic ${topic.name} was created with, not to partition ${number}`,
+    `a message with a delay or a source can go only to the ${topic.keyPartitions} ${topic.keyPartitions === 1 ? 'partition' : 'partitions'} that topic ${topic.name} was created with, not to partition ${number}`,
     { field: 'partition' },
   )
 }

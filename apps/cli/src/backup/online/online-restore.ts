@@ -13,6 +13,7 @@ import { PortClaims } from '../../supervisor/port-claims.js'
 import { choosePorts } from '../../supervisor/ports.js'
 import { entryOf } from '../../supervisor/process-plan.js'
 import { beginRestore, type RestoreParts, startOnce } from '../cluster-restore.js'
+import { counted } from '../../terminal/amount-text.js'
 
 /**
  * Restores an online backup into a new data directory, as a new cluster with the number of brokers that the settings
@@ -67,7 +68,7 @@ async function restoreBrokers(
     const plans = planBrokers(shape, ports, urls, scripts)
     for (const { name, env } of plans) {
       const { replicaCount } = await restoreBroker({ ...baseEnv, ...env }, backup)
-      terminal.progress(`restored ${replicaCount} replicas on ${name}`)
+      terminal.progress(`restored ${counted(replicaCount, 'replica')} on ${name}`)
     }
     const processes = plans.map((plan) => entryOf(plan, undefined))
     writeClusterFile(paths.clusterFile, { version: 1, clusterId, host, port, postgresUrl: null, processes })

@@ -3,6 +3,7 @@ import type { Sluice } from '@sluice/client'
 import type { Clock } from '@sluice/foundation'
 import { type Command, InvalidArgumentError } from 'commander'
 import { printRows, remoteCommand, type RemoteContext } from './remote-command.js'
+import { counted } from '../../terminal/amount-text.js'
 
 interface BenchFlags {
   readonly messages: number
@@ -73,7 +74,10 @@ async function measure(parts: {
   const all = sluice.subscribe(topic, { follow: false })
   while ((await all.next()).done !== true) count++
   const read = rateSince(reading)
-  if (count !== messages) throw new Error(`${messages} messages were published, but ${count} were consumed`)
+  if (count !== messages)
+    throw new Error(
+      `${counted(messages, 'message was', 'messages were')} published, but ${counted(count, 'was', 'were')} consumed`,
+    )
 
   const times: number[] = []
   for (let i = 0; i < SINGLE_COUNT; i++) {

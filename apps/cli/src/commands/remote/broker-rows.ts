@@ -1,4 +1,4 @@
-import { bytesText } from '../../terminal/amount-text.js'
+import { bytesText, counted } from '../../terminal/amount-text.js'
 import { addressOf, type BrokerView, livenessOf } from './broker-view.js'
 
 export function brokerRows(brokers: readonly BrokerView[]): readonly (readonly string[])[] {
@@ -21,5 +21,5 @@ export function brokerRows(brokers: readonly BrokerView[]): readonly (readonly s
 
 function behindText(entries: number): string {
   if (entries === 0) return '-'
-  return entries === 1 ? '1 entry' : `${entries} entries`
+  return counted(entries, 'entry', 'entries')
 }

@@ -9,6 +9,7 @@ import { parseDuration, parseNatural, parseWhole } from './quantity.js'
 import { printRows, remoteCommand, type RemoteFlags } from './remote-command.js'
 import { changedSchedule, CLEARABLE, type Clearable } from './schedule-change.js'
 import { detailRows, nextTickOf, scheduleRows, valueOf, type Waiting } from './schedule-table.js'
+import { counted } from '../../terminal/amount-text.js'
 
 interface SetFlags {
   readonly cron?: string
@@ -49,7 +50,7 @@ export function addScheduleCommands(program: Command, context: MessageContext): 
       response: { count, messages },
     })
     if (flags.json !== true && count > messages.length)
-      context.say(`${count - messages.length} more are waiting.`)
+      context.say(`${counted(count - messages.length, 'more is', 'more are')} waiting.`)
   })
 
   const cancel = delayed

@@ -1,7 +1,7 @@
 import type { ResponseOf } from '@sluice/contracts'
 import type { Command } from 'commander'
 import { RETENTION_SETTINGS } from '@sluice/domain'
-import { durationText } from '../../terminal/amount-text.js'
+import { counted, durationText } from '../../terminal/amount-text.js'
 import { remoteCommand, type RemoteContext } from './remote-command.js'
 import { settingFieldsOf, type SettingFlags, withSettingFlags } from './topic-flags.js'
 
@@ -37,7 +37,7 @@ export function retentionText(topic: Partial<ResponseOf<'getTopic'>>): string {
   const parts = [
     ...(ms === undefined ? [] : [periodText(ms)]),
     ...(bytes === undefined ? [] : [`${Number((bytes / 2 ** 20).toFixed(1))} MiB`]),
-    ...(messages === undefined ? [] : [`${messages} messages`]),
+    ...(messages === undefined ? [] : [counted(messages, 'message')]),
     ...(ackedMs === undefined ? [] : [`${periodText(ackedMs)} after ack`]),
     ...(topic.retention_by_key === true ? ['compacted'] : []),
   ]
@@ -45,5 +45,5 @@ export function retentionText(topic: Partial<ResponseOf<'getTopic'>>): string {
 }
 
 function periodText(ms: number): string {
-  return ms < DAY_MS ? durationText(ms) : `${Number((ms / DAY_MS).toFixed(2))} days`
+  return ms < DAY_MS ? durationText(ms) : counted(Number((ms / DAY_MS).toFixed(2)), 'day')
 }

@@ -35,7 +35,7 @@ export function deadLetterProblem(letters: {
         : 'A consumer'
   const evidence =
     expiredCount > 0 && unreadCount > 0
-      ? `${numberText(unreadCount)} of them have not been examined yet, and may have expired too.`
+      ? `${counted(unreadCount, 'of them has', 'of them have')} not been examined yet, and may have expired too.`
       : `${origin} could not process ${count === 1 ? 'a message' : 'messages'}, most recently ${durationText(newestAgeMs)} ago.`
   const remedy =
     expiredCount === 0

@@ -26,7 +26,7 @@ export function replicaProblems({ brokers, partitions }: Snapshot, state: Metada
       kind: 'under_replicated',
       severity: 'warning',
       summary: `${counted(short.length, 'partition is', 'partitions are')} under-replicated`,
-      detail: `They are available, but tolerate fewer failures. ${missingText(short)}`,
+      detail: `${short.length === 1 ? 'It is available, but tolerates' : 'They are available, but tolerate'} fewer failures. ${missingText(short)}`,
       topics: topicsOf(short),
     })
   const few = all.filter(({ info: { topic, replicas, bootstrapMembers } }) => {

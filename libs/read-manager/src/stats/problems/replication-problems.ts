@@ -1,6 +1,6 @@
 import { METADATA_GROUP } from '@sluice/domain'
 import { reportsOf, type Snapshot } from '../snapshot.js'
-import { durationText, numberText } from './amount-text.js'
+import { counted, durationText } from './amount-text.js'
 import type { Problem } from './problem.js'
 
 /** The window of the alert SluiceReplicasDiffer. */
@@ -106,7 +106,7 @@ export function laggingReplicas(snapshot: Snapshot): readonly Problem[] {
     .map(([id, entries]) => ({
       kind: 'replica_lagging',
       severity: 'warning',
-      summary: `Broker ${id} is lagging by ${numberText(entries)} log entries`,
+      summary: `Broker ${id} is lagging by ${counted(entries, 'log entry', 'log entries')}`,
       detail: 'Unless it is catching up after a restart, check its disk and network.',
       broker_id: id,
     }))

@@ -1,7 +1,7 @@
 import { sumByKey } from '@sluice/domain'
 import { accessKeyStatus, type MetadataState } from '@sluice/metadata'
 import { reportsOf, type Snapshot } from '../snapshot.js'
-import { counted, numberText } from './amount-text.js'
+import { counted } from './amount-text.js'
 import type { Problem } from './problem.js'
 
 const HOUR_SECONDS = 3600
@@ -32,7 +32,7 @@ export function scheduleKeyProblems(snapshot: Snapshot, state: MetadataState): r
         kind: 'schedules_over_rate',
         severity: 'warning',
         summary: `The schedules of access key ${keyId} can exceed its rate limit`,
-        detail: `Its ${schedules} publish up to ${numberText(hourlyTicks)} messages per hour, and its limit is ${numberText(allowed)} requests per hour. ${advice}`,
+        detail: `Its ${counted(count, 'schedule publishes', 'schedules publish')} up to ${counted(hourlyTicks, 'message', 'messages')} per hour, and its limit is ${counted(allowed, 'request', 'requests')} per hour. ${advice}`,
         topic,
         topics: [...topics],
       },

@@ -1,5 +1,5 @@
 import type { ProcessReport } from '@sluice/contracts'
-import { durationText, numberText } from './amount-text.js'
+import { counted, durationText, numberText } from './amount-text.js'
 import type { Problem } from './problem.js'
 
 /** Returns one problem for each process that stalls repeatedly, even if it runs several services. */
@@ -11,7 +11,7 @@ export function stallProblems(reports: readonly ProcessReport[]): readonly Probl
     byId.set(stalls.id, {
       kind: 'process_stalling',
       severity: 'warning',
-      summary: `The event loop of ${process} has stalled ${numberText(count)} times in ${durationText(windowMs)}`,
+      summary: `The event loop of ${process} has stalled ${counted(count, 'time', 'times')} in ${durationText(windowMs)}`,
       detail: `The longest stall took ${numberText(longestMs)} ms of CPU time, mostly for ${activity}. Every other request of that process waits during a stall. Its log names what ran in each one.`,
     })
   }

@@ -10,6 +10,7 @@ import { parseStart, type StartPosition, startOf } from '../start-position.js'
 import { hasField, jsonFormat, type MessageFormat, parseFormat } from './message-format.js'
 import { MessageOutput } from './message-output.js'
 import { TimeLimit } from './time-limit.js'
+import { counted } from '../../../terminal/amount-text.js'
 
 interface ConsumeFlags extends RemoteFlags {
   readonly from?: StartPosition
@@ -109,7 +110,7 @@ async function consume({ sluice, flags, topic, context }: ConsumeCall): Promise<
     signal: AbortSignal.any([interruption(context), output.closed]),
     onSkipped: (partition, skipped) =>
       notes.notice(
-        `${skipped} messages of ${partition} were skipped: retention deleted them, or they were dead letters that were redriven or discarded`,
+        `${counted(skipped, 'message')} of ${partition} ${skipped === 1 ? 'was skipped: retention deleted it, or it was a dead letter that was' : 'were skipped: retention deleted them, or they were dead letters that were'} redriven or discarded`,
       ),
     onLost: (error) => notes.notice(`messages may be redelivered: ${error.message}`),
   })

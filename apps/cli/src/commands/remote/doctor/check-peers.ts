@@ -97,7 +97,7 @@ function clusterDown(missing: readonly LocalProcess[]): Finding {
   return {
     code: 'cluster-down',
     subject: 'cluster',
-    problem: `None of the cluster's ${missing.length} processes is running, but the cluster was not shut down: they were killed, or the machine was restarted.`,
+    problem: `${missing.length === 1 ? "The cluster's only process is not" : `None of the cluster's ${missing.length} processes is`} running, but the cluster was not shut down: ${missing.length === 1 ? 'it was' : 'they were'} killed, or the machine was restarted.`,
     remedy: 'Restart the cluster with "sluice start". No acknowledged message has been lost.',
   }
 }

@@ -14,6 +14,7 @@ import { type EndpointFlags, readEndpoint } from './endpoint.js'
 import { type ExistingGroup, existingGroup, groupOptionsOf } from './forward-group.js'
 import { Forwarder } from './forwarder.js'
 import { PauseNotice } from './pause-notice.js'
+import { counted } from '../../../terminal/amount-text.js'
 
 interface ForwardFlags extends RemoteFlags, EndpointFlags, MetricsFlags, SettingFlags {
   readonly group: string
@@ -170,7 +171,10 @@ function workOptionsOf(
       ? { prefetch: false }
       : { aheadMax: PREFETCHED_MAX }),
     onSkipped: (partition, count) =>
-      log('error', `${count} messages of ${partition} were deleted before they were forwarded.`),
+      log(
+        'error',
+        `${counted(count, 'message')} of ${partition} ${count === 1 ? 'was deleted before it was' : 'were deleted before they were'} forwarded.`,
+      ),
   }
 }
 

@@ -18,6 +18,7 @@ import { nothingPublished, ProduceReport } from './produce-report.js'
 import { checkLines, ProduceRun, type ProduceRunParts } from './produce-run.js'
 import { ProgressLine } from '../../../terminal/progress-line.js'
 import { type ResumeFlags, startPoint, stateFileOf } from './resume.js'
+import { counted } from '../../../terminal/amount-text.js'
 
 interface ProduceFlags extends RemoteFlags, ResumeFlags, InputFlags {
   readonly file?: string
@@ -178,7 +179,7 @@ async function produce({ sluice, flags, topic, texts, context }: ProduceCall): P
     : undefined
   if (known !== undefined && start === undefined)
     notes.notice(
-      `publishing from the beginning; --resume would have continued after ${known.storedCount} messages`,
+      `publishing from the beginning; --resume would have continued after ${counted(known.storedCount, 'message')}`,
     )
   const isTyped = process.stdin.isTTY && texts.length === 0 && flags.file === undefined
   if (isTyped)

@@ -1,6 +1,7 @@
 import type { Clock } from '@sluice/foundation'
 import { failureSentence } from '../../../terminal/system-failure.js'
 import type { ProduceRun } from './produce-run.js'
+import { counted } from '../../../terminal/amount-text.js'
 
 type Counts = Pick<ProduceRun, 'doneCount' | 'storedCount' | 'duplicateCount' | 'isInDoubt' | 'lastPlace'>
 
@@ -29,7 +30,7 @@ export class ProduceReport {
     const perSecond = Math.round((storedCount * 1000) / (this.#clock.monotonic() - this.#startedAt))
     const total = this.#total
     const share = total === undefined ? '' : ` of ${total} (${Math.floor((doneCount * 100) / total)} %)`
-    return `${doneCount}${share} messages, ${perSecond} msg/s`
+    return `${doneCount}${share} ${(total ?? doneCount) === 1 ? 'message' : 'messages'}, ${perSecond} msg/s`
   }
 
   /** Extends an error with the number of messages that were stored before it. */
@@ -64,5 +65,5 @@ export function nothingPublished(error: unknown): Error {
 }
 
 function messages(count: number): string {
-  return count === 1 ? '1 message is' : `${count} messages are`
+  return counted(count, 'message is', 'messages are')
 }

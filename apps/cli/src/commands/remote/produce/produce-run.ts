@@ -4,6 +4,7 @@ import { type LineFormat, messageOfLine, parsesLines } from './message-fields.js
 import type { MessageSender, NumberedMessage, Place } from './message-sender.js'
 import { InputDigest, type ProduceState, type ProduceStateFile, type SendingState } from './produce-state.js'
 import { type Line, locationOf } from './text-lines.js'
+import { counted } from '../../../terminal/amount-text.js'
 
 export interface ProduceRunParts {
   readonly blocks: AsyncIterable<readonly Line[]>
@@ -237,7 +238,7 @@ function* batchesOf(
 
 function changed(count: number): Error {
   return new Error(
-    `cannot resume: the first ${count} messages are already stored, but the input or the flags that format it have changed. ` +
+    `cannot resume: the first ${counted(count, 'message is', 'messages are')} already stored, but the input or the flags that format it have changed. ` +
       'Nothing was sent. Leave out --resume to publish everything again',
   )
 }

@@ -44,7 +44,7 @@ export function explainMessage(
   return {
     answer: [
       ...shown.flatMap((consumer) => explainTo(consumer, offset, now)),
-      ...(left > 0 ? [`The topic has ${left} more consumers.`] : []),
+      ...(left > 0 ? [`The topic has ${counted(left, 'more consumer')}.`] : []),
     ],
     events: [],
     unknown: [

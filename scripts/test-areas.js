@@ -27,7 +27,7 @@ export const AREAS = {
   ],
   faults: [
     'e2e/test/faults/!(bank).test.ts',
-    'e2e/test/simulated/faults/{broken-link,catch-up,damaged-storage,different-state,doubted-jump,forced-recovery,incomplete-state,kill-leader,lost-jobs,many-job-calls,shared-clock-error,slow-storage,workers}.test.ts',
+    'e2e/test/simulated/faults/{broken-link,catch-up,consume-retries,damaged-storage,different-state,doubted-jump,forced-recovery,incomplete-state,kill-leader,lost-jobs,many-job-calls,shared-clock-error,slow-storage,workers}.test.ts',
     'e2e/test/simulated/world/replay.test.ts',
     'libs/broker/test/*/{aborted-ranges-limit,damaged-pages,database-crash,incomplete-state,large-partition-state,partition,partition-catch-up}.test.ts',
     'libs/persistence/test/row-proofs.test.ts',

@@ -74,6 +74,7 @@ export { authorizationOf, challengesFor } from './access/authorization.js'
 export { isNavigation, sourceOf } from './access/request-source.js'
 export { needsAt, OPEN_PATHS, relayedMethodOf } from './access/route-needs.js'
 export { Grants, type Need, parseScope, toScope, transactPatternOf } from './access/scopes.js'
+export { AttemptClock, ATTEMPTS_PER_MS } from './calls/attempt-clock.js'
 export { decodeJson, encodeJson } from './calls/binary.js'
 export { type ClockReport, type ComparedClock, parseClockReport } from './calls/clock-report.js'
 export { PROBLEM_KINDS } from './api/shared/problem.js'
@@ -140,6 +141,7 @@ export type {
   PositionResponse,
   ReadRequest,
   RequeueCall,
+  RequeueResponse,
   RequeueRequest,
   SeekTarget,
 } from './rpc/cursors.js'

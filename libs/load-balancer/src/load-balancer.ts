@@ -1,4 +1,5 @@
 import type { AddressInfo } from 'node:net'
+import { AttemptClock } from '@sluice/contracts'
 import { ByteBudget, type Clock, Closers, delay } from '@sluice/foundation'
 import {
   ADMISSION_LIMITS,
@@ -55,7 +56,14 @@ export async function startLoadBalancer(
     const requestIds = new RequestIds()
     const { requestIdRepeats } = config
     const writeManagers = openManagers('write', { config, closers, logger })
-    const readManagers = openManagers('read', { config, closers, logger, clock: time.clusterClock })
+    const attemptClock = new AttemptClock(clock, clock.now())
+    const readManagers = openManagers('read', {
+      config,
+      closers,
+      logger,
+      clock: time.clusterClock,
+      attemptClock,
+    })
     const undelivered = new Undelivered(
       () => readManagers.managers.flatMap((manager) => manager.relay({ isBulk: false }) ?? []),
       logger,
@@ -65,7 +73,8 @@ export async function startLoadBalancer(
     const encode = config.gzip ? gzipIfAccepted : identity
     const streams = new StreamForwarder()
     const forwarder = new Forwarder(config.requests, {
-      clock: time.clusterClock,
+      clock,
+      attemptClock,
       identities,
       undelivered,
       encode,

@@ -1,3 +1,4 @@
+import type { AttemptClock } from '@sluice/contracts'
 import { type Closers, systemClock } from '@sluice/foundation'
 import type { ClusterClock } from '@sluice/service'
 import type { Logger } from 'pino'
@@ -16,6 +17,7 @@ export function openManagers(
     readonly closers: Closers
     readonly logger: Logger
     readonly clock?: ClusterClock
+    readonly attemptClock?: AttemptClock
   },
 ): ManagerGroup {
   const { config, closers, logger } = parts
@@ -37,6 +39,7 @@ export function openManagers(
     const manager: Manager = new Manager(address, config.managers, onChange, {
       credentials: config.credentials,
       clusterId,
+      attemptClock: parts.attemptClock,
       onUntrusted: (err) =>
         logger.error(
           { manager: address.label, err },

@@ -3,6 +3,7 @@ import { createServer, get, type IncomingMessage, type OutgoingHttpHeaders, type
 import { type AddressInfo, connect } from 'node:net'
 import { gunzipSync } from 'node:zlib'
 import { afterEach, describe, expect, test } from '@jest/globals'
+import { AttemptClock } from '@sluice/contracts'
 import { systemClock } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { RequestCounts } from '@sluice/service'
@@ -98,6 +99,7 @@ describe('a client that disconnects while its response is compressed', () => {
       { requestTimeoutMs: 60_000, waitTimeoutMs: 60_000, requestsMax: 1, responseBytesMax: 1000 },
       {
         clock: systemClock,
+        attemptClock: new AttemptClock(systemClock),
         identities: { of: () => ({ id: '', isClientSupplied: false }) } as unknown as RequestIdentities,
         undelivered: { add: (bytes: Uint8Array) => lost.push(String(bytes)) } as unknown as Undelivered,
         requests: new RequestCounts(),

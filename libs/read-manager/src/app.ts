@@ -6,7 +6,7 @@ import {
   type RunningManager,
   startManager,
 } from '@sluice/broker-client'
-import { deliveryReceipt } from '@sluice/contracts'
+import { AttemptClock, deliveryReceipt } from '@sluice/contracts'
 import { READ_MANAGER, type ReadManagerConfig } from './config.js'
 import { TopicBrowser } from './browse/topic-browser.js'
 import { ConsumerDirectory } from './consumer-directory.js'
@@ -67,7 +67,8 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
   const { metadata, partitions, leaseClient, activity } = cluster
   const watch = new PartitionWatch(partitions, leaseClient)
   closers.add('partition watch', () => watch.close())
-  const requeues = new Requeues({ partitions, clock, logger })
+  const attemptClock = new AttemptClock(clock)
+  const requeues = new Requeues({ partitions, attemptClock, clock, logger })
   closers.add('requeues', () => requeues.close())
   const directory = new ConsumerDirectory(metadata)
   const counts = new DeliveryCounts()
@@ -101,6 +102,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
     permits: new RatePermits({ directory, leaseClient, timeoutMs: partitionTimeoutMs }),
     watch,
     requeues,
+    attemptClock,
     deadLetters,
     members,
     served: new ServedPartitions(),
@@ -138,6 +140,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
     undelivered: (receipt) => consumeService.undelivered(deliveryReceipt.decode(receipt)),
     onProcessReports: (reports) => processes.record(reports),
     clusterTime: () => (time.clusterClock.isAgreed ? clock.now() : undefined),
+    attemptClock,
     serve: ({ app, browsers }) => {
       const commands = new StreamCommands({ offsets, settlement, logger })
       const webSockets = new WebSocketStreams({ streams, commands, browsers, access, guarded, logger })

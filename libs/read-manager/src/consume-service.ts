@@ -1,5 +1,5 @@
 import type { ActivityReporter, MetadataFollower } from '@sluice/broker-client'
-import type { DeliveryReceipt } from '@sluice/contracts'
+import { type AttemptClock, ATTEMPTS_PER_MS, type DeliveryReceipt } from '@sluice/contracts'
 import { BrokerError, hasFeature } from '@sluice/domain'
 import { type Random, systemClock } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
@@ -39,11 +39,9 @@ interface ConsumeParts extends ModeParts {
   readonly longPoll: LongPoll
   readonly pushWaits: PushWaits
   readonly permits: RatePermits
+  readonly attemptClock: AttemptClock
   readonly random: Random
 }
-
-/** A request without an attempt number gets one from the clock, with a random part within the millisecond. */
-const ATTEMPTS_PER_MS = 1024
 
 /**
  * Serves consume requests. It asks the topic's partitions for messages in the way that the consumer's ack mode
@@ -66,10 +64,10 @@ export class ConsumeService {
    * disconnected before the request started
    */
   async consume(request: ConsumeInFlight): Promise<Consumed> {
-    const { directory, activity, longPoll, pushWaits, counts, clock, random } = this.#parts
+    const { directory, activity, longPoll, pushWaits, counts, clock } = this.#parts
     const { messagesMax, hasOthers, defersLast, member, requestId, isBinary = false } = request
     const startedMs = clock.monotonic()
-    const attempt = request.attempt ?? clock.now() * ATTEMPTS_PER_MS + random.below(ATTEMPTS_PER_MS)
+    const attempt = request.attempt ?? this.#newAttempt()
     const caller = new CallerWatch(request.caller, clock)
     const leftMs = (): number =>
       request.waitMs === 0 || longPoll.isStopped ? 0 : startedMs + request.waitMs - clock.monotonic()
@@ -150,6 +148,12 @@ export class ConsumeService {
 
   undelivered(receipt: DeliveryReceipt | undefined): void {
     if (receipt !== undefined) this.#parts.requeues.addDelivery(receipt)
+  }
+
+  /** Numbers a request that no load balancer has numbered, with a random part within the millisecond. */
+  #newAttempt(): number {
+    const { attemptClock, clock, random } = this.#parts
+    return Math.max(clock.now() * ATTEMPTS_PER_MS, attemptClock.now()) + random.below(ATTEMPTS_PER_MS)
   }
 
   /** Reads the partitions once, for as many messages as the consumer's rate limit permits now. */

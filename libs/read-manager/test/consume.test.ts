@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
-import { RPC, RpcMethod } from '@sluice/contracts'
+import { ATTEMPTS_PER_MS, RPC, RpcMethod } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
@@ -640,6 +640,59 @@ describe('when something fails', () => {
         code: 'MANAGER_UNAVAILABLE',
       })
       expect(await take(other, consumer, 2)).toEqual(['c', 'd'])
+    })
+
+    describe('a retry with a lower number than the attempt whose response was lost', () => {
+      const AHEAD = (Date.now() + 3_600_000) * ATTEMPTS_PER_MS
+      const LOWER = { ...ID, 'x-sluice-try': '1000' }
+      let consumer: number
+      const retry = (): Promise<unknown> =>
+        other.request(
+          'POST',
+          '/consumer/consume',
+          { consumer_id: consumer, topic: 'A', max_messages: 2 },
+          LOWER,
+        )
+      const REJECTED = { status: 503, body: { retriable: true, outcome: 'no' } }
+
+      beforeEach(async () => {
+        consumer = await running.register('A')
+        // Without a lookup, this attempt leaves no fence, as if another leader had served it.
+        const first = { 'x-request-id': ID['x-request-id'], 'x-sluice-try': String(AHEAD) }
+        await take(running, consumer, 2, first)
+      })
+
+      test('does not receive messages that the other attempt can still requeue', async () => {
+        expect(await retry()).toMatchObject(REJECTED)
+        const requeue = {
+          consumerId: consumer,
+          requestId: ID['x-request-id'],
+          from: 0,
+          attempt: AHEAD,
+          orEarlier: false,
+        }
+        await running.cluster
+          .partition('A')
+          .replica.leader()
+          .updateConsumer({ kind: 'requeue', ...requeue })
+        expect(await take(running, consumer, 4)).toEqual(['a', 'b', 'c', 'd'])
+      })
+
+      test('does not skip them by responding with those of another partition, and the next retry receives them', async () => {
+        running.cluster.metadata.propose({ kind: 'add-partition', at: 1, topic: 'A' })
+        await publish(running.cluster, { topic: 'A', partition: 2 }, ['x'])
+        await eventually(async () => expect(await take(other, await other.register('A'), 5)).toContain('x'))
+        expect(await retry()).toMatchObject(REJECTED)
+        expect(await take(other, consumer, 2, ID)).toEqual(['a', 'b'])
+        const rest = [...(await take(other, consumer, 5)), ...(await take(other, consumer, 5))]
+        expect(rest.toSorted()).toEqual(['c', 'd', 'x'])
+      })
+
+      test('does not skip them with the empty response of a paused consumer', async () => {
+        await other.request('POST', '/consumer/pause', { consumer_id: consumer, topic: 'A' })
+        expect(await retry()).toMatchObject(REJECTED)
+        expect(await take(other, consumer, 2, ID)).toEqual(['a', 'b'])
+      })
     })
   })
 

@@ -9,6 +9,8 @@ export interface ManagerHealth {
   readonly reachableCount?: number | undefined
   /** The cluster time. Only read managers report it, together with `reachableCount`. */
   readonly time?: number | undefined
+  /** The manager's `AttemptClock`. Present if the load balancer sent its own. */
+  readonly attempt?: number | undefined
 }
 
 /** The cluster according to a manager's copy of the metadata. */
@@ -17,7 +19,7 @@ export interface ClusterView {
   readonly brokers: readonly { readonly host: string; readonly port: number }[]
 }
 
-const FIELDS = ['id', 'brokers', 'host', 'port', 'reachableCount', 'time']
+const FIELDS = ['id', 'brokers', 'host', 'port', 'reachableCount', 'time', 'attempt']
 
 /** Encodes one byte for each flag, followed by the other fields as JSON. */
 export function encodeHealth({
@@ -26,24 +28,28 @@ export function encodeHealth({
   cluster,
   reachableCount,
   time,
+  attempt,
 }: ManagerHealth): Uint8Array {
   const flags = Uint8Array.of(Number(isReady), Number(hasAccessControl))
   if (cluster === undefined && reachableCount === undefined) return flags
-  return Buffer.concat([flags, Buffer.from(JSON.stringify({ ...cluster, reachableCount, time }, FIELDS))])
+  return Buffer.concat([
+    flags,
+    Buffer.from(JSON.stringify({ ...cluster, reachableCount, time, attempt }, FIELDS)),
+  ])
 }
 
 /** @throws Error if the cluster is malformed */
 export function decodeHealth(payload: Uint8Array): ManagerHealth {
   const flags = { isReady: payload[0] === 1, hasAccessControl: payload[1] === 1 }
   if (payload.length <= 2) return flags
-  const { id, brokers, reachableCount, time } = JSON.parse(asBuffer(payload).toString('utf8', 2)) as Record<
-    string,
-    unknown
-  >
+  const { id, brokers, reachableCount, time, attempt } = JSON.parse(
+    asBuffer(payload).toString('utf8', 2),
+  ) as Record<string, unknown>
   const health = {
     ...flags,
     ...(typeof reachableCount === 'number' && { reachableCount }),
     ...(typeof time === 'number' && { time }),
+    ...(typeof attempt === 'number' && { attempt }),
   }
   if (id === undefined && reachableCount !== undefined) return health
   if (typeof id !== 'string' || !Array.isArray(brokers) || !brokers.every(isAddress))

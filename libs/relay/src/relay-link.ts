@@ -1,4 +1,5 @@
 import {
+  type AttemptClock,
   type ProcessReport,
   decodeRelayedResponse,
   encodeRelayedRequest,
@@ -19,11 +20,14 @@ export interface RelayLinkOptions {
   readonly nodeId: string
   readonly random: Random
   readonly credentials?: RpcCredentials | undefined
+  /** Exchanged with the manager's in every health check, and as soon as the link connects. */
+  readonly attemptClock?: AttemptClock | undefined
   /** Called once for a series of connections that fail for lack of a shared cluster secret. */
   readonly onUntrusted?: (error: RpcError) => void
 }
 
 const UNDELIVERED_TIMEOUT_MS = 5000
+const EXCHANGE_TIMEOUT_MS = 5000
 
 /**
  * A load balancer's multiplexed connection to one manager, over which it forwards client requests. It reconnects
@@ -31,14 +35,17 @@ const UNDELIVERED_TIMEOUT_MS = 5000
  */
 export class RelayLink {
   readonly #link: RpcLink
+  readonly #attemptClock: AttemptClock | undefined
 
-  constructor({ host, port, nodeId, random, credentials, onUntrusted }: RelayLinkOptions) {
+  constructor({ host, port, nodeId, random, credentials, attemptClock, onUntrusted }: RelayLinkOptions) {
+    this.#attemptClock = attemptClock
     this.#link = new RpcLink({
       host,
       port,
       identity: { clusterId: '', nodeId, role: 'load-balancer', credentials },
       random,
       ...(onUntrusted === undefined ? {} : { onUntrusted }),
+      ...(attemptClock && { onUp: () => void this.health(EXCHANGE_TIMEOUT_MS) }),
       limits: FRAME_LIMITS,
     })
   }
@@ -57,9 +64,7 @@ export class RelayLink {
 
   /** Tells the manager that the client of a request in flight has disconnected. */
   callerLeft(attempt: number): void {
-    const payload = new Uint8Array(8)
-    new DataView(payload.buffer).setFloat64(0, attempt, true)
-    this.#link.send(RelayMethod.CALLER_LEFT, payload)
+    this.#link.send(RelayMethod.CALLER_LEFT, encodeAttempt(attempt))
   }
 
   /** Returns `unknown` if the connection fails, or the manager's version has no such check. */
@@ -69,8 +74,12 @@ export class RelayLink {
   ): Promise<ManagerHealth | 'timeout' | 'unknown'> {
     try {
       // The second byte asks for `reachableCount` and `time`, which older load balancers cannot decode.
-      const payload = Uint8Array.of(Number(withCluster), 1)
-      return decodeHealth(await this.#link.request(RelayMethod.HEALTH, payload, { timeoutMs }))
+      const flags = Uint8Array.of(Number(withCluster), 1)
+      const payload =
+        this.#attemptClock === undefined ? flags : [flags, encodeAttempt(this.#attemptClock.now())]
+      const health = decodeHealth(await this.#link.request(RelayMethod.HEALTH, payload, { timeoutMs }))
+      if (health.attempt !== undefined) this.#attemptClock?.observe(health.attempt)
+      return health
     } catch (error) {
       return error instanceof RpcError && error.code === 'TIMEOUT' ? 'timeout' : 'unknown'
     }
@@ -98,4 +107,10 @@ export class RelayLink {
   close(): Promise<void> {
     return this.#link.close()
   }
+}
+
+function encodeAttempt(attempt: number): Uint8Array {
+  const bytes = new Uint8Array(8)
+  new DataView(bytes.buffer).setFloat64(0, attempt, true)
+  return bytes
 }

@@ -8,7 +8,10 @@ export const RelayMethod = {
   UNDELIVERED: 3,
   /** A one-way message with the number of managers among which the load balancer distributes requests, in 4 bytes. */
   MANAGER_COUNT: 4,
-  /** A health check. A payload of the byte 1 also asks for the `ClusterView`. Since version 0.5.0. */
+  /**
+   * A health check. A payload of the byte 1 also asks for the `ClusterView`. Since version 0.5.0. From version 0.10.0,
+   * the load balancer's `AttemptClock` can follow the second byte, as a double.
+   */
   HEALTH: 5,
   /** One-way: the load balancer's report, as in the RPC REPORT_PROCESSES. Since version 0.6.0. */
   PROCESS_REPORTS: 250,

@@ -1,5 +1,6 @@
 import type { Server } from 'node:http'
 import {
+  type AttemptClock,
   type ProcessReport,
   decodeRelayedRequest,
   encodeJson,
@@ -45,6 +46,8 @@ export interface RelayServerOptions {
   readonly onProcessReports?: ((reports: readonly ProcessReport[]) => void) | undefined
   /** Without it, load balancers check this manager only over HTTP. */
   readonly health?: () => ManagerHealth
+  /** Passes the highest of the load balancers' attempt clocks on to the others. */
+  readonly attemptClock?: AttemptClock | undefined
   /** Lets load balancers discover the other managers. */
   readonly clusterView?: (() => ClusterView) | undefined
   /** Returns how many brokers this manager is connected to. */
@@ -134,13 +137,21 @@ export class RelayServer {
     if (method === RelayMethod.HEALTH && this.#options.health !== undefined) {
       const { isReady, hasAccessControl, time } = this.#options.health()
       const cluster = payload[0] === 1 ? this.#options.clusterView?.() : undefined
-      const details = payload[1] === 1 && { reachableCount: this.#options.countReachable?.(), time }
+      const attempt = this.#exchangeAttempt(payload.subarray(2))
+      const details = payload[1] === 1 && { reachableCount: this.#options.countReachable?.(), time, attempt }
       return encodeHealth({ isReady: isReady && !this.#isClosing, hasAccessControl, cluster, ...details })
     }
     if (method !== RelayMethod.UNDELIVERED)
       throw new Error(`this version does not support relay method ${method}`)
     this.#options.undelivered(payload)
     return NO_RECEIPT
+  }
+
+  #exchangeAttempt(theirs: Uint8Array): number | undefined {
+    if (theirs.length === 0) return undefined
+    const { attemptClock } = this.#options
+    attemptClock?.observe(attemptOf(theirs))
+    return attemptClock?.now()
   }
 
   async #respond(request: RelayedRequest, connection: RpcConnection): Promise<ByteParts> {

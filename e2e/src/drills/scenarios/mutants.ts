@@ -56,6 +56,19 @@ export const REGRESSIONS: readonly (Omit<Mutant, 'faults'> & { readonly scenario
     caughtBy: ['lease-shared'],
   },
   {
+    id: 'orders-attempts-by-own-clock',
+    bug: 'Load balancers do not share their attempt clocks, so an attempt can requeue what its retry has delivered.',
+    changes: [
+      {
+        file: 'libs/relay/dist/relay-server.js',
+        find: 'attemptClock?.observe(attemptOf(theirs));',
+        replace: '',
+      },
+    ],
+    scenario: 'consume-retries',
+    caughtBy: ['consumer-went-back'],
+  },
+  {
     id: 'truncates-every-log',
     bug: 'Every Raft log is truncated while the write-ahead log is above its limit, so a new replica never catches up.',
     changes: [

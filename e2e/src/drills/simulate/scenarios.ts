@@ -1,5 +1,6 @@
 import { queues } from '../queues/scenario.js'
 import { backups, chaos, transactions } from '../scenarios/chaos.js'
+import { consumeRetries } from '../scenarios/consume-retries.js'
 import { damage } from '../scenarios/damage.js'
 import { days } from '../scenarios/days.js'
 import { degraded } from '../scenarios/degraded/scenario.js'
@@ -25,6 +26,7 @@ export const SCENARIOS = {
   'revoked-keys': revokedKeys,
   'leases-after-clock-jump': leasesAfterClockJump,
   'replica-catch-up': replicaCatchUp,
+  'consume-retries': consumeRetries,
 } as const satisfies Record<string, Scenario>
 
 export type ScenarioName = keyof typeof SCENARIOS

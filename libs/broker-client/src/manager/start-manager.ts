@@ -1,5 +1,6 @@
 import type { AddressInfo } from 'node:net'
 import { AccessControl, admitRelayedRequest, callerOf, guardHttp, opennessOf } from '@sluice/access'
+import type { AttemptClock } from '@sluice/contracts'
 import { type Clock, Closers, type Random } from '@sluice/foundation'
 import {
   ADMISSION_LIMITS,
@@ -65,6 +66,8 @@ export interface ManagerRole {
   readonly onProcessReports?: ProcessReports['record']
   /** The time to report to load balancers. */
   readonly clusterTime?: () => number | undefined
+  /** The clock that load balancers share through this manager. */
+  readonly attemptClock?: AttemptClock
   /** Adds routes and protocols. Closers that it registers run before the server closes. */
   serve(server: ManagerServer): void
   /** Starts background work, just before the server listens. */
@@ -224,6 +227,7 @@ async function createServer(
         hasAccessControl: access.isOn,
         time: clusterTime?.(),
       }),
+      attemptClock: role.attemptClock,
       clusterView: () => ({ id: config.clusterId, brokers: cluster.metadata.state.brokers() }),
       countReachable: () => cluster.countReachable(),
       onProcessReports: role.onProcessReports,

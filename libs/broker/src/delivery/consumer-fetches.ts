@@ -6,6 +6,7 @@ import type {
   PositionResponse,
   ReadRequest,
   RequeueRequest,
+  RequeueResponse,
   SeekTarget,
 } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
@@ -15,7 +16,7 @@ import { ConsumerFilters } from './consumer-filters.js'
 import { seekConsumer } from './consumer-seek.js'
 import { confirmConsumer } from './consumer-state.js'
 import { DeliveredTimes } from './delivered-times.js'
-import { FetchFences } from './fetch-fences.js'
+import { FetchFences, superseded } from './fetch-fences.js'
 import { ForgottenDeliveries } from './forgotten-deliveries.js'
 import { GAPS_PER_REQUEST, type MessageRange } from './gaps.js'
 import { GroupMemberships } from './group-memberships.js'
@@ -94,6 +95,7 @@ export class PartitionFetches {
       await this.#requeueForgotten(request, forgotten)
       return this.fetch(request)
     }
+    if ((this.#forgotten.holderOf(this.#raftGroupId, request) ?? 0) > request.attempt) throw superseded()
     if (request.lookupOnly) return this.#lookUp(request)
     if (!request.autoAck) return this.#browse(request)
     return this.#deliver(request)
@@ -130,7 +132,16 @@ export class PartitionFetches {
   }
 
   /** Does nothing if a retry of the request has since received the messages. */
-  async requeue(request: RequeueRequest): Promise<void> {
+  async requeue(request: RequeueRequest): Promise<RequeueResponse> {
+    await this.#requeue(request)
+    const latest = Math.max(
+      this.#fences.latest(this.#raftGroupId, request),
+      this.#earlierDelivery(request)?.holder ?? this.#forgotten.holderOf(this.#raftGroupId, request) ?? 0,
+    )
+    return latest > request.attempt ? { supersededBy: latest } : {}
+  }
+
+  async #requeue(request: RequeueRequest): Promise<void> {
     this.#fences.requeued(this.#raftGroupId, request)
     const earlier = this.#earlierDelivery(request)
     if (
@@ -193,6 +204,8 @@ export class PartitionFetches {
    */
   async #repeatDelivery(request: FetchRequest, earlier: EarlierDelivery): Promise<FetchResponse> {
     const { holder: attempt } = earlier
+    // Only the holder may send the messages, because its requeue would deliver them again.
+    if (attempt !== undefined && attempt > request.attempt) throw superseded()
     if (request.autoAck && attempt !== undefined && attempt < request.attempt) {
       const held = await this.#leader.updateConsumer(holdOf(request))
       // The delivery was requeued in the meantime, so there is nothing to repeat.

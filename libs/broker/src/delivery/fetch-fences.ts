@@ -47,15 +47,12 @@ export class FetchFences {
       this.#put(raftGroupId, fetch, fetch.attempt)
       return
     }
-    if (known !== undefined && known !== fetch.attempt)
-      throw new BrokerError(
-        'MANAGER_UNAVAILABLE',
-        'this consume request was superseded by a retry, or cancelled',
-        {
-          component: 'read-manager',
-          outcome: 'no',
-        },
-      )
+    if (known !== undefined && known !== fetch.attempt) throw superseded()
+  }
+
+  /** Returns the highest attempt that has looked up or requeued the request's messages, or 0. */
+  latest(raftGroupId: number, request: RequestName): number {
+    return Math.abs(this.#get(raftGroupId, request) ?? 0)
   }
 
   /** Fences a delayed fetch of the attempt that has requeued its messages. */
@@ -78,6 +75,17 @@ export class FetchFences {
     const key = keyOf(raftGroupId, request)
     return this.#newer.get(key) ?? this.#older.get(key)
   }
+}
+
+export function superseded(): BrokerError {
+  return new BrokerError(
+    'MANAGER_UNAVAILABLE',
+    'this consume request was superseded by a retry, or cancelled',
+    {
+      component: 'read-manager',
+      outcome: 'no',
+    },
+  )
 }
 
 function keyOf(raftGroupId: number, { consumerId, requestId }: RequestName): string {

@@ -38,6 +38,15 @@ export class ForgottenDeliveries {
     this.#newerCount = 0
   }
 
+  /** Returns the attempt that holds a request's delivery. */
+  holderOf(
+    raftGroupId: number,
+    { consumerId, requestId }: Pick<Attempt, 'consumerId' | 'requestId'>,
+  ): number | undefined {
+    const key = consumerKey(raftGroupId, consumerId)
+    return (this.#newer.get(key)?.get(requestId) ?? this.#older.get(key)?.get(requestId))?.holder
+  }
+
   /** Removes and returns a request's delivery, unless a later attempt has received it. */
   take(
     raftGroupId: number,

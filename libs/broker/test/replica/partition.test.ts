@@ -408,6 +408,28 @@ describe('consume', () => {
     expect(valuesOf(await one.fetches.fetch(request()))).toEqual(['m80'])
   })
 
+  test.each([
+    ['tracked', 0],
+    ['evicted', 79],
+  ])(
+    'rejects a lower attempt than the holder of a %s delivery, and names the holder',
+    async (_state, count) => {
+      one = await SingleReplica.start()
+      await one.replica.leader().appends.produce(batchOf(Array.from({ length: 100 }, (_, i) => `m${i}`)))
+      const id = requestId(8_300_000)
+      await one.fetches.fetch(request({ requestId: id, attempt: 20 }))
+      await Promise.all(Array.from({ length: count }, () => one.fetches.fetch(request())))
+      await expect(one.fetches.fetch(request({ requestId: id, attempt: 10 }))).rejects.toMatchObject({
+        code: 'MANAGER_UNAVAILABLE',
+        outcome: 'no',
+      })
+      const requeue = { consumerId: 1, requestId: id, from: 0, attempt: 10, orEarlier: true }
+      expect(await one.fetches.requeue(requeue)).toEqual({ supersededBy: 20 })
+      await one.fetches.fetch(request({ requestId: id, attempt: 30, lookupOnly: true }))
+      expect(valuesOf(await one.fetches.fetch(request({ requestId: id, attempt: 30 })))).toEqual(['m0'])
+    },
+  )
+
   test('does not redeliver messages from before a seek', async () => {
     one = await SingleReplica.start()
     await one.replica.leader().appends.produce(batchOf(Array.from({ length: 100 }, (_, i) => `m${i}`)))

@@ -1,4 +1,4 @@
-import { emptyJson, partitionRpc } from '../calls/define-rpc.js'
+import { partitionRpc } from '../calls/define-rpc.js'
 import {
   bool,
   bytes,
@@ -16,6 +16,7 @@ import {
   wideBool,
 } from '../calls/field.js'
 import { gathered } from '../calls/gathered.js'
+import * as json from '../calls/json-shape.js'
 
 const fetchRequest = merged(
   struct({ consumerId: u32, requestId: hexId, messagesMax: u32, bytesMax: u32, attempt: natural }),
@@ -97,6 +98,12 @@ const requeueRequest = struct({
 export type RequeueRequest = Decoded<typeof requeueRequest>
 export type RequeueCall = RequeueRequest & { readonly raftGroupId: number }
 
+const requeueResponse = json.object({
+  /** The highest attempt of the request that the partition knows, if it is higher than this one. Since version 0.10.0. */
+  supersededBy: json.optional(json.number),
+})
+export type RequeueResponse = json.Of<typeof requeueResponse>
+
 const isEmptyRequest = struct({
   consumerId: u32,
   /** The consumer uses per-message acknowledgement. */
@@ -162,7 +169,7 @@ export const CURSOR_RPCS = {
     isCommonPath: true,
     metricLabel: 'release',
     request: requeueRequest,
-    response: emptyJson,
+    response: requeueResponse,
   }),
   /** Returns the end offset once it exceeds `offset`, or after `waitMs`. */
   AWAIT: partitionRpc({

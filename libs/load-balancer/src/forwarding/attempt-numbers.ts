@@ -1,30 +1,28 @@
-import { type Clock, systemRandom, type Random } from '@sluice/foundation'
+import type { AttemptClock } from '@sluice/contracts'
 
 /** The limit regardless of the number of managers. Each request reserves this many attempt numbers. */
 export const ATTEMPTS_PER_REQUEST = 64
-const REQUESTS_PER_MS = 16
-/** After a larger step back, the numbers follow the clock, so that they stay comparable with other load balancers'. */
-const STEP_BACK_MS_MAX = 60_000
 
-/**
- * Generates time-based numbers, all below 2^53, for the attempts to forward a request. A later attempt of the same
- * client request has a higher number. This also holds across load balancers, provided that their clock skew is smaller
- * than the client's retry delay.
- */
+/** Generates the number of each request's first attempt. No two attempts at one load balancer share a number. */
 export class AttemptNumbers {
-  readonly #clock: Clock
-  readonly #random: Random = systemRandom()
-  #last = 0
+  readonly #clock: AttemptClock
+  #lastOrdered = 0
+  #lastUnordered = 0
 
-  constructor(clock: Clock) {
+  constructor(clock: AttemptClock) {
     this.#clock = clock
   }
 
-  /** Returns the number for the first attempt of a new request. */
-  next(): number {
-    const now = this.#clock.now() * REQUESTS_PER_MS + this.#random.below(REQUESTS_PER_MS)
-    const isCorrected = this.#last - now > STEP_BACK_MS_MAX * REQUESTS_PER_MS
-    this.#last = isCorrected ? now : Math.max(this.#last + 1, now)
-    return this.#last * ATTEMPTS_PER_REQUEST
+  /** For a consume request, whose retry must get a higher number at any load balancer. */
+  nextOrdered(): number {
+    const now = Math.floor(this.#clock.now() / ATTEMPTS_PER_REQUEST) * ATTEMPTS_PER_REQUEST
+    this.#lastOrdered = Math.max(this.#lastOrdered + ATTEMPTS_PER_REQUEST, now)
+    this.#clock.observe(this.#lastOrdered)
+    return this.#lastOrdered
+  }
+
+  /** For any other request. A high rate of those would push the ordered numbers ahead of other load balancers'. */
+  nextUnordered(): number {
+    return (this.#lastUnordered += ATTEMPTS_PER_REQUEST)
   }
 }

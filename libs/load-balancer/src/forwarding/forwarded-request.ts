@@ -28,7 +28,7 @@ export interface ForwardedRequestOptions {
   readonly timeoutMs: number
   readonly responseBytesMax: number
   readonly undelivered: Undelivered
-  /** Higher than the attempt numbers of all earlier requests. Retries use the following numbers. */
+  /** Retries use the following numbers. */
   readonly firstAttempt: number
 }
 

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { CONNECTION } from '@sluice/contracts'
+import { type AttemptClock, CONNECTION } from '@sluice/contracts'
 import { arrivalsSeen, type Clock, TurnBudget } from '@sluice/foundation'
 import { BrokerError } from '@sluice/domain'
 import { cleanUpInSlices, type RequestCounts, type Tracing } from '@sluice/service'
@@ -59,6 +59,7 @@ export class Forwarder {
     limits: ForwarderLimits,
     {
       clock,
+      attemptClock,
       identities,
       undelivered,
       encode,
@@ -66,6 +67,7 @@ export class Forwarder {
       tracing,
     }: {
       readonly clock: Clock
+      readonly attemptClock: AttemptClock
       readonly identities: RequestIdentities
       readonly undelivered: Undelivered
       readonly encode: ResponseEncoding
@@ -78,7 +80,7 @@ export class Forwarder {
     this.#deliveries = new DeliveryWatch(undelivered, clock)
     this.#clock = clock
     this.#open = new OpenRequests(clock)
-    this.#attemptNumbers = new AttemptNumbers(clock)
+    this.#attemptNumbers = new AttemptNumbers(attemptClock)
     this.#identities = identities
     this.#encode = encode
     this.#requests = requests
@@ -195,7 +197,7 @@ export class Forwarder {
         timeoutMs,
         responseBytesMax,
         undelivered: this.#undelivered,
-        firstAttempt: this.#attemptNumbers.next(),
+        firstAttempt: rule.waits ? this.#attemptNumbers.nextOrdered() : this.#attemptNumbers.nextUnordered(),
         number: ++this.#lastNumber,
       },
       done,

@@ -54,7 +54,7 @@ export interface ManagerLimits {
   readonly healthTimeoutMs: number
 }
 
-interface ManagerOptions extends Pick<RelayLinkOptions, 'credentials' | 'onUntrusted'> {
+interface ManagerOptions extends Pick<RelayLinkOptions, 'attemptClock' | 'credentials' | 'onUntrusted'> {
   /** Set for a discovered manager, which is up only while it proves that it belongs to this cluster. */
   readonly clusterId?: string | undefined
   /** Called after each successful health check over the relay connection. */
@@ -135,7 +135,7 @@ export class Manager {
     address: ManagerAddress,
     limits: ManagerLimits,
     onChange: (manager: Manager, change: ManagerChange) => void,
-    { clusterId, onCluster, onReport, ...trust }: ManagerOptions,
+    { clusterId, onCluster, onReport, attemptClock, ...trust }: ManagerOptions,
   ) {
     this.address = address
     this.#limits = limits
@@ -144,16 +144,17 @@ export class Manager {
     this.#onCluster = onCluster
     this.#onReport = onReport
     const { hostname, port } = new URL(address.origin)
-    const connect = (): RelayLink =>
+    const connect = (own?: Pick<RelayLinkOptions, 'attemptClock'>): RelayLink =>
       new RelayLink({
         host: hostname.replace(/^\[|\]$/g, ''),
         port: Number(port === '' ? 80 : port),
         nodeId: 'load-balancer',
         random: systemRandom(),
         ...trust,
+        ...own,
       })
     this.#bulk = connect()
-    this.#single = connect()
+    this.#single = connect({ attemptClock })
     this.#tls = trust.credentials?.tls
     const secure = secureConnector(this.#tls, limits.connectTimeoutMs + HANDSHAKE_MS)
     this.#origin = secure === undefined ? address.origin : address.origin.replace(/^http:/, 'https:')

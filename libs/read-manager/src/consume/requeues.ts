@@ -1,5 +1,5 @@
 import type { PartitionClient } from '@sluice/broker-client'
-import type { DeliveryReceipt, RequeueCall } from '@sluice/contracts'
+import type { AttemptClock, DeliveryReceipt, RequeueCall } from '@sluice/contracts'
 import { BrokerError, toGroupId } from '@sluice/domain'
 import { type Clock, delay, endedWithin, toError } from '@sluice/foundation'
 import type { Logger } from 'pino'
@@ -7,6 +7,7 @@ import type { Logger } from 'pino'
 interface Pending {
   readonly call: RequeueCall
   readonly since: number
+  readonly onSuperseded: (() => void) | undefined
   done: Promise<void>
 }
 
@@ -25,6 +26,7 @@ const CLOSE_MS = 2000
  */
 export class Requeues {
   readonly #partitions: Pick<PartitionClient, 'requeue'>
+  readonly #attemptClock: AttemptClock
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #closing = new AbortController()
@@ -35,20 +37,23 @@ export class Requeues {
 
   constructor(parts: {
     readonly partitions: Pick<PartitionClient, 'requeue'>
+    readonly attemptClock: AttemptClock
     readonly clock: Clock
     readonly logger: Logger
   }) {
     this.#partitions = parts.partitions
+    this.#attemptClock = parts.attemptClock
     this.#clock = parts.clock
     this.#logger = parts.logger
   }
 
-  add(call: RequeueCall): void {
+  /** @param onSuperseded called if the partition knows an attempt of the request with a higher number */
+  add(call: RequeueCall, onSuperseded?: () => void): void {
     if (this.#count >= PENDING_MAX || this.#closed) {
       this.#lost(call, 'too many requeues are pending')
       return
     }
-    const pending: Pending = { call, since: this.#clock.monotonic(), done: Promise.resolve() }
+    const pending: Pending = { call, since: this.#clock.monotonic(), onSuperseded, done: Promise.resolve() }
     this.#count++
     const ofConsumer = this.#pending.get(call.consumerId)
     if (ofConsumer === undefined) this.#pending.set(call.consumerId, new Set([pending]))
@@ -115,7 +120,13 @@ export class Requeues {
     try {
       while (!this.#closing.signal.aborted) {
         try {
-          await this.#partitions.requeue(toGroupId(raftGroupId), request, { timeoutMs: ATTEMPT_TIMEOUT_MS })
+          const { supersededBy } = await this.#partitions.requeue(toGroupId(raftGroupId), request, {
+            timeoutMs: ATTEMPT_TIMEOUT_MS,
+          })
+          if (supersededBy === undefined) return
+          // If that attempt was in fact the earlier one, the client's next retry must get a higher number.
+          this.#attemptClock.observe(supersededBy)
+          pending.onSuperseded?.()
           return
         } catch (error) {
           const mayPass = error instanceof BrokerError && error.retriable

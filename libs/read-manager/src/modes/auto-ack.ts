@@ -11,28 +11,42 @@ import type { Mode } from './mode.js'
  * 3. If there were none, or the request is new, fetch new messages.
  * 4. Requeue messages that partitions delivered, or may have delivered, but that are not in the response.
  * 5. Wait for those requeues too, before the consumer receives the response and requests more.
+ *
+ * An attempt fails if a partition knows one with a higher number. Normally its client is gone. Otherwise the numbers
+ * are out of order, and a response would make the client skip what that partition delivered to the other attempt.
  */
 export const autoAck: Mode = async (parts, pass) => {
   const { requeues, limits, clock } = parts
   const { consumer, isRetry, startedMs } = pass.request
   const source = new CursorSource(parts, pass)
+  let isSuperseded = false
   try {
     if (requeues.hasAny(consumer.id)) await requeues.settled(consumer.id, limits.partitionTimeoutMs)
     if (isRetry) await source.lookUp()
     if (pass.messages.count === 0) await pass.visitAll((partitions) => pass.takeSerially(partitions, source))
   } finally {
-    for (const requeue of source.undelivered) requeues.add(requeue)
+    for (const requeue of source.undelivered) requeues.add(requeue, () => (isSuperseded = true))
   }
   const { undelivered, watch } = source
   const receipt = pass.receipt()
-  if (receipt === undefined || undelivered.length === 0) return { receipt, watch }
+  if (undelivered.length === 0) return { receipt, watch }
+  if (receipt === undefined) {
+    // A paused consumer's response is empty even if a lookup has failed.
+    if (consumer.isPaused === true) await requeues.settled(consumer.id, limits.partitionTimeoutMs)
+    if (isSuperseded) throw unknownDelivery()
+    return { watch }
+  }
   const leftMs = startedMs + limits.timeoutMs - clock.monotonic()
   await requeues.settled(consumer.id, Math.max(leftMs, limits.partitionTimeoutMs))
-  if (!undelivered.some(({ raftGroupId }) => requeues.isPending(consumer.id, raftGroupId)))
+  if (!isSuperseded && !undelivered.some(({ raftGroupId }) => requeues.isPending(consumer.id, raftGroupId)))
     return { receipt, watch }
   requeues.addDelivery(receipt)
   await requeues.settled(consumer.id, limits.partitionTimeoutMs)
-  throw new BrokerError('NO_QUORUM', 'Cannot tell what the previous attempt received. Retry the request.', {
+  throw unknownDelivery()
+}
+
+function unknownDelivery(): BrokerError {
+  return new BrokerError('NO_QUORUM', 'Cannot tell what the previous attempt received. Retry the request.', {
     component: 'broker',
     outcome: 'no',
   })

@@ -3,7 +3,7 @@ import Sequencer from '@jest/test-sequencer'
 /** Slow test files: drills, simulations, and tests that wait for servers or timeouts. */
 const LONG = [
   /e2e\/test\/.+\/(real-input|bank|forced-recovery|documented-examples|backup|mixed-.+|package|docker-image)\.test/,
-  /e2e\/test\/.+\/(drivers|grown-.+|git-install|released-(client|data|examples|guides)|leaving-readers|requests)\.test/,
+  /e2e\/test\/.+\/(drivers|grown-.+|git-install|released-(client|data|examples|guides|outputs)|leaving-readers|requests)\.test/,
   /e2e\/test\/.+\/(single|test-broker|ageing|large-metadata)\.test/,
   /e2e\/test\/.+\/(machines|oversized|http-lists|large-messages)\.test/,
   /e2e\/test\/.+\/(command-line|inbox|online-backup|operator-commands|upgraded-.+)\.test/,

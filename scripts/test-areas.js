@@ -99,9 +99,11 @@ export const GATE = [
   // A rolling upgrade from the previous release, and the public surface of every release
   'e2e/test/upgrade/mixed-versions.test.ts',
   'e2e/test/upgrade/released-surface.test.ts',
-  // The types, descriptions and values of the previous release, and the notes of the next
+  // The types, descriptions, values and examples of the previous release, and the notes of the next
+  'e2e/test/python/released-guide.test.ts',
   'e2e/test/upgrade/release-notes.test.ts',
   'e2e/test/upgrade/released-descriptions.test.ts',
+  'e2e/test/upgrade/released-outputs.test.ts',
   'e2e/test/upgrade/released-types.test.ts',
   'e2e/test/upgrade/released-values.test.ts',
 ]

@@ -64,20 +64,7 @@ function describePages(root: string, pages: readonly string[]): void {
     test.each(pages.filter((page) => runnableOf(root, page).length > 0))(
       '%s do what the page says',
       async (page) => {
-        for (const example of runnableOf(root, page)) {
-          if (example.language === 'js') await session.runProgram(example.text)
-          else if (example.language === 'sql') await session.runSql(example.text)
-          else {
-            const steps = stepsOf(example).filter(({ command }) => isRunHere(command))
-            // Background jobs must stay in one shell with the commands that use them.
-            if (/ &$/m.test(example.text))
-              await session.runCommand(steps.map((step) => step.command).join('\n'))
-            else
-              for (const { command, output } of steps)
-                await session.runCommand(command, USER_PAGES.test(page) ? output : [])
-          }
-        }
-        expect(await session.stopWorkers()).toEqual([])
+        expect(await followPage(session, root, page)).toEqual([])
       },
     )
 
@@ -116,6 +103,23 @@ function describePages(root: string, pages: readonly string[]): void {
           ])
       })
   })
+}
+
+/** Runs the examples of a page. Returns the failures of its workers, and the outputs that differ from their comments. */
+export async function followPage(session: ReaderSession, root: string, page: string): Promise<string[]> {
+  for (const example of runnableOf(root, page)) {
+    if (example.language === 'js') await session.runProgram(example.text)
+    else if (example.language === 'sql') await session.runSql(example.text)
+    else {
+      const steps = stepsOf(example).filter(({ command }) => isRunHere(command))
+      // Background jobs must stay in one shell with the commands that use them.
+      if (/ &$/m.test(example.text)) await session.runCommand(steps.map((step) => step.command).join('\n'))
+      else
+        for (const { command, output } of steps)
+          await session.runCommand(command, USER_PAGES.test(page) ? output : [])
+    }
+  }
+  return [...(await session.stopWorkers()), ...session.outputs.takeMismatches()]
 }
 
 function describeRoles(roles: string): void {

@@ -10,6 +10,7 @@ import { CLI } from '../../src/harness/cli-program.js'
 import { installRecipePackages } from '../../src/harness/drivers/packages.js'
 import { databaseUrl, inDatabase } from '../../src/harness/in-database.js'
 import { freePort, LocalCluster } from '../../src/index.js'
+import { CommentedOutputs } from './commented-outputs.js'
 import { ROOT } from './documented-code.js'
 
 type Running = PromiseWithChild<{ readonly stdout: string }>
@@ -31,6 +32,7 @@ export class ReaderSession {
   readonly #ports: ReadonlyMap<string, number>
   readonly #folder = mkdtempSync(path.join(tmpdir(), 'sluice-examples-'))
   readonly #workers: Worker[] = []
+  readonly outputs = new CommentedOutputs(path.join(this.#folder, 'commented-outputs.jsonl'))
   /** Everything that shell commands have printed so far. */
   #printed = ''
   /** Everything that the pages have shown as output so far. */
@@ -101,7 +103,7 @@ export class ReaderSession {
   /** Runs a JavaScript example. An example that starts with a file name is only saved, because the page runs it later. */
   async runProgram(text: string): Promise<void> {
     const name = /^\/\/ ([\w-]+\.mjs)\n/.exec(text)?.[1]
-    this.save(name ?? 'example.mjs', text)
+    this.save(name ?? 'example.mjs', this.outputs.track(text))
     if (name === undefined) await this.#runFile('example.mjs', [])
   }
 

@@ -3,29 +3,18 @@ import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
 import { Closers } from '@sluice/foundation'
-import { LocalCluster } from '../../src/harness/local-cluster.js'
-import { examplesIn, ROOT, textOf } from '../packaging/documented-code.js'
+import { ROOT, textOf } from '../packaging/documented-code.js'
 import { releasedSources } from '../upgrade/released-sources.js'
+import { followGuide, GUIDE, guideExamplesOf, PURCHASES } from './guide-examples.js'
 import { CLIENT, Programs, PYTHON } from './python.js'
-import { startShopDatabase } from './shop-database.js'
 
 const { version } = JSON.parse(textOf('package.json')) as { version: string }
 const WHEEL = `sluice_client-${version}-py3-none-any.whl`
 const PIP = [PYTHON, '-m', 'pip', '--disable-pip-version-check', '--no-cache-dir']
 const OFFLINE = ['--no-index', '--no-build-isolation']
-const GUIDE = 'docs/guides/python.md'
-/** The examples by file name. A comment after a call of `print` is its output. django-example.test.ts runs the other examples. */
 const GUIDES = Object.entries({ current: ROOT, "last release's": releasedSources([GUIDE]) }).map(
-  ([name, root]) => ({
-    name,
-    examples: new Map(
-      examplesIn(textOf(GUIDE, root))
-        .filter(({ text }) => /^# \w+\.py/.test(text))
-        .map(({ text }) => [/^# (\S+)/.exec(text)![1]!, text]),
-    ),
-  }),
+  ([name, root]) => ({ name, examples: guideExamplesOf(root) }),
 )
 
 const closers = new Closers()
@@ -81,34 +70,7 @@ test.each(GUIDES)(
   },
 )
 
-test.each(GUIDES)("the $name guide's examples do what it says", async ({ examples }) => {
-  const cluster = await LocalCluster.start({ single: true, brokers: 1 })
-  closers.add('the cluster', () => cluster.destroy())
-  const url = `http://127.0.0.1:${cluster.port}`
-  const env = {
-    PYTHONPATH: packages,
-    SHOP_DATABASE_URL: await startShopDatabase(cluster, [undefined], closers),
-  }
-  const started = new Map<string, ReturnType<Programs['start']>>()
-  for (const [file, text] of examples) {
-    const python = text.includes('import psycopg') ? PYTHON : isolated
-    const program = programs.start([python, '-c', text.replace('http://127.0.0.1:8080', url)], { cwd, env })
-    for (const [, line] of text.matchAll(/print\(.*\) {2}# (.*)/g)) await program.printed(line!)
-    if (text.includes('sluice.work(')) started.set(file, program)
-    else await program.succeeded()
-  }
-  expect([...started.keys()]).toEqual(
-    ['worker.py', 'hooks.py', 'audit.py'].filter((file) => examples.has(file)),
-  )
-  for (const worker of started.values()) expect(await worker.kill('SIGTERM')).toBe(0)
-  expect(started.get('audit.py')!.output).toBe('audited acme\n')
-
-  const sluice = new Sluice(url)
-  closers.add('the client', () => sluice.close())
-  const purchases: unknown[] = []
-  for await (const message of sluice.subscribe('purchases', { group: 'receipts' })) {
-    purchases.push([message.key, message.json()])
-    break
-  }
-  expect(purchases).toEqual([['ada', { cents: 450 }]])
+test("the current guide's examples do what it says", async () => {
+  const purchases = await followGuide(ROOT, { programs, closers, cwd, packages, python: isolated })
+  expect(purchases).toEqual(PURCHASES)
 })

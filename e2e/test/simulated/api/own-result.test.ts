@@ -19,7 +19,10 @@ test('only a wait for the job that a handler is running causes a warning, and on
 
   const later = deferred<unknown>()
   const first = sluice.work('orders', options, (message) => {
-    void sluice.job(message).result().then(later.resolve)
+    void sluice
+      .job(message)
+      .result()
+      .then((result) => later.resolve(result))
     return 'billed'
   })
   await sluice.publish('orders', 'returns without waiting')

@@ -10,6 +10,7 @@ const WAIT_MS = 30_000
 /** No test can wait for this lease to expire. */
 const LEASE_MS = 3_600_000
 const STOP_ERROR = 'The handler was still running 100 ms after close() was called.'
+const AS_FIRST_ATTEMPT = { deliveries: [{ deliveryCount: 1, previousLeaseExpired: true }], failures: [] }
 const QUIET = { onError: () => undefined }
 
 /** Starts to consume the topic, and passes each message to `handler`. */
@@ -60,13 +61,12 @@ async function expectStatus(job: Job, expected: Record<string, unknown>): Promis
   await eventually(async () => expect(await job.status()).toMatchObject(expected), WAIT_MS)
 }
 
-/** Expects that the next worker receives the job as its first attempt, after one stall. */
-async function expectStall(job: Job): Promise<void> {
+/** Lets the next worker complete a job that has stalled once. Returns its deliveries, and the calls of `onFailed`. */
+async function rerunOf(job: Job): Promise<object> {
   await expectStatus(job, { state: 'retrying', attempts: 0, stalls: 1 })
   const next = startWorker(working(), () => Promise.resolve())
   await job.result()
-  expect(next.running).toMatchObject([{ deliveryCount: 1, previousLeaseExpired: true }])
-  expect(failures).toEqual([])
+  return { deliveries: next.running, failures }
 }
 
 test.each<[string, (message: Message) => Promise<unknown>]>([
@@ -83,7 +83,7 @@ test.each<[string, (message: Message) => Promise<unknown>]>([
   const worker = startWorker(working(), handler)
   await worker.stop()
   expect(worker.running[0]!.isLastAttempt).toBe(false)
-  await expectStall(job)
+  expect(await rerunOf(job)).toMatchObject(AS_FIRST_ATTEMPT)
 })
 
 test.each<[string, Start]>([
@@ -94,14 +94,14 @@ test.each<[string, Start]>([
   await createGroup({ max_stalls: 1 })
   const job = await add('long')
   await startWorker(start).stop()
-  await expectStall(job)
+  expect(await rerunOf(job)).toMatchObject(AS_FIRST_ATTEMPT)
 })
 
 test('a job with a single attempt of its own uses a stall', async () => {
   await createGroup({ max_deliveries: 5, max_stalls: 1 })
   const job = await add('long', { maxDeliveries: 1 })
   await startWorker().stop()
-  await expectStall(job)
+  expect(await rerunOf(job)).toMatchObject(AS_FIRST_ATTEMPT)
 })
 
 test('a handler that releases its job at the abort uses neither a stall nor an attempt', async () => {
@@ -176,7 +176,7 @@ describe('the maxStalls at the delivery applies, as it does to a crash', () => {
   }
 
   test('if it was set after the worker started', async () => {
-    await expectStall(await stopAfterChange(null, 1))
+    expect(await rerunOf(await stopAfterChange(null, 1))).toMatchObject(AS_FIRST_ATTEMPT)
   })
 
   test('if it was removed after the worker started', async () => {

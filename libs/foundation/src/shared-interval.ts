@@ -1,3 +1,4 @@
+import { onAbort } from './on-abort.js'
 import { processLocal } from './process-local.js'
 import { systemRandom } from './random.js'
 
@@ -68,12 +69,12 @@ export function nextSharedTick(intervalMs: number, signal?: AbortSignal): Promis
   return new Promise((resolve) => {
     const end = (): void => {
       cancel()
-      signal?.removeEventListener('abort', end)
+      stopListening()
       resolve()
     }
     const cancel = sharedInterval(intervalMs, end)
+    const stopListening = onAbort(signal, end)
     if (signal?.aborted === true) end()
-    else signal?.addEventListener('abort', end)
   })
 }
 

@@ -1,4 +1,5 @@
 import { describe, expect, test } from '@jest/globals'
+import { getEventListeners } from 'node:events'
 import { readFileSync } from 'node:fs'
 import {
   BUILD_VERSION,
@@ -70,6 +71,14 @@ test('a wait that is aborted rejects with the reason', async () => {
   const waiting = delay(60_000, abort.signal)
   abort.abort(new Error('stop'))
   await expect(waiting).rejects.toThrow('stop')
+})
+
+test('waits that share a signal remove their listeners when they end', async () => {
+  const { signal } = new AbortController()
+  const waits = Array.from({ length: 20 }, () => delay(0, signal))
+  expect(getEventListeners(signal, 'abort')).toHaveLength(20)
+  await Promise.all(waits)
+  expect(getEventListeners(signal, 'abort')).toHaveLength(0)
 })
 
 test('a manual clock moves only when it is told to', () => {

@@ -32,17 +32,21 @@ export const RETRY_PLANS: readonly RetryPlan[] = TRANSPORTS.flatMap((transport) 
   ),
 )
 
-/** The values in each partition. */
+/** The values in the first partitions. The others stay empty. */
 export const PUBLISHED = [
   ['a1', 'a2', 'a3'],
   ['b1', 'b2', 'b3'],
 ] as const
 
 const CONSUME = '/consumer/consume'
+/** Each failed lookup causes a requeue, and Node warns of more than ten waits on one signal. */
+const PARTITIONS = 12
 const AHEAD_MS = 45_000
 const ROUND_TRIP_MS = 200
 /** Long enough for a load balancer to mark a manager as down, or for a read manager to reconnect and requeue. */
 const SETTLE_MS = 6000
+/** Long enough for a lookup and then a requeue to time out. */
+const OUTAGE_MS = 8000
 const RETRY_LIMIT_MS = 20_000
 
 type Send = (key: string) => Promise<Reply>
@@ -119,6 +123,7 @@ async function receive(
   const reach = async (moment: RetryPlan['requeue']): Promise<void> => {
     if (plan.election === moment) await restartBrokers(cluster)
     if (plan.requeue !== moment) return
+    await delay(OUTAGE_MS)
     healBrokers()
     await delay(SETTLE_MS)
   }
@@ -147,7 +152,7 @@ async function receive(
 async function prepareTopic({ port }: SimulatedService, random: Random): Promise<object> {
   const api = new Api(port)
   const topic = `topic-${newRequestId(random)}`
-  await api.must('POST', '/topics', { topic_name: topic, partitions: PUBLISHED.length })
+  await api.must('POST', '/topics', { topic_name: topic, partitions: PARTITIONS })
   const producerId = await api.registerProducer(topic)
   for (const [i, values] of PUBLISHED.entries())
     await api.must('POST', '/producer/produce', {

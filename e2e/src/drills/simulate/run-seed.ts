@@ -22,7 +22,7 @@ const EPISODE_LIMIT_MS = 60_000
 /** See `libs/client/src/invariant.ts`. */
 const CLIENT_INVARIANTS = 'sluice:invariant'
 
-/** Runs a scenario in a new world. An error in the scenario or in one of its clients is a violation. */
+/** Runs a scenario in a new world. An error in the scenario or in one of its clients is a violation, and so is Node's warning of a listener leak. */
 export async function runSeed(settings: SeedSettings, onTrace?: (line: string) => void): Promise<SeedResult> {
   const { scenario, seed, episodes } = settings
   const world = new World({ seed, onTrace, limitMs: BASE_LIMIT_MS + episodes * EPISODE_LIMIT_MS })
@@ -37,6 +37,11 @@ export async function runSeed(settings: SeedSettings, onTrace?: (line: string) =
   const violated: unknown[] = []
   const onViolation = (error: unknown): void => void (violated[0] ??= error)
   subscribe(CLIENT_INVARIANTS, onViolation)
+  const leaks: Error[] = []
+  const onWarning = (warning: Error): void => {
+    if (warning.name === 'MaxListenersExceededWarning') leaks[0] ??= warning
+  }
+  process.on('warning', onWarning)
   const result = await world
     .run(async (): Promise<ScenarioResult> => {
       const played = await SCENARIOS[scenario](world, context)
@@ -51,10 +56,12 @@ export async function runSeed(settings: SeedSettings, onTrace?: (line: string) =
       violations: [{ check: 'uncaught-error', detail: inspect(error) }],
     }))
   unsubscribe(CLIENT_INVARIANTS, onViolation)
+  process.off('warning', onWarning)
   world.close()
   const violations = [
     ...result.violations,
     ...violated.map((error) => ({ check: 'client-invariant', detail: inspect(error) })),
+    ...leaks.map(({ stack = '' }) => ({ check: 'listener-leak', detail: stack })),
   ]
   const logs = [{ name: 'scenario', logs: lines }, ...clusters.flatMap(({ services }) => services)]
   return { ...result, violations, digest: world.digest, events: world.events, logs }

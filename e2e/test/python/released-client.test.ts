@@ -26,7 +26,7 @@ with Sluice(os.environ["SLUICE_URL"]) as sluice:
     print(job_id, sluice.job(job_id, topic="reminders").result())
 `
 
-describe.each(WITH_PYTHON)('the Python client of version $version', ({ version }) => {
+describe.each(WITH_PYTHON)('the Python client of version $version', ({ version, featureLevel }) => {
   const closers = new Closers()
   let client: string
   let programs: Programs
@@ -54,7 +54,7 @@ describe.each(WITH_PYTHON)('the Python client of version $version', ({ version }
   test('finds a delayed job by an id with a ticket base', async () => {
     const [id, receiptId] = (await programs.run([PYTHON, '-c', DELAYED_JOB], { env })).trim().split(' ')
     expect(id).toMatch(/^ticket:\d{15}\.\d+:a$/)
-    expect(receiptId).toBe(version < '0.8.0' ? 'None' : id)
+    expect(receiptId).toBe(featureLevel < 9 ? 'None' : id)
   })
 
   test.each(SUBJECTS)('passes its test_%s.py', async (subject) => {

@@ -69,3 +69,10 @@ test('the worker command of version 0.8.0 keeps singleAttempt', async () => {
   const adapter = workerCommandOf(path.join(releasedBuild('0.8.0').root, 'clients/python'))
   await expect(play('singleAttempt', WORKER_KINDS.processes, adapter)).resolves.toBeUndefined()
 })
+
+test('the worker command of version 0.9.0 breaks stopTimeout', async () => {
+  const adapter = workerCommandOf(path.join(releasedBuild('0.9.0').root, 'clients/python'))
+  await expect(play('stopTimeout', WORKER_KINDS.processes, adapter)).rejects.toMatchObject({
+    matcherResult: { actual: { failedByStop: ['slow 0', 'slow 1'] } },
+  })
+})

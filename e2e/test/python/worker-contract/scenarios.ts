@@ -305,7 +305,10 @@ export const SCENARIOS: Readonly<Record<WorkerPromise, (stage: Stage) => Promise
       await stage.started(name)
     }
     await stage.interrupt(first)
-    expect(await stage.statesOf(names)).not.toContain('failed')
+    const states = await stage.statesOf(names)
+    expect({ failedByStop: names.filter((_, index) => states[index] === 'failed') }).toEqual({
+      failedByStop: [],
+    })
     // A hook would appear as another job.
     expect(stage.names).toEqual(names)
 

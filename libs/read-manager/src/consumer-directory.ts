@@ -9,12 +9,17 @@ export interface ConsumerIdentity {
   readonly topicField: string
 }
 
+/** The most standalone consumers that the directory remembers. Forgetting one costs a refresh. */
+const STANDALONE_MAX = 10_000
+
 /**
  * Looks up consumers, topics and partitions in the metadata. After a miss it refreshes the metadata and looks again, so
  * that a registration which has just been confirmed is always found.
  */
 export class ConsumerDirectory {
   readonly #metadata: Pick<MetadataFollower, 'state' | 'refresh'>
+  /** The ephemeral consumers with leases that were still no groups after a refresh. */
+  readonly #standalone = new Set<ConsumerId>()
 
   constructor(metadata: Pick<MetadataFollower, 'state' | 'refresh'>) {
     this.#metadata = metadata
@@ -41,11 +46,18 @@ export class ConsumerDirectory {
     return consumer
   }
 
-  /** Like `consumer`, but refreshes the metadata if the consumer appears paused: it may just have been resumed. */
+  /**
+   * Like `consumer`, but refreshes the metadata if the consumer's pause may be outdated. One that appears paused may just
+   * have been resumed. A new group appears ephemeral until it is named, and can inherit a pause at that moment.
+   */
   async reader(identity: ConsumerIdentity): Promise<ConsumerInfo> {
     const known = await this.consumer(identity)
-    if (known.isPaused !== true) return known
+    const { id, isPaused, isEphemeral, leases } = known
+    const mayBeGroup = isEphemeral === true && leases !== undefined && !this.#standalone.has(id)
+    if (isPaused !== true && !mayBeGroup) return known
     await this.#metadata.refresh()
+    if (this.#standalone.size === STANDALONE_MAX) this.#standalone.clear()
+    if (this.#metadata.state.consumer(id)?.isEphemeral === true) this.#standalone.add(id)
     return this.consumer(identity)
   }
 

@@ -99,6 +99,7 @@ export const GATE = [
   // A rolling upgrade from the previous release, and the public surface of every release
   'e2e/test/upgrade/mixed-versions.test.ts',
   'e2e/test/upgrade/released-surface.test.ts',
+  'e2e/test/upgrade/upgraded-metadata.test.ts',
   // The types, descriptions, values and examples of the previous release, and the notes of the next
   'e2e/test/python/released-guide.test.ts',
   'e2e/test/upgrade/release-notes.test.ts',

@@ -197,6 +197,11 @@ export const FEATURE_LEVELS = {
   bulkMoves: 10,
   /** The response to an ack or nack lists the jobs that had already finished. */
   finishedInResponses: 10,
+
+  /** The longer of a topic's own retention and a group's applies, and a group's period stays with its dead-letter topic. */
+  longestRetention: 11,
+  /** A pause that a new group has inherited records its sources, and ends with them. */
+  pauseSources: 11,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

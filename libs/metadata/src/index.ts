@@ -84,7 +84,6 @@ export { takeoverConflict } from './state/takeover-conflicts.js'
 export { removalFence } from './compat/closing-seek.js'
 export { commandsBeforeDeletion, dependentPredecessor } from './state/compat/deleted-group.js'
 export {
-  letterRetentionMsOf,
   checkNotReplaced,
   consumerIdOfGroup,
   isPartlyReplaced,
@@ -93,4 +92,10 @@ export {
   ownersOf,
   sharesOf,
 } from './state/replaced-groups.js'
+export {
+  expiredRetentionMsOf,
+  failureRetentionMsOf,
+  groupFailureRetentionMsOf,
+} from './state/retention/letter-periods.js'
+export { groupRetentionWarnings, topicRetentionWarnings } from './state/retention/retention-warnings.js'
 export { replacedQueueText, topicsToCreate } from './state/queue-commands.js'

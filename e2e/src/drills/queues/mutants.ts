@@ -20,7 +20,7 @@ export const QUEUE_MUTANTS: readonly SwarmMutant[] = [
     changes: [
       {
         file: 'libs/broker/dist/retention/expired-retention.js',
-        find: 'this.#periodMsOf(origin) <= periodMs',
+        find: 'this.#periodMsOf(origin, topic) <= periodMs',
         replace: 'true',
       },
     ],

@@ -10,8 +10,10 @@ import { type Clock, expiryTime, Task } from '@sluice/foundation'
 import {
   ERASED_RUNS_MAX,
   erasedOf,
+  expiredRetentionMsOf,
+  failureRetentionMsOf,
+  groupFailureRetentionMsOf,
   groupLetterRetentionMsOf,
-  letterRetentionMsOf,
   type MetadataState,
   settingsForTrimming,
   type TopicInfo,
@@ -115,19 +117,21 @@ export class ExpiredRetention {
       const longestMs = groupLetterRetentionMsOf(info)
       if (longestMs !== undefined) add(info, [longestMs], '')
       const consumers = Array.from(state.consumersOf(topic), (id) => state.consumer(id)!)
-      const periodsMs = consumers
-        .flatMap(({ leases }) => [
-          this.#atLeastMin(leases?.expiredRetentionMs),
-          leases?.deadLetterRetentionMs,
+      const owners = consumers.filter(
+        ({ leases, groupName }) => (groupName ?? leases?.expiredRetentionMs) !== undefined,
+      )
+      for (const letterTopic of owners.length === 0 ? [] : letters.topicsOf({ topic })) {
+        const periodsMs = owners.map((owner) => [
+          this.#atLeastMin(owner.leases?.expiredRetentionMs),
+          groupFailureRetentionMsOf(state, owner, letterTopic),
         ])
-        .filter((periodMs) => periodMs !== undefined)
-      if (periodsMs.length === 0) continue
-      const version = consumers
-        .filter(({ leases, groupName }) => (groupName ?? leases?.expiredRetentionMs) !== undefined)
-        .map(({ id, leases, isPaused }) =>
-          [id, leases?.expiredRetentionMs, leases?.deadLetterRetentionMs, isPaused].join(),
+        const version = owners.map(({ id, isPaused }, i) => [id, periodsMs[i], isPaused].join()).join(' ')
+        add(
+          letterTopic,
+          periodsMs.flat().filter((periodMs) => periodMs !== undefined),
+          version,
         )
-      for (const letterTopic of letters.topicsOf({ topic })) add(letterTopic, periodsMs, version.join(' '))
+      }
     }
     this.#known = { state, version: state.topicsVersion, rules }
     return rules
@@ -170,7 +174,7 @@ export class ExpiredRetention {
       // The period may change back before the next round, which would then not return to these batches.
       const topic = this.#parts.source.state.topic(replica.info.topic)
       if (topic === undefined || groupLetterRetentionMsOf(topic) !== pass.longestMs) return
-      const due = old.map((batch, i) => ({ ...batch, expired: this.#dueOffsets(letters[i]!, pass) }))
+      const due = old.map((batch, i) => ({ ...batch, expired: this.#dueOffsets(letters[i]!, topic, pass) }))
       if (!(await this.#delete(leader, due, task))) return
       pass.next = due.at(-1)?.end ?? pass.next
       pass.arrivedAt = young === undefined ? 0 : arrivalOf(young.bytes)
@@ -179,17 +183,22 @@ export class ExpiredRetention {
   }
 
   /** The removal must be proposed in the same turn, because a period can be raised. */
-  #dueOffsets(letters: readonly Letter[], { periodMs, longestMs = Infinity }: Pass): readonly number[] {
+  #dueOffsets(
+    letters: readonly Letter[],
+    topic: TopicInfo,
+    { periodMs, longestMs = Infinity }: Pass,
+  ): readonly number[] {
     const due =
-      longestMs <= periodMs ? letters : letters.filter(({ origin }) => this.#periodMsOf(origin) <= periodMs)
+      longestMs <= periodMs
+        ? letters
+        : letters.filter(({ origin }) => this.#periodMsOf(origin, topic) <= periodMs)
     return due.map(({ offset }) => offset)
   }
 
-  #periodMsOf(origin: Origin): number {
+  #periodMsOf(origin: Origin, letterTopic: TopicInfo): number {
     const { state } = this.#parts.source
-    const expiredMs =
-      origin.hasExpired === true ? letterRetentionMsOf(state, origin, 'expiredRetentionMs') : undefined
-    const failedMs = letterRetentionMsOf(state, origin, 'deadLetterRetentionMs')
+    const expiredMs = origin.hasExpired === true ? expiredRetentionMsOf(state, origin) : undefined
+    const failedMs = failureRetentionMsOf(state, origin, letterTopic)
     return Math.min(this.#atLeastMin(expiredMs) ?? Infinity, failedMs ?? Infinity)
   }
 

@@ -114,6 +114,25 @@ interface ReplicaMove {
 
 export type RetentionSettings = Pick<TopicSettings, RetentionKey>
 
+/** The retention settings of a topic for which groups have periods too. `retentionMs` is shared in a dead-letter topic. */
+export type SharedRetentionKey = 'retentionMs' | 'retentionAckedMs'
+
+/**
+ * An exception to the rule that the longest period applies. `removed`: the topic has no such retention, until a request
+ * gives a group a period. `replaced`: the period of the topic's lone group applies instead of the topic's own.
+ */
+export type RetentionOverride = 'removed' | 'replaced'
+
+export type GroupPeriods = {
+  readonly [Key in 'retentionAckedMs' | 'deadLetterRetentionMs']?: number | undefined
+}
+
+export interface EarlierLetterTopic {
+  readonly name: TopicName
+  /** The group's period for its dead letters in this topic. */
+  readonly retentionMs?: number
+}
+
 export interface TopicInfo {
   readonly name: TopicName
   readonly replicationFactor: number
@@ -138,7 +157,13 @@ export interface TopicInfo {
   /** The retention settings that are still the cluster's defaults, after a change of another one. */
   readonly defaultRetentionKeys?: readonly RetentionKey[]
   /** The topic's own values of the settings that groups extend. `null` means that it has none. */
-  readonly ownRetention?: { readonly [Key in 'retentionMs' | 'retentionAckedMs']?: number | null }
+  readonly ownRetention?: { readonly [Key in SharedRetentionKey]?: number | null }
+  readonly retentionOverrides?: { readonly [Key in SharedRetentionKey]?: RetentionOverride }
+  /**
+   * The shortest `retentionMs` that this dead-letter topic may have in effect. It protects the dead letters of deleted
+   * groups, and of groups whose period is for another topic. A request that sets the topic's own period removes it.
+   */
+  readonly letterRetentionMsMin?: number
   /** Set once Kafka clients use the topic. They address partitions by position, so none can be closed. */
   readonly fixedPartitions?: true
   /** The Kafka configuration entries that `settings` does not hold, by name. `topicRulesOf` reads the enforced ones. */
@@ -177,6 +202,12 @@ export interface ConsumerInfo {
   readonly isEphemeral?: true
   /** Absent if the consumer has never been paused. */
   readonly isPaused?: boolean
+  /** The groups from which this one has inherited its pause. Any request that pauses or resumes this group removes them. */
+  readonly pauseSources?: readonly ConsumerId[]
+  /** The dead-letter topics that the consumer or its predecessors have left. An entry is removed with its topic. */
+  readonly earlierLetterTopics?: readonly EarlierLetterTopic[]
+  /** The periods that the group's latest requests have passed, which tell a changed period from a repeated one. */
+  readonly askedRetention?: GroupPeriods
   /**
    * The groups whose jobs this one has taken over, newest first. They are paused or deleted. Until this consumer has its
    * group name, the takeover is in progress.

@@ -3,8 +3,11 @@ import type { CommandOf, MetadataCommand } from '../command/command.js'
 import type { AuditEvent } from '../entities/audit-trail.js'
 import { changedSettings, type ConsumerChange, withConsumerChange } from '../entities/consumer-settings.js'
 import type { ConsumerInfo, HealthCheck, TopicInfo } from '../entities/entities.js'
-import { applyGroupRetentions, protectLetters, withoutDefaultRetention } from './group-retention.js'
+import { withoutDefaultRetention } from '../entities/own-retention.js'
+import { type InheritedPause, inheritedPauseOf } from './inherited-pauses.js'
 import { type Change, merged, type MetadataOutcome, rejected, topicNotFound } from './outcome.js'
+import type { ChangedConsumer } from './retention/retention-rules.js'
+import { retentionRulesOf } from './retention/rules-at-level.js'
 import type { ClusterTables } from './tables.js'
 import {
   commitTakeover,
@@ -72,13 +75,15 @@ export function registerConsumer(
     createdAt: command.at,
   }
   tables.consumers.put(consumer)
+  const healthChecks = [tables.health.registered('consumer', consumer.id, command.at)]
+  const retained = keepDeadLetters(tables, {
+    before: predecessor,
+    after: consumer,
+    periods: command.leases ?? {},
+  })
   return {
     result: { consumerId: consumer.id },
-    changes: {
-      consumers: [consumer],
-      topics: keepDeadLetters(tables, consumer),
-      healthChecks: [tables.health.registered('consumer', consumer.id, command.at)],
-    },
+    changes: merged([{ consumers: [consumer], healthChecks }, retained]),
   }
 }
 
@@ -131,24 +136,12 @@ export function deregister(tables: ClusterTables, command: CommandOf<'deregister
 /** If the group already has a consumer, removes the new one and returns the existing one's id. */
 export function nameConsumer(tables: ClusterTables, command: CommandOf<'name-consumer'>): MetadataOutcome {
   const { topic, groupName, otherTopics = [] } = command
-  const outcome = assignName(tables, command, isQueuePaused(tables, groupName, otherTopics))
+  const outcome = assignName(tables, command, inheritedPauseOf(tables, groupName, otherTopics))
   const group = tables.consumers.ofGroup(topic, groupName)
+  if (group === undefined) return outcome
   // A second group brings back the topic's own retention, and a removed consumer may have lifted that of the dead letters.
-  const topics = group === undefined ? [] : applyGroupRetentions(tables, [group])
-  if (topics.length === 0) return outcome
-  return { ...outcome, changes: merged([outcome.changes, { topics }]) }
-}
-
-/** Returns true if some of the topics have the group, and an operator has paused it in all of those. */
-export function isQueuePaused(
-  { consumers }: ClusterTables,
-  groupName: string,
-  topics: readonly string[],
-): boolean {
-  const groups = topics.flatMap((topic) => consumers.ofGroup(topic, groupName) ?? [])
-  const isHeld = ({ id, topic, isPaused, takeoverAttemptAt }: ConsumerInfo): boolean =>
-    isPaused === true && takeoverAttemptAt === undefined && successorsOf(consumers, topic, id).length === 0
-  return groups.length > 0 && groups.every(isHeld)
+  const retained = retentionRulesOf(tables).groupsRequested(tables, [group], {})
+  return { ...outcome, changes: merged([outcome.changes, retained]) }
 }
 
 export function takeoverRejected(groupName: string): MetadataOutcome {
@@ -163,7 +156,7 @@ export function takeoverRejected(groupName: string): MetadataOutcome {
 export function assignName(
   tables: ClusterTables,
   command: Pick<CommandOf<'name-consumer'>, 'id' | 'topic' | 'groupName'>,
-  isPaused: boolean,
+  pause: InheritedPause,
 ): MetadataOutcome {
   const { id, topic, groupName } = command
   const consumer = tables.consumers.get(id)
@@ -172,7 +165,7 @@ export function assignName(
     if (consumer?.topic !== topic) return notRegistered('consumer', command, consumer)
     if (consumer.start === 'group' && !mayTakeOver(tables, consumer)) return takeoverRejected(groupName)
     const replaced = consumer.start === 'group' ? commitTakeover(tables, consumer) : []
-    const named = { ...consumer, groupName, ...(isPaused && { isPaused }) }
+    const named = { ...consumer, groupName, ...pause }
     delete named.isEphemeral
     tables.consumers.put(named)
     return { result: { consumerId: id }, changes: { consumers: [named, ...replaced] } }
@@ -190,9 +183,9 @@ export function alterConsumer(tables: ClusterTables, command: CommandOf<'alter-c
   if (consumer?.topic !== topic) return notRegistered('consumer', command, consumer)
   const changes = changeConsumer(tables, command, consumer, change)
   const affectsRetention = change.retentionAckedMs ?? change.deadLetterRetentionMs ?? change.deadLetterTopic
-  const topics =
-    affectsRetention === undefined ? [] : applyGroupRetentions(tables, [tables.consumers.get(id)!])
-  return { result: {}, changes: merged([changes, { topics }]) }
+  if (affectsRetention === undefined) return { result: {}, changes }
+  const retained = retentionRulesOf(tables).groupsRequested(tables, [tables.consumers.get(id)!], change)
+  return { result: {}, changes: merged([changes, retained]) }
 }
 
 /** Leaves the consumer's retentions to the caller. */
@@ -211,19 +204,19 @@ export function changeConsumer(
   tables.consumers.put(changed)
   const reason = `group ${consumer.groupName ?? id} of topic ${topic}: ${settings.join(', ')}`
   const event = tables.recordOfGroup(command, 'consumer-changed', id, reason)
-  const topics = [
-    ...recordFormerDeadLetterTopic(tables, consumer, changed),
-    ...keepDeadLetters(tables, changed),
-  ]
-  return { consumers: [changed], topics, auditEvents: [event] }
+  const topics = recordFormerDeadLetterTopic(tables, consumer, changed)
+  return merged([
+    { consumers: [changed], topics, auditEvents: [event] },
+    keepDeadLetters(tables, { before: consumer, after: changed, periods: change }),
+  ])
 }
 
 export function pauseConsumer(tables: ClusterTables, command: CommandOf<'pause-consumer'>): MetadataOutcome {
   const { id, topic, isPaused } = command
   const consumer = tables.consumers.get(id)
   if (consumer?.topic !== topic) return notRegistered('consumer', command, consumer)
-  if ((consumer.isPaused ?? false) === isPaused && consumer.takeoverAttemptAt === undefined)
-    return { result: {}, changes: {} }
+  const endsAutomatically = (consumer.takeoverAttemptAt ?? consumer.pauseSources) !== undefined
+  if ((consumer.isPaused ?? false) === isPaused && !endsAutomatically) return { result: {}, changes: {} }
   const changed = [withPause(consumer, isPaused), ...(isPaused ? [] : detachedSuccessors(tables, consumer))]
   for (const one of changed) tables.consumers.put(one)
   return { result: {}, changes: { consumers: changed } }
@@ -312,16 +305,13 @@ function statusChanged(
   return tables.record(command, `${type}-${status}`, `${type}/${id}`, reason)
 }
 
-/**
- * Removes the retention that a consumer's dead-letter topic took from the cluster's default, or from other groups.
- * @returns the changed topics
- */
-function keepDeadLetters(tables: ClusterTables, consumer: ConsumerInfo): TopicInfo[] {
-  const topic = consumer.leases && tables.topics.get(consumer.leases.deadLetterTopic)
-  if (topic?.hasDefaultRetention !== true) return protectLetters(tables, consumer)
-  const changed = withoutDefaultRetention(topic)
-  tables.topics.set(topic.name, changed)
-  return [changed]
+/** Removes the retention that a consumer's dead-letter topic took from the cluster's default, or from other groups. */
+function keepDeadLetters(tables: ClusterTables, change: ChangedConsumer): Change {
+  const { leases } = change.after
+  const topic = leases && tables.topics.get(leases.deadLetterTopic)
+  const topics = topic?.hasDefaultRetention === true ? [withoutDefaultRetention(topic)] : []
+  for (const changed of topics) tables.topics.set(changed.name, changed)
+  return merged([{ topics }, retentionRulesOf(tables).consumerChanged(tables, change)])
 }
 
 /**

@@ -33,7 +33,8 @@ import {
 } from './actor-commands.js'
 import { claimLetters, eraseMessages } from './erase-message.js'
 import { addBroker, bootstrap, changeBroker, updateBroker } from './broker-commands.js'
-import { type MetadataResult, type MetadataOutcome, rejected } from './outcome.js'
+import { endInheritedPauses } from './inherited-pauses.js'
+import { merged, type MetadataResult, type MetadataOutcome, rejected } from './outcome.js'
 import { createQueue, pauseQueue } from './queue-commands.js'
 import { beginRecovery, endRecovery, recoverPartitions } from './recovery-commands.js'
 import { removeClients } from './remove-clients.js'
@@ -258,6 +259,11 @@ export class MetadataState {
     return this.#tables.consumers.sendDeadLettersTo(name)
   }
 
+  /** Returns the ids of the consumers that can have dead letters in this topic. */
+  letterOwnersOf(topic: string): ReadonlySet<number> {
+    return this.#tables.consumers.letterOwnersOf(topic)
+  }
+
   /** Returns the number of consumers that have this dead-letter topic. */
   countDeadLetterUsers(topic: string): number {
     return this.#tables.consumers.deadLetterUsersOf(topic).size
@@ -350,7 +356,11 @@ export class MetadataState {
     this.#version = index
     if (command.kind !== 'activity') this.#topicsVersion = index
     const { result, changes } = this.#carryOut(command)
-    return { result, changes: { ...NO_CHANGES, ...changes } }
+    const resumed = endInheritedPauses(this.#tables, command, changes)
+    return {
+      result,
+      changes: { ...NO_CHANGES, ...(resumed === undefined ? changes : merged([changes, resumed])) },
+    }
   }
 
   levelRejection(command: MetadataCommand): MetadataResult | undefined {

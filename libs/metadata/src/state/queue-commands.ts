@@ -4,13 +4,13 @@ import type { ConsumerInfo, TopicInfo } from '../entities/entities.js'
 import {
   assignName,
   changeConsumer,
-  isQueuePaused,
   pauseConsumer,
   registerConsumer,
   takeoverRejected,
 } from './actor-commands.js'
-import { applyGroupRetentions } from './group-retention.js'
+import { type InheritedPause, inheritedPauseOf } from './inherited-pauses.js'
 import { type Change, merged, type MetadataOutcome, rejected, topicNotFound } from './outcome.js'
+import { retentionRulesOf } from './retention/rules-at-level.js'
 import type { ClusterTables } from './tables.js'
 import { mayTakeOver } from './takeover-commands.js'
 import { successorsOf } from './takeovers.js'
@@ -66,13 +66,14 @@ export function createQueue(tables: ClusterTables, command: Creation): MetadataO
   if (missing.size > 0 && tables.placeable().length === 0) return noBrokerTakesReplicas(tables)
 
   const names = topics.map(({ topic }) => topic)
-  const isPaused = isQueuePaused(tables, groupName, names)
+  const pause = inheritedPauseOf(tables, groupName, names)
   const steps = [
     ...Array.from(missing, ([name, partitionCount]) => addTopic(tables, command, name, partitionCount)),
-    ...topics.flatMap((member) => join(tables, command, member, isPaused)),
+    ...topics.flatMap((member) => join(tables, command, member, pause)),
   ]
   const groups = names.map((topic) => consumers.ofGroup(topic, groupName)!)
-  return { result: {}, changes: merged([...steps, { topics: applyGroupRetentions(tables, groups) }]) }
+  const retained = retentionRulesOf(tables).groupsRequested(tables, groups, command.change)
+  return { result: {}, changes: merged([...steps, retained]) }
 }
 
 /** Returns false if the topic or its group has changed in a way that the proposer has not checked or prepared. */
@@ -106,12 +107,12 @@ function join(
   tables: ClusterTables,
   command: Creation,
   member: Member,
-  isPaused: boolean,
+  pause: InheritedPause,
 ): readonly Change[] {
   const { groupName, change, at, start, host } = command
   const { topic, preparedId, newTerms } = member
   const known = tables.consumers.ofGroup(topic, groupName)
-  const name = (id: number): Change => assignName(tables, { id, topic, groupName }, isPaused).changes
+  const name = (id: number): Change => assignName(tables, { id, topic, groupName }, pause).changes
   const named = preparedId === undefined ? [] : [name(preparedId)]
   if (known !== undefined)
     return [...named, changeConsumer(tables, command, known, withFirstDelay(change, known.leases!.retry))]

@@ -74,15 +74,3 @@ export function ownersOf(
     replaced: members.filter((one) => hasFilters && leavesRest(sharesAmong(members, one.id), one)),
   }
 }
-
-/** Returns the period that a setting gives a consumer's dead letters. After a split, the longest period applies. */
-export function letterRetentionMsOf(
-  state: MetadataState,
-  { topic, consumerId }: { readonly topic: string; readonly consumerId: number },
-  setting: 'expiredRetentionMs' | 'deadLetterRetentionMs',
-): number | undefined {
-  const { running, replaced } = ownersOf(state, topic, consumerId)
-  const periodsMs = [...running, ...replaced].map(({ leases }) => leases?.[setting] ?? Infinity)
-  const longestMs = Math.max(...periodsMs)
-  return Number.isFinite(longestMs) ? longestMs : undefined
-}

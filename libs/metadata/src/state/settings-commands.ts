@@ -1,7 +1,8 @@
 import { hasFeature } from '@sluice/domain'
 import { FIRST_FEATURES, supports } from '../entities/feature-level.js'
 import { withoutNulls } from '../entities/topic-settings.js'
-import { type MetadataOutcome, rejected } from './outcome.js'
+import { upgradeRetentions } from './compat/retention-upgrade.js'
+import { merged, type MetadataOutcome, rejected } from './outcome.js'
 import type { ClusterTables } from './tables.js'
 import { renewTicketBases } from './ticket-bases.js'
 import type { CommandOf } from '../command/command.js'
@@ -27,7 +28,13 @@ export function raiseFeatureLevel(
   const topics = hasFeature(featureLevel, 'ticketBases')
     ? []
     : renewTicketBases(tables, `raise ${command.at}`)
-  return { result: { featureLevel: command.level }, changes: { topics, auditEvents: [raised] } }
+  const upgradesRetentions =
+    hasFeature(command.level, 'longestRetention') && !hasFeature(featureLevel, 'longestRetention')
+  const changes = merged([
+    { topics, auditEvents: [raised] },
+    upgradesRetentions ? upgradeRetentions(tables) : {},
+  ])
+  return { result: { featureLevel: command.level }, changes }
 }
 
 export function changeSettings(

@@ -1,8 +1,8 @@
 import { hasFeature, type TopicName } from '@sluice/domain'
 import type { CommandOf } from '../command/command.js'
 import type { ConsumerInfo, TopicInfo } from '../entities/entities.js'
-import { retainFinished } from './group-retention.js'
-import { type Change, type MetadataOutcome, rejected } from './outcome.js'
+import { type Change, merged, type MetadataOutcome, rejected } from './outcome.js'
+import { retentionRulesOf } from './retention/rules-at-level.js'
 import type { ClusterTables } from './tables.js'
 import { takeoverConflict } from './takeover-conflicts.js'
 import { sharesAmong, successorsOf } from './takeovers.js'
@@ -60,6 +60,7 @@ export function withPause(consumer: ConsumerInfo, isPaused: boolean): ConsumerIn
   const changed = { ...consumer, isPaused }
   delete changed.takeoverAttemptAt
   delete changed.takers
+  delete changed.pauseSources
   return changed
 }
 
@@ -115,10 +116,10 @@ export function recordDeletedGroups(tables: ClusterTables, deleted: readonly Con
       consumers.set(changed.id, changed)
     }
   }
-  const retained = deleted.filter(({ leases }) => leases?.retentionAckedMs !== undefined)
-  for (const name of new Set(retained.map(({ topic }) => topic)))
-    for (const changed of retainFinished(tables, name)) topics.set(name, changed)
-  return { topics: [...topics.values()], consumers: [...consumers.values()] }
+  return merged([
+    { topics: [...topics.values()], consumers: [...consumers.values()] },
+    retentionRulesOf(tables).consumersDeleted(tables, deleted),
+  ])
 }
 
 /** Records a topic that may still have dead letters of another, and drops the recorded ones that have been deleted. */

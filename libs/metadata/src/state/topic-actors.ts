@@ -9,6 +9,8 @@ export interface TopicActor {
   readonly groupName?: string
   readonly isEphemeral?: true
   readonly takeoverAttemptAt?: number
+  readonly pauseSources?: readonly number[]
+  readonly earlierLetterTopics?: readonly { readonly name: string }[]
   readonly leases?: { readonly deadLetterTopic: string; readonly filter?: string }
 }
 
@@ -25,6 +27,9 @@ export class TopicActors<T extends TopicActor> {
   readonly #byGroup = new Map<string, number>()
   readonly #ephemeral = new Set<number>()
   readonly #awaitingTakeover = new Set<number>()
+  readonly #inheritingPause = new Set<number>()
+  /** The ids of the consumers that have left each dead-letter topic. */
+  readonly #earlierUsers = new Map<string, Set<number>>()
   /** The ids of the consumers that use each dead-letter topic. */
   readonly #deadLetterUsers = new Map<string, Set<number>>()
 
@@ -34,6 +39,10 @@ export class TopicActors<T extends TopicActor> {
 
   get awaitingTakeover(): ReadonlySet<number> {
     return this.#awaitingTakeover
+  }
+
+  get inheritingPause(): ReadonlySet<number> {
+    return this.#inheritingPause
   }
 
   get size(): number {
@@ -61,6 +70,13 @@ export class TopicActors<T extends TopicActor> {
     return this.#deadLetterUsers.get(topic) ?? NO_IDS
   }
 
+  /** Returns the ids of the consumers that use this dead-letter topic, or have left it. */
+  letterOwnersOf(topic: string): ReadonlySet<number> {
+    const earlier = this.#earlierUsers.get(topic)
+    const current = this.deadLetterUsersOf(topic)
+    return earlier === undefined ? current : new Set([...current, ...earlier])
+  }
+
   snapshot(): Iterable<T> {
     return this.#byId.snapshot()
   }
@@ -86,7 +102,9 @@ export class TopicActors<T extends TopicActor> {
   put(actor: T): void {
     // A consumer never gains or loses its lease settings.
     if (actor.leases !== undefined) {
-      this.#removeUser(actor.id, this.get(actor.id)?.leases)
+      this.#removeUser(this.get(actor.id))
+      for (const { name } of actor.earlierLetterTopics ?? [])
+        addTo(this.#earlierUsers, { id: actor.id, topic: name })
       addTo(this.#deadLetterUsers, { id: actor.id, topic: actor.leases.deadLetterTopic })
     }
     this.#byId.put(actor)
@@ -94,6 +112,8 @@ export class TopicActors<T extends TopicActor> {
     else this.#ephemeral.delete(actor.id)
     if (actor.takeoverAttemptAt === undefined) this.#awaitingTakeover.delete(actor.id)
     else this.#awaitingTakeover.add(actor.id)
+    if (actor.pauseSources === undefined) this.#inheritingPause.delete(actor.id)
+    else this.#inheritingPause.add(actor.id)
     addTo(this.#byTopic, actor)
     if (actor.leases?.filter !== undefined) addTo(this.#filteredByTopic, actor)
     if (actor.groupName !== undefined) this.#byGroup.set(groupKey(actor.topic, actor.groupName), actor.id)
@@ -114,12 +134,17 @@ export class TopicActors<T extends TopicActor> {
     return ids
   }
 
-  #removeUser(id: number, leases: TopicActor['leases']): void {
-    if (leases !== undefined) removeFrom(this.#deadLetterUsers, { id, topic: leases.deadLetterTopic })
+  #removeUser(actor: T | undefined): void {
+    if (actor?.leases === undefined) return
+    const { id, leases, earlierLetterTopics = [] } = actor
+    removeFrom(this.#deadLetterUsers, { id, topic: leases.deadLetterTopic })
+    for (const { name } of earlierLetterTopics) removeFrom(this.#earlierUsers, { id, topic: name })
   }
 
-  #forget({ id, topic, groupName, leases }: T): void {
-    this.#removeUser(id, leases)
+  #forget(actor: T): void {
+    const { id, topic, groupName } = actor
+    this.#removeUser(actor)
+    this.#inheritingPause.delete(id)
     this.#byId.delete(id)
     this.#ephemeral.delete(id)
     this.#awaitingTakeover.delete(id)

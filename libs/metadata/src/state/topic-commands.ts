@@ -1,9 +1,9 @@
 import { scheduleLogOf, type TopicName } from '@sluice/domain'
 import type { Removal } from '../entities/entities.js'
 import { isClosing, nextToClose, openPartitions } from '../entities/topic-partitions.js'
-import { overrideOnlyGroup, recordOwnRetention, retainNewTopic } from './group-retention.js'
 import { type MetadataOutcome, rejected, topicNotFound } from './outcome.js'
 import { endMoves } from './replica-commands.js'
+import { retentionRulesOf } from './retention/rules-at-level.js'
 import type { ClusterTables } from './tables.js'
 import { withFirstTicketBase } from './ticket-bases.js'
 import { noBrokerTakesReplicas, tooFewBrokers } from './too-few-brokers.js'
@@ -30,7 +30,7 @@ export function createTopic(tables: ClusterTables, command: CommandOf<'create-to
     command,
   )
   if (topic === undefined) return noBrokerTakesReplicas(tables)
-  retainNewTopic(tables, topic.name)
+  retentionRulesOf(tables).topicCreated(tables, topic.name)
   return {
     result: { topic: topic.name, partitions: topic.partitions.map((partition) => partition.name) },
     changes: {
@@ -53,8 +53,7 @@ export function alterTopic(tables: ClusterTables, command: CommandOf<'alter-topi
   if (log !== undefined && log.replicationFactor !== replicationFactor)
     topics.push({ ...log, replicationFactor })
   for (const altered of topics) tables.topics.set(altered.name, altered)
-  const consumers = overrideOnlyGroup(tables, topic.name, command.settings)
-  recordOwnRetention(tables, topic, command.settings)
+  const { consumers = [] } = retentionRulesOf(tables).topicAltered(tables, topic, command.settings ?? {})
   topics[0] = tables.topics.get(topic.name)!
   const event = tables.record(command, 'topic-changed', `topic/${topic.name}`, changeText(command))
   const changes = { topics, ...(consumers.length > 0 && { consumers }), auditEvents: [event] }
@@ -161,6 +160,7 @@ export function deleteTopic(tables: ClusterTables, command: CommandOf<'delete-to
     tables.forgetPartition(partition)
     removed.push({ kind: 'partition', groupId: partition.groupId, partition })
   }
+  const consumers = Array.from(tables.consumers.of(topic.name), (id) => tables.consumers.get(id)!)
   const actors = { producer: tables.producers, consumer: tables.consumers }
   for (const kind of ['producer', 'consumer'] as const)
     for (const id of actors[kind].removeOf(topic.name)) {
@@ -171,7 +171,11 @@ export function deleteTopic(tables: ClusterTables, command: CommandOf<'delete-to
   const deleted = tables.record(command, 'topic-deleted', `topic/${topic.name}`, reason)
   return {
     result: { topic: topic.name },
-    changes: { removed, auditEvents: [deleted, ...endMoves(tables, command, partitions)] },
+    changes: {
+      ...retentionRulesOf(tables).topicDeleted(tables, topic.name, consumers),
+      removed,
+      auditEvents: [deleted, ...endMoves(tables, command, partitions)],
+    },
   }
 }
 

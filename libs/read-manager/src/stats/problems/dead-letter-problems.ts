@@ -1,5 +1,11 @@
 import { DEAD_LETTER_HEADERS } from '@sluice/domain'
-import { hasRetention, letterRetentionMsOf, type MetadataState, ownersOf } from '@sluice/metadata'
+import {
+  expiredRetentionMsOf,
+  failureRetentionMsOf,
+  hasRetention,
+  type MetadataState,
+  ownersOf,
+} from '@sluice/metadata'
 import type { ExpiredLetters } from '../dead-letter-owners.js'
 import { namesText } from './affected-topics.js'
 import { counted, durationText, numberText } from './amount-text.js'
@@ -58,11 +64,11 @@ export function expiredLetterProblem(
   topic: string,
   letters: readonly ExpiredLetters[],
 ): Problem | undefined {
-  if (hasRetention(state.topic(topic)?.settings ?? {})) return undefined
+  const info = state.topic(topic)
+  if (hasRetention(info?.settings ?? {})) return undefined
   const kept = letters.filter(
     (one) =>
-      (letterRetentionMsOf(state, one, 'expiredRetentionMs') ??
-        letterRetentionMsOf(state, one, 'deadLetterRetentionMs')) === undefined,
+      (expiredRetentionMsOf(state, one) ?? (info && failureRetentionMsOf(state, one, info))) === undefined,
   )
   const count = kept.reduce((sum, one) => sum + one.count, 0)
   const bytes = kept.reduce((sum, one) => sum + one.bytes, 0)

@@ -1,15 +1,49 @@
-import { hasFeature, type RetentionKey, type TopicSettingsChange } from '@sluice/domain'
-import type { ConsumerInfo, TopicInfo } from '../entities/entities.js'
-import { groupLetterRetentionMsOf, RETENTION_FIELDS, withSettingsChange } from '../entities/topic-settings.js'
-import type { ClusterTables } from './tables.js'
+import { hasFeature, type TopicSettingsChange } from '@sluice/domain'
+import type { ConsumerInfo, SharedRetentionKey, TopicInfo } from '../../entities/entities.js'
+import { isWorkerGroup } from '../../entities/group-periods.js'
+import {
+  longestOf,
+  ownPeriodMsOf,
+  withEffectivePeriod,
+  withoutDefaultRetention,
+  withOwnRetention,
+} from '../../entities/own-retention.js'
+import { groupLetterRetentionMsOf } from '../../entities/topic-settings.js'
+import type { Change } from '../outcome.js'
+import type { RetentionRules } from '../retention/retention-rules.js'
+import type { ClusterTables } from '../tables.js'
 
-// A topic's `settings` hold the retention in effect, so that no reader has to know about groups. The functions here derive
-// it from the groups' settings and the topic's own. Those that take the tables return the topics that they have changed.
+/**
+ * The rules of version 0.9.0, which every broker must apply alike until the feature level is raised. A topic's only
+ * worker group always replaces its period, and a group's dead-letter period reaches all of its dead-letter topics.
+ */
+export const LEVEL_10_RETENTION: RetentionRules = {
+  consumerChanged: (tables, { after }) => ({ topics: protectLetters(tables, after) }),
+  groupsRequested: (tables, groups) => ({ topics: applyGroupRetentions(tables, groups) }),
+  consumersDeleted: (tables, deleted) => ({ topics: endFinishedPeriods(tables, deleted) }),
+  topicCreated: (tables, name) => ({ topics: retainNewTopic(tables, name) }),
+  topicAltered,
+  topicDeleted: () => ({}),
+}
 
-type SharedKey = keyof NonNullable<TopicInfo['ownRetention']>
+/** `null` turns a retention off until a group's retention is applied again. */
+function topicAltered(tables: ClusterTables, before: TopicInfo, change: TopicSettingsChange): Change {
+  if (!hasFeature(tables.settings.featureLevel, 'groupRetention')) return {}
+  const { name } = before
+  const consumers = overrideOnlyGroup(tables, name, change)
+  tables.topics.set(name, withOwnRetention(before, tables.topics.get(name)!, change))
+  if (typeof change.retentionAckedMs === 'number') retainFinished(tables, name)
+  if (typeof change.retentionMs === 'number') retainLetters(tables, [name])
+  return { consumers }
+}
+
+function endFinishedPeriods(tables: ClusterTables, deleted: readonly ConsumerInfo[]): TopicInfo[] {
+  const retained = deleted.filter(({ leases }) => leases?.retentionAckedMs !== undefined)
+  return [...new Set(retained.map(({ topic }) => topic))].flatMap((name) => retainFinished(tables, name))
+}
 
 /** Applies the retentions of groups to their topics, and to every topic that can have their dead letters. */
-export function applyGroupRetentions(tables: ClusterTables, groups: readonly ConsumerInfo[]): TopicInfo[] {
+function applyGroupRetentions(tables: ClusterTables, groups: readonly ConsumerInfo[]): TopicInfo[] {
   const changed: TopicInfo[] = []
   const letterTopics = new Set<string>()
   for (const { topic, leases } of groups) {
@@ -24,7 +58,7 @@ export function applyGroupRetentions(tables: ClusterTables, groups: readonly Con
 }
 
 /** Keeps the retention that other groups have put on a consumer's dead-letter topic from deleting its dead letters. */
-export function protectLetters(tables: ClusterTables, { leases }: ConsumerInfo): TopicInfo[] {
+function protectLetters(tables: ClusterTables, { leases }: ConsumerInfo): TopicInfo[] {
   const topic = leases && tables.topics.get(leases.deadLetterTopic)
   return topic !== undefined && groupLetterRetentionMsOf(topic) !== undefined
     ? retainLetters(tables, [topic.name])
@@ -35,12 +69,15 @@ export function protectLetters(tables: ClusterTables, { leases }: ConsumerInfo):
  * Gives a topic the longest `retentionAckedMs` of its groups and itself, or that of its only group. A group without one has
  * no say, and the last group's value outlives it.
  */
-export function retainFinished(tables: ClusterTables, name: string): TopicInfo[] {
+function retainFinished(tables: ClusterTables, name: string): TopicInfo[] {
   const groups = groupsAmong(tables, tables.consumers.of(name))
   const periodsMs = groups.flatMap(({ leases }) => leases!.retentionAckedMs ?? [])
   if (periodsMs.length === 0) return []
   const topic = withoutDefaultRetention(tables.topics.get(name)!)
-  const periodMs = longest(periodsMs, groups.length === 1 ? null : ownOf(topic, 'retentionAckedMs'))
+  const periodMs = longestOf([
+    ...periodsMs,
+    groups.length === 1 ? null : ownPeriodMsOf(topic, 'retentionAckedMs'),
+  ])
   return store(tables, topic, 'retentionAckedMs', periodMs)
 }
 
@@ -57,9 +94,10 @@ function retainLetters(tables: ClusterTables, names: readonly string[]): TopicIn
     const periodsMs = owners.flatMap(({ deadLetterRetentionMs }) => deadLetterRetentionMs ?? [])
     if (periodsMs.length === 0 && topic.ownRetention?.retentionMs === undefined) return []
     if (topic.settings.retentionMs === undefined && !tables.consumers.sendDeadLettersTo(name)) return []
-    const ownMs = ownOf(topic, 'retentionMs')
+    const ownMs = ownPeriodMsOf(topic, 'retentionMs')
     const isUnlimited = ownMs === null && periodsMs.length < owners.length
-    const periodMs = owners.length === 1 && periodsMs.length === 1 ? periodsMs[0]! : longest(periodsMs, ownMs)
+    const periodMs =
+      owners.length === 1 && periodsMs.length === 1 ? periodsMs[0]! : longestOf([...periodsMs, ownMs])
     return store(tables, topic, 'retentionMs', isUnlimited ? null : periodMs)
   })
 }
@@ -82,7 +120,7 @@ function letterOwnersOf(
 }
 
 /** A change of the dead-letter topic below feature level 6 left no record, so the default one is always included. */
-function earlierLetterTopicsOf({ name, formerDeadLetterTopics = [] }: TopicInfo): readonly string[] {
+export function earlierLetterTopicsOf({ name, formerDeadLetterTopics = [] }: TopicInfo): readonly string[] {
   return [`${name}.dead`, ...formerDeadLetterTopics]
 }
 
@@ -90,12 +128,11 @@ function earlierLetterTopicsOf({ name, formerDeadLetterTopics = [] }: TopicInfo)
  * Removes the period of a topic's only group if a request sets the topic's own, because no other group needs protection.
  * @returns the changed consumers
  */
-export function overrideOnlyGroup(
+function overrideOnlyGroup(
   tables: ClusterTables,
   name: string,
-  { retentionAckedMs, retentionMs }: TopicSettingsChange = {},
+  { retentionAckedMs, retentionMs }: TopicSettingsChange,
 ): ConsumerInfo[] {
-  if (!hasFeature(tables.settings.featureLevel, 'groupRetention')) return []
   const remove = (
     ids: Iterable<number>,
     key: 'retentionAckedMs' | 'deadLetterRetentionMs',
@@ -115,83 +152,26 @@ export function overrideOnlyGroup(
   ]
 }
 
-/**
- * Records a request's retention settings as the topic's own, and extends them for its groups. `null` turns a retention off
- * until a group sets it again.
- * @param before the topic without the change, which the tables already have
- */
-export function recordOwnRetention(
-  tables: ClusterTables,
-  before: TopicInfo,
-  change: TopicSettingsChange = {},
-): void {
-  const isUnchanged = (key: string): boolean => change[key as RetentionKey] === undefined
-  if (!hasFeature(tables.settings.featureLevel, 'groupRetention') || RETENTION_FIELDS.every(isUnchanged))
-    return
-  const { defaultRetentionKeys: _, ownRetention = {}, ...topic } = tables.topics.get(before.name)!
-  const defaults = defaultKeysOf(before).filter(isUnchanged)
-  const own = Object.entries(ownRetention).filter(([key]) => isUnchanged(key))
-  tables.topics.set(topic.name, {
-    ...topic,
-    ...(defaults.length > 0 && { defaultRetentionKeys: defaults }),
-    ...(own.length > 0 && { ownRetention: Object.fromEntries(own) }),
-  })
-  if (typeof change.retentionAckedMs === 'number') retainFinished(tables, topic.name)
-  if (typeof change.retentionMs === 'number') retainLetters(tables, [topic.name])
-}
-
 /** Applies the retentions of the groups that named a topic as their dead-letter topic before it existed. */
-export function retainNewTopic(tables: ClusterTables, name: string): void {
+function retainNewTopic(tables: ClusterTables, name: string): TopicInfo[] {
   const { consumers } = tables
   const hasPeriod = (id: number): boolean => consumers.get(id)!.leases?.deadLetterRetentionMs !== undefined
-  if ([...consumers.deadLetterUsersOf(name)].some(hasPeriod)) retainLetters(tables, [name])
-}
-
-/** Returns the same object if the topic has no retention from the cluster. */
-export function withoutDefaultRetention(topic: TopicInfo): TopicInfo {
-  const { hasDefaultRetention, defaultRetentionKeys, ...rest } = topic
-  if (hasDefaultRetention === undefined && defaultRetentionKeys === undefined) return topic
-  const removed = Object.fromEntries(defaultKeysOf(topic).map((key) => [key, null]))
-  const own = Object.entries(topic.ownRetention ?? {}).map(
-    ([key, ms]) => [key, key in removed ? null : ms] as const,
-  )
-  return withSettingsChange(
-    { ...rest, ...(own.length > 0 && { ownRetention: Object.fromEntries(own) }) },
-    removed,
-  )
+  return [...consumers.deadLetterUsersOf(name)].some(hasPeriod) ? retainLetters(tables, [name]) : []
 }
 
 /** Returns the named groups with per-message acknowledgement. */
 function groupsAmong({ consumers }: ClusterTables, ids: Iterable<number>): readonly ConsumerInfo[] {
-  return Array.from(ids, (id) => consumers.get(id)!).filter(
-    ({ groupName, leases }) => groupName !== undefined && leases !== undefined,
-  )
-}
-
-function defaultKeysOf(topic: TopicInfo): readonly RetentionKey[] {
-  if (topic.hasDefaultRetention !== true) return topic.defaultRetentionKeys ?? []
-  return RETENTION_FIELDS.filter((key) => topic.settings[key] !== undefined) as RetentionKey[]
-}
-
-/** A value without a record is the topic's own, also if a released client library has set it for a queue. */
-function ownOf({ ownRetention, settings }: TopicInfo, key: SharedKey): number | null {
-  return ownRetention?.[key] === undefined ? (settings[key] ?? null) : ownRetention[key]
-}
-
-function longest(periodsMs: readonly number[], ownMs: number | null): number | null {
-  return periodsMs.reduce((most, periodMs) => Math.max(most ?? 0, periodMs), ownMs)
+  return Array.from(ids, (id) => consumers.get(id)!).filter(isWorkerGroup)
 }
 
 function store(
   tables: ClusterTables,
   topic: TopicInfo,
-  key: SharedKey,
+  key: SharedRetentionKey,
   periodMs: number | null,
 ): TopicInfo[] {
-  const isCurrent = topic === tables.topics.get(topic.name) && topic.ownRetention?.[key] !== undefined
-  if (isCurrent && (topic.settings[key] ?? null) === periodMs) return []
-  const ownRetention = { ...topic.ownRetention, [key]: ownOf(topic, key) }
-  const changed = { ...withSettingsChange(topic, { [key]: periodMs }), ownRetention }
+  const changed = withEffectivePeriod(topic, key, periodMs)
+  if (changed === tables.topics.get(topic.name)) return []
   tables.topics.set(topic.name, changed)
   return [changed]
 }

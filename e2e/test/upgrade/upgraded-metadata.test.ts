@@ -1,0 +1,170 @@
+import path from 'node:path'
+import { beforeAll, expect, test } from '@jest/globals'
+import { SeededRandom } from '@sluice/foundation'
+import * as current from '@sluice/metadata'
+import { pick } from '../../src/drills/pick.js'
+import { releasedBuild } from '../../src/harness/mixed/build.js'
+
+const SEEDS = Array.from({ length: 150 }, (_, i) => i + 1)
+const COMMAND_COUNT = 40
+const SOURCES = ['orders', 'refunds']
+const LETTER_TOPICS = ['orders.dead', 'archive', 'refunds']
+const GROUPS = ['billing', 'mail']
+const RETRY = { delayMs: 0, growth: 'fixed', delayMsMax: 1, jitter: false }
+
+type Command = Readonly<Record<string, unknown>>
+
+let released: typeof current
+
+beforeAll(async () => {
+  released = (await import(
+    path.join(releasedBuild('0.9.0').root, 'libs/metadata/dist/index.js')
+  )) as typeof current
+}, 120_000)
+
+function apply(build: typeof current, state: current.MetadataState, command: Command): unknown {
+  return state.apply(state.version + 1, build.parseMetadataCommand({ v: 1, at: 1, ...command })).result
+}
+
+/** Returns the commands of a random request that can affect a retention or a pause. */
+function randomRequest(random: SeededRandom, state: current.MetadataState): readonly Command[] {
+  const some = (values: Command) =>
+    Object.fromEntries(Object.entries(values).filter(() => random.below(2) === 0))
+  const period = () => pick(random, [1000, 2000, 3000])
+  const [topic, groupName] = [pick(random, SOURCES), pick(random, GROUPS)]
+  const anyTopic = pick(random, [...SOURCES, ...LETTER_TOPICS])
+  const settings = some({
+    retentionMs: pick(random, [period(), null]),
+    retentionAckedMs: pick(random, [period(), null]),
+  })
+  const place = some({
+    deadLetterTopic: pick(
+      random,
+      LETTER_TOPICS.filter((name) => name !== topic),
+    ),
+  })
+  const change = { ...place, ...some({ retentionAckedMs: period(), deadLetterRetentionMs: period() }) }
+  const terms = { leaseMs: 1000, deliveriesMax: 1, deadLetterTopic: `${topic}.dead`, retry: RETRY }
+  const id = state.toJSON().nextIds.consumer
+  const group = state.consumerOfGroup(topic, groupName)
+  const other = state.consumerOfGroup(
+    topic,
+    GROUPS.find((name) => name !== groupName)!,
+  )
+  const register = (leases: Command, fields: Command = {}) => ({
+    kind: 'register-consumer',
+    topic,
+    start: 'earliest',
+    ack: 'each',
+    leases: { ...terms, ...leases },
+    isEphemeral: true,
+    ...fields,
+  })
+  const name = { kind: 'name-consumer', id, topic, groupName, otherTopics: SOURCES }
+  const createQueue = (member: Command) => ({
+    kind: 'create-queue',
+    groupName,
+    topics: [{ topic, ...member }],
+    start: 'earliest',
+    change,
+  })
+  const ofGroup: readonly (readonly Command[])[] =
+    group !== undefined
+      ? [
+          [createQueue({})],
+          [{ kind: 'alter-consumer', id: group.id, topic, change }],
+          [{ kind: 'pause-consumer', id: group.id, topic, isPaused: random.below(2) === 0 }],
+          [{ kind: 'deregister', actor: 'consumer', id: group.id, topic }],
+        ]
+      : [
+          state.topic(topic) === undefined
+            ? [createQueue({ newTerms: { ...terms, ...change } })]
+            : [register(change), createQueue({ preparedId: id })],
+          [register(place), name],
+          [register({}, { ack: 'manual' }), name],
+          other?.leases === undefined
+            ? [register(place, { isEphemeral: undefined })]
+            : [
+                register(place, { start: 'group', predecessorId: other.id }),
+                { kind: 'begin-takeover', id: other.id, topic },
+                name,
+              ],
+        ]
+  return pick(random, [
+    ...ofGroup,
+    ...ofGroup,
+    [{ kind: 'create-topic', topic: anyTopic, partitions: 1, settings }],
+    [{ kind: 'create-topic', topic: anyTopic, partitions: 1 }],
+    [{ kind: 'alter-topic', topic: anyTopic, settings }],
+    [{ kind: 'alter-topic', topic: anyTopic, settings }],
+    random.below(4) === 0
+      ? [{ kind: 'delete-topic', topic: anyTopic }]
+      : [{ kind: 'change-settings', deadAfterMs: {}, defaultRetention: settings }],
+  ])
+}
+
+/** Applies the same random requests with 0.9.0 and with this version, and returns the state that 0.9.0 has written. */
+function stateOfRelease(random: SeededRandom): current.MetadataState {
+  const [old, own] = [new released.MetadataState(), new current.MetadataState()]
+  const applyToBoth = (command: Command): void => {
+    expect(apply(current, own, command)).toEqual(apply(released, old, command))
+    expect(own.toJSON()).toEqual(old.toJSON())
+  }
+  const brokers = [{ id: 1, host: '127.0.0.1', port: 7001, uuid: '' }]
+  const settings = { ...released.DEFAULT_SETTINGS, replicationFactor: 1 }
+  applyToBoth({ kind: 'bootstrap', clusterId: 'c', brokers, settings })
+  applyToBoth({ kind: 'update-broker', ...brokers[0], features: current.FEATURES })
+  for (let count = 0; count < COMMAND_COUNT; count++)
+    for (const command of randomRequest(random, own)) applyToBoth(command)
+  return reloaded(old)
+}
+
+function reloaded(state: current.MetadataState): current.MetadataState {
+  return current.MetadataState.fromJSON(JSON.parse(JSON.stringify(state)))
+}
+
+/** Returns the age at which each topic and each group deletes something, by a name for the rule. */
+function periodsOf(state: current.MetadataState): ReadonlyMap<string, number> {
+  const periods = state
+    .topics()
+    .flatMap((topic) => [
+      [`${topic.name}: finished`, topic.settings.retentionAckedMs],
+      [`${topic.name}: dead letters`, topic.settings.retentionMs],
+      [`${topic.name}: all`, current.settingsForTrimming(topic).retentionMs],
+      ...Array.from(state.groupConsumers(), (group) => [
+        `${topic.name}: consumer ${group.id}`,
+        current.groupFailureRetentionMsOf(state, group, topic),
+      ]),
+    ]) as readonly (readonly [string, number | undefined])[]
+  return new Map(periods.map(([rule, ms]) => [rule, ms ?? Infinity]))
+}
+
+test('level 10 derives the retentions and pauses of 0.9.0, and raising the level shortens no retention', () => {
+  let lengthenedCount = 0
+  for (const seed of SEEDS) {
+    const state = stateOfRelease(new SeededRandom(seed))
+    const before = periodsOf(state)
+    expect(apply(current, state, { kind: 'raise-feature-level', level: 11 })).toEqual({ featureLevel: 11 })
+    const after = [...periodsOf(state)]
+    expect({ seed, shortened: after.filter(([rule, ms]) => ms < before.get(rule)!) }).toEqual({
+      seed,
+      shortened: [],
+    })
+    if (after.some(([rule, ms]) => ms > before.get(rule)!)) lengthenedCount++
+  }
+  expect(lengthenedCount).toBeGreaterThan(0)
+}, 120_000)
+
+test('at level 11, a replica that loads a snapshot before each command stays equal to one that never does', () => {
+  for (const seed of SEEDS.slice(0, 50)) {
+    const random = new SeededRandom(seed)
+    const state = stateOfRelease(random)
+    const raise = { kind: 'raise-feature-level', level: 11 }
+    for (let count = 0; count < COMMAND_COUNT; count++)
+      for (const command of count === 0 ? [raise] : randomRequest(random, state)) {
+        const loaded = reloaded(state)
+        expect(apply(current, loaded, command)).toEqual(apply(current, state, command))
+        expect(loaded.toJSON()).toEqual(state.toJSON())
+      }
+  }
+}, 120_000)

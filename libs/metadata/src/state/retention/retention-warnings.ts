@@ -1,0 +1,151 @@
+import type { TopicSettingsChange } from '@sluice/domain'
+import { durationText } from '@sluice/foundation'
+import type { ConsumerInfo, GroupPeriods, SharedRetentionKey, TopicInfo } from '../../entities/entities.js'
+import { periodMsIn, SHARED_KEYS } from '../../entities/group-periods.js'
+import { ownPeriodMsOf } from '../../entities/own-retention.js'
+import type { MetadataState } from '../metadata-state.js'
+import { groupFailureRetentionMsOf, retentionOverrideOf } from './letter-periods.js'
+
+export interface RetentionWarning {
+  readonly code: 'RETENTION_KEPT_LONGER' | 'RETENTION_MAY_RETURN'
+  readonly message: string
+}
+
+/** The most warnings in one response, and the most groups that one warning names. */
+const LISTED_MAX = 10
+
+const WORDS = {
+  retentionAckedMs: {
+    kept: 'finished messages',
+    topicFlag: '--retention-acked',
+    groupFlag: '--retention-acked',
+  },
+  retentionMs: { kept: 'dead letters', topicFlag: '--retention', groupFlag: '--dead-letter-retention' },
+} as const
+
+/** Returns the warnings for a request that has set a topic's retentions, if the periods of groups outlast them. */
+export function topicRetentionWarnings(
+  state: MetadataState,
+  topic: TopicInfo,
+  change: TopicSettingsChange = {},
+): readonly RetentionWarning[] {
+  return SHARED_KEYS.flatMap((key) => {
+    const askedMs = change[key]
+    if (askedMs === undefined) return []
+    const holders = groupsWithLongerPeriod(state, topic.name, key, askedMs ?? 0)
+    if (holders.length === 0) return []
+    if (askedMs === null) return [mayReturn(topic, key, holders)]
+    const keptMs = topic.settings[key] ?? askedMs
+    return keptMs > askedMs ? [keptLonger(topic, key, { askedMs, keptMs, holders, isOwn: false })] : []
+  })
+}
+
+/** Returns the warnings for a request that has given groups periods, if a topic keeps their jobs for longer. */
+export function groupRetentionWarnings(
+  state: MetadataState,
+  groups: readonly ConsumerInfo[],
+  { retentionAckedMs, deadLetterRetentionMs }: GroupPeriods,
+): readonly RetentionWarning[] {
+  const warnings = new Map<string, RetentionWarning>()
+  for (const group of groups) {
+    const found = [
+      retentionAckedMs === undefined ? undefined : finishedWarning(state, group, retentionAckedMs),
+      deadLetterRetentionMs === undefined ? undefined : letterWarning(state, group, deadLetterRetentionMs),
+    ]
+    for (const warning of found) if (warning !== undefined) warnings.set(warning.message, warning)
+    if (warnings.size >= LISTED_MAX) break
+  }
+  return [...warnings.values()]
+}
+
+function finishedWarning(
+  state: MetadataState,
+  group: ConsumerInfo,
+  askedMs: number,
+): RetentionWarning | undefined {
+  const key = 'retentionAckedMs'
+  const topic = state.topic(group.topic)
+  const keptMs = topic?.settings[key] ?? askedMs
+  if (topic === undefined || keptMs <= askedMs) return undefined
+  const isOwn =
+    retentionOverrideOf(state, topic, key) === undefined && (ownPeriodMsOf(topic, key) ?? 0) > askedMs
+  const holders = groupsWithLongerPeriod(state, topic.name, key, askedMs)
+  return keptLonger(topic, key, { askedMs, keptMs, holders, isOwn })
+}
+
+/** The periods of other groups do not apply to this group's dead letters. */
+function letterWarning(
+  state: MetadataState,
+  group: ConsumerInfo,
+  askedMs: number,
+): RetentionWarning | undefined {
+  const topic = group.leases && state.topic(group.leases.deadLetterTopic)
+  const keptMs = (topic && groupFailureRetentionMsOf(state, group, topic)) ?? askedMs
+  if (topic === undefined || keptMs <= askedMs) return undefined
+  return keptLonger(topic, 'retentionMs', { askedMs, keptMs, holders: [], isOwn: true })
+}
+
+function groupsWithLongerPeriod(
+  state: MetadataState,
+  topic: string,
+  key: SharedRetentionKey,
+  periodMs: number,
+): readonly ConsumerInfo[] {
+  const ids = key === 'retentionAckedMs' ? state.consumersOf(topic) : state.letterOwnersOf(topic)
+  return Array.from(ids, (id) => state.consumer(id)!).filter(
+    (group) => (periodMsIn(group, topic, key) ?? 0) > periodMs,
+  )
+}
+
+interface Conflict {
+  readonly askedMs: number
+  readonly keptMs: number
+  /** The groups whose periods are longer than the requested one. */
+  readonly holders: readonly ConsumerInfo[]
+  /** Whether the topic's own period is longer too. */
+  readonly isOwn: boolean
+}
+
+function keptLonger(
+  { name }: TopicInfo,
+  key: SharedRetentionKey,
+  { askedMs, keptMs, holders, isOwn }: Conflict,
+): RetentionWarning {
+  const { kept, topicFlag, groupFlag } = WORDS[key]
+  const owners = [
+    ...(isOwn ? ['the topic itself'] : []),
+    ...(holders.length > 0 ? [groupsText(name, holders)] : []),
+  ]
+  const remedies = isOwn
+    ? [`change the topic with alterTopic() or "sluice topic alter ${name} ${topicFlag} <time>"`]
+    : []
+  if (holders.some(({ topic, leases }) => topic === name || leases!.deadLetterTopic === name))
+    remedies.push(
+      `lower each group's period with queue.create() or "sluice group alter <group> ${groupFlag} <time>"`,
+    )
+  if (holders.some(({ topic, leases }) => topic !== name && leases!.deadLetterTopic !== name))
+    remedies.push('discard the failed jobs of the groups that now use another dead-letter topic')
+  return {
+    code: 'RETENTION_KEPT_LONGER',
+    message: `Topic ${name} keeps ${kept} for ${durationText(keptMs)} instead of ${durationText(askedMs)}, because a longer period is set for ${owners.join(' and for ')}. To delete them sooner, ${remedies.join(', and ')}.`,
+  }
+}
+
+function mayReturn(
+  { name }: TopicInfo,
+  key: SharedRetentionKey,
+  holders: readonly ConsumerInfo[],
+): RetentionWarning {
+  return {
+    code: 'RETENTION_MAY_RETURN',
+    message: `Topic ${name} keeps ${WORDS[key].kept} only until a request passes a group's period again, as queue.create() may do when a service starts. A period is set for ${groupsText(name, holders)}. To keep them regardless, give the topic a long retention instead.`,
+  }
+}
+
+function groupsText(topicName: string, groups: readonly ConsumerInfo[]): string {
+  const names = groups
+    .slice(0, LISTED_MAX)
+    .map(({ groupName, topic }) => (topic === topicName ? groupName! : `${groupName!} of ${topic}`))
+  const rest = groups.length > LISTED_MAX ? ` and ${groups.length - LISTED_MAX} more` : ''
+  return `${groups.length === 1 ? 'group' : 'groups'} ${names.join(', ')}${rest}`
+}

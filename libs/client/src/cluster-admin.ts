@@ -10,6 +10,7 @@ import {
 import type { ClusterRequests, RequestOptions } from './requests/cluster-requests.js'
 import { createTopic } from './requests/create-topic.js'
 import { segmentOf } from './requests/path-segment.js'
+import { emitWarnings } from './requests/response-warnings.js'
 import type { Reply } from './requests/request.js'
 import { type TopicChange, topicFieldsOf, type TopicOptions } from './topic-options.js'
 
@@ -34,7 +35,7 @@ export class ClusterAdmin {
   async alterTopic(name: string, change: TopicChange): Promise<void> {
     const fields = topicFieldsOf(change, 'alterTopic()')
     const path = `topics/${segmentOf(name, 'topic')}`
-    await this.#requests.send('PATCH', path, fields, this.#paced())
+    emitWarnings(await this.#requests.send('PATCH', path, fields, this.#paced()))
   }
 
   describeTopic(name: string): Promise<TopicDescription> {

@@ -21,10 +21,12 @@ import {
   commandsBeforeDeletion,
   type ConsumerInfo,
   dependentPredecessor,
+  groupRetentionWarnings,
   isReplaced,
 } from '@sluice/metadata'
 import type { ConsumerOffsets, PartitionPosition, ResolvedStart } from './consumer-offsets.js'
 import { GroupNotFound } from './group-not-found.js'
+import { inheritedPauseWarnings } from './inherited-pause-warnings.js'
 import type { GroupTakeovers } from './group-takeovers.js'
 import { type LeftBehind, leftBehindText } from './jobs/left-behind.js'
 import type { KafkaNamesakes, Warnings } from './kafka-namesakes.js'
@@ -98,7 +100,7 @@ export class ConsumerGroups {
         field: 'other_topics',
       })
     const known = this.#metadata.state.consumerOfGroup(topic, groupName)
-    const [consumer, warnings] = known === undefined ? await this.#start(registration) : [known, []]
+    const [consumer, startWarnings] = known === undefined ? await this.#start(registration) : [known, []]
     checkJoin(consumer, registration)
     const [changed] = changedSettings(consumer, this.#completed(consumer, settings))
     if (changed !== undefined) {
@@ -112,11 +114,12 @@ export class ConsumerGroups {
     }
     await this.#noteHost(consumer, registration.host)
     this.#activity.seen('consumer', consumer.id)
-    return {
-      consumerId: consumer.id,
-      ...(warnings.length > 0 && { warnings }),
-      ...(registration.start?.kind === 'group' && (await this.takeoverReport(consumer))),
-    }
+    const { warnings: takeoverWarnings = [], ...report } =
+      registration.start?.kind === 'group' ? await this.takeoverReport(consumer) : {}
+    const created = known === undefined && registration.otherTopics !== undefined ? [topic] : []
+    const pauseWarnings = inheritedPauseWarnings(this.#metadata.state, [consumer], created)
+    const warnings = [...startWarnings, ...takeoverWarnings, ...pauseWarnings]
+    return { consumerId: consumer.id, ...(warnings.length > 0 && { warnings }), ...report }
   }
 
   /** Every member receives this report, because the response to the first one can be lost. */
@@ -183,6 +186,11 @@ export class ConsumerGroups {
         throw i > 0 && error instanceof BrokerError ? partlyChanged(error, consumers, i) : error
       })
     return consumers.flatMap(({ id }) => this.#metadata.state.consumer(id) ?? [])
+  }
+
+  /** Returns the warnings about the retentions that a request has just passed for these groups. */
+  retentionWarnings(groups: readonly ConsumerInfo[], settings: GroupSettingsChange): Warnings {
+    return groupRetentionWarnings(this.#metadata.state, groups, settings)
   }
 
   /** Returns `undefined` unless the group is replaced, and no names while that is in progress. */

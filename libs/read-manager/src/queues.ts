@@ -12,12 +12,13 @@ import {
 import { type ConsumerOffsets, PAUSE_PROPAGATION_MS } from './consumer-offsets.js'
 import { GroupNotFound } from './group-not-found.js'
 import type { GroupTakeovers } from './group-takeovers.js'
+import { inheritedPauseWarnings } from './inherited-pause-warnings.js'
 import type { KafkaNamesakes, Warnings } from './kafka-namesakes.js'
 
 interface Parts {
   readonly metadata: Pick<MetadataFollower, 'state' | 'refresh' | 'propose'>
   readonly offsets: Pick<ConsumerOffsets, 'register' | 'deregister'>
-  readonly groups: Pick<ConsumerGroups, 'takeoverReport'>
+  readonly groups: Pick<ConsumerGroups, 'takeoverReport' | 'retentionWarnings'>
   readonly namesakes: KafkaNamesakes
   readonly takeovers: GroupTakeovers
   readonly activity: Pick<ActivityReporter, 'seen'>
@@ -66,17 +67,26 @@ export class Queues {
           exists: state.topic(topic) !== undefined,
           group: state.consumerOfGroup(topic, groupName),
         })
-      const warnings = await this.#share(
-        creation,
-        topics.map((topic) => this.#plan(creation, topic)),
-      )
+      const members = topics.map((topic) => this.#plan(creation, topic))
+      const warnings = await this.#share(creation, members)
       if (warnings === undefined) continue
       const groups = this.#groupsOf(creation)
       for (const { id } of groups) activity.seen('consumer', id)
       const reports = await Promise.all(
         (start?.kind === 'group' ? groups : []).map((group) => this.#parts.groups.takeoverReport(group)),
       )
-      return { groups, warnings: [...warnings, ...reports.flatMap((report) => report.warnings ?? [])] }
+      const created = members
+        .filter(({ lacks }) => lacks !== 'nothing')
+        .map(({ registration }) => registration.topic)
+      return {
+        groups,
+        warnings: [
+          ...warnings,
+          ...reports.flatMap((report) => report.warnings ?? []),
+          ...inheritedPauseWarnings(metadata.state, groups, created),
+          ...this.#parts.groups.retentionWarnings(groups, creation.settings),
+        ],
+      }
     }
     throw new BrokerError(
       'OVERLOADED',

@@ -307,12 +307,17 @@ function addGroupRoutes(app: FastifyInstance, { groups, kafkaGroups }: RoutePart
   serve(app, API.alterGroup, async (change, http) => {
     const caller = keyHolderOf(http)
     const authorize = (group: ConsumerInfo): void => checkGroupChange(group, change.settings, caller)
-    const topics = (await groups.alter(change, { by: askerOf(http), authorize })).map((consumer) =>
-      consumerView(consumer, groups),
-    )
+    const changed = await groups.alter(change, { by: askerOf(http), authorize })
+    const topics = changed.map((consumer) => consumerView(consumer, groups))
+    const warnings = groups.retentionWarnings(changed, change.settings)
     const group = change.groupName
     const where = topics.length === 1 ? '1 topic' : `${topics.length} topics`
-    return { group, topics, message: `Changed group ${group} in ${where}` }
+    return {
+      group,
+      topics,
+      ...(warnings.length > 0 && { warnings }),
+      message: `Changed group ${group} in ${where}`,
+    }
   })
 }
 

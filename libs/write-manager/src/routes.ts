@@ -1,6 +1,7 @@
 import { type AccessControl, askerOf, taskOf } from '@sluice/access'
 import type { ClusterClient } from '@sluice/broker-client'
 import {
+  type AlterTopicRequest,
   API,
   clientHostOf,
   creationCursor,
@@ -18,6 +19,7 @@ import {
   openPartitions,
   replicatedPartitions,
   type TopicInfo,
+  topicRetentionWarnings,
 } from '@sluice/metadata'
 import { serve } from '@sluice/service'
 import type { FastifyInstance } from 'fastify'
@@ -108,11 +110,17 @@ function addProducerRoutes(app: FastifyInstance, { administration, produceServic
 }
 
 function addTopicRoutes(app: FastifyInstance, { administration, cluster }: RouteParts): void {
+  const warningsOf = (topic: TopicInfo, { change }: Pick<AlterTopicRequest, 'change'>) => {
+    const warnings = topicRetentionWarnings(cluster.metadata.state, topic, change.settings)
+    return warnings.length > 0 ? { warnings } : {}
+  }
+
   serve(app, API.createTopic, async (request, http) => {
     const topic = await administration.createTopic(request, askerOf(http))
     return {
       topic: topic.name,
       ...topicView(topic),
+      ...warningsOf(topic, request),
       // Older clients match on this wording.
       message: `Topic ${partitionName(topic.name, 1)} created successfully`,
     }
@@ -158,7 +166,12 @@ function addTopicRoutes(app: FastifyInstance, { administration, cluster }: Route
     const isPending =
       request.replicationFactor !== undefined && !isReplicationSettled(cluster.metadata.state, topic)
     const pending = isPending ? '; a rebalance will add or remove replicas in the background' : ''
-    return { topic: topic.name, ...topicView(topic), message: `Topic ${topic.name} changed${pending}` }
+    return {
+      topic: topic.name,
+      ...topicView(topic),
+      ...warningsOf(topic, request),
+      message: `Topic ${topic.name} changed${pending}`,
+    }
   })
 
   serve(app, API.deleteTopic, async (request, http) => {

@@ -5,7 +5,7 @@ from typing import Any, Literal
 
 from ._clock import monotonic
 from ._delivery import Delivery
-from ._errors import SluiceError, log
+from ._errors import SluiceError, log, log_warnings
 from ._interrupt import Interrupt
 from ._json import to_json
 from ._requests import Requests
@@ -74,8 +74,7 @@ class Consumer:
         if "filter" in self.settings.group_fields and "filter" not in response["settings"]:
             raise _unsupported("A filter")
         self._check_order(response["settings"])
-        for warning in response.get("warnings", ()):
-            log.warning("%s: %s", warning["code"], warning["message"])
+        log_warnings(response)
         self.identity = {"consumer_id": response["consumer_id"], "topic_name": self.settings.topic}
         self.lease = response["settings"]["lease_ms"] / 1000
         self.max_deliveries = response["settings"]["deliveries_max"]

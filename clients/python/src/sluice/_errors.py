@@ -72,3 +72,9 @@ def _subclass_of(added: type, original: type) -> type[Exception]:
     # Pickle cannot import this class.
     members = {"__module__": added.__module__, "__reduce__": lambda error: error._pickled_as}
     return type(added.__name__, (added, original), members)
+
+
+def log_warnings(response: Mapping[str, Any]) -> None:
+    """Logs each warning in a response of the cluster."""
+    for warning in response.get("warnings", ()):
+        log.warning("%s: %s", warning["code"], warning["message"])

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from typing import Literal, TypedDict
 
 from . import _checks as checks
-from ._errors import SluiceError
+from ._errors import SluiceError, log_warnings
 from ._json import to_json
 from ._requests import Requests
 from ._time import Duration, to_ms
@@ -38,11 +38,12 @@ def create_topic(requests: Requests, topic: str, options: TopicOptions) -> bool:
     for name, value in checks.check_options(options, _CHECKS).items():
         body[f"{name}_ms" if _CHECKS[name] in (_duration, _retention) else name] = value
     try:
-        requests.send("POST", "/topics", to_json(body))
+        response = requests.send("POST", "/topics", to_json(body))
     except SluiceError as error:
         if error.code != "TOPIC_EXISTS":
             raise
         return False
+    log_warnings(response)
     return True
 
 

@@ -2,8 +2,10 @@ import { expect, test } from '@jest/globals'
 import type { Queue } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { FEATURES } from '@sluice/metadata'
-import { sluice, useClusterPerTest } from '../fixture.js'
+import { sluice as command } from '../command.js'
+import { cluster, sluice, useClusterPerTest } from '../fixture.js'
 import { joinGroup } from './group-member.js'
+import { recordWarnings } from './process-warnings.js'
 
 const HOUR = 3_600_000
 const SHORT_MS = 10_000
@@ -81,7 +83,7 @@ test('a topic keeps finished messages for the longest period of its groups and i
 test.each([
   { name: 'a longer period', options: { deadLetterRetentionMs: HOUR }, topicMs: HOUR },
   { name: 'no period', options: {}, topicMs: undefined },
-  { name: 'moved on', options: { deadLetterRetentionMs: HOUR, deadLetterTopic: 'own' }, topicMs: HOUR },
+  { name: 'moved on', options: { deadLetterRetentionMs: HOUR, deadLetterTopic: 'own' }, topicMs: undefined },
 ])(
   "a group's retention deletes its own failed jobs, but not those of a group that has $name",
   async ({ options, topicMs }) => {
@@ -184,6 +186,103 @@ test('a group that replaces another keeps its retentions', async () => {
     settings: { retention_acked_ms: HOUR, dead_letter_retention_ms: HOUR },
   })
   expect(await retentionsOf('orders.dead')).toEqual([HOUR, undefined])
+})
+
+test.each([
+  { level: 10, retentionMs: HOUR },
+  { level: 10, retentionMs: null },
+  { level: FEATURES.max, retentionMs: HOUR },
+  { level: FEATURES.max, retentionMs: null },
+])(
+  "at level $level, a dead-letter topic's retention of $retentionMs saves the failed jobs of all its groups",
+  async ({ level, retentionMs }) => {
+    await start(level)
+    for (const queue of [billing, mail]) await queue.create({ deadLetterRetentionMs: SHORT_MS })
+    await publish()
+    await failAll(billing, mail)
+    await sluice.alterTopic('orders.dead', { retentionMs })
+    await delay(DELETION_MS)
+    expect([await failedOf(billing), await failedOf(mail)]).toEqual([2, 2])
+  },
+)
+
+test('a period that was given for a dead-letter topic still ends there after the group has moved', async () => {
+  await start()
+  await billing.create({ deadLetterRetentionMs: SHORT_MS })
+  await publish()
+  await failAll(billing)
+  await billing.create({ deadLetterTopic: 'archive' })
+  await delay(DELETION_MS)
+  expect(await failedOf(billing)).toBe(0)
+  await publish()
+  await failAll(billing)
+  await delay(DELETION_MS)
+  expect(await failedOf(billing)).toBe(2)
+  const settingsOf = async () => (await sluice.request('GET', '/topics/orders/groups/billing'))['settings']
+  expect(await settingsOf()).not.toHaveProperty('dead_letter_retention_ms')
+  await billing.create({ deadLetterTopic: 'orders.dead' })
+  expect(await settingsOf()).toMatchObject({ dead_letter_retention_ms: SHORT_MS })
+})
+
+test("a subscriber keeps a group from replacing the topic's own period, but does not undo a replacement", async () => {
+  await start()
+  await sluice.createTopic('orders', { retentionAckedMs: 720 * HOUR })
+  const subscribe = async () => {
+    const { consumer_id } = await sluice.request('POST', '/consumer/register', {
+      topic: 'orders',
+      ephemeral: true,
+    })
+    return () => sluice.request('POST', '/consumer/deregister', { topic: 'orders', consumer_id })
+  }
+  const unsubscribe = await subscribe()
+  await billing.create({ retentionAckedMs: 2 * HOUR })
+  expect(await retentionsOf('orders')).toEqual([undefined, 720 * HOUR])
+  await unsubscribe()
+  await billing.create({ retentionAckedMs: HOUR })
+  await subscribe()
+  await billing.create({ retentionAckedMs: HOUR })
+  expect(await retentionsOf('orders')).toEqual([undefined, HOUR])
+})
+
+test("a hundred processes that create a queue at once replace the topic's own periods as one does", async () => {
+  await start()
+  await sluice.createTopic('orders', { retentionAckedMs: 720 * HOUR })
+  await sluice.createTopic('orders.dead', { retentionMs: 720 * HOUR })
+  const periods = { retentionAckedMs: HOUR, deadLetterRetentionMs: HOUR }
+  await Promise.all(Array.from({ length: 100 }, () => billing.create(periods)))
+  expect([(await retentionsOf('orders'))[1], (await retentionsOf('orders.dead'))[0]]).toEqual([HOUR, HOUR])
+})
+
+test('a period that cannot take effect is accepted, with a warning that names its holders and the remedy', async () => {
+  await start()
+  const takeWarnings = recordWarnings()
+  await billing.create({ retentionAckedMs: 720 * HOUR, deadLetterRetentionMs: 720 * HOUR })
+  await mail.create({ retentionAckedMs: 720 * HOUR })
+  await sluice.alterTopic('orders', { retentionAckedMs: 960 * HOUR })
+  await sluice.alterTopic('orders', { retentionAckedMs: 720 * HOUR })
+  expect(takeWarnings()).toEqual([])
+
+  await sluice.alterTopic('orders', { retentionAckedMs: 3 * HOUR })
+  await sluice.alterTopic('orders.dead', { retentionMs: 3 * HOUR })
+  await mail.create({ retentionAckedMs: 2 * HOUR, deadLetterRetentionMs: 2 * HOUR })
+  await sluice.alterTopic('orders', { retentionAckedMs: null })
+  expect(takeWarnings()).toEqual([
+    'SLUICE_RETENTION_KEPT_LONGER: Topic orders keeps finished messages for 30 days instead of 3 h, because a longer period is set for groups billing, mail. To delete them sooner, lower each group\'s period with queue.create() or "sluice group alter <group> --retention-acked <time>".',
+    expect.stringMatching(
+      /dead letters for 30 days instead of 3 h.* group billing of orders\..*--dead-letter-retention/,
+    ),
+    expect.stringMatching(
+      /30 days instead of 2 h.* for the topic itself and for group billing\..*alterTopic.*group alter/,
+    ),
+    expect.stringMatching(
+      /dead letters for 3 h instead of 2 h.* the topic itself\..*topic alter orders.dead --retention /,
+    ),
+    expect.stringMatching(/^SLUICE_RETENTION_MAY_RETURN: .* groups billing, mail\./),
+  ])
+  for (const words of ['topic alter orders', 'group alter mail']) {
+    const { code, output } = await command([...words.split(' '), '--retention-acked', '1h'], cluster)
+    expect([code, output]).toEqual([0, expect.stringMatching(/Warning: Topic orders keeps .* billing/)])
+  }
 })
 
 test('below level 10, the retentions are those of the topics, and the client pauses a queue in steps', async () => {

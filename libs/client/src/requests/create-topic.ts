@@ -1,5 +1,6 @@
 import { isCode } from '../sluice-error.js'
 import type { RequestOptions, ClusterRequests } from './cluster-requests.js'
+import { emitWarnings } from './response-warnings.js'
 
 /**
  * Creates a topic from the fields of `POST /topics`. Returns false, and changes nothing, if the topic already exists.
@@ -10,7 +11,7 @@ export async function createTopic(
   options: RequestOptions,
 ): Promise<boolean> {
   try {
-    await requests.post('topics', fields, options)
+    emitWarnings(await requests.post('topics', fields, options))
     return true
   } catch (error) {
     if (isCode(error, 'TOPIC_EXISTS')) return false

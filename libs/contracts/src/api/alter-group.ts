@@ -4,6 +4,7 @@ import { validated } from '../definition/request.js'
 import { List, Strict, Success } from '../definition/response.js'
 import { groupSettingFields, settingsChangeOf } from './shared/consumer-settings.js'
 import { groupInTopic, GroupName, groupParams, optionalTopicName } from './shared/group.js'
+import { RETENTION_KEPT_LONGER, Warnings } from './shared/warnings.js'
 
 export interface AlterGroupRequest {
   readonly groupName: string
@@ -37,6 +38,7 @@ export const alterGroup = defineOperation({
   response: Success({
     group: GroupName,
     topics: List(Strict(groupInTopic), 'The new settings in each affected topic.'),
+    warnings: Warnings(RETENTION_KEPT_LONGER, "Warnings about the group's retentions."),
   }),
   example: { params: { group: 'billing' }, body: { topic_name: 'orders', max_deliveries: 10 } },
   errors: ['GROUP_NOT_FOUND', 'GROUP_MISMATCH', 'CONSUMER_NOT_FOUND'],

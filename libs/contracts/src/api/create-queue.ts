@@ -3,10 +3,11 @@ import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import { List, Strict, Success } from '../definition/response.js'
 import { invalidField } from '../request-fields.js'
-import { type RegisterConsumerRequest, START, StartWarnings } from './register-consumer.js'
+import { type RegisterConsumerRequest, START, START_WARNINGS } from './register-consumer.js'
 import { groupSettingFields, settingsChangeOf } from './shared/consumer-settings.js'
 import { groupInTopic, GroupName } from './shared/group.js'
 import { EXAMPLE_QUEUE, queueFields, queueOf, type QueueRequest } from './shared/queue.js'
+import { RETENTION_KEPT_LONGER, Warnings } from './shared/warnings.js'
 
 export type CreateQueueRequest = QueueRequest & Pick<RegisterConsumerRequest, 'start' | 'settings'>
 
@@ -41,7 +42,10 @@ export const createQueue = defineOperation({
   response: Success({
     group: GroupName,
     topics: List(Strict(groupInTopic), "The group's settings in each topic."),
-    warnings: StartWarnings,
+    warnings: Warnings(
+      `${START_WARNINGS} ${RETENTION_KEPT_LONGER}`,
+      'Warnings about the start of the group, and about its retentions.',
+    ),
   }),
   example: { body: { ...EXAMPLE_QUEUE, retention_acked_ms: 3_600_000 } },
   errors: [

@@ -25,6 +25,7 @@ import { GroupName, LeftBehind } from './shared/group.js'
 import { ephemeralField } from './shared/health.js'
 import { OTHER_TOPICS } from './shared/queue.js'
 import { topicNameField, type TopicRequest } from './shared/topic.js'
+import { Warnings } from './shared/warnings.js'
 
 interface GroupStart {
   readonly kind: 'group'
@@ -52,17 +53,8 @@ export const START: ValueType<NonNullable<RegisterConsumerRequest['start']>> = {
   },
 }
 
-export const StartWarnings = Type.Optional(
-  List(
-    Strict({
-      code: Text(
-        '`KAFKA_GROUP_REPLAY`: the request had no `start`, and the group replays messages that the Kafka group with its name has consumed. `MESSAGES_SKIPPED`: messages were deleted before that Kafka group consumed them. `JOBS_LEFT_BEHIND`: the group to start from has jobs that no new group matches. `JOBS_RERUN`: a deleted group had already taken over some of the same jobs.',
-      ),
-      message: Text('The warning, for a log.'),
-    }),
-    'Warnings about the start position of the group.',
-  ),
-)
+export const START_WARNINGS =
+  '`KAFKA_GROUP_REPLAY`: the request had no `start`, and the group replays messages that the Kafka group with its name has consumed. `MESSAGES_SKIPPED`: messages were deleted before that Kafka group consumed them. `JOBS_LEFT_BEHIND`: the group to start from has jobs that no new group matches. `JOBS_RERUN`: a deleted group had already taken over some of the same jobs. `PAUSE_INHERITED`: the group is paused because it is paused in other topics of the request.'
 
 export interface RegisterConsumerRequest extends TopicRequest {
   readonly start: ConsumerStart | { readonly kind: 'kafka' } | GroupStart | undefined
@@ -167,7 +159,7 @@ export const registerConsumer = defineOperation({
     ),
     left_behind: LeftBehind,
     settings: Type.Optional(EffectiveSettings),
-    warnings: StartWarnings,
+    warnings: Warnings(START_WARNINGS, 'Warnings about the start of the group.'),
     ephemeral: Type.Optional(
       Strict(
         {

@@ -19,6 +19,7 @@ import { type LeftBehind, leftBehindText } from './left-behind.js'
 import { GROUP_STATS_HEADING, type GroupStats, groupStats, groupStatsCells } from './list-stats.js'
 import type { MessageContext } from './message-context.js'
 import { printRows, remoteCommand, type RemoteFlags } from './remote-command.js'
+import { responseWarnings } from './response-warnings.js'
 import { seek, type SeekFlags, withPlace } from './seek.js'
 import type { SettingFlags } from './topic-flags.js'
 import { lagText } from './lag-text.js'
@@ -88,6 +89,7 @@ export function addGroupCommands(program: Command, context: MessageContext): voi
       rows: settingsRows(response['topics'] as readonly GroupConsumer[]),
       response,
     })
+    for (const warning of responseWarnings(response)) context.notes.notice(warning)
   })
 
   addGroupDefaultsCommand(group, context)

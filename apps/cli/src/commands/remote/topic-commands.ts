@@ -6,6 +6,7 @@ import { TOPIC_STATS_HEADING, topicStats, topicStatsCells } from './list-stats.j
 import { parseWhole } from './quantity.js'
 import { addRedriveCommand } from './redrive-command.js'
 import { printRows, remoteCommand, type RemoteContext } from './remote-command.js'
+import { responseWarnings } from './response-warnings.js'
 import { addDefaultsCommand, retentionText } from './topic-retention.js'
 import { settingFieldsOf, type SettingFlags, withSettingFlags } from './topic-flags.js'
 
@@ -30,6 +31,7 @@ export function addTopicCommands(program: Command, context: TopicContext): void 
     const body = { topic_name: name, ...settingsOf(flags) }
     const response = await sluice.request('POST', '/topics', body)
     say(flags.json === true ? JSON.stringify(response, null, 2) : `Created topic ${name}.`)
+    for (const warning of responseWarnings(response)) context.notice(warning)
   })
 
   const list = topic.command('list').description('list all topics with their size, throughput and groups')
@@ -84,7 +86,8 @@ export function addTopicCommands(program: Command, context: TopicContext): void 
         ? ''
         : ` Replicas are added or removed in the background, until "sluice topic describe ${name}" shows replication_settled as true.`
     say(flags.json === true ? JSON.stringify(response, null, 2) : `Updated topic ${name}.${pending}`)
-    for (const warning of compactionWarnings(settingsOf(flags), response)) context.notice(warning)
+    for (const warning of [...responseWarnings(response), ...compactionWarnings(settingsOf(flags), response)])
+      context.notice(warning)
   })
 
   addDefaultsCommand(topic, context)

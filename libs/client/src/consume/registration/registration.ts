@@ -5,6 +5,7 @@ import type { Reply } from '../../requests/request.js'
 import type { RequestOptions, ClusterRequests } from '../../requests/cluster-requests.js'
 import { createTopic } from '../../requests/create-topic.js'
 import { registerEphemeral } from '../../requests/register-ephemeral.js'
+import { emitWarnings } from '../../requests/response-warnings.js'
 import { millisecondsOf } from '../../publish/outgoing-message.js'
 import { isCode, SluiceError } from '../../sluice-error.js'
 import { warnOnce } from '../../unknown-options.js'
@@ -171,12 +172,6 @@ async function requireJobs(jobs: JobRequests, options: RequestOptions): Promise<
   await jobs.checkGroup(options).catch((error: unknown) => {
     if (!isCode(error, 'TOPIC_NOT_FOUND') && !isCode(error, 'GROUP_NOT_FOUND')) throw error
   })
-}
-
-export function emitWarnings(response: Reply): void {
-  const warnings = response['warnings'] as readonly { code: string; message: string }[] | undefined
-  for (const { code, message } of warnings ?? [])
-    process.emitWarning(message, { type: 'SluiceWarning', code: `SLUICE_${code}` })
 }
 
 function registerStandalone(

@@ -20,6 +20,7 @@ import {
 } from '../../parsers/produce-request.js'
 import { messagePosition } from './message.js'
 import { scheduledMessage } from './scheduled.js'
+import { Warnings } from './warnings.js'
 
 export const messageFields = {
   message: optional(STRING, 'The message value, as a string.'),
@@ -175,16 +176,9 @@ const durability = Type.Enum(DURABILITIES, {
     "`quorum`: a majority of the replicas has every message on disk. `leader`: some messages may so far be only on their partition's leader.",
 })
 
-const warnings = Type.Optional(
-  List(
-    Strict({
-      code: Text(
-        '`DEDUP_GROUP_NOT_FOUND`: a `dedup_group` does not exist, so its dedup keys stay taken. `OPTION_IGNORED`: the priority of an outbox row has no effect at this feature level.',
-      ),
-      message: Text('The warning, for a log.'),
-    }),
-    'Warnings about messages that were accepted.',
-  ),
+const warnings = Warnings(
+  '`DEDUP_GROUP_NOT_FOUND`: a `dedup_group` does not exist, so its dedup keys stay taken. `OPTION_IGNORED`: the priority of an outbox row has no effect at this feature level.',
+  'Warnings about messages that were accepted.',
 )
 
 export const PublishResponse = Type.Union([

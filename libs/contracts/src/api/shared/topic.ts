@@ -12,6 +12,7 @@ import { validated } from '../../definition/request.js'
 import { DateTime, List, Marker, Positive, Success, Text, TopicName } from '../../definition/response.js'
 import { NAME } from '../../definition/value-types.js'
 import { TOPIC_SPELLINGS } from '../../request-fields.js'
+import { RETENTION_KEPT_LONGER, Warnings } from './warnings.js'
 
 export interface TopicRequest {
   readonly topic: Name
@@ -77,7 +78,14 @@ export const topicDetails = {
   created_at: DateTime('When the topic was created.'),
 }
 
-export const TopicResponse = Success({ topic: TopicName, ...topicDetails })
+export const TopicResponse = Success({
+  topic: TopicName,
+  ...topicDetails,
+  warnings: Warnings(
+    `${RETENTION_KEPT_LONGER} \`RETENTION_MAY_RETURN\`: the retention is removed, but returns when a request gives a group its period again.`,
+    "Warnings about the topic's retentions.",
+  ),
+})
 
 /** The errors of a request that can add partitions to a topic. */
 export const GROWTH_ERRORS = ['TOPIC_NOT_FOUND', 'PARTITION_LIMIT', 'NOT_ENOUGH_BROKERS'] as const

@@ -19,13 +19,14 @@ export const autoAck: Mode = async (parts, pass) => {
   const { requeues, limits, clock } = parts
   const { consumer, isRetry, startedMs } = pass.request
   const source = new CursorSource(parts, pass)
-  let isSuperseded = false
+  const supersededIn = new Set<number>()
   try {
     if (requeues.hasAny(consumer.id)) await requeues.settled(consumer.id, limits.partitionTimeoutMs)
     if (isRetry) await source.lookUp()
     if (pass.messages.count === 0) await pass.visitAll((partitions) => pass.takeSerially(partitions, source))
   } finally {
-    for (const requeue of source.undelivered) requeues.add(requeue, () => (isSuperseded = true))
+    for (const requeue of source.undelivered)
+      requeues.add(requeue, () => supersededIn.add(requeue.raftGroupId))
   }
   const { undelivered, watch } = source
   const receipt = pass.receipt()
@@ -33,12 +34,15 @@ export const autoAck: Mode = async (parts, pass) => {
   if (receipt === undefined) {
     // A paused consumer's response is empty even if a lookup has failed.
     if (consumer.isPaused === true) await requeues.settled(consumer.id, limits.partitionTimeoutMs)
-    if (isSuperseded) throw unknownDelivery()
+    if (supersededIn.size > 0) throw unknownDelivery()
     return { watch }
   }
   const leftMs = startedMs + limits.timeoutMs - clock.monotonic()
   await requeues.settled(consumer.id, Math.max(leftMs, limits.partitionTimeoutMs))
-  if (!isSuperseded && !undelivered.some(({ raftGroupId }) => requeues.isPending(consumer.id, raftGroupId)))
+  if (
+    supersededIn.size === 0 &&
+    !undelivered.some(({ raftGroupId }) => requeues.isPending(consumer.id, raftGroupId))
+  )
     return { receipt, watch }
   requeues.addDelivery(receipt)
   await requeues.settled(consumer.id, limits.partitionTimeoutMs)

@@ -19,11 +19,12 @@ const KAFKAJS_PRODUCE_VERSIONS = { min: 5, max: 7 } as const
  * ```
  *
  * The request's version tells ruby-kafka from KafkaJS: it sends version 3, unless it compresses with zstd, which needs 7.
+ * KafkaJS before 1.8 sends version 3 too, so a client id that names one of the two decides first, as their default ids do.
  * An idempotent producer of another library can look like KafkaJS. Its sequence numbers then prevent duplicates.
  * @param version the version of the produce request
  * @returns `undefined` if the batch has no header
  */
-export function libraryOf(batch: Uint8Array, version: number): ProducerLibrary | undefined {
+export function libraryOf(batch: Uint8Array, version: number, clientId: string): ProducerLibrary | undefined {
   const habits = habitsOfClientBatch(batch)
   if (habits === undefined) return undefined
   const { leaderEpoch, omitsMaxTimestamp, producerId, producerEpoch, baseSequence } = habits
@@ -32,5 +33,6 @@ export function libraryOf(batch: Uint8Array, version: number): ProducerLibrary |
   if (producerId < 0n && baseSequence !== 0) return 'other'
   if (producerId < 0n && producerEpoch !== 0) return 'sarama'
   const { min, max } = KAFKAJS_PRODUCE_VERSIONS
-  return version >= min && version <= max ? 'kafkajs' : 'other'
+  if (version > max || clientId.includes('ruby-kafka')) return 'other'
+  return version >= min || clientId.includes('kafkajs') ? 'kafkajs' : 'other'
 }

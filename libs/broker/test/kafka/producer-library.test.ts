@@ -38,5 +38,12 @@ test.each<[string, ProducerLibrary | undefined, Buffer, number]>([
   ['@platformatic/kafka', 'other', header(0, [9, 0, 40]), 9],
   ['a truncated batch', undefined, Buffer.alloc(60), 7],
 ])('%s is recognised as %s', (_, library, batch, version) => {
-  expect(libraryOf(batch, version)).toBe(library)
+  expect(libraryOf(batch, version, 'billing')).toBe(library)
+})
+
+test("a client id that names the library outweighs the version, but not another library's header", () => {
+  const shared = header(0, [-1, 0, 0])
+  expect(libraryOf(shared, 3, 'billing-kafkajs')).toBe('kafkajs')
+  expect(libraryOf(shared, 7, 'ruby-kafka')).toBe('other')
+  expect(libraryOf(header(0, [-1, -1, -1]), 3, 'kafkajs')).toBe('other')
 })

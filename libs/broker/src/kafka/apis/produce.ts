@@ -60,7 +60,7 @@ class Producing {
 
   async respond(request: Request, context: RequestContext): Promise<ResponseOf<typeof PRODUCE> | undefined> {
     const { client, clientId } = context
-    client.library ??= libraryOf(firstBatchOf(request), context.version)
+    client.library ??= libraryOf(firstBatchOf(request), context.version, clientId)
     if (request.acks === 0) client.skipsAcks = true
     const routing = client.routingOf(request.acks)
     const mayForward = routing !== 'local'

@@ -26,17 +26,17 @@ function planOf(...groups: readonly (readonly PlannedMove[])[]): BalancePlan {
   }
 }
 
-test.each([6000, 60_000, 600_000])('a plan that is half done after %i ms needs as long again', (since) => {
+test.each([10_000, 60_000, 600_000])('a plan that is half done after %i ms needs as long again', (since) => {
   const plan = planOf(moves(1000, 'done', { since }), moves(256, 'moving'), moves(744, 'waiting'))
   expect(remainingMs(plan, since)).toBeCloseTo(since, -1)
-  expect(remainingMs({ ...plan, state: 'cancelling' }, since)).toBe(0)
+  expect(remainingMs({ ...plan, state: 'cancelling' }, since)).toBeCloseTo(since * 0.256, -1)
 })
 
-test('the estimate falls while large moves run, and is withdrawn when they stall', () => {
+test('the estimate falls while large moves run, and rises when they stall', () => {
   const large = { since: 100_000, bytes: GIGABYTE }
   const plan = planOf(moves(4, 'done', large), moves(4, 'moving', large), moves(4, 'waiting', large))
   const seconds = [100, 150, 250, 400].map((now) => Math.round(remainingMs(plan, now * 1000) / 1000))
-  expect(seconds).toEqual([200, 150, 100, 0])
+  expect(seconds).toEqual([200, 150, 110, 400])
 })
 
 test.each<[string, BalancePlan]>([
@@ -47,19 +47,20 @@ test.each<[string, BalancePlan]>([
   ],
   [
     'far more moves are running than have finished',
-    planOf(moves(16, 'done', { since: 4000 }), moves(100, 'moving')),
+    planOf(moves(16, 'done', { since: 8000 }), moves(100, 'moving')),
   ],
   [
     'only empty moves have finished, and large ones remain',
-    planOf(moves(900, 'done', { since: 4000 }), moves(9, 'moving'), moves(4, 'waiting', { bytes: GIGABYTE })),
+    planOf(moves(900, 'done', { since: 8000 }), moves(9, 'moving'), moves(4, 'waiting', { bytes: GIGABYTE })),
   ],
   [
     'only large moves have finished, and empty ones remain',
-    planOf(moves(4, 'done', { since: 4000, bytes: GIGABYTE }), moves(9, 'moving'), moves(900, 'waiting')),
+    planOf(moves(4, 'done', { since: 8000, bytes: GIGABYTE }), moves(9, 'moving'), moves(900, 'waiting')),
   ],
-])('there is no estimate if %s', (_, plan) => {
+])('the assumed rates apply if %s', (_, plan) => {
   const lastChangeAt = Math.max(...plan.moves.map(({ since }) => since))
-  expect(remainingMs(plan, lastChangeAt)).toBe(0)
+  const left = plan.moves.filter(({ state }) => state !== 'done')
+  expect(remainingMs(plan, lastChangeAt)).toBe(expectedMs(plan, left))
 })
 
 test('moves that only drop a replica take time too', () => {

@@ -63,20 +63,23 @@ async function estimatesOfReplacement(scenario: Scenario): Promise<readonly Esti
   return samples.map(({ at, expectedMs }) => ({ expectedMs, actualMs: endedAt - at }))
 }
 
-test.each<[string, Scenario]>([
-  ['many empty partitions on a slow machine', { partitions: 400, messagesPerPartition: 0, slowness: 60 }],
-  ['a few large partitions', { partitions: 12, messagesPerPartition: 8, slowness: 1 }],
-])(
-  'for %s, every estimate is within a factor of two, and the first comes before half time',
-  async (_, scenario) => {
-    const all = await estimatesOfReplacement(scenario)
-    const durationMs = all[0]!.actualMs
-    const given = all.filter(
-      ({ expectedMs, actualMs }) => expectedMs > 0 && actualMs > (1 - COMPARED_SHARE) * durationMs,
-    )
-    expect(
-      given.filter(({ expectedMs, actualMs }) => Math.abs(Math.log2(expectedMs / actualMs)) > 1),
-    ).toEqual([])
-    expect(given[0]?.actualMs).toBeGreaterThan(durationMs / 2)
-  },
-)
+/** Returns the estimates that are wrong by more than a factor of two, from a share of the plan's duration on. */
+function wrongEstimates(all: readonly Estimate[], fromShare: number): readonly Estimate[] {
+  const durationMs = all[0]!.actualMs
+  const compared = all.filter(
+    ({ actualMs }) =>
+      actualMs <= (1 - fromShare) * durationMs && actualMs > (1 - COMPARED_SHARE) * durationMs,
+  )
+  expect(compared.length).toBeGreaterThan(5)
+  return compared.filter(({ expectedMs, actualMs }) => Math.abs(Math.log2(expectedMs / actualMs)) > 1)
+}
+
+test('for many empty partitions on a slow machine, every estimate from the first on is within a factor of two', async () => {
+  const all = await estimatesOfReplacement({ partitions: 400, messagesPerPartition: 0, slowness: 60 })
+  expect(wrongEstimates(all, 0)).toEqual([])
+})
+
+test('with a throttle far below the default, the estimates are within a factor of two from half time on', async () => {
+  const all = await estimatesOfReplacement({ partitions: 12, messagesPerPartition: 8, slowness: 1 })
+  expect(wrongEstimates(all, 0.5)).toEqual([])
+})

@@ -3,7 +3,7 @@ import Type from 'typebox'
 import { optional, withDefault } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
-import { Count, Flag, List, Positive, Strict, Success } from '../definition/response.js'
+import { Flag, List, Positive, Strict, Success } from '../definition/response.js'
 import { BOOLEAN, integer } from '../definition/value-types.js'
 import { mergedFields } from '../request-fields.js'
 import { planTotals, replicaMove } from './shared/rebalance-plan.js'
@@ -62,7 +62,6 @@ export const rebalance = defineOperation({
     rebalance_id: Type.Optional(Positive('Id of the plan. Absent in a dry run.')),
     dry_run: Flag('Whether this was a dry run.'),
     ...planTotals,
-    expected_ms: Count('Estimated time that the remaining moves take, in milliseconds.'),
     moves: List(Strict(replicaMove), 'The first 1,000 moves.'),
   }),
   example: { query: { dry_run: true } },

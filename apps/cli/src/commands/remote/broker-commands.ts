@@ -9,8 +9,8 @@ import { addMaintenanceCommand } from './maintenance-command.js'
 import { interruptible, type OperatorContext } from './operator-context.js'
 import {
   failedMoves,
-  hasEstimate,
   isOver,
+  isOverdue,
   moveLines,
   newestPlan,
   onChange,
@@ -136,7 +136,7 @@ async function followRemoval(
         tell(removalProgress(plan))
       } else if (plan !== undefined && !isOver(plan))
         tell(`Waiting for rebalance plan ${plan.rebalance_id} to finish.`)
-      if (plan === undefined || isOver(plan) || !hasEstimate(plan)) {
+      if (plan === undefined || isOver(plan) || isOverdue(plan)) {
         const obstacle = await strandedText(sluice, brokers, now)
         if (obstacle !== undefined) explain(obstacle)
       }

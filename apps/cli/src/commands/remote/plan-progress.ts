@@ -45,9 +45,9 @@ export function isOver({ state }: Plan): boolean {
   return state === 'cancelled' || state === 'done' || state === 'incomplete'
 }
 
-/** Returns false while the plan's pace is not known, and once the plan has stalled or its estimate has run out. */
-export function hasEstimate({ expected_ms: leftMs }: Plan): boolean {
-  return leftMs >= ESTIMATE_MS_MIN
+/** Returns true if the estimate of the remaining time has run out. */
+export function isOverdue({ expected_ms: leftMs }: Plan): boolean {
+  return leftMs < ESTIMATE_MS_MIN
 }
 
 export function moveLines(
@@ -68,7 +68,7 @@ export function progressText(plan: Plan): string {
   const { moves_total: total, moves_by_state: states, bytes, bytes_done: copied, expected_ms: leftMs } = plan
   const done = `Plan ${plan.rebalance_id}: ${states['done'] ?? 0} of ${counted(total, 'move')} done`
   const copying = bytes === 0 ? '' : `, ${bytesText(copied)} of ${bytesText(bytes)} copied`
-  return `${done}${copying}${isOver(plan) || !hasEstimate(plan) ? '' : `, about ${durationText(leftMs)} left`}`
+  return `${done}${copying}${isOver(plan) || isOverdue(plan) ? '' : `, about ${durationText(leftMs)} left`}`
 }
 
 /** Returns the failed moves of a finished plan. A large plan does not list them all, so `count` is an upper bound. */

@@ -75,8 +75,7 @@ export function addRebalanceCommand(program: Command, context: OperatorContext):
 
 function summaryOf({ moves_total: total, bytes, expected_ms: ms }: Plan, isDryRun: boolean): string {
   if (total === 0) return 'Replicas and leaders are already balanced: there is nothing to move.'
-  const [moves, size] = [counted(total, 'move'), bytesText(bytes)]
-  // A running plan reports the remaining time from its own pace, which can be far from the assumed one.
-  if (!isDryRun) return `${moves} will copy ${size}.`
-  return `${moves} would take about ${durationText(ms)} and copy ${size}. The time assumes a small machine and the default copy rate. Nothing was changed.`
+  const verb = isDryRun ? 'would take' : 'will take'
+  const amount = `${counted(total, 'move')} ${verb} about ${durationText(ms)} and copy ${bytesText(bytes)}.`
+  return isDryRun ? `${amount} Nothing was changed.` : amount
 }

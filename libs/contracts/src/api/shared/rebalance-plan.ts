@@ -20,6 +20,7 @@ export const replicaMove = {
 export const planTotals = {
   moves_total: Count('Number of replica moves in the plan.'),
   bytes: Count('Estimated number of bytes that all moves copy.'),
+  expected_ms: Count('Estimated time that the remaining moves take, in milliseconds.'),
 }
 
 export const PlanResponse = Success({
@@ -30,9 +31,6 @@ export const PlanResponse = Success({
   started_at: DateTime('When the plan started.'),
   ended_at: Type.Optional(DateTime('When the plan ended.')),
   ...planTotals,
-  expected_ms: Count(
-    'Estimated time that the remaining moves take, in milliseconds. It is 0 while the finished moves do not show the pace, so use `state` to detect the end.',
-  ),
   moves_by_state: Type.Record(Type.String(), Type.Integer(), {
     description: 'Number of moves in each state.',
   }),

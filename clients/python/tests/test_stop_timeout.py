@@ -129,6 +129,25 @@ def test_a_job_without_a_stall_left_uses_up_its_attempts(group, max_stalls):
 
 
 @pytest.mark.parametrize(
+    ("max_deliveries", "charge"), [(5, ("retrying", 3, 1, STOP_ERROR)), (3, ("failed", 3, 0, STOP_ERROR))]
+)
+def test_a_job_that_has_failed_since_its_last_stall_uses_an_attempt(group, max_deliveries, charge):
+    def fail_twice(message):
+        # The third attempt is the first that arrives without `last_attempt`.
+        if message.delivery_count <= 2:
+            raise ValueError
+        return_at_stop(message)
+
+    group.create(max_deliveries=max_deliveries, max_stalls=1, retry_delay_ms=0)
+    job = group.add()
+    group.interrupt(return_at_stop)
+    client, running = group.start(fail_twice)
+    until(lambda: len(running) == 3)
+    client.close(timeout=0)
+    assert (charge_of(job), group.failures) == (charge, [False, False, max_deliveries == 3])
+
+
+@pytest.mark.parametrize(
     ("before", "after", "charges"), [(1, None, [STALLED, FAILED]), (None, 1, [FAILED, STALLED])]
 )
 def test_the_max_stalls_at_each_delivery_applies(group, before, after, charges):
@@ -141,3 +160,27 @@ def test_the_max_stalls_at_each_delivery_applies(group, before, after, charges):
     until(lambda: len(running) == 2)
     client.close(timeout=0)
     assert ([charge_of(earlier), charge_of(later)], group.failures) == (charges, [True])
+
+
+@pytest.mark.parametrize(
+    ("avoid_prefetch", "max_deliveries", "charge"),
+    [(False, 2, STALLED), (True, 2, ("retrying", 1, 0, STOP_ERROR)), (True, 1, STALLED)],
+)
+def test_without_stalls_left_only_a_last_attempt_risks_an_expiry(
+    group, proxy, proxied, topic, avoid_prefetch, max_deliveries, charge
+):
+    def as_0_9_0(request):
+        response = request.forward()
+        for message in response.body["messages"]:
+            del message["stalls_left"]
+        response.body["avoid_prefetch"] = avoid_prefetch
+        return response
+
+    group.create(max_deliveries=max_deliveries, max_stalls=1)
+    job = group.add()
+    proxy.once("/consume", as_0_9_0)
+    running = []
+    in_thread(proxied.work, topic, lambda message: (running.append(message), return_at_stop(message)))
+    until(lambda: running)
+    proxied.close(timeout=0)
+    assert charge_of(job) == charge

@@ -243,3 +243,22 @@ test('maxStalls fails on a cluster that does not know it', async () => {
     code: 'UNSUPPORTED_VERSION',
   })
 })
+
+test.each([
+  { route: 'extend', delivery_count: 4, avoid_prefetch: false },
+  { route: 'nack', delivery_count: 4, avoid_prefetch: true },
+  { route: 'extend', delivery_count: 5, avoid_prefetch: true },
+])(
+  'without stalls_left, a stop sends $route for attempt $delivery_count of 5 if avoid_prefetch is $avoid_prefetch',
+  async ({ route, delivery_count, avoid_prefetch }) => {
+    const messages = [job({ delivery_count })]
+    const client = await start(
+      () => (messages.length > 0 ? { avoid_prefetch, messages: messages.splice(0) } : undefined),
+      { max_stalls: 1 },
+    )
+    void client.work('t', { onError: () => undefined }, endless)
+    await untilStarted(1)
+    await client.close({ timeoutMs: 0 })
+    expect(['extend', 'nack'].filter((one) => stub!.of(`/consumer/${one}`).length > 0)).toEqual([route])
+  },
+)

@@ -48,11 +48,15 @@ class Consumer:
         limit: int = delivery.fields.get("max_deliveries", self.max_deliveries)
         return delivery.count >= limit
 
-    def expiry_cost(self, delivery: Delivery) -> Literal["attempt", "stall", "failure"]:
-        """What the expiry of the lease would cost the job, as far as the delivery shows."""
+    def expiry_cost(self, delivery: Delivery) -> Literal["attempt", "stall", "failure", "stall-or-failure"]:
+        """What the expiry of the lease would cost the job. Only a cluster of 0.9.0 can leave it open."""
+        if "stalls_left" in delivery.fields:
+            return "stall" if delivery.fields["stalls_left"] > 0 else "failure"
         if delivery.max_stalls is None:
             return "failure" if self.is_exhausted(delivery) else "attempt"
-        return "failure" if delivery.max_stalls == 0 or delivery.fields.get("last_attempt") else "stall"
+        if delivery.max_stalls == 0 or delivery.fields.get("last_attempt"):
+            return "failure"
+        return "stall-or-failure" if delivery.may_be_fragile else "stall"
 
     def update(self, fetched: Mapping[str, Any]) -> None:
         """Adapts to the response of a fetch."""

@@ -38,6 +38,7 @@ class Delivery:
         "last_from",
         "max_deliveries",
         "max_stalls",
+        "may_be_fragile",
         "outcome",
         "progress",
         "sent_progress",
@@ -54,6 +55,8 @@ class Delivery:
         leased_at: float,
         max_deliveries: int,
         max_stalls: int | None = None,
+        *,
+        may_be_fragile: bool = False,
     ) -> None:
         self.fields = fields
         self.ack_id: str = fields["ack_id"]
@@ -62,6 +65,8 @@ class Delivery:
         self.max_deliveries: int = fields.get("max_deliveries", max_deliveries)
         #: The group's setting at this delivery. The lease records it, so a later change does not apply.
         self.max_stalls = max_stalls
+        #: Whether the response had `avoid_prefetch`, so that the job may lack a stall without being marked.
+        self.may_be_fragile = may_be_fragile
         #: The monotonic time from which no attempt follows a failure. It is never too early.
         self.last_from = math.inf
         if self.count >= self.max_deliveries:

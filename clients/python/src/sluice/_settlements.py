@@ -138,7 +138,10 @@ class Settlements:
         """Ends an attempt that a crash or a stop has interrupted, with a stall if the job has one left."""
         if delivery.max_stalls is None or delivery.stop_reason == "cancelled":
             return nack
-        if self._consumer.expiry_cost(delivery) == "stall":
+        cost = self._consumer.expiry_cost(delivery)
+        # A stop risks an expiry that may fail the job only if a nack would certainly fail it.
+        may_risk = nack.is_crash or self._consumer.is_exhausted(delivery)
+        if cost == "stall" or (cost == "stall-or-failure" and may_risk):
             return STALL
         # Unlike a last expiry, a nack stores the reason, and calls `on_failed`. Only a crash is final.
         return nack._replace(dead_letter=True) if nack.is_crash else nack

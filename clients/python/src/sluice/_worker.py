@@ -325,7 +325,12 @@ class Worker:
         consumer, size = self._consumer, self._settings.batch_size or 1
         deliveries = [
             Delivery(
-                fields, fetched.expires_at, fetched.leased_at, consumer.max_deliveries, consumer.max_stalls
+                fields,
+                fetched.expires_at,
+                fetched.leased_at,
+                consumer.max_deliveries,
+                consumer.max_stalls,
+                may_be_fragile=fetched.has_fragile,
             )
             for fields in fetched.messages
         ]

@@ -6,6 +6,7 @@ export interface Leased {
   readonly job_id: string
   readonly receipt_id?: string
   readonly previous_lease_expired?: true
+  readonly stalls_left?: number
 }
 
 export async function joinGroup(sluice: Sluice, topic: string, settings: object = {}) {

@@ -2,9 +2,9 @@
 import { once } from 'node:events'
 import { beforeEach, describe, expect, test } from '@jest/globals'
 import type { Job, Message, Sluice, WorkOptions } from '@sluice/client'
-import { eventually } from '@sluice/foundation/testing'
-import { connect, sluice, topic, useCluster } from '../fixture.js'
-import { joinGroup } from './group-member.js'
+import { EventStream, eventually } from '@sluice/foundation/testing'
+import { cluster, connect, sluice, topic, useCluster } from '../fixture.js'
+import { joinGroup, type Leased } from './group-member.js'
 
 const WAIT_MS = 30_000
 /** No test can wait for this lease to expire. */
@@ -153,6 +153,93 @@ test.each([0, 1])(
     expect(failures).toEqual([false, false, true])
   },
 )
+
+describe('a job that has used its last stall, and has failed since', () => {
+  /** Returns a job whose only stall is used. */
+  async function stalledJob(settings: object = {}): Promise<Job> {
+    await createGroup({ max_deliveries: 5, max_stalls: 1, retry_delay_ms: 0, ...settings })
+    const job = await add('stalled', { key: 'ada' })
+    await startWorker().stop()
+    await expectStatus(job, { state: 'retrying', attempts: 0, stalls: 1 })
+    return job
+  }
+
+  /** The third attempt is the first that arrives without `last_attempt`. */
+  const failTwice = async ({ deliveryCount }: Message): Promise<never> => {
+    if (deliveryCount <= 2) throw new Error('Failed.')
+    return forever()
+  }
+
+  test.each(['any', 'key', 'fair', 'partition', 'time'])('is retried in the order %s', async (order) => {
+    const job = await stalledJob({ order, ...(order === 'time' && { window_ms: 1 }) })
+    await startWorker(working(), failTwice).stop(3)
+    expect(await job.status()).toMatchObject({ state: 'retrying', attempts: 3, stalls: 1, error: STOP_ERROR })
+    expect(failures).toEqual([false, false, false])
+  })
+
+  test('fails with the error of the stop on its last attempt', async () => {
+    const job = await stalledJob({ max_deliveries: 3 })
+    await startWorker(working(), failTwice).stop(3)
+    expect(await job.status()).toMatchObject({ state: 'failed', attempts: 3, error: STOP_ERROR })
+    expect(failures).toEqual([false, false, true])
+  })
+
+  test('uses an attempt, while a new job of the same response uses a stall', async () => {
+    const stalled = await stalledJob()
+    const queue = sluice.queue(topic)
+    const worker = startWorker(working({ concurrency: 2 }), async (message) => {
+      if (message.text === 'new') return forever()
+      if (message.deliveryCount === 2) await queue.pause()
+      return failTwice(message)
+    })
+    await expectStatus(stalled, { state: 'retrying', attempts: 2 })
+    const added = await add('new')
+    await queue.resume()
+    await worker.stop(4)
+    await expectStatus(added, { state: 'retrying', attempts: 0, stalls: 1 })
+    expect(await stalled.status()).toMatchObject({ state: 'retrying', attempts: 3, stalls: 1 })
+  })
+})
+
+describe('stalls_left', () => {
+  test('counts down for each job, and stays 0 after a nack or a lower limit', async () => {
+    const member = await joinGroup(sluice, topic, { max_stalls: 2, retry_delay_ms: 0 })
+    const fetch = { max_messages: 10, wait_ms: WAIT_MS, starts_at_once: true }
+    const seen: unknown[] = []
+    async function attempt(route: string, fields = {}): Promise<void> {
+      const messages = (await member.send('consume', fetch))['messages'] as readonly Leased[]
+      seen.push(messages.map(({ stalls_left }) => stalls_left))
+      await member.settle(route, messages, fields)
+    }
+    await add('old')
+    await attempt('extend', { lease_ms: 1000 })
+    await attempt('extend', { lease_ms: 1000 })
+    await attempt('nack')
+    await setMaxStalls(1)
+    await add('new')
+    await attempt('nack')
+    await setMaxStalls(null)
+    await attempt('ack')
+    expect(seen).toEqual([[2], [1], [0], [0, 1], [undefined, undefined]])
+  })
+
+  test('is in the events of a stream', async () => {
+    const { consumer_id } = await joinGroup(sluice, topic, { max_stalls: 2 })
+    await add('streamed')
+    const query = `topic=${topic}&consumer_id=${String(consumer_id)}`
+    const stream = await EventStream.open(`http://127.0.0.1:${cluster.port}/consumer/stream?${query}`)
+    let event = await stream.next()
+    while (event!.event !== 'message') event = await stream.next()
+    stream.close()
+    expect(JSON.parse(event!.data)).toMatchObject({ message: 'streamed', stalls_left: 2 })
+  })
+
+  test('is in a response with a single message', async () => {
+    const member = await joinGroup(sluice, topic, { max_stalls: 2 })
+    await add('single', { priority: 1 })
+    expect(await member.send('consume')).toMatchObject({ message: 'single', stalls_left: 2 })
+  })
+})
 
 test.each(['key', 'partition'])('in the order %s, no later job overtakes a stalled one', async (order) => {
   await createGroup({ order, max_stalls: 1 })

@@ -15,6 +15,14 @@ export function mayShareLast(
   return sharesLast === true && earlier?.isolation !== 'required' && replica.refundsAttempts
 }
 
+/** Returns how many more leases of a job can expire without failing it, or `undefined` if its group counts no stalls. */
+export function stallsLeftOf(
+  { stallsMax }: AttemptRules,
+  earlier: DeliveryHistory | undefined,
+): number | undefined {
+  return stallsMax === undefined ? undefined : Math.max(stallsMax - (earlier?.stalls ?? 0), 0)
+}
+
 /** Returns how a message's next delivery runs if a crash could fail the job, and otherwise `undefined`. */
 export function lastAttemptOf(
   replica: PartitionReplica,
@@ -24,7 +32,8 @@ export function lastAttemptOf(
 ): 'alone' | 'shared' | undefined {
   if (isFragile(request, earlier, ownLimit)) return request.startsAtOnce === true ? undefined : 'alone'
   if (earlier === undefined || isDead(earlier, request.deliveriesMax)) return undefined
-  if (request.stallsMax !== undefined) return (earlier.stalls ?? 0) < request.stallsMax ? undefined : 'alone'
+  const stallsLeft = stallsLeftOf(request, earlier)
+  if (stallsLeft !== undefined) return stallsLeft > 0 ? undefined : 'alone'
   if (!isLastDelivery(earlier.deliveries + 1, ownLimit ?? request.deliveriesMax)) return undefined
   return mayShareLast(replica, request, earlier) ? 'shared' : 'alone'
 }
@@ -34,13 +43,14 @@ export function lastAttemptOf(
  * prefetch buffer. The workers of a group whose own limit is one delivery prefetch nothing anyway.
  */
 export function isFragile(
-  { deliveriesMax, stallsMax }: AttemptRules,
+  rules: AttemptRules,
   earlier: DeliveryHistory | undefined,
   ownLimit: number | undefined,
 ): boolean {
-  if (isDead(earlier, deliveriesMax)) return false
-  if (stallsMax === undefined) return ownLimit === 1 && deliveriesMax > 1
-  return (earlier?.stalls ?? 0) >= stallsMax && earlier?.isolation !== 'required'
+  if (isDead(earlier, rules.deliveriesMax)) return false
+  const stallsLeft = stallsLeftOf(rules, earlier)
+  if (stallsLeft === undefined) return ownLimit === 1 && rules.deliveriesMax > 1
+  return stallsLeft === 0 && earlier?.isolation !== 'required'
 }
 
 /** Returns the limits that the lease of a range must record, in offset order, or `undefined` if only the group's delivery limit applies. */

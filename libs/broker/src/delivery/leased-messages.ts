@@ -13,7 +13,7 @@ import {
 import { hasDeadlines, overdueIn } from './batch-deadlines.js'
 import { type Gap, gapsIn, type MessageRange, offsetsOf } from './gaps.js'
 import { canExpire } from './job-expiry.js'
-import { type AttemptRules, isFragile, lastAttemptOf, limitsOf } from './last-attempts.js'
+import { type AttemptRules, isFragile, lastAttemptOf, limitsOf, stallsLeftOf } from './last-attempts.js'
 import { noteSkipped, settleGaps } from './lease-cleanup.js'
 import { cutParts, type ResponsePart } from './response-parts.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
@@ -227,7 +227,8 @@ export class LeasedMessages {
     this.avoidsPrefetch ||= fragile !== undefined
     const { deliveriesMax } = fragile ?? limits[0]!
     const runsAlone = lastAttemptOf(this.#leader.replica, this.#request, earlier, deliveriesMax) === 'alone'
-    return { ...part, runsAlone }
+    const stallsLeft = stallsLeftOf(this.#request, earlier)
+    return stallsLeft === undefined ? { ...part, runsAlone } : { ...part, runsAlone, stallsLeft }
   }
 
   #skipping(range: MessageRange, keys: Delivery['keys']): Pick<LeaseOf, 'skips' | 'keys'> {

@@ -120,6 +120,7 @@ export class Intake {
         (!hasFragile || fields.previous_lease_expired === true)
       const delivery = new Delivery(settler, fields, isIsolated)
       delivery.stallsMax = this.policy.stallsMax
+      delivery.mayBeFragile = fetched.avoid_prefetch === true
       if (fields.expires_in_ms !== undefined) delivery.startBy = leasedAt + fields.expires_in_ms
       return delivery
     })

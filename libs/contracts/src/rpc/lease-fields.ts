@@ -195,6 +195,8 @@ export interface LeasedPart extends DeliveryHistory {
   readonly respondedAt?: number
   /** Set for a job that is not dead, if the group's delivery limit does not show whether it is dead or must run alone. */
   readonly runsAlone?: boolean
+  /** With `stallsMax`, for a job that is not dead: how many more of its leases can expire without failing it. Since version 0.10.0. */
+  readonly stallsLeft?: number
 }
 
 export interface LeaseResponse {
@@ -225,6 +227,8 @@ const HAS_LAST_ERROR = HAS_EXPIRED + 2 ** 28
 const TIME_MARKER = Number.MAX_SAFE_INTEGER
 /** For the same reason, this stands for `followsExpiry` after the last delivery time. */
 const EXPIRY_MARKER = TIME_MARKER - 1
+/** Precedes `stallsLeft`. Both come before the other markers, which a read manager of 0.9.0 expects at the end. */
+const STALLS_MARKER = TIME_MARKER - 2
 
 const leasedPart = merged(
   struct(RANGE),
@@ -242,16 +246,23 @@ const leasedPart = merged(
       times.at(-2) === TIME_MARKER
         ? { ...part, deliveredAt: times.slice(0, -2), respondedAt: times.at(-1)! }
         : part
-    if (timed.deliveredAt.at(-1) !== EXPIRY_MARKER) return timed
-    return { ...timed, deliveredAt: timed.deliveredAt.slice(0, -1), followsExpiry: true }
+    const marked: LeasedPart =
+      timed.deliveredAt.at(-1) === EXPIRY_MARKER
+        ? { ...timed, deliveredAt: timed.deliveredAt.slice(0, -1), followsExpiry: true }
+        : timed
+    if (marked.deliveredAt.at(-2) !== STALLS_MARKER) return marked
+    return { ...marked, deliveredAt: marked.deliveredAt.slice(0, -2), stallsLeft: marked.deliveredAt.at(-1)! }
   },
   (part) => {
-    const { deliveries, deliveredAt, hasExpired, lastError, followsExpiry, respondedAt } = part
+    const { deliveries, deliveredAt, hasExpired, lastError, followsExpiry, respondedAt, stallsLeft } = part
     if (lastError !== undefined) return { ...part, deliveries: deliveries + HAS_LAST_ERROR, error: lastError }
     if (hasExpired === true) return { ...part, deliveries: deliveries + HAS_EXPIRED }
-    if (followsExpiry === undefined && respondedAt === undefined) return part
-    const times = followsExpiry ? [...deliveredAt, EXPIRY_MARKER] : deliveredAt
-    return { ...part, deliveredAt: respondedAt === undefined ? times : [...times, TIME_MARKER, respondedAt] }
+    if (followsExpiry === undefined && respondedAt === undefined && stallsLeft === undefined) return part
+    const times = [...deliveredAt]
+    if (stallsLeft !== undefined) times.push(STALLS_MARKER, stallsLeft)
+    if (followsExpiry) times.push(EXPIRY_MARKER)
+    if (respondedAt !== undefined) times.push(TIME_MARKER, respondedAt)
+    return { ...part, deliveredAt: times }
   },
 )
 

@@ -105,6 +105,7 @@ export class LeasedMessages {
     const isLast = this.#runsAlone(part)
     const last = isLast ? ',"last_attempt":true' : ''
     const flags = part.followsExpiry === undefined ? last : `${last},"previous_lease_expired":true`
+    const stalls = part.stallsLeft === undefined ? '' : `,"stalls_left":${part.stallsLeft}`
     const epoch = logEpoch === undefined ? '' : `,"log_epoch":${logEpoch}`
     // The client library asks for a binary body, and derives these fields itself.
     const derived =
@@ -114,7 +115,7 @@ export class LeasedMessages {
     this.#pass.add(
       partition,
       record,
-      `${fields}${epoch}${expiry.fields}${own.fields}${derived},"ack_id":"${ackId}","delivery_count":${deliveries}${flags}`,
+      `${fields}${epoch}${expiry.fields}${own.fields}${stalls}${derived},"ack_id":"${ackId}","delivery_count":${deliveries}${flags}`,
     )
     this.counts.set(partition.groupId, (this.counts.get(partition.groupId) ?? 0) + 1)
     this.hasLast ||= isLast

@@ -28,6 +28,8 @@ export interface MessageFields {
   readonly max_deliveries?: number
   readonly has_own_delay?: boolean
   readonly priority?: number
+  /** Present only in a group with `maxStalls`, from version 0.10.0. */
+  readonly stalls_left?: number
   readonly last_attempt?: boolean
   readonly previous_lease_expired?: boolean
   readonly late?: boolean

@@ -55,6 +55,8 @@ export class Delivery implements MessageDelivery {
   readonly hasOwnDelay: boolean
   /** The group's `maxStalls` at the time of this delivery. The lease records it, so a later change does not apply. */
   stallsMax: number | undefined
+  /** Whether the response had `avoid_prefetch`, so that any of its jobs may lack a stall without being marked. */
+  mayBeFragile = false
   /** When the lease may expire, in monotonic milliseconds. */
   expiresAt = Number.POSITIVE_INFINITY
   /** The deadline for starting the job, in monotonic milliseconds. */
@@ -95,6 +97,7 @@ export class Delivery implements MessageDelivery {
   readonly #owner: DeliveryOwner
   /** Whether the cluster has marked the job as one that a crash would fail. */
   readonly #isMarked: boolean
+  readonly #stallsLeft: number | undefined
   /** Unlike `startBy`, this monotonic deadline is never too early, so no attempt follows one that it marks as the last. */
   readonly #expiry: { readonly deadline: number; readonly retryDelayMs: number } | undefined
   /** Created on first use, because most handlers never read `message.signal`. */
@@ -108,6 +111,7 @@ export class Delivery implements MessageDelivery {
     this.logEpoch = fields.log_epoch
     this.isIsolated = isIsolated
     this.#isMarked = fields.last_attempt === true
+    this.#stallsLeft = fields.stalls_left
     this.ownDeliveriesMax = fields.max_deliveries
     this.hasOwnDelay = fields.has_own_delay === true
     const { expires_in_ms: leftMs, retry_delay_ms: delayMs } = fields
@@ -169,11 +173,13 @@ export class Delivery implements MessageDelivery {
     return this.message.deliveryCount < this.deliveriesMax
   }
 
-  /** What the expiry of this lease would cost the job, as far as the delivery shows. The cluster decides when it happens. */
-  get expiryCost(): 'attempt' | 'stall' | 'failure' {
+  /** What the expiry of this lease would cost the job. Only a cluster of 0.9.0 can leave it open, because it omits `stalls_left`. */
+  get expiryCost(): 'attempt' | 'stall' | 'failure' | 'stall-or-failure' {
+    if (this.#stallsLeft !== undefined) return this.#stallsLeft > 0 ? 'stall' : 'failure'
     if (this.stallsMax === undefined)
       return this.isIsolated || this.deliveriesMax === 1 ? 'failure' : 'attempt'
-    return this.#isMarked || this.stallsMax === 0 ? 'failure' : 'stall'
+    if (this.#isMarked || this.stallsMax === 0) return 'failure'
+    return this.mayBeFragile ? 'stall-or-failure' : 'stall'
   }
 
   get canExpire(): boolean {

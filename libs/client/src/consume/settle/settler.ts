@@ -185,8 +185,10 @@ export class Settler implements DeliveryOwner {
    * job is nacked, which stores the reason, and retries the job if it has attempts left.
    */
   #interrupt(delivery: Delivery, reason: Error): void {
-    if (delivery.expiryCost === 'stall' && delivery.cancellation === undefined)
-      this.#settlements.stall(delivery)
+    const { expiryCost, hasAttemptsLeft, cancellation } = delivery
+    // An expiry that may fail the job is the better choice only if a nack would certainly fail it.
+    const usesStall = expiryCost === 'stall' || (expiryCost === 'stall-or-failure' && !hasAttemptsLeft)
+    if (usesStall && cancellation === undefined) this.#settlements.stall(delivery)
     else this.#settlements.nack(delivery, { error: reason.message }, 0)
     this.#holdBackPartition(delivery)
   }

@@ -66,6 +66,11 @@ export const deliveredMessage = {
   max_deliveries: Type.Optional(
     Positive("With `ack: each`: the job's own delivery limit, which overrides the group's."),
   ),
+  stalls_left: Type.Optional(
+    Count(
+      'In a group with `max_stalls`: how many more leases of the job, including this one, can expire without failing it. Versions up to 0.9.0 omit it.',
+    ),
+  ),
   previous_lease_expired: Marker(
     'With `ack: each`: the previous attempt ended because its lease expired, as after a crash of its worker.',
   ),

@@ -73,7 +73,7 @@ export function sharersOf(
  * Returns true if one permanent consumer shares the retention, and no other reads the topic. The metadata does not list
  * Kafka groups, so every topic that a Kafka client has used counts as having one.
  */
-export function hasLoneGroup(consumers: Consumers, topic: TopicInfo, key: SharedRetentionKey): boolean {
+function hasLoneGroup(consumers: Consumers, topic: TopicInfo, key: SharedRetentionKey): boolean {
   if (topic.fixedPartitions === true) return false
   const ids = new Set([
     ...consumers.of(topic.name),

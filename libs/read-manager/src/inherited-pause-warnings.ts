@@ -26,7 +26,7 @@ export function inheritedPauseWarnings(
   const cause = hasRecords
     ? `until it is resumed in ${topicsText(sources)}`
     : 'because it is paused in its other topics'
-  const command = `sluice group resume ${first.groupName!} --topic ${first.topic}`
+  const command = `sluice group resume ${first.groupName!} --topic ${paused.length === 1 ? first.topic : '<topic>'}`
   const message = `Group ${first.groupName!} starts paused in ${topicsText(paused)}, ${cause}. To run these jobs now, use queue.resume() or "${command}".`
   return [{ code: 'PAUSE_INHERITED', message }]
 }

@@ -30,8 +30,9 @@ function laggingDirectory(missed: readonly object[]) {
   const metadata = {
     state,
     refreshCount: 0,
-    async refresh() {
+    refresh() {
       if (metadata.refreshCount++ === 0) for (const command of missed) apply(command)
+      return Promise.resolve()
     },
   }
   return { metadata, directory: new ConsumerDirectory(metadata) }

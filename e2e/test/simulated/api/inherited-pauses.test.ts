@@ -73,6 +73,33 @@ test('an inherited pause outlasts the deletion of one source, but not the resump
   expect([await isPaused('sms'), await isPaused('post')]).toEqual([false, true])
 })
 
+test('a pause that was inherited from an inherited pause follows its direct source', async () => {
+  await startWithPaused(['mail'])
+  for (const [source, added] of [
+    ['mail', 'sms'],
+    ['sms', 'push'],
+    ['mail', 'fax'],
+    ['fax', 'post'],
+  ] as const)
+    await sluice.queue({ [source]: 1, [added]: 1 }).create()
+  await sluice.queue('sms').resume()
+  await sluice.queue('fax').pause()
+  expect(await isPaused('push')).toBe(false)
+  await sluice.queue('mail').resume()
+  expect(await isPaused('post')).toBe(true)
+})
+
+test('an inherited pause ends when the last of 99 sources is resumed', async () => {
+  await startCluster()
+  const topics = Object.fromEntries(Array.from({ length: 99 }, (_, i) => [`mail-${i}`, 1]))
+  await sluice.queue(topics).create()
+  await sluice.queue(topics).pause()
+  await sluice.queue({ ...topics, sms: 1 }).create()
+  expect(await isPaused('sms')).toBe(true)
+  await sluice.queue('mail-98').resume()
+  expect(await isPaused('sms')).toBe(false)
+})
+
 test('a topic that an operator has paused too stays paused when the source is resumed', async () => {
   await startWithPaused(['mail'])
   await sluice.queue({ mail: 1, sms: 1 }).create()

@@ -269,7 +269,7 @@ test('a period that cannot take effect is accepted, with a warning that names it
   expect(takeWarnings()).toEqual([
     'SLUICE_RETENTION_KEPT_LONGER: Topic orders keeps finished messages for 30 days instead of 3 h, because a longer period is set for groups billing, mail. To delete them sooner, lower each group\'s period with queue.create() or "sluice group alter <group> --retention-acked <time>".',
     expect.stringMatching(
-      /dead letters for 30 days instead of 3 h.* group billing of orders\..*--dead-letter-retention/,
+      /dead letters for up to 30 days instead of 3 h.* group billing of orders\..*--dead-letter-retention/,
     ),
     expect.stringMatching(
       /30 days instead of 2 h.* for the topic itself and for group billing\..*alterTopic.*group alter/,

@@ -9,10 +9,14 @@ export interface Group {
   finishedMs?: number | undefined
   /** The periods of the group's dead letters, by the topic for which each was given. */
   readonly letterMs: Map<string, number>
+  /** The latest period for dead letters, which protects them in every topic. */
+  protectedMs?: number | undefined
   /** The periods that the group's latest requests have passed. */
   readonly asked: Periods
   /** The dead-letter topics that the group or its predecessors have used. */
   readonly used: Set<string>
+  /** The topics that have been given a period since the group was deleted. */
+  readonly released: Set<string>
   successor?: Group
   isDeleted?: boolean
 }
@@ -60,8 +64,10 @@ export class RetentionModel {
       name,
       letterTopic,
       finishedMs: predecessor?.finishedMs,
+      protectedMs: predecessor?.protectedMs,
       letterMs: new Map(predecessor?.letterMs),
       asked: { ...predecessor?.asked },
+      released: new Set<string>(),
       used: new Set(predecessor?.used),
     }
     if (predecessor !== undefined) predecessor.successor = group
@@ -79,7 +85,7 @@ export class RetentionModel {
   ask(group: Group, { retentionAckedMs, deadLetterRetentionMs }: Periods): void {
     const claim = (topic: string, key: keyof Periods, periodMs: number): void => {
       const owner = this.#ownerOf(topic)
-      owner.isRemoved = false
+      if (topic === this.#topic) owner.isRemoved = false
       if (group.asked[key] !== periodMs && this.#isLone(group, topic)) owner.replacedBy = group
       group.asked[key] = periodMs
     }
@@ -88,6 +94,7 @@ export class RetentionModel {
       claim(this.#topic, 'retentionAckedMs', retentionAckedMs)
     }
     if (deadLetterRetentionMs !== undefined) {
+      group.protectedMs = deadLetterRetentionMs
       group.letterMs.set(group.letterTopic, deadLetterRetentionMs)
       claim(group.letterTopic, 'deadLetterRetentionMs', deadLetterRetentionMs)
     }
@@ -95,13 +102,23 @@ export class RetentionModel {
 
   /** A shorter period also takes the place of the period of the topic's only worker group. */
   alterTopic(topic: string, periodMs: number | null): void {
-    this.#owners.set(topic, { ownMs: periodMs ?? undefined, isRemoved: periodMs === null })
+    this.#owners.set(topic, {
+      ownMs: periodMs ?? undefined,
+      isRemoved: periodMs === null && topic === this.#topic,
+    })
+    for (const group of this.groups) {
+      if (periodMs === null) group.letterMs.delete(topic)
+      // Only a later period of the topic ends the protection that a deleted group has left.
+      else if (group.isDeleted === true) group.released.add(topic)
+    }
     if (periodMs === null) return
-    for (const group of this.groups) if (group.isDeleted === true) group.letterMs.delete(topic)
     const [only, other] = this.#groupsOf(topic)
     if (only === undefined || other !== undefined) return
     if (topic === this.#topic && periodMs < (only.finishedMs ?? 0)) only.finishedMs = undefined
-    if (periodMs < (only.letterMs.get(topic) ?? 0)) only.letterMs.delete(topic)
+    if (topic === this.#topic || periodMs >= Math.max(only.letterMs.get(topic) ?? 0, only.protectedMs ?? 0))
+      return
+    only.letterMs.delete(topic)
+    only.protectedMs = undefined
   }
 
   deleteGroup(group: Group): void {
@@ -128,9 +145,13 @@ export class RetentionModel {
 
   /** The dead letters of a replaced group belong to its successor. */
   letterBound(writer: Group, topic: string): Bound {
-    const { successor, isDeleted, letterMs } = writer
+    const { successor, letterMs, protectedMs = 0, released } = writer
     if (successor !== undefined) return this.letterBound(successor, topic)
-    return this.#bound(topic, letterMs.get(topic) ?? (isDeleted === true ? 0 : undefined), 'failed')
+    if (released.has(topic)) return this.#bound(topic, 0, 'failed')
+    const givenMs = letterMs.get(topic)
+    const { ownMs } = this.#ownerOf(topic)
+    if (givenMs === undefined && ownMs === undefined) return this.#bound(topic, undefined, 'failed')
+    return this.#bound(topic, Math.max(givenMs ?? ownMs!, protectedMs), 'failed')
   }
 
   #bound(topic: string, groupMs: number | undefined, state: string): Bound {

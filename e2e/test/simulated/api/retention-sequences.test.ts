@@ -154,7 +154,8 @@ class Sequence {
   async #toggleManualGroup(): Promise<void> {
     if (this.#readers.delete('ledger')) {
       await this.#deregister('ledger')
-      return this.#model.deleteReader('ledger')
+      this.#model.deleteReader('ledger')
+      return
     }
     this.#note('join ledger', { ack: 'manual' })
     const { send } = await joinGroup(sluice, this.#topic, { group: 'ledger', ack: 'manual', start: 'latest' })

@@ -118,8 +118,8 @@ export type RetentionSettings = Pick<TopicSettings, RetentionKey>
 export type SharedRetentionKey = 'retentionMs' | 'retentionAckedMs'
 
 /**
- * An exception to the rule that the longest period applies. `removed`: the topic has no such retention, until a request
- * gives a group a period. `replaced`: the period of the topic's lone group applies instead of the topic's own.
+ * An exception to the rule that the longest period applies. `replaced`: the period of the topic's lone group applies
+ * instead of the topic's own. `removed`: the topic has no such retention, until a request gives a group a period.
  */
 export type RetentionOverride = 'removed' | 'replaced'
 
@@ -131,6 +131,13 @@ export interface EarlierLetterTopic {
   readonly name: TopicName
   /** The group's period for its dead letters in this topic. */
   readonly retentionMs?: number
+}
+
+export interface OrphanedLetters {
+  /** The longest period that a deleted group had. */
+  readonly retentionMs?: number
+  /** Set if some have no period, so that only the topic's own retention may delete them. */
+  readonly isUnlimited?: true
 }
 
 export interface TopicInfo {
@@ -159,11 +166,8 @@ export interface TopicInfo {
   /** The topic's own values of the settings that groups extend. `null` means that it has none. */
   readonly ownRetention?: { readonly [Key in SharedRetentionKey]?: number | null }
   readonly retentionOverrides?: { readonly [Key in SharedRetentionKey]?: RetentionOverride }
-  /**
-   * The shortest `retentionMs` that this dead-letter topic may have in effect. It protects the dead letters of deleted
-   * groups, and of groups whose period is for another topic. A request that sets the topic's own period removes it.
-   */
-  readonly letterRetentionMsMin?: number
+  /** What protects the dead letters of deleted consumers in this topic. A request that sets the topic's own period removes it. */
+  readonly orphanedLetters?: OrphanedLetters
   /** Set once Kafka clients use the topic. They address partitions by position, so none can be closed. */
   readonly fixedPartitions?: true
   /** The Kafka configuration entries that `settings` does not hold, by name. `topicRulesOf` reads the enforced ones. */
@@ -206,8 +210,13 @@ export interface ConsumerInfo {
   readonly pauseSources?: readonly ConsumerId[]
   /** The dead-letter topics that the consumer or its predecessors have left. An entry is removed with its topic. */
   readonly earlierLetterTopics?: readonly EarlierLetterTopic[]
-  /** The periods that the group's latest requests have passed, which tell a changed period from a repeated one. */
-  readonly askedRetention?: GroupPeriods
+  /**
+   * The periods that the group's latest requests have passed, which tell a changed period from a repeated one. `null` means
+   * that a request may have passed one before feature level 11.
+   */
+  readonly askedRetention?: { readonly [Key in keyof GroupPeriods]?: number | null }
+  /** The group's latest dead-letter period. It deletes nothing, but protects the group's dead letters in every topic. */
+  readonly letterRetentionMsMin?: number
   /**
    * The groups whose jobs this one has taken over, newest first. They are paused or deleted. Until this consumer has its
    * group name, the takeover is in progress.

@@ -28,6 +28,12 @@ export function periodMsIn(
   return letterTopicsOf(consumer).find(({ name }) => name === topic)?.retentionMs
 }
 
+/** Returns how long a group needs its finished messages or its dead letters in a topic, or 0 if it has asked for nothing. */
+export function neededMsIn(consumer: ConsumerInfo, topic: string, key: SharedRetentionKey): number {
+  const protectedMs = key === 'retentionMs' ? consumer.letterRetentionMsMin : undefined
+  return Math.max(periodMsIn(consumer, topic, key) ?? 0, protectedMs ?? 0)
+}
+
 /** Returns the topics that can have a consumer's dead letters. The last one is its current dead-letter topic. */
 export function letterTopicsOf({
   leases,
@@ -61,8 +67,9 @@ export function withPeriodIn(
 }
 
 export function withEarlierLetterTopics(
-  { earlierLetterTopics: _, ...consumer }: ConsumerInfo,
+  consumer: ConsumerInfo,
   earlierLetterTopics: readonly EarlierLetterTopic[],
 ): ConsumerInfo {
-  return earlierLetterTopics.length === 0 ? consumer : { ...consumer, earlierLetterTopics }
+  const { earlierLetterTopics: _, ...rest } = consumer
+  return earlierLetterTopics.length === 0 ? rest : { ...rest, earlierLetterTopics }
 }

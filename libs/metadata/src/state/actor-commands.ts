@@ -79,7 +79,6 @@ export function registerConsumer(
   const retained = keepDeadLetters(tables, {
     before: predecessor,
     after: consumer,
-    periods: command.leases ?? {},
   })
   return {
     result: { consumerId: consumer.id },
@@ -207,7 +206,7 @@ export function changeConsumer(
   const topics = recordFormerDeadLetterTopic(tables, consumer, changed)
   return merged([
     { consumers: [changed], topics, auditEvents: [event] },
-    keepDeadLetters(tables, { before: consumer, after: changed, periods: change }),
+    keepDeadLetters(tables, { before: consumer, after: changed }),
   ])
 }
 

@@ -6,9 +6,6 @@ import type { ClusterTables } from './tables.js'
 import { withPause } from './takeover-commands.js'
 import { successorOf, successorsOf } from './takeovers.js'
 
-/** The most sources that one inherited pause records, because a queue can have 1,000 topics. */
-const SOURCES_MAX = 32
-
 export type InheritedPause = Pick<ConsumerInfo, 'isPaused' | 'pauseSources'>
 
 /**
@@ -25,8 +22,7 @@ export function inheritedPauseOf(
     isPaused === true && takeoverAttemptAt === undefined && successorsOf(consumers, topic, id).length === 0
   if (groups.length === 0 || !groups.every(isHeld)) return {}
   if (!hasFeature(settings.featureLevel, 'pauseSources')) return { isPaused: true }
-  const sources = new Set(groups.flatMap(({ id, pauseSources }) => pauseSources ?? [id]))
-  return { isPaused: true, pauseSources: [...sources].slice(0, SOURCES_MAX) }
+  return { isPaused: true, pauseSources: groups.map(({ id }) => id) }
 }
 
 /**
@@ -43,15 +39,19 @@ export function endInheritedPauses(
   const touched = new Set<number>(changes.consumers?.map(({ id }) => id))
   for (const removal of changes.removed ?? []) if (removal.kind === 'consumer') touched.add(removal.id)
   if (touched.size === 0) return undefined
-  // The order of the audit events must not depend on whether a replica has loaded a snapshot.
-  const ended = [...consumers.inheritingPause]
-    .sort((a, b) => a - b)
-    .map((id) => consumers.get(id)!)
-    .filter(
-      ({ pauseSources }) => pauseSources!.some((id) => touched.has(id)) && hasEnded(tables, pauseSources!),
-    )
-  const changed = ended.map((group) => withoutInheritedPause(tables, group, command.at))
-  for (const group of changed) consumers.put(group)
+  const changed: ConsumerInfo[] = []
+  // A group can be the source of another with a lower id, so the passes repeat. The order makes them deterministic.
+  for (let count = -1; count < changed.length;) {
+    count = changed.length
+    for (const id of [...consumers.inheritingPause].sort((a, b) => a - b)) {
+      const group = consumers.get(id)!
+      const sources = group.pauseSources!
+      if (!sources.some((one) => touched.has(one)) || !hasEnded(tables, sources)) continue
+      changed.push(withoutInheritedPause(tables, group, command.at))
+      consumers.put(changed.at(-1)!)
+      touched.add(id)
+    }
+  }
   const auditEvents = changed
     .filter(({ isPaused }) => isPaused !== true)
     .map(({ id, groupName, topic }) => {

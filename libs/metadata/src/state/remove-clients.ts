@@ -1,3 +1,4 @@
+import { hasFeature } from '@sluice/domain'
 import type { AuditEvent } from '../entities/audit-trail.js'
 import type { ConsumerInfo, Removal } from '../entities/entities.js'
 import type { MetadataOutcome } from './outcome.js'
@@ -12,17 +13,18 @@ export function removeClients(tables: ClusterTables, command: CommandOf<'remove-
   const removed: Removal[] = []
   const auditEvents: AuditEvent[] = []
   const groups: ConsumerInfo[] = []
+  const standalone: ConsumerInfo[] = []
   let permanentCount = 0
   for (const id of command.ids) {
     const check = tables.health.get(type, id)
     if (check?.status !== 'dead' || check.lastSeenAt > command.lastSeenAtMax) continue
-    const { topic, groupName, isEphemeral } = clients.get(id)!
+    const { topic, groupName, isEphemeral, leases } = clients.get(id)!
     if (groupName !== undefined) {
       if (!command.includesGroups) continue
       groups.push(tables.consumers.get(id)!)
       const reason = `group ${groupName} of topic ${topic} was dead`
       auditEvents.push(tables.recordOfGroup(command, 'group-deleted', id, reason))
-    }
+    } else if (leases !== undefined) standalone.push(tables.consumers.get(id)!)
     if (isEphemeral !== true) permanentCount++
     clients.remove(id)
     tables.health.remove(type, id)
@@ -32,8 +34,12 @@ export function removeClients(tables: ClusterTables, command: CommandOf<'remove-
   const count = cause === 'expired' ? permanentCount : removed.length
   if (count > 0)
     auditEvents.push(tables.record(command, `clients-${cause}`, 'cluster', `dead ${type}s: ${count}`))
+  // Earlier levels have ignored the removal of other consumers than groups.
+  const deleted = hasFeature(tables.settings.featureLevel, 'longestRetention')
+    ? [...groups, ...standalone]
+    : groups
   return {
     result: { count: removed.length },
-    changes: { ...recordDeletedGroups(tables, groups), removed, auditEvents },
+    changes: { ...recordDeletedGroups(tables, deleted), removed, auditEvents },
   }
 }

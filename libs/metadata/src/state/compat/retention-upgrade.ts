@@ -1,9 +1,10 @@
 import { level10OverrideOf } from '../../compat/retention-override.js'
 import type { ConsumerInfo, TopicInfo } from '../../entities/entities.js'
 import { GROUP_KEYS, periodMsIn, SHARED_KEYS, withEarlierLetterTopics } from '../../entities/group-periods.js'
-import { withOverride } from '../../entities/own-retention.js'
+import { ownPeriodMsOf, withOverride } from '../../entities/own-retention.js'
 import { type Change, merged } from '../outcome.js'
 import { sharersOf } from '../retention/effective-retention.js'
+import { removeRetention } from '../retention/removed-retention.js'
 import { RetentionEdit } from '../retention/retention-edit.js'
 import type { ClusterTables } from '../tables.js'
 import { earlierLetterTopicsOf } from './level-10-retention.js'
@@ -13,15 +14,19 @@ export function upgradeRetentions(tables: ClusterTables): Change {
   const topics = [...tables.topics.values()]
   const edit = new RetentionEdit(tables)
   for (const topic of topics) recordEarlierLetterTopics(tables, edit, topic)
-  for (const group of tables.consumers.groups()) recordAskedPeriods(edit, group)
+  for (const group of tables.consumers.groups()) recordAskedPeriods(tables, edit, group)
   for (const topic of topics) recordOverrides(tables, edit, topic)
   const recorded = edit.finish()
 
-  // A dead-letter topic can have its period from a deleted group, or from one that has moved on.
+  // A dead-letter topic can have its period, or its lack of one, from a deleted consumer.
   const protection = new RetentionEdit(tables)
-  for (const { name, settings } of topics)
-    if ((tables.topics.get(name)!.settings.retentionMs ?? Infinity) < (settings.retentionMs ?? 0))
-      protection.protectLetters(name, settings.retentionMs!)
+  for (const { name, settings, ownRetention } of topics) {
+    const { retentionMs } = settings
+    const derivedMs = tables.topics.get(name)!.settings.retentionMs ?? Infinity
+    if (retentionMs !== undefined && derivedMs < retentionMs) protection.protectOrphans(name, { retentionMs })
+    const mayHaveOrphans = derivedMs < Infinity || ownRetention?.retentionMs === null
+    if (retentionMs === undefined && mayHaveOrphans) protection.protectOrphans(name, { isUnlimited: true })
+  }
   return merged([recorded, protection.finish()])
 }
 
@@ -37,27 +42,37 @@ function recordEarlierLetterTopics(tables: ClusterTables, edit: RetentionEdit, t
   }
 }
 
-function recordAskedPeriods(edit: RetentionEdit, group: ConsumerInfo): void {
-  const asked = Object.values(GROUP_KEYS).flatMap((key) =>
-    group.leases?.[key] === undefined ? [] : [[key, group.leases[key]] as const],
-  )
-  if (asked.length > 0) edit.putConsumer({ ...group, askedRetention: Object.fromEntries(asked) })
+/** A topic's own period may have replaced the group's, which the group's next request would then only repeat. */
+function recordAskedPeriods(tables: ClusterTables, edit: RetentionEdit, group: ConsumerInfo): void {
+  const { leases } = group
+  if (leases === undefined) return
+  const asked = SHARED_KEYS.flatMap((key) => {
+    const topic = tables.topics.get(key === 'retentionAckedMs' ? group.topic : leases.deadLetterTopic)
+    const hasOwn =
+      topic !== undefined && topic.hasDefaultRetention !== true && ownPeriodMsOf(topic, key) !== null
+    const periodMs = leases[GROUP_KEYS[key]] ?? (hasOwn ? null : undefined)
+    return periodMs === undefined ? [] : [[GROUP_KEYS[key], periodMs] as const]
+  })
+  if (asked.length === 0) return
+  const { deadLetterRetentionMs: letterRetentionMsMin } = leases
+  edit.putConsumer({
+    ...group,
+    askedRetention: Object.fromEntries(asked),
+    ...(letterRetentionMsMin !== undefined && { letterRetentionMsMin }),
+  })
 }
 
 function recordOverrides(tables: ClusterTables, edit: RetentionEdit, topic: TopicInfo): void {
+  const { name } = topic
   for (const key of SHARED_KEYS) {
-    if (topic.ownRetention?.[key] === undefined && topic.settings[key] !== undefined) continue
-    const group = sharersOf(tables.consumers, topic.name, key).find(
-      (one) => periodMsIn(one, topic.name, key) !== undefined,
+    const group = sharersOf(tables.consumers, name, key).find(
+      (one) => periodMsIn(one, name, key) !== undefined,
     )
     const override = group && level10OverrideOf(topic, key)
-    // Deriving the period now could limit a topic that the earlier rules have left unlimited.
-    if (override === undefined && topic.settings[key] === undefined) continue
     // A group that has moved may have brought its period from the earlier topic.
-    const isDoubtful =
-      override === 'replaced' && key === 'retentionMs' && group!.earlierLetterTopics !== undefined
-    edit.changeTopic(topic.name, key, (current) =>
-      withOverride(current, key, isDoubtful ? undefined : override),
-    )
+    const isDoubtful = key === 'retentionMs' && group?.earlierLetterTopics !== undefined
+    if (override === 'removed') removeRetention(tables, edit, name, key)
+    else
+      edit.changeTopic(name, key, (current) => withOverride(current, key, isDoubtful ? undefined : override))
   }
 }

@@ -1,6 +1,5 @@
-import { invariant } from '@sluice/foundation'
 import type { ConsumerInfo, SharedRetentionKey, TopicInfo } from '../../entities/entities.js'
-import { periodMsIn } from '../../entities/group-periods.js'
+import { neededMsIn, periodMsIn } from '../../entities/group-periods.js'
 import {
   longestOf,
   ownPeriodMsOf,
@@ -22,41 +21,27 @@ export function withDerivedPeriod(
   key: SharedRetentionKey,
 ): TopicInfo {
   const sharers = sharersOf(consumers, known.name, key)
-  const periodsMs = sharers.flatMap((one) => periodMsIn(one, known.name, key) ?? [])
-  const isShared = periodsMs.length > 0 || known.ownRetention?.[key] !== undefined
-  if (!isShared && (key === 'retentionAckedMs' || known.letterRetentionMsMin === undefined)) return known
-  let topic = key === 'retentionAckedMs' && periodsMs.length > 0 ? withoutDefaultRetention(known) : known
+  const periodCount = sharers.filter((one) => periodMsIn(one, known.name, key) !== undefined).length
+  const neededMs = longestOf(sharers.map((one) => neededMsIn(one, known.name, key)))
+  const orphanedMs = key === 'retentionMs' ? known.orphanedLetters?.retentionMs : undefined
+  if (neededMs === null && orphanedMs === undefined && known.ownRetention?.[key] === undefined) return known
+  let topic = key === 'retentionAckedMs' && periodCount > 0 ? withoutDefaultRetention(known) : known
   const override = topic.retentionOverrides?.[key]
   if (override === 'removed') return withEffectivePeriod(topic, key, null)
-  const isReplaced = override === 'replaced' && periodsMs.length === 1 && hasLoneGroup(consumers, topic, key)
+  const isReplaced = override === 'replaced' && periodCount === 1 && hasLoneGroup(consumers, topic, key)
   if (!isReplaced) topic = withOverride(topic, key, undefined)
-  const terms = { periodsMs, ownMs: ownPeriodMsOf(topic, key), isReplaced }
-  const periodMs =
-    key === 'retentionAckedMs' ? finishedPeriodMs(topic, terms) : letterPeriodMs(topic, terms, sharers.length)
-  const askedMs = longestOf([...periodsMs, isReplaced ? null : terms.ownMs]) ?? 0
-  invariant((periodMs ?? Infinity) >= askedMs, 'a retention is not shorter than one of its owners has asked')
-  return withEffectivePeriod(topic, key, periodMs)
-}
-
-interface Terms {
-  /** The periods of the groups that have one. */
-  readonly periodsMs: readonly number[]
-  readonly ownMs: number | null
-  readonly isReplaced: boolean
-}
-
-/** A group without a period has no say, and the period of the last group that had one outlives it. */
-function finishedPeriodMs({ settings }: TopicInfo, { periodsMs, ownMs, isReplaced }: Terms): number | null {
-  if (periodsMs.length === 0) return longestOf([settings.retentionAckedMs, ownMs])
-  return longestOf([...periodsMs, isReplaced ? null : ownMs])
-}
-
-/** For the dead letters of a consumer without a period, only the topic's own retention is a limit. */
-function letterPeriodMs(topic: TopicInfo, terms: Terms, ownerCount: number): number | null {
-  const { periodsMs, ownMs, isReplaced } = terms
-  const allHavePeriods = periodsMs.length === ownerCount
-  if (!allHavePeriods && ownMs === null) return null
-  return longestOf([...periodsMs, topic.letterRetentionMsMin, isReplaced && allHavePeriods ? null : ownMs])
+  const ownMs = ownPeriodMsOf(topic, key)
+  const longestMs = longestOf([neededMs, orphanedMs, isReplaced ? null : ownMs])
+  // For finished messages, a group without a period has no say, and the period of the last group with one outlives it.
+  if (key === 'retentionAckedMs')
+    return withEffectivePeriod(
+      topic,
+      key,
+      periodCount > 0 ? longestMs : longestOf([topic.settings[key], ownMs]),
+    )
+  // Only the topic's own retention may delete the dead letters of a consumer without a period.
+  const allHavePeriods = periodCount === sharers.length && topic.orphanedLetters?.isUnlimited !== true
+  return withEffectivePeriod(topic, key, allHavePeriods ? longestMs : ownMs && longestOf([longestMs, ownMs]))
 }
 
 /** Returns the consumers that share a retention with a topic: its own, or those that can have dead letters in it. */

@@ -6,7 +6,7 @@ import type {
   SharedRetentionKey,
   TopicInfo,
 } from '../../entities/entities.js'
-import { periodMsIn } from '../../entities/group-periods.js'
+import { neededMsIn, periodMsIn } from '../../entities/group-periods.js'
 import { ownPeriodMsOf } from '../../entities/own-retention.js'
 import type { MetadataState } from '../metadata-state.js'
 import { ownersOf } from '../replaced-groups.js'
@@ -37,12 +37,11 @@ export function groupFailureRetentionMsOf(
   group: ConsumerInfo,
   letterTopic: TopicInfo,
 ): number | undefined {
-  const periodMs = periodMsIn(group, letterTopic.name, 'retentionMs')
   const override = retentionOverrideOf(state, letterTopic, 'retentionMs')
-  if (periodMs === undefined || override === 'removed') return undefined
-  return override === 'replaced'
-    ? periodMs
-    : Math.max(periodMs, ownPeriodMsOf(letterTopic, 'retentionMs') ?? 0)
+  if (periodMsIn(group, letterTopic.name, 'retentionMs') === undefined || override === 'removed')
+    return undefined
+  const ownMs = override === 'replaced' ? null : ownPeriodMsOf(letterTopic, 'retentionMs')
+  return Math.max(neededMsIn(group, letterTopic.name, 'retentionMs'), ownMs ?? 0)
 }
 
 export function retentionOverrideOf(

@@ -4,14 +4,16 @@ import {
   GROUP_KEYS,
   isWorkerGroup,
   letterTopicsOf,
-  periodMsIn,
+  neededMsIn,
   SHARED_KEYS,
   withEarlierLetterTopics,
   withPeriodIn,
 } from '../../entities/group-periods.js'
-import { ownPeriodMsOf, withOverride, withOwnRetention } from '../../entities/own-retention.js'
+import { withOverride, withOwnRetention } from '../../entities/own-retention.js'
 import { type Change, merged } from '../outcome.js'
 import type { ClusterTables } from '../tables.js'
+import { successorOf } from '../takeovers.js'
+import { removeRetention } from './removed-retention.js'
 import { sharersOf } from './effective-retention.js'
 import { RetentionEdit } from './retention-edit.js'
 import type { ChangedConsumer, RetentionRules } from './retention-rules.js'
@@ -29,32 +31,33 @@ export const LONGEST_RETENTION: RetentionRules = {
   topicDeleted,
 }
 
-function consumerChanged(tables: ClusterTables, { before, after, periods }: ChangedConsumer): Change {
+function consumerChanged(tables: ClusterTables, { before, after }: ChangedConsumer): Change {
   const edit = new RetentionEdit(tables)
   if (after.isEphemeral !== true) checkReplacements(edit, tables.topics.get(after.topic)!)
   const letterTopic = after.leases?.deadLetterTopic
   if (letterTopic === undefined) return edit.finish()
-  const hasMoved = before?.leases !== undefined && before.leases.deadLetterTopic !== letterTopic
-  if (before?.leases !== undefined && (hasMoved || before.id !== after.id)) {
-    const moved = withHistoryOf(tables, before, after)
-    edit.putConsumer(moved)
-    const askedMs = before.askedRetention?.deadLetterRetentionMs
-    if (hasMoved && periods.deadLetterRetentionMs === undefined && askedMs !== undefined)
-      extendLetters(tables, edit, moved, letterTopic, askedMs)
-  }
-  // Only a topic that groups have given a period needs its consumers to be counted.
-  if (tables.topics.get(letterTopic)?.ownRetention?.retentionMs !== undefined)
-    edit.affect(letterTopic, 'retentionMs')
+  if (
+    before?.leases !== undefined &&
+    (before.id !== after.id || before.leases.deadLetterTopic !== letterTopic)
+  )
+    edit.putConsumer(withHistoryOf(tables, before, after))
+  // Deriving a period reads every consumer of the topic, so it is skipped where no group has had a say.
+  const isShared = tables.topics.get(letterTopic)?.ownRetention?.retentionMs !== undefined
+  if (isShared || before?.letterRetentionMsMin !== undefined) edit.affect(letterTopic, 'retentionMs')
   return edit.finish()
 }
 
 /** Passes a group's records on to its changed self or to its successor. Each period stays with its dead-letter topic. */
 function withHistoryOf({ topics }: ClusterTables, before: ConsumerInfo, after: ConsumerInfo): ConsumerInfo {
   const { deadLetterTopic } = after.leases!
-  const { askedRetention } = before
+  const { askedRetention, letterRetentionMsMin } = before
   const used = letterTopicsOf(before)
   const heir = withEarlierLetterTopics(
-    { ...after, ...(askedRetention && { askedRetention }) },
+    {
+      ...after,
+      ...(askedRetention && { askedRetention }),
+      ...(letterRetentionMsMin !== undefined && { letterRetentionMsMin }),
+    },
     // A dead letter that is in flight can still create the topic that the group has just left.
     used.filter(({ name }, i) => name !== deadLetterTopic && (topics.has(name) || i === used.length - 1)),
   )
@@ -94,51 +97,42 @@ function givePeriod(
   periodMs: number,
 ): void {
   const name = key === 'retentionAckedMs' ? group.topic : group.leases!.deadLetterTopic
-  const isChange = group.askedRetention?.[GROUP_KEYS[key]] !== periodMs
-  if (isChange || periodMsIn(group, name, key) !== periodMs) {
-    const askedRetention = { ...group.askedRetention, [GROUP_KEYS[key]]: periodMs }
-    edit.putConsumer({ ...withPeriodIn(group, name, key, periodMs), askedRetention })
-  }
+  const askedMs = group.askedRetention?.[GROUP_KEYS[key]]
+  edit.putConsumer({
+    ...withPeriodIn(group, name, key, periodMs),
+    askedRetention: { ...group.askedRetention, [GROUP_KEYS[key]]: periodMs },
+    ...(key === 'retentionMs' && { letterRetentionMsMin: periodMs }),
+  })
+  const isChange = askedMs !== null && askedMs !== periodMs
   edit.changeTopic(name, key, (topic) => {
     if (isChange && !hasSubscribers(tables, name)) return withOverride(topic, key, 'replaced')
     return topic.retentionOverrides?.[key] === 'removed' ? withOverride(topic, key, undefined) : topic
   })
-  if (key === 'retentionMs' && isChange)
-    for (const earlier of group.earlierLetterTopics ?? [])
-      extendLetters(tables, edit, tables.consumers.get(group.id)!, earlier.name, periodMs)
 }
 
-/** Returns true if an ephemeral consumer reads the topic. One with leases is a group that a request is still preparing. */
+/** Returns true if an ephemeral consumer reads the topic. One with a period is a group that a request is still preparing. */
 function hasSubscribers({ consumers }: ClusterTables, topic: string): boolean {
   return sharersOf(consumers, topic, 'retentionAckedMs').some(
-    ({ isEphemeral, leases }) => isEphemeral === true && leases === undefined,
+    ({ isEphemeral, leases }) =>
+      isEphemeral === true && (leases?.retentionAckedMs ?? leases?.deadLetterRetentionMs) === undefined,
   )
-}
-
-/** Extends whatever would delete a group's dead letters in a topic to a period that was given for another topic. */
-function extendLetters(
-  tables: ClusterTables,
-  edit: RetentionEdit,
-  group: ConsumerInfo,
-  name: string,
-  periodMs: number,
-): void {
-  const givenMs = letterTopicsOf(group).find((one) => one.name === name)?.retentionMs
-  const topic = tables.topics.get(name)
-  if (givenMs !== undefined) {
-    if (givenMs < periodMs) edit.putConsumer(withPeriodIn(group, name, 'retentionMs', periodMs))
-    edit.affect(name, 'retentionMs')
-  } else if (topic !== undefined && periodMs > (ownPeriodMsOf(topic, 'retentionMs') ?? Infinity))
-    edit.protectLetters(name, periodMs)
 }
 
 function consumersDeleted(tables: ClusterTables, deleted: readonly ConsumerInfo[]): Change {
   const edit = new RetentionEdit(tables)
   for (const consumer of deleted) {
-    if (consumer.leases?.retentionAckedMs !== undefined) edit.affect(consumer.topic, 'retentionAckedMs')
+    const { id, topic, groupName, leases } = consumer
+    if (leases?.retentionAckedMs !== undefined) edit.affect(topic, 'retentionAckedMs')
+    // A successor owns the dead letters, and a consumer that was only prepared for a group has none.
+    const leavesOrphans =
+      groupName === undefined
+        ? consumer.start !== 'group' && leases?.deadLetterRetentionMs === undefined
+        : successorOf(tables.consumers, topic, id) === undefined
     for (const { name, retentionMs } of letterTopicsOf(consumer))
-      if (retentionMs !== undefined && isWorkerGroup(consumer)) edit.protectLetters(name, retentionMs)
-      else if (consumer.isEphemeral === true) edit.affect(name, 'retentionMs')
+      edit.protectOrphans(name, {
+        retentionMs: groupName === undefined ? 0 : neededMsIn(consumer, name, 'retentionMs'),
+        isUnlimited: leavesOrphans && retentionMs === undefined,
+      })
   }
   return edit.finish()
 }
@@ -157,18 +151,28 @@ function topicAltered(tables: ClusterTables, before: TopicInfo, change: TopicSet
   checkReplacements(edit, before)
   for (const key of SHARED_KEYS) {
     const periodMs = change[key]
-    if (periodMs === undefined) continue
-    edit.changeTopic(name, key, (topic) =>
-      withOverride(topic, key, periodMs === null ? 'removed' : undefined),
-    )
-    if (periodMs === null) continue
-    if (key === 'retentionMs') edit.changeTopic(name, key, ({ letterRetentionMsMin: _, ...topic }) => topic)
-    // No other group needs protection, so a shorter period takes effect.
-    const [only, other] = sharersOf(tables.consumers, name, key).filter(isWorkerGroup)
-    if (only !== undefined && other === undefined && periodMs < (periodMsIn(only, name, key) ?? 0))
-      edit.putConsumer(withPeriodIn(only, name, key, undefined))
+    if (periodMs === null) removeRetention(tables, edit, name, key)
+    else if (periodMs !== undefined) setOwnPeriod(tables, edit, name, key, periodMs)
   }
   return edit.finish()
+}
+
+function setOwnPeriod(
+  tables: ClusterTables,
+  edit: RetentionEdit,
+  name: string,
+  key: SharedRetentionKey,
+  periodMs: number,
+): void {
+  edit.changeTopic(name, key, (topic) => {
+    const { orphanedLetters: _, ...unprotected } = topic
+    return withOverride(key === 'retentionMs' ? unprotected : topic, key, undefined)
+  })
+  // If the topic has one group, no other needs protection, so a shorter period takes effect.
+  const [only, other] = sharersOf(tables.consumers, name, key).filter(isWorkerGroup)
+  if (only === undefined || other !== undefined || neededMsIn(only, name, key) <= periodMs) return
+  const { letterRetentionMsMin: _, ...unprotected } = only
+  edit.putConsumer(withPeriodIn(key === 'retentionMs' ? unprotected : only, name, key, undefined))
 }
 
 /** Removes the topic from the earlier dead-letter topics of all consumers. */

@@ -30,11 +30,22 @@ export class RetentionEdit {
     this.#affected[key].add(name)
   }
 
-  /** Keeps a topic's retention from deleting dead letters before this period ends. */
-  protectLetters(name: string, periodMs: number): void {
-    this.changeTopic(name, 'retentionMs', (topic) =>
-      periodMs > (topic.letterRetentionMsMin ?? 0) ? { ...topic, letterRetentionMsMin: periodMs } : topic,
-    )
+  /** Adds to the protection of the dead letters whose consumers have been deleted. */
+  protectOrphans(
+    name: string,
+    added: { readonly retentionMs?: number; readonly isUnlimited?: boolean },
+  ): void {
+    this.changeTopic(name, 'retentionMs', (topic) => {
+      const known = topic.orphanedLetters ?? {}
+      const orphanedLetters = {
+        ...known,
+        ...((added.retentionMs ?? 0) > (known.retentionMs ?? 0) && { retentionMs: added.retentionMs! }),
+        ...(added.isUnlimited === true && { isUnlimited: true as const }),
+      }
+      const isSame =
+        orphanedLetters.retentionMs === known.retentionMs && orphanedLetters.isUnlimited === known.isUnlimited
+      return isSame ? topic : { ...topic, orphanedLetters }
+    })
   }
 
   finish(): Change {

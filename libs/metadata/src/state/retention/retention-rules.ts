@@ -24,6 +24,4 @@ export interface ChangedConsumer {
   /** The consumer before the change. For a new consumer, it is the group that it replaces, if any. */
   readonly before: ConsumerInfo | undefined
   readonly after: ConsumerInfo
-  /** The periods that the request has passed. */
-  readonly periods: GroupPeriods
 }

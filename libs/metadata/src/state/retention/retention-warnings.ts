@@ -1,7 +1,7 @@
 import type { TopicSettingsChange } from '@sluice/domain'
 import { durationText } from '@sluice/foundation'
 import type { ConsumerInfo, GroupPeriods, SharedRetentionKey, TopicInfo } from '../../entities/entities.js'
-import { periodMsIn, SHARED_KEYS } from '../../entities/group-periods.js'
+import { neededMsIn, SHARED_KEYS } from '../../entities/group-periods.js'
 import { ownPeriodMsOf } from '../../entities/own-retention.js'
 import type { MetadataState } from '../metadata-state.js'
 import { groupFailureRetentionMsOf, retentionOverrideOf } from './letter-periods.js'
@@ -93,7 +93,7 @@ function groupsWithLongerPeriod(
 ): readonly ConsumerInfo[] {
   const ids = key === 'retentionAckedMs' ? state.consumersOf(topic) : state.letterOwnersOf(topic)
   return Array.from(ids, (id) => state.consumer(id)!).filter(
-    (group) => (periodMsIn(group, topic, key) ?? 0) > periodMs,
+    (group) => neededMsIn(group, topic, key) > periodMs,
   )
 }
 
@@ -125,9 +125,13 @@ function keptLonger(
     )
   if (holders.some(({ topic, leases }) => topic !== name && leases!.deadLetterTopic !== name))
     remedies.push('discard the failed jobs of the groups that now use another dead-letter topic')
+  const isAmbiguous = durationText(keptMs) === durationText(askedMs)
+  const textOf = (ms: number): string => (isAmbiguous ? `${ms} ms` : durationText(ms))
+  // The period of a group protects only its own dead letters.
+  const limit = key === 'retentionMs' && !isOwn ? 'up to ' : ''
   return {
     code: 'RETENTION_KEPT_LONGER',
-    message: `Topic ${name} keeps ${kept} for ${durationText(keptMs)} instead of ${durationText(askedMs)}, because a longer period is set for ${owners.join(' and for ')}. To delete them sooner, ${remedies.join(', and ')}.`,
+    message: `Topic ${name} keeps ${kept} for ${limit}${textOf(keptMs)} instead of ${textOf(askedMs)}, because a longer period is set for ${owners.join(' and for ')}. To delete them sooner, ${remedies.join(', and ')}.`,
   }
 }
 
@@ -138,7 +142,7 @@ function mayReturn(
 ): RetentionWarning {
   return {
     code: 'RETENTION_MAY_RETURN',
-    message: `Topic ${name} keeps ${WORDS[key].kept} only until a request passes a group's period again, as queue.create() may do when a service starts. A period is set for ${groupsText(name, holders)}. To keep them regardless, give the topic a long retention instead.`,
+    message: `Topic ${name} keeps ${WORDS[key].kept} only until a request passes a group's period again, as queue.create() may do when a service starts. A period has been passed for ${groupsText(name, holders)}. To keep them regardless, give the topic a long retention instead.`,
   }
 }
 

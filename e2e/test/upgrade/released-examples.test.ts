@@ -8,6 +8,20 @@ import { ROOT } from '../packaging/documented-code.js'
 import { releasedSources } from './released-sources.js'
 
 const TIMEOUT_MS = 600_000
+/**
+ * The released tests that expect a wrong result, by example. Each must now fail. An entry names the work that was lost, as
+ * a record in `changed-descriptions.txt` does, and is deleted with the next release.
+ */
+const CORRECTED: Readonly<Record<string, readonly string[]>> = {
+  // A stop failed the job permanently, although `maxStalls` repeats it after a kill. See stop-timeout.test.ts.
+  crm: ['a job whose server stops during its only attempt does not run again'],
+}
+
+interface Report {
+  readonly testResults: readonly {
+    readonly assertionResults: readonly { readonly title: string; readonly status: string }[]
+  }[]
+}
 
 const root = releasedSources(['examples', 'tsconfig.base.json'])
 // The examples' projects refer to the client library by this path.
@@ -42,10 +56,17 @@ describe.each(examples)("against the current library and cluster, the last relea
       const report = path.join(folder, 'report.json')
       const jest = ['--experimental-vm-modules', 'node_modules/jest/bin/jest.js', '--ci', '--no-watchman']
       const options = ['--config', 'scripts/jest-released-config.js', '--json', '--outputFile', report]
-      expect(await failureOf([...jest, ...options], { SLUICE_TEST_EXAMPLE: folder })).toBeUndefined()
+      const failure = await failureOf([...jest, ...options], { SLUICE_TEST_EXAMPLE: folder })
       const testFiles = files.filter((file) => file.startsWith(`${name}/`) && file.endsWith('.test.ts'))
-      const result = JSON.parse(readFileSync(report, 'utf8')) as object
-      expect(result).toMatchObject({ numPassedTestSuites: testFiles.length, numPendingTests: 0 })
+      const result = JSON.parse(readFileSync(report, 'utf8')) as Report
+      const failed = result.testResults
+        .flatMap(({ assertionResults }) => assertionResults)
+        .flatMap(({ title, status }) => (status === 'passed' ? [] : [title]))
+      const corrected = CORRECTED[name] ?? []
+      const isExpected = corrected.length > 0 && failed.join() === corrected.join()
+      expect(isExpected ? undefined : failure).toBeUndefined()
+      expect(failed).toEqual(corrected)
+      expect(result).toMatchObject({ numTotalTestSuites: testFiles.length, numRuntimeErrorTestSuites: 0 })
     },
     TIMEOUT_MS,
   )

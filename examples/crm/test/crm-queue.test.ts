@@ -96,7 +96,7 @@ test('each job has its own attempts, and the failed ones are cleared', async () 
   expect(await tasks.counts()).toMatchObject({ failed: 0 })
 })
 
-test('a job whose server stops during its only attempt does not run again', async () => {
+test('a job whose server stops during its only attempt runs again, as after a crash', async () => {
   const [first, second] = [await server(), await server()]
   const { held, handle } = heldHandler()
   first.work({ payout: handle })
@@ -104,7 +104,9 @@ test('a job whose server stops during its only attempt does not run again', asyn
   await until(() => held.runningCount === 1)
   await clients[0]!.close({ timeoutMs: 0 })
   second.work({ payout: handle })
-  expect([await errorOf(job), held.started]).toEqual([expect.stringMatching(/stopped|abort|clos/i), [7]])
+  held.isReleased = true
+  await resultOf(job)
+  expect(held.started).toEqual([7, 7])
 })
 
 test('any number of changes during a sync cause exactly one more', async () => {

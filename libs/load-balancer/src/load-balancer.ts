@@ -56,7 +56,7 @@ export async function startLoadBalancer(
     const requestIds = new RequestIds()
     const { requestIdRepeats } = config
     const writeManagers = openManagers('write', { config, closers, logger })
-    const attemptClock = new AttemptClock(clock, clock.now())
+    const attemptClock = new AttemptClock(clock)
     const readManagers = openManagers('read', {
       config,
       closers,

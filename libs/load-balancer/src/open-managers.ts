@@ -47,6 +47,7 @@ export function openManagers(
         ),
       onReport: (time) => {
         ranking.update(manager)
+        if (time !== undefined) parts.attemptClock?.start(time)
         // The report's delay is ignored, because it is within the clock's tolerance.
         if (time !== undefined && manager === group.serving[0]) parts.clock?.set(time, 0)
       },

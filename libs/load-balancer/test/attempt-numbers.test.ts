@@ -4,7 +4,13 @@ import { AttemptNumbers, ATTEMPTS_PER_REQUEST } from '../src/forwarding/attempt-
 
 const START_MS = Date.UTC(2030, 0, 1)
 let monotonicMs: number
-const clockAt = (startMs: number): AttemptClock => new AttemptClock({ monotonic: () => monotonicMs }, startMs)
+const FAST_MACHINE = { now: () => START_MS + 300_000 }
+
+function clockAt(startMs?: number): AttemptClock {
+  const clock = new AttemptClock({ monotonic: () => monotonicMs })
+  if (startMs !== undefined) clock.start(startMs)
+  return clock
+}
 
 beforeEach(() => {
   monotonicMs = 300
@@ -14,9 +20,11 @@ test('a load balancer that has observed a clock that is ahead numbers a later re
   const [ahead, correct] = [clockAt(START_MS + 3_600_000), clockAt(START_MS)]
   correct.observe(ahead.now())
   monotonicMs += 10_000
-  const first = new AttemptNumbers(ahead).nextOrdered()
+  const first = new AttemptNumbers(ahead, FAST_MACHINE).nextOrdered()
   monotonicMs += 1
-  expect(new AttemptNumbers(correct).nextOrdered()).toBeGreaterThan(first + ATTEMPTS_PER_REQUEST)
+  expect(new AttemptNumbers(correct, FAST_MACHINE).nextOrdered()).toBeGreaterThan(
+    first + ATTEMPTS_PER_REQUEST,
+  )
 })
 
 test.each([0, Number.NaN, Number.MAX_SAFE_INTEGER])('the clock ignores the number %d', (attempt) => {
@@ -26,7 +34,7 @@ test.each([0, Number.NaN, Number.MAX_SAFE_INTEGER])('the clock ignores the numbe
 })
 
 test('a burst of other requests does not advance the numbers of consume requests', () => {
-  const numbers = new AttemptNumbers(clockAt(START_MS))
+  const numbers = new AttemptNumbers(clockAt(START_MS), FAST_MACHINE)
   const others = new Set(Array.from({ length: 1000 }, () => numbers.nextUnordered()))
   expect(others.size).toBe(1000)
   expect(numbers.nextOrdered()).toBe(START_MS * ATTEMPTS_PER_MS)
@@ -34,8 +42,14 @@ test('a burst of other requests does not advance the numbers of consume requests
 
 test('a burst of consume requests gets distinct numbers, and advances the shared clock', () => {
   const clock = clockAt(START_MS)
-  const numbers = new AttemptNumbers(clock)
+  const numbers = new AttemptNumbers(clock, FAST_MACHINE)
   const first = numbers.nextOrdered()
   expect(numbers.nextOrdered()).toBe(first + ATTEMPTS_PER_REQUEST)
   expect(clock.now()).toBe(first + ATTEMPTS_PER_REQUEST)
+})
+
+test("the numbers start at the cluster time, as those of 0.9.0 do, and at the machine's only without it", () => {
+  const firstOf = (clock: AttemptClock) =>
+    new AttemptNumbers(clock, FAST_MACHINE).nextOrdered() / ATTEMPTS_PER_MS
+  expect([firstOf(clockAt(START_MS)), firstOf(clockAt())]).toEqual([START_MS, FAST_MACHINE.now()])
 })

@@ -12,13 +12,22 @@ const OBSERVED_MAX = 2 ** 52
  */
 export class AttemptClock {
   readonly #clock: Pick<Clock, 'monotonic'>
+  #hasStarted = false
   /** The attempt number at which the monotonic clock was 0. */
   #origin: number
 
-  /** @param startMs the wall-clock time, unless this clock only passes on what it observes */
-  constructor(clock: Pick<Clock, 'monotonic'>, startMs = 0) {
+  constructor(clock: Pick<Clock, 'monotonic'>) {
     this.#clock = clock
-    this.#origin = startMs * ATTEMPTS_PER_MS - this.#elapsed()
+    this.#origin = -this.#elapsed()
+  }
+
+  /**
+   * Advances the clock to the cluster time, from which load balancers of version 0.9.0 take their numbers. Only the first
+   * call counts, because a later jump of that time reaches the load balancers at different moments.
+   */
+  start(timeMs: number): void {
+    if (!this.#hasStarted) this.observe(timeMs * ATTEMPTS_PER_MS)
+    this.#hasStarted = true
   }
 
   now(): number {

@@ -1,4 +1,5 @@
 import type { AttemptClock } from '@sluice/contracts'
+import type { Clock } from '@sluice/foundation'
 
 /** The limit regardless of the number of managers. Each request reserves this many attempt numbers. */
 export const ATTEMPTS_PER_REQUEST = 64
@@ -6,15 +7,19 @@ export const ATTEMPTS_PER_REQUEST = 64
 /** Generates the number of each request's first attempt. No two attempts at one load balancer share a number. */
 export class AttemptNumbers {
   readonly #clock: AttemptClock
+  readonly #wallClock: Pick<Clock, 'now'>
   #lastOrdered = 0
   #lastUnordered = 0
 
-  constructor(clock: AttemptClock) {
+  constructor(clock: AttemptClock, wallClock: Pick<Clock, 'now'>) {
     this.#clock = clock
+    this.#wallClock = wallClock
   }
 
   /** For a consume request, whose retry must get a higher number at any load balancer. */
   nextOrdered(): number {
+    // This machine's time counts only if no read manager has reported the cluster time yet.
+    if (this.#lastOrdered === 0) this.#clock.start(this.#wallClock.now())
     const now = Math.floor(this.#clock.now() / ATTEMPTS_PER_REQUEST) * ATTEMPTS_PER_REQUEST
     this.#lastOrdered = Math.max(this.#lastOrdered + ATTEMPTS_PER_REQUEST, now)
     this.#clock.observe(this.#lastOrdered)

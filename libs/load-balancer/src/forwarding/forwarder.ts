@@ -80,7 +80,7 @@ export class Forwarder {
     this.#deliveries = new DeliveryWatch(undelivered, clock)
     this.#clock = clock
     this.#open = new OpenRequests(clock)
-    this.#attemptNumbers = new AttemptNumbers(attemptClock)
+    this.#attemptNumbers = new AttemptNumbers(attemptClock, clock)
     this.#identities = identities
     this.#encode = encode
     this.#requests = requests

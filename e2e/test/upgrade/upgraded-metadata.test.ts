@@ -103,19 +103,27 @@ function randomRequest(random: SeededRandom, state: current.MetadataState): read
   ])
 }
 
-/** Applies the same random requests with 0.9.0 and with this version, and returns the state that 0.9.0 has written. */
-function stateOfRelease(random: SeededRandom): current.MetadataState {
-  const [old, own] = [new released.MetadataState(), new current.MetadataState()]
-  const applyToBoth = (command: Command): void => {
-    expect(apply(current, own, command)).toEqual(apply(released, old, command))
-    expect(own.toJSON()).toEqual(old.toJSON())
-  }
+/** Returns two empty clusters at level 10, of 0.9.0 and of this version. */
+function newStates(): readonly [current.MetadataState, current.MetadataState] {
   const brokers = [{ id: 1, host: '127.0.0.1', port: 7001, uuid: '' }]
   const settings = { ...released.DEFAULT_SETTINGS, replicationFactor: 1 }
-  applyToBoth({ kind: 'bootstrap', clusterId: 'c', brokers, settings })
-  applyToBoth({ kind: 'update-broker', ...brokers[0], features: current.FEATURES })
+  const start = (build: typeof current): current.MetadataState => {
+    const state = new build.MetadataState()
+    apply(build, state, { kind: 'bootstrap', clusterId: 'c', brokers, settings })
+    apply(build, state, { kind: 'update-broker', ...brokers[0], features: current.FEATURES })
+    return state
+  }
+  return [start(released), start(current)]
+}
+
+/** Applies the same random requests with 0.9.0 and with this version, and returns the state that 0.9.0 has written. */
+function stateOfRelease(random: SeededRandom): current.MetadataState {
+  const [old, own] = newStates()
   for (let count = 0; count < COMMAND_COUNT; count++)
-    for (const command of randomRequest(random, own)) applyToBoth(command)
+    for (const command of randomRequest(random, own)) {
+      expect(apply(current, own, command)).toEqual(apply(released, old, command))
+      expect(own.toJSON()).toEqual(old.toJSON())
+    }
   return reloaded(old)
 }
 
@@ -167,4 +175,82 @@ test('at level 11, a replica that loads a snapshot before each command stays equ
         expect(loaded.toJSON()).toEqual(state.toJSON())
       }
   }
+}, 120_000)
+
+/** A consumer that may have written dead letters to a topic. */
+interface Writer {
+  readonly topic: string
+  readonly consumerId: number
+  readonly letterTopic: string
+}
+
+/** Returns the rules by which this version would delete a finished message or a dead letter before 0.9.0 does. */
+function earlierDeletions(
+  old: current.MetadataState,
+  own: current.MetadataState,
+  writers: readonly Writer[],
+): readonly string[] {
+  const { letterRetentionMsOf } = released as unknown as {
+    letterRetentionMsOf(state: current.MetadataState, writer: Writer, setting: string): number | undefined
+  }
+  const finished = own
+    .topics()
+    .filter(
+      ({ name, settings }) =>
+        (settings.retentionAckedMs ?? Infinity) < (old.topic(name)!.settings.retentionAckedMs ?? Infinity),
+    )
+  const failed = writers.filter((writer) => {
+    const [oldTopic, ownTopic] = [old.topic(writer.letterTopic)!, own.topic(writer.letterTopic)!]
+    const oldMs = Math.min(
+      letterRetentionMsOf(old, writer, 'deadLetterRetentionMs') ?? Infinity,
+      oldTopic.settings.retentionMs ?? Infinity,
+    )
+    const ownMs = Math.min(
+      current.failureRetentionMsOf(own, writer, ownTopic) ?? Infinity,
+      ownTopic.settings.retentionMs ?? Infinity,
+    )
+    // The longer period of an unrelated group also kept dead letters on 0.9.0, which their owner had not asked for.
+    const askedMs = old.consumer(writer.consumerId)?.leases?.deadLetterRetentionMs ?? 0
+    return own.successorOf(writer.topic, writer.consumerId) === undefined && ownMs < Math.min(oldMs, askedMs)
+  })
+  return [
+    ...finished.map(({ name }) => `finished in ${name}`),
+    ...failed.map((writer) => JSON.stringify(writer)),
+  ]
+}
+
+test('after the level is raised at any point, nothing that 0.9.0 kept for its owner is deleted earlier', () => {
+  const faults: string[] = []
+  for (let seed = 1; seed <= 1000 && faults.length < 3; seed++) {
+    const random = new SeededRandom(seed)
+    const [old, own] = newStates()
+    const raisedAt = random.below(COMMAND_COUNT / 2)
+    const history: Command[] = []
+    let writers: readonly Writer[] = []
+    for (let count = 0; count < COMMAND_COUNT; count++) {
+      if (count === raisedAt)
+        history.push(apply(current, own, { kind: 'raise-feature-level', level: 11 }) as Command)
+      for (const command of randomRequest(random, own)) {
+        apply(released, old, command)
+        apply(current, own, command)
+        history.push(command)
+      }
+      const writing = own
+        .toJSON()
+        .consumers.flatMap(({ id, topic, leases, isEphemeral }) =>
+          leases === undefined || isEphemeral
+            ? []
+            : [{ topic, consumerId: id, letterTopic: leases.deadLetterTopic }],
+        )
+      const distinct = new Map([...writers, ...writing].map((writer) => [JSON.stringify(writer), writer]))
+      writers = [...distinct.values()].filter(({ letterTopic }) => own.topic(letterTopic) !== undefined)
+      const rules = earlierDeletions(old, own, writers)
+      if (rules.length === 0) continue
+      faults.push(
+        `seed ${seed}: ${rules.join()} after ${history.map((one) => JSON.stringify(one)).join('\n')}`,
+      )
+      break
+    }
+  }
+  expect(faults).toEqual([])
 }, 120_000)

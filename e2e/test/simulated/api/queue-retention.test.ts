@@ -285,6 +285,35 @@ test('a period that cannot take effect is accepted, with a warning that names it
   }
 })
 
+test('a group that replaces another takes the periods that it has when the takeover ends', async () => {
+  await start()
+  await billing.create({ retentionAckedMs: HOUR, deadLetterRetentionMs: SHORT_MS })
+  await publish()
+  const member = await joinGroup(sluice, 'orders', { group: 'billing' })
+  const running = await member.take()
+  const replacing = mail.create({ from: { group: 'billing' } })
+  await delay(1000)
+  await sluice.alterTopic('orders.dead', { retentionMs: null })
+  await sluice.request('PATCH', '/groups/billing', { retention_acked_ms: 720 * HOUR })
+  await member.settle('ack', running)
+  await replacing
+  const { settings } = await sluice.request('GET', '/topics/orders/groups/mail')
+  expect(settings).toMatchObject({ retention_acked_ms: 720 * HOUR })
+  expect(settings).not.toHaveProperty('dead_letter_retention_ms')
+})
+
+test("a lone group does not replace the topic's period for the dead letters of a deleted group", async () => {
+  await start()
+  await publish()
+  await failAll(billing)
+  const { consumer_id } = await sluice.request('GET', '/topics/orders/groups/billing')
+  await sluice.request('POST', '/consumer/deregister', { topic: 'orders', consumer_id })
+  await sluice.alterTopic('orders.dead', { retentionMs: HOUR })
+  await mail.create({ deadLetterRetentionMs: SHORT_MS })
+  await delay(DELETION_MS)
+  expect(await sluice.listOffsets('orders.dead')).toMatchObject([{ start: 0, end: 2 }])
+})
+
 test('below level 10, the retentions are those of the topics, and the client pauses a queue in steps', async () => {
   await start(9)
   await billing.create({ retentionAckedMs: HOUR, deadLetterRetentionMs: 2 * HOUR })

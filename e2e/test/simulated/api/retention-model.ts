@@ -17,6 +17,10 @@ export interface Group {
   readonly used: Set<string>
   /** The topics that have been given a period since the group was deleted. */
   readonly released: Set<string>
+  /** The topics whose own period has replaced the group's. */
+  readonly overruledIn: Set<string>
+  /** Whether the period of finished messages only protects them, because the topic's retention was removed since. */
+  isSuspended?: boolean | undefined
   successor?: Group
   isDeleted?: boolean
 }
@@ -46,8 +50,11 @@ export class RetentionModel {
   readonly #owners = new Map<string, Owner>()
   /** The names of the topic's other readers. */
   readonly #readers = new Set<string>()
+  /** The default dead-letter topic and those that groups have left, which count as shared by all groups. */
+  readonly #common: Set<string>
 
   constructor(topic: string) {
+    this.#common = new Set([`${topic}.dead`])
     this.#topic = topic
   }
 
@@ -65,8 +72,10 @@ export class RetentionModel {
       letterTopic,
       finishedMs: predecessor?.finishedMs,
       protectedMs: predecessor?.protectedMs,
+      isSuspended: predecessor?.isSuspended,
       letterMs: new Map(predecessor?.letterMs),
       asked: { ...predecessor?.asked },
+      overruledIn: new Set(predecessor?.overruledIn),
       released: new Set<string>(),
       used: new Set(predecessor?.used),
     }
@@ -77,6 +86,7 @@ export class RetentionModel {
   }
 
   move(group: Group, letterTopic: string): void {
+    if (group.letterTopic !== letterTopic) this.#common.add(group.letterTopic)
     group.letterTopic = letterTopic
     group.used.add(letterTopic)
     this.#endReplacements()
@@ -86,15 +96,18 @@ export class RetentionModel {
     const claim = (topic: string, key: keyof Periods, periodMs: number): void => {
       const owner = this.#ownerOf(topic)
       if (topic === this.#topic) owner.isRemoved = false
-      if (group.asked[key] !== periodMs && this.#isLone(group, topic)) owner.replacedBy = group
+      const isShared = this.#common.has(topic) && this.existing.length > 1
+      if (group.asked[key] !== periodMs && this.#isLone(group, topic) && !isShared) owner.replacedBy = group
       group.asked[key] = periodMs
     }
     if (retentionAckedMs !== undefined) {
       group.finishedMs = retentionAckedMs
+      group.isSuspended = false
       claim(this.#topic, 'retentionAckedMs', retentionAckedMs)
     }
     if (deadLetterRetentionMs !== undefined) {
       group.protectedMs = deadLetterRetentionMs
+      group.overruledIn.clear()
       group.letterMs.set(group.letterTopic, deadLetterRetentionMs)
       claim(group.letterTopic, 'deadLetterRetentionMs', deadLetterRetentionMs)
     }
@@ -111,18 +124,21 @@ export class RetentionModel {
       // Only a later period of the topic ends the protection that a deleted group has left.
       else if (group.isDeleted === true) group.released.add(topic)
     }
+    if (topic === this.#topic && periodMs === null) for (const group of this.groups) group.isSuspended = true
     if (periodMs === null) return
     const [only, other] = this.#groupsOf(topic)
+    if (this.#common.has(topic) && this.existing.length > 1) return
     if (only === undefined || other !== undefined) return
     if (topic === this.#topic && periodMs < (only.finishedMs ?? 0)) only.finishedMs = undefined
     if (topic === this.#topic || periodMs >= Math.max(only.letterMs.get(topic) ?? 0, only.protectedMs ?? 0))
       return
     only.letterMs.delete(topic)
-    only.protectedMs = undefined
+    only.overruledIn.add(topic)
   }
 
   deleteGroup(group: Group): void {
     group.isDeleted = true
+    if (group.successor !== undefined) this.#common.add(group.letterTopic)
     this.#endReplacements()
   }
 
@@ -145,7 +161,8 @@ export class RetentionModel {
 
   /** The dead letters of a replaced group belong to its successor. */
   letterBound(writer: Group, topic: string): Bound {
-    const { successor, letterMs, protectedMs = 0, released } = writer
+    const { successor, letterMs, overruledIn, released } = writer
+    const protectedMs = overruledIn.has(topic) ? 0 : (writer.protectedMs ?? 0)
     if (successor !== undefined) return this.letterBound(successor, topic)
     if (released.has(topic)) return this.#bound(topic, 0, 'failed')
     const givenMs = letterMs.get(topic)

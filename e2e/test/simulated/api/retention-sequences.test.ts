@@ -231,7 +231,8 @@ class Sequence {
       if (hasPeriod && writer.asked.deadLetterRetentionMs === SHORT_MS && bound().ms === SHORT_MS)
         this.#fail('failed: kept beyond every period')
     }
-    if (existing.every(({ finishedMs }) => finishedMs === undefined)) return
+    if (existing.every(({ finishedMs, isSuspended }) => finishedMs === undefined || isSuspended === true))
+      return
     const { retentionAckedMs = Infinity } = await sluice.describeTopic(this.#topic)
     const { ms, rule } = this.#model.finishedBound()
     if (retentionAckedMs !== ms) this.#fail(`${rule}, but the topic shows ${retentionAckedMs}`)

@@ -117,12 +117,6 @@ export type RetentionSettings = Pick<TopicSettings, RetentionKey>
 /** The retention settings of a topic for which groups have periods too. `retentionMs` is shared in a dead-letter topic. */
 export type SharedRetentionKey = 'retentionMs' | 'retentionAckedMs'
 
-/**
- * An exception to the rule that the longest period applies. `replaced`: the period of the topic's lone group applies
- * instead of the topic's own. `removed`: the topic has no such retention, until a request gives a group a period.
- */
-export type RetentionOverride = 'removed' | 'replaced'
-
 export type GroupPeriods = {
   readonly [Key in 'retentionAckedMs' | 'deadLetterRetentionMs']?: number | undefined
 }
@@ -165,8 +159,9 @@ export interface TopicInfo {
   readonly defaultRetentionKeys?: readonly RetentionKey[]
   /** The topic's own values of the settings that groups extend. `null` means that it has none. */
   readonly ownRetention?: { readonly [Key in SharedRetentionKey]?: number | null }
-  readonly retentionOverrides?: { readonly [Key in SharedRetentionKey]?: RetentionOverride }
-  /** What protects the dead letters of deleted consumers in this topic. A request that sets the topic's own period removes it. */
+  /** The retentions in which the period of the topic's lone group applies instead of the topic's own. */
+  readonly replacedRetentionKeys?: readonly SharedRetentionKey[]
+  /** What protects the dead letters of deleted consumers in this topic. A request that sets the topic's own period replaces it. */
   readonly orphanedLetters?: OrphanedLetters
   /** Set once Kafka clients use the topic. They address partitions by position, so none can be closed. */
   readonly fixedPartitions?: true
@@ -211,12 +206,13 @@ export interface ConsumerInfo {
   /** The dead-letter topics that the consumer or its predecessors have left. An entry is removed with its topic. */
   readonly earlierLetterTopics?: readonly EarlierLetterTopic[]
   /**
-   * The periods that the group's latest requests have passed, which tell a changed period from a repeated one. `null` means
-   * that a request may have passed one before feature level 11.
+   * The periods that the group's latest requests have passed. They delete nothing, but protect the group's jobs in all of
+   * its topics, and tell a changed period from a repeated one. `null` means that a request may have passed one before
+   * feature level 11.
    */
   readonly askedRetention?: { readonly [Key in keyof GroupPeriods]?: number | null }
-  /** The group's latest dead-letter period. It deletes nothing, but protects the group's dead letters in every topic. */
-  readonly letterRetentionMsMin?: number
+  /** The topics whose own, shorter period has replaced the group's, until a request passes the group's again. */
+  readonly overruledIn?: readonly TopicName[]
   /**
    * The groups whose jobs this one has taken over, newest first. They are paused or deleted. Until this consumer has its
    * group name, the takeover is in progress.

@@ -30,8 +30,9 @@ export function periodMsIn(
 
 /** Returns how long a group needs its finished messages or its dead letters in a topic, or 0 if it has asked for nothing. */
 export function neededMsIn(consumer: ConsumerInfo, topic: string, key: SharedRetentionKey): number {
-  const protectedMs = key === 'retentionMs' ? consumer.letterRetentionMsMin : undefined
-  return Math.max(periodMsIn(consumer, topic, key) ?? 0, protectedMs ?? 0)
+  const isOverruled = consumer.overruledIn?.includes(topic as TopicName) === true
+  const askedMs = isOverruled ? undefined : consumer.askedRetention?.[GROUP_KEYS[key]]
+  return Math.max(periodMsIn(consumer, topic, key) ?? 0, askedMs ?? 0)
 }
 
 /** Returns the topics that can have a consumer's dead letters. The last one is its current dead-letter topic. */
@@ -72,4 +73,9 @@ export function withEarlierLetterTopics(
 ): ConsumerInfo {
   const { earlierLetterTopics: _, ...rest } = consumer
   return earlierLetterTopics.length === 0 ? rest : { ...rest, earlierLetterTopics }
+}
+
+export function withOverruledIn(consumer: ConsumerInfo, overruledIn: readonly TopicName[]): ConsumerInfo {
+  const { overruledIn: _, ...rest } = consumer
+  return overruledIn.length === 0 ? rest : { ...rest, overruledIn }
 }

@@ -1,5 +1,5 @@
 import type { RetentionKey, TopicSettingsChange } from '@sluice/domain'
-import type { RetentionOverride, SharedRetentionKey, TopicInfo } from './entities.js'
+import type { SharedRetentionKey, TopicInfo } from './entities.js'
 import { RETENTION_FIELDS, withSettingsChange } from './topic-settings.js'
 
 // A topic's side of the retentions that it shares with groups: its own periods, and those that are the cluster's defaults.
@@ -20,16 +20,19 @@ export function withEffectivePeriod(
   return { ...withSettingsChange(topic, { [key]: periodMs }), ownRetention }
 }
 
-/** Returns the same object if the topic already has that override. */
-export function withOverride(
-  topic: TopicInfo,
+export function isReplacedByGroup(
+  { replacedRetentionKeys = [] }: TopicInfo,
   key: SharedRetentionKey,
-  override: RetentionOverride | undefined,
-): TopicInfo {
-  if (topic.retentionOverrides?.[key] === override) return topic
-  const { retentionOverrides: { [key]: _, ...others } = {}, ...rest } = topic
-  const retentionOverrides = { ...others, ...(override !== undefined && { [key]: override }) }
-  return Object.keys(retentionOverrides).length === 0 ? rest : { ...rest, retentionOverrides }
+): boolean {
+  return replacedRetentionKeys.includes(key)
+}
+
+/** Records whether a lone group's period applies instead of the topic's own. Returns the same object if nothing changes. */
+export function withReplacement(topic: TopicInfo, key: SharedRetentionKey, isReplaced: boolean): TopicInfo {
+  if (isReplacedByGroup(topic, key) === isReplaced) return topic
+  const { replacedRetentionKeys: known = [], ...rest } = topic
+  const replacedRetentionKeys = isReplaced ? [...known, key] : known.filter((one) => one !== key)
+  return replacedRetentionKeys.length === 0 ? rest : { ...rest, replacedRetentionKeys }
 }
 
 /**

@@ -68,6 +68,11 @@ export function groupLetterRetentionMsOf({ settings, ownRetention }: TopicInfo):
   return ownRetention?.retentionMs === undefined ? undefined : settings.retentionMs
 }
 
+/** Returns the dead-letter topics that a topic's consumers may have left. Below feature level 6, the default one left no record. */
+export function earlierLetterTopicsOf({ name, formerDeadLetterTopics = [] }: TopicInfo): readonly string[] {
+  return [`${name}.dead`, ...formerDeadLetterTopics]
+}
+
 /** Returns the settings for deleting messages of any kind. Groups can only extend the topic's own `retentionMs`. */
 export function settingsForTrimming({ settings, ownRetention }: TopicInfo): TopicSettings {
   const ownMs = ownRetention?.retentionMs

@@ -77,7 +77,7 @@ export function registerConsumer(
   tables.consumers.put(consumer)
   const healthChecks = [tables.health.registered('consumer', consumer.id, command.at)]
   const retained = keepDeadLetters(tables, {
-    before: predecessor,
+    before: undefined,
     after: consumer,
   })
   return {
@@ -167,7 +167,10 @@ export function assignName(
     const named = { ...consumer, groupName, ...pause }
     delete named.isEphemeral
     tables.consumers.put(named)
-    return { result: { consumerId: id }, changes: { consumers: [named, ...replaced] } }
+    const retained = replaced.map((predecessor) =>
+      retentionRulesOf(tables).groupReplaced(tables, predecessor, named),
+    )
+    return { result: { consumerId: id }, changes: merged([{ consumers: [named, ...replaced] }, ...retained]) }
   }
   const result = { consumerId: known.id }
   if (consumer === undefined || consumer.groupName !== undefined) return { result, changes: {} }

@@ -8,7 +8,7 @@ import {
   withoutDefaultRetention,
   withOwnRetention,
 } from '../../entities/own-retention.js'
-import { groupLetterRetentionMsOf } from '../../entities/topic-settings.js'
+import { earlierLetterTopicsOf, groupLetterRetentionMsOf } from '../../entities/topic-settings.js'
 import type { Change } from '../outcome.js'
 import type { RetentionRules } from '../retention/retention-rules.js'
 import type { ClusterTables } from '../tables.js'
@@ -19,6 +19,7 @@ import type { ClusterTables } from '../tables.js'
  */
 export const LEVEL_10_RETENTION: RetentionRules = {
   consumerChanged: (tables, { after }) => ({ topics: protectLetters(tables, after) }),
+  groupReplaced: () => ({}),
   groupsRequested: (tables, groups) => ({ topics: applyGroupRetentions(tables, groups) }),
   consumersDeleted: (tables, deleted) => ({ topics: endFinishedPeriods(tables, deleted) }),
   topicCreated: (tables, name) => ({ topics: retainNewTopic(tables, name) }),
@@ -117,11 +118,6 @@ function letterOwnersOf(
   for (const { name: source, formerDeadLetterTopics } of topics.values())
     if (formerDeadLetterTopics !== undefined) for (const name of formerDeadLetterTopics) add(name, source)
   return owners
-}
-
-/** A change of the dead-letter topic below feature level 6 left no record, so the default one is always included. */
-export function earlierLetterTopicsOf({ name, formerDeadLetterTopics = [] }: TopicInfo): readonly string[] {
-  return [`${name}.dead`, ...formerDeadLetterTopics]
 }
 
 /**

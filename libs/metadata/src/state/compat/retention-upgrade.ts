@@ -1,13 +1,14 @@
+import { hasDeadLetterName } from '@sluice/domain'
 import { level10OverrideOf } from '../../compat/retention-override.js'
 import type { ConsumerInfo, TopicInfo } from '../../entities/entities.js'
 import { GROUP_KEYS, periodMsIn, SHARED_KEYS, withEarlierLetterTopics } from '../../entities/group-periods.js'
-import { ownPeriodMsOf, withOverride } from '../../entities/own-retention.js'
+import { ownPeriodMsOf, withReplacement } from '../../entities/own-retention.js'
+import { earlierLetterTopicsOf } from '../../entities/topic-settings.js'
 import { type Change, merged } from '../outcome.js'
 import { sharersOf } from '../retention/effective-retention.js'
-import { removeRetention } from '../retention/removed-retention.js'
+import { removePeriods } from '../retention/longest-retention.js'
 import { RetentionEdit } from '../retention/retention-edit.js'
 import type { ClusterTables } from '../tables.js'
-import { earlierLetterTopicsOf } from './level-10-retention.js'
 
 /** Writes the records of `LONGEST_RETENTION` when the feature level is raised to it. No retention becomes shorter. */
 export function upgradeRetentions(tables: ClusterTables): Change {
@@ -23,9 +24,13 @@ export function upgradeRetentions(tables: ClusterTables): Change {
   for (const { name, settings, ownRetention } of topics) {
     const { retentionMs } = settings
     const derivedMs = tables.topics.get(name)!.settings.retentionMs ?? Infinity
-    if (retentionMs !== undefined && derivedMs < retentionMs) protection.protectOrphans(name, { retentionMs })
-    const mayHaveOrphans = derivedMs < Infinity || ownRetention?.retentionMs === null
-    if (retentionMs === undefined && mayHaveOrphans) protection.protectOrphans(name, { isUnlimited: true })
+    const wasShared = ownRetention?.retentionMs !== undefined
+    const isAbandoned =
+      tables.consumers.letterOwnersOf(name).size === 0 && (wasShared || hasDeadLetterName(name))
+    if (retentionMs !== undefined) {
+      if (isAbandoned || derivedMs < retentionMs) protection.protectOrphans(name, { retentionMs })
+    } else if (isAbandoned || wasShared || derivedMs < Infinity)
+      protection.protectOrphans(name, { isUnlimited: true })
   }
   return merged([recorded, protection.finish()])
 }
@@ -53,13 +58,7 @@ function recordAskedPeriods(tables: ClusterTables, edit: RetentionEdit, group: C
     const periodMs = leases[GROUP_KEYS[key]] ?? (hasOwn ? null : undefined)
     return periodMs === undefined ? [] : [[GROUP_KEYS[key], periodMs] as const]
   })
-  if (asked.length === 0) return
-  const { deadLetterRetentionMs: letterRetentionMsMin } = leases
-  edit.putConsumer({
-    ...group,
-    askedRetention: Object.fromEntries(asked),
-    ...(letterRetentionMsMin !== undefined && { letterRetentionMsMin }),
-  })
+  if (asked.length > 0) edit.putConsumer({ ...group, askedRetention: Object.fromEntries(asked) })
 }
 
 function recordOverrides(tables: ClusterTables, edit: RetentionEdit, topic: TopicInfo): void {
@@ -71,8 +70,9 @@ function recordOverrides(tables: ClusterTables, edit: RetentionEdit, topic: Topi
     const override = group && level10OverrideOf(topic, key)
     // A group that has moved may have brought its period from the earlier topic.
     const isDoubtful = key === 'retentionMs' && group?.earlierLetterTopics !== undefined
-    if (override === 'removed') removeRetention(tables, edit, name, key)
-    else
-      edit.changeTopic(name, key, (current) => withOverride(current, key, isDoubtful ? undefined : override))
+    if (override === 'removed') removePeriods(tables, edit, name, key)
+    edit.changeTopic(name, key, (current) =>
+      withReplacement(current, key, override === 'replaced' && !isDoubtful),
+    )
   }
 }

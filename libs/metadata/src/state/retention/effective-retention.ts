@@ -1,19 +1,20 @@
 import type { ConsumerInfo, SharedRetentionKey, TopicInfo } from '../../entities/entities.js'
 import { neededMsIn, periodMsIn } from '../../entities/group-periods.js'
 import {
+  isReplacedByGroup,
   longestOf,
   ownPeriodMsOf,
   withEffectivePeriod,
   withoutDefaultRetention,
-  withOverride,
+  withReplacement,
 } from '../../entities/own-retention.js'
 import type { ClusterTables } from '../tables.js'
 
 type Consumers = Pick<ClusterTables['consumers'], 'get' | 'of' | 'letterOwnersOf'>
 
 /**
- * Returns a topic with the period that is in effect, which is the longest of its own and its groups'. It also ends the
- * override `replaced` once the group is no longer alone. Returns the same object if nothing changes.
+ * Returns a topic with the period that is in effect, which is the longest of its own and its groups'. It also ends a
+ * replacement once the group is no longer alone. Returns the same object if nothing changes.
  */
 export function withDerivedPeriod(
   consumers: Consumers,
@@ -26,19 +27,15 @@ export function withDerivedPeriod(
   const orphanedMs = key === 'retentionMs' ? known.orphanedLetters?.retentionMs : undefined
   if (neededMs === null && orphanedMs === undefined && known.ownRetention?.[key] === undefined) return known
   let topic = key === 'retentionAckedMs' && periodCount > 0 ? withoutDefaultRetention(known) : known
-  const override = topic.retentionOverrides?.[key]
-  if (override === 'removed') return withEffectivePeriod(topic, key, null)
-  const isReplaced = override === 'replaced' && periodCount === 1 && hasLoneGroup(consumers, topic, key)
-  if (!isReplaced) topic = withOverride(topic, key, undefined)
+  const isReplaced = isReplacedByGroup(topic, key) && periodCount === 1 && hasLoneGroup(consumers, topic, key)
+  topic = withReplacement(topic, key, isReplaced)
   const ownMs = ownPeriodMsOf(topic, key)
   const longestMs = longestOf([neededMs, orphanedMs, isReplaced ? null : ownMs])
   // For finished messages, a group without a period has no say, and the period of the last group with one outlives it.
-  if (key === 'retentionAckedMs')
-    return withEffectivePeriod(
-      topic,
-      key,
-      periodCount > 0 ? longestMs : longestOf([topic.settings[key], ownMs]),
-    )
+  if (key === 'retentionAckedMs') {
+    const limitMs = periodCount > 0 ? longestMs : longestOf([topic.settings[key], ownMs])
+    return withEffectivePeriod(topic, key, limitMs && longestOf([limitMs, longestMs]))
+  }
   // Only the topic's own retention may delete the dead letters of a consumer without a period.
   const allHavePeriods = periodCount === sharers.length && topic.orphanedLetters?.isUnlimited !== true
   return withEffectivePeriod(topic, key, allHavePeriods ? longestMs : ownMs && longestOf([longestMs, ownMs]))

@@ -1,13 +1,8 @@
 import { hasFeature } from '@sluice/domain'
 import { level10OverrideOf } from '../../compat/retention-override.js'
-import type {
-  ConsumerInfo,
-  RetentionOverride,
-  SharedRetentionKey,
-  TopicInfo,
-} from '../../entities/entities.js'
+import type { ConsumerInfo, SharedRetentionKey, TopicInfo } from '../../entities/entities.js'
 import { neededMsIn, periodMsIn } from '../../entities/group-periods.js'
-import { ownPeriodMsOf } from '../../entities/own-retention.js'
+import { isReplacedByGroup, ownPeriodMsOf } from '../../entities/own-retention.js'
 import type { MetadataState } from '../metadata-state.js'
 import { ownersOf } from '../replaced-groups.js'
 
@@ -37,21 +32,25 @@ export function groupFailureRetentionMsOf(
   group: ConsumerInfo,
   letterTopic: TopicInfo,
 ): number | undefined {
-  const override = retentionOverrideOf(state, letterTopic, 'retentionMs')
-  if (periodMsIn(group, letterTopic.name, 'retentionMs') === undefined || override === 'removed')
-    return undefined
-  const ownMs = override === 'replaced' ? null : ownPeriodMsOf(letterTopic, 'retentionMs')
-  return Math.max(neededMsIn(group, letterTopic.name, 'retentionMs'), ownMs ?? 0)
+  if (periodMsIn(group, letterTopic.name, 'retentionMs') === undefined) return undefined
+  const hasRecords = hasFeature(state.settings.featureLevel, 'longestRetention')
+  if (!hasRecords && level10OverrideOf(letterTopic, 'retentionMs') === 'removed') return undefined
+  return Math.max(
+    neededMsIn(group, letterTopic.name, 'retentionMs'),
+    appliedOwnMsOf(state, letterTopic, 'retentionMs'),
+  )
 }
 
-export function retentionOverrideOf(
+/** Returns a topic's own period, or 0 if it has none or a lone group has replaced it. */
+export function appliedOwnMsOf(
   { settings }: MetadataState,
   topic: TopicInfo,
   key: SharedRetentionKey,
-): RetentionOverride | undefined {
-  return hasFeature(settings.featureLevel, 'longestRetention')
-    ? topic.retentionOverrides?.[key]
-    : level10OverrideOf(topic, key)
+): number {
+  const isReplaced = hasFeature(settings.featureLevel, 'longestRetention')
+    ? isReplacedByGroup(topic, key)
+    : level10OverrideOf(topic, key) === 'replaced'
+  return isReplaced ? 0 : (ownPeriodMsOf(topic, key) ?? 0)
 }
 
 /** After a split, several groups own the writer's jobs. Every one of them must have a period, and the longest applies. */

@@ -1,19 +1,21 @@
-import type { TopicSettingsChange } from '@sluice/domain'
+import type { TopicName, TopicSettingsChange } from '@sluice/domain'
 import type { ConsumerInfo, GroupPeriods, SharedRetentionKey, TopicInfo } from '../../entities/entities.js'
 import {
   GROUP_KEYS,
   isWorkerGroup,
   letterTopicsOf,
   neededMsIn,
+  periodMsIn,
   SHARED_KEYS,
   withEarlierLetterTopics,
+  withOverruledIn,
   withPeriodIn,
 } from '../../entities/group-periods.js'
-import { withOverride, withOwnRetention } from '../../entities/own-retention.js'
+import { isReplacedByGroup, withOwnRetention, withReplacement } from '../../entities/own-retention.js'
+import { earlierLetterTopicsOf } from '../../entities/topic-settings.js'
 import { type Change, merged } from '../outcome.js'
 import type { ClusterTables } from '../tables.js'
 import { successorOf } from '../takeovers.js'
-import { removeRetention } from './removed-retention.js'
 import { sharersOf } from './effective-retention.js'
 import { RetentionEdit } from './retention-edit.js'
 import type { ChangedConsumer, RetentionRules } from './retention-rules.js'
@@ -24,6 +26,7 @@ import type { ChangedConsumer, RetentionRules } from './retention-rules.js'
  */
 export const LONGEST_RETENTION: RetentionRules = {
   consumerChanged,
+  groupReplaced,
   groupsRequested,
   consumersDeleted,
   topicCreated,
@@ -36,28 +39,34 @@ function consumerChanged(tables: ClusterTables, { before, after }: ChangedConsum
   if (after.isEphemeral !== true) checkReplacements(edit, tables.topics.get(after.topic)!)
   const letterTopic = after.leases?.deadLetterTopic
   if (letterTopic === undefined) return edit.finish()
-  if (
-    before?.leases !== undefined &&
-    (before.id !== after.id || before.leases.deadLetterTopic !== letterTopic)
-  )
-    edit.putConsumer(withHistoryOf(tables, before, after))
+  const hasMoved = before !== undefined && before.leases!.deadLetterTopic !== letterTopic
+  if (hasMoved) edit.putConsumer(withLetterTopicsOf(tables, before, after))
   // Deriving a period reads every consumer of the topic, so it is skipped where no group has had a say.
-  const isShared = tables.topics.get(letterTopic)?.ownRetention?.retentionMs !== undefined
-  if (isShared || before?.letterRetentionMsMin !== undefined) edit.affect(letterTopic, 'retentionMs')
+  if (hasMoved || tables.topics.get(letterTopic)?.ownRetention?.retentionMs !== undefined)
+    edit.affect(letterTopic, 'retentionMs')
   return edit.finish()
 }
 
-/** Passes a group's records on to its changed self or to its successor. Each period stays with its dead-letter topic. */
-function withHistoryOf({ topics }: ClusterTables, before: ConsumerInfo, after: ConsumerInfo): ConsumerInfo {
+/** The periods are those at the end of the takeover, which can wait for running jobs while an operator changes them. */
+function groupReplaced(tables: ClusterTables, predecessor: ConsumerInfo, successor: ConsumerInfo): Change {
+  const edit = new RetentionEdit(tables)
+  const { topic, leases, askedRetention, overruledIn = [] } = predecessor
+  const heir = withOverruledIn({ ...successor, ...(askedRetention && { askedRetention }) }, overruledIn)
+  const withFinished = withPeriodIn(heir, topic, 'retentionAckedMs', leases!.retentionAckedMs)
+  edit.putConsumer(withLetterTopicsOf(tables, predecessor, withFinished))
+  return edit.finish()
+}
+
+/** Passes a group's dead-letter topics on to its changed self or to its successor. Each period stays with its topic. */
+function withLetterTopicsOf(
+  { topics }: ClusterTables,
+  before: ConsumerInfo,
+  after: ConsumerInfo,
+): ConsumerInfo {
   const { deadLetterTopic } = after.leases!
-  const { askedRetention, letterRetentionMsMin } = before
   const used = letterTopicsOf(before)
   const heir = withEarlierLetterTopics(
-    {
-      ...after,
-      ...(askedRetention && { askedRetention }),
-      ...(letterRetentionMsMin !== undefined && { letterRetentionMsMin }),
-    },
+    after,
     // A dead letter that is in flight can still create the topic that the group has just left.
     used.filter(({ name }, i) => name !== deadLetterTopic && (topics.has(name) || i === used.length - 1)),
   )
@@ -86,7 +95,7 @@ function groupsRequested(
 }
 
 /**
- * Gives a group a period, which also restores a removed retention. A period that differs from the group's last request
+ * Gives a group a period. One that differs from the group's last request
  * replaces the topic's own, and `withDerivedPeriod` undoes that at once unless the group is alone.
  */
 function givePeriod(
@@ -98,16 +107,19 @@ function givePeriod(
 ): void {
   const name = key === 'retentionAckedMs' ? group.topic : group.leases!.deadLetterTopic
   const askedMs = group.askedRetention?.[GROUP_KEYS[key]]
-  edit.putConsumer({
-    ...withPeriodIn(group, name, key, periodMs),
-    askedRetention: { ...group.askedRetention, [GROUP_KEYS[key]]: periodMs },
-    ...(key === 'retentionMs' && { letterRetentionMsMin: periodMs }),
-  })
-  const isChange = askedMs !== null && askedMs !== periodMs
-  edit.changeTopic(name, key, (topic) => {
-    if (isChange && !hasSubscribers(tables, name)) return withOverride(topic, key, 'replaced')
-    return topic.retentionOverrides?.[key] === 'removed' ? withOverride(topic, key, undefined) : topic
-  })
+  const askedRetention = { ...group.askedRetention, [GROUP_KEYS[key]]: periodMs }
+  const isOfOtherKey = (topic: string): boolean => (topic === group.topic) !== (key === 'retentionAckedMs')
+  const overruledIn = (group.overruledIn ?? []).filter(isOfOtherKey)
+  edit.putConsumer(
+    withOverruledIn({ ...withPeriodIn(group, name, key, periodMs), askedRetention }, overruledIn),
+  )
+  if (
+    askedMs !== null &&
+    askedMs !== periodMs &&
+    !hasSubscribers(tables, name) &&
+    !isOfSeveralGroups(tables, group, name)
+  )
+    edit.changeTopic(name, key, (topic) => withReplacement(topic, key, true))
 }
 
 /** Returns true if an ephemeral consumer reads the topic. One with a period is a group that a request is still preparing. */
@@ -118,11 +130,25 @@ function hasSubscribers({ consumers }: ClusterTables, topic: string): boolean {
   )
 }
 
+/**
+ * Returns true if a group's topic has other worker groups, and this is its default dead-letter topic or a former one. Those
+ * groups count as sharing it wherever they send their dead letters, as in version 0.9.0.
+ */
+function isOfSeveralGroups(
+  { consumers, topics }: ClusterTables,
+  { topic }: ConsumerInfo,
+  name: string,
+): boolean {
+  if (!earlierLetterTopicsOf(topics.get(topic)!).includes(name)) return false
+  return sharersOf(consumers, topic, 'retentionAckedMs').filter(isWorkerGroup).length > 1
+}
+
 function consumersDeleted(tables: ClusterTables, deleted: readonly ConsumerInfo[]): Change {
   const edit = new RetentionEdit(tables)
   for (const consumer of deleted) {
     const { id, topic, groupName, leases } = consumer
-    if (leases?.retentionAckedMs !== undefined) edit.affect(topic, 'retentionAckedMs')
+    if ((leases?.retentionAckedMs ?? consumer.askedRetention?.retentionAckedMs) !== undefined)
+      edit.affect(topic, 'retentionAckedMs')
     // A successor owns the dead letters, and a consumer that was only prepared for a group has none.
     const leavesOrphans =
       groupName === undefined
@@ -151,28 +177,52 @@ function topicAltered(tables: ClusterTables, before: TopicInfo, change: TopicSet
   checkReplacements(edit, before)
   for (const key of SHARED_KEYS) {
     const periodMs = change[key]
-    if (periodMs === null) removeRetention(tables, edit, name, key)
-    else if (periodMs !== undefined) setOwnPeriod(tables, edit, name, key, periodMs)
+    if (periodMs === undefined) continue
+    edit.changeTopic(name, key, (topic) =>
+      withReplacement(withOrphanPeriod(topic, key, periodMs), key, false),
+    )
+    if (periodMs === null) removePeriods(tables, edit, name, key)
+    else overruleOnlyGroup(tables, edit, name, key, periodMs)
   }
   return edit.finish()
 }
 
-function setOwnPeriod(
+/** The dead letters of deleted consumers take the topic's new period, and keep it if a lone group replaces that. */
+function withOrphanPeriod(topic: TopicInfo, key: SharedRetentionKey, periodMs: number | null): TopicInfo {
+  const { orphanedLetters } = topic
+  if (key !== 'retentionMs' || orphanedLetters === undefined) return topic
+  return {
+    ...topic,
+    orphanedLetters:
+      periodMs === null ? { ...orphanedLetters, isUnlimited: true } : { retentionMs: periodMs },
+  }
+}
+
+/** Removes the periods that groups have been given for a topic. What they have asked for still protects their jobs. */
+export function removePeriods(
   tables: ClusterTables,
   edit: RetentionEdit,
   name: string,
   key: SharedRetentionKey,
+): void {
+  for (const group of sharersOf(tables.consumers, name, key))
+    if (periodMsIn(group, name, key) !== undefined)
+      edit.putConsumer(withPeriodIn(group, name, key, undefined))
+}
+
+/** Lets a topic's shorter period take effect if it has one worker group, because no other group needs protection. */
+function overruleOnlyGroup(
+  tables: ClusterTables,
+  edit: RetentionEdit,
+  name: TopicName,
+  key: SharedRetentionKey,
   periodMs: number,
 ): void {
-  edit.changeTopic(name, key, (topic) => {
-    const { orphanedLetters: _, ...unprotected } = topic
-    return withOverride(key === 'retentionMs' ? unprotected : topic, key, undefined)
-  })
-  // If the topic has one group, no other needs protection, so a shorter period takes effect.
   const [only, other] = sharersOf(tables.consumers, name, key).filter(isWorkerGroup)
-  if (only === undefined || other !== undefined || neededMsIn(only, name, key) <= periodMs) return
-  const { letterRetentionMsMin: _, ...unprotected } = only
-  edit.putConsumer(withPeriodIn(key === 'retentionMs' ? unprotected : only, name, key, undefined))
+  if (only === undefined || other !== undefined || isOfSeveralGroups(tables, only, name)) return
+  if (neededMsIn(only, name, key) <= periodMs) return
+  const others = (only.overruledIn ?? []).filter((one) => one !== name && tables.topics.has(one))
+  edit.putConsumer(withOverruledIn(withPeriodIn(only, name, key, undefined), [...others, name]))
 }
 
 /** Removes the topic from the earlier dead-letter topics of all consumers. */
@@ -187,6 +237,6 @@ function topicDeleted(tables: ClusterTables, name: string, deleted: readonly Con
 }
 
 /** Has the retentions that a lone group has replaced derived again, because the topic may have gained a reader. */
-function checkReplacements(edit: RetentionEdit, { name, retentionOverrides }: TopicInfo): void {
-  for (const key of SHARED_KEYS) if (retentionOverrides?.[key] === 'replaced') edit.affect(name, key)
+function checkReplacements(edit: RetentionEdit, topic: TopicInfo): void {
+  for (const key of SHARED_KEYS) if (isReplacedByGroup(topic, key)) edit.affect(topic.name, key)
 }

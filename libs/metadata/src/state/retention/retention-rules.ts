@@ -10,6 +10,8 @@ import type { ClusterTables } from '../tables.js'
 export interface RetentionRules {
   /** A consumer has been registered, or its settings have changed. */
   consumerChanged(tables: ClusterTables, change: ChangedConsumer): Change
+  /** A consumer that has taken over a group's jobs has become a group. */
+  groupReplaced(tables: ClusterTables, predecessor: ConsumerInfo, successor: ConsumerInfo): Change
   /** A request has created, joined or altered these groups, and has passed these periods, if any. */
   groupsRequested(tables: ClusterTables, groups: readonly ConsumerInfo[], periods: GroupPeriods): Change
   consumersDeleted(tables: ClusterTables, deleted: readonly ConsumerInfo[]): Change
@@ -21,7 +23,7 @@ export interface RetentionRules {
 }
 
 export interface ChangedConsumer {
-  /** The consumer before the change. For a new consumer, it is the group that it replaces, if any. */
+  /** Undefined for a new consumer. */
   readonly before: ConsumerInfo | undefined
   readonly after: ConsumerInfo
 }

@@ -1,10 +1,9 @@
-import type { TopicSettingsChange } from '@sluice/domain'
+import { hasFeature, type TopicSettingsChange } from '@sluice/domain'
 import { durationText } from '@sluice/foundation'
 import type { ConsumerInfo, GroupPeriods, SharedRetentionKey, TopicInfo } from '../../entities/entities.js'
-import { neededMsIn, SHARED_KEYS } from '../../entities/group-periods.js'
-import { ownPeriodMsOf } from '../../entities/own-retention.js'
+import { neededMsIn, periodMsIn, SHARED_KEYS } from '../../entities/group-periods.js'
 import type { MetadataState } from '../metadata-state.js'
-import { groupFailureRetentionMsOf, retentionOverrideOf } from './letter-periods.js'
+import { appliedOwnMsOf, groupFailureRetentionMsOf } from './letter-periods.js'
 
 export interface RetentionWarning {
   readonly code: 'RETENTION_KEPT_LONGER' | 'RETENTION_MAY_RETURN'
@@ -34,7 +33,7 @@ export function topicRetentionWarnings(
     if (askedMs === undefined) return []
     const holders = groupsWithLongerPeriod(state, topic.name, key, askedMs ?? 0)
     if (holders.length === 0) return []
-    if (askedMs === null) return [mayReturn(topic, key, holders)]
+    if (askedMs === null) return [mayReturn(state, topic, key, holders)]
     const keptMs = topic.settings[key] ?? askedMs
     return keptMs > askedMs ? [keptLonger(topic, key, { askedMs, keptMs, holders, isOwn: false })] : []
   })
@@ -67,8 +66,7 @@ function finishedWarning(
   const topic = state.topic(group.topic)
   const keptMs = topic?.settings[key] ?? askedMs
   if (topic === undefined || keptMs <= askedMs) return undefined
-  const isOwn =
-    retentionOverrideOf(state, topic, key) === undefined && (ownPeriodMsOf(topic, key) ?? 0) > askedMs
+  const isOwn = appliedOwnMsOf(state, topic, key) > askedMs
   const holders = groupsWithLongerPeriod(state, topic.name, key, askedMs)
   return keptLonger(topic, key, { askedMs, keptMs, holders, isOwn })
 }
@@ -119,12 +117,16 @@ function keptLonger(
   const remedies = isOwn
     ? [`change the topic with alterTopic() or "sluice topic alter ${name} ${topicFlag} <time>"`]
     : []
-  if (holders.some(({ topic, leases }) => topic === name || leases!.deadLetterTopic === name))
+  if (holders.length > 0)
     remedies.push(
       `lower each group's period with queue.create() or "sluice group alter <group> ${groupFlag} <time>"`,
     )
-  if (holders.some(({ topic, leases }) => topic !== name && leases!.deadLetterTopic !== name))
-    remedies.push('discard the failed jobs of the groups that now use another dead-letter topic')
+  const hasLeft = (group: ConsumerInfo): boolean =>
+    group.leases!.deadLetterTopic !== name && (periodMsIn(group, name, key) ?? 0) > askedMs
+  if (key === 'retentionMs' && holders.some(hasLeft))
+    remedies.push(
+      'end the periods of the groups that have left the topic by removing its retention, before you set it again',
+    )
   const isAmbiguous = durationText(keptMs) === durationText(askedMs)
   const textOf = (ms: number): string => (isAmbiguous ? `${ms} ms` : durationText(ms))
   // The period of a group protects only its own dead letters.
@@ -136,13 +138,17 @@ function keptLonger(
 }
 
 function mayReturn(
+  { settings }: MetadataState,
   { name }: TopicInfo,
   key: SharedRetentionKey,
   holders: readonly ConsumerInfo[],
 ): RetentionWarning {
+  const end = hasFeature(settings.featureLevel, 'longestRetention')
+    ? "a request passes a group's period again, as queue.create() may do when a service starts"
+    : 'the next queue.create() or change of a group'
   return {
     code: 'RETENTION_MAY_RETURN',
-    message: `Topic ${name} keeps ${WORDS[key].kept} only until a request passes a group's period again, as queue.create() may do when a service starts. A period has been passed for ${groupsText(name, holders)}. To keep them regardless, give the topic a long retention instead.`,
+    message: `Topic ${name} keeps ${WORDS[key].kept} only until ${end}. A period has been passed for ${groupsText(name, holders)}. To keep them regardless, give the topic a long retention instead.`,
   }
 }
 

@@ -193,12 +193,17 @@ function earlierDeletions(
   const { letterRetentionMsOf } = released as unknown as {
     letterRetentionMsOf(state: current.MetadataState, writer: Writer, setting: string): number | undefined
   }
-  const finished = own
-    .topics()
-    .filter(
-      ({ name, settings }) =>
-        (settings.retentionAckedMs ?? Infinity) < (old.topic(name)!.settings.retentionAckedMs ?? Infinity),
+  const finished = own.topics().filter(({ name, settings }) => {
+    const oldTopic = old.topic(name)!
+    // On 0.9.0, the period of a deleted group could also outlast the topic's own.
+    const ownMs = oldTopic.ownRetention?.retentionAckedMs ?? Infinity
+    const periodsMs = Array.from(
+      old.consumersOf(name),
+      (id) => old.consumer(id)!.leases?.retentionAckedMs ?? 0,
     )
+    const keptMs = Math.min(oldTopic.settings.retentionAckedMs ?? Infinity, Math.max(ownMs, ...periodsMs))
+    return (settings.retentionAckedMs ?? Infinity) < keptMs
+  })
   const failed = writers.filter((writer) => {
     const [oldTopic, ownTopic] = [old.topic(writer.letterTopic)!, own.topic(writer.letterTopic)!]
     const oldMs = Math.min(

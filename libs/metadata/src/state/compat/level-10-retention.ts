@@ -10,6 +10,7 @@ import {
 } from '../../entities/own-retention.js'
 import { earlierLetterTopicsOf, groupLetterRetentionMsOf } from '../../entities/topic-settings.js'
 import type { Change } from '../outcome.js'
+import { presumedOwnersOf } from '../retention/presumed-owners.js'
 import type { RetentionRules } from '../retention/retention-rules.js'
 import type { ClusterTables } from '../tables.js'
 
@@ -87,7 +88,7 @@ function retainFinished(tables: ClusterTables, name: string): TopicInfo[] {
  * without a period, only the topic's own retention is a limit. The period of a topic's only owner replaces that limit.
  */
 function retainLetters(tables: ClusterTables, names: readonly string[]): TopicInfo[] {
-  return [...letterOwnersOf(tables, names)].flatMap(([name, ids]) => {
+  return [...presumedOwnersOf(tables, names)].flatMap(([name, ids]) => {
     const topic = tables.topics.get(name)!
     const owners = Array.from(ids, (id) => tables.consumers.get(id)!.leases).filter(
       (one) => one !== undefined,
@@ -101,23 +102,6 @@ function retainLetters(tables: ClusterTables, names: readonly string[]): TopicIn
       owners.length === 1 && periodsMs.length === 1 ? periodsMs[0]! : longestOf([...periodsMs, ownMs])
     return store(tables, topic, 'retentionMs', isUnlimited ? null : periodMs)
   })
-}
-
-/** Returns the ids of the consumers that can have dead letters in each of the topics that exist. */
-function letterOwnersOf(
-  { topics, consumers }: ClusterTables,
-  names: readonly string[],
-): ReadonlyMap<string, ReadonlySet<number>> {
-  const existing = names.filter((name) => topics.has(name))
-  const owners = new Map(existing.map((name) => [name, new Set(consumers.deadLetterUsersOf(name))]))
-  const add = (name: string, source: string): void => {
-    if (owners.has(name)) for (const id of consumers.of(source)) owners.get(name)!.add(id)
-  }
-  if (owners.size === 0) return owners
-  for (const name of existing) if (name.endsWith('.dead')) add(name, name.slice(0, -'.dead'.length))
-  for (const { name: source, formerDeadLetterTopics } of topics.values())
-    if (formerDeadLetterTopics !== undefined) for (const name of formerDeadLetterTopics) add(name, source)
-  return owners
 }
 
 /**
@@ -144,7 +128,7 @@ function overrideOnlyGroup(
     ...(retentionAckedMs === undefined ? [] : remove(tables.consumers.of(name), 'retentionAckedMs')),
     ...(retentionMs === undefined
       ? []
-      : remove(letterOwnersOf(tables, [name]).get(name)!, 'deadLetterRetentionMs')),
+      : remove(presumedOwnersOf(tables, [name]).get(name)!, 'deadLetterRetentionMs')),
   ]
 }
 

@@ -11,12 +11,17 @@ import {
   withOverruledIn,
   withPeriodIn,
 } from '../../entities/group-periods.js'
-import { isReplacedByGroup, withOwnRetention, withReplacement } from '../../entities/own-retention.js'
-import { earlierLetterTopicsOf } from '../../entities/topic-settings.js'
+import {
+  isReplacedByGroup,
+  ownPeriodMsOf,
+  withOwnRetention,
+  withReplacement,
+} from '../../entities/own-retention.js'
 import { type Change, merged } from '../outcome.js'
 import type { ClusterTables } from '../tables.js'
 import { successorOf } from '../takeovers.js'
 import { sharersOf } from './effective-retention.js'
+import { presumedOwnersOf } from './presumed-owners.js'
 import { RetentionEdit } from './retention-edit.js'
 import type { ChangedConsumer, RetentionRules } from './retention-rules.js'
 
@@ -95,8 +100,8 @@ function groupsRequested(
 }
 
 /**
- * Gives a group a period. One that differs from the group's last request
- * replaces the topic's own, and `withDerivedPeriod` undoes that at once unless the group is alone.
+ * Gives a group a period. If that differs from the group's last request, it replaces a longer period of the topic, and
+ * `withDerivedPeriod` undoes that at once unless the group is alone.
  */
 function givePeriod(
   tables: ClusterTables,
@@ -107,18 +112,16 @@ function givePeriod(
 ): void {
   const name = key === 'retentionAckedMs' ? group.topic : group.leases!.deadLetterTopic
   const askedMs = group.askedRetention?.[GROUP_KEYS[key]]
+  const known = tables.topics.get(name)
+  const shortensOwn = known !== undefined && periodMs < (ownPeriodMsOf(known, key) ?? 0)
   const askedRetention = { ...group.askedRetention, [GROUP_KEYS[key]]: periodMs }
   const isOfOtherKey = (topic: string): boolean => (topic === group.topic) !== (key === 'retentionAckedMs')
   const overruledIn = (group.overruledIn ?? []).filter(isOfOtherKey)
   edit.putConsumer(
     withOverruledIn({ ...withPeriodIn(group, name, key, periodMs), askedRetention }, overruledIn),
   )
-  if (
-    askedMs !== null &&
-    askedMs !== periodMs &&
-    !hasSubscribers(tables, name) &&
-    !isOfSeveralGroups(tables, group, name)
-  )
+  const isChange = askedMs !== null && askedMs !== periodMs
+  if (isChange && shortensOwn && !hasSubscribers(tables, name) && !isOfSeveralGroups(tables, name, key))
     edit.changeTopic(name, key, (topic) => withReplacement(topic, key, true))
 }
 
@@ -130,17 +133,10 @@ function hasSubscribers({ consumers }: ClusterTables, topic: string): boolean {
   )
 }
 
-/**
- * Returns true if a group's topic has other worker groups, and this is its default dead-letter topic or a former one. Those
- * groups count as sharing it wherever they send their dead letters, as in version 0.9.0.
- */
-function isOfSeveralGroups(
-  { consumers, topics }: ClusterTables,
-  { topic }: ConsumerInfo,
-  name: string,
-): boolean {
-  if (!earlierLetterTopicsOf(topics.get(topic)!).includes(name)) return false
-  return sharersOf(consumers, topic, 'retentionAckedMs').filter(isWorkerGroup).length > 1
+/** Returns true if several worker groups count as sharing a dead-letter topic, even if only one has used it. */
+function isOfSeveralGroups(tables: ClusterTables, name: string, key: SharedRetentionKey): boolean {
+  const ids = key === 'retentionMs' ? (presumedOwnersOf(tables, [name]).get(name) ?? []) : []
+  return [...ids].filter((id) => isWorkerGroup(tables.consumers.get(id)!)).length > 1
 }
 
 function consumersDeleted(tables: ClusterTables, deleted: readonly ConsumerInfo[]): Change {
@@ -219,8 +215,8 @@ function overruleOnlyGroup(
   periodMs: number,
 ): void {
   const [only, other] = sharersOf(tables.consumers, name, key).filter(isWorkerGroup)
-  if (only === undefined || other !== undefined || isOfSeveralGroups(tables, only, name)) return
-  if (neededMsIn(only, name, key) <= periodMs) return
+  if (only === undefined || other !== undefined) return
+  if (neededMsIn(only, name, key) <= periodMs || isOfSeveralGroups(tables, name, key)) return
   const others = (only.overruledIn ?? []).filter((one) => one !== name && tables.topics.has(one))
   edit.putConsumer(withOverruledIn(withPeriodIn(only, name, key, undefined), [...others, name]))
 }

@@ -28,7 +28,7 @@ export class ConsumerDirectory {
   /** @throws BrokerError TOPIC_NOT_FOUND, CONSUMER_NOT_FOUND, CONSUMER_TOPIC_MISMATCH */
   async consumer(identity: ConsumerIdentity): Promise<ConsumerInfo> {
     const known = this.#metadata.state.consumer(identity.consumerId)
-    if (known?.topic === identity.topic) return known
+    if (known?.topic === identity.topic && !this.#mayBeGroup(known)) return known
     await this.#metadata.refresh()
     const { state } = this.#metadata
     if (state.topic(identity.topic) === undefined) throw topicNotFound(identity.topic, identity.topicField)
@@ -43,22 +43,22 @@ export class ConsumerDirectory {
         `consumer ${consumer.id} is registered for topic ${consumer.topic}, not ${identity.topic}`,
         { field: 'consumer_id' },
       )
+    if (this.#standalone.size === STANDALONE_MAX) this.#standalone.clear()
+    if (this.#mayBeGroup(consumer)) this.#standalone.add(consumer.id)
     return consumer
   }
 
-  /**
-   * Like `consumer`, but refreshes the metadata if the consumer's pause may be outdated. One that appears paused may just
-   * have been resumed. A new group appears ephemeral until it is named, and can inherit a pause at that moment.
-   */
+  /** Like `consumer`, but refreshes the metadata if the consumer appears paused: it may just have been resumed. */
   async reader(identity: ConsumerIdentity): Promise<ConsumerInfo> {
     const known = await this.consumer(identity)
-    const { id, isPaused, isEphemeral, leases } = known
-    const mayBeGroup = isEphemeral === true && leases !== undefined && !this.#standalone.has(id)
-    if (isPaused !== true && !mayBeGroup) return known
+    if (known.isPaused !== true) return known
     await this.#metadata.refresh()
-    if (this.#standalone.size === STANDALONE_MAX) this.#standalone.clear()
-    if (this.#metadata.state.consumer(id)?.isEphemeral === true) this.#standalone.add(id)
     return this.consumer(identity)
+  }
+
+  /** Returns true if a consumer may be a new group, which lacks its name and its inherited pause until it is named. */
+  #mayBeGroup({ id, isEphemeral, leases }: ConsumerInfo): boolean {
+    return isEphemeral === true && leases !== undefined && !this.#standalone.has(id)
   }
 
   /** @throws BrokerError TOPIC_NOT_FOUND */

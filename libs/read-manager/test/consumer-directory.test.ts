@@ -38,10 +38,10 @@ function laggingDirectory(missed: readonly object[]) {
   return { metadata, directory: new ConsumerDirectory(metadata) }
 }
 
-test('a read manager that has missed the naming of a group still sees the pause that it inherited', async () => {
+test('a read manager that has missed the naming of a group still sees its name and the pause that it inherited', async () => {
   const naming = { kind: 'name-consumer', id: 2, topic: 'sms', groupName: 'workers', otherTopics: ['mail'] }
   const { directory } = laggingDirectory([naming])
-  expect(await directory.reader(SMS)).toMatchObject({ groupName: 'workers', isPaused: true })
+  expect(await directory.consumer(SMS)).toMatchObject({ groupName: 'workers', isPaused: true })
 })
 
 test('a standalone ephemeral consumer costs only one refresh', async () => {

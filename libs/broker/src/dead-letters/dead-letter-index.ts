@@ -291,8 +291,9 @@ export class DeadLetterIndex {
         { offset: scan.to, ...READ },
         TIME,
       )
+      // A concurrent redrive can cause this, so the error is retriable. The next update begins at the new start.
       if (logStart > scan.to)
-        throw new BrokerError('OFFSET_OUT_OF_RANGE', `messages of ${name} were deleted while it was read`)
+        throw new BrokerError('OVERLOADED', `messages of ${name} were deleted while it was read`)
       if (to === scan.to)
         throw new BrokerError('TIMEOUT', `an open transaction hides the newest messages of ${name}`)
       for (const batch of batches) await task.run(addLetters(scan, partition, batch, to))

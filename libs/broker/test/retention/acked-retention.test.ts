@@ -373,3 +373,10 @@ test('too many failures to index keep every message', async () => {
   for (const offset of [5, 6, 7]) await storeLetter(mail, offset)
   expect([await period(), holders()]).toEqual([0, [expect.stringContaining('has more than 2 messages')]])
 })
+
+test('an update of the index that a deletion overtakes fails as retriable, and the next one succeeds', async () => {
+  await dead.replica.leader().appends.produce(batchOf(['first', 'second']))
+  hooks.set('read', () => dead.replica.leader().trim(1))
+  await expect(letters.update(state.topic('failed')!)).rejects.toMatchObject({ retriable: true })
+  expect(await letters.update(state.topic('failed')!)).toMatchObject([{ from: 1, to: 2 }])
+})

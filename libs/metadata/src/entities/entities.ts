@@ -127,7 +127,7 @@ export interface EarlierLetterTopic {
   readonly retentionMs?: number
 }
 
-export interface OrphanedLetters {
+interface OrphanedLetters {
   /** The longest period that a deleted group had. */
   readonly retentionMs?: number
   /** Set if some have no period, so that only the topic's own retention may delete them. */

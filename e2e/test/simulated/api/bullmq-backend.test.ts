@@ -342,3 +342,11 @@ test.each<[string, JobsOptions]>([
 test('a FlowProducer is rejected with an alternative', () => {
   expect(() => new FlowProducer({ connection })).toThrow(/FlowProducer.*fan-in/)
 })
+
+test("a queue on an existing topic keeps that topic's longer retention", async () => {
+  await sluice.createTopic('audited', { retentionAckedMs: 30 * DAY })
+  const audited = new Queue('audited', { connection })
+  onCleanup(() => audited.close())
+  await audited.add('print', undefined)
+  expect(await sluice.describeTopic('audited')).toMatchObject({ retentionAckedMs: 30 * DAY })
+})

@@ -93,7 +93,13 @@ export class SharedQueue {
 
   async #createQueue(): Promise<void> {
     await this.sluice.createTopic(this.topic, { ...ONE_PARTITION, retentionMs: null, dedupWindowMs: DAY_MS })
-    if ((await this.group().catch(ignoring('GROUP_NOT_FOUND'))) === undefined)
-      await this.native.create({ maxDeliveries: 1, maxStalls: 1, retentionAckedMs: DAY_MS })
+    if ((await this.group().catch(ignoring('GROUP_NOT_FOUND'))) !== undefined) return
+    // A new group's period replaces that of its topic, and the application has not asked for a shorter one.
+    const { retentionAckedMs = 0 } = await this.sluice.describeTopic(this.topic)
+    await this.native.create({
+      maxDeliveries: 1,
+      maxStalls: 1,
+      retentionAckedMs: Math.max(retentionAckedMs, DAY_MS),
+    })
   }
 }

@@ -267,7 +267,7 @@ test('a period that cannot take effect is accepted, with a warning that names it
   await mail.create({ retentionAckedMs: 2 * HOUR, deadLetterRetentionMs: 2 * HOUR })
   await sluice.alterTopic('orders', { retentionAckedMs: null })
   expect(takeWarnings()).toEqual([
-    'SLUICE_RETENTION_KEPT_LONGER: Topic orders keeps finished messages for 30 days instead of 3 h, because a longer period is set for groups billing, mail. To delete them sooner, lower each group\'s period with queue.create() or "sluice group alter <group> --retention-acked <time>".',
+    'SLUICE_RETENTION_KEPT_LONGER: Topic orders keeps finished messages for 30 days instead of 3 h, because a longer period is set for groups billing, mail. To delete them sooner, lower each group\'s period with queue.create() or "sluice group alter <group> --topic orders --retention-acked <time>".',
     expect.stringMatching(
       /dead letters for up to 30 days instead of 3 h.* group billing of orders\..*--dead-letter-retention/,
     ),
@@ -302,13 +302,39 @@ test('a group that replaces another takes the periods that it has when the takeo
   expect(settings).not.toHaveProperty('dead_letter_retention_ms')
 })
 
-test("a lone group does not replace the topic's period for the dead letters of a deleted group", async () => {
+test.each(['before', 'after'])(
+  "a lone group does not replace the period that a topic got %s another group's deletion, for that group's dead letters",
+  async (time) => {
+    await start()
+    await billing.create({ deadLetterRetentionMs: SHORT_MS })
+    await publish()
+    await failAll(billing)
+    if (time === 'before') await sluice.alterTopic('orders.dead', { retentionMs: HOUR })
+    const { consumer_id } = await sluice.request('GET', '/topics/orders/groups/billing')
+    await sluice.request('POST', '/consumer/deregister', { topic: 'orders', consumer_id })
+    if (time === 'after') await sluice.alterTopic('orders.dead', { retentionMs: HOUR })
+    await mail.create({ deadLetterRetentionMs: SHORT_MS })
+    await delay(DELETION_MS)
+    expect(await sluice.listOffsets('orders.dead')).toMatchObject([{ start: 0, end: 2 }])
+  },
+)
+
+test('removing a retention warns of a group whose period the topic has replaced', async () => {
   await start()
+  const takeWarnings = recordWarnings()
+  await billing.create({ retentionAckedMs: 2 * HOUR })
+  for (const retentionAckedMs of [HOUR, null]) await sluice.alterTopic('orders', { retentionAckedMs })
+  expect(takeWarnings()).toEqual([expect.stringMatching(/^SLUICE_RETENTION_MAY_RETURN: .* group billing/)])
+})
+
+test('the dead letters of a group that was deleted at level 10 outlast a later period of another group', async () => {
+  await start(10)
+  await mail.create()
   await publish()
   await failAll(billing)
   const { consumer_id } = await sluice.request('GET', '/topics/orders/groups/billing')
   await sluice.request('POST', '/consumer/deregister', { topic: 'orders', consumer_id })
-  await sluice.alterTopic('orders.dead', { retentionMs: HOUR })
+  await sluice.request('PATCH', '/settings', { feature_level: 11 })
   await mail.create({ deadLetterRetentionMs: SHORT_MS })
   await delay(DELETION_MS)
   expect(await sluice.listOffsets('orders.dead')).toMatchObject([{ start: 0, end: 2 }])

@@ -20,17 +20,18 @@ export function upgradeRetentions(tables: ClusterTables): Change {
   const recorded = edit.finish()
 
   // A dead-letter topic can have its period, or its lack of one, from a deleted consumer.
+  const hasDeletedConsumers = tables.consumers.size < tables.nextIds.consumer - 1
   const protection = new RetentionEdit(tables)
   for (const { name, settings, ownRetention } of topics) {
     const { retentionMs } = settings
     const derivedMs = tables.topics.get(name)!.settings.retentionMs ?? Infinity
     const wasShared = ownRetention?.retentionMs !== undefined
-    const isAbandoned =
-      tables.consumers.letterOwnersOf(name).size === 0 && (wasShared || hasDeadLetterName(name))
-    if (retentionMs !== undefined) {
-      if (isAbandoned || derivedMs < retentionMs) protection.protectOrphans(name, { retentionMs })
-    } else if (isAbandoned || wasShared || derivedMs < Infinity)
-      protection.protectOrphans(name, { isUnlimited: true })
+    const isUsed = tables.consumers.letterOwnersOf(name).size > 0
+    const mayHaveOrphans = wasShared || (hasDeletedConsumers && (isUsed || hasDeadLetterName(name)))
+    if (retentionMs === undefined) {
+      if (mayHaveOrphans || derivedMs < Infinity) protection.protectOrphans(name, { isUnlimited: true })
+    } else if (derivedMs < retentionMs || (mayHaveOrphans && !isUsed))
+      protection.protectOrphans(name, { retentionMs })
   }
   return merged([recorded, protection.finish()])
 }

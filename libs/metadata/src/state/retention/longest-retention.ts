@@ -152,11 +152,21 @@ function consumersDeleted(tables: ClusterTables, deleted: readonly ConsumerInfo[
         : successorOf(tables.consumers, topic, id) === undefined
     for (const { name, retentionMs } of letterTopicsOf(consumer))
       edit.protectOrphans(name, {
-        retentionMs: groupName === undefined ? 0 : neededMsIn(consumer, name, 'retentionMs'),
+        retentionMs: groupName === undefined ? 0 : keptMsIn(tables, consumer, name),
         isUnlimited: leavesOrphans && retentionMs === undefined,
       })
   }
   return edit.finish()
+}
+
+/** Returns how long a group's dead letters stay in a topic. They keep that period after the group has been deleted. */
+function keptMsIn({ topics }: ClusterTables, group: ConsumerInfo, name: string): number {
+  const topic = topics.get(name)
+  const ownMs =
+    topic === undefined || isReplacedByGroup(topic, 'retentionMs')
+      ? null
+      : ownPeriodMsOf(topic, 'retentionMs')
+  return Math.max(neededMsIn(group, name, 'retentionMs'), ownMs ?? 0)
 }
 
 /** Applies the periods of the groups that named the topic as their dead-letter topic before it existed. */

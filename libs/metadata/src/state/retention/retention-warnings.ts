@@ -1,7 +1,7 @@
 import { hasFeature, type TopicSettingsChange } from '@sluice/domain'
 import { durationText } from '@sluice/foundation'
 import type { ConsumerInfo, GroupPeriods, SharedRetentionKey, TopicInfo } from '../../entities/entities.js'
-import { neededMsIn, periodMsIn, SHARED_KEYS } from '../../entities/group-periods.js'
+import { GROUP_KEYS, neededMsIn, periodMsIn, SHARED_KEYS } from '../../entities/group-periods.js'
 import type { MetadataState } from '../metadata-state.js'
 import { appliedOwnMsOf, groupFailureRetentionMsOf } from './letter-periods.js'
 
@@ -31,7 +31,10 @@ export function topicRetentionWarnings(
   return SHARED_KEYS.flatMap((key) => {
     const askedMs = change[key]
     if (askedMs === undefined) return []
-    const holders = groupsWithLongerPeriod(state, topic.name, key, askedMs ?? 0)
+    const holders =
+      askedMs === null
+        ? groupsThatHaveAsked(state, topic.name, key)
+        : groupsWithLongerPeriod(state, topic.name, key, askedMs)
     if (holders.length === 0) return []
     if (askedMs === null) return [mayReturn(state, topic, key, holders)]
     const keptMs = topic.settings[key] ?? askedMs
@@ -89,10 +92,23 @@ function groupsWithLongerPeriod(
   key: SharedRetentionKey,
   periodMs: number,
 ): readonly ConsumerInfo[] {
-  const ids = key === 'retentionAckedMs' ? state.consumersOf(topic) : state.letterOwnersOf(topic)
-  return Array.from(ids, (id) => state.consumer(id)!).filter(
-    (group) => neededMsIn(group, topic, key) > periodMs,
+  return sharersIn(state, topic, key).filter((group) => neededMsIn(group, topic, key) > periodMs)
+}
+
+/** Includes the groups whose period the topic has replaced, because their services may still pass it. */
+function groupsThatHaveAsked(
+  state: MetadataState,
+  topic: string,
+  key: SharedRetentionKey,
+): readonly ConsumerInfo[] {
+  return sharersIn(state, topic, key).filter(
+    (group) => typeof (group.askedRetention?.[GROUP_KEYS[key]] ?? periodMsIn(group, topic, key)) === 'number',
   )
+}
+
+function sharersIn(state: MetadataState, topic: string, key: SharedRetentionKey): readonly ConsumerInfo[] {
+  const ids = key === 'retentionAckedMs' ? state.consumersOf(topic) : state.letterOwnersOf(topic)
+  return Array.from(ids, (id) => state.consumer(id)!)
 }
 
 interface Conflict {
@@ -119,7 +135,7 @@ function keptLonger(
     : []
   if (holders.length > 0)
     remedies.push(
-      `lower each group's period with queue.create() or "sluice group alter <group> ${groupFlag} <time>"`,
+      `lower each group's period with queue.create() or "sluice group alter <group> --topic ${key === 'retentionAckedMs' ? name : '<topic>'} ${groupFlag} <time>"`,
     )
   const hasLeft = (group: ConsumerInfo): boolean =>
     group.leases!.deadLetterTopic !== name && (periodMsIn(group, name, key) ?? 0) > askedMs

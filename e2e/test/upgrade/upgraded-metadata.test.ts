@@ -191,7 +191,7 @@ function earlierDeletions(
   writers: readonly Writer[],
 ): readonly string[] {
   const { letterRetentionMsOf } = released as unknown as {
-    letterRetentionMsOf(state: current.MetadataState, writer: Writer, setting: string): number | undefined
+    letterRetentionMsOf: (state: current.MetadataState, writer: Writer, setting: string) => number | undefined
   }
   const finished = own.topics().filter(({ name, settings }) => {
     const oldTopic = old.topic(name)!

@@ -343,6 +343,19 @@ test('a FlowProducer is rejected with an alternative', () => {
   expect(() => new FlowProducer({ connection })).toThrow(/FlowProducer.*fan-in/)
 })
 
+test.each([0, 1, 2, 3, 5, 8, 13])(
+  'a period that is set %i ms after a queue has been opened stays',
+  async (waitMs) => {
+    const name = `raced-${waitMs}`
+    const raced = new Queue(name, { connection })
+    onCleanup(() => raced.close())
+    await delay(waitMs)
+    await sluice.queue(name).create({ retentionAckedMs: 30 * DAY })
+    await raced.waitUntilReady()
+    expect(await sluice.describeTopic(name)).toMatchObject({ retentionAckedMs: 30 * DAY })
+  },
+)
+
 test("a queue on an existing topic keeps that topic's longer retention", async () => {
   await sluice.createTopic('audited', { retentionAckedMs: 30 * DAY })
   const audited = new Queue('audited', { connection })

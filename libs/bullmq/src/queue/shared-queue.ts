@@ -91,15 +91,20 @@ export class SharedQueue {
     ])
   }
 
+  /** The day is the topic's own period, which the cluster sets only in a new topic, so it overwrites no concurrent change. */
   async #createQueue(): Promise<void> {
-    await this.sluice.createTopic(this.topic, { ...ONE_PARTITION, retentionMs: null, dedupWindowMs: DAY_MS })
+    const settings = { retentionMs: null, retentionAckedMs: DAY_MS, dedupWindowMs: DAY_MS }
+    const isNew = await this.sluice.createTopic(this.topic, { ...ONE_PARTITION, ...settings })
     if ((await this.group().catch(ignoring('GROUP_NOT_FOUND'))) !== undefined) return
-    // A new group's period replaces that of its topic, and the application has not asked for a shorter one.
-    const { retentionAckedMs = 0 } = await this.sluice.describeTopic(this.topic)
-    await this.native.create({
-      maxDeliveries: 1,
-      maxStalls: 1,
-      retentionAckedMs: Math.max(retentionAckedMs, DAY_MS),
-    })
+    const retentionAckedMs = isNew ? undefined : await this.#periodForExistingTopic()
+    await this.native.create({ maxDeliveries: 1, maxStalls: 1, retentionAckedMs })
+  }
+
+  /** Returns a period if the topic needs one: it keeps completed jobs for less than a day, or may have a default retention. */
+  async #periodForExistingTopic(): Promise<number | undefined> {
+    const topic = await this.sluice.request('GET', `/topics/${encodeURIComponent(this.topic)}`)
+    const periodMs = Number(topic['retention_acked_ms'] ?? 0)
+    const hasLimit = Boolean(topic['retention_ms'] ?? topic['retention_bytes'] ?? topic['retention_messages'])
+    return periodMs < DAY_MS || hasLimit ? Math.max(periodMs, DAY_MS) : undefined
   }
 }

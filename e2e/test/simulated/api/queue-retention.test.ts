@@ -327,18 +327,21 @@ test('removing a retention warns of a group whose period the topic has replaced'
   expect(takeWarnings()).toEqual([expect.stringMatching(/^SLUICE_RETENTION_MAY_RETURN: .* group billing/)])
 })
 
-test('the dead letters of a group that was deleted at level 10 outlast a later period of another group', async () => {
-  await start(10)
-  await mail.create()
-  await publish()
-  await failAll(billing)
-  const { consumer_id } = await sluice.request('GET', '/topics/orders/groups/billing')
-  await sluice.request('POST', '/consumer/deregister', { topic: 'orders', consumer_id })
-  await sluice.request('PATCH', '/settings', { feature_level: 11 })
-  await mail.create({ deadLetterRetentionMs: SHORT_MS })
-  await delay(DELETION_MS)
-  expect(await sluice.listOffsets('orders.dead')).toMatchObject([{ start: 0, end: 2 }])
-})
+test.each([undefined, HOUR])(
+  'the dead letters of a group that was deleted at level 10 with the period %s outlast a later one of another group',
+  async (deadLetterRetentionMs) => {
+    await start(10)
+    for (const queue of [billing, mail]) await queue.create({ deadLetterRetentionMs })
+    await publish()
+    await failAll(billing)
+    const { consumer_id } = await sluice.request('GET', '/topics/orders/groups/billing')
+    await sluice.request('POST', '/consumer/deregister', { topic: 'orders', consumer_id })
+    await sluice.request('PATCH', '/settings', { feature_level: 11 })
+    await mail.create({ deadLetterRetentionMs: SHORT_MS })
+    await delay(DELETION_MS)
+    expect(await sluice.listOffsets('orders.dead')).toMatchObject([{ start: 0, end: 2 }])
+  },
+)
 
 test('below level 10, the retentions are those of the topics, and the client pauses a queue in steps', async () => {
   await start(9)

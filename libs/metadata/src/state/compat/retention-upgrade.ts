@@ -30,7 +30,7 @@ export function upgradeRetentions(tables: ClusterTables): Change {
     const mayHaveOrphans = wasShared || (hasDeletedConsumers && (isUsed || hasDeadLetterName(name)))
     if (retentionMs === undefined) {
       if (mayHaveOrphans || derivedMs < Infinity) protection.protectOrphans(name, { isUnlimited: true })
-    } else if (derivedMs < retentionMs || (mayHaveOrphans && !isUsed))
+    } else if (derivedMs < retentionMs || (wasShared && hasDeletedConsumers) || (mayHaveOrphans && !isUsed))
       protection.protectOrphans(name, { retentionMs })
   }
   return merged([recorded, protection.finish()])

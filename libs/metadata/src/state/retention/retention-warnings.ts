@@ -101,9 +101,11 @@ function groupsThatHaveAsked(
   topic: string,
   key: SharedRetentionKey,
 ): readonly ConsumerInfo[] {
-  return sharersIn(state, topic, key).filter(
-    (group) => typeof (group.askedRetention?.[GROUP_KEYS[key]] ?? periodMsIn(group, topic, key)) === 'number',
-  )
+  return sharersIn(state, topic, key).filter((group) => {
+    const hasAsked =
+      group.askedRetention?.[GROUP_KEYS[key]] !== undefined || periodMsIn(group, topic, key) !== undefined
+    return hasAsked && (key === 'retentionAckedMs' || group.leases!.deadLetterTopic === topic)
+  })
 }
 
 function sharersIn(state: MetadataState, topic: string, key: SharedRetentionKey): readonly ConsumerInfo[] {
@@ -121,7 +123,7 @@ interface Conflict {
 }
 
 function keptLonger(
-  { name }: TopicInfo,
+  { name, orphanedLetters }: TopicInfo,
   key: SharedRetentionKey,
   { askedMs, keptMs, holders, isOwn }: Conflict,
 ): RetentionWarning {
@@ -143,13 +145,24 @@ function keptLonger(
     remedies.push(
       'end the periods of the groups that have left the topic by removing its retention, before you set it again',
     )
+  const effects =
+    key === 'retentionAckedMs'
+      ? []
+      : [
+          ...(isOwn && orphanedLetters !== undefined
+            ? ['That also shortens the period for the dead letters of deleted groups.']
+            : []),
+          ...(holders.some(({ leases }) => leases!.deadLetterTopic !== name)
+            ? ["A group's period also applies to its current dead-letter topic."]
+            : []),
+        ]
   const isAmbiguous = durationText(keptMs) === durationText(askedMs)
   const textOf = (ms: number): string => (isAmbiguous ? `${ms} ms` : durationText(ms))
   // The period of a group protects only its own dead letters.
   const limit = key === 'retentionMs' && !isOwn ? 'up to ' : ''
   return {
     code: 'RETENTION_KEPT_LONGER',
-    message: `Topic ${name} keeps ${kept} for ${limit}${textOf(keptMs)} instead of ${textOf(askedMs)}, because a longer period is set for ${owners.join(' and for ')}. To delete them sooner, ${remedies.join(', and ')}.`,
+    message: `Topic ${name} keeps ${kept} for ${limit}${textOf(keptMs)} instead of ${textOf(askedMs)}, because a longer period is set for ${owners.join(' and for ')}. To delete them sooner, ${remedies.join(', and ')}.${effects.map((text) => ` ${text}`).join('')}`,
   }
 }
 
@@ -164,7 +177,7 @@ function mayReturn(
     : 'the next queue.create() or change of a group'
   return {
     code: 'RETENTION_MAY_RETURN',
-    message: `Topic ${name} keeps ${WORDS[key].kept} only until ${end}. A period has been passed for ${groupsText(name, holders)}. To keep them regardless, give the topic a long retention instead.`,
+    message: `Topic ${name} keeps ${WORDS[key].kept} only until ${end}. That can happen for ${groupsText(name, holders)}. To keep them regardless, give the topic a long retention instead.`,
   }
 }
 

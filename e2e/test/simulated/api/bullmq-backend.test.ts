@@ -363,3 +363,13 @@ test("a queue on an existing topic keeps that topic's longer retention", async (
   await audited.add('print', undefined)
   expect(await sluice.describeTopic('audited')).toMatchObject({ retentionAckedMs: 30 * DAY })
 })
+
+test("a queue on an existing topic keeps its day when another group lowers the topic's period", async () => {
+  const other = sluice.queue('shared', { group: 'audit' })
+  await other.create({ retentionAckedMs: DAY })
+  const shared = new Queue('shared', { connection })
+  onCleanup(() => shared.close())
+  await shared.waitUntilReady()
+  await other.create({ retentionAckedMs: 2000 })
+  expect(await sluice.describeTopic('shared')).toMatchObject({ retentionAckedMs: DAY })
+})

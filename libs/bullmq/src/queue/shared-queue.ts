@@ -100,11 +100,14 @@ export class SharedQueue {
     await this.native.create({ maxDeliveries: 1, maxStalls: 1, retentionAckedMs })
   }
 
-  /** Returns a period if the topic needs one: it keeps completed jobs for less than a day, or may have a default retention. */
+  /**
+   * Returns the group's period, because that of the topic may be a default or another group's, which can fall. A topic
+   * that another process of this backend has just created needs none.
+   */
   async #periodForExistingTopic(): Promise<number | undefined> {
     const topic = await this.sluice.request('GET', `/topics/${encodeURIComponent(this.topic)}`)
     const periodMs = Number(topic['retention_acked_ms'] ?? 0)
-    const hasLimit = Boolean(topic['retention_ms'] ?? topic['retention_bytes'] ?? topic['retention_messages'])
-    return periodMs < DAY_MS || hasLimit ? Math.max(periodMs, DAY_MS) : undefined
+    const isOfBackend = periodMs === DAY_MS && topic['dedup_window_ms'] === DAY_MS && !topic['retention_ms']
+    return isOfBackend ? undefined : Math.max(periodMs, DAY_MS)
   }
 }

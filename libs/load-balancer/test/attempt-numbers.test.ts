@@ -4,7 +4,7 @@ import { AttemptNumbers, ATTEMPTS_PER_REQUEST } from '../src/forwarding/attempt-
 
 const START_MS = Date.UTC(2030, 0, 1)
 let monotonicMs: number
-const FAST_MACHINE = { now: () => START_MS + 300_000 }
+const FAST_MACHINE = { now: () => START_MS + 300_000, monotonic: () => monotonicMs }
 
 function clockAt(startMs?: number): AttemptClock {
   const clock = new AttemptClock({ monotonic: () => monotonicMs })
@@ -48,8 +48,12 @@ test('a burst of consume requests gets distinct numbers, and advances the shared
   expect(clock.now()).toBe(first + ATTEMPTS_PER_REQUEST)
 })
 
-test("the numbers start at the cluster time, as those of 0.9.0 do, and at the machine's only without it", () => {
-  const firstOf = (clock: AttemptClock) =>
-    new AttemptNumbers(clock, FAST_MACHINE).nextOrdered() / ATTEMPTS_PER_MS
-  expect([firstOf(clockAt(START_MS)), firstOf(clockAt())]).toEqual([START_MS, FAST_MACHINE.now()])
+test("the numbers start at the cluster time, and at the machine's only if no report comes", () => {
+  const [reported, alone] = [clockAt(START_MS), clockAt()].map(
+    (clock) => new AttemptNumbers(clock, FAST_MACHINE),
+  )
+  expect(alone!.nextOrdered()).toBeLessThan(START_MS * ATTEMPTS_PER_MS)
+  monotonicMs += 3000
+  const times = [reported!, alone!].map((numbers) => numbers.nextOrdered() / ATTEMPTS_PER_MS)
+  expect(times).toEqual([START_MS + 3000, FAST_MACHINE.now()])
 })

@@ -1,8 +1,14 @@
 import { BUNDLED_DEPENDENCIES } from './scripts/jest-dependencies.js'
-import { AREAS, GATE, MEDIUM } from './scripts/test-areas.js'
+import { AREAS, GATE } from './scripts/test-areas.js'
 
 /** The one test of a whole cluster that `npm test` runs. */
 const CLUSTER = ['e2e/test/api/real-input.test.ts']
+
+/**
+ * The ending of the files that need no cluster, but use over two seconds of CPU time, mostly for repetitions. `.ci/run quick` and
+ * the gate run them after `npm test`, which must take less than three minutes in a fresh clone on two cores.
+ */
+const MEDIUM_ENDING = '.medium.test.ts'
 
 const { browser: BROWSER, ...SLOW_AREAS } = AREAS
 const SLOW = Object.values(SLOW_AREAS).flat()
@@ -19,7 +25,7 @@ const selected = scope === 'gate' ? GATE : inAreas
  * outside the sandbox would not share those.
  */
 const SANDBOXED = [
-  'apps/cli/test/forward-outcomes.test.ts',
+  'apps/cli/test/forward-outcomes.medium.test.ts',
   'apps/cli/test/machine-removal.test.ts',
   'e2e/test/chaos/clock.test.ts',
   'e2e/test/chaos/simulated-disk.test.ts',
@@ -29,14 +35,14 @@ const SANDBOXED = [
   'libs/broker/test/kafka/removal-audit.test.ts',
   'libs/broker/test/kafka/request-memory.test.ts',
   'libs/broker/test/kafka/shared-budgets.test.ts',
-  'libs/broker/test/replica/partition-flusher.test.ts',
+  'libs/broker/test/replica/partition-flusher.medium.test.ts',
   'libs/client/test/',
   'libs/foundation/test/',
   'libs/partition/test/duplicate-window.test.ts',
   'libs/partition/test/pair-tree.test.ts',
   'libs/postgres/test/',
   'libs/raft/test/objects/',
-  'libs/raft/test/wal/throttle.test.ts',
+  'libs/raft/test/wal/throttle.medium.test.ts',
   'libs/read-manager/test/dead-letter-sweep.test.ts',
   'libs/rpc/test/pending-requests.test.ts',
   'libs/service/test/relayed-requests.test.ts',
@@ -55,7 +61,11 @@ const SERVICES = [
 ]
 const isSimulated = (pattern) => pattern.startsWith('e2e/test/simulated/')
 const loadsServices = (pattern) => SERVICES.includes(pattern.split('/')[1])
-const isSandboxed = (file) => SANDBOXED.some((path) => file.startsWith(path))
+/** Returns the patterns of the sandboxed test files whose names have this ending. */
+const sandboxed = (ending) =>
+  SANDBOXED.map((path) => (path.endsWith('/') ? `${path}**/*${ending}` : path)).filter((pattern) =>
+    pattern.endsWith(ending),
+  )
 
 /** Tests run from the sources; the processes that the end-to-end tests start run from `dist`. */
 const shared = {
@@ -115,9 +125,9 @@ const PROJECTS = [
   ['slow', selected.filter(loadsServices), services],
   ['slow', selected],
   [undefined, SLOW],
-  ['medium', MEDIUM.filter(isSandboxed)],
-  ['medium', MEDIUM, services],
-  ['unit', SANDBOXED.map((path) => (path.endsWith('/') ? `${path}**/*.test.ts` : path))],
+  ['medium', sandboxed(MEDIUM_ENDING)],
+  ['medium', [`test/**/*${MEDIUM_ENDING}`], services],
+  ['unit', sandboxed('.test.ts')],
   ['unit', ['test/**/*.test.ts'], services],
   ['browser', scope === 'gate' ? [] : BROWSER],
 ]

@@ -11,7 +11,7 @@ const LONG = [
   /e2e\/test\/(faults\/lost-database|kafka\/clients|python\/(client|worker-contract))\.test/,
   /\.browser\.ts$/,
   /(examples\/.+\/(failover|proof)|bench\/bench)\.test/,
-  /(postgres-server|sim|simulation|wal\/crash|wal\/decode|client\/test\/publish|log-server\/test\/http)\.test/,
+  /(postgres-server|sim|simulation|wal\/crash|wal\/decode|client\/test\/publish|log-server\/test\/http)(\.medium)?\.test/,
 ]
 
 const rankOf = ({ path }) => (LONG.some((pattern) => pattern.test(path)) ? 0 : 1)

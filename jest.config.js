@@ -1,4 +1,4 @@
-import { BUNDLED_DEPENDENCIES } from './scripts/jest-dependencies.js'
+import { BUNDLED_DEPENDENCIES } from './scripts/jest/dependencies.js'
 import { AREAS, GATE } from './scripts/test-areas.js'
 
 /** The one test of a whole cluster that `npm test` runs. */
@@ -71,8 +71,8 @@ const sandboxed = (ending) =>
 const shared = {
   extensionsToTreatAsEsm: ['.ts'],
   modulePathIgnorePatterns: ['/dist/', '/.sluice/'],
-  testEnvironment: '<rootDir>/scripts/jest-environment.js',
-  setupFilesAfterEnv: ['<rootDir>/scripts/jest-limits.js', '<rootDir>/scripts/jest-stalls.js'],
+  testEnvironment: '<rootDir>/scripts/jest/environment.js',
+  setupFilesAfterEnv: ['<rootDir>/scripts/jest/limits.js', '<rootDir>/scripts/jest/stalls.js'],
   moduleNameMapper: {
     ...BUNDLED_DEPENDENCIES,
     '^(\\.{1,2}/.*)\\.js$': '$1',
@@ -98,7 +98,7 @@ const shared = {
 }
 
 const fromBuild = {
-  '/(e2e|(libs|apps)/[^/]+)/src/.+\\.ts$': '<rootDir>/scripts/jest-built-imports.js',
+  '/(e2e|(libs|apps)/[^/]+)/src/.+\\.ts$': '<rootDir>/scripts/jest/built-imports.js',
   ...shared.transform,
 }
 
@@ -110,8 +110,8 @@ const services = process.env.SLUICE_TEST_FROM_BUILD === 'true' && {
 
 /** Whole clusters in virtual time. Except for the test files, they run from `dist`. */
 const simulated = {
-  testEnvironment: '<rootDir>/scripts/jest-simulation.js',
-  setupFilesAfterEnv: ['<rootDir>/scripts/jest-limits.js'],
+  testEnvironment: '<rootDir>/scripts/jest/simulation.js',
+  setupFilesAfterEnv: ['<rootDir>/scripts/jest/limits.js'],
   transform: fromBuild,
 }
 
@@ -133,10 +133,10 @@ const PROJECTS = [
 ]
 
 export default {
-  globalSetup: '<rootDir>/scripts/jest-global-setup.js',
-  globalTeardown: '<rootDir>/scripts/jest-global-teardown.js',
-  testSequencer: '<rootDir>/scripts/jest-sequencer.js',
-  reporters: ['<rootDir>/scripts/jest-slowest-files.js', 'default'],
+  globalSetup: '<rootDir>/scripts/jest/global-setup.js',
+  globalTeardown: '<rootDir>/scripts/jest/global-teardown.js',
+  testSequencer: '<rootDir>/scripts/jest/sequencer.js',
+  reporters: ['<rootDir>/scripts/jest/slowest-files.js', 'default'],
   // For tests of whole clusters. `npm test` uses four, because its tests wait more than they compute.
   maxWorkers: 2,
   // Node never frees the ES modules of a finished test file. A worker would grow beyond a gigabyte, and need longer to exit

@@ -26,7 +26,7 @@ install_dependencies() {
 # The chaos run and every Jest run share these programs and their code caches.
 build_test_programs() {
   programs=$PWD/.sluice/tested/$$
-  SLUICE_TEST_CLI=$(node -e "import('./scripts/jest-programs.js').then((module) => module.buildPrograms(process.argv[1])).then(console.log)" "$programs") &&
+  SLUICE_TEST_CLI=$(node -e "import('./scripts/jest/programs.js').then((module) => module.buildPrograms(process.argv[1])).then(console.log)" "$programs") &&
     export SLUICE_TEST_CLI
 }
 

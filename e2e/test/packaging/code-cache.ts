@@ -2,7 +2,7 @@ import { chmodSync, copyFileSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { currentBuild } from '../../src/harness/mixed/build.js'
 
-/** The files that `scripts/jest-programs.js` links from the package's modules. */
+/** The files that `scripts/jest/programs.js` links from the package's modules. */
 const LINKED_FILES = [
   ...['cli', 'broker', 'write-manager', 'read-manager', 'load-balancer'].map(
     (app) => `apps/${app}/dist/main.js`,

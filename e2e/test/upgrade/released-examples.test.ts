@@ -55,7 +55,7 @@ describe.each(examples)("against the current library and cluster, the last relea
     async () => {
       const report = path.join(folder, 'report.json')
       const jest = ['--experimental-vm-modules', 'node_modules/jest/bin/jest.js', '--ci', '--no-watchman']
-      const options = ['--config', 'scripts/jest-released-config.js', '--json', '--outputFile', report]
+      const options = ['--config', 'scripts/jest/released-config.js', '--json', '--outputFile', report]
       const failure = await failureOf([...jest, ...options], { SLUICE_TEST_EXAMPLE: folder })
       const testFiles = files.filter((file) => file.startsWith(`${name}/`) && file.endsWith('.test.ts'))
       const result = JSON.parse(readFileSync(report, 'utf8')) as Report

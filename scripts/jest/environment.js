@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { runInContext } from 'node:vm'
 import { TestEnvironment } from 'jest-environment-node'
-import { shareCompiledDependencies } from './jest-shared-scripts.js'
+import { shareCompiledDependencies } from './shared-scripts.js'
 
 shareCompiledDependencies()
 

@@ -1,6 +1,6 @@
 /**
  * A Jest transformer that replaces each source file with its built module, which Node loads outside the sandbox. A worker
- * therefore loads and optimises the services once, and a test shares their modules with `jest-simulation.js`.
+ * therefore loads and optimises the services once, and a test shares their modules with `simulation.js`.
  */
 import { createHash } from 'node:crypto'
 import { pathToFileURL } from 'node:url'

@@ -1,10 +1,10 @@
 /** Lets `.ci/run` run the simulated tests beside the slow ones, after `npm test` has bundled the dependencies. */
 import { fileURLToPath } from 'node:url'
-import config from '../jest.config.js'
+import config from '../../jest.config.js'
 
 export default {
   ...config.projects.find(({ displayName }) => displayName === 'simulated'),
-  rootDir: fileURLToPath(new URL('..', import.meta.url)),
+  rootDir: fileURLToPath(new URL('../..', import.meta.url)),
   testSequencer: config.testSequencer,
   reporters: config.reporters,
   // A new worker has to load and optimise all services again.

@@ -1,4 +1,4 @@
-/** Runs a program that `jest-programs.js` has built. This file is copied next to the programs' script. */
+/** Runs a program that `programs.js` has built. This file is copied next to the programs' script. */
 import { createRequire } from 'node:module'
 
 const require = createRequire(import.meta.url)

@@ -1,5 +1,5 @@
 import { relative } from 'node:path'
-import Environment, { disableAsyncStorages } from './jest-environment.js'
+import Environment, { disableAsyncStorages } from './environment.js'
 
 /** The globals that the simulation replaces, and of which Jest's sandbox has its own copies. */
 const SIMULATED_GLOBALS = [
@@ -29,7 +29,7 @@ export default class SimulationEnvironment extends Environment {
     if (!Number.isSafeInteger(this.#seed))
       throw new Error(`SLUICE_TEST_SEED must be an integer, not "${process.env.SLUICE_TEST_SEED}".`)
     await super.setup()
-    const { World } = await import('../e2e/dist/simulation/world/world.js')
+    const { World } = await import('../../e2e/dist/simulation/world/world.js')
     // The first world replaces Node's API, which must happen before the test file imports it.
     this.#world = new World({ seed: this.#seed })
     if (this.#hasOwnWorlds) this.#world.close()

@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 
-const root = fileURLToPath(new URL('..', import.meta.url))
+const root = fileURLToPath(new URL('../..', import.meta.url))
 const FOLDER = join(root, 'node_modules/.cache/jest-dependencies')
 const DEPENDENCIES = ['jose', 'kysely', 'typebox', 'typebox/compile', 'typebox/value']
 

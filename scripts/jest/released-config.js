@@ -3,11 +3,11 @@
  * inherits the PostgreSQL server and the programs of the outer run.
  */
 import { fileURLToPath } from 'node:url'
-import config from '../jest.config.js'
+import config from '../../jest.config.js'
 
 export default {
   ...config.projects.find(({ displayName }) => displayName === 'unit'),
-  rootDir: fileURLToPath(new URL('..', import.meta.url)),
+  rootDir: fileURLToPath(new URL('../..', import.meta.url)),
   roots: [process.env.SLUICE_TEST_EXAMPLE],
   testMatch: ['**/test/**/*.test.ts'],
   modulePathIgnorePatterns: ['/dist/'],

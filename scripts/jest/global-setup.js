@@ -5,11 +5,11 @@ import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { bundleDependencies } from './jest-dependencies.js'
-import { buildPrograms, PROGRAMS } from './jest-programs.js'
+import { bundleDependencies } from './dependencies.js'
+import { buildPrograms, PROGRAMS } from './programs.js'
 
-const root = fileURLToPath(new URL('..', import.meta.url))
-const door = new URL('../libs/postgres/dist/index.js', import.meta.url)
+const root = fileURLToPath(new URL('../..', import.meta.url))
+const door = new URL('../../libs/postgres/dist/index.js', import.meta.url)
 
 export default async function setup() {
   // Every Node process parses these certificates at startup, and only the tests that run npm need them.

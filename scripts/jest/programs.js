@@ -1,7 +1,7 @@
 /**
  * Builds the programs that cluster tests start. A test run starts hundreds of short-lived processes, which would spend
  * much of their CPU time compiling the same code. Node 20 can cache the bytecode of a script but not of an ES module, so
- * the npm package's modules are linked into one script, which `jest-program-loader.js` runs.
+ * the npm package's modules are linked into one script, which `program-loader.js` runs.
  */
 import { execFileSync } from 'node:child_process'
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -14,7 +14,7 @@ export const PROGRAMS = ['cli', ...SERVICES]
 
 /** Builds the programs in `folder`, and returns the path of the CLI. */
 export async function buildPrograms(folder) {
-  const bundler = fileURLToPath(new URL('bundle.js', import.meta.url))
+  const bundler = fileURLToPath(new URL('../bundle.js', import.meta.url))
   execFileSync(process.execPath, [bundler, folder], { stdio: 'inherit' })
   await linkPrograms(folder, PROGRAMS, { packages: 'external' })
   return join(folder, entryOf('cli'))
@@ -25,7 +25,7 @@ export async function linkPrograms(folder, names, options) {
   const shared = join(folder, 'apps/shared/dist')
   mkdirSync(shared, { recursive: true })
   writeFileSync(join(shared, 'programs.js'), await scriptOf(folder, names, options))
-  copyFileSync(new URL('jest-program-loader.js', import.meta.url), join(shared, 'loader.js'))
+  copyFileSync(new URL('program-loader.js', import.meta.url), join(shared, 'loader.js'))
   for (const name of names)
     writeFileSync(
       join(folder, entryOf(name)),

@@ -9,8 +9,19 @@ const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 const FOLDER = join(ROOT, 'docs/releases')
 const OPTIONS = optionNames(ROOT)
 
-const faultsOf = (text: string): string[] =>
-  releaseNoteFaults(`# Sluice 0.9.0\n\n## Node client\n\n${text}\n`, OPTIONS)
+const STEPS = 'Before you upgrade'
+const CHECKS = 'Check in your programs'
+const NEW_OPTIONS = 'New options'
+const LEVEL = 'Feature level 10'
+const HEADINGS = [STEPS, CHECKS, NEW_OPTIONS, LEVEL]
+
+const CORRECTION = '- **Scripts that count jobs.** A count was\n  too low. It now includes delayed jobs.'
+
+const pageWith = (headings: readonly string[]): string =>
+  `# Sluice 0.9.0\n\n${headings.map((heading) => `## ${heading}\n\n`).join('')}`
+
+const faultsOf = (heading: string, text: string): string[] =>
+  releaseNoteFaults(pageWith(HEADINGS).replace(heading, `${heading}\n\n${text}`), OPTIONS)
 
 test('the release notes from 0.9.0 on have only permitted entries', () => {
   const pages = readdirSync(FOLDER).filter((file) => !/^0\.[2-8]\.0\.md$/.test(file))
@@ -22,11 +33,24 @@ test('the release notes from 0.9.0 on have only permitted entries', () => {
 })
 
 test.each([
-  '- **Corrected wrong result:** a count was\n  too low.',
-  '- **Step for operators:** install the alert rules.',
-  '## Feature level 10\n\n- A new header.',
-])('%j is accepted', (text) => {
-  expect(faultsOf(text)).toEqual([])
+  ['lacks a heading', [STEPS, CHECKS, LEVEL]],
+  ['has a further heading', [...HEADINGS, 'Node client']],
+  ['repeats a heading', [STEPS, ...HEADINGS]],
+  ['has its headings in another order', [CHECKS, STEPS, NEW_OPTIONS, LEVEL]],
+])('a page that %s is rejected', (_, headings) => {
+  expect(releaseNoteFaults(pageWith(headings), OPTIONS)).toEqual([
+    expect.stringContaining('must have these headings'),
+  ])
+})
+
+test.each([
+  [STEPS, '- **Clusters with alerts.** Install the alert rules.'],
+  [CHECKS, CORRECTION],
+  [NEW_OPTIONS, '- [`priority`](../guides/priorities.md) lets a job overtake others.'],
+  [LEVEL, CORRECTION],
+  [LEVEL, '- `priority` lets a job overtake others.'],
+])('under "%s", %j is accepted', (heading, text) => {
+  expect(faultsOf(heading, text)).toEqual([])
 })
 
 test.each([
@@ -38,13 +62,14 @@ test.each([
   'handler_timeout',
   'ca_file',
 ])('an entry may be enabled by %s', (option) => {
-  expect(faultsOf(`- **Enabled by \`${option}\`:** a change.`)).toEqual([])
+  expect(faultsOf(NEW_OPTIONS, `- \`${option}\` enables a change.`)).toEqual([])
 })
 
 test.each(['noSuchOption', '--no-such-flag', 'publish', 'receiptId'])('%s is not an option', (option) => {
-  expect(faultsOf(`- **Enabled by \`${option}\`:** a change.`)).toEqual([
-    expect.stringContaining(`${option} is not a setting`),
-  ])
+  for (const heading of [NEW_OPTIONS, LEVEL])
+    expect(faultsOf(heading, `- \`${option}\` enables a change.`)).toEqual([
+      expect.stringContaining(`${option} is not a setting`),
+    ])
 })
 
 test.each([
@@ -54,15 +79,29 @@ test.each([
   '1. A nack now waits.',
   '| A nack | waits |',
   '### A nack now waits',
-  '- **Enabled by a flag:** a nack waits.',
-  '- **Corrected wrong result:**',
-  '- **Step for operators:** restart.\nA nack now waits.',
-  '- **Step for operators:** restart.\n\n  A nack now waits.',
-  '- **Step for operators:** restart.\n  - A nack now waits.',
-  '## Feature level 10\n\nA nack now waits.',
-  '## Feature level 10\n\n## HTTP API\n\n- A nack now waits.',
+  '- **Step for operators:** restart. A nack now waits.',
+  '- **Corrected wrong result:** a nack was lost. It now waits.',
+  '- **Workers that nack.**',
 ])('%j is rejected', (text) => {
-  expect(faultsOf(text)).toEqual([expect.stringContaining('An entry must be a bullet')])
+  for (const heading of HEADINGS)
+    expect(faultsOf(heading, text)).toEqual([expect.stringContaining('An entry must be a bullet')])
+})
+
+test.each(['\nA nack now waits.', '\n\n  A nack now waits.', '\n  - A nack now waits.'])(
+  'an entry cannot be followed by %j',
+  (text) => {
+    expect(faultsOf(CHECKS, CORRECTION + text)).toEqual([
+      expect.stringContaining('An entry must be a bullet'),
+    ])
+  },
+)
+
+test.each([
+  ['the wrong result', '- **Workers that nack.** A nack now waits.'],
+  ['the new result', '- **Workers that nack.** A nack was lost. Check your logs.'],
+])('a correction that omits %s is rejected, also under the feature level', (_, text) => {
+  for (const heading of [CHECKS, LEVEL])
+    expect(faultsOf(heading, text)).toEqual([expect.stringContaining('An entry must be a bullet')])
 })
 
 test('the introduction cannot announce a change', () => {

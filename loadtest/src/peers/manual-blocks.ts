@@ -4,7 +4,7 @@ import { markdownTable } from '../table.js'
 import { describeGaps } from './report.js'
 import type { Results } from './results-file.js'
 import { summaryTable } from './summary-table.js'
-import { describeVersions, headlineTables, resultTables } from './tables.js'
+import { describeVersions, headlineTables, questionTables } from './tables.js'
 
 export const COMPARISON_BLOCKS: readonly GeneratedBlock<Results>[] = [
   {
@@ -38,7 +38,8 @@ function renderComparison(results: Results): string[] {
   const steady = workloads.find(({ name }) => name === 'latency-steady')
   const steadySeconds = Math.round(seconds * (steady?.durationFactor ?? 0))
   return [
-    ...resultTables(results).map(markdownTable),
+    ...questionTables(results).flatMap(({ question, table }) => [`### ${question}`, markdownTable(table)]),
+    '### Method',
     `Each throughput and latency is the median of ${rounds} rounds, and a dash means not measured.
 A ratio is Sluice's value divided by the other system's value in the same round, with
 the lowest and highest ratio in parentheses. Sluice is ahead where a throughput ratio is above 1, or a latency ratio is below 1.`,
@@ -58,11 +59,14 @@ The warm-up lasts ${warmUpSeconds} s, and the base duration is ${seconds} s. A r
 }
 
 function renderHeadline(results: Results): string[] {
+  const tables = headlineTables(results).map(markdownTable)
+  const dagger = tables.some((table) => table.includes('†'))
+    ? '† marks a difference within the noise: each system won some rounds.\n'
+    : ''
   return [
-    ...headlineTables(results).map(markdownTable),
+    ...tables,
     `**Bold** marks where another system beats Sluice, and a dash means not measured. Sluice's publish throughput includes the flush to PostgreSQL.
-† marks a difference within the noise: each system won some rounds.
-These are the medians of ${results.rounds} rounds with JSON messages, on ${results.machine.cores} cores that the servers and the client share.`,
+${dagger}These are the medians of ${results.rounds} rounds with JSON messages, on ${results.machine.cores} cores that the servers and the client share.`,
     ...describeGaps(results),
   ]
 }

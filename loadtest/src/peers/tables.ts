@@ -28,6 +28,7 @@ const UNITS: Readonly<Record<Metric, string>> = {
 }
 
 interface Row extends Omit<Series, 'system'> {
+  readonly kind?: Workload['kind']
   readonly title: string
 }
 
@@ -50,24 +51,55 @@ const HEADLINE_WORKLOADS = [
   'publish-64-100kb',
 ]
 
+/** The questions by which the manual divides the results of three nodes, each with the rows that answer it. */
+const QUESTIONS: Readonly<Record<string, (row: Row) => boolean>> = {
+  'How fast can a client publish?': (row) => isThroughput(row) && row.kind === 'publish',
+  'How fast can a worker drain a backlog?': (row) => isThroughput(row) && row.kind !== 'publish',
+  'How long does one message take?': ({ metric }) => metric === 'p50Ms' || metric === 'p99Ms',
+  'How much idle CPU time and memory does a cluster need?': ({ metric }) =>
+    metric === 'corePercent' || metric === 'brokerPeakMb',
+}
+
 export function resultTables(comparison: Comparison): Table[] {
-  const { workloads, samples } = comparison
-  const candidates = [...workloads.flatMap(rowsOf), ...workloads.flatMap(acknowledgedRowsOf), MEMORY_ROW]
-  return groupsOf(comparison, candidates).map(({ ours, members, rows }) => {
-    const peers = members.slice(1)
-    return {
-      headings: ['workload', ...members.map(titleOf), ...peers.map(({ title }) => `ratio to ${title}`)],
-      rows: rows.map((row) => [
-        row.title,
-        ...members.map(({ name }) => formatValue(valueOf(samples, { ...row, system: name }), row.metric)),
-        ...peers.map(({ name }) =>
-          formatRatio(
-            ratioOf(samples, { dividend: { ...row, system: ours }, divisor: { ...row, system: name } }),
-          ),
-        ),
-      ]),
-    }
+  return groupsOf(comparison, resultRowsOf(comparison)).map((group) => resultTable(comparison, group))
+}
+
+/** Returns the rows of `resultTables()` in one table for each question. The few rows of one node stay together. */
+export function questionTables(comparison: Comparison): { question: string; table: Table }[] {
+  return groupsOf(comparison, resultRowsOf(comparison)).flatMap((group) => {
+    if (group.ours === 'single')
+      return [{ question: 'How does a single node compare?', table: resultTable(comparison, group) }]
+    return Object.entries(QUESTIONS).flatMap(([question, isAnswer]) => {
+      const rows = group.rows.filter(isAnswer)
+      return rows.length === 0 ? [] : [{ question, table: resultTable(comparison, { ...group, rows }) }]
+    })
   })
+}
+
+function resultRowsOf({ workloads }: Comparison): Row[] {
+  const withKinds = (rowsFor: (workload: Workload) => Row[]): Row[] =>
+    workloads.flatMap((workload) => rowsFor(workload).map((row) => ({ ...row, kind: workload.kind })))
+  return [...withKinds(rowsOf), ...withKinds(acknowledgedRowsOf), MEMORY_ROW]
+}
+
+function isThroughput({ metric }: Row): boolean {
+  return metric === 'messagesPerSecond' || metric === 'acknowledgedPerSecond'
+}
+
+function resultTable({ samples }: Comparison, { ours, members, rows }: Group): Table {
+  const peers = members.slice(1)
+  return {
+    headings: ['workload', ...members.map(titleOf), ...peers.map(({ title }) => `ratio to ${title}`)],
+    rows: rows.map((row) => [
+      row.title,
+      ...members.map(({ name }) => formatValue(valueOf(samples, { ...row, system: name }), row.metric)),
+      ...peers.map(({ name }) =>
+        formatRatio(
+          ratioOf(samples, { dividend: { ...row, system: ours }, divisor: { ...row, system: name } }),
+        ),
+      ),
+    ]),
+  }
 }
 
 /**

@@ -5,7 +5,7 @@ import { goalTable } from '../../src/peers/goals.js'
 import { COMPARISON_BLOCKS } from '../../src/peers/manual-blocks.js'
 import { describePeers } from '../../src/peers/report.js'
 import { PEER_NAMES, type SystemName } from '../../src/peers/system.js'
-import { headlineTables, resultTables } from '../../src/peers/tables.js'
+import { headlineTables, questionTables, resultTables } from '../../src/peers/tables.js'
 import { allWorkloads, runsOn } from '../../src/peers/workloads.js'
 
 /** Returns a sample for each round, in which every metric has that round's value. */
@@ -49,6 +49,8 @@ function comparisonOf(...series: PeerSample[][]): Comparison {
   }
 }
 
+const machine = { sluice: '1', node: 'v20', cores: 2, processor: 'a CPU', memoryGib: 8, system: 'Linux' }
+
 const everything = comparisonOf(
   ...(['baseline', 'sluice', ...PEER_NAMES] as const).flatMap((system) =>
     allWorkloads()
@@ -83,6 +85,30 @@ describe('the results', () => {
       [['Publish 100 B, 1 in flight, p50', '3 ms']],
       [['Publish 100 B, 1 in flight, p50', '1 ms', '0.5 ms', '2.00']],
     ])
+  })
+
+  test('are divided by question, with every row once', () => {
+    const tables = questionTables(everything)
+    expect(tables.map(({ question, table }) => [question, table.rows[0]?.[0]])).toEqual([
+      ['How fast can a client publish?', 'Publish 1 kB, 64 in flight'],
+      ['How fast can a worker drain a backlog?', 'Handle 1 kB, 64 handlers'],
+      ['How long does one message take?', 'Publish 1 kB, 1 in flight, p50'],
+      ['How much idle CPU time and memory does a cluster need?', expect.stringMatching(/^Idle/)],
+      ['How does a single node compare?', 'Publish 1 kB, 64 in flight'],
+    ])
+    const undivided = resultTables(everything).flatMap(({ rows }) => rows.map(String))
+    expect(tables.flatMap(({ table }) => table.rows.map(String)).sort()).toEqual(undivided.sort())
+  })
+
+  test.each([
+    { theirs: [1, 1, 1], isExplained: false },
+    { theirs: [1, 1, 3], isExplained: true },
+  ])('explain the dagger only if a figure has one, as with $theirs against 2', ({ theirs, isExplained }) => {
+    const work = 'publish-64-1kb'
+    const comparison = comparisonOf(rounds('sluice', work, 2, 2, 2), rounds('rabbitmq', work, ...theirs))
+    const readme = COMPARISON_BLOCKS.find(({ page }) => page === 'README.md')!
+    const text = readme.render({ ...comparison, machine, isOnDisk: true }).join()
+    expect(text.includes('† marks')).toBe(isExplained)
   })
 
   test('lead the headline with 1 kB, and mark where a peer beats Sluice', () => {
@@ -178,7 +204,6 @@ describe('a goal', () => {
 })
 
 test('the manual gets all results and settings, and the README gets the main workloads', () => {
-  const machine = { sluice: '1', node: 'v20', cores: 2, processor: 'a CPU', memoryGib: 8, system: 'Linux' }
   const [manual, readme, summary] = COMPARISON_BLOCKS.map(({ render }) =>
     render({
       ...everything,
@@ -204,7 +229,6 @@ test('the README, the summary and the comparison show one latency for a 1 kB job
   const samples = everything.samples.map((sample) =>
     sample.work === longest.name ? { ...sample, p50Ms: 77 } : sample,
   )
-  const machine = { sluice: '1', node: 'v20', cores: 2, processor: 'a CPU', memoryGib: 8, system: 'Linux' }
   const rows = COMPARISON_BLOCKS.map(({ render }) =>
     render({ ...everything, samples, machine, isOnDisk: true })
       .join('\n')

@@ -219,7 +219,7 @@ async function metadataVoters(port: number): Promise<number[]> {
 }
 
 export const clusterChangeCommand = new Command('cluster-change')
-  .description('add two brokers and remove one under load')
+  .description('add two brokers and remove one, and check that publishing continues')
   .option('--messages <count>', 'messages stored before the first change', parsePositive, 100_000)
   .option('--rate <number>', 'publish rate in msg/s during the changes', parsePositive, 300)
   .option('--partitions <count>', 'number of partitions', parsePositive, 30)

@@ -249,7 +249,9 @@ async function deadLettersOf(api: Api, topic: string, expected: number, faults: 
 }
 
 export const workersCommand = new Command('workers')
-  .description('kill workers, leaders and read managers while workers share a consumer')
+  .description(
+    'kill workers, leaders and read managers, and check that every message is processed or dead-lettered',
+  )
   .option('--messages <count>', 'number of messages', parseCount, 8000)
   .option('--workers <count>', 'number of workers', parsePositive, 16)
   .option('--work-ms <number>', 'processing time per message', parseDuration, 50)

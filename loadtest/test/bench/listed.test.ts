@@ -10,10 +10,9 @@ const namesIn = (text: string, pattern: RegExp): string[] =>
 const benchmarks = namesIn(read('loadtest/src/main.ts'), /\.command\('([^']+)'/g)
 const page = read(PERFORMANCE_PAGE)
 
-test('every benchmark has a row with its question in the manual', () => {
-  const section = page.slice(page.indexOf('\n## All benchmarks\n'))
+test('every benchmark has a row with its summary in the manual', () => {
   expect(benchmarks).toContain('cluster')
-  expect(namesIn(section, /^\| `([^`]+)` +\| [^|]+\? +\|/gm)).toEqual(benchmarks)
+  expect(namesIn(read('docs/reference/benchmarks.md'), /^\| `([^`]+)` +\| \w/gm)).toEqual(benchmarks)
 })
 
 test('every benchmark has a smoke run', () => {

@@ -3,7 +3,9 @@ import { conclude, parseCount, say } from '../command-line.js'
 import { runRequests } from './run-requests.js'
 
 export const requestsCommand = new Command('requests')
-  .description('check the responses to generated requests against the OpenAPI document')
+  .description(
+    'check the responses to generated requests against the OpenAPI document, and that none has status 500',
+  )
   .option('--requests <count>', 'number of generated requests', parseCount, 10_000)
   .option('--seed <number>', 'random seed (default: from the clock)', parseCount)
   .action(async ({ requests, seed = Date.now() % 1_000_000 }: { requests: number; seed?: number }) => {

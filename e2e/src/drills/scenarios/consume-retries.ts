@@ -103,7 +103,7 @@ async function receive(
   const cut = (from: { name: string }, to: { name: string }): (() => void) =>
     network.impair(from.name, to.name, { isCut: true })
   const request = await prepareTopic(correct, random)
-  await restartAhead(cluster, ahead, correct)
+  await restartAhead(world, cluster, ahead, correct)
   // Each load balancer is left with one read manager.
   cleanups.push(cut(ahead, second), cut(correct, first))
   await delay(SETTLE_MS)
@@ -165,18 +165,26 @@ async function prepareTopic({ port }: SimulatedService, random: Random): Promise
   return { consumer_id: consumerId, topic_name: topic, max_messages: 1 }
 }
 
-/** Restarts a load balancer with a clock that is ahead of the other's. It forwards a request before it knows the cluster time. */
+/**
+ * Restarts a load balancer with a clock that is ahead of the other's. It receives a request while no read manager can
+ * report the cluster time, so it numbers its attempts by that clock.
+ */
 async function restartAhead(
+  { network }: World,
   cluster: SimulatedCluster,
   ahead: SimulatedService,
   correct: SimulatedService,
 ): Promise<void> {
   ahead.kill()
   ahead.clockOffsetMs = correct.clockOffsetMs + AHEAD_MS
+  const heals = cluster.readManagers.map(({ name }) => network.impair(ahead.name, name, { isCut: true }))
   ahead.start()
-  await cluster.untilReady([ahead])
+  await delay(SETTLE_MS)
   const api = new Api(ahead.port)
   await api.post(CONSUME, {})
+  for (const heal of heals) heal()
+  await cluster.untilReady([ahead])
+  await delay(SETTLE_MS)
   api.close()
 }
 

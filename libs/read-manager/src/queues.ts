@@ -58,10 +58,11 @@ export class Queues {
     authorize: (topic: TopicName, current: { exists: boolean; group: ConsumerInfo | undefined }) => void,
   ): Promise<{ readonly groups: readonly ConsumerInfo[]; readonly warnings: Warnings }> {
     const { metadata, activity } = this.#parts
-    const { topics, groupName, start } = creation
+    const { topics, groupName, start, ifMissing } = creation
     for (let count = 0; count < ATTEMPTS_MAX; count++) {
       await this.#refreshAtLevel()
       const { state } = metadata
+      if (ifMissing) requireFeature(state.settings.featureLevel, 'queueIfMissing', 'if_missing')
       for (const topic of topics)
         authorize(topic, {
           exists: state.topic(topic) !== undefined,
@@ -78,13 +79,14 @@ export class Queues {
       const created = members
         .filter(({ lacks }) => lacks !== 'nothing')
         .map(({ registration }) => registration.topic)
+      const changed = ifMissing ? groups.filter(({ topic }) => created.includes(topic)) : groups
       return {
         groups,
         warnings: [
           ...warnings,
           ...reports.flatMap((report) => report.warnings ?? []),
           ...inheritedPauseWarnings(metadata.state, groups, created),
-          ...this.#parts.groups.retentionWarnings(groups, creation.settings),
+          ...this.#parts.groups.retentionWarnings(changed, creation.settings),
         ],
       }
     }
@@ -158,7 +160,8 @@ export class Queues {
   /** Concurrent requests and retries share one takeover, whose copy can take longer than a request may. */
   #share(creation: Creation, members: readonly Member[]): Promise<Warnings | undefined> {
     if (members.every(({ predecessor }) => predecessor === undefined)) return this.#attempt(creation, members)
-    const key = JSON.stringify([creation.groupName, creation.topics, creation.start, creation.settings])
+    const { groupName, topics, start, settings, ifMissing } = creation
+    const key = JSON.stringify([groupName, topics, start, settings, ifMissing])
     let attempt = this.#takingOver.get(key)
     if (attempt === undefined) {
       attempt = this.#attempt(creation, members).finally(() => this.#takingOver.delete(key))
@@ -213,7 +216,7 @@ export class Queues {
   }
 
   #commandOf(
-    { groupName, start, settings, host, by }: Creation,
+    { groupName, start, settings, host, by, ifMissing }: Creation,
     members: readonly Member[],
   ): MetadataCommand {
     const { metadata, clock } = this.#parts
@@ -235,6 +238,7 @@ export class Queues {
       ...(order !== undefined && { order }),
       ...(filter !== undefined && { filter }),
       ...(host !== undefined && { host }),
+      ...(ifMissing && { ifMissing }),
     }
   }
 

@@ -373,3 +373,21 @@ test("a queue on an existing topic keeps its day when another group lowers the t
   await other.create({ retentionAckedMs: 2000 })
   expect(await sluice.describeTopic('shared')).toMatchObject({ retentionAckedMs: DAY })
 })
+
+test('a new queue overwrites no setting that is confirmed while it is being created', async () => {
+  for (let lagMs = 0; lagMs < 60; lagMs += 2) {
+    const name = `raced-${lagMs}`
+    const byGroup = lagMs % 4 === 0
+    await sluice.createTopic(name)
+    const raced = new Queue(name, { connection })
+    onCleanup(() => raced.close())
+    await delay(lagMs)
+    if (byGroup) await sluice.queue(name).create({ retentionAckedMs: 30 * DAY, maxStalls: 4 })
+    else await sluice.alterTopic(name, { retentionAckedMs: 30 * DAY })
+    await raced.waitUntilReady()
+    expect(await sluice.describeTopic(name)).toMatchObject({ retentionAckedMs: 30 * DAY })
+    expect(await sluice.request('GET', `/topics/${name}/groups/workers`)).toMatchObject({
+      settings: { max_stalls: byGroup ? 4 : 1 },
+    })
+  }
+})

@@ -361,3 +361,26 @@ test('below level 10, the retentions are those of the topics, and the client pau
   const stop = new AbortController()
   await sluice.work(topics, { group: 'billing', signal: stop.signal }, () => stop.abort())
 })
+
+test('ifMissing applies the settings only where the group is new, and shortens no retention', async () => {
+  await start()
+  await sluice.queue('known').create({ maxDeliveries: 7, retentionAckedMs: 2 * HOUR })
+  await sluice.createTopic('bare', { retentionAckedMs: 3 * HOUR })
+  const defaults = { maxDeliveries: 2, retentionAckedMs: HOUR, deadLetterRetentionMs: HOUR, ifMissing: true }
+  const topics = ['known', 'bare', 'new']
+  const queue = sluice.queue({ known: 1, bare: 1, new: 1 })
+  await Promise.all(Array.from({ length: 1000 }, () => queue.create(defaults)))
+  const groups = await Promise.all(
+    topics.map((one) => sluice.request('GET', `/topics/${one}/groups/workers`)),
+  )
+  expect(groups).toMatchObject([7, 2, 2].map((count) => ({ settings: { deliveries_max: count } })))
+  expect(await Promise.all(topics.map(retentionsOf))).toEqual([2, 3, 1].map((n) => [undefined, n * HOUR]))
+  await expect(sluice.describeTopic('known.dead')).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' })
+  expect(await retentionsOf('new.dead')).toEqual([HOUR, undefined])
+})
+
+test('ifMissing is rejected below feature level 11, and creates nothing', async () => {
+  await start(10)
+  await expect(billing.create({ ifMissing: true })).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
+  await expect(sluice.describeTopic('orders')).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' })
+})

@@ -91,13 +91,17 @@ export class SharedQueue {
     ])
   }
 
-  /** The day is the topic's own period, which the cluster sets only in a new topic, so it overwrites no concurrent change. */
+  /** Creates the main topic and its group. The cluster applies the settings only to what is missing, so they overwrite no concurrent change. */
   async #createQueue(): Promise<void> {
     const settings = { retentionMs: null, retentionAckedMs: DAY_MS, dedupWindowMs: DAY_MS }
     const isNew = await this.sluice.createTopic(this.topic, { ...ONE_PARTITION, ...settings })
     if ((await this.group().catch(ignoring('GROUP_NOT_FOUND'))) !== undefined) return
     const retentionAckedMs = isNew ? undefined : await this.#periodForExistingTopic()
-    await this.native.create({ maxDeliveries: 1, maxStalls: 1, retentionAckedMs })
+    const defaults = { maxDeliveries: 1, maxStalls: 1, retentionAckedMs }
+    await this.native.create({ ...defaults, ifMissing: true }).catch((error: unknown) => {
+      ignoring('UNSUPPORTED_VERSION')(error)
+      return this.native.create(defaults)
+    })
   }
 
   /**

@@ -181,7 +181,12 @@ const retention = integer(1, Number.MAX_SAFE_INTEGER)
 
 export const checkQueueOptions = consumerChecker(
   'queue.create()',
-  { ...GROUP, retentionAckedMs: retention, deadLetterRetentionMs: retention },
+  {
+    ...GROUP,
+    retentionAckedMs: retention,
+    deadLetterRetentionMs: retention,
+    ifMissing: mustBe('a boolean', (value) => typeof value === 'boolean'),
+  },
   {
     ...CONSUMER_HINTS,
     ...hintsFor({

@@ -33,12 +33,16 @@ export class QueueGroup {
       start: from === undefined ? undefined : startOf(from),
       retention_acked_ms: options.retentionAckedMs,
       dead_letter_retention_ms: options.deadLetterRetentionMs,
+      // An older cluster rejects the field, so its default is not sent.
+      if_missing: options.ifMissing === true ? true : undefined,
     }
     const send = (): Promise<Reply> => {
       const setup = requests.startup.forSetup(this.#options().deadline)
       return requests.post('queue/create', body, { ...setup, isPaced: true, signal: closed })
     }
-    const response = await registerSuccessor(send).catch(unlessUnsupported)
+    const response = await registerSuccessor(send).catch(
+      body.if_missing === undefined ? unlessUnsupported : explainIfMissing,
+    )
     if (response === undefined) await this.#stepwise.create(options)
     else emitWarnings(response)
   }
@@ -60,6 +64,14 @@ export class QueueGroup {
   #options(): RequestOptions {
     return { deadline: performance.now() + this.#parts.timeoutMs, isPaced: true }
   }
+}
+
+/** Throws the error of a request with `if_missing`, which has no fallback, because only the cluster can tell what is missing. */
+function explainIfMissing(cause: unknown): never {
+  const isUnknown = cause instanceof SluiceError && cause.message.startsWith('unknown field "if_missing"')
+  if (!isUnknown && !isCode(cause, 'ROUTE_NOT_FOUND')) throw cause
+  const message = 'ifMissing needs Sluice 0.10.0 and feature level 11. Upgrade the cluster.'
+  throw new SluiceError('UNSUPPORTED_VERSION', message, { retriable: false, outcome: 'no', cause })
 }
 
 /** Ignores the rejection of an older cluster, or of more topics than one command can have. */

@@ -18,6 +18,8 @@ export interface QueueOptions extends GroupOptions, Pick<ConsumerOptions, 'from'
   readonly retentionAckedMs?: number | undefined
   /** Deletes a failed job and its dead letter this long after the failure, in milliseconds. From feature level 10 on, it applies only to this group, even if others share its dead-letter topic. */
   readonly deadLetterRetentionMs?: number | undefined
+  /** Applies the settings only in the topics that lack the group, and never shortens a topic's own retention. Use it for defaults that an operator may change. It needs feature level 11. */
+  readonly ifMissing?: boolean | undefined
 }
 
 /**

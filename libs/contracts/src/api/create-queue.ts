@@ -1,7 +1,8 @@
-import { optional } from '../definition/fields.js'
+import { optional, withDefault } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import { List, Strict, Success } from '../definition/response.js'
+import { BOOLEAN } from '../definition/value-types.js'
 import { invalidField } from '../request-fields.js'
 import { type RegisterConsumerRequest, START, START_WARNINGS } from './register-consumer.js'
 import { groupSettingFields, settingsChangeOf } from './shared/consumer-settings.js'
@@ -9,7 +10,8 @@ import { groupInTopic, GroupName } from './shared/group.js'
 import { EXAMPLE_QUEUE, queueFields, queueOf, type QueueRequest } from './shared/queue.js'
 import { RETENTION_KEPT_LONGER, Warnings } from './shared/warnings.js'
 
-export type CreateQueueRequest = QueueRequest & Pick<RegisterConsumerRequest, 'start' | 'settings'>
+export type CreateQueueRequest = QueueRequest &
+  Pick<RegisterConsumerRequest, 'start' | 'settings'> & { readonly ifMissing: boolean }
 
 export const createQueue = defineOperation({
   method: 'POST',
@@ -30,13 +32,18 @@ export const createQueue = defineOperation({
           'Where the group starts in a topic that lacks it, as in `POST /consumer/register`.',
         ),
         ...groupSettingFields,
+        if_missing: withDefault(
+          BOOLEAN,
+          false,
+          "Applies the settings only in the topics that lack the group, and never shortens a topic's own retention. It needs feature level 11.",
+        ),
       },
     },
     (values): CreateQueueRequest => {
       const { start, group } = values
       if (start?.kind === 'group' && start.groupName === group)
         throw invalidField('start', `must name another group than ${group}`)
-      return { ...queueOf(values), start, settings: settingsChangeOf(values) }
+      return { ...queueOf(values), start, settings: settingsChangeOf(values), ifMissing: values.if_missing }
     },
   ),
   response: Success({

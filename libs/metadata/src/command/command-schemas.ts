@@ -204,24 +204,30 @@ export const COMMAND_SCHEMAS = {
     ({ otherTopics }) => ifSet(otherTopics, LEVELS.queueCommands),
   ),
   /** Creates or changes a group in all of the topics, or in none. */
-  'create-queue': command(LEVELS.queueCommands, {
-    groupName,
-    topics: listOf(
-      object({
-        topic,
-        /** A consumer at its start position, which becomes the group unless the topic has one. */
-        preparedId: optional(positive),
-        /** The group's settings in a topic that the command may create. */
-        newTerms: optional(leaseTerms),
-      }),
-    ),
-    start: consumerStart,
-    change: consumerChange,
-    /** The fixed settings that an existing group must have. */
-    order: optional(text),
-    filter: optional(filter),
-    host,
-  }),
+  'create-queue': command(
+    LEVELS.queueCommands,
+    {
+      groupName,
+      topics: listOf(
+        object({
+          topic,
+          /** A consumer at its start position, which becomes the group unless the topic has one. */
+          preparedId: optional(positive),
+          /** The group's settings in a topic that the command may create. */
+          newTerms: optional(leaseTerms),
+        }),
+      ),
+      start: consumerStart,
+      change: consumerChange,
+      /** The fixed settings that an existing group must have. */
+      order: optional(text),
+      filter: optional(filter),
+      host,
+      /** Applies `change` only to the groups that the command creates, and replaces no period of a topic. */
+      ifMissing: trueOrAbsent,
+    },
+    ({ ifMissing }) => (ifMissing === true ? LEVELS.queueIfMissing : 0),
+  ),
   /** Pauses or resumes a group in all of the topics, or in none. */
   'pause-queue': command(LEVELS.queueCommands, { groupName, topics: listOf(topic), isPaused: isTrue }),
   'alter-consumer': command(

@@ -30,14 +30,15 @@ const PARTITIONS_MAX = 64
 /** Returns the partition count of each topic that the command would create. */
 export function topicsToCreate(
   state: QueueLookups,
-  { topics, groupName, change }: Creation,
+  { topics, groupName, change, ifMissing }: Creation,
 ): ReadonlyMap<string, number> {
   const counts = new Map<string, number>()
   for (const { topic } of topics) if (state.topic(topic) === undefined) counts.set(topic, 1)
   if (change.deadLetterRetentionMs === undefined) return counts
   for (const { topic } of topics) {
-    const current = state.consumerOfGroup(topic, groupName)?.leases?.deadLetterTopic
-    const name = change.deadLetterTopic ?? current ?? `${topic}.dead`
+    const group = state.consumerOfGroup(topic, groupName)
+    if (ifMissing === true && group !== undefined) continue
+    const name = change.deadLetterTopic ?? group?.leases?.deadLetterTopic ?? `${topic}.dead`
     if (counts.has(name) || state.topic(name) !== undefined) continue
     // The first failure would also give it as many partitions as its source has.
     counts.set(name, Math.min(state.topic(topic)?.partitions.length ?? 1, PARTITIONS_MAX))
@@ -67,12 +68,16 @@ export function createQueue(tables: ClusterTables, command: Creation): MetadataO
 
   const names = topics.map(({ topic }) => topic)
   const pause = inheritedPauseOf(tables, groupName, names)
+  const ifMissing = command.ifMissing === true
+  const requested = names.filter((topic) => !ifMissing || consumers.ofGroup(topic, groupName) === undefined)
   const steps = [
     ...Array.from(missing, ([name, partitionCount]) => addTopic(tables, command, name, partitionCount)),
     ...topics.flatMap((member) => join(tables, command, member, pause)),
   ]
-  const groups = names.map((topic) => consumers.ofGroup(topic, groupName)!)
-  const retained = retentionRulesOf(tables).groupsRequested(tables, groups, command.change)
+  const groups = requested.map((topic) => consumers.ofGroup(topic, groupName)!)
+  const retained = retentionRulesOf(tables).groupsRequested(tables, groups, command.change, {
+    keepsOwn: ifMissing,
+  })
   return { result: {}, changes: merged([...steps, retained]) }
 }
 
@@ -114,6 +119,7 @@ function join(
   const known = tables.consumers.ofGroup(topic, groupName)
   const name = (id: number): Change => assignName(tables, { id, topic, groupName }, pause).changes
   const named = preparedId === undefined ? [] : [name(preparedId)]
+  if (known !== undefined && command.ifMissing === true) return named
   if (known !== undefined)
     return [...named, changeConsumer(tables, command, known, withFirstDelay(change, known.leases!.retry))]
   if (preparedId !== undefined) return named

@@ -23,7 +23,7 @@ import { successorOf } from '../takeovers.js'
 import { sharersOf } from './effective-retention.js'
 import { presumedOwnersOf } from './presumed-owners.js'
 import { RetentionEdit } from './retention-edit.js'
-import type { ChangedConsumer, RetentionRules } from './retention-rules.js'
+import type { ChangedConsumer, RequestOptions, RetentionRules } from './retention-rules.js'
 
 /**
  * Keeps a message for the longer of its topic's own period and its group's (ADR 80). The methods record who has asked for
@@ -83,6 +83,7 @@ function groupsRequested(
   tables: ClusterTables,
   groups: readonly ConsumerInfo[],
   periods: GroupPeriods,
+  { keepsOwn = false }: RequestOptions = {},
 ): Change {
   const edit = new RetentionEdit(tables)
   for (const { id, topic, leases } of groups) {
@@ -90,7 +91,8 @@ function groupsRequested(
     if (leases === undefined) continue
     for (const key of SHARED_KEYS) {
       const periodMs = periods[GROUP_KEYS[key]]
-      if (periodMs !== undefined) givePeriod(tables, edit, tables.consumers.get(id)!, key, periodMs)
+      if (periodMs !== undefined)
+        givePeriod(tables, edit, tables.consumers.get(id)!, { key, periodMs, keepsOwn })
     }
     const group = tables.consumers.get(id)!
     if (group.leases!.retentionAckedMs !== undefined) edit.affect(topic, 'retentionAckedMs')
@@ -107,13 +109,16 @@ function givePeriod(
   tables: ClusterTables,
   edit: RetentionEdit,
   group: ConsumerInfo,
-  key: SharedRetentionKey,
-  periodMs: number,
+  {
+    key,
+    periodMs,
+    keepsOwn,
+  }: { readonly key: SharedRetentionKey; readonly periodMs: number; readonly keepsOwn: boolean },
 ): void {
   const name = key === 'retentionAckedMs' ? group.topic : group.leases!.deadLetterTopic
   const askedMs = group.askedRetention?.[GROUP_KEYS[key]]
   const known = tables.topics.get(name)
-  const shortensOwn = known !== undefined && periodMs < (ownPeriodMsOf(known, key) ?? 0)
+  const shortensOwn = !keepsOwn && known !== undefined && periodMs < (ownPeriodMsOf(known, key) ?? 0)
   const askedRetention = { ...group.askedRetention, [GROUP_KEYS[key]]: periodMs }
   const isOfOtherKey = (topic: string): boolean => (topic === group.topic) !== (key === 'retentionAckedMs')
   const overruledIn = (group.overruledIn ?? []).filter(isOfOtherKey)

@@ -13,13 +13,23 @@ export interface RetentionRules {
   /** A consumer that has taken over a group's jobs has become a group. */
   groupReplaced(tables: ClusterTables, predecessor: ConsumerInfo, successor: ConsumerInfo): Change
   /** A request has created, joined or altered these groups, and has passed these periods, if any. */
-  groupsRequested(tables: ClusterTables, groups: readonly ConsumerInfo[], periods: GroupPeriods): Change
+  groupsRequested(
+    tables: ClusterTables,
+    groups: readonly ConsumerInfo[],
+    periods: GroupPeriods,
+    options?: RequestOptions,
+  ): Change
   consumersDeleted(tables: ClusterTables, deleted: readonly ConsumerInfo[]): Change
   topicCreated(tables: ClusterTables, name: string): Change
   /** @param before the topic without the change */
   topicAltered(tables: ClusterTables, before: TopicInfo, change: TopicSettingsChange): Change
   /** @param deleted the consumers that were deleted with the topic */
   topicDeleted(tables: ClusterTables, name: string, deleted: readonly ConsumerInfo[]): Change
+}
+
+export interface RequestOptions {
+  /** If true, not even a lone group replaces a topic's own period. */
+  readonly keepsOwn?: boolean
 }
 
 export interface ChangedConsumer {

@@ -86,7 +86,8 @@ export async function fetchJobs(swarm: Swarm, topic: Topic, group: Group, fields
     const message = identify(swarm, topic, record)
     const attempt = record.delivery_count!
     startJob(swarm, topic, group, message, { attempt, sentAt })
-    delivered.push(message)
+    // The job for which a worker has drained precedes the more urgent jobs that arrived during the drain.
+    if (record.last_attempt !== true) delivered.push(message)
     swarm.leases.push({
       group,
       message,

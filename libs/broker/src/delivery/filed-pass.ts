@@ -10,6 +10,8 @@ export const LEASED_AT_ONCE = 1000
 const LOADS = { atOnce: 8, roundsMax: 4 } as const
 /** How many lease operations of one request may find only offsets that compaction has removed. */
 const EMPTY_LEASES_MAX = 100
+/** How many fragile jobs one request skips. Every job may be fragile, so it could otherwise read the whole backlog. */
+const FRAGILE_SKIPPED_MAX = 250
 
 /** Consecutive offsets. `rank` is the position of the earliest job among them. */
 interface Run {
@@ -28,6 +30,7 @@ export abstract class FiledPass<Job extends FiledJob> implements OrderPass {
   protected readonly ranges: RangePass
   #loadRounds = 0
   #emptyLeases = 0
+  #fragileCount = 0
 
   constructor(parts: PassParts, ranges: RangePass) {
     this.parts = parts
@@ -119,14 +122,19 @@ export abstract class FiledPass<Job extends FiledJob> implements OrderPass {
     now: number,
   ): Step | undefined {
     const { leased } = this.parts
-    if (ranges.every((range) => leased.firstFragile(range) === undefined)) return undefined
-    if (jobs.length > 1) return this.leaseFiled(jobs.slice(0, jobs.length >> 1), leases, now)
+    if (ranges.every((range) => leased.fragileIn(range) === undefined)) return undefined
+    const fragile = new Set<number>()
+    for (const { from, to } of ranges.flatMap((range) => leased.fragileIn(range) ?? []))
+      for (let offset = from; offset < to; offset++) fragile.add(offset)
+    const first = jobs.findIndex(({ offset }) => fragile.has(offset))
+    if (first > 0) return this.leaseFiled(jobs.slice(0, first), leases, now)
     const { offset } = jobs[0]!
     const [countBefore, deferredBefore] = [leased.count, this.ranges.deferredCount]
     const step = this.ranges.lease({ from: offset, to: offset + 1, earlier: NO_HISTORY }, leases, now)
     if (leased.count > countBefore) this.served?.(jobs[0]!, leases)
-    // Every job may be fragile, so looking for one that is not could read the whole backlog.
-    return this.ranges.deferredCount > deferredBefore ? 'done' : step
+    if (this.ranges.deferredCount === deferredBefore) return step
+    this.#fragileCount += this.hold(jobs, fragile)
+    return this.#fragileCount < FRAGILE_SKIPPED_MAX ? step : 'done'
   }
 
   async #load(runs: readonly Run[]): Promise<'continue'> {

@@ -91,11 +91,13 @@ export class LeasedMessages {
     return overdueIn(range, laterTime(clock), clock, this.marginMs).next().value
   }
 
-  /** Returns the offset of the first job that this request can receive only alone, because it may prefetch. */
-  firstFragile(range: MessageRange, earlier?: DeliveryHistory): number | undefined {
-    return this.#request.startsAtOnce === true
-      ? undefined
-      : this.#fragileIn(this.#limitsOf(range), earlier)?.from
+  /** Returns the jobs that this request can receive only alone, because it may prefetch, or `undefined` if there are none. */
+  fragileIn(range: MessageRange, earlier?: DeliveryHistory): readonly Offsets[] | undefined {
+    if (this.#request.startsAtOnce === true) return undefined
+    const fragile = this.#limitsOf(range)?.filter(({ deliveriesMax }) =>
+      isFragile(this.#request, earlier, deliveriesMax),
+    )
+    return fragile?.length === 0 ? undefined : fragile
   }
 
   /** Also acknowledges the offsets in the range that no longer have a message. */
@@ -210,20 +212,13 @@ export class LeasedMessages {
     return this.#limits
   }
 
-  #fragileIn(
-    limits: readonly LimitedRange[] | undefined,
-    earlier: DeliveryHistory | undefined,
-  ): LimitedRange | undefined {
-    return limits?.find(({ deliveriesMax }) => isFragile(this.#request, earlier, deliveriesMax))
-  }
-
   #withLimits(
     part: LeasedPart,
     limits: readonly LimitedRange[] | undefined,
     earlier: DeliveryHistory | undefined,
   ): LeasedPart {
     if (limits === undefined) return part
-    const fragile = this.#fragileIn(limits, earlier)
+    const fragile = limits.find((one) => isFragile(this.#request, earlier, one.deliveriesMax))
     this.avoidsPrefetch ||= fragile !== undefined
     const { deliveriesMax } = fragile ?? limits[0]!
     const runsAlone = lastAttemptOf(this.#leader.replica, this.#request, earlier, deliveriesMax) === 'alone'

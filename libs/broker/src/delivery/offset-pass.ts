@@ -2,6 +2,7 @@ import type { Available, ConsumerLeases } from '@sluice/partition'
 import { lastAttemptOf } from './last-attempts.js'
 import type { OrderPass, PassParts, Step } from './lease-step.js'
 import type { RangePass } from './range-pass.js'
+import { withheldFor } from './withheld-jobs.js'
 
 /** The steps of a lease request that takes the oldest available messages, as in the orders `any` and `partition`. */
 export class OffsetPass implements OrderPass {
@@ -47,7 +48,9 @@ export class OffsetPass implements OrderPass {
   #preferIsolated(first: Available, leases: ConsumerLeases): Available {
     const { leader, request, leased } = this.parts
     const { hasOthers, order, messagesMax, sharesLast = false } = request
-    if (hasOthers || order === 'partition' || leased.count > 0 || !sharesLast) return first
+    if (hasOthers || order === 'partition' || leased.count > 0 || this.ranges.hasDeferred) return first
+    const withheld = withheldFor(leader, request, leases)
+    if (withheld !== undefined || !sharesLast) return withheld ?? first
     let next = first
     for (let i = 0; i < messagesMax && next.earlier !== undefined; i++) {
       if (lastAttemptOf(leader.replica, request, next.earlier) === 'alone') return next

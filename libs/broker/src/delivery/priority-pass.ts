@@ -1,12 +1,12 @@
 import { endedWithin, systemClock } from '@sluice/foundation'
-import type { ConsumerLeases, Rank } from '@sluice/partition'
+import type { Available, ConsumerLeases, Rank } from '@sluice/partition'
 import { FiledPass, LEASED_AT_ONCE } from './filed-pass.js'
-import { lastAttemptOf } from './last-attempts.js'
 import type { Next, PassParts, Step } from './lease-step.js'
 import { hasUnfiled, type PriorityFiling } from './priority-filing.js'
 import { PriorityReadAhead } from './priority-read-ahead.js'
 import type { RangePass } from './range-pass.js'
 import { type RankedRange, rankedRanges } from './ranked-jobs.js'
+import { withheldFor } from './withheld-jobs.js'
 
 /** How long one request waits for filing, before the read manager repeats it. */
 export const FILING_WAIT_MS = 250
@@ -25,8 +25,8 @@ export class PriorityPass extends FiledPass<Rank> {
   readonly #filing: PriorityFiling
   /** The request need not wait for the messages that were published after it. */
   readonly #end: number
-  /** The first offsets of the jobs and ranges that this request has deferred. */
-  readonly #skipped = new Set<number>()
+  /** The end of each job or range that this request has deferred, by its first offset. */
+  readonly #skipped = new Map<number, number>()
   #hasWaited = false
   #stepCount = 0
 
@@ -54,15 +54,18 @@ export class PriorityPass extends FiledPass<Rank> {
     const now = leader.replica.appendTime
     if (now >= leased.expiresAt) return 'done'
     const leases = leader.projection.leases(request.consumerId, now)
+    const withheld = leased.count === 0 ? withheldFor(leader, request, leases) : undefined
+    if (withheld !== undefined && !this.#skipped.has(withheld.from))
+      return this.#leaseRange(withheld, leases, now)
     const [range] = rankedRanges(leader, leases, 1, this.#skipped)
     const jobs = this.#listedBefore(range, leases)
     if (jobs.length > 0) return this.leaseFiled(jobs, leases, now)
-    if (range !== undefined) return this.#leaseRange(this.#preferIsolated(range, leases), leases, now)
+    if (range !== undefined) return this.#leaseRange(range, leases, now)
     return catchUp === undefined ? this.ranges.end() : this.#awaitFiling(catchUp.ended)
   }
 
   protected hold(_jobs: readonly Rank[], offsets: ReadonlySet<number>): number {
-    for (const offset of offsets) this.#skipped.add(offset)
+    for (const offset of offsets) this.#skipped.set(offset, offset + 1)
     return offsets.size
   }
 
@@ -78,23 +81,10 @@ export class PriorityPass extends FiledPass<Rank> {
       : jobs.filter(({ offset }) => !this.#skipped.has(offset)).slice(0, countMax)
   }
 
-  /** As in `OffsetPass`, among the redeliveries of one priority. */
-  #preferIsolated(first: RankedRange, leases: ConsumerLeases): RankedRange {
-    const { leader, request, leased } = this.parts
-    if (request.hasOthers || leased.count > 0 || request.sharesLast !== true) return first
-    const isolated = rankedRanges(leader, leases, request.messagesMax, this.#skipped).find(
-      ({ priority, earlier }) =>
-        priority === first.priority &&
-        earlier?.isolation === 'required' &&
-        lastAttemptOf(leader.replica, request, earlier) === 'alone',
-    )
-    return isolated ?? first
-  }
-
-  #leaseRange(range: RankedRange, leases: ConsumerLeases, now: number): Step {
+  #leaseRange(range: Available, leases: ConsumerLeases, now: number): Step {
     const deferredBefore = this.ranges.deferredCount
     const step = this.ranges.lease(range, leases, now)
-    if (this.ranges.deferredCount > deferredBefore) this.#skipped.add(range.from)
+    if (this.ranges.deferredCount > deferredBefore) this.#skipped.set(range.from, this.ranges.deferredTo)
     return step
   }
 

@@ -4,11 +4,12 @@ import { type Available, type ConsumerLeases, isDead } from '@sluice/partition'
 import { undecidedIn } from './batch-deadlines.js'
 import { confirmEmpty } from './consumer-state.js'
 import { ExpiryPass } from './expiry-pass.js'
-import { GAPS_PER_REQUEST, type MessageRange, offsetsOf } from './gaps.js'
+import { GAPS_PER_REQUEST, type MessageRange } from './gaps.js'
 import { canExpire, EXPIRED_AT_ONCE } from './job-expiry.js'
 import { isFragile, lastAttemptOf } from './last-attempts.js'
 import type { Next, PassParts, Step } from './lease-step.js'
 import { PAGES_PER_READ } from './partition-reader.js'
+import { noteWithheld } from './withheld-jobs.js'
 
 /** Dead letters per response. */
 const DEAD_MAX = 100
@@ -20,7 +21,7 @@ const DEFERRED_MAX = 1000
 interface Run {
   readonly to: number
   readonly keys?: readonly number[]
-  /** The delivery limit of the run's only job, which has no lease that records it yet. */
+  /** The delivery limit of the run's jobs, which have no lease that records it yet. */
   readonly ownLimit?: number
 }
 
@@ -82,15 +83,8 @@ export class RangePass {
       ? (hasExpired ? EXPIRED_MAX : DEAD_MAX) - leased.deadCount
       : messagesMax - leased.liveCount
     if (room <= 0) return 'done'
-    if (isAlone && (leased.liveCount > 0 || hasOthers)) {
-      leased.lastWaits = true
-      leased.avoidsPrefetch ||= isFragile(request, earlier, ownLimit)
-      // The cursor cannot pass a message without a lease.
-      if (earlier === undefined) return 'done'
-      this.#deferredTo = to
-      const { defersLast = false } = request
-      return defersLast && order !== 'partition' && ++this.#deferred < DEFERRED_MAX ? 'continue' : 'done'
-    }
+    if (isAlone && (leased.liveCount > 0 || hasOthers))
+      return this.#withhold({ from, to, earlier }, ownLimit, run?.keys)
     const bounds = {
       messagesMax: Math.min(isAlone ? 1 : room, to - from),
       bytesMax: request.bytesMax - leased.bytes,
@@ -112,9 +106,9 @@ export class RangePass {
         : this.expire([from])
     if (overdue !== undefined)
       return this.lease({ from, to: overdue, earlier }, leases, now, { ...run, to: overdue })
-    const fragile = isAlone ? undefined : leased.firstFragile(range, earlier)
+    const fragile = isAlone ? undefined : leased.fragileIn(range, earlier)?.[0]
     if (fragile !== undefined) {
-      const first = offsetsOf(range)[0] === fragile ? { to: fragile + 1, ownLimit: 1 } : { to: fragile }
+      const first = fragile.from === from ? { to: fragile.to, ownLimit: 1 } : { to: fragile.from }
       return this.lease({ from, to: first.to, earlier }, leases, now, { ...run, ...first })
     }
     if (leased.count > 0 && leased.bytes + (range.batches[0]?.length ?? 0) > RECORDS_BYTES_MAX) return 'done'
@@ -155,26 +149,47 @@ export class RangePass {
     return 'continue'
   }
 
-  /** Leaves the leading jobs whose expiry is undecided waiting. They still block their keys. */
+  /** Leaves the leading jobs whose expiry is undecided waiting. */
   #skipUndecided({ from, to: end, earlier }: Available, hashes: Run['keys']): Next {
-    const { leader, reader, request, leased } = this.#parts
-    const { consumerId } = request
+    const { leader, reader } = this.#parts
     const bounds = { ...EXPIRED_AT_ONCE, end, isWhole: true, withProposed: leader.projection }
     const { range } = reader.peek(leader.replica, from, bounds)
     const undecided = range && undecidedIn(range, leader.replica.clock)
     let to = from + 1
     while (to < end && undecided?.has(to) === true) to++
-    if (earlier === undefined) {
-      const keys = hashes?.slice(0, to - from).map((key, i) => ({ key, offsets: [from + i] }))
-      const passed = { consumerId, from, to }
-      leased.propose(
-        keys === undefined ? { kind: 'set-aside', ...passed } : { kind: 'block', ...passed, keys },
-      )
-      // Raft has rejected the proposal, which the end of the request reports.
-      if (leader.proposedLeases(consumerId).cursor < to) return 'done'
-    }
+    if (earlier === undefined && !this.#setAside(from, to, hashes)) return 'done'
     this.#deferredTo = to
     return this.afterUndecided(1)
+  }
+
+  /** Leaves jobs that must run alone to an idle worker. The request continues after them only if it has asked for that. */
+  #withhold({ from, to, earlier }: Available, ownLimit: number | undefined, hashes: Run['keys']): Next {
+    const { leader, request, leased } = this.#parts
+    const { consumerId, defersLast = false, order, stallsMax } = request
+    if (!leased.lastWaits) noteWithheld(leader, consumerId, { offset: from, ownLimit })
+    leased.lastWaits = true
+    const areFragile = isFragile(request, earlier, ownLimit)
+    leased.avoidsPrefetch ||= areFragile
+    // With no stalls, every later job is fragile too.
+    if (!defersLast || order === 'partition' || (areFragile && stallsMax === 0)) return 'done'
+    if (earlier === undefined && !this.#setAside(from, to, hashes)) return 'done'
+    this.#deferredTo = to
+    // Only its message shows that a new job is fragile, so every request that skips it reads it again.
+    this.#deferred += areFragile ? to - from : 1
+    return this.#deferred < DEFERRED_MAX ? 'continue' : 'done'
+  }
+
+  /**
+   * Moves the cursor past new jobs, which stay available, and still block their keys.
+   * @returns false if Raft has rejected the proposal, which the end of the request reports
+   */
+  #setAside(from: number, to: number, hashes: Run['keys']): boolean {
+    const { leader, request, leased } = this.#parts
+    const { consumerId } = request
+    const keys = hashes?.slice(0, to - from).map((key, i) => ({ key, offsets: [from + i] }))
+    const passed = { consumerId, from, to }
+    leased.propose(keys === undefined ? { kind: 'set-aside', ...passed } : { kind: 'block', ...passed, keys })
+    return leader.proposedLeases(consumerId).cursor >= to
   }
 
   #afterGap({ from, batches, isLongGap = false }: MessageRange): Step {

@@ -14,13 +14,13 @@ export interface RankedRange extends Rank, Available {}
 
 /**
  * Returns the most urgent of the redeliveries, of the jobs that were filed as a range, and of the new messages, in order.
- * @param skipped the first offsets of the ranges to leave out
+ * @param skipped the end of each range to leave out, by its first offset
  */
 export function rankedRanges(
   leader: PartitionLeader,
   leases: ConsumerLeases,
   countMax: number,
-  skipped?: ReadonlySet<number>,
+  skipped?: ReadonlyMap<number, number>,
 ): readonly RankedRange[] {
   const { priorities, cursor, logStart } = leases
   const undelivered = leases.roomForPrioritised > 0 ? priorities?.undelivered() : undefined
@@ -28,8 +28,10 @@ export function rankedRanges(
   for (const source of [leases.unprioritised(), priorities?.redeliveries(), undelivered]) {
     const lengthMax = found.length + countMax
     for (const lease of source ?? []) {
-      if (lease.from < logStart || skipped?.has(lease.from) === true) continue
-      if (found.push({ ...rankOf(lease), ...availableOf(lease) }) === lengthMax) break
+      let { from } = lease
+      while (skipped?.has(from) === true) from = skipped.get(from)!
+      if (lease.from < logStart || from >= lease.to) continue
+      if (found.push({ ...rankOf(lease), ...availableOf(lease), offset: from, from }) === lengthMax) break
     }
   }
   const to = Math.min(cursor + leases.room, leases.nextCancelled, leader.projection.stableOffset)

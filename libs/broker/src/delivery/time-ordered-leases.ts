@@ -133,7 +133,7 @@ export class TimeOrderedLeases {
         const to = Math.min(end, range.to)
         // Another worker's attempt ended after this message was chosen. The next request sees its new delivery count.
         if (!request.isAlone && lastAttemptOf(this.#replica, request, earlier) === 'alone') continue
-        if (!request.isAlone && leased.firstFragile(partOf(range, from, to), earlier) !== undefined) continue
+        if (!request.isAlone && leased.fragileIn(partOf(range, from, to), earlier) !== undefined) continue
         // The next request expires the jobs that have become overdue since they were chosen.
         for (let start = from; start < to;) {
           const rest = partOf(range, start, to)

@@ -5,6 +5,7 @@ import type { KeyQueue } from './key-queue.js'
 import { lastAttemptOf } from './last-attempts.js'
 import type { PassParts, Step } from './lease-step.js'
 import type { RangePass } from './range-pass.js'
+import { withheldFor } from './withheld-jobs.js'
 
 /** How often one request waits for filing. It then chooses among the keys that are known so far. */
 const FILINGS_MAX = 16
@@ -62,6 +63,9 @@ export class TurnPass extends FiledPass<Turn> {
   #isolated(leases: ConsumerLeases): Lease | undefined {
     const { leader, request, leased } = this.parts
     if (request.hasOthers || leased.count > 0) return undefined
+    const withheld = withheldFor(leader, request, leases)
+    const [job] = withheld === undefined ? [] : leases.within(withheld.from, withheld.to)
+    if (job?.key !== undefined && !this.#isSkipped(job) && this.#queue.rotation.allows(job.key)) return job
     let count = 0
     for (const lease of leases.keyed.failed()) {
       const attempt = lastAttemptOf(leader.replica, request, availableOf(lease).earlier)

@@ -10,6 +10,7 @@ import { PriorityFiling } from '../delivery/priority-filing.js'
 import { FILING_WAIT_MS } from '../delivery/priority-pass.js'
 import { nextPriorities } from '../delivery/ranked-jobs.js'
 import { TimeOrderedLeases } from '../delivery/time-ordered-leases.js'
+import { withheldFor } from '../delivery/withheld-jobs.js'
 import { bounded, type CallParts, handlers, leaderOf, reading, replicaOf } from './call-parts.js'
 import { fetchesOf } from './cursor-calls.js'
 
@@ -158,11 +159,15 @@ function needsRanking(parts: CallParts, { raftGroupId, request }: RpcRequest<'LE
   const own = replicaOf(parts, raftGroupId).info
   const partitions = parts.metadata.state.partitionsOf(own.topic)
   if (partitions.length < 2) return false
-  return [own, ...partitions.slice(0, SIBLINGS_MAX)].some(({ groupId }) => {
+  const hasPriorities = [own, ...partitions.slice(0, SIBLINGS_MAX)].some(({ groupId }) => {
     const replica = parts.replicas.get(groupId)
     if (replica?.committed.nextPrioritySpan(0) === undefined) return false
     return replica.committed.nextPrioritySpan(replica.consumers.unread(consumerId).from) !== undefined
   })
+  if (!hasPriorities || request.hasOthers) return hasPriorities
+  // The job for which a worker has drained precedes the more urgent jobs of every partition.
+  const leader = leaderOf(parts, raftGroupId)
+  return withheldFor(leader, request, leader.proposedLeases(consumerId)) === undefined
 }
 
 /** Removes what a 0.3.0 read manager cannot decode. */

@@ -56,7 +56,7 @@ export class JobQueue {
   /** Includes the messages that are due for the dead-letter topic. */
   async lease(
     messagesMax = 1,
-    rules: Pick<LeaseRequest, 'stallsMax' | 'startsAtOnce'> = {},
+    rules: Partial<Pick<LeaseRequest, 'stallsMax' | 'startsAtOnce' | 'hasOthers' | 'defersLast'>> = {},
   ): Promise<Held[]> {
     const request = { ...this.#request(messagesMax), ...rules }
     const { leases, inOrder } = this.#partition

@@ -3,6 +3,7 @@
  * those that run there can use nothing outside their own bodies.
  */
 import { ENTRIES } from './contents.js'
+import { keywordsOf } from './keywords.js'
 
 /** Splits text into words. A name with underscores stays whole, so that a search for an error code finds only that code. */
 const tokenize = (text) => text.replaceAll(/&\w+;/g, ' ').match(/[\p{L}\p{N}_]+/gu) ?? []
@@ -37,14 +38,17 @@ const boostDocument = (id, term, { title }) => {
   return 0.1
 }
 
-/** Adds two fields: the page's file name, and for its first section, its entry in the index. Runs only during the build. */
+/**
+ * Adds two fields: the page's file name, and the section's keywords, which for a page's first section include its entry in
+ * the index. Runs only during the build.
+ */
 const extractField = (section, field) => {
   if (field === 'file') return /([^/]*)#/.exec(section.id)[1].replace('.html', '')
   if (field !== 'keywords') return section[field]
   const entry = ENTRIES.find(({ url }) => section.id.startsWith(`${url}#`))
   return entry !== undefined && section.titles.length === 0
-    ? `${entry.title} ${entry.description}`
-    : undefined
+    ? `${entry.title} ${entry.description} ${keywordsOf(section.id)}`
+    : keywordsOf(section.id) || undefined
 }
 
 export const miniSearch = {

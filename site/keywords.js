@@ -1,0 +1,93 @@
+/**
+ * The synonyms by which the search also finds a section. The pages do not show them, so a heading can name its subject once.
+ * Each page lists its sections by their headings.
+ */
+import { slug } from 'github-slugger'
+import { textOf, urlOf } from './pages.js'
+
+const KEYWORDS = {
+  'docs/guides/troubleshooting.md': {
+    'Jobs are stuck in waiting': 'not processed, picked up, pending, sit in the queue, never start',
+    'A worker receives nothing': 'consumer idle, stopped consuming, nothing happens, no progress',
+    'A new consumer misses old messages': 'reads everything from the start',
+    'Two services split the messages': 'each receives only some',
+    'Messages are lost': 'missing, gone, disappeared, vanish, topic is empty, data loss',
+    'Messages arrive out of order': 'wrong order, sequence, FIFO',
+    'One failing message blocks the queue': 'bad, holds up everything behind it, head-of-line blocking, unblock',
+    'How do I stop a job from running twice?':
+      'duplicates, email sent, customer charged two times, double click, enqueued',
+    'The same message is redelivered forever': 'again and again, retries, keeps coming back, loop',
+    'A job is stuck in active': 'hangs, never finishes, frozen, stalled',
+    'Two workers run the same job': 'long job is redelivered',
+    'What happens to a job when its worker crashes?': 'killed, dies, out of memory',
+    'Jobs are killed during a deployment': "lost, deploy, worker's restart",
+    'What happens when my handler throws an error?': 'exception',
+    'Why did my job fail?': 'where do failed jobs go',
+    'Failed messages pile up in the dead-letter queue': 'DLQ, move back, reprocess',
+    'Retries happen immediately': 'too fast',
+    "A job's status is unknown": 'result is missing',
+    'The backlog keeps growing': 'queue, consumers fall behind, piling up, cannot keep up',
+    'Jobs run one by one': 'multiple in parallel, at the same time',
+    'One worker gets all the load': 'consumer, hot partition, other workers sit idle',
+    "One customer's jobs starve all the others": 'big tenant, user, hog',
+    'Messages arrive with a delay': 'queue is slow, latency',
+    'A delayed job runs late': 'never arrives',
+    'A cron job did not run on time': 'fired at the wrong time',
+    'A schedule fires twice': 'still fires after I removed it',
+    'The client cannot connect': 'reach the server, connection refused',
+    'Publishing times out': 'fails with 503',
+    'The message is too large': 'payload, too big',
+    'A request fails with 401 or 403': 'unauthorized, permission denied',
+    'A message cannot be parsed': 'invalid, malformed',
+    'The disk is full': 'filling up, database keeps growing, storage',
+    'A broker is down': 'node, server, died, crashed, partition has no leader',
+    'Will I lose data if a server crashes?': 'restarts, reboots, power failure, persisted',
+    'The broker does not start': 'port is already in use',
+    'Memory usage is high': 'CPU, RAM, leak',
+    'Job counts look wrong': 'numbers, totals, inaccurate, do not add up, mismatch',
+    'BullMQ reports "Missing lock"': 'could not renew lock, stalled, moveToFinished',
+    'A Kafka group keeps rebalancing': 'rebalance loop, storm, consumer kicked out, rejoins',
+    'A Python worker runs jobs twice': 'Django, Celery, GIL, duplicate, redelivered',
+    'A certificate has expired': 'TLS, SSL, handshake, not trusted',
+    'The admin key is lost': 'forgot password, locked out, reset',
+  },
+  'docs/concepts/topics.md': {
+    Retention: 'how long does a topic keep messages',
+    Compaction: 'keep only the latest value per key',
+  },
+  'docs/guides/consumer-lag.md': {
+    'Replay or skip messages': 'go back, read old events again from the beginning, re-read, history',
+  },
+  'docs/guides/delays.md': {
+    'Delay a message': 'in minutes, hours, tomorrow, future date',
+    'Replace or cancel a message': 'debounce events',
+  },
+  'docs/guides/queues.md': {
+    'Pause a queue': 'stop processing temporarily, maintenance',
+    'Count jobs': 'how many messages are waiting, pending, length, depth, size',
+    'Find jobs': 'see which jobs are currently running',
+  },
+  'docs/guides/retries.md': {
+    'Retries, backoff and dead letters': 'how many times is a job retried, tries, gives up',
+  },
+  'docs/guides/workers.md': {
+    'Run a worker': 'scale out, add more workers',
+    'Change the concurrency': 'limit how many jobs run at once',
+    'Run code when a job completes or fails': 'get notified, alerted, notification',
+  },
+}
+
+const BY_URL = new Map(
+  Object.entries(KEYWORDS).flatMap(([page, sections]) => {
+    const headings = new Set(textOf(page).match(/(?<=^#+ ).+/gm))
+    return Object.entries(sections).map(([heading, keywords]) => {
+      if (!headings.has(heading)) throw new Error(`${page} has no heading "${heading}". Update site/keywords.js.`)
+      return [`${urlOf(page)}#${slug(heading)}`, keywords]
+    })
+  }),
+)
+
+/** Returns the synonyms of the section with this URL, or an empty string. */
+export function keywordsOf(url) {
+  return BY_URL.get(url) ?? ''
+}

@@ -66,8 +66,8 @@ export const miniSearch = {
     boostDocument,
     // Almost every page or question has these stems, so they say little about its subject.
     boostTerm: (term) => {
-      const common = `job messag process run sluic worker all another befor down go just keep many much no not one other out over
-        per sam stil too up whil why without`
+      const common = `job messag process run sluic worker all although another befor down go just keep many much never no not one
+        other out over per sam see stil than too up whil why without`
       return common.split(/\s+/).includes(term) ? 0.4 : 1
     },
     // Only the last word can be incomplete, and only a long one may have a typo.

@@ -150,7 +150,7 @@ test.each([
     'guides/troubleshooting.md',
     'how-do-i-stop-a-job-from-running-twice',
   ],
-  ['job is stuck in active', 'guides/troubleshooting.md', 'a-job-is-stuck-in-active-hangs-or-never-finishes'],
+  ['job is stuck in active', 'guides/troubleshooting.md', 'a-job-is-stuck-in-active'],
   ['why is my message not delivered', 'guides/troubleshooting.md', 'why-is-my-message-not-delivered'],
   ['job timeout', 'guides/workers.md', 'set-a-job-timeout'],
   ['how do I delete old messages', 'concepts/topics.md', 'delete-old-messages'],
@@ -159,4 +159,32 @@ test.each([
   ['how many partitions do I need', 'concepts/topics.md', 'how-many-partitions-do-i-need'],
 ])('the first result for the question "%s" is in %s, at #%s', (query, page, anchor) => {
   expect(index.search(query)[0]?.id).toBe(`${urlOf(`docs/${page}`)}#${anchor}`)
+})
+
+test.each([
+  ['my customer got the same email twice', 'how-do-i-stop-a-job-from-running-twice'],
+  ['jobs pile up although the workers are idle', 'jobs-are-stuck-in-waiting'],
+  ['the queue is empty after I restarted the container', 'all-topics-are-empty-after-a-restart'],
+  ['my script never exits after the last job', 'my-process-does-not-exit'],
+  ['the scheduled job fired an hour late', 'a-cron-job-did-not-run-on-time'],
+  ['a new subscriber does not see older messages', 'a-new-consumer-misses-old-messages'],
+  ['memory of the worker process keeps growing', 'memory-usage-is-high'],
+  ['one server is much busier than the others', 'one-broker-is-busier-than-the-others'],
+  ['cannot connect from another machine', 'the-client-cannot-connect'],
+  ['a job disappeared and never ran', 'messages-are-lost'],
+  ['Missing lock for job', 'bullmq-reports-missing-lock'],
+  ['my Kafka consumers rebalance all the time', 'a-kafka-group-keeps-rebalancing'],
+  ['SSL certificate expired', 'a-certificate-has-expired'],
+  ['I lost the admin key', 'the-admin-key-is-lost'],
+  ['the job counts do not add up', 'job-counts-look-wrong'],
+  ['my Django task ran twice', 'a-python-worker-runs-jobs-twice'],
+])('the first three results for the symptom "%s" include #%s', (query, anchor) => {
+  const ids = index.search(query).map(({ id }) => id)
+  expect(ids.slice(0, 3)).toContain(`${urlOf('docs/guides/troubleshooting.md')}#${anchor}`)
+})
+
+test('a keyword finds its section, but the page does not show it', () => {
+  const page = urlOf('docs/guides/troubleshooting.md')
+  expect(index.search('head-of-line')[0]?.id).toBe(`${page}#one-failing-message-blocks-the-queue`)
+  expect(pages.get(page)).not.toContain('head-of-line')
 })

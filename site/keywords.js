@@ -100,9 +100,6 @@ const KEYWORDS = {
   'docs/guides/outbox.md': {
     'Publish in a database transaction (outbox)': 'the outbox enqueues a job after the commit',
   },
-  'docs/guides/idempotent-publishing.md': {
-    'Publish without duplicates (idempotency)': 'idempotency, deduplication and unique jobs',
-  },
   'docs/guides/job-status.md': {
     'Job status, data and results': 'get its return value or progress',
   },

@@ -51,7 +51,7 @@ const HEADLINE_WORKLOADS = [
   'publish-64-100kb',
 ]
 
-/** The questions by which the manual divides the results of three nodes, each with the rows that answer it. */
+/** The questions by which the manual divides the results of three nodes, each with a filter for its rows. */
 const QUESTIONS: Readonly<Record<string, (row: Row) => boolean>> = {
   'How fast can a client publish?': (row) => isThroughput(row) && row.kind === 'publish',
   'How fast can a worker drain a backlog?': (row) => isThroughput(row) && row.kind !== 'publish',
@@ -69,8 +69,8 @@ export function questionTables(comparison: Comparison): { question: string; tabl
   return groupsOf(comparison, resultRowsOf(comparison)).flatMap((group) => {
     if (group.ours === 'single')
       return [{ question: 'How does a single node compare?', table: resultTable(comparison, group) }]
-    return Object.entries(QUESTIONS).flatMap(([question, isAnswer]) => {
-      const rows = group.rows.filter(isAnswer)
+    return Object.entries(QUESTIONS).flatMap(([question, isRelevant]) => {
+      const rows = group.rows.filter(isRelevant)
       return rows.length === 0 ? [] : [{ question, table: resultTable(comparison, { ...group, rows }) }]
     })
   })

@@ -85,6 +85,7 @@ export const GATE = [
   // Other clients
   'e2e/test/kafka/clients.test.ts',
   'e2e/test/python/client.test.ts',
+  'e2e/test/python/job-fields.test.ts',
   // Faults
   'e2e/test/faults/crash.test.ts',
   'e2e/test/faults/forced-recovery.test.ts',

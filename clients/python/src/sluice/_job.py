@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import functools
 import inspect
 import math
@@ -9,7 +10,6 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Literal
 from urllib.parse import quote, urlencode
@@ -35,13 +35,11 @@ _OUTBOX_ID = re.compile(r"ticket:[0-9a-f-]{36}:")
 _POSITION_ID = re.compile(r"(?:([\w.-]{1,200})\.)?[1-9]\d{0,8}:\d{1,15}:-?\d{1,16}", re.ASCII)
 _KEYED_ID = re.compile(r"key:(.+)|ticket:(?:[\da-f-]{36}|\d{1,15}\.\d{1,15}):(.*)", re.ASCII | re.DOTALL)
 _check_label = checks.short_text(200)
-_TIMES = ("published_at", "started_at", "finished_at", "retry_at", "deliver_at", "expires_at")
-_VALUES = ("progress", "result", "result_error", "error", "last_error", "stack", "worker")
 #: The first wait of a handler for its own job takes it and never releases it, so that a process warns once.
 _own_result_warning = threading.Lock()
 
 
-@dataclass(frozen=True, slots=True)
+@dataclasses.dataclass(frozen=True, slots=True)
 class JobStatus:
     id: str
     state: Literal[
@@ -82,6 +80,14 @@ class JobStatus:
     max_deliveries: int | None = None
     #: The expired leases that have used no attempt, because of `max_stalls`. 0 once the job has finished.
     stalls: int = 0
+
+
+#: The default of each field of a status. Except for `id`, a field has the same name in the API.
+_DEFAULTS = {
+    field.name: None if field.default is dataclasses.MISSING else field.default
+    for field in dataclasses.fields(JobStatus)
+}
+_TIMES = [field.name for field in dataclasses.fields(JobStatus) if field.type == "datetime | None"]
 
 
 class JobData(Content):
@@ -413,12 +419,12 @@ def _new_route(action: str) -> Iterator[None]:
 
 
 def _status_of(job: Mapping[str, Any]) -> JobStatus:
-    fields: dict[str, Any] = {name: job.get(name) for name in _VALUES}
-    fields |= {name: optional_time(job.get(name)) for name in _TIMES}
-    fields |= {name: job[name] for name in ("priority", "max_deliveries", "stalls") if name in job}
-    fields["other_groups"] = tuple(job.get("other_groups", ()))
+    fields: dict[str, Any] = {name: job.get(name, default) for name, default in _DEFAULTS.items()}
+    fields |= {name: optional_time(fields[name]) for name in _TIMES}
+    fields["id"] = job["job_id"]
     fields["receipt_id"] = job.get("receipt_id", job["job_id"])
-    return JobStatus(job["job_id"], job["state"], job["attempts"], **fields)
+    fields["other_groups"] = tuple(fields["other_groups"])
+    return JobStatus(**fields)
 
 
 def _raise_for(status: JobStatus) -> None:

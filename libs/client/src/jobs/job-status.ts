@@ -100,89 +100,69 @@ export class JobError extends SluiceError {
   }
 }
 
+/** The members that every status has. */
+type RequiredKey = 'id' | 'receiptId' | 'topic' | 'group' | 'state' | 'attempts'
+type OptionalKey = Exclude<keyof JobStatus, RequiredKey>
+
+/** The name of each optional member in the API. A status has its members in this order, in which programs print them. */
+const FIELD_NAMES = {
+  priority: 'priority',
+  maxDeliveries: 'max_deliveries',
+  stalls: 'stalls',
+  key: 'key',
+  progress: 'progress',
+  progressText: 'progress_text',
+  result: 'result',
+  resultText: 'result_text',
+  resultError: 'result_error',
+  error: 'error',
+  lastError: 'last_error',
+  stack: 'stack',
+  retryAt: 'retry_at',
+  deliverAt: 'deliver_at',
+  expiresAt: 'expires_at',
+  publishedAt: 'published_at',
+  startedAt: 'started_at',
+  finishedAt: 'finished_at',
+  worker: 'worker',
+  name: 'name',
+  dedupKey: 'dedup_key',
+  messagePreview: 'message_preview',
+  data: 'data',
+  dataError: 'data_error',
+  otherGroups: 'other_groups',
+} as const satisfies Record<OptionalKey, string>
+
+const OPTIONAL_FIELDS = Object.entries(FIELD_NAMES)
+
+type OptionalFields = {
+  readonly [Key in keyof Omit<JobStatus, RequiredKey | 'data'> as (typeof FIELD_NAMES)[Key]]: JobStatus[Key]
+}
+
 /** A job in a response of the API. */
-export interface JobFields extends Omit<
-  JobStatus,
-  | 'id'
-  | 'receiptId'
-  | 'maxDeliveries'
-  | 'progressText'
-  | 'resultText'
-  | 'resultError'
-  | 'lastError'
-  | 'retryAt'
-  | 'deliverAt'
-  | 'expiresAt'
-  | 'publishedAt'
-  | 'startedAt'
-  | 'finishedAt'
-  | 'dedupKey'
-  | 'messagePreview'
-  | 'data'
-  | 'dataError'
-  | 'otherGroups'
-> {
+export interface JobFields extends Pick<JobStatus, 'topic' | 'group' | 'state' | 'attempts'>, OptionalFields {
   readonly job_id: string
   readonly receipt_id?: string
-  readonly max_deliveries?: number
-  readonly progress_text?: string
-  readonly result_text?: string
-  readonly result_error?: string
-  readonly last_error?: string
-  readonly retry_at?: number
-  readonly deliver_at?: number
-  readonly expires_at?: number
-  readonly published_at?: number
-  readonly started_at?: number
-  readonly finished_at?: number
-  readonly dedup_key?: string
-  readonly message_preview?: string
   readonly data?: DataFields
-  readonly data_error?: string
-  readonly other_groups?: readonly string[]
   readonly version: string
 }
 
 export function statusOf(fields: JobFields): JobStatus {
-  const { job_id, topic, group, state, attempts, key, progress, result, error, stack, worker } = fields
-  const { result_error: resultError, retry_at: retryAt, deliver_at: deliverAt } = fields
-  const { progress_text: progressText, result_text: resultText } = fields
-  const optional = Object.entries({
-    priority: fields.priority,
-    maxDeliveries: fields.max_deliveries,
-    stalls: fields.stalls,
-    key,
-    progress,
-    progressText,
-    result,
-    resultText,
-    resultError,
-    error,
-    lastError: fields.last_error,
-    stack,
-    retryAt,
-    deliverAt,
-    expiresAt: fields.expires_at,
-    publishedAt: fields.published_at,
-    startedAt: fields.started_at,
-    finishedAt: fields.finished_at,
-    worker,
-    name: fields.name,
-    dedupKey: fields.dedup_key,
-    messagePreview: fields.message_preview,
-    data: fields.data && jobDataOf(fields.data, job_id, undefined),
-    dataError: fields.data_error,
-    otherGroups: fields.other_groups,
-  })
-  return {
-    id: job_id,
-    receiptId: fields.receipt_id ?? job_id,
+  const { job_id: id, topic, group, state, attempts, data } = fields
+  const status: Pick<JobStatus, RequiredKey> & Record<string, unknown> = {
+    id,
+    receiptId: fields.receipt_id ?? id,
     topic,
     group,
     state,
     attempts,
-    ...Object.fromEntries(optional.filter(([, value]) => value !== undefined)),
   }
+  for (const [key, name] of OPTIONAL_FIELDS) {
+    const value = fields[name]
+    if (value !== undefined) status[key] = value
+  }
+  if (data !== undefined) status['data'] = jobDataOf(data, id, undefined)
+  return status
 }
 
 export function unknownJobError(job: JobStatus): JobError {

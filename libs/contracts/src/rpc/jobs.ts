@@ -1,5 +1,6 @@
 import { partitionRpc } from '../calls/define-rpc.js'
 import * as json from '../calls/json-shape.js'
+import { type JobFieldType, REPORTED_JOB_FIELDS, type ReportedJobField } from '../job-fields.js'
 
 const JOB = {
   offset: json.natural,
@@ -41,10 +42,23 @@ const jobStatusRequest = json.object({
 })
 export type JobStatusRequest = json.Of<typeof jobStatusRequest>
 
+const SHAPES = {
+  text: json.optional(json.string),
+  count: json.optional(json.natural),
+  integer: json.optional(json.number),
+  time: json.optional(json.number),
+  json: json.optional(json.string),
+} satisfies Record<JobFieldType, unknown>
+
+const reportedFields = Object.fromEntries(
+  REPORTED_JOB_FIELDS.map(({ key, type }) => [key, SHAPES[type]]),
+) as {
+  [Row in ReportedJobField as Row['key']]: (typeof SHAPES)[Row['type']]
+}
+
+/** A job's status as a broker reports it. It has no `timestamp` in the state `unknown`, and a `key` only while the message is stored. */
 const jobReport = json.object({
   offset: json.natural,
-  /** The message's timestamp. Absent in state `unknown`. */
-  timestamp: json.optional(json.number),
   state: json.oneOf(
     'waiting',
     'active',
@@ -57,25 +71,9 @@ const jobReport = json.object({
   ),
   /** Includes a running attempt. 0 after an ordinary ack, which stores nothing. */
   attempts: json.natural,
-  /** As UTF-8, while the message is stored. */
-  key: json.optional(json.string),
+  ...reportedFields,
   /** The result of `receiptIdOf`, while the message is stored. */
   receiptId: json.optional(json.string),
-  /** JSON text, like `result`. */
-  progress: json.optional(json.string),
-  result: json.optional(json.string),
-  resultError: json.optional(json.string),
-  error: json.optional(json.string),
-  lastError: json.optional(json.string),
-  retryAt: json.optional(json.number),
-  expiresAt: json.optional(json.number),
-  priority: json.optional(json.number),
-  deliveriesMax: json.optional(json.natural),
-  stalls: json.optional(json.natural),
-  /** The worker of the latest attempt. */
-  worker: json.optional(json.string),
-  startedAt: json.optional(json.number),
-  finishedAt: json.optional(json.number),
   /** The times to show, while the partition's append time is ahead of the cluster time. */
   clusterTimes: json.optional(
     json.object({
@@ -84,12 +82,6 @@ const jobReport = json.object({
       finishedAt: json.optional(json.number),
     }),
   ),
-  /** Only in a list: the start of the message's value, and its size in bytes. */
-  preview: json.optional(json.string),
-  sizeBytes: json.optional(json.natural),
-  /** Only in a list, like `dedupKey`: the result of `jobNameOf`. */
-  name: json.optional(json.string),
-  dedupKey: json.optional(json.string),
   /** Never in a list: the message is stored, and the consumer's filter rejects it. */
   isRejected: json.optional(json.boolean),
   /** The job is `unknown`, although its message is stored and matches the consumer's filter. */

@@ -6,6 +6,7 @@ import {
   type JobReport,
   type JobView,
   type KeyedJobId,
+  REPORTED_JOB_FIELDS,
 } from '@sluice/contracts'
 import { scheduledKeyOfTicket } from '@sluice/domain'
 import { hasFragileNumbers, RawJson } from '@sluice/foundation'
@@ -17,67 +18,50 @@ export interface JobViewPage {
   readonly next?: string
 }
 
+/** The reported fields in the order of a response, which differs from the schema's only in that `expires_at` follows `retry_at`. */
+const FIELDS = REPORTED_JOB_FIELDS.toSorted((a, b) => rankOf(a.field) - rankOf(b.field))
+
+function rankOf(name: string): number {
+  return REPORTED_JOB_FIELDS.findIndex(({ field }) => field === (name === 'expires_at' ? 'retry_at' : name))
+}
+
 /** A job whose message is gone has no timestamp, so it keeps the `id` of the request. */
 export function storedJobView(
   { topic, group, id }: JobGroup & { readonly id?: JobId },
   partition: PartitionInfo,
   report: JobReport,
 ): JobView {
-  const {
-    offset,
-    timestamp,
-    state,
-    attempts,
-    key,
-    progress,
-    result,
-    resultError,
-    error,
-    lastError,
-    expiresAt,
-    priority,
-    deliveriesMax,
-    stalls,
-    worker,
-    version,
-    preview,
-    sizeBytes,
-  } = report
-  const { retryAt, startedAt, finishedAt } = report.clusterTimes ?? report
+  const { offset, timestamp } = report
   const position: JobId = { kind: 'stored', partition: partition.number, offset, timestamp: timestamp ?? 0 }
   // The message may be gone, or older than the feature `receiptIds`.
   const ticketId = id?.kind === 'key' && id.ticket !== undefined ? formatJobId(id, topic) : undefined
-  return {
-    ...idFieldsOf(
-      formatJobId(timestamp === undefined ? (id ?? position) : position, topic),
-      report.receiptId ?? ticketId,
-    ),
-    topic,
-    group,
-    state,
-    attempts,
-    ...(key !== undefined && { key }),
-    ...(progress !== undefined && { progress: new RawJson(progress) }),
-    ...(progress !== undefined && hasFragileNumbers(progress) && { progress_text: progress }),
-    ...(result !== undefined && result !== '' && { result: new RawJson(result) }),
-    ...(result !== undefined && hasFragileNumbers(result) && { result_text: result }),
-    ...(resultError !== undefined && { result_error: resultError }),
-    ...(error !== undefined && { error }),
-    ...(lastError !== undefined && { last_error: lastError }),
-    ...(timestamp !== undefined && { published_at: timestamp }),
-    ...(startedAt !== undefined && { started_at: startedAt }),
-    ...(finishedAt !== undefined && { finished_at: finishedAt }),
-    ...(retryAt !== undefined && { retry_at: retryAt }),
-    ...(expiresAt !== undefined && { expires_at: expiresAt }),
-    ...(priority !== undefined && { priority }),
-    ...(deliveriesMax !== undefined && { max_deliveries: deliveriesMax }),
-    ...(stalls !== undefined && { stalls }),
-    ...(worker !== undefined && { worker }),
-    ...titleFieldsOf(report),
-    ...(preview !== undefined && { message_preview: preview }),
-    ...(sizeBytes !== undefined && { message_bytes: sizeBytes }),
-    version,
+  const jobId = formatJobId(timestamp === undefined ? (id ?? position) : position, topic)
+  const view: Record<string, unknown> = idFieldsOf(jobId, report.receiptId ?? ticketId)
+  view['topic'] = topic
+  view['group'] = group
+  view['state'] = report.state
+  view['attempts'] = report.attempts
+  addReportedFields(view, withClusterTimes(report))
+  view['version'] = report.version
+  return view as JobView
+}
+
+function addReportedFields(view: Record<string, unknown>, report: JobReport): void {
+  for (const { key, field, type } of FIELDS) {
+    const value = report[key]
+    if (value === undefined) continue
+    if (type !== 'json') view[field] = value
+    else if (typeof value === 'string' && value !== '') {
+      view[field] = new RawJson(value)
+      if (hasFragileNumbers(value)) view[`${field}_text`] = value
+    }
   }
+}
+
+function withClusterTimes(report: JobReport): JobReport {
+  if (report.clusterTimes === undefined) return report
+  const { retryAt, startedAt, finishedAt } = report.clusterTimes
+  return { ...report, retryAt, startedAt, finishedAt }
 }
 
 function idFieldsOf(jobId: string, receiptId = jobId): Pick<JobView, 'job_id' | 'receipt_id'> {

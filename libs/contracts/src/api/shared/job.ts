@@ -1,10 +1,11 @@
 import { DEFAULT_GROUP, type TopicName } from '@sluice/domain'
-import Type from 'typebox'
+import Type, { type TOptional } from 'typebox'
 import { required, withDefault } from '../../definition/fields.js'
 import type { ResponseBody } from '../../definition/operation.js'
 import { validated } from '../../definition/request.js'
 import { Count, Strict, Text } from '../../definition/response.js'
 import { integer, NAME, nonEmptyString, STRING } from '../../definition/value-types.js'
+import { JOB_FIELDS, type JobField, type JobFieldType } from '../../job-fields.js'
 import { type JobId, parseJobId } from '../../job-id.js'
 import { WAIT_MS_MAX } from '../../parsers/consume-request.js'
 import { mergedFields } from '../../request-fields.js'
@@ -52,9 +53,18 @@ export function mergedInput(query: unknown, body: unknown = {}): unknown {
   return typeof body === 'object' && !Array.isArray(body) ? mergedFields(query, body) : body
 }
 
-const Json = (description: string) => Type.Optional(Type.Unknown({ title: 'JSON', description }))
-const Time = (description: string) =>
-  Type.Optional(Type.Integer({ description: `${description}, in milliseconds since the epoch.` }))
+const SCHEMAS = {
+  text: Text,
+  count: Count,
+  integer: (description: string) => Type.Integer({ description }),
+  time: (description: string) =>
+    Type.Integer({ description: `${description}, in milliseconds since the epoch.` }),
+  json: (description: string) => Type.Unknown({ title: 'JSON', description }),
+} satisfies Record<JobFieldType, unknown>
+
+const optionalFields = Object.fromEntries(
+  JOB_FIELDS.map(({ field, type, description }) => [field, Type.Optional(SCHEMAS[type](description))]),
+) as { [Row in JobField as Row['field']]: TOptional<ReturnType<(typeof SCHEMAS)[Row['type']]>> }
 
 export const OtherGroups = Type.Optional(
   Type.Array(GroupName, {
@@ -91,43 +101,7 @@ export const Job = Strict(
       },
     ),
     attempts: Count('Number of attempts, including a running one. It is 0 after an ack without `results`.'),
-    key: Type.Optional(Text('The message key.')),
-    progress: Json('The latest progress that the worker reported.'),
-    progress_text: Type.Optional(Text('Like `result_text`, for the progress.')),
-    result: Json('The result of a completed job. Its numbers have the digits that the worker sent.'),
-    result_text: Type.Optional(
-      Text(
-        'The JSON of the result as a string. Present only if a parser that uses 64-bit floats would change a number, such as 9007199254740993 or 10.50.',
-      ),
-    ),
-    result_error: Type.Optional(Text('Why the result of a completed job was not stored.')),
-    error: Type.Optional(Text('The error of the latest failed attempt, or `expired` after the deadline.')),
-    last_error: Type.Optional(Text('The error of the latest failed attempt, if the job has expired since.')),
-    published_at: Time('The timestamp of the message, once it is in the topic'),
-    started_at: Time('When the latest attempt started, unless an ack without `results` has ended it'),
-    finished_at: Time('When the job finished, if its final state is stored'),
-    stack: Type.Optional(
-      Text(
-        'The stack trace of a failed job. Only the status of a single job has it, with the scope `consume` on the dead-letter topic.',
-      ),
-    ),
-    retry_at: Time('When the backoff of a retrying job ends'),
-    priority: Type.Optional(
-      Type.Integer({ description: "The job's priority, unless it is 0 or its message was deleted." }),
-    ),
-    max_deliveries: Type.Optional(Count("The job's own delivery limit, which overrides the group's.")),
-    stalls: Type.Optional(
-      Count('In a group with `max_stalls`: how many leases of an unfinished job have expired.'),
-    ),
-    expires_at: Time('The deadline for starting the job'),
-    deliver_at: Time('When a delayed job is due'),
-    worker: Type.Optional(Text('The worker of the latest attempt.')),
-    name: Type.Optional(
-      Text('Only in a list: up to 256 bytes of the header `name`, or else of the header `type`.'),
-    ),
-    dedup_key: Type.Optional(Text('Only in a list: the dedup key of the message.')),
-    message_preview: Type.Optional(Text('Only in a list: the start of the message value, decoded as UTF-8.')),
-    message_bytes: Type.Optional(Count('Only in a list: the size of the message value.')),
+    ...optionalFields,
     other_groups: OtherGroups,
     version: Text('An opaque token that changes with the status.'),
   },

@@ -43,45 +43,21 @@ export function listRows(jobs: readonly JobStatus[]): Rows {
   ]
 }
 
-/** Gives the fields their names in the HTTP API, which `--json` uses in every command. */
-export function jobJson(job: JobStatus): object {
-  const {
-    id,
-    receiptId,
-    maxDeliveries,
-    progressText,
-    resultText,
-    resultError,
-    lastError,
-    retryAt,
-    deliverAt,
-    expiresAt,
-    publishedAt,
-    startedAt,
-    finishedAt,
-    dedupKey,
-    messagePreview,
-    otherGroups,
-    ...others
-  } = job
-  return {
-    job_id: id,
-    receipt_id: receiptId,
+/**
+ * Gives the fields their names in the HTTP API, which `--json` uses in every command. Those are the client library's names in snake
+ * case. The fields with a name of one word are printed first.
+ */
+export function jobJson({ id, receiptId, progressText, resultText, ...others }: JobStatus): object {
+  const fields = Object.entries({
     ...others,
     ...(progressText !== undefined && { progress: new RawJson(progressText) }),
     ...(resultText !== undefined && { result: new RawJson(resultText) }),
-    max_deliveries: maxDeliveries,
-    result_error: resultError,
-    last_error: lastError,
-    retry_at: retryAt,
-    deliver_at: deliverAt,
-    expires_at: expiresAt,
-    published_at: publishedAt,
-    started_at: startedAt,
-    finished_at: finishedAt,
-    dedup_key: dedupKey,
-    message_preview: messagePreview,
-    other_groups: otherGroups,
+  }).map(([key, value]) => [key.replaceAll(/[A-Z]/g, '_$&').toLowerCase(), value] as const)
+  return {
+    job_id: id,
+    receipt_id: receiptId,
+    ...Object.fromEntries(fields.filter(([name]) => !name.includes('_'))),
+    ...Object.fromEntries(fields.filter(([name]) => name.includes('_'))),
   }
 }
 

@@ -161,6 +161,11 @@ export class Pass {
     this.#parts.served.served(this.request.consumer.id, number)
   }
 
+  /** Makes the consumer's next request from an idle worker start at this partition, which has withheld a job for one. */
+  withheld({ number }: PartitionInfo): void {
+    this.#parts.served.withheld(this.request.consumer.id, number)
+  }
+
   /** @param fatal an error that takes precedence over other failures */
   stop(fatal?: Error): void {
     this.#isStopped = true
@@ -209,7 +214,16 @@ export class Pass {
 
   /** Reads one partition at a time until the response is full. If that yields nothing, retries those that failed. */
   takeSerially(partitions: readonly PartitionInfo[], source: PartitionSource): Promise<void> {
-    return this.takeInOrder(this.ordered(partitions), source)
+    const { consumer, hasOthers } = this.request
+    const ordered = this.ordered(partitions)
+    const first =
+      hasOthers || ordered.length < 2 ? undefined : this.#parts.served.takeWithholding(consumer.id)
+    if (first === undefined) return this.takeInOrder(ordered, source)
+    const rankOf = ({ number }: PartitionInfo): number => (number === first ? 0 : 1)
+    return this.takeInOrder(
+      ordered.toSorted((a, b) => rankOf(a) - rankOf(b)),
+      source,
+    )
   }
 
   /** Like `takeSerially`, in the given order. */

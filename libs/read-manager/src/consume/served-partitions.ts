@@ -4,12 +4,22 @@ const CONSUMERS_MAX = 50_000
 /** Remembers the partition that last served each consumer, so that its partitions are read in round-robin order. */
 export class ServedPartitions {
   readonly #numbers = new Map<number, number>()
+  /** The partition that has last withheld a job until a worker is idle, by consumer id. */
+  readonly #withholding = new Map<number, number>()
 
   served(consumerId: number, partitionNumber: number): void {
-    if (this.#numbers.get(consumerId) === partitionNumber) return
-    this.#numbers.delete(consumerId)
-    this.#numbers.set(consumerId, partitionNumber)
-    if (this.#numbers.size > CONSUMERS_MAX) this.#numbers.delete(this.#numbers.keys().next().value!)
+    remember(this.#numbers, consumerId, partitionNumber)
+  }
+
+  withheld(consumerId: number, partitionNumber: number): void {
+    remember(this.#withholding, consumerId, partitionNumber)
+  }
+
+  /** Returns and forgets the number of the partition for which a worker of the consumer has drained. */
+  takeWithholding(consumerId: number): number | undefined {
+    const partitionNumber = this.#withholding.get(consumerId)
+    if (partitionNumber !== undefined) this.#withholding.delete(consumerId)
+    return partitionNumber
   }
 
   /**
@@ -28,4 +38,11 @@ export class ServedPartitions {
     if (!turned.some(isLast)) return turned
     return [...turned.filter((partition) => !isLast(partition)), ...turned.filter(isLast)]
   }
+}
+
+function remember(numbers: Map<number, number>, consumerId: number, partitionNumber: number): void {
+  if (numbers.get(consumerId) === partitionNumber) return
+  numbers.delete(consumerId)
+  numbers.set(consumerId, partitionNumber)
+  if (numbers.size > CONSUMERS_MAX) numbers.delete(numbers.keys().next().value!)
 }

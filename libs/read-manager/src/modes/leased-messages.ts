@@ -51,6 +51,8 @@ export class LeasedMessages {
   readonly counts = new Map<number, number>()
   /** The response has an isolated last attempt. It must get no other message, whose crash could use up that attempt. */
   hasLast = false
+  /** That attempt follows an expired lease, so its job may have crashed a process. */
+  followsExpiry = false
   /** A last attempt was left out, because the worker is processing other messages. */
   lastWaits = false
   /** A job that must not wait in a prefetch buffer was delivered or left out. */
@@ -82,6 +84,8 @@ export class LeasedMessages {
     if (response.skipped > 0) pass.skipped.set(partition.name, response.skipped)
     const messages = await messagesOf(partition, response)
     if (response.parts.length > 0 || response.skipped > 0) pass.delivered(partition)
+    if (response.lastWaits && !this.lastWaits) pass.withheld(partition)
+    this.lastWaits ||= response.lastWaits
     this.avoidsPrefetch ||= response.avoidsPrefetch === true
     const dead = messages.filter(({ part }) => !this.#isLive(part))
     const live = messages.filter(({ part }) => this.#isLive(part))
@@ -119,6 +123,7 @@ export class LeasedMessages {
     )
     this.counts.set(partition.groupId, (this.counts.get(partition.groupId) ?? 0) + 1)
     this.hasLast ||= isLast
+    if (isLast) this.followsExpiry = part.followsExpiry === true
   }
 
   /**
@@ -135,10 +140,7 @@ export class LeasedMessages {
         .partitions(consumer.topic)
         .find((one) => one.groupId === raftGroupId)
       if (partition === undefined || !isCurrent || !this.#fits(response)) leftOut.add(raftGroupId)
-      else {
-        await this.addAll((await this.receive(partition, response)).live)
-        this.lastWaits ||= response.lastWaits
-      }
+      else await this.addAll((await this.receive(partition, response)).live)
     }
     return leftOut
   }

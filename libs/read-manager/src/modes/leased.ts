@@ -45,9 +45,6 @@ export const leased: Mode = async (parts, pass) => {
       shares?.delete(partition)
       const { live, moved } = await messages.receive(partition, response)
       await messages.addAll(live)
-      messages.lastWaits ||= response.lastWaits
-      // Stopping makes the next request start closer to a last attempt that waits for an idle worker, so it is not
-      // starved.
       if ((response.lastWaits && !defersLast) || messages.hasLast) pass.stop()
       if (response.hasMore === true)
         moves.set(

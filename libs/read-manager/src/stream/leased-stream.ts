@@ -10,6 +10,7 @@ import type { MemberPartitions } from '../leases/member-partitions.js'
 import { namedEvent, openEvents, SILENCE } from './server-events.js'
 import { StreamCaller } from './stream-caller.js'
 import { throwUnlessTransient, RETRY_MS, SILENCE_MS, type StreamClient } from './stream-client.js'
+import { StreamIsolation } from './stream-isolation.js'
 import { UnsettledMessages } from './unsettled-messages.js'
 
 export interface LeasedStreamParts {
@@ -34,6 +35,8 @@ export interface LeasedStreamRequest {
 
 /** The heartbeat interval of a member whose stream is at `messagesMax`. */
 const HEARTBEAT_MS = 1000
+/** The pause after an empty response while a job is deferred. Long polls return at once then, so the stream would spin. */
+const DEFERRING_POLL_MS = 200
 
 /**
  * Streams leased messages to a client, up to its limit of unacknowledged messages. When the client disconnects,
@@ -46,11 +49,7 @@ export class LeasedStream {
   readonly #client: StreamClient
   readonly #caller: StreamCaller
   readonly #unsettled: UnsettledMessages
-  /**
-   * True while the client holds, or is about to receive, a message on its last delivery attempt. It then receives no
-   * other messages.
-   */
-  #isAlone = false
+  readonly #isolation: StreamIsolation
   #lastWriteMs: number
 
   constructor(parts: LeasedStreamParts, request: LeasedStreamRequest, client: StreamClient) {
@@ -59,11 +58,12 @@ export class LeasedStream {
     this.#client = client
     this.#caller = new StreamCaller(client)
     this.#unsettled = new UnsettledMessages({ ...parts, consumerId: request.identity.consumerId })
+    this.#isolation = new StreamIsolation(this.#unsettled, parts.clock)
     this.#lastWriteMs = parts.clock.monotonic()
   }
 
   get #room(): number {
-    return (this.#isAlone ? 1 : this.#request.messagesMax) - this.#unsettled.count
+    return this.#isolation.pauseMs() > 0 ? 0 : this.#request.messagesMax - this.#unsettled.count
   }
 
   /**
@@ -74,7 +74,8 @@ export class LeasedStream {
     const { longPoll, metadata } = this.#parts
     try {
       while (!this.#client.gone && !longPoll.isStopped && !this.#unsettled.hasExpired) {
-        if (this.#room > 0) await this.#sendNext(this.#room)
+        const room = this.#room
+        if (room > 0) await this.#sendNext(room)
         else await this.#awaitRoom()
         this.#caller.forget()
       }
@@ -90,6 +91,7 @@ export class LeasedStream {
     const { consumeService } = this.#parts
     const { identity, member } = this.#request
     const requestId = randomId()
+    const defersLast = this.#isolation.isDeferring || undefined
     let consumed: Consumed
     try {
       consumed = await consumeService.consume({
@@ -97,6 +99,8 @@ export class LeasedStream {
         requestId,
         messagesMax,
         member,
+        hasOthers: this.#unsettled.count > 0 || undefined,
+        defersLast,
         caller: this.#caller,
         waitMs: SILENCE_MS,
         isRetry: false,
@@ -108,19 +112,20 @@ export class LeasedStream {
       return
     }
     const { consumer, messages, skipped, receipt, leased } = consumed
-    const hasLast = leased!.hasLast
-    const isTooMany = hasLast && this.#unsettled.count + messages.count > 1
-    if (this.#client.gone || this.#unsettled.hasExpired || isTooMany) {
+    if (this.#client.gone || this.#unsettled.hasExpired) {
       consumeService.undelivered(receipt)
-      this.#isAlone = isTooMany
       return
     }
+    const { hasLast, lastWaits, avoidsPrefetch, followsExpiry } = leased!
+    if (lastWaits && !defersLast) this.#isolation.drain()
     if (skipped.size > 0) await this.#write(namedEvent('skipped', Object.fromEntries(skipped)))
     if (messages.count === 0) {
+      if (lastWaits && defersLast) await delay(DEFERRING_POLL_MS)
       await this.#breakSilence()
       return
     }
-    this.#isAlone = hasLast
+    // A fragile job only has to start at once, which it does in an idle client. Later jobs may run beside it.
+    if (hasLast && (followsExpiry || !avoidsPrefetch)) this.#isolation.hold()
     this.#unsettled.add(requestId, leased!.counts)
     const end = Buffer.from(`,"lease_ms":${consumer.leases!.leaseMs}}`)
     const events = messages.each.map((message) => Buffer.concat([message.subarray(0, -1), end]))
@@ -135,7 +140,11 @@ export class LeasedStream {
     // Transient errors are ignored: the member keeps its partitions while the coordinator is unavailable.
     if (member !== undefined) await members.readBy(consumer, member).catch(throwUnlessTransient)
     const caller = new CallerWatch(this.#caller, clock)
-    const timeoutMs = member === undefined ? SILENCE_MS : HEARTBEAT_MS
+    const pauseMs = this.#isolation.pauseMs()
+    const timeoutMs = Math.min(
+      member === undefined ? SILENCE_MS : HEARTBEAT_MS,
+      pauseMs > 0 ? pauseMs : Infinity,
+    )
     await longPoll.wait(consumer, (wake) => [this.#watchRoom(wake)], { timeoutMs, caller })
     await this.#breakSilence()
   }

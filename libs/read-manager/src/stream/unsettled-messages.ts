@@ -51,6 +51,11 @@ export class UnsettledMessages {
     return this.#hasExpired
   }
 
+  /** Returns the ids of the requests that leased the unsettled messages. */
+  requestIds(): ReadonlySet<string> {
+    return new Set([...this.#groups.values()].flatMap(({ requests }) => [...requests.keys()]))
+  }
+
   /** @param counts the number of messages, by Raft group id */
   add(requestId: string, counts: ReadonlyMap<number, number>): void {
     for (const [raftGroupId, count] of counts) {

@@ -1,6 +1,7 @@
 import { endedWithin, systemClock } from '@sluice/foundation'
 import type { Available, ConsumerLeases, Rank } from '@sluice/partition'
 import { FiledPass, LEASED_AT_ONCE } from './filed-pass.js'
+import { lastAttemptOf } from './last-attempts.js'
 import type { Next, PassParts, Step } from './lease-step.js'
 import { hasUnfiled, type PriorityFiling } from './priority-filing.js'
 import { PriorityReadAhead } from './priority-read-ahead.js'
@@ -60,7 +61,7 @@ export class PriorityPass extends FiledPass<Rank> {
     const [range] = rankedRanges(leader, leases, 1, this.#skipped)
     const jobs = this.#listedBefore(range, leases)
     if (jobs.length > 0) return this.leaseFiled(jobs, leases, now)
-    if (range !== undefined) return this.#leaseRange(range, leases, now)
+    if (range !== undefined) return this.#leaseRange(this.#preferIsolated(range, leases), leases, now)
     return catchUp === undefined ? this.ranges.end() : this.#awaitFiling(catchUp.ended)
   }
 
@@ -79,6 +80,19 @@ export class PriorityPass extends FiledPass<Rank> {
     return this.#skipped.size === 0
       ? jobs
       : jobs.filter(({ offset }) => !this.#skipped.has(offset)).slice(0, countMax)
+  }
+
+  /** As in `OffsetPass`, among the redeliveries of one priority. */
+  #preferIsolated(first: RankedRange, leases: ConsumerLeases): RankedRange {
+    const { leader, request, leased } = this.parts
+    if (request.hasOthers || leased.count > 0 || request.sharesLast !== true) return first
+    const isolated = rankedRanges(leader, leases, request.messagesMax, this.#skipped).find(
+      ({ priority, earlier }) =>
+        priority === first.priority &&
+        earlier?.isolation === 'required' &&
+        lastAttemptOf(leader.replica, request, earlier) === 'alone',
+    )
+    return isolated ?? first
   }
 
   #leaseRange(range: Available, leases: ConsumerLeases, now: number): Step {

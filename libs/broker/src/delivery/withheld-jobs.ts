@@ -24,6 +24,11 @@ export function noteWithheld(leader: PartitionLeader, consumerId: number, job: W
   if (jobs.size > CONSUMERS_MAX) jobs.delete(jobs.keys().next().value!)
 }
 
+/** The job may no longer be available. */
+export function hasWithheld(leader: PartitionLeader, consumerId: number): boolean {
+  return withheldJobs.get(leader)?.has(consumerId) === true
+}
+
 /**
  * Returns the withheld job if the request is from an idle worker, which receives it out of order. Otherwise the jobs that
  * have overtaken it during the drain would make the worker drain again, forever.

@@ -10,7 +10,7 @@ import { PriorityFiling } from '../delivery/priority-filing.js'
 import { FILING_WAIT_MS } from '../delivery/priority-pass.js'
 import { nextPriorities } from '../delivery/ranked-jobs.js'
 import { TimeOrderedLeases } from '../delivery/time-ordered-leases.js'
-import { withheldFor } from '../delivery/withheld-jobs.js'
+import { hasWithheld, withheldFor } from '../delivery/withheld-jobs.js'
 import { bounded, type CallParts, handlers, leaderOf, reading, replicaOf } from './call-parts.js'
 import { fetchesOf } from './cursor-calls.js'
 
@@ -37,7 +37,10 @@ export const LEASE_HANDLERS = handlers({
     if (!followsPriorities(termsOf(parts, raftGroupId, consumerId))) return []
     const catchUp = new PriorityFiling(leader, parts.fetches, consumerId).file()
     if (catchUp !== undefined) await endedWithin([catchUp.ended], FILING_WAIT_MS)
-    return nextPriorities(leader, consumerId, Math.min(countMax, CONSUMED_MESSAGES_MAX))
+    const counts = nextPriorities(leader, consumerId, Math.min(countMax, CONSUMED_MESSAGES_MAX))
+    return counts.length > 0 && hasWithheld(leader, consumerId)
+      ? [...counts, [counts.at(-1)![0], 0] as const]
+      : counts
   },
 
   SUBSCRIBE(parts, given, { connection }) {

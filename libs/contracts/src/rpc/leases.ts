@@ -226,7 +226,10 @@ export const LEASE_RPCS = {
     request: leaseRequest,
     response: leaseResponse,
   }),
-  /** Returns the priorities of a consumer's next jobs, each with its number of jobs, highest first. Needs the feature `jobOptions`. */
+  /**
+   * Returns the priorities of a consumer's next jobs, each with its number of jobs, highest first. Needs the feature `jobOptions`.
+   * A last entry without jobs shows that the partition has withheld a job for an idle worker. It has no effect on version 0.9.0.
+   */
   NEXT_PRIORITIES: partitionRpc({
     method: 620,
     retry: 'query',

@@ -62,7 +62,13 @@ export const leased: Mode = async (parts, pass) => {
     await pass.takeSerially(some, source)
     if (!needsRanking || shares !== undefined || pass.messages.count > 0) return
     const all = pass.ordered(directory.partitions(consumer.topic))
-    shares = await priorityShares(parts, pass, all)
+    const ranking = await priorityShares(parts, pass, all)
+    // An unranked request receives either the withheld job or nothing.
+    for (const partition of pass.request.hasOthers === true ? [] : ranking.withholding) {
+      await pass.takeInOrder([partition], source)
+      if (pass.messages.count > 0) return
+    }
+    shares = ranking.shares
     const ranked = [...shares.keys()]
     const others = some.filter(({ groupId }) => !ranked.some((one) => one.groupId === groupId))
     await pass.takeInOrder([...ranked, ...pass.ordered(others)], source)

@@ -6,16 +6,22 @@ import type { ModeParts } from './mode.js'
 /** The timeout for a partition that has failed recently. */
 const SUSPECT_MS = 100
 
+interface Ranking {
+  /** The number of jobs to take from each partition, the most urgent partition first. */
+  readonly shares: Map<PartitionInfo, number>
+  /** The partitions that have withheld a job for an idle worker. */
+  readonly withholding: readonly PartitionInfo[]
+}
+
 /**
  * Divides a request among the partitions that have the most urgent jobs. Equal priorities follow the order of `partitions`.
  * The result is only advice, because other workers lease at the same time.
- * @returns the number of jobs to take from each of those partitions, the most urgent partition first
  */
 export async function priorityShares(
   parts: ModeParts,
   pass: Pass,
   partitions: readonly PartitionInfo[],
-): Promise<Map<PartitionInfo, number>> {
+): Promise<Ranking> {
   const responses = await Promise.all(partitions.map((partition) => nextPriorities(parts, pass, partition)))
   const offers = responses.flatMap((counts, i) =>
     counts.map(([priority, count]) => ({ priority, count, partition: partitions[i]! })),
@@ -27,7 +33,7 @@ export async function priorityShares(
     shares.set(partition, (shares.get(partition) ?? 0) + Math.min(count, room))
     room -= count
   }
-  return shares
+  return { shares, withholding: partitions.filter((_, i) => responses[i]!.at(-1)?.[1] === 0) }
 }
 
 async function nextPriorities(

@@ -1,3 +1,22 @@
+/*
+ * The path of a job from `add()` to `completed`:
+ *
+ * 1. BullMQ calls the factory below for each `Queue`, `Worker` and `QueueEvents`, and gets a `SluiceBackend`
+ *    (`backend/backend.ts`). The backends of one queue share a `SharedQueue` (`queue/shared-queue.ts`), which creates the
+ *    topic (`topic-name.ts`), its group and the side topics.
+ * 2. `add()` reaches `jobs/producer.ts`, which checks a custom id (`rules/ids.ts`), and publishes the job's data with its
+ *    options in the header `bullmq` (`rules/envelope.ts`). The job is now durable.
+ * 3. A worker calls `moveToActive()` in `backend/processing.ts`. `worker/job-source.ts` starts the native worker of
+ *    `worker/feed.ts`, which receives the message, refreshes the notes (`queue/notes.ts`), and offers the message.
+ * 4. `worker/job-source.ts` takes the message, builds BullMQ's job (`jobs/job-json.ts`), and keeps a lock (`queue/lock.ts`).
+ *    The client library extends the lease while BullMQ runs the processor.
+ * 5. BullMQ calls `moveToCompleted()` in `backend/processing.ts`. `worker/attempts.ts` claims the lock, acknowledges the
+ *    message with the result, and waits for the broker's confirmation. The worker then emits `completed`.
+ * 6. `queue/event-writer.ts` publishes that event, and `queue/event-reader.ts` passes it to each `QueueEvents`.
+ * 7. `worker/housekeeping.ts` later applies `removeOnComplete` (`jobs/trims.ts`, `jobs/hiding.ts`).
+ *
+ * The functions in `rules/` make no requests, so their tests need no cluster.
+ */
 import type { Sluice } from '@sluice/client'
 import type { BackendFactory, QueueOptions } from 'bullmq'
 import { SluiceBackend } from './backend/backend.js'

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 
-/** It leaves room for the suffixes of a queue's other topics. */
+/** A queue name that can be its topic's name. The length leaves room for the suffixes of the queue's other topics. */
 const PLAIN_NAME = /^\w[\w.-]{0,159}$/
 const RESERVED_SUFFIX = /\.(?:dead|bullmq-\w+)$/
 

@@ -2,7 +2,7 @@
 export class Wakeup {
   readonly #waiters = new Set<() => void>()
 
-  /** @param other also ends the wait when it settles */
+  /** Resolves at the next `wakeAll()`, after the timeout, or when `other` settles. */
   wait(timeoutMs: number, other?: Promise<unknown>): Promise<void> {
     return new Promise((resolve) => {
       const wake = (): void => {

@@ -1,5 +1,6 @@
 // What BullMQ's own suite cannot check: native clients, separate processes, and whatever it tests with a fake clock.
-import { beforeEach, describe, expect, test } from '@jest/globals'
+import { subscribe } from 'node:diagnostics_channel'
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import { sluiceBackend } from '@sluice/bullmq'
 import { delay } from '@sluice/foundation'
 import {
@@ -21,6 +22,12 @@ const DAY = 86_400_000
 
 let queue: Queue
 let queueCount = 0
+
+const violations: unknown[] = []
+subscribe('sluice:invariant', (error) => void violations.push(error))
+afterEach(() => {
+  expect(violations.splice(0)).toEqual([])
+})
 
 useCluster()
 beforeEach(async () => {

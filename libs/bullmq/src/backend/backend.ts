@@ -1,30 +1,74 @@
-import type { IQueueBackend, JobJson, StreamReadRaw } from 'bullmq'
+import { EventEmitter } from 'node:events'
+import type {
+  IQueueBackend,
+  JobJson,
+  JobProgress,
+  JobState,
+  JobType,
+  QueueEventsOptions,
+  RetryJobOpts,
+  RetryOptions,
+  StreamReadRaw,
+  WorkerOptions,
+} from 'bullmq'
+import { noFlows, unsupported } from '../errors.js'
 import { Producer } from '../jobs/producer.js'
 import { EventReader } from '../queue/event-reader.js'
 import { Presence } from '../queue/presence.js'
 import { perSecond, recordLimiter } from '../queue/rate-limit.js'
-import type { QueueParts } from './setting-methods.js'
-import { WorkerMethods } from './worker-methods.js'
+import type { SharedQueue } from '../queue/shared-queue.js'
+import type { NextJob } from '../worker/job-source.js'
+import { JobEdits, type JobRef } from './job-edits.js'
+import { JobQueries } from './job-queries.js'
+import { JobSchedulers, type SchedulerArguments } from './job-schedulers.js'
+import { type Delay, type Finish, type Finished, Processing } from './processing.js'
+import { QueueSettings } from './queue-settings.js'
 
-interface BackendParts extends QueueParts {
+interface BackendParts {
+  readonly queue: SharedQueue
+  readonly name: string
+  readonly options: WorkerOptions & QueueEventsOptions
   readonly isWorker: boolean
   readonly readsEvents: boolean
   readonly onClose: () => void
 }
 
-/** The backend of one `Queue`, `Worker` or `QueueEvents`. Each of its base classes implements one part of the interface. */
-export class SluiceBackend extends WorkerMethods implements IQueueBackend {
+/** The backend of one `Queue`, `Worker` or `QueueEvents`. It opens and closes its parts, and delegates BullMQ's calls to them. */
+export class SluiceBackend extends EventEmitter implements IQueueBackend {
+  readonly qualifiedName: string
+  readonly keys = {}
+  readonly minimumBlockTimeout = 0.001
   closing: Promise<void> | undefined
   readonly #parts: BackendParts
-  readonly #producer = new Producer(this.queue)
-  readonly #presence = new Presence(this.queue.notes)
-  readonly #reader = new EventReader(this.queue.sluice, this.queue.events.topic)
+  readonly #queue: SharedQueue
+  readonly #producer: Producer
+  readonly #processing: Processing
+  readonly #queries: JobQueries
+  readonly #edits: JobEdits
+  readonly #settings: QueueSettings
+  readonly #schedulers: JobSchedulers
+  readonly #presence: Presence
+  readonly #reader: EventReader
   #opened: Promise<void> | undefined
 
   constructor(parts: BackendParts) {
-    super(parts)
+    super()
+    const { queue, name, options } = parts
+    this.qualifiedName = `${options.prefix ?? 'bull'}:${name}`
     this.#parts = parts
-    if (parts.readsEvents) this.queue.readers.add(this.#reader)
+    this.#queue = queue
+    this.#producer = new Producer(queue)
+    this.#processing = new Processing(queue, options, {
+      ready: () => this.waitUntilReady(),
+      onError: (error) => this.emit('error', error),
+    })
+    this.#queries = new JobQueries(queue, (id) => this.toKey(id))
+    this.#settings = new QueueSettings(queue)
+    this.#edits = new JobEdits(queue, this.#settings)
+    this.#schedulers = new JobSchedulers(queue, options)
+    this.#presence = new Presence(queue.notes)
+    this.#reader = new EventReader(queue.sluice, queue.events.topic)
+    if (parts.readsEvents) queue.readers.add(this.#reader)
   }
 
   waitUntilReady(): Promise<void> {
@@ -42,14 +86,23 @@ export class SluiceBackend extends WorkerMethods implements IQueueBackend {
     return this.close()
   }
 
-  clientName(suffix = ''): string {
-    return `${this.queue.topic}${suffix}`
+  toKey(type: string): string {
+    return `${this.qualifiedName}:${type}`
   }
 
-  /** Opening announces the name. `readEvents()` reports a failure, because BullMQ retries only that call. */
+  clientName(suffix = ''): string {
+    return `${this.#queue.topic}${suffix}`
+  }
+
+  /**
+   * Opens the backend, which announces the client's name. A failure is left to `readEvents()`, because BullMQ retries only
+   * that call.
+   */
   setName(): Promise<void> {
     return this.waitUntilReady().catch(() => undefined)
   }
+
+  // Adding jobs
 
   async addJob(job: JobJson): Promise<string> {
     return (await this.#producer.add([job]))[0]!
@@ -62,9 +115,11 @@ export class SluiceBackend extends WorkerMethods implements IQueueBackend {
     )
   }
 
+  // Events
+
   async publishEvent(fields: Record<string, string | number>): Promise<string> {
-    await this.queue.ready()
-    return `${await this.queue.events.topic.append(undefined, JSON.stringify([fields]))}-1`
+    await this.#queue.ready()
+    return `${await this.#queue.events.topic.append(undefined, JSON.stringify([fields]))}-1`
   }
 
   async readEvents(_lastId: string, timeoutMs: number): Promise<StreamReadRaw> {
@@ -72,14 +127,329 @@ export class SluiceBackend extends WorkerMethods implements IQueueBackend {
     return [[this.toKey('events'), await this.#reader.read(timeoutMs > 0 ? timeoutMs : Infinity)]]
   }
 
-  async #open(): Promise<void> {
-    const { name, limiter, lastEventId } = this.options
+  // Starting and ending attempts
 
-    await this.queue.ready()
+  moveToActive(token: string): Promise<NextJob> {
+    return this.#processing.moveToActive(token)
+  }
+
+  waitForJob(timeoutSeconds: number): Promise<{ member: string; score: number }> {
+    return this.#processing.waitForJob(timeoutSeconds)
+  }
+
+  disconnectBlocking(): Promise<void> {
+    return this.#processing.disconnectBlocking()
+  }
+
+  reconnectBlocking(): Promise<void> {
+    return this.#processing.reconnectBlocking()
+  }
+
+  moveToCompleted(...args: Finish<unknown>): Promise<Finished> {
+    return this.#processing.moveToCompleted(...args)
+  }
+
+  moveToFailed(...args: Finish<string>): Promise<Finished> {
+    return this.#processing.moveToFailed(...args)
+  }
+
+  moveToDelayed(...args: Delay): Promise<NextJob | undefined> {
+    return this.#processing.moveToDelayed(...args)
+  }
+
+  retryJob(jobId: string, lifo: boolean, token?: string, options?: RetryJobOpts): Promise<void> {
+    return this.#processing.retryJob(jobId, lifo, token, options)
+  }
+
+  moveJobFromActiveToWait(jobId: string, token?: string): Promise<number> {
+    return this.#processing.moveJobFromActiveToWait(jobId, token)
+  }
+
+  moveStalledJobsToWait(): Promise<string[]> {
+    return this.#processing.moveStalledJobsToWait()
+  }
+
+  extendLock(id: string, token: string, durationMs: number): Promise<number> {
+    return this.#processing.extendLock(id, token, durationMs)
+  }
+
+  extendLocks(ids: string[], tokens: string[], durationMs: number): Promise<string[]> {
+    return this.#processing.extendLocks(ids, tokens, durationMs)
+  }
+
+  // Reading jobs
+
+  getJobData(id: string): Promise<JobJson | undefined> {
+    return this.#queries.getJobData(id)
+  }
+
+  getState(id: string): Promise<JobState | 'unknown'> {
+    return this.#queries.getState(id)
+  }
+
+  isJobInState(state: string, id: string): Promise<boolean> {
+    return this.#queries.isJobInState(state, id)
+  }
+
+  isFinished(id: string, withValue?: boolean): Promise<number | [number, string]> {
+    return this.#queries.isFinished(id, withValue)
+  }
+
+  getDeduplicationJobId(id: string): Promise<string | null> {
+    return this.#queries.getDeduplicationJobId(id)
+  }
+
+  getJobLogs(
+    id: string,
+    start: number,
+    end: number,
+    isAscending: boolean,
+  ): Promise<{ logs: string[]; count: number }> {
+    return this.#queries.getJobLogs(id, start, end, isAscending)
+  }
+
+  getCounts(types: JobType[], dueBefore?: number): Promise<number[]> {
+    return this.#queries.getCounts(types, dueBefore)
+  }
+
+  getCountsPerPriority(priorities: number[]): Promise<number[]> {
+    return this.#queries.getCountsPerPriority(priorities)
+  }
+
+  getRanges(types: JobType[], start?: number, end?: number, isAscending?: boolean): Promise<[string][]> {
+    return this.#queries.getRanges(types, start, end, isAscending)
+  }
+
+  getClientList(): Promise<string[]> {
+    return this.#queries.getClientList()
+  }
+
+  // Changing and removing jobs
+
+  updateData(job: JobRef, data?: unknown): Promise<void> {
+    return this.#edits.updateData(job, data)
+  }
+
+  updateProgress(jobId: string, progress: JobProgress): Promise<void> {
+    return this.#edits.updateProgress(jobId, progress)
+  }
+
+  addLog(id: string, row: string, keepCount?: number): Promise<number> {
+    return this.#edits.addLog(id, row, keepCount)
+  }
+
+  clearLogs(id: string, keep?: number): Promise<void> {
+    return this.#edits.clearLogs(id, keep)
+  }
+
+  changeDelay(jobId: string, delayMs: number): Promise<void> {
+    return this.#edits.changeDelay(jobId, delayMs)
+  }
+
+  promote(jobId: string): Promise<void> {
+    return this.#edits.promote(jobId)
+  }
+
+  promoteJobs(): Promise<number> {
+    return this.#edits.promoteJobs()
+  }
+
+  retryFinishedJob(job: JobRef, state: string, options?: RetryOptions): Promise<void> {
+    return this.#edits.retryFinishedJob(job, state, options)
+  }
+
+  retryFinishedJobs(state?: string, count?: number, time?: number): Promise<number> {
+    return this.#edits.retryFinishedJobs(state, count, time)
+  }
+
+  remove(jobId: string): Promise<number> {
+    return this.#edits.remove(jobId)
+  }
+
+  drain(includesDelayed: boolean): Promise<void> {
+    return this.#edits.drain(includesDelayed)
+  }
+
+  cleanJobsByState(type: string, time: number, limit?: number): Promise<string[]> {
+    return this.#edits.cleanJobsByState(type, time, limit)
+  }
+
+  obliterate(options: { readonly force: boolean }): Promise<number> {
+    return this.#edits.obliterate(options)
+  }
+
+  // The pause, metadata and rate limits
+
+  pause(isPaused: boolean): Promise<void> {
+    return this.#settings.pause(isPaused)
+  }
+
+  setQueueMeta(values: Record<string, string | number>): Promise<number> {
+    return this.#settings.setQueueMeta(values)
+  }
+
+  removeQueueMetaFields(fields: string[]): Promise<number> {
+    return this.#settings.removeQueueMetaFields(fields)
+  }
+
+  getQueueMeta(): Promise<Record<string, string>> {
+    return this.#settings.getQueueMeta()
+  }
+
+  getQueueMetaFields(fields: string[]): Promise<(string | null)[]> {
+    return this.#settings.getQueueMetaFields(fields)
+  }
+
+  getQueueMetaField(field: string): Promise<string | null> {
+    return this.#settings.getQueueMetaField(field)
+  }
+
+  hasQueueMetaField(field: string): Promise<boolean> {
+    return this.#settings.hasQueueMetaField(field)
+  }
+
+  setRateLimit(durationMs: number): Promise<void> {
+    return this.#settings.setRateLimit(durationMs)
+  }
+
+  removeRateLimitKey(): Promise<number> {
+    return this.#settings.removeRateLimitKey()
+  }
+
+  getRateLimitTtl(maxJobs?: number): Promise<number> {
+    return this.#settings.getRateLimitTtl(maxJobs)
+  }
+
+  // Job schedulers
+
+  addJobScheduler(...args: SchedulerArguments): Promise<[string, number]> {
+    return this.#schedulers.addJobScheduler(...args)
+  }
+
+  updateJobSchedulerNextMillis(): Promise<null> {
+    return this.#schedulers.updateJobSchedulerNextMillis()
+  }
+
+  removeJobScheduler(id: string): Promise<number> {
+    return this.#schedulers.removeJobScheduler(id)
+  }
+
+  getJobScheduler(id: string): Promise<[string[] | null, string | null]> {
+    return this.#schedulers.getJobScheduler(id)
+  }
+
+  isJobScheduler(id: string): Promise<boolean> {
+    return this.#schedulers.isJobScheduler(id)
+  }
+
+  getJobSchedulerData(id: string): Promise<Record<string, string>> {
+    return this.#schedulers.getJobSchedulerData(id)
+  }
+
+  getJobSchedulersRange(start: number, end: number, isAscending: boolean): Promise<string[]> {
+    return this.#schedulers.getJobSchedulersRange(start, end, isAscending)
+  }
+
+  getJobSchedulersCount(): Promise<number> {
+    return this.#schedulers.getJobSchedulersCount()
+  }
+
+  // Features that Sluice lacks. No job has children, so a read of them finds none.
+
+  forQueue(): never {
+    throw noFlows('FlowProducer')
+  }
+
+  parseNodeKey(): never {
+    throw noFlows('getFlow()')
+  }
+
+  addFlow(): Promise<never> {
+    return Promise.reject(noFlows('FlowProducer'))
+  }
+
+  moveToWaitingChildren(): Promise<never> {
+    return Promise.reject(noFlows('moveToWaitingChildren()'))
+  }
+
+  removeUnprocessedChildren(): Promise<never> {
+    return Promise.reject(noFlows('removeUnprocessedChildren()'))
+  }
+
+  removeChildDependency(): Promise<never> {
+    return Promise.reject(noFlows('removeChildDependency()'))
+  }
+
+  paginate(): Promise<never> {
+    return Promise.reject(noFlows('getDependencies()'))
+  }
+
+  getDependencies(): Promise<never> {
+    return Promise.reject(noFlows('getDependencies()'))
+  }
+
+  getDependencyCounts(_id: string, types: string[]): Promise<number[]> {
+    return Promise.resolve(types.map(() => 0))
+  }
+
+  getProcessedChildrenValues(): Promise<Record<string, string>> {
+    return Promise.resolve({})
+  }
+
+  getIgnoredChildrenFailures(): Promise<Record<string, string>> {
+    return Promise.resolve({})
+  }
+
+  changePriority(): Promise<never> {
+    return Promise.reject(
+      unsupported('changePriority()', 'Remove the job, and add it with the new priority.'),
+    )
+  }
+
+  removeDeduplicationKey(): Promise<never> {
+    return Promise.reject(
+      unsupported('removeDeduplicationKey()', 'Remove the job, which frees its deduplication id.'),
+    )
+  }
+
+  deleteDeduplicationKey(): Promise<never> {
+    return this.removeDeduplicationKey()
+  }
+
+  trimEvents(): Promise<never> {
+    return Promise.reject(
+      unsupported('trimEvents()', 'Change the retention of the topic whose name ends in ".bullmq-events".'),
+    )
+  }
+
+  /** Returns BullMQ's result for a queue without metrics, because workers reject the option `metrics`. */
+  getMetrics(): Promise<[string[], string[], number]> {
+    return Promise.resolve([[], [], 0])
+  }
+
+  /** Returns false, because no queue has a global concurrency. */
+  isMaxed(): Promise<boolean> {
+    return Promise.resolve(false)
+  }
+
+  /** Returns the number of leftover Redis keys that were removed, which is always 0. */
+  removeOrphanedJobs(): Promise<number> {
+    return Promise.resolve(0)
+  }
+
+  removeDeprecatedPriorityKey(): Promise<number> {
+    return Promise.resolve(0)
+  }
+
+  // Opening and closing
+
+  async #open(): Promise<void> {
+    const { name, limiter, lastEventId } = this.#parts.options
+    await this.#queue.ready()
     if (this.#parts.readsEvents) await Promise.all([this.#reader.open(lastEventId), this.#announce(':qe')])
     if (this.#parts.isWorker)
       await Promise.all([
-        recordLimiter(this.queue, limiter ? perSecond(limiter) : 0),
+        recordLimiter(this.#queue, limiter ? perSecond(limiter) : 0),
         this.#announce(name === undefined ? '' : `:w:${name}`),
       ])
     this.emit('ready')
@@ -90,14 +460,14 @@ export class SluiceBackend extends WorkerMethods implements IQueueBackend {
   }
 
   async #close(): Promise<void> {
-    this.queue.readers.delete(this.#reader)
+    this.#queue.readers.delete(this.#reader)
     await Promise.all([
-      this.source.close(),
+      this.#processing.close(),
       this.#reader.close(),
       this.#producer.flush(),
       this.#presence.withdraw(),
     ])
-    await this.queue.events.flush()
+    await this.#queue.events.flush()
     this.#parts.onClose()
     this.emit('close')
   }

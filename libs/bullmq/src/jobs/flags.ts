@@ -1,8 +1,11 @@
 import type { JobsOptions } from 'bullmq'
-import { keepOf, keepsNothing } from '../keep.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
+import { keepOf, keepsNothing } from '../rules/keep.js'
 
-/** Call it before a job with these options is published. */
+/**
+ * Records in the notes that the queue has jobs with a priority, or jobs that are hidden as they complete. Counts, lists and
+ * trims scan for such jobs only if the flag is set, so it must be stored before the job is published.
+ */
 export async function raiseFlags(
   queue: SharedQueue,
   { priority = 0, removeOnComplete }: JobsOptions,

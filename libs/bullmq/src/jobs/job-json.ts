@@ -2,11 +2,12 @@ import type { JobData, JobStatus, Message } from '@sluice/client'
 import type { JobJson, JobProgress } from 'bullmq'
 import { STALLED_TOO_OFTEN } from '../errors.js'
 import type { Notes } from '../queue/notes.js'
-import { envelopeOf, idOf } from './envelope.js'
+import { envelopeOf } from '../rules/envelope.js'
+import { idOf } from '../rules/ids.js'
 
 type Content = Pick<JobData, 'headers' | 'bytes'>
 
-/** Returns a job as of its latest note. */
+/** Returns BullMQ's record of a job from its message and its notes, without what only the broker's status has. */
 export function baseJson(notes: Notes, receiptId: string, content: Content, publishedAt: number): JobJson {
   const { headers } = content
   const envelope = envelopeOf(headers)
@@ -44,6 +45,7 @@ export function startedJson(notes: Notes, message: Message): JobJson {
   return job
 }
 
+/** Returns BullMQ's record of a job in any state, from its status, its message and its notes. */
 export function storedJson(notes: Notes, status: JobStatus, content: Content): JobJson {
   const { receiptId, state, attempts, startedAt, finishedAt, stack } = status
   const job = baseJson(notes, receiptId, content, status.publishedAt ?? 0)
@@ -66,18 +68,19 @@ export function storedJson(notes: Notes, status: JobStatus, content: Content): J
   return processedBy === undefined ? job : { ...job, processedBy }
 }
 
+/** Returns the JSON of a completed job's result, which is in a note if it was too large for the ack. */
 export function resultOf(notes: Notes, { receiptId, result }: JobStatus): string {
   return result === undefined ? (notes.get('result', receiptId) ?? 'null') : JSON.stringify(result)
 }
 
-/** The broker stores only the start of a long error. */
+/** Returns a failed job's error message. The broker stores only the start of a long message, so the note's text is preferred. */
 export function failedReasonOf(notes: Notes, { receiptId, error = STALLED_TOO_OFTEN }: JobStatus): string {
   if (error.startsWith('The lease expired before')) return STALLED_TOO_OFTEN
   const whole = notes.get('history', receiptId)?.failedReason ?? ''
   return whole.startsWith(error) ? whole : error
 }
 
-/** BullMQ parses the data, so a native producer's value that is not JSON becomes a string. */
+/** Returns a job's data as JSON. BullMQ parses the data, so a native producer's value that is not JSON becomes a string. */
 function dataOf({ headers, bytes }: Content): string {
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString()
   try {

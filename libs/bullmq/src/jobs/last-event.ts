@@ -3,10 +3,10 @@ import type { JobStatus } from '@sluice/client'
 import { ignoring } from '../errors.js'
 import type { QueueEvent } from '../queue/event-writer.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
+import { isFinished, isGone } from '../rules/states.js'
 import { failedReasonOf, resultOf } from './job-json.js'
-import { isFinished, isGone } from './lookup.js'
 
-/** How long a worker's own event may take. */
+/** How long to wait for the worker's own event before the broker's status replaces it. */
 const GRACE_MS = 1000
 
 /** Waits until the broker reports a job's end, and returns the matching event. */
@@ -31,6 +31,6 @@ export async function lastEventOf(
     return { event: 'completed', jobId, returnvalue: resultOf(queue.notes, status), prev: 'active' }
   if (status.state === 'failed')
     return { event: 'failed', jobId, failedReason: failedReasonOf(queue.notes, status), prev: 'active' }
-  // Only the job's own listeners receive an event with this name.
+  // An event with this name rejects `waitUntilFinished()`, but does not reach the queue's `failed` listeners.
   return { event: `failed:${jobId}`, failedReason: `Job ${jobId} was removed.` }
 }

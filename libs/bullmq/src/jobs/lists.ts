@@ -1,12 +1,15 @@
 import type { JobStatus } from '@sluice/client'
+import { firstOf } from '../first-of.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
-import { firstOf, rangeOf } from '../range.js'
-import { idOf } from './envelope.js'
-import { isCleaned, isHidden, stateOf } from './lookup.js'
+import { idOf } from '../rules/ids.js'
+import { countToRead, isWaitingType, type Range, selectRange } from '../rules/ranges.js'
+import { byPriority, stateOf } from '../rules/states.js'
+import { isCleaned, isHidden } from './hiding.js'
 import { nextTicks } from './schedulers.js'
 
-/** The number of jobs that a count or a list examines to tell apart what the broker does not. */
+/** The most jobs that a count or a list scans to separate states that the broker counts together. */
 const SCANNED_MAX = 1000
+/** The most ids in `SharedQueue.listed`. */
 const REMEMBERED_MAX = 100_000
 
 /** Lists the jobs of one of BullMQ's types: finished ones with the latest first, and the others with the oldest first. */
@@ -23,13 +26,14 @@ export async function* jobsOfType(queue: SharedQueue, type: string): AsyncGenera
       if (stateOf(job) === (type === 'wait' ? 'waiting' : type)) yield job
 }
 
-/** A job stays `retrying` after its backoff, when BullMQ calls it waiting. */
+/** Returns the jobs whose backoff has ended, among the first `limit` retrying jobs. BullMQ counts these jobs as waiting. */
 export async function dueRetries({ native }: SharedQueue, limit = SCANNED_MAX): Promise<JobStatus[]> {
   return (await firstOf(native.jobs({ state: 'retrying' }), limit)).filter(
     (job) => stateOf(job) !== 'delayed',
   )
 }
 
+/** Lists the visible completed jobs, with the latest first. The list ends after `hiddenMax` hidden jobs. */
 export async function* completedJobs(
   { native, notes }: SharedQueue,
   hiddenMax = SCANNED_MAX,
@@ -47,10 +51,6 @@ async function prioritizedJobs({ native, notes }: SharedQueue, data: boolean): P
   if (notes.get('flag', 'priorities') === undefined) return []
   const jobs = await firstOf(native.jobs({ state: ['waiting', 'retrying'], limit: SCANNED_MAX, data }))
   return jobs.filter((job) => stateOf(job) === 'prioritized').sort(byPriority)
-}
-
-export function byPriority(a: JobStatus, b: JobStatus): number {
-  return b.priority! - a.priority!
 }
 
 async function* waitingJobs(queue: SharedQueue, isAscending: boolean): AsyncGenerator<JobStatus> {
@@ -77,34 +77,26 @@ async function delayedJobs(queue: SharedQueue, count: number): Promise<{ id: str
   return [...jobs, ...ticks].sort((a, b) => a.dueAt - b.dueAt)
 }
 
-interface Range {
-  readonly start: number
-  readonly end: number
-  readonly isAscending: boolean
+/** Returns BullMQ's ids for a range of the jobs of one type. */
+export async function listIds(queue: SharedQueue, type: string, range: Range): Promise<string[]> {
+  return selectRange(type, await readIds(queue, type, range), range)
 }
 
-export async function listIds(
-  queue: SharedQueue,
-  type: string,
-  { start, end, isAscending }: Range,
-): Promise<string[]> {
-  const needed = start < 0 || end < 0 ? Infinity : end + 1
-  const idsOf = (jobs: readonly JobStatus[]): string[] => jobs.map((job) => remember(queue, job))
-  const select = (ids: string[], isInOrder: boolean): string[] =>
-    rangeOf(isInOrder ? ids : ids.reverse(), start, end)
-  if (type === 'wait' || type === 'waiting')
-    return select(idsOf(await firstOf(waitingJobs(queue, isAscending), needed)), true)
-  if (type === 'prioritized') return select(idsOf(await prioritizedJobs(queue, true)), isAscending)
-  const isInOrder = isAscending === (type === 'active' || type === 'delayed')
-  const count = isInOrder ? needed : Infinity
-  if (type === 'delayed')
-    return select(
-      (await delayedJobs(queue, count)).map(({ id }) => id),
-      isInOrder,
-    )
-  return select(idsOf(await firstOf(jobsOfType(queue, type), count)), isInOrder)
+/** Reads enough ids to select the range from. */
+async function readIds(queue: SharedQueue, type: string, range: Range): Promise<string[]> {
+  const count = countToRead(type, range)
+  if (type === 'delayed') return (await delayedJobs(queue, count)).map(({ id }) => id)
+  const jobs =
+    type === 'prioritized'
+      ? await prioritizedJobs(queue, true)
+      : await firstOf(
+          isWaitingType(type) ? waitingJobs(queue, range.isAscending) : jobsOfType(queue, type),
+          count,
+        )
+  return jobs.map((job) => remember(queue, job))
 }
 
+/** Returns a count for each of BullMQ's types. With `dueBefore`, a delayed job counts only if it is due before that time. */
 export async function countJobs(
   queue: SharedQueue,
   types: readonly string[],
@@ -116,7 +108,7 @@ export async function countJobs(
     counts.waiting.count + due > 0 && types.some((type) => ['wait', 'waiting', 'prioritized'].includes(type))
   const prioritized = splitsWaiting ? (await prioritizedJobs(queue, false)).length : 0
   const countOf = async (type: string): Promise<number> => {
-    if (type === 'wait' || type === 'waiting') return Math.max(counts.waiting.count + due - prioritized, 0)
+    if (isWaitingType(type)) return Math.max(counts.waiting.count + due - prioritized, 0)
     if (type === 'prioritized') return prioritized
     if (type === 'active' || type === 'failed') return counts[type].count
     if (type === 'completed') return countCompleted(queue, counts.completed.count)
@@ -137,7 +129,7 @@ async function countCompleted(queue: SharedQueue, storedCount: number): Promise<
   return Math.max(storedCount - notes.names('removed').length, 0)
 }
 
-/** Returns BullMQ's id of a listed job. */
+/** Returns BullMQ's id of a listed job, and remembers Sluice's id for the lookup that follows. */
 function remember({ listed }: SharedQueue, job: JobStatus): string {
   const id = idOf(job.receiptId, job.data?.headers)
   if (id !== job.receiptId) listed.set(id, job.id)

@@ -1,77 +1,23 @@
-import { createHash } from 'node:crypto'
 import type { JobData, JobStatus } from '@sluice/client'
-import type { JobState } from 'bullmq'
 import { ignoring, missingJob } from '../errors.js'
+import { firstOf } from '../first-of.js'
 import type { Notes } from '../queue/notes.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
-import { firstOf } from '../range.js'
-import { type FinalState, type Keep, KEEP_OPTIONS, keepOf, keepsNothing } from '../keep.js'
-import { envelopeOf } from './envelope.js'
+import { isReceiptId, keyOf, parseTickId, tickHeaders } from '../rules/ids.js'
+import { isGone, stateOf } from '../rules/states.js'
+import { isHidden } from './hiding.js'
 
 export type FoundJob = JobStatus & { readonly data: JobData }
 
-const POSITION = /^(.+)\.[1-9]\d{0,8}:\d{1,15}:\d{1,16}$/
-const TICKET = /^ticket:(?:[\da-f-]{36}|\d{1,15}\.\d{1,15}):.{0,200}$/s
-const TICK = /^repeat:(.+):(\d{1,15})$/s
-
-/** Returns a valid dedup key or schedule id for any string. */
-export function keyOf(id: string): string {
-  return Buffer.byteLength(id) <= 200 && id.isWellFormed()
-    ? id
-    : createHash('sha256').update(id).digest('hex')
-}
-
-/** A custom id never has exactly one colon, so it cannot collide with this key. */
-export function deduplicationKeyOf(id: string): string {
-  return keyOf(`deduplication:${id.replaceAll('%', '%25').replaceAll(':', '%3A')}`)
-}
-
-export function isFinished({ state }: Pick<JobStatus, 'state'>): boolean {
-  return state === 'completed' || state === 'failed'
-}
-
-export function isGone({ state }: Pick<JobStatus, 'state'>): boolean {
-  return state === 'unknown' || state === 'cancelled'
-}
-
-/** A log cannot delete one completed job, so a removed one is hidden until retention deletes it. */
-export function isHidden(notes: Notes, job: JobStatus): boolean {
-  if (job.state !== 'completed') return false
-  if (isCleaned(notes, job) || notes.get('removed', job.receiptId) === true) return true
-  return keepsNothing(ruleOf(notes, job, 'completed'))
-}
-
-/** Returns the job's own `removeOnComplete` or `removeOnFail`, or else the workers'. */
-export function ruleOf(notes: Notes, job: JobStatus, state: FinalState): Keep {
-  return keepOf(envelopeOf(job.data?.headers).opts[KEEP_OPTIONS[state]] ?? notes.get('keep', state))
-}
-
-/** On Redis, such a job is active until its lock expires. */
+/** Returns whether the job waits for the end of a lock that its closed worker held. On Redis, such a job is still active. */
 export function isInterrupted(notes: Notes, job: JobStatus): boolean {
   return stateOf(job) === 'delayed' && notes.get('history', job.receiptId)?.endedInStall === true
 }
 
-export function isCleaned(notes: Notes, job: JobStatus): boolean {
-  return timeOf(job) < (notes.get('time', 'cleanedBefore') ?? 0)
-}
-
-/** Returns the time from which a job's age counts. */
-export function timeOf(job: JobStatus): number {
-  return job.finishedAt ?? envelopeOf(job.data?.headers).timestamp ?? job.publishedAt ?? 0
-}
-
-export function stateOf({ state, priority = 0, retryAt = 0 }: JobStatus): JobState | 'unknown' {
-  if (state === 'retrying' && retryAt > Date.now()) return 'delayed'
-  if (state === 'waiting' || state === 'retrying') return priority === 0 ? 'waiting' : 'prioritized'
-
-  if (state === 'cancelling') return 'active'
-  return state === 'cancelled' ? 'unknown' : state
-}
-
-/** Finds a job by BullMQ's id, even a hidden one, and refreshes the notes. */
+/** Finds a job by BullMQ's id, even if it is hidden, and refreshes the notes. */
 export async function findStatus(queue: SharedQueue, id: string): Promise<JobStatus | undefined> {
   await queue.ready()
-  const isReceipt = POSITION.exec(id)?.[1] === queue.topic || TICKET.test(id)
+  const isReceipt = isReceiptId(id, queue.topic)
   let found: JobStatus | undefined
   for (const candidate of [isReceipt ? id : undefined, `key:${keyOf(id)}`, queue.listed.get(id)]) {
     if (candidate === undefined || candidate === 'key:' || found !== undefined) continue
@@ -83,8 +29,9 @@ export async function findStatus(queue: SharedQueue, id: string): Promise<JobSta
   return found === undefined || isGone(found) ? undefined : found
 }
 
+/** Finds a visible job by BullMQ's id, with its data. */
 export async function findJob(queue: SharedQueue, id: string): Promise<FoundJob | undefined> {
-  // Programs in JavaScript also pass numbers.
+  // JavaScript programs also pass a number as the id.
   const status = await findStatus(queue, (id as string | number).toString())
   const data = status && (await queue.job(status.id).data().catch(ignoring('JOB_DATA_NOT_FOUND')))
   if (status === undefined || data === undefined) return undefined
@@ -98,16 +45,7 @@ export async function requireJob(queue: SharedQueue, id: string, command: string
   return job
 }
 
-export function parseTickId(id: string): { readonly schedulerId: string; readonly time: number } | undefined {
-  const match = TICK.exec(id)
-  return match === null ? undefined : { schedulerId: match[1]!, time: Number(match[2]) }
-}
-
-export function tickHeaders(schedulerId: string, time: number): Record<string, string> {
-  return { 'schedule-id': schedulerId, 'scheduled-at': new Date(time).toISOString() }
-}
-
-/** A tick has no dedup key of its own, and a failed job can outlive its key. */
+/** Scans for the jobs that no dedup key leads to: a scheduler's tick has no key, and a failed job can outlive its key. */
 async function search({ native }: SharedQueue, id: string): Promise<JobStatus | undefined> {
   const tick = parseTickId(id)
   const selection = tick

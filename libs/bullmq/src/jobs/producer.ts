@@ -3,14 +3,20 @@ import type { JobJson, JobsOptions } from 'bullmq'
 import { ignoring, unsupported } from '../errors.js'
 import { nextRunOf } from '../next-run.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
-import { type FinalState, keepsNothing } from '../keep.js'
-import { customIdOf, messageOptionsOf, uniqueJob } from './envelope.js'
+import { messageOptionsOf, uniqueJob } from '../rules/envelope.js'
+import { customIdOf, deduplicationKeyOf, keyOf } from '../rules/ids.js'
+import { type FinalState, keepsNothing } from '../rules/keep.js'
+import { isFinished, isGone } from '../rules/states.js'
 import { raiseFlags } from './flags.js'
-import { deduplicationKeyOf, findJob, isFinished, isGone, keyOf, ruleOf } from './lookup.js'
+import { ruleOf } from './hiding.js'
+import { findJob } from './lookup.js'
 import { removeJob } from './removal.js'
 import { trimRecent } from './trims.js'
 
-/** Adds jobs in call order. */
+/**
+ * Publishes jobs in call order. The checks of concurrent calls overlap, but a call publishes only after the earlier calls
+ * have started to publish.
+ */
 export class Producer {
   readonly #queue: SharedQueue
   /** Resolves when the latest job may be published. */
@@ -25,7 +31,7 @@ export class Producer {
     this.#queue = queue
   }
 
-  /** Returns the ids once the jobs are durable. An unsupported option rejects all of them. */
+  /** Adds jobs, and returns their ids once they are durable. An unsupported option in one job rejects all of them. */
   async add(jobs: readonly JobJson[], onAdded?: (index: number, id: string) => void): Promise<string[]> {
     const options = jobs.map(publishOptionsOf)
     const previous = this.#turn
@@ -35,6 +41,7 @@ export class Producer {
       () => previous,
     )
     const adding = checked.then(([exists]) =>
+      /** Waits for the ids of a bulk. Its jobs are published separately, so if only some fail, the error gives their indexes. */
       idsOf(
         jobs.map(async (job, index) => {
           const id =
@@ -54,7 +61,10 @@ export class Producer {
     await Promise.allSettled(this.#adding)
   }
 
-  /** Returns whether the job exists. A finished job has freed its dedup key, but keeps its custom id until it is removed. */
+  /**
+   * Raises the job's flags, and returns whether its custom id is taken. A finished job has freed its dedup key, but keeps
+   * its custom id until it is removed.
+   */
   async #prepare(options: JobsOptions): Promise<boolean> {
     await raiseFlags(this.#queue, options)
     const id = customIdOf(options)
@@ -63,7 +73,10 @@ export class Producer {
     return isFinished(status) ? this.#isKept(id) : !isGone(status)
   }
 
-  /** Redis removes jobs as a job finishes. A removal that is still outstanding here must not make a new job a duplicate. */
+  /**
+   * Returns whether a finished job still exists after the pending removals. Redis removes jobs as a job finishes, so a job
+   * that only awaits its trim must not make a new job a duplicate.
+   */
   async #isKept(id: string): Promise<boolean> {
     const queue = this.#queue
     const job = await findJob(queue, id)
@@ -124,6 +137,7 @@ function publishOptionsOf({ name, opts, timestamp }: JobJson): DelayOptions {
   }
 }
 
+/** Returns the dedup key for a custom id or a deduplication id, or the schedule id for a debounced job. */
 function uniquenessOf(options: JobsOptions): DelayOptions {
   const customId = customIdOf(options)
   if (options.deduplication === undefined) return customId === undefined ? {} : uniqueJob(keyOf(customId))

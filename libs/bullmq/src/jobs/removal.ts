@@ -1,12 +1,15 @@
 import { type JobStatus, SluiceError } from '@sluice/client'
 import { unsupported } from '../errors.js'
+import { firstOf } from '../first-of.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
-import { firstOf } from '../range.js'
-import { idOf } from './envelope.js'
-import { byPriority, completedJobs, dueRetries, jobsOfType } from './lists.js'
-import { isGone, isInterrupted, timeOf } from './lookup.js'
+import { type CleanRequest, planClean } from '../rules/cleaning.js'
+import { idOf } from '../rules/ids.js'
+import { isGone, timeOf } from '../rules/states.js'
+import { hideBefore, hideCompleted } from './hiding.js'
+import { completedJobs, dueRetries, jobsOfType } from './lists.js'
+import { isInterrupted } from './lookup.js'
 
-/** Returns false if a worker has the job. */
+/** Discards a failed job, hides a completed job, and cancels any other job. Returns false if a worker has the job. */
 export async function removeJob(queue: SharedQueue, job: JobStatus): Promise<boolean> {
   const { id, receiptId, state } = job
   if (state === 'active' || state === 'cancelling' || isInterrupted(queue.notes, job)) return false
@@ -16,7 +19,7 @@ export async function removeJob(queue: SharedQueue, job: JobStatus): Promise<boo
   return true
 }
 
-/** Removes the waiting jobs, and perhaps the delayed ones. */
+/** Removes the waiting jobs, and with `includesDelayed` also the delayed jobs. */
 export async function drain(queue: SharedQueue, includesDelayed: boolean): Promise<void> {
   const { native, notes } = queue
   const cancel = (...states: ('waiting' | 'delayed' | 'retrying')[]): Promise<unknown> =>
@@ -35,33 +38,15 @@ export async function drain(queue: SharedQueue, includesDelayed: boolean): Promi
   await Promise.all(retries.map((job) => removeJob(queue, job)))
 }
 
-/** Removes up to `limit` jobs from `time` or earlier, the oldest or most urgent first, and returns their ids. */
-export async function clean(
-  queue: SharedQueue,
-  type: string,
-  time: number,
-  limit: number,
-): Promise<string[]> {
+/** Removes the jobs that `planClean()` selects, and returns their ids. */
+export async function clean(queue: SharedQueue, request: CleanRequest): Promise<string[]> {
+  const { type } = request
   if (type === 'active') throw unsupported('clean() for active jobs', 'Use sluice.queue(topic).cancelJobs().')
-  const isLatestFirst = type === 'completed' || type === 'failed'
-  let old: JobStatus[] = []
-  for await (const job of type === 'completed' ? completedJobs(queue, Infinity) : jobsOfType(queue, type)) {
-    if (timeOf(job) <= time) old.push(job)
-    if (type === 'prioritized') {
-      if (old.length > 2 * limit) old = old.sort(byPriority).slice(0, limit)
-    } else if (!isLatestFirst && old.length >= limit) break
-    else if (old.length > 2 * limit) old = old.slice(-limit - 1)
-  }
-  if (isLatestFirst) old.reverse()
-  else if (type === 'prioritized') old.sort(byPriority)
-  const [selected, firstKept] = [old.slice(0, limit), old[limit]]
-  let hiddenBefore = 0
-  if (type === 'completed' && selected.length > 0) {
-    hiddenBefore = firstKept === undefined ? timeOf(selected.at(-1)!) + 1 : timeOf(firstKept)
-    await hideBefore(queue, hiddenBefore)
-  }
+  const jobs = type === 'completed' ? completedJobs(queue, Infinity) : jobsOfType(queue, type)
+  const { selected, hiddenBefore } = await planClean(jobs, request)
+  if (hiddenBefore !== undefined) await hideBefore(queue, hiddenBefore)
   const removed = await Promise.all(
-    selected.map(async (job) => timeOf(job) < hiddenBefore || removeJob(queue, job)),
+    selected.map(async (job) => timeOf(job) < (hiddenBefore ?? 0) || removeJob(queue, job)),
   )
   return selected
     .filter((_, index) => removed[index] === true)
@@ -82,15 +67,4 @@ export async function obliterate(queue: SharedQueue, force: boolean): Promise<vo
   }
   await hideCompleted(queue)
   await notes.delete('time', 'limitedUntil')
-}
-
-/** Hides every job that has completed so far. */
-export async function hideCompleted(queue: SharedQueue): Promise<void> {
-  const [latest] = await firstOf(queue.native.jobs({ state: 'completed', order: 'finished', limit: 1 }))
-  if (latest !== undefined) await hideBefore(queue, timeOf(latest) + 1)
-}
-
-export async function hideBefore({ notes }: SharedQueue, time: number): Promise<void> {
-  await notes.refresh()
-  if (time > (notes.get('time', 'cleanedBefore') ?? 0)) await notes.set('time', 'cleanedBefore', time)
 }

@@ -2,10 +2,10 @@ import type { ScheduleInfo, ScheduleOptions } from '@sluice/client'
 import type { JobJson, JobsOptions, RepeatableOptions } from 'bullmq'
 import { unsupported } from '../errors.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
-import { envelopeOf, messageOptionsOf, tickId, uniqueJob } from './envelope.js'
+import { envelopeOf, messageOptionsOf, uniqueJob } from '../rules/envelope.js'
+import { keyOf, parseTickId, tickHeaders, tickId } from '../rules/ids.js'
 import { raiseFlags } from './flags.js'
 import { baseJson } from './job-json.js'
-import { keyOf, parseTickId, tickHeaders } from './lookup.js'
 
 interface Scheduler {
   readonly id: string
@@ -16,7 +16,7 @@ interface Scheduler {
   readonly isDue: boolean
 }
 
-/** Marks a schedule whose first job was published beside it, because a schedule never ticks at once. */
+/** The header of a schedule whose first job was published separately, because a schedule never ticks immediately. */
 const EXTRA_RUN = 'bullmq-extra-run'
 
 /** Stores a job scheduler as a schedule. Returns the time of its next job. */
@@ -66,6 +66,10 @@ async function claimStart({ sluice, events }: SharedQueue, start: string): Promi
   return (await sluice.publish(events.topic.name, '[]', { dedupKey: keyOf(start) })).duplicate !== true
 }
 
+/**
+ * Returns a scheduler's cron pattern or interval, and its start. An unchanged interval keeps the start of the existing
+ * schedule.
+ */
 function timingOf(
   repeat: RepeatableOptions,
   existing: ScheduleInfo | undefined,
@@ -113,7 +117,7 @@ export function schedulerFields(schedule: ScheduleInfo): Record<string, string> 
   )
 }
 
-/** BullMQ shows each scheduler's next job as a delayed job. */
+/** Returns each active scheduler's next job, which BullMQ shows as a delayed job. */
 export async function nextTicks(
   queue: SharedQueue,
 ): Promise<{ readonly id: string; readonly dueAt: number }[]> {
@@ -121,6 +125,7 @@ export async function nextTicks(
   return active.map(({ id, deliverAt }) => ({ id: tickId(id, deliverAt), dueAt: deliverAt }))
 }
 
+/** Returns the job with this id if it is a scheduler's next job, for which no message exists yet. */
 export async function findNextTick(queue: SharedQueue, jobId: string): Promise<JobJson | undefined> {
   const tick = parseTickId(jobId)
   if (tick === undefined) return undefined

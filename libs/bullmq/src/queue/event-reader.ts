@@ -4,7 +4,10 @@ import { Wakeup } from '../wakeup.js'
 import type { QueueEvent } from './event-writer.js'
 import type { SideTopic } from './side-topic.js'
 
-/** The id is `<offset>-<index in the message>`. The fields alternate between names and values. */
+/**
+ * An event in the form of a Redis stream entry. The id is `<offset>-<index in the message>`, and the fields alternate
+ * between names and values.
+ */
 type Entry = [id: string, fields: string[]]
 
 const BUFFERED_MAX = 10_000
@@ -27,7 +30,7 @@ export class EventReader {
     this.#topic = topic
   }
 
-  /** Fixes the position, so that no later event is missed. */
+  /** Fixes the position from which events are read, so that no later event is missed. */
   async open(lastEventId = '$'): Promise<void> {
     const { end } = await this.#topic.bounds()
     if (lastEventId !== '$' && !(Number.parseInt(lastEventId) <= end))

@@ -4,7 +4,7 @@ import { DAY_MS, SideTopic } from './side-topic.js'
 export type QueueEvent = Readonly<Record<string, string | number | undefined>>
 
 const LINGER_MS = 10
-/** After a large batch, the next one waits longer, so that events compete less with acks. */
+/** The longer linger that follows a batch of more than `eventCount` events, so that events compete less with acks. */
 const BUSY = { eventCount: 50, lingerMs: 100 }
 const BATCH_CHARACTERS = 100_000
 
@@ -31,7 +31,7 @@ export class EventWriter {
     this.#timer ??= setTimeout(() => void this.flush(), this.#lingerMs)
   }
 
-  /** Never rejects, because the changes have succeeded. */
+  /** Publishes the current batch. It never rejects, because the changes that the events report have succeeded. */
   async flush(): Promise<void> {
     clearTimeout(this.#timer)
     this.#timer = undefined

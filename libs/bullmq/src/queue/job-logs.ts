@@ -2,7 +2,7 @@ import type { Sluice } from '@sluice/client'
 import { ignoring } from '../errors.js'
 import { DAY_MS, SideTopic } from './side-topic.js'
 
-/** Appends a row, and then keeps only the newest rows. */
+/** One message of the logs topic. It appends `row`, and then keeps only the newest `keep` rows. */
 interface Edit {
   readonly row?: string
   readonly keep?: number | undefined

@@ -7,9 +7,9 @@ export interface Lock {
   readonly job: JobJson
   readonly token: string
   readonly workerName: string
-  /** In monotonic milliseconds. */
+  /** The time at which the lock expires unless BullMQ renews it, in monotonic milliseconds. */
   expiresAt: number
-  /** Undefined until the rows of earlier attempts have been counted. */
+  /** The number of the job's log rows. It is undefined until the rows of earlier attempts have been counted. */
   logCount: number | undefined
   /** Frees the handler, and releases the message unless it is settled. */
   end(): void

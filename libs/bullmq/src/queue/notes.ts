@@ -1,49 +1,15 @@
 import { type Sluice, SluiceError } from '@sluice/client'
-import type { JobProgress } from 'bullmq'
 import { ignoring } from '../errors.js'
-import type { Keep } from '../keep.js'
 import { nextRunOf } from '../next-run.js'
+import { JOB_NOTES, type NoteKind, type NoteName, type NoteValue } from './note-table.js'
 import { DAY_MS, SideTopic } from './side-topic.js'
-
-/** BullMQ's view of a job's attempts, as of the last one that did not complete it. */
-export interface History {
-  readonly made: number
-  readonly started: number
-  readonly stalls: number
-  readonly endedInStall?: boolean
-  readonly failedReason?: string | undefined
-  readonly stacktrace?: string | undefined
-  readonly delayMs?: number | undefined
-}
-
-/** The value of each kind of note. The notes of a job are named by its receipt id. */
-interface Values {
-  readonly data: string
-  readonly progress: JobProgress
-  readonly history: History
-  /** The JSON of a result that is too large for an ack. */
-  readonly result: string
-  /** The end of a backoff that is too long for a nack. */
-  readonly dueAt: number
-  /** The argument of `changeDelay()`. */
-  readonly delayMs: number
-  readonly removed: true
-  /** The `removeOnComplete` or `removeOnFail` of the worker that has last finished a job without its own. */
-  readonly keep: Keep
-  readonly meta: string
-  readonly flag: true
-  readonly time: number
-  readonly rate: number
-  readonly client: { readonly name: string; readonly expiresAt: number }
-}
-
-export const JOB_NOTES = ['data', 'progress', 'history', 'result', 'dueAt', 'delayMs', 'removed'] as const
 
 const CHARACTERS_MAX = 64 * 1024 * 1024
 
 /**
  * The mutable state that a message cannot hold, in a compacted topic. Reads use a copy in memory, which `refresh()` updates.
- * A job that simply completes has no note.
+ * A write reaches the copy only with the next refresh. `note-table.ts` declares each note, and a job that simply completes
+ * has none.
  */
 export class Notes {
   readonly topic: SideTopic
@@ -56,21 +22,24 @@ export class Notes {
     this.topic = new SideTopic(sluice, `${topic}.bullmq-notes`, settings)
   }
 
-  /** If true, only essential notes are added, and those of finished jobs are evicted. */
+  /**
+   * Whether the notes use over half of their limit. Only essential notes are then added, and those of finished jobs are
+   * evicted.
+   */
   get isCrowded(): boolean {
     return this.#copy.characters > CHARACTERS_MAX / 2
   }
 
-  get<Kind extends keyof Values>(kind: Kind, name: string): Values[Kind] | undefined {
+  get<Kind extends NoteKind>(kind: Kind, name: NoteName<Kind>): NoteValue<Kind> | undefined {
     const json = this.#copy.kinds.get(kind)?.get(name)
-    return json === undefined ? undefined : (JSON.parse(json) as Values[Kind])
+    return json === undefined ? undefined : (JSON.parse(json) as NoteValue<Kind>)
   }
 
-  names(kind: keyof Values): string[] {
-    return [...(this.#copy.kinds.get(kind)?.keys() ?? [])]
+  names<Kind extends NoteKind>(kind: Kind): NoteName<Kind>[] {
+    return [...(this.#copy.kinds.get(kind)?.keys() ?? [])] as NoteName<Kind>[]
   }
 
-  async set<Kind extends keyof Values>(kind: Kind, name: string, value: Values[Kind]): Promise<void> {
+  async set<Kind extends NoteKind>(kind: Kind, name: NoteName<Kind>, value: NoteValue<Kind>): Promise<void> {
     const isFull = this.#copy.characters > CHARACTERS_MAX && JOB_NOTES.some((one) => one === kind)
     if (isFull && this.get(kind, name) === undefined) {
       const text = `Cannot store the ${kind} of job ${name}, because ${this.topic.name} holds 64 MiB. Let jobs finish, or remove some.`
@@ -79,11 +48,16 @@ export class Notes {
     await this.topic.append(`${kind}/${name}`, JSON.stringify(value))
   }
 
-  /** Refresh the copy first, because a note that it lacks is not deleted. */
-  async delete(kind: keyof Values, name: string): Promise<boolean> {
+  /** Deletes a note, and returns whether it existed. Refresh the copy first, because a note that the copy lacks is not deleted. */
+  async delete<Kind extends NoteKind>(kind: Kind, name: NoteName<Kind>): Promise<boolean> {
     if (this.get(kind, name) === undefined) return false
-    await this.topic.append(`${kind}/${name}`, undefined)
+    await this.writeTombstone(kind, name)
     return true
+  }
+
+  /** Deletes a note even if the copy does not have it. */
+  async writeTombstone<Kind extends NoteKind>(kind: Kind, name: NoteName<Kind>): Promise<void> {
+    await this.topic.append(`${kind}/${name}`, undefined)
   }
 
   async #refresh(): Promise<void> {

@@ -20,11 +20,11 @@ export class Presence {
     await renew()
   }
 
-  /** If this fails, the note expires. */
+  /** Deletes the client's note. A failure is ignored, because the note also expires. */
   async withdraw(): Promise<void> {
     if (this.#timer === undefined) return
     clearInterval(this.#timer)
-    await this.#notes.topic.append(`client/${this.#id}`, undefined).catch(() => undefined)
+    await this.#notes.writeTombstone('client', this.#id).catch(() => undefined)
   }
 }
 

@@ -18,7 +18,10 @@ export function limitedMsOf(notes: Notes): number {
   return Math.max((notes.get('time', 'limitedUntil') ?? 0) - Date.now(), 0)
 }
 
-/** A worker without a `limiter` removes the limit of an earlier worker, but not that of an operator. */
+/**
+ * Applies a worker's `limiter` to the group if it differs from the recorded rate. A worker without a `limiter` therefore
+ * removes the limit of an earlier worker, but not that of an operator.
+ */
 export async function recordLimiter({ notes, native }: SharedQueue, rate: number): Promise<void> {
   await notes.refresh()
   if (rate === (notes.get('rate', 'limiter') ?? 0)) return

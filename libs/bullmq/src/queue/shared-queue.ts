@@ -1,7 +1,7 @@
 import type { Job, Queue, Sluice } from '@sluice/client'
 import { ignoring } from '../errors.js'
+import type { Trim } from '../rules/keep.js'
 import { Sequence } from '../sequence.js'
-import type { Trim } from '../keep.js'
 import type { EventReader } from './event-reader.js'
 import { EventWriter } from './event-writer.js'
 import { JobLogs } from './job-logs.js'
@@ -26,12 +26,13 @@ export class SharedQueue {
   readonly events: EventWriter
   readonly statuses: Statuses
   readonly readers = new Set<EventReader>()
-  /** By BullMQ's job id. */
+  /** The locks of the jobs that run in this process, by BullMQ's job id. */
   readonly locks = new Map<string, Lock>()
   /** Sluice's ids of recently listed jobs, by BullMQ's id. BullMQ reads each listed job again. */
   readonly listed = new Map<string, string>()
-  /** The latest for each state and rule. */
+  /** The latest pending trim for each state and rule. */
   readonly trims = new Map<string, Trim>()
+  /** Runs trims and changes of a rule one at a time. */
   readonly trimming = new Sequence()
   readonly #raised = new Map<string, Promise<void>>()
   #created: Promise<void> | undefined
@@ -105,8 +106,9 @@ export class SharedQueue {
   }
 
   /**
-   * Returns the group's period, because that of the topic may be a default or another group's, which can fall. A topic
-   * that another process of this backend has just created needs none.
+   * Returns the `retentionAckedMs` for a new group on an existing topic. The group needs its own period, because the topic's
+   * may be a default or another group's, and can fall. A topic that another process of this backend has just created needs
+   * none.
    */
   async #periodForExistingTopic(): Promise<number | undefined> {
     const topic = await this.sluice.request('GET', `/topics/${encodeURIComponent(this.topic)}`)

@@ -25,13 +25,14 @@ export class SideTopic {
     this.#settings = settings
   }
 
+  /** Creates the topic if it is missing. An access key without the scope `admin` can use a topic that exists. */
   async create(): Promise<void> {
     await this.#sluice
       .createTopic(this.name, { ...ONE_PARTITION, ...this.#settings })
       .catch(ignoring('FORBIDDEN'))
   }
 
-  /** Returns the message's offset. Without a value, it is a tombstone. */
+  /** Appends a message, or a tombstone if there is no value, and returns its offset. */
   async append(key: string | undefined, value: string | undefined): Promise<number> {
     const options = value === undefined ? { key, tombstone: true } : { key }
     return (await this.#sluice.publish(this.name, value ?? null, options)).offset

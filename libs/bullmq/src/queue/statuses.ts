@@ -31,11 +31,14 @@ export class Statuses {
     this.#topic = topic
   }
 
-  /** @param id must be well-formed, or it fails the other reads too */
+  /**
+   * Returns a job's status, from a request that starts after this call. A malformed id also fails the other reads in that
+   * request.
+   */
   async read(id: string): Promise<BriefStatus> {
     for (;;) {
       this.#wanted.add(id)
-      // A response can omit jobs.
+      // A response can omit jobs, so the read repeats until it has this job.
       const status = (await this.#readWanted()).get(id)
       if (status !== undefined) return status
     }
@@ -52,7 +55,10 @@ export class Statuses {
     return statuses
   }
 
-  /** `request()` does not retry a POST that may have arrived, but this one only reads. */
+  /**
+   * Requests the statuses, with retries. The client library does not retry a POST that may have arrived, but this POST only
+   * reads.
+   */
   async #request(ids: readonly string[]): Promise<readonly Change[]> {
     const body = { jobs: ids.map((id) => ({ job_id: id })) }
     for (const deadline = performance.now() + RETRY_MS; ;)

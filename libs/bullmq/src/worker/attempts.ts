@@ -1,12 +1,13 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { UnrecoverableError } from '@sluice/client'
 import { lockMismatch, missingJob, missingLock, notInState } from '../errors.js'
-import { findJob, isGone, stateOf } from '../jobs/lookup.js'
+import { findJob } from '../jobs/lookup.js'
 import type { Lock } from '../queue/lock.js'
-import type { History } from '../queue/notes.js'
+import type { History } from '../queue/note-table.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { DAY_MS } from '../queue/side-topic.js'
 import type { BriefStatus } from '../queue/statuses.js'
+import { isGone, stateOf } from '../rules/states.js'
 
 /** How an attempt ends without completing its job. `retry` and `fail` use up an attempt. */
 export interface Ending {
@@ -43,7 +44,7 @@ export async function claimLock(
   return lock
 }
 
-/** Resolves when the completion is durable. */
+/** Acknowledges a job with its result, and resolves when the completion is durable. */
 export async function complete(queue: SharedQueue, lock: Lock, value: unknown): Promise<void> {
   const { message, job } = lock
   let returnvalue: string
@@ -57,7 +58,7 @@ export async function complete(queue: SharedQueue, lock: Lock, value: unknown): 
     else if (value !== undefined) result = JSON.parse(returnvalue)
     acked = message.ackAndWait({ result })
   } catch (error) {
-    // BullMQ now fails the attempt.
+    // The lock is restored, because BullMQ needs it to fail the attempt.
     queue.locks.set(job.id, lock)
     throw error
   }
@@ -66,19 +67,19 @@ export async function complete(queue: SharedQueue, lock: Lock, value: unknown): 
   queue.events.add('completed', { jobId: job.id, returnvalue, prev: 'active' })
 }
 
-/** An ack whose response was late or lost may still have completed the job. */
+/** Throws unless this attempt has completed the job. An ack whose response was late or lost may still have succeeded. */
 async function checkCompleted(queue: SharedQueue, lock: Lock, result: unknown): Promise<void> {
   const { message, job } = lock
   const status = await statusAfter(queue, lock)
   if (isGone(status)) throw missingJob(job.id, 'moveToFinished')
-  // A completed job does not name its worker.
+  // A completed job does not name its worker, so the attempt number and the result identify the completion.
   const isOwn =
     status.attempts === message.deliveryCount &&
     JSON.stringify(status.result ?? null) === JSON.stringify(result ?? null)
   if (status.state !== 'completed' || !isOwn) throw missingLock(job.id, 'moveToFinished')
 }
 
-/** Resolves when the broker has ended the attempt. */
+/** Stores the attempt's notes, nacks or releases the message, and resolves when the broker has ended the attempt. */
 export async function endAttempt(queue: SharedQueue, lock: Lock, ending: Ending): Promise<void> {
   const { message, job } = lock
   const { kind, command } = ending
@@ -86,7 +87,7 @@ export async function endAttempt(queue: SharedQueue, lock: Lock, ending: Ending)
     const before = await queue.statuses.read(message.jobId)
     if (isGone(before) || before.state === 'cancelling') throw missingJob(job.id, command)
     if (!isRunning(before, lock)) throw missingLock(job.id, command)
-    // BullMQ allows more attempts than the broker does.
+    // BullMQ allows more attempts than the broker, so a retry after the broker's last attempt is a release.
     const isNack = kind === 'fail' || (kind === 'retry' && !message.isLastAttempt)
     const delayMs = Math.min(Math.max(Math.ceil(ending.delayMs ?? 0), 0), DAY_MS)
     try {
@@ -102,6 +103,7 @@ export async function endAttempt(queue: SharedQueue, lock: Lock, ending: Ending)
   }
 }
 
+/** Stores what the next attempt and readers need to know about this attempt. */
 async function record(
   { notes }: SharedQueue,
   { message, job }: Lock,
@@ -111,7 +113,7 @@ async function record(
   const { receiptId } = message
   const { kind, delayMs = 0, failure } = ending
   if (delayMs > DAY_MS) await notes.set('dueAt', receiptId, Date.now() + Math.ceil(delayMs))
-  // The broker counts a nack too, so this note is not essential.
+  // The broker also counts a nack, so crowded notes can omit the job's first history note.
   if (isNack && notes.isCrowded && notes.get('history', receiptId) === undefined) return
   if (job.progress !== 0) await notes.set('progress', receiptId, job.progress)
   await notes.set('history', receiptId, {
@@ -139,7 +141,10 @@ function isRunning({ state, worker, attempts }: BriefStatus, { workerName, messa
   )
 }
 
-/** The library sends nacks and releases in the background, so the job's status is the confirmation. */
+/**
+ * Polls until the attempt is no longer running, and returns the job's status. The client library sends nacks and releases in
+ * the background, so only the status confirms them.
+ */
 async function statusAfter(queue: SharedQueue, lock: Lock, before?: BriefStatus): Promise<BriefStatus> {
   const startedAt = performance.now()
   for (;;) {

@@ -1,159 +1,193 @@
 import type { Message, Worker, WorkOptions } from '@sluice/client'
+import { invariant } from '../invariant.js'
 import { limitedMsOf } from '../queue/rate-limit.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { DAY_MS } from '../queue/side-topic.js'
 import { Wakeup } from '../wakeup.js'
+import { Deliveries } from './deliveries.js'
+import { Demand } from './demand.js'
 
-/** A message whose native handler runs until `end()`. */
+/** A message that BullMQ has taken. Its native handler runs until `end()`, which may be called twice. */
 export interface Arrival {
   readonly message: Message
   end(): void
 }
 
-/** How long a message waits for BullMQ to take it. */
+interface Fetching {
+  readonly kind: 'fetching'
+  readonly worker: Worker
+  readonly stopping: AbortController
+  /** The number of this native worker's messages that BullMQ holds. */
+  takenCount: number
+}
+
+type FeedState =
+  | { readonly kind: 'idle' }
+  | Fetching
+  | { readonly kind: 'failed'; readonly error: Error }
+  | { readonly kind: 'closed' }
+
+/** How long a ready message waits for BullMQ to take it. */
 const UNCLAIMED_MS = 250
-const CONCURRENCY_MAX = 10_000
 
 /**
- * Turns a native worker, which pushes messages, into a source from which BullMQ pulls them. BullMQ does not tell a backend
- * when a worker pauses or changes its concurrency, so the native concurrency follows the demand.
+ * Turns a native worker, which pushes messages, into a source from which BullMQ pulls them. Each message occupies a native
+ * handler until BullMQ ends its attempt (see `Deliveries`), and the native concurrency follows the `Demand`.
+ *
+ * | state      | meaning                                     | next                                                     |
+ * | ---------- | ------------------------------------------- | -------------------------------------------------------- |
+ * | `idle`     | No native worker fetches.                   | `fetching` at `start()`                                  |
+ * | `fetching` | One native worker fetches.                  | `idle` at `stop()`, without demand, or if the worker ends |
+ * | `failed`   | A native worker or an admission has failed. | `idle` once `start()` has thrown the error               |
+ * | `closed`   | The BullMQ worker is closed.                |                                                          |
+ *
+ * In every state, stopped native workers keep extending the leases of the jobs that BullMQ still holds.
  */
 export class Feed {
+  /** Wakes its waiters when an admission ends, and when a native worker stops or ends. */
   readonly wakeup = new Wakeup()
   readonly #queue: SharedQueue
   readonly #options: () => WorkOptions
-  readonly #ready: (Arrival & { readonly readyAt: number })[] = []
+  readonly #deliveries = new Deliveries()
+  readonly #demand: Demand
+  /** A promise for the end of each native worker, whether it is fetching or stopped. */
   readonly #workers = new Set<Promise<void>>()
-  /** Each ends a native handler. */
-  readonly #endings: (() => void)[] = []
-  #current: { readonly worker: Worker; readonly stopping: AbortController; takenCount: number } | undefined
-  #failure: Error | undefined
-  #expectedConcurrency: number
-  #takenCount = 0
-  #arrivingCount = 0
-  #wantedCount = 0
-  #willResize = false
+  #state: FeedState = { kind: 'idle' }
+  #pendingResize: NodeJS.Immediate | undefined
 
   constructor(queue: SharedQueue, concurrency: number, options: () => WorkOptions) {
     this.#queue = queue
-    this.#expectedConcurrency = Math.ceil(concurrency)
+    this.#demand = new Demand(concurrency)
     this.#options = options
   }
 
   get hasReady(): boolean {
-    return this.#ready.length > 0
+    return this.#deliveries.ready.length > 0
   }
 
+  /** Whether a message has arrived, but is not admitted yet. */
   get hasArriving(): boolean {
-    return this.#arrivingCount > 0
+    return this.#deliveries.admittingCount > 0
   }
 
   get takenCount(): number {
-    return this.#takenCount
+    return this.#deliveries.takenCount
   }
 
-  /** Fetches one more message while `task` runs. */
+  /** Raises the demand by one message while `task` runs. */
   async wanting<Result>(task: () => Promise<Result>): Promise<Result> {
-    this.#wantedCount++
+    this.#demand.beginFetch()
     this.#resizeSoon()
     try {
       return await task()
     } finally {
-      this.#wantedCount--
+      this.#demand.endFetch()
       this.#resizeSoon()
     }
   }
 
-  /** @throws the error that has stopped the previous native worker */
+  /**
+   * Starts a native worker, unless one is fetching.
+   *
+   * @throws the error that has stopped the previous native worker
+   */
   start(): void {
-    const failure = this.#failure
-    this.#failure = undefined
-    if (failure !== undefined) throw failure
-    if (this.#current !== undefined) return
+    const state = this.#state
+    invariant(state.kind !== 'closed', 'a closed feed is not started')
+    if (state.kind === 'failed') {
+      this.#state = { kind: 'idle' }
+      throw state.error
+    }
+    if (state.kind !== 'idle') return
     // Later jobs must not overtake those that a stopped worker is still releasing.
-    if (this.#workers.size > 0 && this.#takenCount === 0) return
+    if (this.#workers.size > 0 && this.takenCount === 0) return
     const { sluice, topic } = this.#queue
     const stopping = new AbortController()
     const { signal } = stopping
-    const options = { ...this.#options(), concurrency: Math.max(this.#demand, 1), signal }
+    const options = { ...this.#options(), concurrency: Math.max(this.#concurrency, 1), signal }
     const worker = sluice.work(topic, options, (message) => this.#handle(message, signal))
-    this.#current = { worker, stopping, takenCount: 0 }
+    this.#state = { kind: 'fetching', worker, stopping, takenCount: 0 }
     const ended = worker
       .catch((error: unknown) => this.#fail(error))
       .finally(() => {
         this.#workers.delete(ended)
-        if (this.#current?.worker === worker) this.#current = undefined
+        if (this.#fetching?.worker === worker) this.#state = { kind: 'idle' }
         this.wakeup.wakeAll()
       })
     this.#workers.add(ended)
   }
 
+  /** Returns the oldest ready message. Call `start()` first. */
   take(): Arrival | undefined {
-    const arrival = this.#ready.shift()
-    if (arrival === undefined) return undefined
-    this.#expectedConcurrency = Math.max(this.#expectedConcurrency, ++this.#takenCount)
-    const owner = this.#current!
-    owner.takenCount++
-    let hasEnded = false
+    const delivery = this.#deliveries.take()
+    if (delivery === undefined) return undefined
+    this.#demand.raiseTo(this.takenCount)
+    const owner = this.#fetching
+    invariant(owner !== undefined, 'a message is taken only while a native worker fetches')
+    if (owner !== undefined) owner.takenCount++
     const end = (): void => {
-      if (hasEnded) return
-      hasEnded = true
-      this.#takenCount--
-      owner.takenCount--
-      arrival.end()
+      if (!this.#deliveries.endTaken(delivery)) return
+      if (owner !== undefined) owner.takenCount--
+      this.#resizeSoon()
     }
-    return { message: arrival.message, end }
+    return { message: delivery.message, end }
   }
 
+  /** Stops the native worker if BullMQ has left a message unclaimed, as after a pause or with a lower concurrency. */
   releaseUnclaimed(): void {
-    if (performance.now() - (this.#ready[this.#wantedCount]?.readyAt ?? Infinity) < UNCLAIMED_MS) return
-    this.#expectedConcurrency = this.#takenCount
+    const readyAt = this.#deliveries.ready[this.#demand.fetchCount]?.readyAt ?? Infinity
+    if (performance.now() - readyAt < UNCLAIMED_MS) return
+    this.#demand.lowerTo(this.takenCount)
     this.stop()
   }
 
   /** Stops fetching until `start()`, and releases the messages that were not taken. */
   stop(): void {
-    this.#current?.stopping.abort()
-    this.#current = undefined
-    for (const arrival of this.#ready.splice(0)) arrival.end()
+    const fetching = this.#fetching
+    if (fetching !== undefined) {
+      fetching.stopping.abort()
+      this.#state = { kind: 'idle' }
+    }
+    if (this.#deliveries.endReady()) this.#resizeSoon()
     this.wakeup.wakeAll()
   }
 
+  /** Resolves when every native worker has ended, which waits for the taken messages. */
   async close(): Promise<void> {
     this.stop()
+    this.#state = { kind: 'closed' }
     await Promise.all(this.#workers)
   }
 
-  get #demand(): number {
-    const expected = this.#wantedCount > 0 ? this.#expectedConcurrency : 0
-    const takenFromStopped = this.#takenCount - (this.#current?.takenCount ?? 0)
-    return Math.min(
-      Math.max(this.#takenCount + this.#wantedCount, expected) - takenFromStopped,
-      CONCURRENCY_MAX,
-    )
+  get #fetching(): Fetching | undefined {
+    return this.#state.kind === 'fetching' ? this.#state : undefined
   }
 
+  get #concurrency(): number {
+    return this.#demand.concurrencyFor({ all: this.takenCount, current: this.#fetching?.takenCount ?? 0 })
+  }
+
+  /** The native handler, which returns when the message's delivery is done. */
   async #handle(message: Message, signal: AbortSignal): Promise<void> {
-    this.#arrivingCount++
+    const delivery = this.#deliveries.add(message)
     const mayStart = await this.#admit(message).catch((error: unknown) => {
       this.#fail(error)
       return false
     })
-    this.#arrivingCount--
     this.wakeup.wakeAll()
-    if (mayStart && !signal.aborted)
-      await new Promise<void>((resolve) => {
-        const end = (): void => {
-          this.#endings.push(resolve)
-          this.#resizeSoon()
-        }
-        this.#ready.push({ message, end, readyAt: performance.now() })
-      })
-    // Returning would acknowledge a message that is not settled.
+    if (mayStart && !signal.aborted) {
+      const { kind } = this.#state
+      invariant(kind !== 'failed' && kind !== 'closed', 'a failed or closed feed offers no message')
+      await this.#deliveries.offer(delivery)
+    } else this.#deliveries.reject(delivery)
+    // A handler that returns acknowledges its message, so an unsettled message is released first.
     message.release()
   }
 
-  /** Reads the notes after the delivery, so that the attempt sees all that the previous one has stored. */
+  /**
+   * Returns whether the job is due, and stops the feed if the queue is rate-limited or paused. It reads the notes after the
+   * delivery, so that the attempt sees all that the previous attempt has stored.
+   */
   async #admit(message: Message): Promise<boolean> {
     const { notes, native } = this.#queue
     await notes.refresh()
@@ -163,27 +197,30 @@ export class Feed {
       return false
     }
     if (limitedMsOf(notes) > 0) this.stop()
-    // The broker's pause does not stop prefetched jobs, and the console can end it.
+    // The broker's pause does not stop prefetched jobs, so the flag does. The console can resume the group without deleting the flag.
     if (notes.get('flag', 'paused') === undefined) return true
     if (await native.isPaused()) this.stop()
     else await notes.delete('flag', 'paused')
     return true
   }
 
-  /** BullMQ asks for its next job within the same turn, so the demand is read after that, and before a handler becomes free. */
+  /**
+   * Adjusts the native concurrency in the next turn of the event loop, and only then frees the ended handlers. By then, BullMQ
+   * has asked for its next job. A handler that became free earlier could fetch a job that BullMQ does not want.
+   */
   #resizeSoon(): void {
-    if (this.#willResize) return
-    this.#willResize = true
-    setImmediate(() => {
-      this.#willResize = false
-      if (this.#demand === 0) this.stop()
-      else this.#current?.worker.setConcurrency(this.#demand)
-      for (const end of this.#endings.splice(0)) end()
+    if (this.#pendingResize !== undefined) return
+    this.#pendingResize = setImmediate(() => {
+      this.#pendingResize = undefined
+      const concurrency = this.#concurrency
+      if (concurrency === 0) this.stop()
+      else this.#fetching?.worker.setConcurrency(concurrency)
+      this.#deliveries.freeHandlers()
     })
   }
 
   #fail(error: unknown): void {
-    this.#failure = error as Error
     this.stop()
+    if (this.#state.kind !== 'closed') this.#state = { kind: 'failed', error: error as Error }
   }
 }

@@ -1,7 +1,7 @@
-import { isFinished, isGone } from '../jobs/lookup.js'
 import { applyTrims } from '../jobs/trims.js'
-import { JOB_NOTES } from '../queue/notes.js'
+import { JOB_NOTES } from '../queue/note-table.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
+import { isFinished, isGone } from '../rules/states.js'
 
 const TRIM_INTERVAL_MS = 1000
 const SWEEP_INTERVAL_MS = 30_000
@@ -48,7 +48,7 @@ export class Housekeeping {
       this.#unswept = [...new Set(JOB_NOTES.flatMap((kind) => notes.names(kind)))]
     const sweepJob = async (receiptId: string): Promise<void> => {
       const status = await statuses.read(receiptId)
-      // A failed job can be retried, and then needs its data.
+      // A failed job keeps its data for a retry, and a completed job keeps the note that hides it.
       const kept = status.state === 'failed' ? 'data' : 'removed'
       const evicted = notes.isCrowded && isFinished(status) ? JOB_NOTES.filter((kind) => kind !== kept) : []
       await Promise.all((isGone(status) ? JOB_NOTES : evicted).map((kind) => notes.delete(kind, receiptId)))

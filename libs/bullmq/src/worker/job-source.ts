@@ -1,17 +1,18 @@
 import type { JobJson, WorkerOptions } from 'bullmq'
 import { STALLED_TOO_OFTEN } from '../errors.js'
+import { firstOf } from '../first-of.js'
 import { startedJson } from '../jobs/job-json.js'
 import { dueRetries } from '../jobs/lists.js'
 import { nextRunOf } from '../next-run.js'
 import type { Lock } from '../queue/lock.js'
 import { limitedMsOf } from '../queue/rate-limit.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
-import { firstOf } from '../range.js'
 import { endAttempt } from './attempts.js'
 import { type Arrival, Feed } from './feed.js'
 import { Housekeeping } from './housekeeping.js'
 import { groupOptionsOf, lockMsOf, workerNameOf } from './worker-options.js'
 
+/** The result of a fetch, in the form that BullMQ expects. It is empty if there is no job. */
 export type NextJob = [
   job?: JobJson | undefined,
   id?: string | undefined,
@@ -22,12 +23,16 @@ export type NextJob = [
 const TICK_MS = 100
 /** How long a fetch waits for a job that the broker reports as waiting. */
 const DELIVERY_MS = 1000
-/** How long it waits for a job that is leased, perhaps to this worker. */
+/** How long a fetch waits for a job that is leased, perhaps to this worker. */
 const IN_FLIGHT_MS = 10
 const ERROR_PAUSE_MS = 1000
 const STALLED_IDS_MAX = 10_000
 
-/** Supplies one BullMQ worker with jobs, and owns their locks. */
+/**
+ * Supplies one BullMQ worker with jobs, and owns their locks. A fetch takes a ready message from the `Feed`. If none is
+ * ready, it reads the group's lag to decide whether a delivery is worth waiting for. A timer ends the locks that BullMQ has
+ * not renewed.
+ */
 export class JobSource {
   readonly #housekeeping: Housekeeping
   /** The jobs that this worker has received after a stall, until BullMQ's next check. */
@@ -66,14 +71,14 @@ export class JobSource {
         await ready
         return await this.#fetch(token, isInterrupted)
       } catch (error) {
-        // BullMQ retries at once.
+        // BullMQ retries immediately, so the pause prevents a busy loop.
         if (!isInterrupted()) await this.#feed.wakeup.wait(ERROR_PAUSE_MS)
         throw error
       }
     })
   }
 
-  /** Fetches the next job while an attempt ends. It rejects only if that ending does. */
+  /** Fetches the next job once an attempt has ended. It rejects only if `ending` rejects. */
   nextAfter(token: string, ending: Promise<void>): Promise<NextJob> {
     const isInterrupted = this.#watchInterruption()
     return this.#feed.wanting(async () => {
@@ -90,7 +95,7 @@ export class JobSource {
   wait(timeoutMs: number): Promise<boolean> {
     const isInterrupted = this.#watchInterruption()
     return this.#feed.wanting(async () => {
-      // After `disconnect()`, BullMQ keeps asking.
+      // BullMQ keeps calling after `disconnect()`, so the pause prevents a busy loop.
       if (this.#isClosed) await this.#feed.wakeup.wait(TICK_MS)
       else if (!this.#feed.hasReady && limitedMsOf(this.#queue.notes) === 0) {
         this.#feed.start()
@@ -105,7 +110,7 @@ export class JobSource {
     this.#feed.stop()
   }
 
-  /** The jobs that are still running stall when their locks expire. */
+  /** Stops fetching, and releases the running jobs, which are redelivered when their locks would have expired. */
   async close(): Promise<void> {
     this.#isClosed = true
     this.interrupt()
@@ -114,6 +119,7 @@ export class JobSource {
     await Promise.all([this.#feed.close(), this.#housekeeping.close()])
   }
 
+  /** Returns a function that tells whether the source has been interrupted or closed since this call. */
   #watchInterruption(): () => boolean {
     const count = this.#interruptionCount
     return () => this.#isClosed || count !== this.#interruptionCount
@@ -147,6 +153,10 @@ export class JobSource {
     return backlog === 'waiting'
   }
 
+  /**
+   * Returns whether this worker can expect a delivery (`waiting`), may have one in flight (`leased`), or neither. It also
+   * publishes `drained`.
+   */
   async #backlog(): Promise<'none' | 'leased' | 'waiting'> {
     const { sluice, topic, events } = this.#queue
     this.#consumerId ??= (await this.#queue.group()).consumer_id
@@ -172,7 +182,7 @@ export class JobSource {
     return leased > takenCount ? 'leased' : 'none'
   }
 
-  /** Whether a delivery to this worker is in flight. */
+  /** Returns whether the broker has leased a job to this worker. */
   async #hasLease(): Promise<boolean> {
     const active = await firstOf(this.#queue.native.jobs({ state: 'active', order: 'newest', limit: 100 }))
     return active.some(({ worker }) => worker === this.#workerName)
@@ -213,7 +223,7 @@ export class JobSource {
     return [...this.#queue.locks.values()].filter(({ workerName }) => workerName === this.#workerName)
   }
 
-  /** The library would extend the lease forever, so a lock that BullMQ no longer renews ends with a release. */
+  /** Ends an attempt whose lock BullMQ no longer renews. Otherwise, the client library would extend the lease forever. */
   async #stall(lock: Lock): Promise<void> {
     this.#queue.locks.delete(lock.job.id)
     const delayMs = Math.max(lock.expiresAt - performance.now(), 0)

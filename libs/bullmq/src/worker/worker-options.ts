@@ -26,7 +26,7 @@ export function groupOptionsOf(options: WorkerOptions, notes: Notes): WorkOption
   }
 }
 
-/** It is unique, so that a job's status tells which worker has ended an attempt. */
+/** Returns the native worker's name. It is unique, so that a job's status tells which worker has an attempt. */
 export function workerNameOf({ name }: WorkerOptions): string {
   const suffix = randomBytes(4).toString('hex')
   return name === undefined

@@ -1,17 +1,18 @@
 import type { KeepJobs } from 'bullmq'
 
+/** A rule for how many finished jobs are kept, and for how long. An empty rule keeps all of them. */
 export interface Keep {
   readonly count?: number | undefined
-  /** In seconds. */
+  /** The age from which a finished job is removed, in seconds. */
   readonly age?: number | undefined
 }
 
 export type FinalState = 'completed' | 'failed'
 
-/** The option with the rule for each state. */
+/** The name of BullMQ's option that holds the rule for each state. */
 export const KEEP_OPTIONS = { completed: 'removeOnComplete', failed: 'removeOnFail' } as const
 
-/** A rule that has not been applied to the jobs up to this one yet. */
+/** A pending application of a rule to the jobs that finished no later than the job `jobId`. */
 export interface Trim {
   readonly state: FinalState
   readonly keep: Keep
@@ -25,12 +26,12 @@ export function keepOf(option: boolean | number | KeepJobs | Keep | undefined): 
   return option ?? {}
 }
 
-/** Whether the rule removes a job as it finishes. */
+/** Returns whether the rule removes a job as it finishes. */
 export function keepsNothing({ count, age }: Keep): boolean {
   return count === 0 || age === 0
 }
 
-/** Equal rules have the same name. */
-export function nameOf({ count, age }: Keep): string {
+/** Returns a string that is the same for equal rules. */
+export function ruleNameOf({ count, age }: Keep): string {
   return `${count}/${age}`
 }

@@ -13,9 +13,10 @@ export interface Envelope {
 
 type Headers = JobData['headers']
 
+/** The highest `maxDeliveries` that the broker accepts. */
 const DELIVERIES_MAX = 100
 
-/** A native producer's message has an empty envelope. */
+/** Parses the header `bullmq`. A message from a native producer, or with an invalid header, has an empty envelope. */
 export function envelopeOf(headers: Headers = {}): Envelope {
   try {
     const envelope = JSON.parse(headers['bullmq'] ?? '{}') as Partial<Envelope>
@@ -25,22 +26,10 @@ export function envelopeOf(headers: Headers = {}): Envelope {
   }
 }
 
-export function tickId(schedulerId: string, time: number): string {
-  return `repeat:${schedulerId}:${time}`
-}
-
-/** Returns the id by which BullMQ knows a job. */
-export function idOf(receiptId: string, headers: Headers = {}, { opts } = envelopeOf(headers)): string {
-  const { 'schedule-id': schedulerId, 'scheduled-at': time } = headers
-  if (schedulerId !== undefined && time !== undefined) return tickId(schedulerId, Date.parse(time))
-  return customIdOf(opts) ?? receiptId
-}
-
-export function customIdOf({ jobId }: JobsOptions): string | undefined {
-  return typeof jobId === 'string' && jobId !== '' ? jobId : undefined
-}
-
-/** A BullMQ worker computes each backoff. The retry options are for native workers. */
+/**
+ * Returns a job's headers, priority and retry options, and throws for an unsupported option. The retry options are for
+ * native workers, because a BullMQ worker computes each backoff.
+ */
 export function messageOptionsOf(
   name: string,
   envelope: Envelope,
@@ -62,6 +51,7 @@ export function messageOptionsOf(
   }
 }
 
+/** Returns the options with which the broker keeps a dedup key until its job finishes. */
 export function uniqueJob(dedupKey: string): DelayOptions {
   return { dedupKey, dedupUntil: 'finished' }
 }

@@ -1,11 +1,13 @@
 import type { JobStatus } from '@sluice/client'
 import type { JobProgress, RetryOptions } from 'bullmq'
 import { ignoring, notInState, unsupported } from '../errors.js'
-import { idOf } from '../jobs/envelope.js'
-import { findJob, requireJob, stateOf, timeOf } from '../jobs/lookup.js'
+import { findJob, requireJob } from '../jobs/lookup.js'
 import { clean, drain, obliterate, removeJob } from '../jobs/removal.js'
 import { rejectNextTick } from '../jobs/schedulers.js'
-import { QueryMethods } from './query-methods.js'
+import type { SharedQueue } from '../queue/shared-queue.js'
+import { idOf } from '../rules/ids.js'
+import { stateOf, timeOf } from '../rules/states.js'
+import type { QueueSettings } from './queue-settings.js'
 
 export interface JobRef {
   readonly id?: string | undefined
@@ -16,20 +18,28 @@ const NO_HISTORY = { made: 0, started: 0, stalls: 0 }
 const RETRIED_AT_ONCE = 100
 
 /** The methods of `IQueueBackend` that change jobs without their locks. A bulk method returns 0 when it has finished. */
-export class EditMethods extends QueryMethods {
+export class JobEdits {
+  readonly #queue: SharedQueue
+  readonly #settings: QueueSettings
+
+  constructor(queue: SharedQueue, settings: QueueSettings) {
+    this.#queue = queue
+    this.#settings = settings
+  }
+
   async updateData({ id }: JobRef, data: unknown = {}): Promise<void> {
     const json = JSON.stringify(data)
-    await this.queue.notes.set('data', await this.#receiptOf(id!, 'updateData'), json)
+    await this.#queue.notes.set('data', await this.#receiptOf(id!, 'updateData'), json)
   }
 
   async updateProgress(jobId: string, progress: JobProgress): Promise<void> {
-    const { locks, notes, events } = this.queue
+    const { locks, notes, events } = this.#queue
     const data = JSON.stringify(progress)
     const lock = locks.get(jobId)
     const isNative = lock !== undefined && Buffer.byteLength(data) <= PROGRESS_BYTES_MAX
     if (lock !== undefined) lock.job.progress = JSON.parse(data) as JobProgress
     if (isNative) lock.message.progress(lock.job.progress)
-    // A note overrides the broker's value.
+    // An existing note overrides the broker's value, so it must be updated too.
     if (!isNative || notes.get('progress', lock.message.receiptId) !== undefined) {
       await notes.set('progress', await this.#receiptOf(jobId, 'updateProgress'), progress)
       await notes.refresh()
@@ -38,7 +48,7 @@ export class EditMethods extends QueryMethods {
   }
 
   async addLog(id: string, row: string, keepCount = 0): Promise<number> {
-    const { locks, logs } = this.queue
+    const { locks, logs } = this.#queue
     const lock = locks.get(id)
     const receiptId = await this.#receiptOf(id, 'addLog')
     const keep = keepCount > 0 ? keepCount : undefined
@@ -52,15 +62,15 @@ export class EditMethods extends QueryMethods {
   }
 
   async clearLogs(id: string, keep = 0): Promise<void> {
-    const job = await findJob(this.queue, id)
-    if (job !== undefined) await this.queue.logs.edit(job.receiptId, { keep })
-    const lock = this.queue.locks.get(id)
+    const job = await findJob(this.#queue, id)
+    if (job !== undefined) await this.#queue.logs.edit(job.receiptId, { keep })
+    const lock = this.#queue.locks.get(id)
     if (lock !== undefined) lock.logCount = undefined
   }
 
   async changeDelay(jobId: string, delayMs: number): Promise<void> {
-    await rejectNextTick(this.queue, jobId, 'changeDelay()')
-    const { id, receiptId, state } = await requireJob(this.queue, jobId, 'changeDelay')
+    await rejectNextTick(this.#queue, jobId, 'changeDelay()')
+    const { id, receiptId, state } = await requireJob(this.#queue, jobId, 'changeDelay')
     if (state === 'retrying')
       throw unsupported(
         'changeDelay() for a job that has already run',
@@ -68,36 +78,36 @@ export class EditMethods extends QueryMethods {
       )
     const moved =
       state === 'delayed'
-        ? await this.queue.job(id).reschedule({ delayMs }).catch(ignoring('JOB_NOT_DELAYED'))
+        ? await this.#queue.job(id).reschedule({ delayMs }).catch(ignoring('JOB_NOT_DELAYED'))
         : undefined
     if (moved === undefined) throw notInState(jobId, 'delayed', 'changeDelay')
-    await this.queue.notes.set('delayMs', receiptId, delayMs)
-    this.queue.events.add('delayed', { jobId, delay: moved.deliverAt ?? Date.now() })
+    await this.#queue.notes.set('delayMs', receiptId, delayMs)
+    this.#queue.events.add('delayed', { jobId, delay: moved.deliverAt ?? Date.now() })
   }
 
   async promote(jobId: string): Promise<void> {
-    await rejectNextTick(this.queue, jobId, 'promote()')
-    const { id, receiptId, state } = await requireJob(this.queue, jobId, 'promote')
-    const job = this.queue.job(id)
-    await this.queue.notes.delete('dueAt', receiptId)
+    await rejectNextTick(this.#queue, jobId, 'promote()')
+    const { id, receiptId, state } = await requireJob(this.#queue, jobId, 'promote')
+    const job = this.#queue.job(id)
+    await this.#queue.notes.delete('dueAt', receiptId)
     const isPromoted =
       state === 'retrying'
         ? (await job.retry()).retried
         : state === 'delayed' && (await job.promote().catch(ignoring('JOB_NOT_DELAYED'))) !== undefined
     if (!isPromoted) throw notInState(jobId, 'delayed', 'promote')
-    this.queue.events.add('waiting', { jobId, prev: 'delayed' })
+    this.#queue.events.add('waiting', { jobId, prev: 'delayed' })
   }
 
   async promoteJobs(): Promise<number> {
-    const { notes, native } = this.queue
-    await this.queue.refresh()
+    const { notes, native } = this.#queue
+    await this.#queue.refresh()
     await Promise.all(notes.names('dueAt').map((id) => notes.delete('dueAt', id)))
     await native.promoteJobs({ all: true })
     return 0
   }
 
   async retryFinishedJob({ id }: JobRef, state: string, options: RetryOptions = {}): Promise<void> {
-    const job = await requireJob(this.queue, id!, 'reprocessJob')
+    const job = await requireJob(this.#queue, id!, 'reprocessJob')
     if (job.state === state) rejectCompleted(state, 'retry()')
     if (job.state !== state || !(await this.#retry(job, options)))
       throw notInState(id!, state, 'reprocessJob')
@@ -105,51 +115,51 @@ export class EditMethods extends QueryMethods {
 
   async retryFinishedJobs(state = 'failed', _count?: number, time = Date.now()): Promise<number> {
     rejectCompleted(state, 'retryJobs()')
-    await this.queue.refresh()
+    await this.#queue.refresh()
     const batch: JobStatus[] = []
     const retryBatch = (): Promise<unknown> => Promise.all(batch.splice(0).map((job) => this.#retry(job, {})))
-    for await (const job of this.queue.native.jobs({ state: 'failed', data: true }))
+    for await (const job of this.#queue.native.jobs({ state: 'failed', data: true }))
       if (timeOf(job) <= time && batch.push(job) === RETRIED_AT_ONCE) await retryBatch()
     await retryBatch()
     return 0
   }
 
-  /** Returns 0 if a worker has the job. */
+  /** Removes a job. Returns 1 if the job is gone, and 0 if a worker has it. */
   async remove(jobId: string): Promise<number> {
-    await rejectNextTick(this.queue, jobId, 'remove()')
-    const job = await findJob(this.queue, jobId)
+    await rejectNextTick(this.#queue, jobId, 'remove()')
+    const job = await findJob(this.#queue, jobId)
     if (job === undefined) return 1
-    if (!(await removeJob(this.queue, job))) return 0
-    this.queue.events.add('removed', { jobId, prev: stateOf(job).replace('waiting', 'wait') })
+    if (!(await removeJob(this.#queue, job))) return 0
+    this.#queue.events.add('removed', { jobId, prev: stateOf(job).replace('waiting', 'wait') })
     return 1
   }
 
   async drain(includesDelayed: boolean): Promise<void> {
-    await this.queue.refresh()
-    await drain(this.queue, includesDelayed)
+    await this.#queue.refresh()
+    await drain(this.#queue, includesDelayed)
   }
 
   async cleanJobsByState(type: string, time: number, limit = 0): Promise<string[]> {
-    await this.queue.refresh()
-    const ids = await clean(this.queue, type, time, limit > 0 ? limit : Infinity)
-    this.queue.events.add('cleaned', { count: ids.length })
+    await this.#queue.refresh()
+    const ids = await clean(this.#queue, { type, time, limit: limit > 0 ? limit : Infinity })
+    this.#queue.events.add('cleaned', { count: ids.length })
     return ids
   }
 
   async obliterate({ force }: { readonly force: boolean }): Promise<number> {
-    await obliterate(this.queue, force)
-    await this.removeQueueMetaFields(this.queue.notes.names('meta'))
-    await this.queue.native.resume()
+    await obliterate(this.#queue, force)
+    await this.#settings.removeQueueMetaFields(this.#queue.notes.names('meta'))
+    await this.#queue.native.resume()
     return 0
   }
 
   async #receiptOf(id: string, command: string): Promise<string> {
-    return (this.queue.locks.get(id)?.message ?? (await requireJob(this.queue, id, command))).receiptId
+    return (this.#queue.locks.get(id)?.message ?? (await requireJob(this.#queue, id, command))).receiptId
   }
 
-  /** The broker resets a retried job's attempts, whereas BullMQ keeps counting. */
+  /** Retries a failed job, and returns whether the broker did so. A note keeps the job's attempts, which the broker resets. */
   async #retry({ id, receiptId, attempts, data }: JobStatus, options: RetryOptions): Promise<boolean> {
-    const { notes, events } = this.queue
+    const { notes, events } = this.#queue
     const history = notes.get('history', receiptId) ?? NO_HISTORY
     await notes.set('history', receiptId, {
       ...history,
@@ -157,7 +167,7 @@ export class EditMethods extends QueryMethods {
       started: options.resetAttemptsStarted === true ? 0 : Math.max(history.started, attempts),
       failedReason: undefined,
     })
-    const { retried } = await this.queue.job(id).retry()
+    const { retried } = await this.#queue.job(id).retry()
     if (retried) events.add('waiting', { jobId: idOf(receiptId, data?.headers), prev: 'failed' })
     return retried
   }

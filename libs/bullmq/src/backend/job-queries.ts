@@ -1,32 +1,43 @@
 import type { JobJson, JobState, JobType } from 'bullmq'
 import { missingJob } from '../errors.js'
+import { firstOf } from '../first-of.js'
 import { failedReasonOf, resultOf, storedJson } from '../jobs/job-json.js'
 import { lastEventOf } from '../jobs/last-event.js'
 import { countJobs, listIds } from '../jobs/lists.js'
-import { deduplicationKeyOf, findJob, findStatus, isFinished, isGone, stateOf } from '../jobs/lookup.js'
+import { findJob, findStatus } from '../jobs/lookup.js'
 import { findNextTick } from '../jobs/schedulers.js'
 import { applyTrims } from '../jobs/trims.js'
 import { clientListOf } from '../queue/presence.js'
-import { firstOf, rangeOf } from '../range.js'
-import { SettingMethods } from './setting-methods.js'
+import type { SharedQueue } from '../queue/shared-queue.js'
+import { deduplicationKeyOf } from '../rules/ids.js'
+import { rangeOf } from '../rules/ranges.js'
+import { isFinished, isGone, stateOf } from '../rules/states.js'
 
+/** BullMQ's codes for the result of `isFinished()`. */
 const OUTCOMES = { missing: -1, unfinished: 0, completed: 1, failed: 2 }
-/** BullMQ reverses an ascending range of these types. */
-const REVERSED_TYPES = new Set(['wait', 'waiting', 'active'])
 
 /** The methods of `IQueueBackend` that read jobs. */
-export class QueryMethods extends SettingMethods {
+export class JobQueries {
+  readonly #queue: SharedQueue
+  /** Returns the name that a job has in BullMQ's error messages. */
+  readonly #toKey: (id: string) => string
+
+  constructor(queue: SharedQueue, toKey: (id: string) => string) {
+    this.#queue = queue
+    this.#toKey = toKey
+  }
+
   async getJobData(id: string): Promise<JobJson | undefined> {
-    const tick = await findNextTick(this.queue, id)
-    const job = tick ? undefined : await findJob(this.queue, id)
+    const tick = await findNextTick(this.#queue, id)
+    const job = tick ? undefined : await findJob(this.#queue, id)
     if (job === undefined) return tick
-    const json = storedJson(this.queue.notes, job, job.data)
-    return { ...json, progress: this.queue.locks.get(id)?.job.progress ?? json.progress }
+    const json = storedJson(this.#queue.notes, job, job.data)
+    return { ...json, progress: this.#queue.locks.get(id)?.job.progress ?? json.progress }
   }
 
   async getState(id: string): Promise<JobState | 'unknown'> {
-    if ((await findNextTick(this.queue, id)) !== undefined) return 'delayed'
-    const job = await findJob(this.queue, id)
+    if ((await findNextTick(this.#queue, id)) !== undefined) return 'delayed'
+    const job = await findJob(this.#queue, id)
     return job ? stateOf(job) : 'unknown'
   }
 
@@ -40,12 +51,16 @@ export class QueryMethods extends SettingMethods {
   }
 
   async getDeduplicationJobId(id: string): Promise<string | null> {
-    await this.queue.ready()
+    await this.#queue.ready()
     const key = deduplicationKeyOf(id)
-    const status = await this.queue.job(`key:${key}`).status()
+    const status = await this.#queue.job(`key:${key}`).status()
     if (!isFinished(status) && !isGone(status)) return status.receiptId
     const [debounced] = await firstOf(
-      this.queue.native.jobs({ state: 'delayed', filter: { headers: { 'bullmq-debounce': key } }, limit: 1 }),
+      this.#queue.native.jobs({
+        state: 'delayed',
+        filter: { headers: { 'bullmq-debounce': key } },
+        limit: 1,
+      }),
     )
     return debounced?.receiptId ?? null
   }
@@ -56,21 +71,21 @@ export class QueryMethods extends SettingMethods {
     end: number,
     isAscending: boolean,
   ): Promise<{ logs: string[]; count: number }> {
-    const job = await findJob(this.queue, id)
-    const rows = job ? await this.queue.logs.read(job.receiptId) : []
+    const job = await findJob(this.#queue, id)
+    const rows = job ? await this.#queue.logs.read(job.receiptId) : []
     return { logs: rangeOf(isAscending ? rows : rows.reverse(), start, end), count: rows.length }
   }
 
   async getCounts(types: JobType[], dueBefore?: number): Promise<number[]> {
-    await applyTrims(this.queue)
-    await this.queue.refresh()
-    return countJobs(this.queue, types, dueBefore)
+    await applyTrims(this.#queue)
+    await this.#queue.refresh()
+    return countJobs(this.#queue, types, dueBefore)
   }
 
   async getCountsPerPriority(priorities: number[]): Promise<number[]> {
-    await this.queue.ready()
+    await this.#queue.ready()
     const counts = new Map<number, number>()
-    for await (const job of this.queue.native.jobs({ state: ['waiting', 'retrying'] })) {
+    for await (const job of this.#queue.native.jobs({ state: ['waiting', 'retrying'] })) {
       const priority = -(job.priority ?? 0)
       if (stateOf(job) !== 'delayed') counts.set(priority, (counts.get(priority) ?? 0) + 1)
     }
@@ -78,26 +93,26 @@ export class QueryMethods extends SettingMethods {
   }
 
   async getRanges(types: JobType[], start = 0, end = 1, isAscending = false): Promise<[string][]> {
-    await applyTrims(this.queue)
-    await this.queue.refresh()
-    const list = async (type: string): Promise<string[]> => {
-      const ids = await listIds(this.queue, type, { start, end, isAscending })
-      return isAscending && REVERSED_TYPES.has(type) ? ids.reverse() : ids
-    }
-    return (await Promise.all(types.map(list))) as [string][]
+    await applyTrims(this.#queue)
+    await this.#queue.refresh()
+    const lists = types.map((type) => listIds(this.#queue, type, { start, end, isAscending }))
+    return (await Promise.all(lists)) as [string][]
   }
 
   async getClientList(): Promise<string[]> {
-    await this.queue.refresh()
-    return [clientListOf(this.queue.notes)]
+    await this.#queue.refresh()
+    return [clientListOf(this.#queue.notes)]
   }
 
-  /** A hidden job counts, because `removeOnComplete` must not fail a `waitUntilFinished()` that is slower than the worker. */
+  /**
+   * Returns a job's outcome with its result or error, and watches an unfinished job for `waitUntilFinished()`. It also finds
+   * a hidden job, because `removeOnComplete` must not fail a wait that starts after the completion.
+   */
   async #outcomeOf(id: string): Promise<[number, string]> {
-    const { queue } = this
+    const queue = this.#queue
     if ((await findNextTick(queue, id)) !== undefined) return [OUTCOMES.unfinished, '']
     const status = await findStatus(queue, id)
-    if (status === undefined) return [OUTCOMES.missing, missingJob(this.toKey(id), 'isFinished').message]
+    if (status === undefined) return [OUTCOMES.missing, missingJob(this.#toKey(id), 'isFinished').message]
     if (status.state === 'completed') return [OUTCOMES.completed, resultOf(queue.notes, status)]
     if (status.state === 'failed') return [OUTCOMES.failed, failedReasonOf(queue.notes, status)]
     for (const reader of queue.readers)

@@ -372,6 +372,7 @@ test("a queue on an existing topic keeps that topic's longer retention", async (
 })
 
 test("a queue on an existing topic keeps its day when another group lowers the topic's period", async () => {
+  await sluice.createTopic('shared', { dedupWindowMs: DAY })
   const other = sluice.queue('shared', { group: 'audit' })
   await other.create({ retentionAckedMs: DAY })
   const shared = new Queue('shared', { connection })
@@ -379,6 +380,19 @@ test("a queue on an existing topic keeps its day when another group lowers the t
   await shared.waitUntilReady()
   await other.create({ retentionAckedMs: 2000 })
   expect(await sluice.describeTopic('shared')).toMatchObject({ retentionAckedMs: DAY })
+})
+
+test("a queue removes the cluster's default limits from an existing topic that resembles its own", async () => {
+  const setDefaults = (limits: object) => sluice.request('PATCH', '/settings', { default_retention: limits })
+  await setDefaults({ retention_messages: 10, retention_acked_ms: DAY })
+  await sluice.createTopic('limited', { dedupWindowMs: DAY })
+  await setDefaults({ retention_messages: null, retention_acked_ms: null })
+  const limitOf = async () => (await sluice.request('GET', '/topics/limited'))['retention_messages'] ?? null
+  expect(await limitOf()).toBe(10)
+  const limited = new Queue('limited', { connection })
+  onCleanup(() => limited.close())
+  await limited.waitUntilReady()
+  expect(await limitOf()).toBeNull()
 })
 
 test('a new queue overwrites no setting that is confirmed while it is being created', async () => {

@@ -97,23 +97,14 @@ export class SharedQueue {
     const settings = { retentionMs: null, retentionAckedMs: DAY_MS, dedupWindowMs: DAY_MS }
     const isNew = await this.sluice.createTopic(this.topic, { ...ONE_PARTITION, ...settings })
     if ((await this.group().catch(ignoring('GROUP_NOT_FOUND'))) !== undefined) return
-    const retentionAckedMs = isNew ? undefined : await this.#periodForExistingTopic()
-    const defaults = { maxDeliveries: 1, maxStalls: 1, retentionAckedMs }
-    await this.native.create({ ...defaults, ifMissing: true }).catch((error: unknown) => {
+    // A new topic has the day as its own period. That of another topic may be a default or a second group's, which can fall.
+    const defaults = { maxDeliveries: 1, maxStalls: 1, retentionAckedMs: isNew ? undefined : DAY_MS }
+    await this.native.create({ ...defaults, ifMissing: true }).catch(async (error: unknown) => {
       ignoring('UNSUPPORTED_VERSION')(error)
-      return this.native.create(defaults)
+      // Below feature level 11, a group's period replaces that of its topic, so it must not be the shorter one.
+      const { retentionAckedMs } = await this.sluice.describeTopic(this.topic)
+      const period = isNew ? {} : { retentionAckedMs: Math.max(retentionAckedMs ?? 0, DAY_MS) }
+      await this.native.create({ ...defaults, ...period })
     })
-  }
-
-  /**
-   * Returns the `retentionAckedMs` for a new group on an existing topic. The group needs its own period, because the topic's
-   * may be a default or another group's, and can fall. A topic that another process of this backend has just created needs
-   * none.
-   */
-  async #periodForExistingTopic(): Promise<number | undefined> {
-    const topic = await this.sluice.request('GET', `/topics/${encodeURIComponent(this.topic)}`)
-    const periodMs = Number(topic['retention_acked_ms'] ?? 0)
-    const isOfBackend = periodMs === DAY_MS && topic['dedup_window_ms'] === DAY_MS && !topic['retention_ms']
-    return isOfBackend ? undefined : Math.max(periodMs, DAY_MS)
   }
 }

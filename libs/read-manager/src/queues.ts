@@ -79,14 +79,14 @@ export class Queues {
       const created = members
         .filter(({ lacks }) => lacks !== 'nothing')
         .map(({ registration }) => registration.topic)
-      const changed = ifMissing ? groups.filter(({ topic }) => created.includes(topic)) : groups
       return {
         groups,
         warnings: [
           ...warnings,
           ...reports.flatMap((report) => report.warnings ?? []),
           ...inheritedPauseWarnings(metadata.state, groups, created),
-          ...this.#parts.groups.retentionWarnings(changed, creation.settings),
+          // With `ifMissing`, the caller has asked that longer periods stay.
+          ...(ifMissing ? [] : this.#parts.groups.retentionWarnings(groups, creation.settings)),
         ],
       }
     }

@@ -212,7 +212,8 @@ function addQueueRoutes(app: FastifyInstance, { queues, groups }: RouteParts): v
     const caller = keyHolderOf(http)
     const creation = { ...request, host: clientHostOf(http.headers), by: askerOf(http) }
     const { groups: created, warnings } = await queues.create(creation, (topic, { exists, group }) => {
-      checkGroupChange(group ?? { topic }, request.settings, caller)
+      const isUnchanged = request.ifMissing && group !== undefined
+      checkGroupChange(group ?? { topic }, isUnchanged ? {} : request.settings, caller)
       if (!exists) checkScope('admin', topic, caller)
     })
     return {

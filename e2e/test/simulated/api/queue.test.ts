@@ -121,6 +121,9 @@ describe('create()', () => {
     await consumer.queue(topics).create({ maxDeliveries: 2 })
     for (const options of [{ retentionAckedMs: 1 }, { deadLetterRetentionMs: 1 }])
       await expect(consumer.queue(topics).create(options)).rejects.toMatchObject(forbidden)
+    await consumer.queue(topics).create({ retentionAckedMs: 1, ifMissing: true })
+    const newGroup = consumer.queue(topics, { group: 'new' }).create({ retentionAckedMs: 1, ifMissing: true })
+    await expect(newGroup).rejects.toMatchObject(forbidden)
     const change = { topic: high, retention_acked_ms: 1 }
     await expect(consumer.request('PATCH', '/groups/workers', change)).rejects.toMatchObject(forbidden)
     await sluice.queue(`${low}-foreign`).create()

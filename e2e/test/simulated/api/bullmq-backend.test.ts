@@ -397,7 +397,7 @@ test("a queue removes the cluster's default limits from an existing topic that r
 
 test('a new queue overwrites no setting that is confirmed while it is being created', async () => {
   for (let lagMs = 0; lagMs < 60; lagMs += 2) {
-    const name = `raced-${lagMs}`
+    const name = `existing-${lagMs}`
     const byGroup = lagMs % 4 === 0
     await sluice.createTopic(name)
     const raced = new Queue(name, { connection })

@@ -82,6 +82,7 @@ export {
   type OutcomeWindow,
   storedSizeOf,
 } from './outcomes/outcome-window.js'
+export { PairTree } from './consumer/pair-tree.js'
 export { type JobMessage, type JobStatus, jobStatusOf, stateOfLease } from './consumer/job-status.js'
 export type {
   FinishedJob,

@@ -36,6 +36,8 @@ export class MemoryDatabase {
   isFull = false
   /** The number of calls so far, apart from those of `stores()`. */
   callCount = 0
+  /** Receives the result of each such call that succeeds. */
+  onResult: ((result: unknown) => void) | undefined
   readonly #random: Random
   /** Its length is fixed, so that the sizes of simulated messages do not depend on earlier runs. */
   readonly #serverId = String(++serverCount).padStart(10, '0')
@@ -144,6 +146,7 @@ export class MemoryDatabase {
     const result = this.#commit(work, this)
     await this.#oneWay()
     if (epoch !== this.#epoch) throw connectionLost()
+    this.onResult?.(result)
     return result
   }
 

@@ -252,6 +252,7 @@ export type {
 } from './rpc/schedules.js'
 export {
   type AttemptStats,
+  type HoldingJob,
   type BrokerStats,
   type BrokerStatus,
   FAILING_MESSAGES_MIN,

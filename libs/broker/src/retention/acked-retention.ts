@@ -9,6 +9,7 @@ import type { PartitionLeader, PartitionReplica } from '../replica/partition-rep
 import { ReplicasBySetting } from '../metadata/replicas-by-setting.js'
 import type { ReadBatches } from './batch-rewrites.js'
 import type { DeadLetterIndex, IndexedLetter, LetterView } from '../dead-letters/dead-letter-index.js'
+import { holdingJobOf } from './holding-job.js'
 import { type Hold, QueueProgress, type Readers } from './queue-progress.js'
 import { SparseDeletion } from './sparse-deletion.js'
 import { StoredMarks } from './stored-marks.js'
@@ -102,12 +103,17 @@ export class AckedRetention {
     const isDue = await Promise.all(queues.map((queue) => this.#isDue(queue, hasChanged)))
     const due = queues.filter((_, i) => isDue[i])
     if (due.length > 0) await this.#delete(due, kafka, signal)
-    this.#holds = queues.flatMap((queue) => {
-      const { info, logStart } = queue.replica
-      const { holder, offset: held } = holdOf(queue)
-      const offset = Math.max(held, logStart)
-      return offset < abortedTailOf(queue.replica).from ? [{ groupId: info.groupId, offset, holder }] : []
-    })
+    this.#holds = (await task.map(queues, (queue) => this.#describeHold(queue))).flat()
+  }
+
+  async #describeHold(queue: Queue): Promise<NonNullable<BrokerStats['deletionHolds']>> {
+    const { replica } = queue
+    const { holder, consumer, offset: held } = holdOf(queue)
+    const offset = Math.max(held, replica.logStart)
+    if (offset >= abortedTailOf(replica).from) return []
+    const job =
+      consumer && (await holdingJobOf(replica, this.#parts.readBatches, { consumerId: consumer.id, offset }))
+    return [{ groupId: replica.info.groupId, offset, holder, ...(job && { job }) }]
   }
 
   #ledQueues(): readonly Queue[] {

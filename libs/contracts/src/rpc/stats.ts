@@ -126,6 +126,10 @@ const transactionHold = object({
   timeoutMs: number,
 })
 
+/** An unfinished job's timestamp, and the later messages that its group has finished. Since version 0.10.0. */
+const holdingJob = object({ timestamp: figure, finishedCount: figure, estimatedBytes: figure })
+export type HoldingJob = json.Of<typeof holdingJob>
+
 const brokerStats = object({
   partitions: array(partitionStats),
   /** Present in brief statistics since version 0.6.0. */
@@ -159,7 +163,9 @@ const brokerStats = object({
   diskStalledMs: optional(figure),
   attempts: optional(array(attemptStats)),
   /** The oldest message that `retention_acked_ms` cannot delete, with a phrase such as `group billing`. */
-  deletionHolds: optional(array(object({ groupId: number, offset: figure, holder: string }))),
+  deletionHolds: optional(
+    array(object({ groupId: number, offset: figure, holder: string, job: optional(holdingJob) })),
+  ),
   /** The number of dead consumers with unread messages in a closing partition, and one of them. */
   shrinkBlocks: optional(array(object({ groupId: number, count: number, consumerId: number }))),
   /** The groups whose results were evicted after `keptMs`, before the end of their retention. Since version 0.6.0. */

@@ -193,7 +193,7 @@ export class Examiner {
       ...certificateProblems(snapshot, processes),
       ...stallProblems(processes),
       ...held.problems(),
-      ...heldDeletions(snapshot, timeOf),
+      ...heldDeletions(snapshot, state, timeOf),
       ...blockedShrinks(snapshot),
       ...idleGroups(snapshot),
       ...deadLetters.values(),

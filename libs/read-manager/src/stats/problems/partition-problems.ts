@@ -1,12 +1,14 @@
-import type { MessagePosition } from '@sluice/contracts'
+import { formatJobId, type HoldingJob, type MessagePosition } from '@sluice/contracts'
 import type { MetadataState } from '@sluice/metadata'
 import { type PartitionSnapshot, reportsOf, type Snapshot } from '../snapshot.js'
 import { topicsOf } from './affected-topics.js'
-import { counted, durationText } from './amount-text.js'
+import { counted, durationText, numberText } from './amount-text.js'
 import type { Problem } from './problem.js'
 
 /** A message that holds back the deletion of later ones is reported from this age on. */
 const HELD_AGE_MS = 3_600_000
+/** A job is reported earlier if it retains this many finished messages, or this much. */
+const HELD_MUCH = { count: 100_000, bytes: 256 * 2 ** 20, ageMsMin: 10_000 } as const
 
 export function replicaProblems({ brokers, partitions }: Snapshot, state: MetadataState): readonly Problem[] {
   const all = [...partitions.values()]
@@ -57,6 +59,7 @@ export function heldMessages(snapshot: Snapshot): readonly MessagePosition[] {
 /** Reports the oldest message of each work queue whose deletion is held back. */
 export function heldDeletions(
   snapshot: Snapshot,
+  state: MetadataState,
   timeOf: (message: MessagePosition) => number | undefined,
 ): readonly Problem[] {
   const { at, partitions } = snapshot
@@ -65,19 +68,36 @@ export function heldDeletions(
     .map((hold) => ({ ...hold, ageMs: at - (timeOf([hold.groupId, hold.offset]) ?? at) }))
     .sort((a, b) => b.ageMs - a.ageMs)
   const byTopic = new Map<string, Problem>()
-  for (const { groupId, offset, holder, ageMs } of holds) {
+  for (const { groupId, offset, holder, ageMs, job } of holds) {
     const { info, led } = partitions.get(groupId) ?? {}
     if (info === undefined || led === undefined || byTopic.has(info.topic)) continue
-    if (ageMs < HELD_AGE_MS) continue
+    const periodMs = state.topic(info.topic)?.settings.retentionAckedMs ?? Infinity
+    if (ageMs < HELD_AGE_MS && !(job !== undefined && holdsMuch(job, { ageMs, periodMs }))) continue
+    const age = durationText(ageMs)
+    const id =
+      job &&
+      formatJobId({ kind: 'stored', partition: info.number, offset, timestamp: job.timestamp }, info.topic)
     byTopic.set(info.topic, {
       kind: 'deletion_held',
       severity: 'warning',
       summary: `Deletion in ${info.topic} is held back by ${holder}`,
-      detail: `Message ${info.name}/${offset} is ${durationText(ageMs)} old and unfinished, which retains ${counted(led.end - offset, 'message', 'messages')}. Finish it, redrive or discard its dead letter, or delete a consumer that is no longer used.`,
+      detail:
+        job !== undefined
+          ? `Job ${id} is ${age} old and unfinished, which retains ${counted(job.finishedCount, 'finished message', 'finished messages')}, about ${numberText(Math.ceil(job.estimatedBytes / 2 ** 20))} MiB. Let it finish, or cancel it. If more urgent jobs keep overtaking it, add workers, or move the jobs of low priority to a topic of their own.`
+          : `Message ${info.name}/${offset} is ${age} old and unfinished, which retains ${counted(led.end - offset, 'message', 'messages')}. Finish it, redrive or discard its dead letter, or delete a consumer that is no longer used.`,
       topic: info.topic,
     })
   }
   return [...byTopic.values()]
+}
+
+/** Within twice the retention period, most of the finished messages would still be stored without the job. */
+function holdsMuch(
+  { finishedCount, estimatedBytes }: HoldingJob,
+  { ageMs, periodMs }: { readonly ageMs: number; readonly periodMs: number },
+): boolean {
+  if (ageMs < Math.max(2 * periodMs, HELD_MUCH.ageMsMin)) return false
+  return finishedCount >= HELD_MUCH.count || estimatedBytes >= HELD_MUCH.bytes
 }
 
 /** Reports each topic that cannot remove a closing partition because of dead consumers. */

@@ -82,6 +82,7 @@ export {
   type OutcomeWindow,
   storedSizeOf,
 } from './outcomes/outcome-window.js'
+export { isAllLeased, leasesIn, offsetsOfLease, SPANNING_LISTS_MAX } from './consumer/lease-search.js'
 export { PairTree } from './consumer/pair-tree.js'
 export { type JobMessage, type JobStatus, jobStatusOf, stateOfLease } from './consumer/job-status.js'
 export type {

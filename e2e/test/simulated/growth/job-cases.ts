@@ -1,6 +1,15 @@
 import { API } from '@sluice/contracts'
 import { sluice } from '../fixture.js'
-import { HOUR_MS, type Queue, type Sample, SAMPLE_COUNT, type Shape, type State, STATES } from './queue-shapes.js'
+import {
+  HOUR_MS,
+  type Queue,
+  type Sample,
+  SAMPLE_COUNT,
+  type Shape,
+  type State,
+  STATES,
+} from './queue-shapes.js'
+import type { Work } from './work-meter.js'
 
 type OperationId = keyof typeof API
 type Fields = Readonly<Record<string, unknown>>
@@ -9,8 +18,10 @@ type Fields = Readonly<Record<string, unknown>>
 export interface JobCase {
   readonly name: string
   readonly operation: OperationId
-  /** The states whose jobs it may read one by one, as the manual says of searches and dry runs. */
-  readonly scans?: readonly State[]
+  /** Returns true if it may read each of the shape's jobs, as the manual says of searches and dry runs. */
+  readonly scans?: (shape: Shape) => boolean
+  /** Raises the amounts below which work is not compared, if the operation has a fixed cost that the small queue cannot reach. */
+  readonly workMin?: Partial<Work>
   readonly appliesTo?: (shape: Shape) => boolean
   /** Returns how many jobs it has returned or changed. */
   run(queue: Queue): Promise<number>
@@ -38,7 +49,10 @@ const reads: readonly JobCase[] = [
     read('getJobData', state, ({ job_id }) => ({ job_id }), '"message":"sample"'),
     read('watchJobs', state, ({ job_id }) => ({ jobs: [{ job_id }] }), `"state":"${state}"`),
   ]),
-  { ...read('getJob', 'waiting', ({ key }) => ({ job_id: `key:${key}` }), '"waiting"'), name: 'getJob: by key' },
+  {
+    ...read('getJob', 'waiting', ({ key }) => ({ job_id: `key:${key}` }), '"waiting"'),
+    name: 'getJob: by key',
+  },
   read('getDelayedMessage', 'delayed', ({ job_id }) => ({ job_id }), '"message":"sample"'),
   read('listScheduled', 'delayed', () => ({ limit: PAGE }), 'delayed-0'),
   read('countJobs', 'active', () => ({}), `"active":{"count":${SAMPLE_COUNT},`),
@@ -47,9 +61,18 @@ const reads: readonly JobCase[] = [
 const lists: readonly JobCase[] = [
   ...['partition', 'oldest', 'newest'].flatMap((order) => [
     list(`all states, ${order}`, { order }),
-    ...STATES.filter((state) => state !== 'delayed' || order !== 'newest').map((state) => list(`${state}, ${order}`, { state, order }, passedBy(state))),
+    ...STATES.filter((state) => state !== 'delayed' || order !== 'newest').map((state) =>
+      list(`${state}, ${order}`, { state, order }, passedBy(state)),
+    ),
   ]),
-  ...FINAL_STATES.map((state) => list(`${state}, finished`, { state, order: 'finished' }, passedBy(state))),
+  ...FINAL_STATES.map((state) => ({
+    ...list(`${state}, finished`, { state, order: 'finished' }),
+    // Failed jobs that block their keys have no index by time.
+    scans: (shape: Shape) =>
+      passedBy(state).includes(shape.state) || (state === 'failed' && shape.isParked === true),
+    // A ranking reads whole segments of up to 256 KiB of outcomes.
+    workMin: { taskSteps: 2000, indexEntries: 2000 },
+  })),
   list('several states', { states: 'waiting,active,failed' }),
   list('with data', { state: 'waiting', data: true }),
   list('with a skip', { state: 'waiting', skip: 5 }),
@@ -65,7 +88,7 @@ const lists: readonly JobCase[] = [
 const dryRuns: readonly JobCase[] = BULK_OPERATIONS.flatMap(([operation, field, states]) =>
   states.map((state) => ({
     ...bulk(operation, `dry run, ${state}`, field, () => ({ states: [state], all: true, dry_run: true })),
-    scans: [state],
+    scans: jobsIn([state]),
   })),
 )
 
@@ -94,7 +117,7 @@ const changes: readonly JobCase[] = [
           states: [state],
           key: samples[state].pop()!.key,
         })),
-        scans: [state],
+        scans: jobsIn([state]),
       },
     ]),
   ),
@@ -107,9 +130,9 @@ const changes: readonly JobCase[] = [
     },
   },
   {
-    name: 'consume: a few jobs',
+    name: 'consume: one job',
     operation: 'consumeByBody',
-    run: async ({ member }) => (await member.take(5)).length,
+    run: async ({ member }) => (await member.take(1)).length,
   },
   {
     name: 'consume: a part of the backlog',
@@ -133,6 +156,10 @@ export const CASES = [...reads, ...lists, ...dryRuns, ...changes]
 /** An ordinary ack stores nothing, so a list of completed jobs reads the failed ones between them. */
 function passedBy(state: State): readonly State[] {
   return state === 'completed' ? ['failed'] : []
+}
+
+function jobsIn(states: readonly State[]): (shape: Shape) => boolean {
+  return ({ state }) => states.includes(state)
 }
 
 function byId({ job_id }: Sample): Fields {
@@ -172,7 +199,7 @@ function change(...[operation, state, fieldsOf, proof]: Parameters<typeof read>)
 }
 
 /** Follows the cursor until it has a full page, as the client library does. */
-function list(name: string, fields: Fields, scans: readonly State[] = []): JobCase {
+function list(name: string, fields: Fields, scanned: readonly State[] = []): JobCase {
   const run = async ({ topic }: Queue): Promise<number> => {
     let count = 0
     let after: unknown
@@ -183,11 +210,16 @@ function list(name: string, fields: Fields, scans: readonly State[] = []): JobCa
     } while (after !== undefined && count < PAGE)
     return count
   }
-  return { name: `listJobs: ${name}`, operation: 'listJobs', scans, run }
+  return { name: `listJobs: ${name}`, operation: 'listJobs', scans: jobsIn(scanned), run }
 }
 
 /** Follows the cursor to the operation's end. */
-function bulk(operation: OperationId, name: string, field: string, fieldsOf: (queue: Queue) => Fields): JobCase {
+function bulk(
+  operation: OperationId,
+  name: string,
+  field: string,
+  fieldsOf: (queue: Queue) => Fields,
+): JobCase {
   const run = async (queue: Queue): Promise<number> => {
     const fields = { topic: queue.topic, ...fieldsOf(queue) }
     let count = 0
@@ -206,7 +238,9 @@ function bulk(operation: OperationId, name: string, field: string, fieldsOf: (qu
 function send(operation: OperationId, fields: Fields): Promise<Fields> {
   const { method, path: template, request } = API[operation]
   const textOf = (value: unknown): string => (typeof value === 'string' ? value : JSON.stringify(value))
-  const path = template.replaceAll(/\{(\w+)\}/g, (_, name: string) => encodeURIComponent(textOf(fields[name])))
+  const path = template.replaceAll(/\{(\w+)\}/g, (_, name: string) =>
+    encodeURIComponent(textOf(fields[name])),
+  )
   const rest = Object.entries(fields).filter(
     ([name, value]) => value !== undefined && !template.includes(`{${name}}`),
   )

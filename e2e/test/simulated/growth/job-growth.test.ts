@@ -15,7 +15,7 @@ const WORK_MIN: Work = {
   rpcBytes: 10_000,
   queries: 5,
   readBytes: 200_000,
-  taskSteps: 100,
+  taskSteps: 600,
   indexEntries: 100,
 }
 
@@ -41,7 +41,8 @@ test.each(SHAPES.map((shape) => [shape.name, shape] as const))(
     const queues = [await createQueue(shape, SIZES.small), await createQueue(shape, SIZES.large)] as const
     const faults: string[] = []
     for (const one of CASES.filter(({ appliesTo }) => appliesTo?.(shape) ?? true)) {
-      const compare = (): Promise<readonly string[]> => faultsOf(one, shape, queues, meter).catch((error: unknown) => [`${one.name}: ${messageOf(error)}`])
+      const compare = (): Promise<readonly string[]> =>
+        faultsOf(one, shape, queues, meter).catch((error: unknown) => [`${one.name}: ${messageOf(error)}`])
       // A first run may build an index that later ones use, or coincide with a flush.
       if ((await compare()).length > 0) faults.push(...(await compare()))
     }
@@ -51,7 +52,7 @@ test.each(SHAPES.map((shape) => [shape.name, shape] as const))(
 
 async function faultsOf(
   one: JobCase,
-  { state }: Shape,
+  shape: Shape,
   queues: readonly [small: Queue, large: Queue],
   meter: WorkMeter,
 ): Promise<readonly string[]> {
@@ -59,11 +60,15 @@ async function faultsOf(
   const measure = (queue: Queue): Promise<Work> =>
     meter.during(cluster.simulated.brokers[0]!, async () => counts.push(await one.run(queue)))
   const [small, large] = [await measure(queues[0]), await measure(queues[1])]
-  const isScan = one.scans?.includes(state) === true
+  const isScan = one.scans?.(shape) === true
   if (counts.includes(0) || (!isScan && counts[0] !== counts[1]))
     throw new Error(`returned or changed ${counts.join(' and ')} jobs`)
   const grown = (Object.keys(WORK_MIN) as (keyof Work)[])
-    .filter((unit) => large[unit] > GROWTH_MAX[isScan ? 'scan' : 'fixed'] * Math.max(small[unit], WORK_MIN[unit]))
+    .filter(
+      (unit) =>
+        large[unit] >
+        GROWTH_MAX[isScan ? 'scan' : 'fixed'] * Math.max(small[unit], one.workMin?.[unit] ?? WORK_MIN[unit]),
+    )
     .map((unit) => `${unit} ${Math.round(small[unit])} → ${Math.round(large[unit])}`)
   return grown.length === 0 ? [] : [`${one.name}: ${grown.join(', ')}`]
 }

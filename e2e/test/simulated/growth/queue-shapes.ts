@@ -3,7 +3,15 @@ import { delay, invariant } from '@sluice/foundation'
 import { joinGroup, type Leased } from '../api/group-member.js'
 import { sluice } from '../fixture.js'
 
-export const STATES = ['delayed', 'waiting', 'active', 'retrying', 'completed', 'failed', 'cancelled'] as const
+export const STATES = [
+  'delayed',
+  'waiting',
+  'active',
+  'retrying',
+  'completed',
+  'failed',
+  'cancelled',
+] as const
 export type State = Extract<JobState, (typeof STATES)[number]>
 
 /** Every queue has this many sample jobs in each state, whatever its size. */
@@ -33,6 +41,8 @@ export interface Shape {
   readonly settings?: object
   /** Set if a worker can receive these jobs. */
   readonly isAvailable?: true
+  /** Set if these jobs have failed, and block their keys. */
+  readonly isParked?: true
   fill(queue: Queue, count: number): Promise<unknown>
 }
 
@@ -48,7 +58,6 @@ export const SHAPES: readonly Shape[] = [
   {
     name: 'waiting jobs with computed priorities',
     state: 'waiting',
-    isAvailable: true,
     fill: (queue, count) => publish(queue, count, computedPriority),
   },
   {
@@ -84,6 +93,7 @@ export const SHAPES: readonly Shape[] = [
   {
     name: 'failed jobs that block their keys',
     state: 'failed',
+    isParked: true,
     settings: { order: 'key', on_dead_letter: 'block' },
     fill: (queue, count) => run(queue, count, 'nack', () => FAILURE, ownKey),
   },

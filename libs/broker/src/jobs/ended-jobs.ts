@@ -1,6 +1,6 @@
 import type { FilterMatcher } from '@sluice/domain'
 import type { Task } from '@sluice/foundation'
-import type { ConsumerLeases, JobStatus } from '@sluice/partition'
+import { type ConsumerLeases, type JobStatus, leasesIn, offsetsOfLease } from '@sluice/partition'
 import type { JobMessages } from '../delivery/job-messages.js'
 import type { OutcomeReads } from './outcome-reads.js'
 
@@ -40,8 +40,11 @@ export async function endedJobs(
   for (let at = nextCancelled(from); at < to && found.size <= READ.countMax; at = nextCancelled(at + 1))
     found.add(at)
   const cancelled = new Set(found)
-  for (const parked of leases.parked())
-    for (let at = Math.max(parked.from, from); at < Math.min(parked.to, to); at++) found.add(at)
+  for (const lease of leasesIn(leases, ['failed'], { from, to })) {
+    if (found.size > cancelled.size + READ.countMax) break
+    if (lease.state === 'parked')
+      for (const at of offsetsOfLease(lease, { from, to }, READ.countMax + 1)) found.add(at)
+  }
   const failed = await outcomes.page({ from, to, states: ['failed'], countMax: READ.countMax })
   for (const { offset } of failed.outcomes) found.add(offset)
   const offsets = [...found].filter((offset) => offset < failed.next).sort((a, b) => a - b)

@@ -1,7 +1,7 @@
 import type { RankedJobs, RankJobsRequest } from '@sluice/contracts'
 import { compareRanks, type FinishRank } from '@sluice/domain'
 import type { Task } from '@sluice/foundation'
-import { type ConsumerLeases, type FinalState, isFailed } from '@sluice/partition'
+import { type ConsumerLeases, type FinalState, isFailed, leasesIn } from '@sluice/partition'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { OutcomeReads } from './outcome-reads.js'
 
@@ -103,7 +103,8 @@ export class FinishRanking {
     const ranks: FinishRank[] = []
     let count = 0
     let next = Infinity
-    for (const lease of this.#leader.replica.consumers.leases(consumerId).startingAt(from)) {
+    const leases = this.#leader.replica.consumers.leases(consumerId)
+    for (const lease of leasesIn(leases, ['failed'], { from, to: Infinity })) {
       if (count++ >= countMax && lease.from > from) {
         next = lease.from
         break

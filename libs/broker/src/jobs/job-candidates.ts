@@ -3,16 +3,23 @@ import {
   type ConsumerLeases,
   FINAL_STATES,
   type FinalState,
+  isAllLeased,
   type JobStatus,
+  leasesIn,
+  offsetsOfLease,
+  SPANNING_LISTS_MAX,
   stateOfLease,
 } from '@sluice/partition'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import type { OutcomeReads } from './outcome-reads.js'
 
-/** Leases visited per call. */
-const VISITED_MAX = 20_000
-/** Leases passed in search of the first blocked message. */
-const PASSED_MAX = 1000
+/** Per call: the leases that are in another state than their search has assumed, because that ignores the clock. */
+const PASSED_MAX = 20_000
+/** Per call: the jobs with leases that are excluded one by one. */
+const EXCLUDED_MAX = 256
+/** A run of this many jobs with leases, or with cancellations, is skipped as a whole. */
+const RUN_MIN = 32
+const LEASED_STATES = ['waiting', 'active', 'retrying', 'failed'] as const
 
 export interface CandidateQuery extends Pick<
   ScanJobsRequest,
@@ -27,6 +34,8 @@ export interface CandidateQuery extends Pick<
 interface Candidates {
   readonly offsets: readonly number[]
   readonly next: number
+  /** The leases and offsets that were examined and left out. */
+  readonly passedCount?: number
 }
 
 export function isListed(state: JobStatus['state'], states: readonly JobStatus['state'][]): boolean {
@@ -44,19 +53,15 @@ export async function candidatesOf(
   { replica }: PartitionLeader,
   outcomes: OutcomeReads,
   query: CandidateQuery,
-): Promise<Candidates & { readonly visitedCount: number }> {
+): Promise<Candidates> {
   const { consumerId, states, from, to, countMax } = query
   if (query.offsets !== undefined)
-    return {
-      offsets: query.offsets.filter((offset) => from <= offset && offset < to),
-      next: to,
-      visitedCount: 0,
-    }
+    return { offsets: query.offsets.filter((offset) => from <= offset && offset < to), next: to }
   const leases = replica.consumers.leases(consumerId)
-  const leased = amongLeases(leases, query)
-  const parts: Candidates[] = [leased]
-  if (states.includes('waiting')) parts.push(allIn(firstBlocked(leases), replica.nextOffset, query))
-  if (states.includes('completed')) parts.push(allIn(inferredFrom(leases, 'completed'), leases.cursor, query))
+  const parts = [amongLeases(leases, query) ?? allIn(from, replica.nextOffset, query)]
+  if (states.includes('waiting')) parts.push(unmarkedIn(leases, [leases.cursor, replica.nextOffset], query))
+  if (states.includes('completed'))
+    parts.push(unmarkedIn(leases, [inferredFrom(leases, 'completed'), leases.cursor], query))
   if (states.includes('cancelled')) parts.push(cancelledIn(leases, query))
   const stored = FINAL_STATES.filter((state) => states.includes(state) && query.isUnranked !== true)
     .map((state) => ({ from, to: Math.min(to, inferredFrom(leases, state)), states: [state], countMax }))
@@ -70,44 +75,76 @@ export async function candidatesOf(
   }
   const next = Math.min(...parts.map((part) => part.next))
   const offsets = [...new Set(parts.flatMap((part) => part.offsets))].filter((offset) => offset < next)
-  return { offsets: offsets.sort((a, b) => a - b), next, visitedCount: leased.visitedCount }
+  const passedCount = parts.reduce((sum, part) => sum + (part.passedCount ?? 0), 0)
+  return { offsets: offsets.sort((a, b) => a - b), next, passedCount }
 }
 
+/** With too many interleaved lists of blocked jobs, it returns `undefined`, and any offset before the cursor may be waiting. */
 function amongLeases(
   leases: ConsumerLeases,
-  { states, from, to, countMax }: CandidateQuery,
-): Candidates & { readonly visitedCount: number } {
-  const offsets: number[] = []
-  let visitedCount = 0
-  const { ready, leased, parked, 'backing-off': backingOff } = leases.counts
-  const counts = {
-    waiting: ready,
-    active: ready + leased,
-    retrying: ready + leased + backingOff,
-    failed: parked + leases.unmovedCount,
-    completed: 0,
-    cancelled: 0,
+  query: Omit<CandidateQuery, 'consumerId'>,
+): Candidates | undefined {
+  const { states, from, countMax } = query
+  let offsets: number[] = []
+  let next = query.to
+  let passedCount = 0
+  let spanningCount = 0
+  const keepFirst = (): void => {
+    offsets = offsets.filter((offset) => offset < next).sort((a, b) => a - b)
+    next = offsets.splice(countMax)[0] ?? next
   }
-  for (const lease of states.some((state) => counts[state] > 0) ? leases.startingAt(from) : []) {
-    if (lease.from >= to) break
-    if (++visitedCount > VISITED_MAX) return { offsets, next: lease.from, visitedCount }
-    if (lease.state === 'blocked' || !isListed(stateOfLease(lease, leases.now), states)) continue
-    for (let offset = Math.max(lease.from, from); offset < Math.min(lease.to, to); offset++) {
-      if (offsets.length === countMax) return { offsets, next: offset, visitedCount }
-      offsets.push(offset)
-    }
+  for (const lease of leasesIn(leases, states, query)) {
+    if (passedCount === PASSED_MAX) next = Math.min(next, lease.from)
+    if (lease.from >= next) break
+    if (lease.from < from && ++spanningCount > SPANNING_LISTS_MAX) return undefined
+    if (isListed(stateOfLease(lease, leases.now), states))
+      offsets.push(...offsetsOfLease(lease, { from, to: next }, countMax + 1))
+    else passedCount++
+    if (offsets.length > (next === query.to ? 1 : 2) * countMax) keepFirst()
   }
-  return { offsets, next: to, visitedCount }
+  keepFirst()
+  return { offsets, next, passedCount }
 }
 
-/** A list of blocked messages is indexed only by its first offset, so any offset from the returned one on may be in one. */
-function firstBlocked(leases: ConsumerLeases): number {
-  let count = 0
-  for (const { state, from } of leases.counts.blocked + (leases.priorities?.listedCount ?? 0) > 0
-    ? leases.startingAt(0)
-    : [])
-    if (state === 'blocked' || ++count > PASSED_MAX) return from
-  return leases.cursor
+/** Returns the offsets of [start, end) that have neither a lease nor a cancellation, so that their position decides their state. */
+function unmarkedIn(
+  leases: ConsumerLeases,
+  [start, end]: readonly [number, number],
+  query: CandidateQuery,
+): Candidates {
+  const cancelled = leases.outcomeLog?.cancelled
+  const last = Math.min(end, query.to)
+  const from = endOfRun(
+    Math.max(start, query.from),
+    last,
+    (range) =>
+      isAllLeased(leases, range) || cancelled?.countFrom(range.from, range.to) === range.to - range.from,
+  )
+  if (from >= last) return { offsets: [], next: query.to }
+  const window = { from, to: Math.min(from + query.countMax, last) }
+  const leased = amongLeases(leases, { ...window, states: LEASED_STATES, countMax: EXCLUDED_MAX })
+  const to = leased?.next ?? window.to
+  const marked = new Set([...(leased?.offsets ?? []), ...(cancelled?.within(from, to) ?? [])])
+  return {
+    offsets: allIn(from, to, query).offsets.filter((offset) => !marked.has(offset)),
+    next: to < last ? to : query.to,
+    passedCount: marked.size,
+  }
+}
+
+/** Returns the offset up to which `isInRun` holds, or one shortly before it, with a logarithmic number of calls. */
+function endOfRun(
+  start: number,
+  end: number,
+  isInRun: (range: { readonly from: number; readonly to: number }) => boolean,
+): number {
+  let from = start
+  for (let span = RUN_MIN; span >= RUN_MIN && from < end;) {
+    const to = Math.min(from + span, end)
+    if (isInRun({ from, to })) [from, span] = [to, 2 * span]
+    else span = Math.floor((to - from) / 2)
+  }
+  return from
 }
 
 function allIn(start: number, end: number, { from, to, countMax }: CandidateQuery): Candidates {

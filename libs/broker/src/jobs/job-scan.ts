@@ -100,8 +100,8 @@ export class JobScan {
         to,
         countMax: position === from ? Math.min(countMax, firstCountMax) : countMax,
       }
-      const { offsets, next, visitedCount } = await candidatesOf(this.#leader, this.#outcomes, query)
-      this.#examinedCount += visitedCount
+      const { offsets, next, passedCount = 0 } = await candidatesOf(this.#leader, this.#outcomes, query)
+      this.#examinedCount += passedCount
       this.#outcomes.expect(offsets)
       for (const offset of offsets) {
         if (offset > from && this.#work >= workMax) return offset

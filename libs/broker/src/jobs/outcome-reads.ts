@@ -139,7 +139,7 @@ export class OutcomeReads {
       }
       const recent = this.#recent()
       const isLive = (one: LoggedOutcome): boolean => one.offset >= from && isInWindow(one, log.summary)
-      const newer = firstOf(recent?.within(from, to) ?? [], query, Math.min(loaded?.to ?? to, to))
+      const newer = firstOf(recent?.within(from, to, states) ?? [], query, Math.min(loaded?.to ?? to, to))
       const older = firstLive(loaded, query, (one) => isLive(one) && recent?.hides(one) !== true)
       const all = [...older, ...newer.outcomes].filter(isLive).sort((a, b) => a.offset - b.offset)
       return use(firstOf(all, query, newer.next), leases)

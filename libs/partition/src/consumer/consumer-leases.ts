@@ -158,6 +158,10 @@ export class ConsumerLeases {
     return this.#index.counts
   }
 
+  get byOffset(): LeaseIndex['byOffset'] {
+    return this.#index.byOffset
+  }
+
   get keyed(): KeyedLeases {
     return this.#index
   }

@@ -3,6 +3,7 @@ import { ChangedKeys } from './changed-keys.js'
 import { FairIndex } from './fair-index.js'
 import { isFairKey } from './fair-keys.js'
 import { afterExpiry, countOf, isExpired, type Lease, type LeaseRange, sizeOf } from './lease.js'
+import type { Searchable } from './offset-extents.js'
 import { PairTree } from './pair-tree.js'
 import { isPriorityList, PriorityIndex, type PriorityList } from './priority-index.js'
 
@@ -148,6 +149,10 @@ export class LeaseIndex {
 
   get priorities(): PriorityIndex | undefined {
     return this.#priorities
+  }
+
+  get byOffset(): Searchable<Lease> {
+    return this.#all
   }
 
   get size(): number {

@@ -9,6 +9,13 @@ interface TreeNode {
   readonly items: unknown[]
 }
 
+/** Defines a summary of values, and caches those of nodes. Neither function may depend on anything that can change. */
+export interface Summaries<Value, Summary> {
+  readonly of: (value: Value) => Summary
+  readonly join: (a: Summary, b: Summary) => Summary
+  readonly byNode: WeakMap<object, Summary>
+}
+
 /** Its arrays are typed for doubles and objects like those of other nodes, so that V8 sees few kinds of array. */
 const EMPTY: TreeNode = { owner: {}, keys: [0.5].slice(1), items: [{}].slice(1) }
 
@@ -81,6 +88,19 @@ export class PairTree<Value> {
   /** Starts at the major key `from`. The tree must not change during the iteration. */
   values(from = -Infinity): Generator<Value, undefined> {
     return valuesOf(this.#root, this.#height, from) as Generator<Value, undefined>
+  }
+
+  /**
+   * Yields the values whose summaries are wanted, in order, and skips each node whose summary is not. It first summarises
+   * the nodes that have changed since the last search.
+   */
+  search<Summary>(
+    summaries: Summaries<Value, Summary>,
+    isWanted: (summary: Summary) => boolean,
+  ): Generator<Value, undefined> {
+    // Later changes copy the nodes, so a cached summary never becomes stale.
+    this.#owner = {}
+    return search(this.#root, this.#height, summaries, isWanted)
   }
 
   set(major: number, minor: number, value: Value): void {
@@ -228,6 +248,35 @@ function* valuesOf(node: TreeNode, height: number, from: number): Generator<unkn
   for (let i = startOf(node, height, from); i < node.items.length; i++)
     if (height > 0) yield* valuesOf(node.items[i] as TreeNode, height - 1, from)
     else yield node.items[i]
+}
+
+function* search<Value, Summary>(
+  node: TreeNode,
+  height: number,
+  summaries: Summaries<Value, Summary>,
+  isWanted: (summary: Summary) => boolean,
+): Generator<Value, undefined> {
+  for (const item of node.items) {
+    if (!isWanted(summaryOf(item, height, summaries))) continue
+    if (height > 0) yield* search(item as TreeNode, height - 1, summaries, isWanted)
+    else yield item as Value
+  }
+}
+
+/** @param height that of the item's parent */
+function summaryOf<Value, Summary>(
+  item: unknown,
+  height: number,
+  summaries: Summaries<Value, Summary>,
+): Summary {
+  if (height === 0) return summaries.of(item as Value)
+  const node = item as TreeNode
+  let summary = summaries.byNode.get(node)
+  if (summary === undefined) {
+    summary = node.items.map((child) => summaryOf(child, height - 1, summaries)).reduce(summaries.join)
+    summaries.byNode.set(node, summary)
+  }
+  return summary
 }
 
 // For arrays this short, loops are faster than `splice`.

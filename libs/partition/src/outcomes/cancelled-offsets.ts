@@ -1,3 +1,4 @@
+import { OffsetExtents } from '../consumer/offset-extents.js'
 import { type OutcomePage, PAGE_OFFSETS, pageStartOf } from '../consumer/outcome-line.js'
 import { PairTree } from '../consumer/pair-tree.js'
 import { bitCountOf, bitsWithin, lowestBitOf } from './page-bits.js'
@@ -7,6 +8,13 @@ interface Page {
   readonly from: number
   readonly bits: number
 }
+
+const EXTENTS = new OffsetExtents<Page>(({ from, bits }) => ({
+  from,
+  to: from + PAGE_OFFSETS,
+  count: bitCountOf(bits),
+  kinds: 0,
+}))
 
 /** A set of offsets with one bit for each. It is stored as pages whose text is those bits as a decimal integer. */
 export class CancelledOffsets {
@@ -59,11 +67,10 @@ export class CancelledOffsets {
     for (let offset = this.next(from); offset < to; offset = this.next(offset + 1)) yield offset
   }
 
-  countFrom(from: number): number {
-    let count = 0
-    for (const page of this.#pages.values(pageStartOf(from)))
-      count += bitCountOf(page.bits & bitsWithin(page.from, from, Infinity))
-    return count
+  countFrom(from: number, to = Infinity): number {
+    return EXTENTS.count(this.#pages, { from, to }, (page) =>
+      bitCountOf(page.bits & bitsWithin(page.from, from, to)),
+    )
   }
 
   /** Returns the offset after the first `count` pages. */

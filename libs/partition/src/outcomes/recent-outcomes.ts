@@ -1,7 +1,11 @@
 import type { OutcomeSequence } from '@sluice/domain'
+import { OffsetExtents } from '../consumer/offset-extents.js'
 import type { LoggedOutcome } from '../consumer/outcome-line.js'
 import { PairTree } from '../consumer/pair-tree.js'
 import {
+  FINAL_STATES,
+  type FinalState,
+  finalStateOf,
   isRemovedBy,
   type OutcomeChange,
   type OutcomeDelta,
@@ -19,6 +23,14 @@ function sizeOf(change: OutcomeChange): number {
 const isCut = (change: OutcomeChange): change is OutcomeRemoval =>
   'states' in change && change.to === Infinity
 const offsetOf = (change: OutcomeChange): number => ('states' in change ? change.from : change.offset)
+const bitOf = (state: FinalState): number => 1 << FINAL_STATES.indexOf(state)
+
+const EXTENTS = new OffsetExtents<OutcomeChange>((change) => ({
+  from: offsetOf(change),
+  to: offsetOf(change) + 1,
+  count: 1,
+  kinds: 'states' in change ? 0 : bitOf(finalStateOf(change)),
+}))
 
 /**
  * The newest changes of one consumer's `OutcomeLog` on one replica: all that are not flushed, and some that are. They
@@ -69,11 +81,10 @@ export class RecentOutcomes {
     return this.at(stored.offset) !== undefined || this.#isCutOff(stored)
   }
 
-  *within(from: number, to: number): Generator<LoggedOutcome> {
-    for (const change of this.#byOffset.values(from)) {
-      if (offsetOf(change) >= to) return
+  *within(from: number, to: number, states: readonly FinalState[] = FINAL_STATES): Generator<LoggedOutcome> {
+    const kinds = states.reduce((bits, state) => bits | bitOf(state), 0)
+    for (const change of EXTENTS.overlapping(this.#byOffset, { from, to, kinds }))
       if (!('states' in change) && !this.#isCutOff(change)) yield change
-    }
   }
 
   add(change: OutcomeChange): void {

@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import { SPANNING_LISTS_MAX } from '@sluice/partition'
 import { sluice, topic, useCluster } from '../fixture.js'
-import { joinGroup } from './group-member.js'
+import { joinGroup, type Leased } from './group-member.js'
 import { listed } from './queries.js'
 
 useCluster({ brokers: 1, topics: { prefix: 'scattered', partitions: 1 } })
@@ -36,7 +36,8 @@ test.each([
     topic,
     all.map((i) => ({ value: String(i), key: isFree(i) ? `free-${i}` : `key-${i % keyCount}` })),
   )
-  const taken = [...(await member.take(10_000)), ...(await member.take(10_000))]
+  const taken: Leased[] = []
+  while (taken.length < keyCount + all.filter(isFree).length) taken.push(...(await member.take(10_000)))
   await member.settle(
     'ack',
     taken.filter(({ message }) => isFree(Number(message))),

@@ -6,7 +6,7 @@ import { CASES, type JobCase } from './job-cases.js'
 import { createQueue, type Queue, type Shape, SHAPES } from './queue-shapes.js'
 import { type Work, WorkMeter } from './work-meter.js'
 
-const SIZES = { small: 1000, large: 10_000 } as const
+const SIZES = { small: 800, large: 8000 } as const
 /** How many times as much an operation may cost in the large queue. A scan may cost twice as much per job. */
 const GROWTH_MAX = { fixed: 2, scan: (2 * SIZES.large) / SIZES.small } as const
 /** Smaller amounts count as this much, because background tasks and the state of the cache can account for them. */

@@ -69,9 +69,9 @@ const untilStarted = (count: number): Promise<void> =>
   eventually(() => expect(started).toHaveLength(count), 30_000)
 const fetches = (): Body[] => stub!.of('/consumer/consume').map(({ body }) => body)
 
-function policyWith(leases: object): FetchPolicy {
+function policyWith(leases: object, grownMax = 4): FetchPolicy {
   return new FetchPolicy(
-    { concurrency: 4, batchSize: 1, aheadMax: 4, grownMax: 4, prefetch: 'eager', followsUntil: Infinity },
+    { concurrency: 4, batchSize: 1, aheadMax: 4, grownMax, prefetch: 'eager', followsUntil: Infinity },
     { isGroup: true, leases } as Registration,
   )
 }
@@ -189,6 +189,25 @@ test.each([
 ])('a busy worker of a group with %j prefetches %i messages', (leases, count, promisesStarts) => {
   const policy = policyWith(leases)
   expect([policy.countFor(BUSY, false), policy.promisesStarts]).toEqual([count, promisesStarts])
+})
+
+test.each([
+  ['two attempts', { max_deliveries: 2, delivery_count: 1 }, 4],
+  ['two attempts left', { delivery_count: 4 }, 4],
+  ['one stall left', { stalls_left: 1, delivery_count: 1 }, 4],
+  ['three attempts', { max_deliveries: 3, delivery_count: 1 }, 64],
+  ['two stalls left', { max_deliveries: 2, stalls_left: 2, delivery_count: 1 }, 64],
+])('jobs with %s decide whether a grown prefetch shrinks', (_, fields, expected) => {
+  const policy = policyWith({ deliveriesMax: 5, isLegacy: false }, 64)
+  const starved = { ...BUSY, freeCount: 4, isRunning: false }
+  const fetch = (extra: object, load: typeof BUSY): void => {
+    const count = policy.countFor(load, true)
+    policy.fetched({ messages: Array.from({ length: count }, () => job(extra)) }, count, load)
+  }
+  for (let round = 0; round < 10; round++) fetch({}, starved)
+  expect(policy.countFor(BUSY, false)).toBe(64)
+  fetch(fields, BUSY)
+  expect(policy.countFor(BUSY, false)).toBe(expected)
 })
 
 test("a worker notices the removal of its group's maxStalls", () => {

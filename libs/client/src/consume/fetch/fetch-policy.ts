@@ -1,6 +1,7 @@
 import { canRelease } from '../compat/legacy-cluster.js'
 import { FairPrefetch } from './fair-prefetch.js'
 import type { Fetched } from './fetcher.js'
+import { expiriesLeft } from '../held/expiries-left.js'
 import { MESSAGES_MAX } from '../options.js'
 import { Overlap } from './overlap.js'
 import { PrefetchWindow } from './prefetch-window.js'
@@ -38,6 +39,8 @@ export interface Load {
  * lower limit all of them would have to run alone afterwards.
  */
 const GROWING_EXPIRIES_MIN = 2
+/** A job without options of its own, before its first attempt. */
+const NEW_JOB = { delivery_count: 1 }
 /** How long a consumer does not prefetch after a response with `avoid_prefetch`. */
 const AVOID_PREFETCH_MS = 5000
 const LONG_POLL_MS = 20_000
@@ -69,6 +72,8 @@ export class FetchPolicy {
   #stallsMax: number | undefined
   /** The monotonic time of a recent response with `avoid_prefetch`. Only a later response clears it. */
   #warnedAt: number | undefined
+  /** Whether the latest response had more jobs that a crash would isolate than a prefetch that never grows would hold. */
+  #isExposed = false
   #waitsForIdle = false
   #drainPollMs = 0
 
@@ -123,7 +128,7 @@ export class FetchPolicy {
 
   /** Whether a crash could dead-letter the messages that the consumer receives next. */
   get expectsFragile(): boolean {
-    return this.#warnedAt !== undefined || this.#survivedExpiries === 0
+    return this.#warnedAt !== undefined || expiriesLeft(NEW_JOB, this) === 0
   }
 
   /** Whether the consumer prefetches nothing, because it expects fragile jobs. */
@@ -158,7 +163,7 @@ export class FetchPolicy {
     // No other worker could receive them before the next permit.
     if (this.hasRateLimit && !this.promisesStarts)
       return Math.max(this.#permitMs, this.#keyPermitMs, PREFETCHED_MS_MAX)
-    return this.#askedWith > 0 ? PREFETCHED_MS_MAX : DISPLACED_MS_MAX
+    return this.#askedWith > 0 && !this.#isExposed ? PREFETCHED_MS_MAX : DISPLACED_MS_MAX
   }
 
   get isFollowing(): boolean {
@@ -172,11 +177,6 @@ export class FetchPolicy {
   /** The group's `maxStalls`, as of the latest fetch. */
   get stallsMax(): number | undefined {
     return this.#stallsMax
-  }
-
-  /** How often the lease of a new job can expire without failing it. */
-  get #survivedExpiries(): number {
-    return this.#stallsMax ?? this.#deliveriesMax - 1
   }
 
   /**
@@ -239,9 +239,10 @@ export class FetchPolicy {
     this.#permitMs = 1000 / (rate_limit ?? Infinity)
     this.#waitsForIdle = false
     this.#drainPollMs = 0
-    if (this.#survivedExpiries < GROWING_EXPIRIES_MIN) this.#window.shrinkTo(0)
+    if (expiriesLeft(NEW_JOB, this) < GROWING_EXPIRIES_MIN) this.#window.shrinkTo(0)
     else if (!this.#hasBacklog) this.#window.shrinkTo(messages.length / 2)
     else if (wasStarved && this.#mayGrow && this.#askedWith >= this.#window.limit) this.#window.grow()
+    this.#limitExposure(messages)
   }
 
   finished(count: number, startedAt: number): void {
@@ -274,6 +275,15 @@ export class FetchPolicy {
   /** Makes the next fetch a short long poll. It is used with `follow: false` while undelivered messages remain. */
   pollForRest(): void {
     this.#drainPollMs = DRAIN_POLL_MS
+  }
+
+  /** Shrinks the prefetch until, at this response's share of them, it holds about `aheadMax` jobs that a crash would isolate. */
+  #limitExposure(messages: Fetched['messages']): void {
+    const { aheadMax, concurrency, batchSize } = this.#capacity
+    let count = 0
+    for (const job of messages) if (expiriesLeft(job, this) < GROWING_EXPIRIES_MIN) count++
+    this.#isExposed = count > concurrency * batchSize + 2 * aheadMax
+    if (count > 0) this.#window.shrinkTo((aheadMax * messages.length) / count)
   }
 
   #neededCount({ prefetched, freeCount }: Load, isStarved: boolean, countMin: number): number {

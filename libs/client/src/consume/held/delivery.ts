@@ -2,6 +2,7 @@ import { areInvariantsChecked, invariant } from '../../invariant.js'
 import type { JobValue } from '../settle/job-values.js'
 import type { NackOptions } from '../message.js'
 import { type MessageDelivery, type MessageFields, ReceivedMessage } from '../handler/received-message.js'
+import { type AttemptFields, expiriesLeft } from './expiries-left.js'
 
 /**
  * The state of a message that was delivered to this process.
@@ -95,9 +96,7 @@ export class Delivery implements MessageDelivery {
   cancellation: Error | undefined
   #state: DeliveryState = 'prefetched'
   readonly #owner: DeliveryOwner
-  /** Whether the cluster has marked the job as one that a crash would fail. */
-  readonly #isMarked: boolean
-  readonly #stallsLeft: number | undefined
+  readonly #attempt: AttemptFields
   /** Unlike `startBy`, this monotonic deadline is never too early, so no attempt follows one that it marks as the last. */
   readonly #expiry: { readonly deadline: number; readonly retryDelayMs: number } | undefined
   /** Created on first use, because most handlers never read `message.signal`. */
@@ -110,8 +109,7 @@ export class Delivery implements MessageDelivery {
     this.ackId = fields.ack_id
     this.logEpoch = fields.log_epoch
     this.isIsolated = isIsolated
-    this.#isMarked = fields.last_attempt === true
-    this.#stallsLeft = fields.stalls_left
+    this.#attempt = fields
     this.ownDeliveriesMax = fields.max_deliveries
     this.hasOwnDelay = fields.has_own_delay === true
     const { expires_in_ms: leftMs, retry_delay_ms: delayMs } = fields
@@ -175,10 +173,9 @@ export class Delivery implements MessageDelivery {
 
   /** What the expiry of this lease would cost the job. Only a cluster of 0.9.0 can leave it open, because it omits `stalls_left`. */
   get expiryCost(): 'attempt' | 'stall' | 'failure' | 'stall-or-failure' {
-    if (this.#stallsLeft !== undefined) return this.#stallsLeft > 0 ? 'stall' : 'failure'
-    if (this.stallsMax === undefined)
-      return this.isIsolated || this.deliveriesMax === 1 ? 'failure' : 'attempt'
-    if (this.#isMarked || this.stallsMax === 0) return 'failure'
+    if (this.isIsolated || expiriesLeft(this.#attempt, this) === 0) return 'failure'
+    if (this.#attempt.stalls_left !== undefined) return 'stall'
+    if (this.stallsMax === undefined) return 'attempt'
     return this.mayBeFragile ? 'stall-or-failure' : 'stall'
   }
 

@@ -128,7 +128,8 @@ export const SUITES: readonly Suite[] = [
       { checks: ['late-failure'], invariant: 'A job is `failed` as soon as its final nack is confirmed.' },
       {
         checks: ['job-priority'],
-        invariant: 'In the order `any`, no job runs before a more urgent new job of its partition.',
+        invariant:
+          'In the order `any`, no job runs before a more urgent new job of its partition, unless it must run alone.',
       },
       {
         checks: ['job-attempts', 'job-backoff', 'job-stalls'],
@@ -143,6 +144,17 @@ export const SUITES: readonly Suite[] = [
       {
         checks: ['unbounded'],
         invariant: 'When all jobs have finished and expired, no table of a partition has a row for a job.',
+      },
+    ],
+  },
+  {
+    title: 'Progress',
+    folders: ['drills/progress'],
+    invariants: [
+      {
+        checks: ['job-starved'],
+        invariant:
+          'No available job waits for 20 seconds while its worker has a free handler, unless it must run alone and a slow job is running.',
       },
     ],
   },

@@ -1,3 +1,4 @@
+import { hasFeature } from '@sluice/domain'
 import { FEATURES } from '@sluice/metadata'
 import { RELEASES } from '../../harness/mixed/build.js'
 import type { World } from '../../simulation/world/world.js'
@@ -10,6 +11,7 @@ import { SimulatedChaosCluster } from '../chaos/simulated/cluster.js'
 import { SimulatedFaultWorker } from '../chaos/simulated/fault-worker.js'
 import { planSimulatedEpisodes } from '../chaos/simulated/schedule.js'
 import { drawMix, type WorkloadMix } from '../chaos/workload-mix.js'
+import { checkProgress } from '../progress/trial.js'
 import type { Scenario, ScenarioContext, ScenarioResult } from '../simulate/scenario.js'
 import { BackupOperator } from './backup-operator.js'
 
@@ -19,7 +21,7 @@ const BROKER_COUNTS = [3, 3, 3, 5]
 const RAISE_COUNTS = [0, 0, 0, 1, 2, 3]
 /** Every nth seed starts at the feature level of a release, in round-robin order. */
 const RELEASED_LEVEL_EVERY = 5
-/** Every nth seed also has jobs with their own options. None of them is the recorded seed of a mutant. */
+/** Every nth seed also has jobs with their own options, and ends with the check of progress. None of them is the recorded seed of a mutant. */
 const JOB_OPTIONS_EVERY = 7
 const KINDS_AT_HIGHEST_LEVEL = ALL_FAULT_KINDS.filter((kind) => kind !== 'level-raised')
 /** Each seed draws one value of each setting. A light load must reach the low ones. */
@@ -131,5 +133,15 @@ async function runChaos(
   }).run()
   say(`checked ${history.sent.length} messages and ${history.transactions?.sent.length ?? 0} transactions`)
   const restored = (await operator?.check(history.transactions!.sent)) ?? []
-  return { violations: [...cluster.checkExits(), ...violations, ...restored], episodes: spans.length }
+  const checksProgress =
+    violations.length === 0 &&
+    mix.clients.includes('urgent') &&
+    hasFeature(cluster.featureLevel, 'jobOptions')
+  const starved = checksProgress
+    ? await checkProgress(world, `http://127.0.0.1:${cluster.ports[0]}`, context)
+    : []
+  return {
+    violations: [...cluster.checkExits(), ...violations, ...restored, ...starved],
+    episodes: spans.length,
+  }
 }

@@ -47,6 +47,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   'deletes-other-groups-failures': 3,
   'forgets-own-limit': 2,
   'stall-uses-attempt': 2,
+  'forgets-withheld-job': 2,
 }
 
 /** A light load rarely reaches these bugs, so they need other faults or more episodes. */

@@ -203,4 +203,17 @@ export const SWARM_MUTANTS: readonly SwarmMutant[] = [
     features: ['group.max_stalls', 'group.lease_ms', 'keepRunning', 'jumpInTime'],
     caughtBy: ['job-stalls'],
   },
+  {
+    id: 'forgets-withheld-job',
+    bug: 'Urgent jobs overtake the job that a worker has drained for, so it drains forever, and no ordinary job runs.',
+    changes: [
+      {
+        file: 'libs/broker/dist/delivery/withheld-jobs.js',
+        find: 'jobs?.get(request.consumerId)',
+        replace: 'undefined',
+      },
+    ],
+    features: ['progress'],
+    caughtBy: ['job-starved'],
+  },
 ]

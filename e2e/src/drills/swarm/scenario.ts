@@ -1,5 +1,6 @@
 import { SeededRandom } from '@sluice/foundation'
 import { pick } from '../pick.js'
+import { checkProgress } from '../progress/trial.js'
 import { checkExits, startCluster } from '../scenarios/cluster-scenario.js'
 import type { Scenario } from '../simulate/scenario.js'
 import { accountForJobs } from './checks/accounting.js'
@@ -17,11 +18,17 @@ import { COMMANDS, runApplications, runCommand } from './operator.js'
 import { firstLevelOf, PREVIOUS_LEVEL, Swarm } from './swarm.js'
 import { HANDLERS } from './worker.js'
 
-export const SWARM_FEATURES: readonly string[] = [
+/** The feature with which a seed ends with the check of progress. */
+const PROGRESS = 'progress'
+/** Every nth seed has it. */
+const PROGRESS_EVERY = 3
+
+const DRAWN_FEATURES: readonly string[] = [
   ...OPTION_NAMES,
   ...[HANDLERS, COMMANDS, KAFKA_PRODUCERS, INBOX_METHODS].flatMap((table) => Object.keys(table)),
   PREVIOUS_LEVEL,
 ]
+export const SWARM_FEATURES: readonly string[] = [...DRAWN_FEATURES, PROGRESS]
 /** Most commands matter only to jobs that these features produce, so most seeds enable them. */
 const FAVOURED = new Set([
   'deadLetter',
@@ -48,11 +55,12 @@ export const swarm: Scenario = async (world, context) => {
   const brokers = random.below(12) === 0 ? 3 : 1
   const enabled = new Set(
     context.features?.split(',') ?? [
-      ...SWARM_FEATURES.filter(
+      ...DRAWN_FEATURES.filter(
         (feature) =>
           !JOB_FEATURES.includes(feature) && random.next() < (FAVOURED.has(feature) ? 0.75 : share),
       ),
       ...jobFeaturesOf(context.seed),
+      ...(context.seed % PROGRESS_EVERY === 0 ? [PROGRESS] : []),
     ],
   )
   context.say(`--features ${[...enabled].join()}`)
@@ -79,10 +87,11 @@ export const swarm: Scenario = async (world, context) => {
     const violations = [...checkExits(cluster), { check: error.check, detail: error.message }]
     return { episodes, violations, history: run.journal.historyOf(error.subject) }
   }
+  const starved = enabled.has(PROGRESS) ? await checkProgress(world, cluster.url, context) : []
   return {
     episodes,
-    violations: [...checkExits(cluster), ...cluster.inconsistencies()],
-    pairs: { covered: run.pairs.list(), valid: () => validPairs(SWARM_FEATURES) },
+    violations: [...checkExits(cluster), ...starved, ...cluster.inconsistencies()],
+    pairs: { covered: run.pairs.list(), valid: () => validPairs(DRAWN_FEATURES) },
   }
 }
 

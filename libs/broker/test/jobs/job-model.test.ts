@@ -58,6 +58,8 @@ class Model {
   readonly #stallsMax: number | undefined
   readonly #hasLists: boolean
   #held: Held[] = []
+  /** The job that was last withheld from a response. After a seek, a reload or another response, the leader may have forgotten it. */
+  #withheld: { readonly offset: number; isRemembered: boolean } | undefined
   /** The leases that seeks have ended, and that have not expired. */
   #revoked: (Held & { readonly attempts: number })[] = []
 
@@ -132,7 +134,7 @@ class Model {
     const live = all.filter(({ isDead }) => !isDead).map(({ from }) => from)
     // A report of deleted messages can take a response of its own.
     if (this.#order === 'any' && (skipped === 0 || live.length > 0))
-      assert.deepEqual(new Set(live), new Set(this.#nextJobs(countMax, startsAtOnce)))
+      this.#checkOrder(live, countMax, startsAtOnce)
     // In timestamp order, the read manager isolates a job.
     if (this.#order !== 'time' && live.length > 1)
       assert.equal(
@@ -152,16 +154,24 @@ class Model {
     }
   }
 
-  #nextJobs(countMax: number, startsAtOnce: boolean): readonly number[] {
+  #checkOrder(live: readonly number[], countMax: number, startsAtOnce: boolean): void {
     const priorityOf = (offset: number): number => this.#options[offset]!.priority ?? 0
-    const next = this.jobs
-      .flatMap(({ state, isBackingOff = false }, offset) =>
-        /waiting|retrying/.test(state) && !isBackingOff && !this.#isDead(offset) ? offset : [],
-      )
-      .sort((a, b) => priorityOf(b) - priorityOf(a))
-      .slice(0, countMax)
+    const available = this.jobs.flatMap(({ state, isBackingOff = false }, offset) =>
+      /waiting|retrying/.test(state) && !isBackingOff && !this.#isDead(offset) ? offset : [],
+    )
+    const { offset: withheld = -1, isRemembered = false } = this.#withheld ?? {}
+    this.#doubtWithheld()
+    const mayOvertake = available.includes(withheld) && this.#runsAlone(withheld, startsAtOnce)
+    if (mayOvertake && (isRemembered || live.includes(withheld)))
+      return assert.deepEqual(new Set(live), new Set([withheld]))
+    const next = available.sort((a, b) => priorityOf(b) - priorityOf(a)).slice(0, countMax)
     const isolated = next.findIndex((offset) => this.#runsAlone(offset, startsAtOnce))
-    return isolated === -1 ? next : next.slice(0, Math.max(isolated, 1))
+    assert.deepEqual(new Set(live), new Set(isolated === -1 ? next : next.slice(0, Math.max(isolated, 1))))
+    if (isolated > 0) this.#withheld = { offset: next[isolated]!, isRemembered: true }
+  }
+
+  #doubtWithheld(): void {
+    if (this.#withheld !== undefined) this.#withheld.isRemembered = false
   }
 
   #runsAlone(offset: number, startsAtOnce: boolean): boolean {
@@ -295,6 +305,7 @@ class Model {
   }
 
   async #seek(): Promise<void> {
+    this.#doubtWithheld()
     const target = Math.max(this.#recentOffset(), partition.replica.logStart)
     const clears = this.#below(3) === 0
     await this.#queue.seek(target, clears)
@@ -317,6 +328,7 @@ class Model {
 
   /** A snapshot and the database must both reproduce the state. */
   async #reload(): Promise<void> {
+    this.#doubtWithheld()
     const snapshot = partition.replica.committed.consumerSnapshot()
     const copy = new PartitionState(await decodePartitionState(await encodePartitionState(snapshot)))
     await this.#queue.restart()

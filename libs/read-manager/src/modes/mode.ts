@@ -32,6 +32,7 @@ export interface Delivery {
     | {
         readonly counts: ReadonlyMap<number, number>
         readonly hasLast: boolean
+        readonly followsExpiry?: boolean
         readonly lastWaits: boolean
         readonly avoidsPrefetch?: boolean
         readonly hasOwnLimit?: boolean

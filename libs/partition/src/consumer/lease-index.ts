@@ -350,6 +350,13 @@ export class LeaseIndex {
     this.#schedule(lease)
   }
 
+  /** Both lists must have the same first offset. */
+  replaceList(list: PriorityList, next: PriorityList): void {
+    this.#all.set(next.from, 0, next)
+    this.#countList(list, -1)
+    this.#countList(next, 1).replaceList(list, next)
+  }
+
   remove(lease: Lease): void {
     this.#all.delete(lease.from, 0)
     if (isPriorityList(lease)) {

@@ -146,10 +146,7 @@ export class LeaseRanges {
       rest.offsets.length = rest.priorities.length = kept
       rests.set(list, rest)
     }
-    for (const [list, rest] of rests) {
-      this.remove(list)
-      this.#addList(rest.offsets, rest.priorities)
-    }
+    for (const [list, rest] of rests) this.#shortenList(list, rest.offsets, rest.priorities)
     const deliveredAt = [at]
     for (let i = 0; i < offsets.length;) {
       const from = offsets[i]!
@@ -192,6 +189,18 @@ export class LeaseRanges {
         offsets.slice(at, at + BLOCKED_TOGETHER_MAX),
         priorities.slice(at, at + BLOCKED_TOGETHER_MAX),
       )
+  }
+
+  /** With computed priorities, every delivery does this on every replica, and most keep the list's first offset. */
+  #shortenList(list: PriorityList, offsets: readonly number[], priorities: readonly number[]): void {
+    const { from } = list
+    if (offsets[0] === from) {
+      this.#touch(from, true)
+      this.#index.replaceList(list, { state: 'blocked', from, key: PRIORITY_KEY, offsets, priorities })
+    } else {
+      this.remove(list)
+      this.#addList(offsets, priorities)
+    }
   }
 
   #addList(offsets: readonly number[], priorities: readonly number[]): void {

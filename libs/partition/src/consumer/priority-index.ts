@@ -13,6 +13,13 @@ export interface Rank {
 
 export type PriorityList = Required<BlockedMessages>
 
+/** The jobs of a list up to a priority, which one of them has. */
+interface Rest {
+  readonly list: PriorityList
+  readonly priority: number
+  readonly isWhole: boolean
+}
+
 export function isPriorityList(lease: Lease): lease is PriorityList {
   return lease.key === PRIORITY_KEY
 }
@@ -89,34 +96,49 @@ export class PriorityIndex {
   }
 
   /**
-   * Returns the most urgent jobs in the lists, in order. It reads about one list for each job, or fewer.
+   * Returns the most urgent jobs in the lists, in order. It merges the lists, and opens only those that it needs.
    * @param before selects only the jobs that precede it
    */
   listed(countMax: number, before?: Rank): readonly Rank[] {
-    let found: Rank[] = []
-    let last = before ?? { priority: -Infinity, offset: 0 }
-    let sortedAt = countMax
-    for (const { offsets, priorities } of countMax > 0 ? this.#lists.values() : []) {
-      const countBefore = found.length
-      for (let i = 0; i < offsets.length; i++) {
-        const priority = priorities[i]!
-        if (priority > last.priority || (priority === last.priority && offsets[i]! < last.offset))
-          found.push({ priority, offset: offsets[i]! })
-      }
-      // No later list has a job that precedes the most urgent one of this list.
-      if (found.length === countBefore) break
-      if (found.length < sortedAt) continue
-      found = found.sort(byRank).slice(0, countMax)
-      last = found.at(-1)!
-      sortedAt = 2 * countMax
+    const found: Rank[] = []
+    const unopened = this.#lists.values()[Symbol.iterator]()
+    /** The rest of each list that has been opened, and the whole of the next one. */
+    const rests = new PairTree<Rest>()
+    const add = (rest: Rest): void => rests.set(-rest.priority, rest.list.from, rest)
+    const open = (): void => {
+      const { done, value: list } = unopened.next()
+      if (done !== true) add({ list, priority: highestOf(list), isWhole: true })
     }
-    return found.sort(byRank).slice(0, countMax)
+    open()
+    for (let rest = rests.first; rest !== undefined; rest = rests.first) {
+      const { list, priority } = rest
+      const { offsets, priorities } = list
+      let next = -Infinity
+      for (let i = 0; i < offsets.length; i++) {
+        const other = priorities[i]!
+        if (other === priority) {
+          const job = { priority, offset: offsets[i]! }
+          if (found.length >= countMax || (before !== undefined && byRank(job, before) >= 0)) return found
+          found.push(job)
+        } else if (other < priority && other > next) next = other
+      }
+      rests.delete(-priority, list.from)
+      if (next > -Infinity) add({ list, priority: next, isWhole: false })
+      if (rest.isWhole) open()
+    }
+    return found
   }
 
   addList(list: PriorityList): void {
     this.#listsByOffset.set(list.from, 0, list)
     this.#lists.set(-highestOf(list), list.from, list)
     this.#listedCount += list.offsets.length
+  }
+
+  replaceList(list: PriorityList, next: PriorityList): void {
+    this.#lists.delete(-highestOf(list), list.from)
+    this.#listedCount -= list.offsets.length
+    this.addList(next)
   }
 
   removeList(list: PriorityList): void {

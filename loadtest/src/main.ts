@@ -334,11 +334,12 @@ program
   .command('priorities')
   .summary('prioritised jobs, against plain ones and BullMQ')
   .description(
-    "Measures 1 kB jobs with priorities on three brokers: their throughput, their order across partitions, an urgent job's latency, and a replica's memory. The part drain needs redis-server. Exits with 1 if a job did not run exactly once, and with 2 if a goal is missed.",
+    "Measures 1 kB jobs with priorities on three brokers: their throughput, their CPU time as the backlog grows, their order across partitions, an urgent job's latency, and a replica's memory. The part drain needs redis-server. Exits with 1 if a job did not run exactly once, and with 2 if a goal is missed.",
   )
   .option('--parts <list>', PRIORITY_PARTS.join(', '), parsePriorityParts, PRIORITY_PARTS)
   .option('--jobs <number>', 'drain and inversions: number of jobs', parseWhole(100), 200_000)
   .option('--rounds <number>', 'drain: number of rounds; the median is reported', parseWhole(1), 3)
+  .option('--small <number>', 'growth: jobs in the smaller backlog, a tenth of the larger', parseWhole(100), 50_000)
   .option('--partitions <list>', 'inversions: numbers of partitions', parseTimes, [1, 4, 16])
   .option('--backlog <number>', 'urgent: number of waiting jobs', parseWhole(10_000), 1_000_000)
   .option(

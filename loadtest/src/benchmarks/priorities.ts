@@ -5,6 +5,7 @@ import type { Driver } from '../peers/client/driver.js'
 import { openDriver as openSluice } from '../peers/client/sluice.js'
 import { bullmq } from '../peers/servers/bullmq.js'
 import { measureDrains } from '../priorities/drain.js'
+import { measureGrowth } from '../priorities/growth.js'
 import { measureInversions } from '../priorities/inversions.js'
 import { measureMemory } from '../priorities/memory.js'
 import { FEW, type PriorityPart } from '../priorities/parts.js'
@@ -15,6 +16,7 @@ interface Flags {
   readonly parts: readonly PriorityPart[]
   readonly jobs: number
   readonly rounds: number
+  readonly small: number
   readonly partitions: readonly number[]
   readonly backlog: number
   readonly waiting: readonly number[]
@@ -29,6 +31,8 @@ export async function run(flags: Flags, context: RunContext): Promise<boolean> {
     const peer = await openBullmq(await bullmq.start(context.closers, context.signal))
     goals.push(await onCluster(context, (driver) => measureDrains({ Sluice: driver, BullMQ: peer }, flags)))
   }
+  if (parts.includes('growth'))
+    goals.push(await onCluster(context, (driver, started) => measureGrowth(started, driver, flags.small)))
   if (parts.includes('inversions')) await onCluster(context, (driver) => measureInversions(driver, flags))
   for (const distinctCount of parts.includes('urgent') ? [0, FEW] : [])
     goals.push(

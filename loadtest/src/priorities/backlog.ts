@@ -43,10 +43,13 @@ export class Backlog {
   }
 
   /** Runs the remaining jobs, and returns the seconds until the last acknowledgement. @throws Error unless each job ran once */
-  async drain(queue: Queue): Promise<number> {
+  async drain(queue: Queue, afterJob?: () => void): Promise<number> {
     const startedAt = performance.now()
     const worker = await queue.startWorker({
-      handle: this.handle,
+      handle: (body) => {
+        this.handle(body)
+        afterJob?.()
+      },
       onError: this.#check.onError,
       prefetch: LARGE_PREFETCH,
       order: 'any',

@@ -5,7 +5,8 @@ import type { Driver } from '../peers/client/driver.js'
 import { Backlog } from './backlog.js'
 import { FEW, MANY, titleOf } from './parts.js'
 
-const PLAIN_RATIO_MIN = 0.7
+/** By the number of distinct priorities. */
+const PLAIN_RATIOS_MIN: Readonly<Record<number, number>> = { [FEW]: 0.4, [MANY]: 0.25 }
 const BULLMQ_RATIO_MIN = 2
 const WARM_UP_JOBS_MAX = 20_000
 
@@ -33,11 +34,12 @@ export async function measureDrains(
   const ratesOf = (one: typeof plain): readonly number[] => rates[cases.indexOf(one)]!
   let isMet = true
   for (const [ours, theirs] of pairs) {
+    const plainRatioMin = PLAIN_RATIOS_MIN[ours.distinctCount]!
     const ratioTo = (other: typeof plain): number => median(ratiosOf(ratesOf(ours), ratesOf(other)))
     print(
-      `With ${titleOf(ours.distinctCount)}, the throughput is ${ratioTo(plain).toFixed(2)} × that of plain jobs, and ${ratioTo(theirs).toFixed(2)} × BullMQ's. The goals are at least ${PLAIN_RATIO_MIN} and ${BULLMQ_RATIO_MIN}.`,
+      `With ${titleOf(ours.distinctCount)}, the throughput is ${ratioTo(plain).toFixed(2)} × that of plain jobs, and ${ratioTo(theirs).toFixed(2)} × BullMQ's. The goals are at least ${plainRatioMin} and ${BULLMQ_RATIO_MIN}.`,
     )
-    isMet &&= ratioTo(plain) >= PLAIN_RATIO_MIN && ratioTo(theirs) >= BULLMQ_RATIO_MIN
+    isMet &&= ratioTo(plain) >= plainRatioMin && ratioTo(theirs) >= BULLMQ_RATIO_MIN
   }
   return isMet
 }

@@ -1,4 +1,4 @@
-export const PRIORITY_PARTS = ['drain', 'inversions', 'urgent', 'memory'] as const
+export const PRIORITY_PARTS = ['drain', 'growth', 'inversions', 'urgent', 'memory'] as const
 export type PriorityPart = (typeof PRIORITY_PARTS)[number]
 
 /** Numbers of distinct priorities. */

@@ -35,7 +35,7 @@ export const SMOKE_RUNS: Readonly<Record<string, readonly SmokeRun[]>> = {
   outbox: [''],
   oversized: ['--only Metadata|extend.ack_ids'],
   planner: [''],
-  priorities: ['--jobs 100 --rounds 1 --partitions 2 --backlog 30000 --waiting 10000'],
+  priorities: ['--jobs 100 --rounds 1 --small 100 --partitions 2 --backlog 30000 --waiting 10000'],
   python: ['--rounds 1 --concurrency 2'],
   results: ['--rounds 1'],
   steady: ['--minutes 1'],

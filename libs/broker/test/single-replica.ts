@@ -193,6 +193,10 @@ export class SingleReplica {
     const fetches = new ConsumerFetches(
       new PartitionReader({
         readBatches: (groupId, offset, bytesMax) => this.stores.batches.read(groupId, offset, bytesMax),
+        scattered: {
+          readSpans: (...spans) => this.stores.batches.readSpans(...spans),
+          readSmallBatches: (...offsets) => this.stores.batches.readSmallBatches(...offsets),
+        },
         offsetAtTime: (groupId, ms) => this.stores.partitions.offsetAtTime(groupId, ms),
       }),
       (consumerId) => this.deregistered.has(consumerId),

@@ -6,6 +6,7 @@ import { logAppendTimeOf, withTimestampType } from './log-append-time.js'
 import { logEpochOf, withLogEpoch } from './log-epoch.js'
 import { toOffset } from './offset.js'
 import {
+  baseOffsetOfBatch,
   BATCH_HEADER_BYTES,
   type BatchHeader,
   decodeRecordsAt,
@@ -106,6 +107,14 @@ export function recordStartFrom(bytes: Uint8Array, header: BatchHeader, offset: 
   if (offset <= header.baseOffset) return BATCH_HEADER_BYTES
   const { starts, deltas } = placesOf(bytes, header)
   return starts[firstFrom(deltas, offset - header.baseOffset)] ?? bytes.length
+}
+
+/** Returns the size of the records at the offsets [from, to), which must be within the batch's range. */
+export function recordBytesIn(bytes: Uint8Array, from: number, to: number): number {
+  const { starts, deltas } = known.get(bytes) ?? placesOf(bytes, readBatchHeader(bytes))
+  const baseOffset = baseOffsetOfBatch(bytes)
+  const end = starts[firstFrom(deltas, to - baseOffset)] ?? bytes.length
+  return end - (starts[firstFrom(deltas, from - baseOffset)] ?? end)
 }
 
 /** Decodes the message at an offset, which the batch must have. */

@@ -148,14 +148,16 @@ export {
   endWithin,
   offsetsIn,
   recordAt,
-  recordStartFrom,
+  recordBytesIn,
   sliceBatch,
   withoutBatchHeaders,
 } from './batch-slice.js'
+export { BatchOutline, type ByteSpans, readSpans } from './batch-outline.js'
 export {
   BATCH_HEADER_BYTES,
   type BatchHeader,
   decodeRecords,
+  baseOffsetOfBatch,
   endOffsetOfBatch,
   hasProducerId,
   isIntact,

@@ -140,6 +140,11 @@ export function recordCountOf(bytes: Uint8Array): number {
   return int32At(bytes, RECORD_COUNT_AT)
 }
 
+/** Reads one field of a batch that has at least a header. */
+export function baseOffsetOfBatch(bytes: Uint8Array): number {
+  return int64At(bytes, BASE_OFFSET_AT)
+}
+
 /** Returns the offset that follows a batch that is known to be valid. */
 export function endOffsetOfBatch(bytes: Uint8Array): number {
   return int64At(bytes, BASE_OFFSET_AT) + int32At(bytes, LAST_OFFSET_DELTA_AT) + 1

@@ -108,6 +108,8 @@ function batchStore(db: Database, reader: BatchReader, onRepaired: OnRepaired): 
   const hidden = new HiddenBatches(db, onRepaired)
   return {
     read: (...page) => reader.read(...page),
+    readSpans: (...spans) => reader.readSpans(...spans),
+    readSmallBatches: (...offsets) => reader.readSmallBatches(...offsets),
     extent: (groupId) =>
       db
         .selectFrom('partition_state')

@@ -54,7 +54,7 @@ export interface Stores {
 }
 
 /** Queries on the record batches that flushes have stored. */
-export interface BatchStore extends Pick<BatchReader, 'read'> {
+export interface BatchStore extends Pick<BatchReader, 'read' | 'readSpans' | 'readSmallBatches'> {
   /** Returns `undefined` if the partition is not stored. */
   extent(groupId: number): Promise<PartitionExtent | undefined>
   batchAt(groupId: number, offset: number): Promise<BatchExtent | undefined>

@@ -20,6 +20,8 @@ interface Run {
   rank: number
 }
 
+type JobReader = Pick<PassParts['reader'], 'peek' | 'load'>
+
 interface FiledJob {
   readonly offset: number
 }
@@ -28,11 +30,13 @@ interface FiledJob {
 export abstract class FiledPass<Job extends FiledJob> implements OrderPass {
   protected readonly parts: PassParts
   protected readonly ranges: RangePass
+  readonly #reader: JobReader
   #loadRounds = 0
   #emptyLeases = 0
   #fragileCount = 0
 
-  constructor(parts: PassParts, ranges: RangePass) {
+  constructor(parts: PassParts, ranges: RangePass, reader: JobReader = parts.reader) {
+    this.#reader = reader
     this.parts = parts
     this.ranges = ranges
   }
@@ -51,14 +55,14 @@ export abstract class FiledPass<Job extends FiledJob> implements OrderPass {
 
   /** Leases as long a prefix of the jobs as is in memory and fits into the response. */
   protected leaseFiled(jobs: readonly Job[], leases: ConsumerLeases, now: number): Step {
-    const { leader, reader, request, leased } = this.parts
+    const { leader, request, leased } = this.parts
     const runs = runsOf(jobs)
     const ranges: MessageRange[] = []
     const batches = new Set<Uint8Array>()
     let bytesLeft = request.bytesMax - leased.bytes
     for (const { from, to, rank } of runs) {
       const bounds = { messagesMax: to - from, bytesMax: bytesLeft, end: to, withProposed: leader.projection }
-      const { range, missing } = reader.peek(leader.replica, from, bounds)
+      const { range, missing } = this.#reader.peek(leader.replica, from, bounds)
       const isOnly = jobs.length === 1 && leased.count === 0
       if (missing !== undefined && (isOnly || this.#loadRounds < LOADS.roundsMax))
         return this.#load(runs.slice(ranges.length))
@@ -138,7 +142,7 @@ export abstract class FiledPass<Job extends FiledJob> implements OrderPass {
   }
 
   async #load(runs: readonly Run[]): Promise<'continue'> {
-    const { leader, reader, request } = this.parts
+    const { leader, request } = this.parts
     const loads: Promise<void>[] = []
     this.#loadRounds++
     for (const { from, to } of runs) {
@@ -149,8 +153,9 @@ export abstract class FiledPass<Job extends FiledJob> implements OrderPass {
         isWhole: true,
         withProposed: leader.projection,
       }
-      const { missing } = reader.peek(leader.replica, from, bounds)
-      if (missing !== undefined && loads.push(reader.load(leader.replica, missing)) === LOADS.atOnce) break
+      const { missing } = this.#reader.peek(leader.replica, from, bounds)
+      if (missing !== undefined && loads.push(this.#reader.load(leader.replica, missing)) === LOADS.atOnce)
+        break
     }
     await Promise.all(loads)
     return 'continue'

@@ -8,9 +8,15 @@ import {
 } from '@sluice/domain'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import { addGap, type Gap, gapsIn, type MessageRange } from './gaps.js'
-import { type BoundsTo, type Found, isWorthSlicing, type PartitionReader } from './partition-reader.js'
+import {
+  type BoundsTo,
+  type Found,
+  isWorthSlicing,
+  type PartitionReader,
+  type ScatteredStore,
+} from './partition-reader.js'
 
-export type MessageReader = Pick<PartitionReader, 'peek' | 'load'>
+export type MessageReader = Pick<PartitionReader, 'peek' | 'load' | 'scattered' | 'visiblePartOf'>
 
 /** A read ends once it has skipped messages of this size. Skipping a small message costs as much as `messageBytesMin`. */
 const SKIPPED = { bytesMax: 8 * 1024 * 1024, messageBytesMin: 2048 } as const
@@ -49,6 +55,23 @@ export class FilteredReader implements MessageReader {
 
   load(replica: PartitionReplica, offset: number): Promise<void> {
     return this.#reader.load(replica, offset)
+  }
+
+  get scattered(): ScatteredStore | undefined {
+    return this.#reader.scattered
+  }
+
+  visiblePartOf(replica: PartitionReplica, stored: Uint8Array): Uint8Array {
+    const batch = this.#reader.visiblePartOf(replica, stored)
+    const { baseOffset, lastOffsetDelta, recordCount } = readBatchHeader(batch)
+    const matches: number[] = []
+    this.#matcher.scan(batch, 0, Infinity, (offset, mismatch) => {
+      if (mismatch === undefined) matches.push(offset)
+      return true
+    })
+    return matches.length === recordCount
+      ? batch
+      : sliceBatch(batch, baseOffset, lastOffsetDelta + 1, matches)
   }
 }
 

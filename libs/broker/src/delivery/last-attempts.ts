@@ -1,5 +1,5 @@
 import type { LeaseRequest } from '@sluice/contracts'
-import { isLastDelivery, recordAt, retryOptionsOf } from '@sluice/domain'
+import { isLastDelivery } from '@sluice/domain'
 import { type DeliveryHistory, isDead, type LimitedRange } from '@sluice/partition'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import { deliveryLimitsIn, optionsOf } from './batch-options.js'
@@ -58,12 +58,7 @@ export function limitsOf(
   range: MessageRange,
   { stallsMax }: AttemptRules,
 ): readonly LimitedRange[] | undefined {
-  // An uncut batch can have a thousand other messages.
-  const ownLimitAt =
-    range.uncutBytes === undefined
-      ? optionsOf(range, deliveryLimitsIn)
-      : (offset: number): number | undefined =>
-          retryOptionsOf(recordAt(range.batches[0]!, offset))?.deliveriesMax
+  const ownLimitAt = optionsOf(range, deliveryLimitsIn)
   if (ownLimitAt === undefined && stallsMax === undefined) return undefined
   const limits: (Omit<LimitedRange, 'to'> & { to: number })[] = []
   for (const offset of offsetsOf(range)) {

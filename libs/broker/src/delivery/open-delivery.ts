@@ -15,6 +15,7 @@ interface Needs extends Pick<MemberParts, 'clock'> {
 export function openDelivery({ reads, clock, wasDeregistered, termsOf, metadata }: Needs): ConsumerFetches {
   const reader = new PartitionReader({
     readBatches: (raftGroupId, offset, bytesMax) => reads.batches.read(raftGroupId, offset, bytesMax),
+    scattered: reads.batches,
     offsetAtTime: (raftGroupId, ms) => reads.offsetAtTime(raftGroupId, ms, clock.now()),
     timestampsAt: (raftGroupId, offsets) => reads.batches.timestampsAt(raftGroupId, offsets),
     wasCompacted: async (raftGroupId) => (await reads.batches.extent(raftGroupId))?.isCompacted === true,

@@ -10,6 +10,7 @@ import {
 } from '@sluice/domain'
 import { invariant, Task } from '@sluice/foundation'
 import type { LeaderProjection, StoredBatch } from '@sluice/partition'
+import type { BatchSpans } from '@sluice/persistence'
 import { WalRangeError } from '@sluice/raft'
 import { type VisibleBatch, withoutAborted } from './aborted-messages.js'
 import { withoutErased } from './erased-messages.js'
@@ -18,8 +19,20 @@ import { abortedTailOf } from '../replica/aborted-batches.js'
 import type { HeldBatch, ReadBounds } from '../replica/page-cache.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
+/** Reads from many batches with one query. It omits what is missing or unreadable, and the caller verifies the rest. */
+export interface ScatteredStore {
+  readSpans(raftGroupId: number, batches: readonly BatchSpans[]): Promise<ReadonlyMap<number, Uint8Array>>
+  readSmallBatches(
+    raftGroupId: number,
+    offsets: readonly number[],
+    bytesMax: number,
+  ): Promise<readonly Uint8Array[]>
+}
+
 /** The storage for messages that are no longer in memory. */
 interface MessageStore {
+  /** Without it, prioritised jobs are read in pages. */
+  readonly scattered?: ScatteredStore
   /** Returns consecutive intact batches up to `bytesMax`, but at least one, starting with the batch that contains `offset`. */
   readBatches(raftGroupId: number, offset: number, bytesMax: number): Promise<readonly Uint8Array[]>
   /** Returns the offset of the first message with a timestamp at or after `ms`, or `undefined` if there is none. */
@@ -81,6 +94,15 @@ export class PartitionReader {
 
   constructor(store: MessageStore) {
     this.#store = store
+  }
+
+  get scattered(): ScatteredStore | undefined {
+    return this.#store.scattered
+  }
+
+  /** Returns a batch without the messages that `peek` hides. */
+  visiblePartOf(replica: PartitionReplica, batch: Uint8Array): Uint8Array {
+    return visibleOf([heldOf(batch)], replica, {})[0]!.bytes
   }
 
   /**
@@ -276,12 +298,7 @@ export class PartitionReader {
     if (logged !== undefined) return logged
     const { groupId, name } = replica.info
     const batches = (await this.#store.readBatches(groupId, from, replica.pages.pageBytesAt(from))).map(
-      (bytes) => {
-        const header = readBatchHeader(bytes)
-        const { baseOffset, lastOffsetDelta } = header
-        const held = { baseOffset, lastOffset: baseOffset + lastOffsetDelta, bytes }
-        return isSparse(header) ? { ...held, isSparse: true as const } : held
-      },
+      heldOf,
     )
     const first = batches[0]
     if (replica.logStart <= from && (first === undefined || first.baseOffset > from))
@@ -304,10 +321,17 @@ export function readableEnd(
   return readsUncommitted === true ? partition.nextOffset : partition.stableOffset
 }
 
+function heldOf(bytes: Uint8Array): HeldBatch {
+  const header = readBatchHeader(bytes)
+  const { baseOffset, lastOffsetDelta } = header
+  const held = { baseOffset, lastOffset: baseOffset + lastOffsetDelta, bytes }
+  return isSparse(header) ? { ...held, isSparse: true } : held
+}
+
 function visibleOf(
   stored: readonly HeldBatch[],
   replica: PartitionReplica,
-  { readsUncommitted }: IsolatedBounds,
+  { readsUncommitted }: Pick<IsolatedBounds, 'readsUncommitted'>,
 ): readonly VisibleBatch[] {
   // Erasing drops the producer id, which identifies an aborted batch.
   return withoutErased(readsUncommitted === true ? stored : withoutAborted(stored, replica), replica.info)

@@ -1,6 +1,7 @@
 import { systemClock, Task } from '@sluice/foundation'
 import { erasedOf, isReplaced, type MetadataState } from '@sluice/metadata'
 import { type ConsumerLeases, followsPriorities } from '@sluice/partition'
+import { SMALL_BATCH_BYTES } from '../replica/batch-outlines.js'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import { optionsOf, prioritiesIn } from './batch-options.js'
 import type { ConsumerFilters } from './consumer-filters.js'
@@ -98,6 +99,7 @@ export class PriorityFiling {
       withProposed: projection,
     })
     if (range === undefined) return this.#reader.load(replica, missing!)
+    for (const batch of range.batches) if (batch.length > SMALL_BATCH_BYTES) leader.outlines.add(batch)
     const offsets = offsetsOf(range)
     const priorityAt = optionsOf(range, prioritiesIn)
     const priorities = offsets.map((offset) => priorityAt?.(offset) ?? 0)
@@ -148,9 +150,13 @@ function isIndexFull(replica: PartitionReplica, { priorities }: ConsumerLeases):
   )
 }
 
-/** Files for the groups whose workers are busy or absent, so that no request has to file a backlog first. */
+/**
+ * Files for the groups whose workers are busy or absent, so that no request has to file a backlog first. It also frees the
+ * outlines that no job needs.
+ */
 export function fileAhead(leader: PartitionLeader, parts: FilingParts, state: MetadataState): void {
-  if (leader.projection.nextPrioritySpan(0) === undefined) return
+  if (leader.projection.nextPrioritySpan(0) === undefined) return leader.dropOutlines()
+  leader.dropOutlines(countPrioritised(leader.replica) === 0 ? Infinity : leader.replica.logStart)
   for (const id of state.consumersOf(leader.replica.info.topic)) {
     const { groupName, leases } = state.consumer(id)!
     // A group gets its name once it is at its start position.

@@ -24,6 +24,7 @@ export function hasPriorities({ leader, request }: PassParts, leases: ConsumerLe
 /** The steps of a lease request in the order `any`, while jobs have priorities. Equal priorities are in offset order. */
 export class PriorityPass extends FiledPass<Rank> {
   readonly #filing: PriorityFiling
+  readonly #readAhead: PriorityReadAhead
   /** The request need not wait for the messages that were published after it. */
   readonly #end: number
   /** The end of each job or range that this request has deferred, by its first offset. */
@@ -32,10 +33,9 @@ export class PriorityPass extends FiledPass<Rank> {
   #stepCount = 0
 
   constructor(parts: PassParts, ranges: RangePass, filing: PriorityFiling) {
-    super(
-      { ...parts, reader: new PriorityReadAhead(parts.leader, parts.reader, parts.request.consumerId) },
-      ranges,
-    )
+    const readAhead = new PriorityReadAhead(parts)
+    super(parts, ranges, readAhead)
+    this.#readAhead = readAhead
     this.#filing = filing
     this.#end = parts.leader.projection.stableOffset
   }
@@ -63,6 +63,10 @@ export class PriorityPass extends FiledPass<Rank> {
     if (jobs.length > 0) return this.leaseFiled(jobs, leases, now)
     if (range !== undefined) return this.#leaseRange(this.#preferIsolated(range, leases), leases, now)
     return catchUp === undefined ? this.ranges.end() : this.#awaitFiling(catchUp.ended)
+  }
+
+  protected override served({ offset }: Rank): void {
+    this.#readAhead.delivered(offset)
   }
 
   protected hold(_jobs: readonly Rank[], offsets: ReadonlySet<number>): number {

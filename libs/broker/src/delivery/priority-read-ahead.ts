@@ -1,146 +1,90 @@
-import { readBatchHeader, recordStartFrom, sliceBatch } from '@sluice/domain'
-import { binarySearch, processLocal, systemClock } from '@sluice/foundation'
-import type { HeldBatch } from '../replica/page-cache.js'
-import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
-import type { MessageReader } from './filtered-reader.js'
+import { baseOffsetOfBatch, endOffsetOfBatch, recordBytesIn, sliceBatch } from '@sluice/domain'
+import type { PartitionReplica } from '../replica/partition-replica.js'
+import type { MessageRange } from './gaps.js'
+import { JobWindow, SCATTERED_RUN_MAX } from './job-window.js'
+import type { PassParts } from './lease-step.js'
 import type { BoundsTo, Found } from './partition-reader.js'
 
-/** Per broker. */
-export const PRIORITY_READ_AHEAD_BYTES_MAX = 32 * 1024 * 1024
-/** Ranking this many jobs takes a few milliseconds. */
-const JOBS_MAX = 16_384
-/** What a copy takes beside its message. */
-const OVERHEAD_BYTES = 300
-/** A page of which a larger share is due soon is read before the cache evicts it. */
-const DENSITY_MAX = 0.3
-const WINDOW = { ageMsMin: 100, idleMsMax: 10_000 } as const
-/** A longer run of consecutive jobs is worth a batch of its own, and a smaller batch is sent whole. */
-const UNCUT = { messagesMax: 16, batchBytesMin: 8 * 1024 } as const
+/** A smaller batch is sent whole. */
+const UNCUT_BYTES_MIN = 8 * 1024
 /** For the header of a cut batch. */
 const CUT_BYTES = 128
 const WHOLE_PAGE = { messagesMax: Infinity, bytesMax: Infinity }
 
-/** One consumer's next jobs in a partition. The copies are stale once the partition has replaced its `pages` or its `info`. */
-interface Window extends Pick<PartitionReplica, 'pages' | 'info'> {
-  readonly openedMs: number
-  /** In ascending order. */
-  readonly offsets: Float64Array
-  /** A batch of one message for each. */
-  readonly copies: Map<number, Uint8Array>
-  sizeBytes: number
-  expiry?: NodeJS.Timeout
-}
-
-/** By Raft group id and consumer id. */
-const windows = processLocal(() => new Map<string, Window>())
-
 /**
- * Reads the jobs of priority lists. If their order jumps through a backlog that exceeds the page cache, each job would load a
- * page. From every page that it loads, this therefore copies the other jobs that are due soon.
+ * Reads the jobs of priority lists for one lease request. If their order jumps through a backlog that exceeds the page
+ * cache, each job would load a page, so the first miss opens a `JobWindow`.
  */
-export class PriorityReadAhead implements MessageReader {
-  readonly #leader: PartitionLeader
-  readonly #reader: MessageReader
-  readonly #consumerId: number
-  readonly #key: string
+export class PriorityReadAhead {
+  readonly #parts: PassParts
+  #found: JobWindow | undefined
 
-  constructor(leader: PartitionLeader, reader: MessageReader, consumerId: number) {
-    this.#leader = leader
-    this.#reader = reader
-    this.#consumerId = consumerId
-    this.#key = `${leader.replica.info.groupId}/${consumerId}`
+  constructor(parts: PassParts) {
+    this.#parts = parts
+    this.#found = JobWindow.find(parts.leader, parts.request.consumerId)
   }
 
   /** The bounds must have an `end`, and `messagesMax` must reach it. */
   peek(replica: PartitionReplica, from: number, bounds: BoundsTo): Found {
-    const copies = this.#window?.copies
+    const window = this.#window
+    if (window === undefined) return this.#peekUncut(replica, from, bounds)
     const to = bounds.end!
-    const batches: Uint8Array[] = []
-    for (let offset = from; offset < to; offset++) {
-      const copy = copies?.get(offset)
-      if (copy === undefined) return this.#peekUncut(replica, from, bounds)
-      batches.push(copy)
-    }
-    return { range: { from, to, batches, count: to - from }, missing: undefined }
+    let at = from
+    while (at < to && window.excerptWith(at) !== undefined) at++
+    if (at === to) return { range: rangeIn(window, from, to), missing: undefined }
+    const found = this.#peekUncut(replica, from, bounds)
+    // Extending the window is cheaper than loading the page of a job that it has.
+    return found.missing === undefined || window.has(at) ? found : { range: found.range, missing: at }
   }
 
   async load(replica: PartitionReplica, offset: number): Promise<void> {
-    await this.#reader.load(replica, offset)
-    const page = replica.pages.read(offset, WHOLE_PAGE)
-    if (page === undefined) return
-    const window = this.#windowWith(offset, page[0]!)
-    const key = this.#key
-    if (window.expiry !== undefined) systemClock.clearTimeout(window.expiry)
-    window.expiry = systemClock.setTimeout(() => windows().delete(key), WINDOW.idleMsMax).unref()
-    this.#copy(window, page[0]!.baseOffset, page.at(-1)!.lastOffset + 1)
+    const { leader, reader, request } = this.#parts
+    const { consumerId, messagesMax } = request
+    const window = JobWindow.find(leader, consumerId) ?? new JobWindow(leader, reader, consumerId)
+    this.#found = window
+    // The window has only a part of the job's run, so the whole run comes from a page.
+    const isPartial = window.excerptWith(offset) !== undefined
+    await window.read(offset, messagesMax)
+    if (!isPartial && window.excerptWith(offset) !== undefined) return
+    await reader.load(replica, offset)
+    for (const batch of replica.pages.read(offset, WHOLE_PAGE) ?? []) window.copyFrom(batch)
+  }
+
+  delivered(offset: number): void {
+    this.#found?.delivered(offset)
+  }
+
+  get #window(): JobWindow | undefined {
+    return this.#found?.isOpen === true ? this.#found : undefined
   }
 
   #peekUncut(replica: PartitionReplica, from: number, bounds: BoundsTo): Found {
+    const { reader } = this.#parts
     const { messagesMax: count, bytesMax } = bounds
     const to = from + count
     const whole = { messagesMax: count, bytesMax, end: to, isWhole: true }
-    const range = count > UNCUT.messagesMax ? undefined : this.#reader.peek(replica, from, whole).range
+    const range = count > SCATTERED_RUN_MAX ? undefined : reader.peek(replica, from, whole).range
     const batch = range?.count === count && range.batches.length === 1 ? range.batches[0]! : undefined
-    if (batch === undefined || batch.length < UNCUT.batchBytesMin)
-      return this.#reader.peek(replica, from, bounds)
-    const header = readBatchHeader(batch)
-    const uncutBytes = CUT_BYTES + recordStartFrom(batch, header, to) - recordStartFrom(batch, header, from)
-    return { range: { from, to, batches: [batch], count, uncutBytes }, missing: undefined }
-  }
-
-  get #window(): Window | undefined {
-    const { pages, info } = this.#leader.replica
-    const window = windows().get(this.#key)
-    return window?.pages === pages && window.info === info ? window : undefined
-  }
-
-  /** Opens a new window once the delivery has left the current one. */
-  #windowWith(offset: number, { baseOffset, lastOffset, bytes }: HeldBatch): Window {
-    const openedMs = systemClock.monotonic()
-    const current = this.#window
-    if (
-      current !== undefined &&
-      (current.offsets[placeOf(current, offset)] === offset || openedMs - current.openedMs < WINDOW.ageMsMin)
-    )
-      return current
-    const { priorities } = this.#leader.proposedLeases(this.#consumerId)
-    const previous = windows().get(this.#key)
-    const shareBytes = PRIORITY_READ_AHEAD_BYTES_MAX / (windows().size + Number(previous === undefined))
-    const jobBytes = OVERHEAD_BYTES + bytes.length / (lastOffset + 1 - baseOffset)
-    const jobs = priorities?.listed(Math.min(Math.floor(shareBytes / jobBytes), JOBS_MAX)) ?? []
-    const offsets = new Float64Array(jobs.map((job) => job.offset)).sort()
-    const { pages, info } = this.#leader.replica
-    const window = {
-      ...previous,
-      pages,
-      info,
-      openedMs,
-      offsets,
-      copies: new Map<number, Uint8Array>(),
-      sizeBytes: 0,
-    }
-    windows().set(this.#key, window)
-    return window
-  }
-
-  #copy(window: Window, from: number, to: number): void {
-    const due = window.offsets.subarray(placeOf(window, from), placeOf(window, to))
-    if (due.length > DENSITY_MAX * (to - from)) return
-    let bytesMax = PRIORITY_READ_AHEAD_BYTES_MAX
-    for (const other of windows().values()) if (other !== window) bytesMax -= other.sizeBytes
-    for (const offset of due) {
-      if (window.sizeBytes >= bytesMax) return
-      if (window.copies.has(offset)) continue
-      const bounds = { messagesMax: 1, bytesMax: 1, end: offset + 1, isWhole: true }
-      const { range } = this.#reader.peek(this.#leader.replica, offset, bounds)
-      if (range?.count !== 1) continue
-      const copy = sliceBatch(range.batches[0]!, offset, 1)
-      window.copies.set(offset, copy)
-      window.sizeBytes += copy.length + OVERHEAD_BYTES
-    }
+    if (batch === undefined || batch.length < UNCUT_BYTES_MIN) return reader.peek(replica, from, bounds)
+    return { range: uncutRange(batch, from, to), missing: undefined }
   }
 }
 
-function placeOf({ offsets }: Window, offset: number): number {
-  return binarySearch(offsets, (other) => other < offset)
+/** The window must have every job in [from, to). */
+function rangeIn(window: JobWindow, from: number, to: number): MessageRange {
+  const batches: Uint8Array[] = []
+  for (let start = from, end = from + 1; start < to; start = end++) {
+    const excerpt = window.excerptWith(start)!
+    while (end < to && window.excerptWith(end) === excerpt) end++
+    // An excerpt has gaps where the response may have other jobs, so it is cut unless the run is all of it.
+    const isWhole = baseOffsetOfBatch(excerpt) === start && endOffsetOfBatch(excerpt) === end
+    if (!isWhole && end - start === to - from) return uncutRange(excerpt, from, to)
+    batches.push(isWhole ? excerpt : sliceBatch(excerpt, start, end - start))
+  }
+  return { from, to, batches, count: to - from }
+}
+
+function uncutRange(batch: Uint8Array, from: number, to: number): MessageRange {
+  const uncutBytes = CUT_BYTES + recordBytesIn(batch, from, to)
+  return { from, to, batches: [batch], count: to - from, uncutBytes }
 }

@@ -24,11 +24,22 @@ export interface RepairingReads {
 }
 
 export function repairingReads(parts: RepairingReadsParts): RepairingReads {
-  const { stores, repair } = parts
+  const { stores, repair, replicas } = parts
   return {
     batches: {
       ...stores.batches,
       read: (groupId, offset, bytesMax) => read(parts, { groupId, offset, bytesMax }),
+      // The callers of these two fall back to `read`, which reports the damage. Only an outline can verify spans.
+      readSpans: (groupId, batches) =>
+        stores.batches
+          .readSpans(groupId, batches, replicas.get(groupId)?.flushedIndex)
+          .catch(onDamage(new Map<number, Uint8Array>())),
+      readSmallBatches: async (groupId, offsets, bytesMax) => {
+        const batches = await stores.batches
+          .readSmallBatches(groupId, offsets, bytesMax, replicas.get(groupId)?.flushedIndex)
+          .catch(onDamage([]))
+        return batches.filter((bytes) => intactExtentOf(bytes) !== undefined)
+      },
       async readArrivals(groupId, page) {
         const batches = await stores.batches.readArrivals(groupId, page)
         let next = page.from
@@ -132,6 +143,13 @@ async function completeSearch<T>(
     'cannot search by time until the damaged messages are repaired; retry',
     DETAILS,
   )
+}
+
+function onDamage<T>(fallback: T): (error: unknown) => T {
+  return (error) => {
+    if (!isDamage(error)) throw error
+    return fallback
+  }
 }
 
 function lostMessages({ info }: PartitionReplica, { from, to }: BatchRange): BrokerError {

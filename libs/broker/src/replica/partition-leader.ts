@@ -15,6 +15,7 @@ import {
   type TransactionStep,
 } from '@sluice/partition'
 import type { Entry, ReadOutcome } from '@sluice/raft'
+import { BatchOutlines } from './batch-outlines.js'
 import { DoubtedLeases } from './doubted-leases.js'
 import { EndWaiters } from './end-waiters.js'
 import { JobWatchers } from './job-watchers.js'
@@ -56,6 +57,7 @@ export class Leader<Replica extends LedReplica> {
   readonly #doubted: DoubtedLeases
   #jobWatchers: JobWatchers | undefined
   #holds: KeyHolds | undefined
+  #outlines: BatchOutlines | undefined
   #filteredCounts: Map<number, number> | undefined
   #isCurrent = true
 
@@ -85,6 +87,16 @@ export class Leader<Replica extends LedReplica> {
   get holds(): KeyHolds {
     this.checkCurrent()
     return (this.#holds ??= new KeyHolds(this, this.#proposals, this.#limits))
+  }
+
+  get outlines(): BatchOutlines {
+    this.checkCurrent()
+    return (this.#outlines ??= new BatchOutlines())
+  }
+
+  /** Frees the outlines of the batches that end before an offset. */
+  dropOutlines(before = Infinity): void {
+    this.#outlines?.removeBefore(before)
   }
 
   get jobWatchers(): JobWatchers {
@@ -290,6 +302,7 @@ export class Leader<Replica extends LedReplica> {
   end(successor: number): void {
     this.#isCurrent = false
     this.#proposals.leadershipLost(successor)
+    this.dropOutlines()
     this.#jobWatchers?.wake(0, Infinity)
     this.#waiters.reject(this.replica.notLeader())
   }

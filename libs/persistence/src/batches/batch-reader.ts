@@ -1,15 +1,20 @@
 import type pg from 'pg'
-import { invariant } from '@sluice/foundation'
+import { baseOffsetOfBatch, BATCH_HEADER_BYTES } from '@sluice/domain'
+import { binarySearch, invariant } from '@sluice/foundation'
 import { rangeAt, type SliceRange } from './batch-slices.js'
 import { isCurrent } from './replaced-ranges.js'
+import { type BatchSpans, smallBatchesStatement, spansStatement } from './scattered-reads.js'
 import { readBinaryCopy } from '../connection/binary-copy.js'
 import { copyOutput } from '../connection/copy-output.js'
 import { type Database, type DatabaseOptions, openPool } from '../connection/database.js'
 
 /** Maximum number of batches in one read, however small they are. */
 export const BATCHES_MAX = 8192
-/** The most that COPY's framing adds to the batches of one read. */
-const FRAMING_BYTES = 21 + 6 * BATCHES_MAX
+/** The size of COPY's framing. */
+const COPY_BYTES = { statement: 21, row: 6 } as const
+/** The most that the framing adds to the batches of one read. */
+const FRAMING_BYTES = COPY_BYTES.statement + COPY_BYTES.row * BATCHES_MAX
+const EXPECTED_SMALL_BYTES = 1400
 const EXPECTED_BYTES_MAX = 4 * 1024 * 1024
 
 /**
@@ -49,11 +54,7 @@ export class BatchReader {
     if (range === undefined) return []
     const statement = pageStatement({ groupId, offset: fromOffset, bytesMax, flushedIndex }, range)
     const expectedBytes = Math.min(bytesMax + FRAMING_BYTES, EXPECTED_BYTES_MAX)
-    const output = await copyOutput(this.#pool, statement, expectedBytes).catch((error: unknown) => {
-      this.#onFailure?.(error)
-      throw error
-    })
-    const batches = readBinaryCopy(output)
+    const batches = await this.#copy(statement, expectedBytes)
     if (batches.length > 0) return batches
     const state = await this.#db
       .selectFrom('partition_state')
@@ -68,8 +69,75 @@ export class BatchReader {
     return isThere ? [] : this.read(groupId, fromOffset, bytesMax, flushedIndex)
   }
 
+  /**
+   * Returns the concatenated spans of each batch by its base offset, and omits missing batches. The bytes are not verified.
+   * @param batches in offset order. The first span of each must be its header.
+   */
+  async readSpans(
+    groupId: number,
+    batches: readonly BatchSpans[],
+    flushedIndex = 0,
+  ): Promise<ReadonlyMap<number, Uint8Array>> {
+    checkReadArguments(groupId, flushedIndex)
+    const found = new Map<number, Uint8Array>()
+    for await (const { slice, items } of this.#bySlice(groupId, batches, ({ baseOffset }) => baseOffset)) {
+      let expectedBytes: number = COPY_BYTES.statement
+      for (const { lengths } of items)
+        for (const length of [COPY_BYTES.row, ...lengths]) expectedBytes += length
+      for (const read of await this.#copy(
+        spansStatement({ groupId, slice, flushedIndex }, items),
+        expectedBytes,
+      ))
+        if (read.length >= BATCH_HEADER_BYTES) found.set(baseOffsetOfBatch(read), read)
+    }
+    return found
+  }
+
+  /** Returns the batches that contain these ascending offsets, except those that are missing or larger than `bytesMax`. */
+  async readSmallBatches(
+    groupId: number,
+    offsets: readonly number[],
+    bytesMax: number,
+    flushedIndex = 0,
+  ): Promise<readonly Uint8Array[]> {
+    checkReadArguments(groupId, bytesMax, flushedIndex)
+    const found: Uint8Array[] = []
+    for await (const { slice, items } of this.#bySlice(groupId, offsets, (offset) => offset)) {
+      const statement = smallBatchesStatement({ groupId, slice, flushedIndex }, items, bytesMax)
+      found.push(...(await this.#copy(statement, COPY_BYTES.statement + items.length * EXPECTED_SMALL_BYTES)))
+    }
+    return found
+  }
+
   close(): Promise<void> {
     return this.#db.destroy()
+  }
+
+  /** Groups items with ascending offsets by the slice that has their batches. */
+  async *#bySlice<Item>(
+    groupId: number,
+    all: readonly Item[],
+    offsetOf: (item: Item) => number,
+  ): AsyncIterable<{ readonly slice: number; readonly items: readonly Item[] }> {
+    checkReadArguments(...all.map(offsetOf))
+    for (let from = 0; from < all.length;) {
+      const range = await rangeAt(this.#db, groupId, offsetOf(all[from]!))
+      if (range === undefined) return
+      const to = Math.max(
+        binarySearch(all, (item) => offsetOf(item) < range.end),
+        from + 1,
+      )
+      yield { slice: range.slice, items: all.slice(from, to) }
+      from = to
+    }
+  }
+
+  async #copy(statement: string, expectedBytes: number): Promise<readonly Uint8Array[]> {
+    const output = await copyOutput(this.#pool, statement, expectedBytes).catch((error: unknown) => {
+      this.#onFailure?.(error)
+      throw error
+    })
+    return readBinaryCopy(output)
   }
 }
 

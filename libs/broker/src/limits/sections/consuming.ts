@@ -14,7 +14,8 @@ import {
   PRIORITISED_JOBS_MAX,
   PRIORITISED_JOBS_MIN,
 } from '../../delivery/priority-filing.js'
-import { PRIORITY_READ_AHEAD_BYTES_MAX } from '../../delivery/priority-read-ahead.js'
+import { PRIORITY_READ_AHEAD_BYTES_MAX } from '../../delivery/job-window.js'
+import { OUTLINE_BYTES_MAX } from '../../replica/batch-outlines.js'
 import { REPLAY_GAPS_MAX, REPLAY_SEARCH_BYTES_MAX } from '../../delivery/replay-gaps.js'
 import { MARK_KEPT_MS, MARKED_PAGES_MAX } from '../../jobs/mark-retention.js'
 import { CANCELLED_PAGES_MAX } from '../../jobs/outcome-retention.js'
@@ -75,8 +76,15 @@ export const CONSUMING: readonly Limit[] = [
     what: 'Copies of the next prioritised jobs per broker, if their order jumps through the log',
     max: PRIORITY_READ_AHEAD_BYTES_MAX,
     unit: 'bytes',
-    removedBy: 'The jobs that follow, or ten seconds without a read',
+    removedBy: 'Their delivery, or 10 to 20 seconds without one',
     atLimit: 'Further jobs are read from the database.',
+  },
+  {
+    what: 'Positions and checksums of prioritised jobs per broker, at 8 bytes a job and 400 a batch',
+    max: OUTLINE_BYTES_MAX,
+    unit: 'bytes',
+    removedBy: 'Retention, an empty backlog, or a change of leader',
+    atLimit: "The oldest are dropped, and the next read of one of their jobs loads the job's whole batch.",
   },
   {
     what: 'State of unfinished messages per partition',

@@ -1,4 +1,4 @@
-import { FIRST_ENTRY_TIME_AT } from '@sluice/domain'
+import { baseOffsetOfBatch, FIRST_ENTRY_TIME_AT, readSpans } from '@sluice/domain'
 import { BATCHES_MAX, checkReadArguments } from '../../batches/batch-reader.js'
 import { storedPartsFrom } from '../../batches/joined-batches.js'
 import { SearchCheck } from '../../batches/search-gaps.js'
@@ -31,6 +31,29 @@ export function memoryBatches(transact: Transact): Stores['batches'] {
           buffer.set(bytes, at)
           return buffer.subarray(at, (at += bytes.length))
         })
+      }),
+
+    readSpans: (groupId, batches, flushedIndex = 0) =>
+      transact(({ tables }) => {
+        const found = new Map<number, Uint8Array>()
+        if ((tables.partitions.get(groupId)?.state.applied_index ?? 0) < flushedIndex) return found
+        for (const spans of batches) {
+          const row = batchAt(batchesOf(tables, groupId), spans.baseOffset)
+          if (row?.baseOffset === spans.baseOffset) found.set(row.baseOffset, readSpans(row.bytes, spans))
+        }
+        return found
+      }),
+
+    readSmallBatches: (groupId, offsets, bytesMax, flushedIndex = 0) =>
+      transact(({ tables }) => {
+        if ((tables.partitions.get(groupId)?.state.applied_index ?? 0) < flushedIndex) return []
+        const found = new Set<Uint8Array>()
+        for (const offset of offsets) {
+          const row = batchAt(batchesOf(tables, groupId), offset)
+          if (row === undefined || row.lastOffset < offset || row.bytes.length > bytesMax) continue
+          if (baseOffsetOfBatch(row.bytes) === row.baseOffset) found.add(row.bytes)
+        }
+        return Array.from(found, (bytes) => Buffer.from(bytes))
       }),
 
     extent: (groupId) =>

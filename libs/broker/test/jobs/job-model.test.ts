@@ -162,8 +162,10 @@ class Model {
     const { offset: withheld = -1, isRemembered = false } = this.#withheld ?? {}
     this.#doubtWithheld()
     const mayOvertake = available.includes(withheld) && this.#runsAlone(withheld, startsAtOnce)
-    if (mayOvertake && (isRemembered || live.includes(withheld)))
-      return assert.deepEqual(new Set(live), new Set([withheld]))
+    if (mayOvertake && (isRemembered || live.includes(withheld))) {
+      assert.deepEqual(new Set(live), new Set([withheld]))
+      return
+    }
     const next = available.sort((a, b) => priorityOf(b) - priorityOf(a)).slice(0, countMax)
     const isolated = next.findIndex((offset) => this.#runsAlone(offset, startsAtOnce))
     assert.deepEqual(new Set(live), new Set(isolated === -1 ? next : next.slice(0, Math.max(isolated, 1))))

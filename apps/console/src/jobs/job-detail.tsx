@@ -1,5 +1,6 @@
 import type { ResponseOf } from '@sluice/contracts'
 import type { ComponentChildren } from 'preact'
+import { useContext } from 'preact/hooks'
 import { at, query } from '../api.js'
 import { headersOf, KeyAndHeaders } from '../messages/message-list.js'
 import { Value } from '../messages/value.js'
@@ -7,9 +8,10 @@ import { Failure } from '../parts/failure.js'
 import { Stack } from '../parts/stack.js'
 import type { Job } from '../responses.js'
 import { useResponse } from '../use-response.js'
+import { BullmqNote, IsBullmq } from './bullmq.js'
 import { useJobActions } from './job-actions.js'
 import { JobFacts, JobTimes, Progress } from './job-facts.js'
-import type { JobPlace } from './job-place.js'
+import { DEFAULT_GROUP, type JobPlace } from './job-place.js'
 
 interface JobDetailParts extends JobPlace {
   readonly id: string
@@ -97,28 +99,35 @@ function Part({ title, children }: { readonly title: string; readonly children: 
   )
 }
 
-function JobData({ job: { topic, group, job_id } }: { readonly job: Job }) {
+function JobData({ job }: { readonly job: Job }) {
+  const { topic, group, job_id, state, result } = job
   const { data, failure } = useResponse<ResponseOf<'getJobData'>>(
     at('topics', topic, 'jobs', job_id, 'data') + query({ group }),
   )
+  const isBullmq =
+    useContext(IsBullmq) || (group === DEFAULT_GROUP && data?.headers?.['bullmq'] !== undefined)
   return (
-    <section>
-      <h2>Message</h2>
-      {failure?.code === 'JOB_DATA_NOT_FOUND' ? (
-        <p class="nothing">This job's message is not stored.</p>
-      ) : (
-        <Failure failure={failure} />
-      )}
-      {data && (
-        <ol class="messages">
-          <li>
-            <p class="place">
-              <KeyAndHeaders message={data} headers={headersOf(data)} />
-            </p>
-            <Value message={data} />
-          </li>
-        </ol>
-      )}
-    </section>
+    <>
+      {isBullmq && state === 'completed' && result === undefined && <BullmqNote job={job} kind="result" />}
+      {isBullmq && <BullmqNote job={job} kind="data" />}
+      <section>
+        <h2>Message</h2>
+        {failure?.code === 'JOB_DATA_NOT_FOUND' ? (
+          <p class="nothing">This job's message is not stored.</p>
+        ) : (
+          <Failure failure={failure} />
+        )}
+        {data && (
+          <ol class="messages">
+            <li>
+              <p class="place">
+                <KeyAndHeaders message={data} headers={headersOf(data)} />
+              </p>
+              <Value message={data} />
+            </li>
+          </ol>
+        )}
+      </section>
+    </>
   )
 }

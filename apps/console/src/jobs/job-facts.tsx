@@ -2,6 +2,7 @@ import { RelativeTime } from '../parts/relative-time.js'
 import type { Job } from '../responses.js'
 import { bytes, counted, duration } from '../text.js'
 import { useNow } from '../use-now.js'
+import { Priority } from './bullmq.js'
 import { jobsLink } from './job-place.js'
 
 const TONES: Partial<Record<Job['state'], string>> = {
@@ -43,7 +44,7 @@ export function JobFacts({ job }: { readonly job: Job }) {
       {attempts > 0 && <span>{counted(attempts, 'attempt')}</span>}
       {max_deliveries !== undefined && <span>maximum deliveries {max_deliveries}</span>}
       {stalls !== undefined && <span>{counted(stalls, 'stall')}</span>}
-      {priority !== undefined && <span>priority {priority}</span>}
+      {priority !== undefined && <Priority priority={priority} />}
       {state === 'retrying' && retry_at === undefined && <span>waiting for a worker</span>}
       {worker !== undefined && (
         <span>

@@ -1,6 +1,7 @@
 import type { ResponseOf } from '@sluice/contracts'
 import { useState } from 'preact/hooks'
 import { at, query } from '../api.js'
+import { BullmqNotice, IsBullmq, queueOfSideTopic, useIsBullmq } from '../jobs/bullmq.js'
 import { FindJobs } from '../jobs/find-jobs.js'
 import { JobDetail } from '../jobs/job-detail.js'
 import { JobList } from '../jobs/job-list.js'
@@ -102,8 +103,13 @@ function JobGroups() {
 function TopicsWithoutGroups() {
   const may = useMay()
   const { data } = useResponse<{ readonly topics: readonly TopicStats[] }>('topic-stats', 5000)
-  const rows = (data?.topics ?? []).filter(
-    ({ topic, groups }) => groups === 0 && !topic.endsWith('.dead') && may('listJobs', topic),
+  const topics = data?.topics ?? []
+  const names = new Set<string | undefined>(topics.map(({ topic }) => topic))
+  // The side topics of a BullMQ queue never have a group. Those of a deleted queue stay listed, because they are left over.
+  const holdsJobs = (topic: string): boolean =>
+    !topic.endsWith('.dead') && !names.has(queueOfSideTopic(topic))
+  const rows = topics.filter(
+    ({ topic, groups }) => groups === 0 && holdsJobs(topic) && may('listJobs', topic),
   )
   if (rows.length === 0) return null
   return (
@@ -130,6 +136,7 @@ export function JobsPage({
 }: JobPlace & { readonly view: string; readonly search: JobSearch | undefined }) {
   const { topic, group } = place
   const [reloadCount, setReloadCount] = useState(0)
+  const isBullmq = useIsBullmq(place)
   const maySeeGroup = useMay()('getGroup')
   // Only the first route has the lag, but it needs the scope `view`.
   const { data, reload } = useResponse<GroupDetail | OwnGroup>(
@@ -167,6 +174,7 @@ export function JobsPage({
       {own?.paused === true && (
         <p class="notice">This group is paused. Running jobs continue, but no others start.</p>
       )}
+      {isBullmq && <BullmqNotice />}
       <JobTabs {...place} view={view} search={search} counts={counted} hasKeys={hasKeys} />
       <FindJobs
         key={JSON.stringify([search])}
@@ -174,20 +182,22 @@ export function JobsPage({
         onRepeat={() => setReloadCount(reloadCount + 1)}
         search={search}
       />
-      {view === 'keys' ? (
-        <KeyBacklogs {...place} />
-      ) : view === ALL_STATES || isListedState(view) ? (
-        <JobList
-          key={JSON.stringify([view, search, reloadCount])}
-          {...place}
-          state={view === ALL_STATES ? undefined : view}
-          search={search}
-          onChange={counts.reload}
-          deadLetterTopic={deadLetterTopic}
-        />
-      ) : (
-        <JobDetail key={view} {...place} id={view} deadLetterTopic={deadLetterTopic} />
-      )}
+      <IsBullmq.Provider value={isBullmq}>
+        {view === 'keys' ? (
+          <KeyBacklogs {...place} />
+        ) : view === ALL_STATES || isListedState(view) ? (
+          <JobList
+            key={JSON.stringify([view, search, reloadCount])}
+            {...place}
+            state={view === ALL_STATES ? undefined : view}
+            search={search}
+            onChange={counts.reload}
+            deadLetterTopic={deadLetterTopic}
+          />
+        ) : (
+          <JobDetail key={view} {...place} id={view} deadLetterTopic={deadLetterTopic} />
+        )}
+      </IsBullmq.Provider>
       <CountNotes search={search} counts={counted} />
       {own && <p class="nothing">{factsOf(own).join(' · ')}</p>}
     </div>

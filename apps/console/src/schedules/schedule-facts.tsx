@@ -1,4 +1,5 @@
 import type { ComponentChildren } from 'preact'
+import { priorityText } from '../jobs/bullmq.js'
 import type { ScheduledEntry } from '../responses.js'
 import { duration } from '../text.js'
 
@@ -30,7 +31,7 @@ export function setterOf({ set_by }: ScheduledEntry): ComponentChildren {
 export function optionsOf(entry: ScheduledEntry): string {
   const { priority, max_deliveries, retry_delay_ms, retry_backoff, retry_delay_max_ms, retry_jitter } = entry
   return [
-    priority !== undefined && `priority ${priority}`,
+    priority !== undefined && priorityText(priority, entry.headers?.['bullmq'] !== undefined),
     max_deliveries !== undefined && `maximum deliveries ${max_deliveries}`,
     retry_delay_ms !== undefined && `retry delay ${duration(retry_delay_ms)}`,
     retry_backoff !== undefined && `${retry_backoff} backoff`,

@@ -50,7 +50,10 @@ async function runVitest(url) {
     include: files.map((name) => `tests/${name}.test.ts`),
     setupFiles: [join(root, 'scripts/bullmq-suite/setup.js')],
     server: { deps: { external: ['libs/bullmq/dist', 'libs/client/dist'] } },
-    alias: { ioredis: join(root, 'scripts/bullmq-suite/no-redis.js') },
+    alias: {
+      ioredis: join(root, 'scripts/bullmq-suite/no-redis.js'),
+      sinon: join(root, 'scripts/bullmq-suite/no-clock.js'),
+    },
     globals: true,
     testTimeout: 10_000,
     hookTimeout: 10_000,

@@ -2,10 +2,15 @@ import { basename } from 'node:path'
 
 /** The kinds of reason whose tests are not part of the figure. The others are `bug`, `throws`, `table` and `timing`. */
 const UNCOUNTED = new Set(['redis', 'flows', 'clock', 'skipped'])
+/** The uncounted kinds whose tests another backend could pass. They are part of the second figure. */
+const POSSIBLE = ['flows', 'clock']
+
+/** The error of a test that uses its fake clock. Such a test needs no entry in the list. */
+export const NEEDS_CLOCK = 'This test needs a fake clock.'
 
 /**
  * Compares Vitest's report with the list, whose reasons have the form `<kind>: <explanation>`. A test of the kind `timing`
- * passes in some runs, and always counts as failed.
+ * or in `passInFastRuns` passes in some runs, and always counts as failed.
  */
 export function compare(report, expected, files) {
   const reasons = new Map(
@@ -14,11 +19,11 @@ export function compare(report, expected, files) {
   const results = resultsOf(report)
   const surprises = []
   const counts = {}
-  for (const [name, hasPassed] of results) {
-    const listed = reasons.get(name)?.split(':')[0]
+  for (const [name, { hasPassed, needsClock }] of results) {
+    const listed = reasons.get(name)?.split(':')[0] ?? (needsClock ? 'clock' : undefined)
+    const mayPass = listed === 'timing' || expected.passInFastRuns.includes(name)
     if (!hasPassed && listed === undefined) surprises.push(`Fails without a reason: ${name}`)
-    if (hasPassed && listed !== undefined && listed !== 'timing')
-      surprises.push(`Passes, but is listed: ${name}`)
+    if (hasPassed && listed !== undefined && !mayPass) surprises.push(`Passes, but is listed: ${name}`)
     const kind = listed ?? (hasPassed ? 'passed' : 'unexplained')
     counts[kind] = (counts[kind] ?? 0) + 1
   }
@@ -31,18 +36,28 @@ export function compare(report, expected, files) {
   const entries = Object.entries(counts)
   const total = entries.reduce((sum, [kind, count]) => sum + (UNCOUNTED.has(kind) ? 0 : count), 0)
   const { passed = 0 } = counts
-  const figure = `${passed} of ${total} tests pass (${((100 * passed) / total).toFixed(1)} %).`
-  return { surprises, summary: [entries.map((entry) => entry.join(' ')).join(', '), figure] }
+  const possible = [
+    ...POSSIBLE.map((kind) => counts[kind] ?? 0),
+    ...Object.values(expected.omittedTestCounts),
+  ]
+  const shareOf = (count) => `${passed} of ${count} tests pass (${((100 * passed) / count).toFixed(1)} %).`
+  const summary = [
+    entries.map((entry) => entry.join(' ')).join(', '),
+    shareOf(total),
+    `With those that need flows or a fake clock, ${shareOf(possible.reduce((sum, count) => sum + count, total))}`,
+  ]
+  return { surprises, summary }
 }
 
 /** Some tests share a title, so the later ones get a suffix. */
 function resultsOf({ testResults }) {
   const results = new Map()
   for (const file of testResults)
-    for (const { ancestorTitles, title, status } of file.assertionResults) {
+    for (const { ancestorTitles, title, status, failureMessages } of file.assertionResults) {
       let name = [basename(file.name, '.test.ts'), ...ancestorTitles, title].join(' > ')
       while (results.has(name)) name += ' (again)'
-      results.set(name, status === 'passed')
+      const needsClock = failureMessages.some((message) => message.includes(NEEDS_CLOCK))
+      results.set(name, { hasPassed: status === 'passed', needsClock })
     }
   return results
 }

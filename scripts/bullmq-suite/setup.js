@@ -18,10 +18,6 @@ Socket.prototype.connect = function (...args) {
   return connect.apply(this, args)
 }
 
-// The broker would not follow a fake clock, and a test that fails would leave it installed.
-const RealDate = Date
-Object.defineProperty(globalThis, 'Date', { get: () => RealDate, set: rejecting('a fake clock') })
-
 const { setDefaultBackendFactory } = await import(resolve('src/utils/create-backend.ts'))
 const { setConnectionFactory } = await import(resolve('tests/utils/connection-factory.ts'))
 const { Worker, QueueEvents, Queue } = await import(resolve('src/classes/index.ts'))

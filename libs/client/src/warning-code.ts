@@ -7,6 +7,10 @@ type LibraryWarningCode =
   | 'SLUICE_AMBIGUOUS_DELAY'
   /** A schedule's cron expression or time zone may not mean what was intended. The warning says how it was read. */
   | 'SLUICE_AMBIGUOUS_SCHEDULE'
+  /** A BullMQ rate limit spaces jobs by more than a second, where Redis would start them in a burst. */
+  | 'SLUICE_BULLMQ_NO_BURST'
+  /** BullMQ is newer than the version with which this Sluice was tested, so its new options may be ignored. */
+  | 'SLUICE_BULLMQ_UNTESTED'
   /** A worker with `from: { group }` is waiting for the running jobs of that group to end. */
   | 'SLUICE_GROUP_TAKEOVER'
   /** A message used up its attempts without a pause, because its group has no retry delay. Set `backoffMs`, or `retryDelayMs: 0` to keep immediate retries. */

@@ -134,6 +134,7 @@ test('a failed attempt with a long backoff leaves the notes history and dueAt', 
     started: 1,
     stalls: 0,
     endedInStall: false,
+    processedOn: job.processedOn,
     failedReason: 'no paper',
     stacktrace: JSON.stringify(job.stacktrace),
     delayMs: 3 * DAY,
@@ -175,7 +176,12 @@ test("a queue's settings are notes, and a tombstone deletes one", async () => {
   const written = await notes()
   const client = Object.keys(written).find((key) => /^client\/[\da-f-]{36}$/.test(key))!
   expect(written).toEqual({
-    [client]: { name: `${queue.name}:w:first`, expiresAt: A_NUMBER },
+    [client]: {
+      name: `${queue.name}:w:first`,
+      expiresAt: A_NUMBER,
+      addr: expect.any(String),
+      openedAt: A_NUMBER,
+    },
     'flag/paused': true,
     'flag/priorities': true,
     'flag/removeOnComplete': true,

@@ -13,6 +13,7 @@ import type {
 } from 'bullmq'
 import { noFlows, unsupported } from '../errors.js'
 import { Producer } from '../jobs/producer.js'
+import { warnIfSpaced } from '../option-warnings.js'
 import { EventReader } from '../queue/event-reader.js'
 import { Presence } from '../queue/presence.js'
 import { perSecond, recordLimiter } from '../queue/rate-limit.js'
@@ -68,6 +69,7 @@ export class SluiceBackend extends EventEmitter implements IQueueBackend {
     this.#schedulers = new JobSchedulers(queue, options)
     this.#presence = new Presence(queue.notes)
     this.#reader = new EventReader(queue.sluice, queue.events.topic)
+    if (parts.isWorker && options.limiter) warnIfSpaced(queue.topic, options.limiter)
     if (parts.readsEvents) queue.readers.add(this.#reader)
   }
 

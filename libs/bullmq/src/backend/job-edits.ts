@@ -68,7 +68,9 @@ export class JobEdits {
     if (lock !== undefined) lock.logCount = undefined
   }
 
-  async changeDelay(jobId: string, delayMs: number): Promise<void> {
+  async changeDelay(jobId: string, delay: number): Promise<void> {
+    // Like Redis, this accepts a fraction, a negative delay and a numeric string.
+    const delayMs = Math.max(Math.ceil(delay), 0)
     await rejectNextTick(this.#queue, jobId, 'changeDelay()')
     const { id, receiptId, state } = await requireJob(this.#queue, jobId, 'changeDelay')
     if (state === 'retrying')
@@ -166,6 +168,7 @@ export class JobEdits {
       made: options.resetAttemptsMade === true ? 0 : Math.max(history.made, attempts),
       started: options.resetAttemptsStarted === true ? 0 : Math.max(history.started, attempts),
       failedReason: undefined,
+      processedOn: undefined,
     })
     const { retried } = await this.#queue.job(id).retry()
     if (retried) events.add('waiting', { jobId: idOf(receiptId, data?.headers), prev: 'failed' })

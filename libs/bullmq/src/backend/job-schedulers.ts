@@ -1,13 +1,20 @@
 import type { JobsOptions, RepeatableOptions, WorkerOptions } from 'bullmq'
-import { unsupported } from '../errors.js'
-import { listSchedulers, nextTimeOf, schedulerFields, upsertScheduler } from '../jobs/schedulers.js'
+import {
+  listSchedulers,
+  nextTimeOf,
+  removeScheduler,
+  schedulerFields,
+  upsertScheduler,
+} from '../jobs/schedulers.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { tickId } from '../rules/ids.js'
+import { rejectUnsupported } from '../rules/option-table.js'
 import { rangeOf } from '../rules/ranges.js'
+import { normalizedRepeat } from '../rules/repeat.js'
 import { Sequence } from '../sequence.js'
 
 export type SchedulerArguments = [
-  id: string,
+  id: string | number,
   nextAt: number,
   data: string,
   jobOptions: JobsOptions,
@@ -28,13 +35,11 @@ export class JobSchedulers {
   }
 
   async addJobScheduler(
-    ...[id, nextAt, data, jobOptions, repeat]: SchedulerArguments
+    ...[givenId, nextAt, data, jobOptions, givenRepeat]: SchedulerArguments
   ): Promise<[string, number]> {
-    if (this.#options.settings?.repeatStrategy !== undefined && repeat.every === undefined)
-      throw unsupported(
-        'the setting "repeatStrategy"',
-        'Use a cron pattern, or add each delayed job from the previous one.',
-      )
+    const id = String(givenId)
+    const repeat = normalizedRepeat(givenRepeat)
+    rejectUnsupported.scheduler({ repeat, settings: this.#options.settings ?? {} })
     const scheduler = { id, data, jobOptions, repeat, isDue: nextAt <= Date.now() }
     const time = await this.#schedulerEdits.run(() => upsertScheduler(this.#queue, scheduler))
     return [tickId(id, time), Math.max(time - Date.now(), 0)]
@@ -46,11 +51,8 @@ export class JobSchedulers {
   }
 
   /** Removes a scheduler. Returns 0 if it existed, and 1 otherwise. */
-  removeJobScheduler(id: string): Promise<number> {
-    return this.#schedulerEdits.run(async () => {
-      await this.#queue.ready()
-      return (await this.#queue.sluice.unschedule(this.#queue.topic, id)) ? 0 : 1
-    })
+  async removeJobScheduler(id: string | number): Promise<number> {
+    return (await this.#schedulerEdits.run(() => removeScheduler(this.#queue, String(id)))) ? 0 : 1
   }
 
   async getJobScheduler(id: string): Promise<[string[] | null, string | null]> {

@@ -1,4 +1,5 @@
 import { unsupported } from '../errors.js'
+import { warnIfSpaced, warnIfUntested } from '../option-warnings.js'
 import type { MetaField } from '../queue/note-table.js'
 import { limitedMsOf, perSecond } from '../queue/rate-limit.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
@@ -29,12 +30,15 @@ export class QueueSettings {
         'setGlobalConcurrency()',
         'Set the "concurrency" of each worker, or use the recipe for a concurrency limit for all workers.',
       )
-    const { native, notes } = this.#queue
+    // Each `Queue` stores its library's version as `bullmq:<version>`.
+    if ('version' in values) warnIfUntested(String(values['version']).replace(/^bullmq:/, ''))
+    const { native, notes, topic } = this.#queue
     await this.#queue.ready()
-    if ('max' in values)
-      await native.create({
-        rateLimit: perSecond({ max: Number(values['max']), duration: Number(values['duration']) }),
-      })
+    if ('max' in values) {
+      const limit = { max: Number(values['max']), duration: Number(values['duration']) }
+      await native.create({ rateLimit: perSecond(limit) })
+      warnIfSpaced(topic, limit)
+    }
     return (
       await Promise.all(
         Object.entries(values).map(([name, value]) => notes.set('meta', name as MetaField, String(value))),
@@ -73,7 +77,7 @@ export class QueueSettings {
 
   async setRateLimit(durationMs: number): Promise<void> {
     await this.#queue.ready()
-    await this.#queue.notes.set('time', 'limitedUntil', Date.now() + durationMs)
+    await this.#queue.notes.set('time', 'limitedUntil', Date.now() + Math.ceil(durationMs))
     await this.#queue.refresh()
   }
 

@@ -8,9 +8,9 @@ import { keepOf, keepsNothing } from '../rules/keep.js'
  */
 export async function raiseFlags(
   queue: SharedQueue,
-  { priority = 0, removeOnComplete }: JobsOptions,
+  { priority, removeOnComplete }: JobsOptions,
 ): Promise<void> {
   await queue.ready()
-  if (priority !== 0) await queue.raise('priorities')
+  if (priority) await queue.raise('priorities')
   if (keepsNothing(keepOf(removeOnComplete))) await queue.raise('removeOnComplete')
 }

@@ -28,6 +28,7 @@ export function baseJson(notes: Notes, receiptId: string, content: Content, publ
     failedReason: history?.failedReason ?? '',
     stacktrace: history?.stacktrace ?? '[]',
     returnvalue: 'null',
+    ...(history?.processedOn !== undefined && { processedOn: history.processedOn }),
     ...(opts.deduplication && { deduplicationId: opts.deduplication.id }),
     ...(opts.repeat && { repeatJobKey: headers['schedule-id'] ?? '' }),
   }

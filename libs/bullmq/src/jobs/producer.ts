@@ -1,4 +1,4 @@
-import { type DelayOptions, SluiceError } from '@sluice/client'
+import { type DelayOptions, type JobStatus, SluiceError } from '@sluice/client'
 import type { JobJson, JobsOptions } from 'bullmq'
 import { ignoring, unsupported } from '../errors.js'
 import { nextRunOf } from '../next-run.js'
@@ -6,7 +6,9 @@ import type { SharedQueue } from '../queue/shared-queue.js'
 import { messageOptionsOf, uniqueJob } from '../rules/envelope.js'
 import { customIdOf, deduplicationKeyOf, keyOf } from '../rules/ids.js'
 import { type FinalState, keepsNothing } from '../rules/keep.js'
-import { isFinished, isGone } from '../rules/states.js'
+import { isDebounced } from '../rules/option-table.js'
+import { isFinished, isGone, stateOf } from '../rules/states.js'
+import { Sequence } from '../sequence.js'
 import { raiseFlags } from './flags.js'
 import { ruleOf } from './hiding.js'
 import { findJob } from './lookup.js'
@@ -22,6 +24,8 @@ export class Producer {
   /** Resolves when the latest job may be published. */
   #turn: Promise<unknown> = Promise.resolve()
   readonly #adding = new Set<Promise<unknown>>()
+  /** Moves the originals of duplicates in call order, so that the latest call sets the due time. */
+  readonly #rescheduling = new Sequence()
   readonly #trimRecent: Readonly<Record<FinalState, () => Promise<void>>> = {
     completed: nextRunOf(() => trimRecent(this.#queue, 'completed')),
     failed: nextRunOf(() => trimRecent(this.#queue, 'failed')),
@@ -88,21 +92,42 @@ export class Producer {
     return (await findJob(queue, id)) !== undefined
   }
 
-  async #publish({ name, data, opts }: JobJson, options: DelayOptions): Promise<string> {
+  async #publish(json: JobJson, options: DelayOptions): Promise<string> {
+    const { data, opts } = json
     const { sluice, topic, events } = this.#queue
     const receipt = await sluice.publish(topic, data, options)
     const job = sluice.job(receipt)
-    if (receipt.duplicate === true && opts.deduplication !== undefined) {
-      const { receiptId } = await job.status()
-      events.add('deduplicated', { jobId: receiptId, deduplicationId: opts.deduplication.id })
+    if (receipt.duplicate === true && opts.deduplication) {
+      const { receiptId } =
+        opts.deduplication.reschedule && !opts.deduplication.replace
+          ? await this.#rescheduling.run(async () => this.#reschedule(await job.status(), json))
+          : await job.status()
+      events.add('deduplicated', { jobId: receiptId, deduplicationId: String(opts.deduplication.id) })
       return receiptId
     }
     const jobId = customIdOf(opts) ?? job.id
     if (receipt.duplicate === true && options.dedupKey !== undefined) return this.#duplicated(jobId)
-    events.add('added', { jobId, name })
+    events.add('added', { jobId, name: options.headers!['name']! })
     if (options.deliverAt !== undefined) events.add('delayed', { jobId, delay: Number(options.deliverAt) })
     else events.add('waiting', { jobId })
     return jobId
+  }
+
+  /** Gives a delayed job the due time of its duplicate. As on Redis, a job that is no longer delayed stays as it is. */
+  async #reschedule(original: JobStatus, duplicate: JobJson): Promise<JobStatus> {
+    const { id, receiptId, state } = original
+    if (stateOf(original) !== 'delayed') return original
+    if (state === 'retrying')
+      throw unsupported(
+        `"deduplication.reschedule" for a job that has already run (${receiptId})`,
+        'Remove the job, and add it again.',
+      )
+    const deliverAt = dueTimeOf(duplicate)
+    const moved = await this.#queue.job(id).reschedule({ deliverAt }).catch(ignoring('JOB_NOT_DELAYED'))
+    if (moved === undefined) return original
+    await this.#queue.notes.set('delayMs', receiptId, delayOf(duplicate.opts))
+    this.#queue.events.add('delayed', { jobId: receiptId, delay: deliverAt })
+    return original
   }
 
   #duplicated(jobId: string): string {
@@ -123,8 +148,8 @@ async function idsOf(adding: readonly Promise<string>[]): Promise<string[]> {
   throw new SluiceError(code, text, { retriable: false, outcome: 'unknown', cause })
 }
 
-function publishOptionsOf({ name, opts, timestamp }: JobJson): DelayOptions {
-  const { delay = 0 } = opts
+function publishOptionsOf(job: JobJson): DelayOptions {
+  const { name, opts, timestamp } = job
   const message = messageOptionsOf(name, { opts, timestamp })
   const uniqueness = uniquenessOf(opts)
   const { scheduleId } = uniqueness
@@ -132,7 +157,7 @@ function publishOptionsOf({ name, opts, timestamp }: JobJson): DelayOptions {
     ...message,
     ...uniqueness,
     ...(scheduleId !== undefined && { headers: { ...message.headers, 'bullmq-debounce': scheduleId } }),
-    ...(delay > 0 && { deliverAt: timestamp + Math.ceil(delay) }),
+    ...(delayOf(opts) > 0 && { deliverAt: dueTimeOf(job) }),
     acks: 'quorum',
   }
 }
@@ -140,19 +165,16 @@ function publishOptionsOf({ name, opts, timestamp }: JobJson): DelayOptions {
 /** Returns the dedup key for a custom id or a deduplication id, or the schedule id for a debounced job. */
 function uniquenessOf(options: JobsOptions): DelayOptions {
   const customId = customIdOf(options)
-  if (options.deduplication === undefined) return customId === undefined ? {} : uniqueJob(keyOf(customId))
-  const { id, ttl = 0, extend, replace, keepLastIfActive } = options.deduplication
-  if (keepLastIfActive === true)
-    throw unsupported(
-      '"deduplication.keepLastIfActive"',
-      'Use the recipe for a job that is unique only while it waits.',
-    )
-  if (customId !== undefined) throw unsupported('"jobId" together with "deduplication"', 'Pass one of them.')
-  if (ttl <= 0 && replace !== true) return uniqueJob(deduplicationKeyOf(id))
-  if (ttl > 0 && ttl === options.delay && extend === true && replace === true)
-    return { scheduleId: deduplicationKeyOf(id) }
-  throw unsupported(
-    'this use of "deduplication.ttl" or "deduplication.replace"',
-    'To debounce, pass "extend", "replace" and a "ttl" that equals "delay". To throttle, put the time slot into "jobId".',
-  )
+  if (!options.deduplication) return customId === undefined ? {} : uniqueJob(keyOf(customId))
+  const key = deduplicationKeyOf(options.deduplication.id)
+  return isDebounced(options) ? { scheduleId: key } : uniqueJob(key)
+}
+
+function delayOf({ delay = 0 }: JobsOptions): number {
+  return delay > 0 ? Math.ceil(delay) : 0
+}
+
+/** Returns when a job is due. Like Redis, it accepts a numeric string as the timestamp. */
+function dueTimeOf({ opts, timestamp }: JobJson): number {
+  return Math.floor(timestamp) + delayOf(opts)
 }

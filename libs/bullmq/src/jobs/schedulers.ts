@@ -1,9 +1,10 @@
-import type { ScheduleInfo, ScheduleOptions } from '@sluice/client'
+import type { PublishOptions, ScheduleInfo, ScheduleOptions } from '@sluice/client'
 import type { JobJson, JobsOptions, RepeatableOptions } from 'bullmq'
-import { unsupported } from '../errors.js'
+import { ignoring, unsupported } from '../errors.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { envelopeOf, messageOptionsOf, uniqueJob } from '../rules/envelope.js'
 import { keyOf, parseTickId, tickHeaders, tickId } from '../rules/ids.js'
+import { cronOf, timeZoneOf } from '../rules/repeat.js'
 import { raiseFlags } from './flags.js'
 import { baseJson } from './job-json.js'
 
@@ -23,7 +24,7 @@ const EXTRA_RUN = 'bullmq-extra-run'
 export async function upsertScheduler(queue: SharedQueue, scheduler: Scheduler): Promise<number> {
   const { id, data, jobOptions } = scheduler
   const { name, ...repeat } = scheduler.repeat
-  if (jobOptions.deduplication !== undefined)
+  if (jobOptions.deduplication)
     throw unsupported('"deduplication" in a job scheduler', 'Omit it, because its jobs never overlap.')
   const message = messageOptionsOf(name, { opts: { ...jobOptions, repeat } })
   await raiseFlags(queue, jobOptions)
@@ -32,7 +33,7 @@ export async function upsertScheduler(queue: SharedQueue, scheduler: Scheduler):
   if (restarts) await queue.sluice.unschedule(queue.topic, id)
   const existing = restarts ? undefined : stored
   const now = Date.now()
-  const timing = timingOf(scheduler.repeat, existing, now)
+  const timing = timingOf(scheduler.repeat, { existing, now, seed: `${queue.topic}/${id}` })
   const runsNow = timing.every === undefined ? scheduler.isDue : timing.startAt === now
   const hasExtraRun = runsNow || existing?.headers?.[EXTRA_RUN] !== undefined
   const limit = repeat.limit === undefined ? undefined : repeat.limit - Number(hasExtraRun)
@@ -51,14 +52,67 @@ export async function upsertScheduler(queue: SharedQueue, scheduler: Scheduler):
   const start = restarts ? `${stored.endAt}/${stored.lastRun?.publishedAt}` : nextRunAt
   const isFirst = !startsNow || start === undefined || (await claimStart(queue, `${id}/${start}`))
   if (!runsNow || !isFirst) return nextRunAt ?? now
-  const headers = { ...message.headers, ...tickHeaders(id, now) }
-  const receipt = await queue.sluice.publish(queue.topic, data, {
-    ...message,
-    ...uniqueJob(keyOf(`repeat:${id}`)),
-    headers,
+  const first = { ...message, headers: { ...message.headers, ...tickHeaders(id, now) } }
+  return publishFirstJob(queue, scheduler, first, stored === undefined)
+}
+
+/**
+ * Publishes a scheduler's immediate first job, unless such a job is unfinished. Returns the time of the job that will run.
+ * A new scheduler does not adopt a job with other content, which a removed scheduler with the same id has left.
+ */
+async function publishFirstJob(
+  { sluice, topic }: SharedQueue,
+  { id, data }: Scheduler,
+  message: PublishOptions & { readonly headers: Record<string, string> },
+  isNew: boolean,
+): Promise<number> {
+  const timeOf = ({ headers }: Pick<typeof message, 'headers'>): number =>
+    Date.parse(headers['scheduled-at']!)
+  // Each step passes one unfinished job, and concurrent upserts derive the same keys.
+  for (let key = `repeat:${id}`; ;) {
+    const receipt = await sluice.publish(topic, data, { ...message, ...uniqueJob(keyOf(key)) })
+    if (receipt.duplicate !== true) return timeOf(message)
+    const job = sluice.job(receipt)
+    const original = await job.data()
+    const isSame =
+      Buffer.from(data).equals(original.bytes) &&
+      ['name', 'bullmq'].every((name) => original.headers[name] === message.headers[name])
+    if (isSame || !isNew) return timeOf(original)
+    key = `repeat:${id}/${(await job.status()).receiptId}`
+  }
+}
+
+/** Removes a scheduler with its next job, and returns whether the scheduler existed. */
+export async function removeScheduler(queue: SharedQueue, id: string): Promise<boolean> {
+  const [schedule] = await listSchedulers(queue, id)
+  if (!(await queue.sluice.unschedule(queue.topic, id))) return false
+  // A key that may only publish can still remove a scheduler.
+  const dueTime = await cancelWaitingTick(queue, schedule).catch(ignoring('FORBIDDEN', 'JOB_DATA_NOT_FOUND'))
+  const time = dueTime ?? schedule?.nextRunAt
+  if (time !== undefined) queue.events.add('removed', { jobId: tickId(id, time), prev: 'delayed' })
+  return true
+}
+
+/**
+ * Cancels a schedule's last tick if no worker has received it, and then returns its time. On Redis, that job is still the
+ * scheduler's next one. An immediate first job is no tick, and stays as it does on Redis.
+ */
+async function cancelWaitingTick(
+  queue: SharedQueue,
+  schedule: ScheduleInfo | undefined,
+): Promise<number | undefined> {
+  if (schedule?.lastRun === undefined) return undefined
+  const job = queue.job(schedule.lastRun.jobId)
+  if ((await job.status()).state !== 'waiting') return undefined
+  const time = Date.parse((await job.data()).headers['scheduled-at']!)
+  // Unlike `job.cancel()`, this spares the job if a worker has received it meanwhile.
+  const { cancelled } = await queue.native.cancelJobs({
+    filter: { headers: tickHeaders(schedule.id, time) },
+    states: ['waiting'],
+    forAllGroups: false,
+    limit: 1,
   })
-  if (receipt.duplicate !== true) return now
-  return Date.parse((await queue.sluice.job(receipt).data()).headers['scheduled-at']!)
+  return cancelled > 0 ? time : undefined
 }
 
 /** Returns true for one of the processes that start a scheduler together. The broker decides, by the dedup key of an empty batch of events. */
@@ -72,14 +126,13 @@ async function claimStart({ sluice, events }: SharedQueue, start: string): Promi
  */
 function timingOf(
   repeat: RepeatableOptions,
-  existing: ScheduleInfo | undefined,
-  now: number,
+  { existing, now, seed }: { existing: ScheduleInfo | undefined; now: number; seed: string },
 ): ScheduleOptions {
   const { pattern, every, tz, offset = 0, startDate } = repeat
   if (every === undefined)
     return {
-      cron: pattern,
-      timeZone: tz ?? new Intl.DateTimeFormat().resolvedOptions().timeZone,
+      cron: cronOf(pattern!, seed),
+      timeZone: timeZoneOf(tz, new Intl.DateTimeFormat().resolvedOptions().timeZone),
       startAt: startDate,
     }
   const previous = envelopeOf(existing?.headers).opts.repeat
@@ -90,9 +143,9 @@ function timingOf(
 }
 
 /** Returns the schedules, with the earliest next tick first. */
-export async function listSchedulers(queue: SharedQueue, id?: string): Promise<ScheduleInfo[]> {
+export async function listSchedulers(queue: SharedQueue, id?: string | number): Promise<ScheduleInfo[]> {
   await queue.ready()
-  const schedules = await queue.sluice.schedules(queue.topic, id === undefined ? {} : { id })
+  const schedules = await queue.sluice.schedules(queue.topic, id === undefined ? {} : { id: String(id) })
   return schedules.sort((a, b) => a.deliverAt - b.deliverAt)
 }
 

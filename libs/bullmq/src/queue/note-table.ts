@@ -11,8 +11,18 @@ export interface History {
   readonly failedReason?: string | undefined
   /** The JSON of an array with one stack trace for each failure. */
   readonly stacktrace?: string | undefined
+  /** When that attempt started, in milliseconds since the epoch. Version 0.9.0 does not store it. */
+  readonly processedOn?: number | undefined
   /** The backoff after that attempt. */
   readonly delayMs?: number | undefined
+}
+
+interface Client {
+  readonly name: string
+  readonly expiresAt: number
+  /** The host name and process id. Version 0.9.0 stores neither this nor `openedAt`. */
+  readonly addr?: string
+  readonly openedAt?: number
 }
 
 /** The name of a field in BullMQ's queue metadata, as BullMQ has passed it. The backend stores such a field without interpreting it. */
@@ -60,7 +70,10 @@ const NOTES = {
     deletedBy: `promote(), promoteJobs(), and ${SWEEP}`,
   }),
   /** The job's delay, which overrides its option `delay`. */
-  'delayMs/<job>': note<number>({ writtenBy: 'changeDelay()', deletedBy: SWEEP }),
+  'delayMs/<job>': note<number>({
+    writtenBy: 'changeDelay(), and add() with deduplication.reschedule',
+    deletedBy: SWEEP,
+  }),
   /** Hides one completed job. */
   'removed/<job>': note<true>({
     writtenBy: 'removeJob()',
@@ -104,7 +117,7 @@ const NOTES = {
   'meta/<field>': note<string>({ writtenBy: 'setQueueMeta()', deletedBy: META }),
 
   /** An open `Worker` or `QueueEvents`, by a random id. */
-  'client/<id>': note<{ readonly name: string; readonly expiresAt: number }>({
+  'client/<id>': note<Client>({
     writtenBy: 'Presence, every 30 seconds',
     deletedBy: 'Presence when it closes, and Housekeeping after expiresAt',
   }),

@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto'
+import { hostname } from 'node:os'
 import type { Notes } from './notes.js'
 
 const HEARTBEAT_MS = 30_000
@@ -14,8 +15,9 @@ export class Presence {
   }
 
   async announce(name: string): Promise<void> {
+    const client = { name, addr: `${hostname()}:${process.pid}`, openedAt: Date.now() }
     const renew = (): Promise<void> =>
-      this.#notes.set('client', this.#id, { name, expiresAt: Date.now() + 3 * HEARTBEAT_MS })
+      this.#notes.set('client', this.#id, { ...client, expiresAt: Date.now() + 3 * HEARTBEAT_MS })
     this.#timer ??= setInterval(() => void renew().catch(() => undefined), HEARTBEAT_MS).unref()
     await renew()
   }
@@ -33,6 +35,9 @@ export function clientListOf(notes: Notes): string {
   const clients = notes.names('client').map((id) => ({ id, ...notes.get('client', id)! }))
   return clients
     .filter(({ expiresAt }) => expiresAt > Date.now())
-    .map(({ id, name }) => `id=${id} name=${name}`)
+    .map(({ id, name, addr = 'unknown', openedAt = Date.now() }) => {
+      const ageSeconds = Math.max(Math.floor((Date.now() - openedAt) / 1000), 0)
+      return `id=${id} addr=${addr} name=${name} age=${ageSeconds}`
+    })
     .join('\n')
 }

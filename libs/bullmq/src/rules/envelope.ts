@@ -1,7 +1,7 @@
 import type { DelayOptions, JobData, PerJobOptions } from '@sluice/client'
 import type { JobsOptions, RepeatOptions } from 'bullmq'
-import { noFlows, unsupported } from '../errors.js'
 import { DAY_MS } from '../queue/side-topic.js'
+import { rejectUnsupported } from './option-table.js'
 
 type StoredOptions = JobsOptions & { readonly repeat?: RepeatOptions }
 
@@ -31,17 +31,16 @@ export function envelopeOf(headers: Headers = {}): Envelope {
  * native workers, because a BullMQ worker computes each backoff.
  */
 export function messageOptionsOf(
-  name: string,
+  name: string | number | null | undefined,
   envelope: Envelope,
 ): PerJobOptions & { readonly headers: Headers } {
-  const { priority = 0, attempts = 0, backoff, lifo, parent } = envelope.opts
-  if (lifo === true) throw unsupported('the option "lifo"', 'Use "priority".')
-  if (parent !== undefined) throw noFlows('the option "parent"')
+  rejectUnsupported.job(envelope.opts)
+  const { priority = 0, attempts = 0, backoff } = envelope.opts
   const { type, delay = 0 } =
     typeof backoff === 'number' ? { type: 'fixed', delay: backoff } : (backoff ?? {})
   return {
-    headers: { name, bullmq: JSON.stringify(envelope) },
-    ...(priority !== 0 && { priority: -priority }),
+    headers: { name: String(name ?? ''), bullmq: JSON.stringify(envelope) },
+    ...(Boolean(priority) && { priority: -priority }),
     ...(attempts > 1 && { maxDeliveries: Math.min(Math.ceil(attempts), DELIVERIES_MAX) }),
     ...(delay > 0 && {
       retryDelayMs: Math.min(Math.ceil(delay), DAY_MS),

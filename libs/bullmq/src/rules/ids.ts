@@ -37,8 +37,8 @@ export function keyOf(id: string): string {
 }
 
 /** Returns the key for a `deduplication.id`. The key has exactly one colon, which BullMQ rejects in a custom id, so the two cannot collide. */
-export function deduplicationKeyOf(id: string): string {
-  return keyOf(`deduplication:${id.replaceAll('%', '%25').replaceAll(':', '%3A')}`)
+export function deduplicationKeyOf(id: string | number): string {
+  return keyOf(`deduplication:${String(id).replaceAll('%', '%25').replaceAll(':', '%3A')}`)
 }
 
 /** Returns BullMQ's id for the job that a scheduler creates at `time`. */

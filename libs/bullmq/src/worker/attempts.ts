@@ -121,6 +121,7 @@ async function record(
     started: job.attemptsStarted,
     stalls: job.stalledCounter + Number(kind === 'stall'),
     endedInStall: kind === 'stall',
+    processedOn: job.processedOn,
     failedReason: failure?.failedReason ?? job.failedReason,
     stacktrace: failure?.stacktrace ?? job.stacktrace,
     delayMs,

@@ -2,15 +2,14 @@ import { randomBytes } from 'node:crypto'
 import { hostname } from 'node:os'
 import type { WorkOptions } from '@sluice/client'
 import type { WorkerOptions } from 'bullmq'
-import { unsupported } from '../errors.js'
 import type { Notes } from '../queue/notes.js'
 import { globalRateOf, perSecond } from '../queue/rate-limit.js'
 import { DAY_MS } from '../queue/side-topic.js'
+import { rejectUnsupported } from '../rules/option-table.js'
 
-export function checkWorkerOptions({ metrics, limiter }: WorkerOptions): void {
-  if ((metrics?.maxDataPoints ?? 0) > 0)
-    throw unsupported('the option "metrics"', "Use Sluice's Prometheus metrics or its console.")
-  if (limiter) perSecond(limiter)
+export function checkWorkerOptions(options: WorkerOptions): void {
+  rejectUnsupported.worker(options)
+  if (options.limiter) perSecond(options.limiter)
 }
 
 export function lockMsOf({ lockDuration = 30_000 }: WorkerOptions): number {

@@ -1,0 +1,169 @@
+// The options and values that BullMQ accepts on Redis, including those that its types do not allow.
+import { beforeEach, expect, test } from '@jest/globals'
+import { sluiceBackend } from '@sluice/bullmq'
+import { delay } from '@sluice/foundation'
+import { eventually } from '@sluice/foundation/testing'
+import { type JobsOptions, Queue, QueueEvents, setDefaultBackendFactory, Worker } from 'bullmq'
+import { onCleanup, sluice, useCluster } from '../fixture.js'
+import { recordWarnings } from './process-warnings.js'
+
+const connection = {}
+const HOUR = 3_600_000
+const WAIT_MS = 60_000
+const TOKEN = 'token'
+const RESCHEDULE = { id: 'cart', reschedule: true }
+
+let queue: Queue
+let queueCount = 0
+
+useCluster({ brokers: 1 })
+beforeEach(async () => {
+  setDefaultBackendFactory((...args) => sluiceBackend(sluice)(...args))
+  queue = new Queue(`queue-${++queueCount}`, { connection })
+  onCleanup(() => queue.close())
+  await queue.waitUntilReady()
+})
+
+function openWorker(): Worker {
+  const worker = new Worker(queue.name, null, { connection })
+  onCleanup(() => worker.close(true))
+  return worker
+}
+
+async function removedIds(): Promise<string[]> {
+  const events = new QueueEvents(queue.name, { connection })
+  onCleanup(() => events.close())
+  const ids: string[] = []
+  await events.on('removed', ({ jobId }) => ids.push(jobId)).waitUntilReady()
+  return ids
+}
+
+const waitingData = async (): Promise<unknown[]> =>
+  (await queue.getWaiting()).map(({ data }): unknown => data)
+
+test('reschedule moves a delayed job to the due time of the latest duplicate, and keeps its id and data', async () => {
+  const remind = (data: number, delayMs: number) =>
+    queue.add('remind', data, { delay: delayMs, deduplication: RESCHEDULE })
+  const first = await remind(1, 5000)
+  const later = await Promise.all([remind(2, 3 * HOUR), remind(3, HOUR)])
+  expect(later.map(({ id }) => id)).toEqual([first.id, first.id])
+  await delay(6000)
+  expect(await sluice.job({ topic: queue.name, id: first.id! }).status()).toMatchObject({
+    state: 'delayed',
+    deliverAt: later[1].timestamp + HOUR,
+  })
+  expect(await queue.getDelayed()).toMatchObject([{ id: first.id, data: 1, delay: HOUR }])
+  await remind(4, 0)
+  await eventually(async () => expect(await waitingData()).toEqual([1]), WAIT_MS)
+  await remind(5, HOUR)
+  expect([await waitingData(), await queue.getDelayedCount()]).toEqual([[1], 0])
+})
+
+test('reschedule throws for a job that is waiting for a retry', async () => {
+  const options = { attempts: 2, backoff: HOUR, deduplication: RESCHEDULE }
+  await queue.add('remind', {}, options)
+  await (await openWorker().getNextJob(TOKEN)).moveToFailed(new Error('no paper'), TOKEN, false)
+  await expect(queue.add('remind', {}, options)).rejects.toThrow('"deduplication.reschedule"')
+})
+
+test.each<object>([
+  { parent: null, deduplication: null, priority: null, delay: null, backoff: null, lifo: null },
+  { deduplication: { id: 5 } },
+  { timeout: 5000, tenant: 'acme' },
+])('a job with the options %j is added, and keeps them', async (options) => {
+  const { id } = await queue.add(5 as never, {}, options)
+  expect(await queue.getWaiting()).toMatchObject([{ id, name: '5' }])
+  const { backoff: _normalised, ...kept } = options as JobsOptions
+  expect((await queue.getJob(id!))!.opts).toMatchObject(kept)
+})
+
+test('a delay and a timestamp can be strings', async () => {
+  const timestamp = Date.now()
+  const job = await queue.add('print', {}, { delay: `${HOUR}`, timestamp: `${timestamp}` } as never)
+  const dueTime = async () => (await sluice.job({ topic: queue.name, id: job.id! }).status()).deliverAt
+  expect(await dueTime()).toBe(timestamp + HOUR)
+  await job.changeDelay(`${2 * HOUR}` as never)
+  expect(await dueTime()).toBeGreaterThanOrEqual(timestamp + 2 * HOUR)
+})
+
+test.each<[object, object]>([
+  [{ every: '60000' }, { every: 60_000 }],
+  [{ every: null, pattern: '0 0 * * *', tz: null }, { cron: '0 0 * * *' }],
+  [{ pattern: '@weekends' }, { cron: '0 0 * * 0,6' }],
+  [{ pattern: 'H/20 3 * * *' }, { cron: expect.stringMatching(/^\d+-59\/20 3 /) }],
+  [{ pattern: '0 9 * * *', tz: 'UTC+3' }, { timeZone: 'Etc/GMT-3' }],
+  [{ pattern: '0 9 * * *', limit: '5' }, { limit: 5 }],
+])('the scheduler %j is a schedule with %j', async (repeat, schedule) => {
+  const id = 5 as never
+  await queue.upsertJobScheduler(id, repeat)
+  expect(await sluice.schedules(queue.name)).toMatchObject([{ id: '5', ...schedule }])
+  expect(await queue.getJobScheduler(id)).toMatchObject({ name: '5' })
+  expect(await queue.removeJobScheduler(id)).toBe(true)
+})
+
+test("removing a scheduler reports its next job's removal", async () => {
+  const removed = await removedIds()
+  const { id } = await queue.upsertJobScheduler('report', { pattern: '0 0 1 1 *' })
+  await queue.removeJobScheduler('report')
+  await eventually(() => expect(removed).toEqual([id]), WAIT_MS)
+})
+
+test('removing a scheduler removes its due job, but no other job', async () => {
+  const removed = await removedIds()
+  await queue.add('print', 'plain')
+  await queue.upsertJobScheduler('other', { pattern: '* * * * * *' }, { data: 'other' })
+  const { id } = await queue.upsertJobScheduler('report', { pattern: '* * * * * *' }, { data: 'report' })
+  await eventually(async () => expect(await queue.getWaitingCount()).toBe(3), WAIT_MS)
+  await queue.removeJobScheduler('report')
+  expect((await waitingData()).sort()).toEqual(['other', 'plain'])
+  await eventually(() => expect(removed).toEqual([id]), WAIT_MS)
+})
+
+test('removing a scheduler spares its running job', async () => {
+  await queue.upsertJobScheduler('report', { pattern: '* * * * * *' })
+  await eventually(async () => expect(await queue.getWaitingCount()).toBe(1), WAIT_MS)
+  const job = await openWorker().getNextJob(TOKEN)
+  await queue.removeJobScheduler('report')
+  await job.moveToFailed(new Error('no paper'), TOKEN, false)
+  expect(await job.getState()).toBe('failed')
+})
+
+test.each([{ every: HOUR }, { pattern: '0 0 1 1 *', immediately: true }])(
+  'the scheduler %j runs its new data once when it is created again',
+  async (repeat) => {
+    const upsert = (data: number) => queue.upsertJobScheduler('sync', repeat, { data })
+    for (const version of [1, 2, 3]) {
+      await queue.removeJobScheduler('sync')
+      await upsert(version)
+      await upsert(version)
+    }
+    expect((await waitingData()).sort()).toEqual([1, 2, 3])
+  },
+)
+
+test('a postponed job has the start of its last attempt', async () => {
+  await queue.add('step', {})
+  const job = await openWorker().getNextJob(TOKEN)
+  await job.moveToDelayed(Date.now() + HOUR, TOKEN)
+  expect(await queue.getDelayed()).toMatchObject([{ processedOn: job.processedOn! }])
+})
+
+test('a listed worker has its address and its age in seconds', async () => {
+  await openWorker().waitUntilReady()
+  await delay(2000)
+  const [{ addr, age } = {}] = await queue.getWorkers()
+  expect(addr).toMatch(/^\S+:\d+$/)
+  expect(Number(age)).toBeGreaterThanOrEqual(2)
+})
+
+test("a worker's limiter and a global rate limit warn if they space jobs by more than a second", async () => {
+  const takeWarnings = recordWarnings()
+  const worker = new Worker(queue.name, null, { connection, limiter: { max: 100, duration: HOUR } })
+  onCleanup(() => worker.close(true))
+  await worker.waitUntilReady()
+  await queue.setGlobalRateLimit(10, HOUR)
+  expect(takeWarnings()).toEqual([
+    expect.stringMatching(/^SLUICE_BULLMQ_NO_BURST: .* every 36 s/),
+    expect.stringMatching(/^SLUICE_BULLMQ_NO_BURST: .* every 360 s/),
+  ])
+})

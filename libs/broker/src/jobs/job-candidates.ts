@@ -15,7 +15,7 @@ import type { OutcomeReads } from './outcome-reads.js'
 
 /** Per call: the leases that are in another state than their search has assumed, because that ignores the clock. */
 const PASSED_MAX = 20_000
-/** Per call: the jobs with leases that are excluded one by one. */
+/** Per call: the jobs with leases, or with cancellations, that are excluded one by one. */
 const EXCLUDED_MAX = 256
 /** A run of this many jobs with leases, or with cancellations, is skipped as a whole. */
 const RUN_MIN = 32
@@ -121,10 +121,10 @@ function unmarkedIn(
       isAllLeased(leases, range) || cancelled?.countFrom(range.from, range.to) === range.to - range.from,
   )
   if (from >= last) return { offsets: [], next: query.to }
-  const window = { from, to: Math.min(from + query.countMax, last) }
-  const leased = amongLeases(leases, { ...window, states: LEASED_STATES, countMax: EXCLUDED_MAX })
-  const to = leased?.next ?? window.to
-  const marked = new Set([...(leased?.offsets ?? []), ...(cancelled?.within(from, to) ?? [])])
+  const window = { ...query, from, to: Math.min(from + query.countMax, last), countMax: EXCLUDED_MAX }
+  const parts = [amongLeases(leases, { ...window, states: LEASED_STATES }), cancelledIn(leases, window)]
+  const to = Math.min(...parts.map((part) => part?.next ?? window.to))
+  const marked = new Set(parts.flatMap((part) => part?.offsets ?? []))
   return {
     offsets: allIn(from, to, query).offsets.filter((offset) => !marked.has(offset)),
     next: to < last ? to : query.to,

@@ -83,7 +83,7 @@ export class OutcomeLog implements TrackedOutcomes {
     return this.#pages.count
   }
 
-  get cancelled(): Pick<CancelledOffsets, 'next' | 'pageCount' | 'endOfPages' | 'countFrom' | 'within'> {
+  get cancelled(): Pick<CancelledOffsets, 'next' | 'pageCount' | 'endOfPages' | 'countFrom'> {
     return this.#cancelled
   }
 

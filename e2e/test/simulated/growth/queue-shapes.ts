@@ -58,6 +58,7 @@ export const SHAPES: readonly Shape[] = [
   {
     name: 'waiting jobs with computed priorities',
     state: 'waiting',
+    isAvailable: true,
     fill: (queue, count) => publish(queue, count, computedPriority),
   },
   {

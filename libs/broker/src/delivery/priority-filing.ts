@@ -155,7 +155,10 @@ function isIndexFull(replica: PartitionReplica, { priorities }: ConsumerLeases):
  * outlines that no job needs.
  */
 export function fileAhead(leader: PartitionLeader, parts: FilingParts, state: MetadataState): void {
-  if (leader.projection.nextPrioritySpan(0) === undefined) return leader.dropOutlines()
+  if (leader.projection.nextPrioritySpan(0) === undefined) {
+    leader.dropOutlines()
+    return
+  }
   leader.dropOutlines(countPrioritised(leader.replica) === 0 ? Infinity : leader.replica.logStart)
   for (const id of state.consumersOf(leader.replica.info.topic)) {
     const { groupName, leases } = state.consumer(id)!

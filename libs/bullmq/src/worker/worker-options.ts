@@ -16,11 +16,21 @@ export function lockMsOf({ lockDuration = 30_000 }: WorkerOptions): number {
   return lockDuration
 }
 
+/**
+ * Returns how many crashes a job survives. The broker runs a job alone once it has no stall left, so that it cannot fail
+ * because of another job. That run is an additional one, so those which `maxStalledCount` allows run together, as on Redis.
+ */
+export function crashesMaxOf({ maxStalledCount = 1 }: WorkerOptions): number {
+  return maxStalledCount < 1 ? 0 : Math.floor(maxStalledCount) + 1
+}
+
 export function groupOptionsOf(options: WorkerOptions, notes: Notes): WorkOptions {
-  const { maxStalledCount = 1, limiter } = options
+  const { concurrency = 1, maxStalledCount = 1, limiter } = options
   return {
     leaseMs: Math.min(Math.max(Math.ceil(lockMsOf(options)), 1000), DAY_MS),
-    maxStalls: Math.min(Math.floor(maxStalledCount), 100),
+    maxStalls: Math.min(crashesMaxOf(options), 100),
+    // The additional stall must not let the prefetch grow. A busy worker has up to two native handlers for each of its own.
+    aheadMax: maxStalledCount < 2 ? Math.min(2 * Math.ceil(concurrency), 1000) : undefined,
     rateLimit: globalRateOf(notes) ?? (limiter ? perSecond(limiter) : undefined),
   }
 }

@@ -36,6 +36,7 @@ const SANDBOXED = [
   'libs/broker/test/kafka/request-memory.test.ts',
   'libs/broker/test/kafka/shared-budgets.test.ts',
   'libs/broker/test/replica/partition-flusher.medium.test.ts',
+  'libs/bullmq/test/event-writer.test.ts',
   'libs/client/test/',
   'libs/foundation/test/',
   'libs/partition/test/duplicate-window.test.ts',

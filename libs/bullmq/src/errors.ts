@@ -9,8 +9,13 @@ export function noFlows(feature: string): SluiceError {
   return unsupported(`flows (${feature})`, 'Add the next job from the processor, or see the guide to fan-in.')
 }
 
-function codeOf(error: unknown): ErrorCode | undefined {
+export function codeOf(error: unknown): ErrorCode | undefined {
   return (Object(error) as Partial<SluiceError>).code
+}
+
+/** Returns whether a publish was rejected for the size of its message. */
+export function isTooLarge(error: unknown): boolean {
+  return codeOf(error) === 'MESSAGE_TOO_LARGE' || codeOf(error) === 'PAYLOAD_TOO_LARGE'
 }
 
 /** Returns a rejection handler that ignores these codes. */

@@ -1,5 +1,5 @@
 import type { JobJson, WorkerOptions } from 'bullmq'
-import { STALLED_TOO_OFTEN } from '../errors.js'
+import { codeOf, STALLED_TOO_OFTEN } from '../errors.js'
 import { firstOf } from '../first-of.js'
 import { startedJson } from '../jobs/job-json.js'
 import { dueRetries } from '../jobs/lists.js'
@@ -10,7 +10,7 @@ import type { SharedQueue } from '../queue/shared-queue.js'
 import { endAttempt } from './attempts.js'
 import { type Arrival, Feed } from './feed.js'
 import { Housekeeping } from './housekeeping.js'
-import { groupOptionsOf, lockMsOf, workerNameOf } from './worker-options.js'
+import { crashesMaxOf, groupOptionsOf, lockMsOf, workerNameOf } from './worker-options.js'
 
 /** The result of a fetch, in the form that BullMQ expects. It is empty if there is no job. */
 export type NextJob = [
@@ -25,6 +25,8 @@ const TICK_MS = 100
 const DELIVERY_MS = 1000
 /** How long a fetch waits for a job that is leased, perhaps to this worker. */
 const IN_FLIGHT_MS = 10
+/** How long a worker counts as busy after it has seen a backlog. */
+const BUSY_MS = 100
 const ERROR_PAUSE_MS = 1000
 const STALLED_IDS_MAX = 10_000
 
@@ -48,6 +50,8 @@ export class JobSource {
   #interruptionCount = 0
   #isClosed = false
   #hasFinishedJobs = false
+  /** The last time at which a job was waiting when an attempt ended, in monotonic milliseconds. */
+  #backloggedAt = -Infinity
 
   constructor(queue: SharedQueue, options: WorkerOptions, onError: (error: unknown) => void) {
     const workerName = workerNameOf(options)
@@ -59,7 +63,10 @@ export class JobSource {
     this.#feed = new Feed(queue, options.concurrency ?? 1, () => ({
       ...groupOptionsOf(options, queue.notes),
       workerName,
-      onError,
+      // `complete()` stores a rejected result as a note.
+      onError: (error) => {
+        if (codeOf(error) !== 'INVALID_RESULT') onError(error)
+      },
     }))
   }
 
@@ -84,6 +91,7 @@ export class JobSource {
     return this.#feed.wanting(async () => {
       await ending
       this.#hasFinishedJobs = true
+      this.#reportUnlessBusy()
       return this.#fetch(token, isInterrupted).catch((error: unknown): NextJob => {
         this.#onError(error)
         return []
@@ -117,6 +125,13 @@ export class JobSource {
     clearInterval(this.#timer)
     await Promise.all(this.#ownLocks().map((lock) => this.#stall(lock)))
     await Promise.all([this.#feed.close(), this.#housekeeping.close()])
+  }
+
+  /** Sends the events of an attempt immediately if the worker has no backlog, because `waitUntilFinished()` waits for them. */
+  #reportUnlessBusy(): void {
+    const now = performance.now()
+    if (this.#feed.hasReady || this.#feed.hasArriving) this.#backloggedAt = now
+    else if (now - this.#backloggedAt > BUSY_MS) this.#queue.events.hurry()
   }
 
   /** Returns a function that tells whether the source has been interrupted or closed since this call. */
@@ -195,7 +210,8 @@ export class JobSource {
     const job = startedJson(notes, message)
     if (name !== undefined) job.processedBy = name
     if (message.previousLeaseExpired || notes.get('history', message.receiptId)?.endedInStall === true) {
-      if (job.stalledCounter > maxStalledCount) job.deferredFailure = STALLED_TOO_OFTEN
+      const stallsMax = message.previousLeaseExpired ? crashesMaxOf(this.#options) : maxStalledCount
+      if (job.stalledCounter > stallsMax) job.deferredFailure = STALLED_TOO_OFTEN
       if (this.stalledIds.length < STALLED_IDS_MAX) this.stalledIds.push(job.id)
       events.add('stalled', { jobId: job.id })
     }

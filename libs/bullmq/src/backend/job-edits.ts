@@ -6,6 +6,7 @@ import { clean, drain, obliterate, removeJob } from '../jobs/removal.js'
 import { rejectNextTick } from '../jobs/schedulers.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { idOf } from '../rules/ids.js'
+import { fitsJob } from '../rules/job-values.js'
 import { stateOf, timeOf } from '../rules/states.js'
 import type { QueueSettings } from './queue-settings.js'
 
@@ -13,7 +14,6 @@ export interface JobRef {
   readonly id?: string | undefined
 }
 
-const PROGRESS_BYTES_MAX = 1024
 const NO_HISTORY = { made: 0, started: 0, stalls: 0 }
 const RETRIED_AT_ONCE = 100
 
@@ -36,9 +36,10 @@ export class JobEdits {
     const { locks, notes, events } = this.#queue
     const data = JSON.stringify(progress)
     const lock = locks.get(jobId)
-    const isNative = lock !== undefined && Buffer.byteLength(data) <= PROGRESS_BYTES_MAX
-    if (lock !== undefined) lock.job.progress = JSON.parse(data) as JobProgress
-    if (isNative) lock.message.progress(lock.job.progress)
+    const value = JSON.parse(data) as JobProgress
+    const isNative = lock !== undefined && fitsJob('progress', data, value)
+    if (lock !== undefined) lock.job.progress = value
+    if (isNative) lock.message.progress(value)
     // An existing note overrides the broker's value, so it must be updated too.
     if (!isNative || notes.get('progress', lock.message.receiptId) !== undefined) {
       await notes.set('progress', await this.#receiptOf(jobId, 'updateProgress'), progress)

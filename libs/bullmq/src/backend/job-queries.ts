@@ -113,7 +113,11 @@ export class JobQueries {
     if ((await findNextTick(queue, id)) !== undefined) return [OUTCOMES.unfinished, '']
     const status = await findStatus(queue, id)
     if (status === undefined) return [OUTCOMES.missing, missingJob(this.#toKey(id), 'isFinished').message]
-    if (status.state === 'completed') return [OUTCOMES.completed, resultOf(queue.notes, status)]
+    if (status.state === 'completed') {
+      const { json, error } = resultOf(queue.notes, id, status)
+      // BullMQ rejects a wait only for a failed or missing job.
+      return json === undefined ? [OUTCOMES.failed, error] : [OUTCOMES.completed, json]
+    }
     if (status.state === 'failed') return [OUTCOMES.failed, failedReasonOf(queue.notes, status)]
     for (const reader of queue.readers)
       void reader.expect(id, (signal) => lastEventOf(queue, id, status, signal))

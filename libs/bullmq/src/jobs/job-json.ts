@@ -4,8 +4,15 @@ import { STALLED_TOO_OFTEN } from '../errors.js'
 import type { Notes } from '../queue/notes.js'
 import { envelopeOf } from '../rules/envelope.js'
 import { idOf } from '../rules/ids.js'
+import { placeholderOf } from '../rules/job-values.js'
 
 type Content = Pick<JobData, 'headers' | 'bytes'>
+type Result =
+  | { readonly json: string; readonly error?: never }
+  | { readonly json?: never; readonly error: string }
+
+/** How the broker's error begins if an expired lease has failed a job, without and with `maxStalls`. */
+const LEASE_EXPIRED = ['The lease expired before', "The job's lease expired more often"]
 
 /** Returns BullMQ's record of a job from its message and its notes, without what only the broker's status has. */
 export function baseJson(notes: Notes, receiptId: string, content: Content, publishedAt: number): JobJson {
@@ -59,7 +66,10 @@ export function storedJson(notes: Notes, status: JobStatus, content: Content): J
   if (state === 'delayed' || state === 'retrying')
     job.delay =
       notes.get('history', receiptId)?.delayMs ?? notes.get('delayMs', receiptId) ?? job.opts.delay ?? 0
-  if (state === 'completed') job.returnvalue = resultOf(notes, status)
+  if (state === 'completed') {
+    const { json, error } = resultOf(notes, job.id, status)
+    job.returnvalue = json ?? placeholderOf('INVALID_RESULT', error)
+  }
   if (state === 'failed') job.failedReason = failedReasonOf(notes, status)
   if (stack !== undefined && notes.get('history', receiptId) === undefined)
     job.stacktrace = JSON.stringify([stack])
@@ -69,16 +79,21 @@ export function storedJson(notes: Notes, status: JobStatus, content: Content): J
   return processedBy === undefined ? job : { ...job, processedBy }
 }
 
-/** Returns the JSON of a completed job's result, which is in a note if it was too large for the ack. */
-export function resultOf(notes: Notes, { receiptId, result }: JobStatus): string {
-  return result === undefined ? (notes.get('result', receiptId) ?? 'null') : JSON.stringify(result)
+/** Returns the JSON of a completed job's result, which is in a note if the ack could not store it, or else why it is missing. */
+export function resultOf(notes: Notes, jobId: string, { receiptId, result, resultError }: JobStatus): Result {
+  const json = result === undefined ? notes.get('result', receiptId) : JSON.stringify(result)
+  if (json !== undefined || resultError === undefined) return { json: json ?? 'null' }
+  return {
+    error: `Job ${jobId} completed, but its result is not stored: ${resultError}. It was also too large for ${notes.topic.name}, or that topic had no room. Store it elsewhere, and return a reference.`,
+  }
 }
 
 /** Returns a failed job's error message. The broker stores only the start of a long message, so the note's text is preferred. */
 export function failedReasonOf(notes: Notes, { receiptId, error = STALLED_TOO_OFTEN }: JobStatus): string {
-  if (error.startsWith('The lease expired before')) return STALLED_TOO_OFTEN
-  const whole = notes.get('history', receiptId)?.failedReason ?? ''
-  return whole.startsWith(error) ? whole : error
+  if (LEASE_EXPIRED.some((start) => error.startsWith(start))) return STALLED_TOO_OFTEN
+  // Version 0.9.0 also stored reasons that are not strings.
+  const whole = String((notes.get('history', receiptId)?.failedReason ?? '') as unknown)
+  return whole.toWellFormed().startsWith(error) ? whole : error
 }
 
 /** Returns a job's data as JSON. BullMQ parses the data, so a native producer's value that is not JSON becomes a string. */

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { JobStatus } from '@sluice/client'
 import { ignoring } from '../errors.js'
-import type { QueueEvent } from '../queue/event-writer.js'
+import { type QueueEvent, rejectionOf } from '../queue/event-writer.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { isFinished, isGone } from '../rules/states.js'
 import { failedReasonOf, resultOf } from './job-json.js'
@@ -27,10 +27,13 @@ export async function lastEventOf(
   }
   await delay(GRACE_MS, undefined, { signal })
   await queue.refresh()
-  if (status.state === 'completed')
-    return { event: 'completed', jobId, returnvalue: resultOf(queue.notes, status), prev: 'active' }
+  if (status.state === 'completed') {
+    const { json, error } = resultOf(queue.notes, jobId, status)
+    return json === undefined
+      ? rejectionOf(jobId, error)
+      : { event: 'completed', jobId, returnvalue: json, prev: 'active' }
+  }
   if (status.state === 'failed')
     return { event: 'failed', jobId, failedReason: failedReasonOf(queue.notes, status), prev: 'active' }
-  // An event with this name rejects `waitUntilFinished()`, but does not reach the queue's `failed` listeners.
-  return { event: `failed:${jobId}`, failedReason: `Job ${jobId} was removed.` }
+  return rejectionOf(jobId, `Job ${jobId} was removed.`)
 }

@@ -55,14 +55,14 @@ const NOTES = {
   /** Progress that overrides the broker's value. */
   'progress/<job>': note<JobProgress>({
     writtenBy:
-      'endAttempt(), and updateProgress() for a large value or a job that does not run in this process',
+      'endAttempt(), and updateProgress() for a value that a lease cannot store, or a job that does not run in this process',
     deletedBy: SWEEP,
   }),
   'history/<job>': note<History>({
     writtenBy: 'endAttempt(), and the retry of a failed job',
     deletedBy: SWEEP,
   }),
-  /** The JSON of a result that is too large for an ack. */
+  /** The JSON of a result that an ack cannot store. */
   'result/<job>': note<string>({ writtenBy: 'complete()', deletedBy: SWEEP }),
   /** The end of a backoff that is too long for a nack, in milliseconds since the epoch. */
   'dueAt/<job>': note<number>({

@@ -5,6 +5,8 @@ import { JOB_NOTES, type NoteKind, type NoteName, type NoteValue } from './note-
 import { DAY_MS, SideTopic } from './side-topic.js'
 
 const CHARACTERS_MAX = 64 * 1024 * 1024
+/** The small notes that full notes still accept, because a retry or a removal needs one to make room. */
+const RESERVE = { characters: 200, countPerKind: 100_000 }
 
 /**
  * The mutable state that a message cannot hold, in a compacted topic. Reads use a copy in memory, which `refresh()` updates.
@@ -41,11 +43,14 @@ export class Notes {
 
   async set<Kind extends NoteKind>(kind: Kind, name: NoteName<Kind>, value: NoteValue<Kind>): Promise<void> {
     const isFull = this.#copy.characters > CHARACTERS_MAX && JOB_NOTES.some((one) => one === kind)
-    if (isFull && this.get(kind, name) === undefined) {
-      const text = `Cannot store the ${kind} of job ${name}, because ${this.topic.name} holds 64 MiB. Let jobs finish, or remove some.`
+    const json = JSON.stringify(value)
+    const count = this.#copy.kinds.get(kind)?.size ?? 0
+    const fitsReserve = json.length <= RESERVE.characters && count < RESERVE.countPerKind
+    if (isFull && !fitsReserve && this.get(kind, name) === undefined) {
+      const text = `Cannot store the ${kind} of job ${name}, because ${this.topic.name} holds 64 MiB. Let jobs finish, or retry or remove failed jobs.`
       throw new SluiceError('OVERLOADED', text, { retriable: true, outcome: 'no' })
     }
-    await this.topic.append(`${kind}/${name}`, JSON.stringify(value))
+    await this.topic.append(`${kind}/${name}`, json)
   }
 
   /** Deletes a note, and returns whether it existed. Refresh the copy first, because a note that the copy lacks is not deleted. */

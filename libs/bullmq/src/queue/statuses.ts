@@ -8,6 +8,7 @@ export interface BriefStatus {
   readonly attempts: number
   readonly worker?: string
   readonly result?: unknown
+  readonly result_error?: string
   readonly started_at?: number
 }
 

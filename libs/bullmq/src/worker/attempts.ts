@@ -1,12 +1,13 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { UnrecoverableError } from '@sluice/client'
-import { lockMismatch, missingJob, missingLock, notInState } from '../errors.js'
+import { codeOf, isTooLarge, lockMismatch, missingJob, missingLock, notInState } from '../errors.js'
 import { findJob } from '../jobs/lookup.js'
 import type { Lock } from '../queue/lock.js'
 import type { History } from '../queue/note-table.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { DAY_MS } from '../queue/side-topic.js'
 import type { BriefStatus } from '../queue/statuses.js'
+import { fitsJob, shortened } from '../rules/job-values.js'
 import { isGone, stateOf } from '../rules/states.js'
 
 /** How an attempt ends without completing its job. `retry` and `fail` use up an attempt. */
@@ -18,7 +19,8 @@ export interface Ending {
   readonly failure?: Pick<History, 'failedReason' | 'stacktrace'> | undefined
 }
 
-const RESULT_BYTES_MAX = 64 * 1024
+/** What a history note keeps of a failure that is too large for a message. */
+const SHORTENED = { characters: 4000, traceCount: 10 }
 const CONFIRMATION_MS = 60_000
 /** The token with which BullMQ skips the check of a lock. */
 const ANY_TOKEN = '0'
@@ -44,39 +46,60 @@ export async function claimLock(
   return lock
 }
 
-/** Acknowledges a job with its result, and resolves when the completion is durable. */
+/**
+ * Acknowledges a job with its result, and resolves when the completion is durable. A result that the broker does not accept
+ * is a note. If that cannot be stored either, the job still completes, and the broker's `resultError` tells its readers why.
+ */
 export async function complete(queue: SharedQueue, lock: Lock, value: unknown): Promise<void> {
   const { message, job } = lock
   let returnvalue: string
   let result: unknown
+  let needsNote: boolean
   let acked: Promise<boolean>
   try {
-    // In an array, a value that has no JSON becomes null.
-    returnvalue = JSON.stringify([value]).slice(1, -1)
-    const isLarge = Buffer.byteLength(returnvalue) > RESULT_BYTES_MAX
-    if (isLarge) await queue.notes.set('result', message.receiptId, returnvalue)
-    else if (value !== undefined) result = JSON.parse(returnvalue)
-    acked = message.ackAndWait({ result })
+    returnvalue = (JSON.stringify(value) as string | undefined) ?? 'null'
+    result = JSON.parse(returnvalue)
+    needsNote = !fitsJob('result', returnvalue, result)
+    if (needsNote) await noteResult(queue, lock, returnvalue)
+    // Without a result, readers would use the note of an earlier attempt whose ack was lost.
+    const isOmitted = value === undefined && queue.notes.get('result', message.receiptId) === undefined
+    acked = message.ackAndWait({ result: isOmitted ? undefined : result })
   } catch (error) {
     // The lock is restored, because BullMQ needs it to fail the attempt.
     queue.locks.set(job.id, lock)
     throw error
   }
   lock.end()
-  if (!(await acked)) await checkCompleted(queue, lock, result)
+  if (!(await acked)) {
+    const status = await ownCompletion(queue, lock, returnvalue)
+    // The cluster or a proxy can have stricter limits than `fitsJob()` assumes.
+    if (status.result_error !== undefined && !needsNote) await noteResult(queue, lock, returnvalue)
+  }
   queue.events.add('completed', { jobId: job.id, returnvalue, prev: 'active' })
 }
 
-/** Throws unless this attempt has completed the job. An ack whose response was late or lost may still have succeeded. */
-async function checkCompleted(queue: SharedQueue, lock: Lock, result: unknown): Promise<void> {
+/** Stores a result as a note, or else deletes that of an earlier attempt. It never rejects, which would repeat the job. */
+async function noteResult({ notes }: SharedQueue, { message }: Lock, json: string): Promise<void> {
+  await notes
+    .set('result', message.receiptId, json)
+    .catch(() => notes.delete('result', message.receiptId))
+    .catch(() => undefined)
+}
+
+/**
+ * Returns the job's status, and throws unless this attempt has completed the job. An ack whose response was late or lost may
+ * still have succeeded, and so has one whose result was rejected.
+ */
+async function ownCompletion(queue: SharedQueue, lock: Lock, resultJson: string): Promise<BriefStatus> {
   const { message, job } = lock
   const status = await statusAfter(queue, lock)
   if (isGone(status)) throw missingJob(job.id, 'moveToFinished')
   // A completed job does not name its worker, so the attempt number and the result identify the completion.
   const isOwn =
     status.attempts === message.deliveryCount &&
-    JSON.stringify(status.result ?? null) === JSON.stringify(result ?? null)
+    (status.result_error !== undefined || JSON.stringify(status.result ?? null) === resultJson)
   if (status.state !== 'completed' || !isOwn) throw missingLock(job.id, 'moveToFinished')
+  return status
 }
 
 /** Stores the attempt's notes, nacks or releases the message, and resolves when the broker has ended the attempt. */
@@ -115,17 +138,43 @@ async function record(
   if (delayMs > DAY_MS) await notes.set('dueAt', receiptId, Date.now() + Math.ceil(delayMs))
   // The broker also counts a nack, so crowded notes can omit the job's first history note.
   if (isNack && notes.isCrowded && notes.get('history', receiptId) === undefined) return
-  if (job.progress !== 0) await notes.set('progress', receiptId, job.progress)
-  await notes.set('history', receiptId, {
+  if (job.progress !== 0) await wasStored(notes.set('progress', receiptId, job.progress))
+  const counts = {
     made: job.attemptsMade + Number(kind === 'retry' || kind === 'fail'),
     started: job.attemptsStarted,
     stalls: job.stalledCounter + Number(kind === 'stall'),
     endedInStall: kind === 'stall',
     processedOn: job.processedOn,
-    failedReason: failure?.failedReason ?? job.failedReason,
-    stacktrace: failure?.stacktrace ?? job.stacktrace,
     delayMs,
-  })
+  }
+  // The message of a thrown value can have any type.
+  const failedReason = String((failure?.failedReason ?? job.failedReason) as unknown)
+  const stacktrace = failure?.stacktrace ?? job.stacktrace ?? '[]'
+  const store = (texts: Ending['failure']): Promise<void> =>
+    notes.set('history', receiptId, { ...counts, ...texts })
+  // The counts decide about retries, so they are stored even if the texts do not fit.
+  if (await wasStored(store({ failedReason, stacktrace }))) return
+  if (!(await wasStored(store(shortFailureOf(failedReason, stacktrace))))) await store(undefined)
+}
+
+/** Returns false if a note was rejected because it is too large, or because the notes are full. */
+async function wasStored(storing: Promise<void>): Promise<boolean> {
+  try {
+    await storing
+    return true
+  } catch (error) {
+    if (isTooLarge(error) || codeOf(error) === 'OVERLOADED') return false
+    throw error
+  }
+}
+
+function shortFailureOf(failedReason: string, stacktrace: string): Ending['failure'] {
+  const { characters, traceCount } = SHORTENED
+  const traces = (JSON.parse(stacktrace) as unknown[]).slice(-traceCount)
+  return {
+    failedReason: shortened(failedReason, characters),
+    stacktrace: JSON.stringify(traces.map((trace) => shortened(String(trace), characters))),
+  }
 }
 
 function errorOf({ kind, failure }: Ending): Error {

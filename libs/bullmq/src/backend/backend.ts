@@ -68,7 +68,7 @@ export class SluiceBackend extends EventEmitter implements IQueueBackend {
     this.#edits = new JobEdits(queue, this.#settings)
     this.#schedulers = new JobSchedulers(queue, options)
     this.#presence = new Presence(queue.notes)
-    this.#reader = new EventReader(queue.sluice, queue.events.topic)
+    this.#reader = new EventReader(queue.sluice, queue.events.topic, queue.earlyOutcomes)
     if (parts.isWorker && options.limiter) warnIfSpaced(queue.topic, options.limiter)
     if (parts.readsEvents) queue.readers.add(this.#reader)
   }

@@ -110,6 +110,9 @@ export class JobQueries {
    */
   async #outcomeOf(id: string): Promise<[number, string]> {
     const queue = this.#queue
+    const event = queue.readers.size > 0 ? await queue.earlyOutcomes.lastEventOf(id) : undefined
+    if (event?.['event'] === 'completed') return [OUTCOMES.completed, String(event['returnvalue'])]
+    if (event !== undefined) return [OUTCOMES.failed, String(event['failedReason'] ?? '')]
     if ((await findNextTick(queue, id)) !== undefined) return [OUTCOMES.unfinished, '']
     const status = await findStatus(queue, id)
     if (status === undefined) return [OUTCOMES.missing, missingJob(this.#toKey(id), 'isFinished').message]

@@ -107,6 +107,7 @@ export class Producer {
     }
     const jobId = customIdOf(opts) ?? job.id
     if (receipt.duplicate === true && options.dedupKey !== undefined) return this.#duplicated(jobId)
+    this.#queue.earlyOutcomes.noteAdd(jobId)
     events.add('added', { jobId, name: options.headers!['name']! })
     if (options.deliverAt !== undefined) events.add('delayed', { jobId, delay: Number(options.deliverAt) })
     else events.add('waiting', { jobId })

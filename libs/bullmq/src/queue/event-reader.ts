@@ -1,6 +1,7 @@
 import type { Sluice } from '@sluice/client'
 import { unsupported } from '../errors.js'
 import { Wakeup } from '../wakeup.js'
+import type { EarlyOutcomes } from './early-outcomes.js'
 import type { QueueEvent } from './event-writer.js'
 import type { SideTopic } from './side-topic.js'
 
@@ -16,6 +17,7 @@ const BUFFERED_MAX = 10_000
 export class EventReader {
   readonly #sluice: Sluice
   readonly #topic: SideTopic
+  readonly #earlyOutcomes: EarlyOutcomes
   readonly #closing = new AbortController()
   readonly #wakeup = new Wakeup()
   readonly #entries: Entry[] = []
@@ -25,9 +27,10 @@ export class EventReader {
   #following: Promise<void> | undefined
   #failure: Error | undefined
 
-  constructor(sluice: Sluice, topic: SideTopic) {
+  constructor(sluice: Sluice, topic: SideTopic, earlyOutcomes: EarlyOutcomes) {
     this.#sluice = sluice
     this.#topic = topic
+    this.#earlyOutcomes = earlyOutcomes
   }
 
   /** Fixes the position from which events are read, so that no later event is missed. */
@@ -96,6 +99,7 @@ export class EventReader {
       this.#awaited.get(String(event['jobId']))?.abort()
       this.#awaited.delete(String(event['jobId']))
     }
+    this.#earlyOutcomes.report(event)
     this.#entries.push([this.#lastId ?? '0-0', Object.entries(event).flat().map(String)])
     this.#wakeup.wakeAll()
   }

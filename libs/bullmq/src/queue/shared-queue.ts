@@ -2,6 +2,7 @@ import type { Job, Queue, Sluice } from '@sluice/client'
 import { ignoring } from '../errors.js'
 import type { Trim } from '../rules/keep.js'
 import { Sequence } from '../sequence.js'
+import { EarlyOutcomes } from './early-outcomes.js'
 import type { EventReader } from './event-reader.js'
 import { EventWriter } from './event-writer.js'
 import { JobLogs } from './job-logs.js'
@@ -26,6 +27,7 @@ export class SharedQueue {
   readonly events: EventWriter
   readonly statuses: Statuses
   readonly readers = new Set<EventReader>()
+  readonly earlyOutcomes = new EarlyOutcomes()
   /** The locks of the jobs that run in this process, by BullMQ's job id. */
   readonly locks = new Map<string, Lock>()
   /** Sluice's ids of recently listed jobs, by BullMQ's id. BullMQ reads each listed job again. */

@@ -8,6 +8,7 @@ export const RUN_ELSEWHERE: readonly (readonly [command: RegExp, file: string, c
   [/^curl -N\b/, 'e2e/test/simulated/api/streams.test.ts', '/consumer/stream?'],
   [/\bsluice key\b/, 'e2e/test/api/access-control.test.ts', "'key', 'create'"],
   [/\bSLUICE_KEY=/, 'e2e/test/api/access-control.test.ts', 'SLUICE_KEY:'],
+  [/\bsluice\/bullmq\/register\b/, 'e2e/test/packaging/bullmq-register.test.ts', 'NODE_OPTIONS: PRELOAD'],
   [/^OTEL_/, 'e2e/test/operating/tracing.test.ts', 'OTEL_EXPORTER_OTLP_ENDPOINT:'],
   [
     /^SLUICE_CLUSTER_SECRET_FILE=/,

@@ -22,6 +22,7 @@ import type { BackendFactory, QueueOptions } from 'bullmq'
 import { SluiceBackend } from './backend/backend.js'
 import { noFlows } from './errors.js'
 import { SharedQueue } from './queue/shared-queue.js'
+import { checkManualSwitch, IS_SLUICE } from './switching/not-switched.js'
 import { topicOf } from './topic-name.js'
 import { checkWorkerOptions } from './worker/worker-options.js'
 
@@ -32,6 +33,13 @@ import { checkWorkerOptions } from './worker/worker-options.js'
 export function sluiceBackend(sluice: Sluice): BackendFactory {
   if (typeof (Object(sluice) as Partial<Sluice>).queue !== 'function')
     throw new TypeError('sluiceBackend() expects a client, as in sluiceBackend(new Sluice(url)).')
+  const factory = backendFactoryOf(sluice)
+  checkManualSwitch(factory)
+  return factory
+}
+
+/** Returns the factory that both `sluiceBackend()` and the preload (`register.ts`) give to BullMQ. */
+export function backendFactoryOf(sluice: Sluice): BackendFactory {
   const open = new Map<string, { readonly queue: SharedQueue; userCount: number }>()
   return (name, options, { blocking = false, withBlockingConnection = false } = {}) => {
     if (name === '') throw noFlows('FlowProducer')
@@ -40,7 +48,7 @@ export function sluiceBackend(sluice: Sluice): BackendFactory {
     const entry = open.get(topic) ?? { queue: new SharedQueue(sluice, topic), userCount: 0 }
     open.set(topic, entry)
     entry.userCount++
-    return new SluiceBackend({
+    const backend = new SluiceBackend({
       queue: entry.queue,
       name,
       options,
@@ -50,5 +58,6 @@ export function sluiceBackend(sluice: Sluice): BackendFactory {
         if (--entry.userCount === 0) open.delete(topic)
       },
     })
+    return Object.assign(backend, { [IS_SLUICE]: true })
   }
 }

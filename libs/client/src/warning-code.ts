@@ -11,6 +11,8 @@ type LibraryWarningCode =
   | 'SLUICE_BULLMQ_NO_BURST'
   /** BullMQ is newer than the version with which this Sluice was tested, so its new options may be ignored. */
   | 'SLUICE_BULLMQ_UNTESTED'
+  /** A BullMQ queue stays on Redis, although the application has switched to `sluice/bullmq`. The warning names the cause. */
+  | 'SLUICE_BULLMQ_NOT_SWITCHED'
   /** A worker with `from: { group }` is waiting for the running jobs of that group to end. */
   | 'SLUICE_GROUP_TAKEOVER'
   /** A message used up its attempts without a pause, because its group has no retry delay. Set `backoffMs`, or `retryDelayMs: 0` to keep immediate retries. */

@@ -17,7 +17,7 @@ const GENERATIONS = ['current', 'previous'] as const
 
 export type Generation = (typeof GENERATIONS)[number]
 
-type PackageName = Generation | 'recipes' | 'endpoints' | 'bullmq'
+type PackageName = Generation | 'recipes' | 'endpoints' | 'bullmq' | 'bullmq-5'
 
 export async function installDrivers(): Promise<void> {
   await Promise.all(GENERATIONS.map(install))
@@ -39,6 +39,12 @@ export async function installEndpointPackages(): Promise<string> {
 export async function installBullmqPackages(): Promise<string> {
   await install('bullmq')
   return path.join(folderOf('bullmq'), 'node_modules')
+}
+
+/** Installs BullMQ 5 with its Redis client, and returns their `node_modules` folder. */
+export async function installBullmq5(): Promise<string> {
+  await install('bullmq-5')
+  return path.join(folderOf('bullmq-5'), 'node_modules')
 }
 
 /** Returns a `require` for installed packages. It is Node's own, because Jest's cannot load ES modules. */

@@ -1,0 +1,72 @@
+import Module, { createRequire } from 'node:module'
+import { join } from 'node:path'
+import type { BackendFactory } from 'bullmq'
+
+/** The exports through which a copy of BullMQ 6 chooses its default backend. */
+export interface BackendRegistry {
+  readonly createRedisBackend: BackendFactory
+  getDefaultBackendFactory(): BackendFactory
+  setDefaultBackendFactory(factory: BackendFactory): void
+}
+
+/** One installed BullMQ. A dependency can have its own, with a separate default backend. */
+export interface Copy {
+  readonly folder: string
+  /** Undefined before BullMQ 6, which has no backends. */
+  readonly registry: BackendRegistry | undefined
+  /** Whether it has opened a Redis connection from options. A client that the application passes in leaves no such trace. */
+  readonly hasConnected: boolean
+  /** Returns whether the object is an instance of one of this copy's classes. */
+  owns(instance: object): boolean
+}
+
+type Compile = (this: NodeJS.Module, source: string, file: string, ...more: unknown[]) => unknown
+
+/** Matches the base class's file in either build. It omits the package's name, which an alias changes. */
+const BASE_CLASS_FILE = /^(.*)[\\/]dist[\\/](cjs|esm)[\\/]classes[\\/]queue-base\.js$/
+
+/** Lists the copies in Node's module cache. BullMQ's entry point is CommonJS, so they include those that ES modules import. */
+export function loadedCopies(): Copy[] {
+  const { cache } = createRequire(process.execPath)
+  return Object.keys(cache).flatMap((file) => {
+    const [, folder, build] = BASE_CLASS_FILE.exec(file) ?? []
+    if (folder === undefined || build === undefined) return []
+    const moduleAt = (path: string): NodeJS.Module | undefined => cache[join(folder, 'dist', build, path)]
+    const exportOf = (path: string, name: string): unknown =>
+      Reflect.get(Object(moduleAt(path)?.exports), name)
+    const classes = [
+      exportOf('classes/queue-base.js', 'QueueBase'),
+      exportOf('classes/flow-producer.js', 'FlowProducer'),
+    ].filter((one) => typeof one === 'function')
+    if (classes.length === 0) return []
+    // BullMQ 6 requires ioredis only when it opens a connection.
+    const required = moduleAt('classes/redis-connection.js')?.children ?? []
+    return {
+      folder,
+      registry: registryIn(moduleAt('utils/create-backend.js')),
+      hasConnected: required.some(({ id }) => /[\\/]ioredis[\\/]/.test(id)),
+      owns: (instance: object) => classes.some((one) => instance instanceof one),
+    }
+  })
+}
+
+/** Calls the listener as soon as Node's CommonJS loader has evaluated a copy's registry, before any code can read its default. */
+export function onRegistryLoaded(listener: (registry: BackendRegistry) => void): void {
+  const prototype = Module.prototype as unknown as { _compile: Compile }
+  const compile = prototype._compile
+  prototype._compile = function (source, file, ...more) {
+    const result = compile.call(this, source, file, ...more)
+    const registry = file.endsWith('create-backend.js') ? registryIn(this) : undefined
+    if (registry !== undefined) listener(registry)
+    return result
+  }
+}
+
+export function defaultsToRedis(registry: BackendRegistry | undefined): boolean {
+  return registry === undefined || registry.getDefaultBackendFactory() === registry.createRedisBackend
+}
+
+function registryIn(module: NodeJS.Module | undefined): BackendRegistry | undefined {
+  const exported = Object(module?.exports) as Partial<BackendRegistry>
+  return exported.createRedisBackend === undefined ? undefined : (exported as BackendRegistry)
+}

@@ -49,7 +49,7 @@ export class Concurrency {
     return Object.defineProperties(running, {
       concurrency: { get: () => this.#requested },
       setConcurrency: { value: (requested: number) => this.#set(requested) },
-      // Released programs may assign their own.
+      // `close` is writable, because programs written for earlier versions may assign their own `close` to the promise.
       close: { value: close, writable: true, configurable: true },
     }) as Worker
   }

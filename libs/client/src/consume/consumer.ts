@@ -31,7 +31,7 @@ export interface ConsumerParts {
   readonly hooks?:
     | { readonly callbacks: OutcomeCallbacks; readonly onError: (error: SluiceError) => void }
     | undefined
-  /** Set if the consumer shares its handlers with the consumers of other topics. */
+  /** The links to the `WorkerPool`, if the consumer shares its handlers with the consumers of other topics. */
   readonly pool?: { readonly isolation: Isolation; readonly onChange: () => void } | undefined
   readonly throttle?: Throttle | undefined
 }
@@ -216,7 +216,10 @@ export class Consumer {
     this.#hooks?.stopAwaitingCaller()
   }
 
-  /** Closes without waiting for user code: the signals of running messages abort, and those that it does not release use a stall or an attempt. */
+  /**
+   * Closes without waiting for user code to finish. It aborts the signals of the running messages. Each message that
+   * user code does not release in time then uses a stall or an attempt.
+   */
   async abort(reason: Error): Promise<void> {
     const closed = this.close()
     const { running } = this.#held
@@ -286,8 +289,9 @@ export class Consumer {
   }
 
   /**
-   * Returns true if the consumer waits only for new messages. If a group member stops meanwhile, it recalls its long poll
-   * from every partition, which also commits a deferred ack.
+   * Returns whether the cluster may defer an ack (ADR 74), which is when the consumer waits for nothing but new
+   * messages. If a group member stops meanwhile, it recalls its long poll from every partition, which also commits the
+   * deferred ack.
    */
   #mayAckWait(): boolean {
     return (

@@ -1,3 +1,4 @@
+/** Returns whether the promise resolves within the timeout. It rejects if the promise rejects first. */
 export async function endsWithin(promise: Promise<unknown>, timeoutMs: number): Promise<boolean> {
   let timer: NodeJS.Timeout | undefined
   const timeout = new Promise<boolean>((resolve) => {

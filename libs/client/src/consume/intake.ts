@@ -21,7 +21,19 @@ interface IntakeParts extends Omit<FetchLoopParts, 'workload' | 'surplus' | 'fre
   readonly throttle: Throttle | undefined
 }
 
-/** Takes a consumer's messages from the fetch to the start of a handler. `Consumer.take` drives it, or else a `WorkerPool`. */
+/**
+ * Takes a consumer's messages from the fetch to the start of a handler. `Consumer.take` drives it, or else a
+ * `WorkerPool`: each calls `start` for the next batch, and then `refill` to fetch more.
+ *
+ * The consumer has no free handler in these cases:
+ *
+ * - `concurrency` batches are running, or the pool has set the free handlers aside for other topics.
+ * - Another topic holds an isolated attempt, or is fetching one.
+ * - More than 1 MiB of results is waiting to be sent.
+ * - The outcomes that wait for `onCompleted` or `onFailed` have reached twice the number of messages that can run at
+ *   once, and at least 100. Hooks have no timeout, and each one that ends makes room.
+ * - `sluice forward` has opened its circuit breaker (`Throttle`).
+ */
 export class Intake {
   readonly fetches: FetchLoop
   readonly policy: FetchPolicy
@@ -112,7 +124,8 @@ export class Intake {
 
   #receive(fetched: Fetched, leasedAt: number, isOutOfOrder: boolean): void {
     const { registration, lifecycle, held, leases, settler, isolation, throttle } = this.#parts
-    // A fragile job arrives like an isolated attempt, but only a job whose lease has expired may have crashed a process.
+    // A fragile job has `last_attempt` like an isolated attempt. Among fragile jobs, only one whose previous lease has
+    // expired is isolated, because only that one may have crashed a process.
     const hasFragile = fetched.avoid_prefetch === true && this.policy.avoidsPrefetch
     const deliveries = fetched.messages.map((fields) => {
       const isIsolated =

@@ -8,15 +8,25 @@ import { invariant } from '../invariant.js'
  * ```
  */
 type ConsumerState =
-  /** It fetches messages, and starts handlers. */
+  /** The registration has succeeded. The consumer fetches messages, and starts handlers. */
   | 'open'
-  /** It no longer fetches, because no messages remain or a fetch has failed. Its prefetched messages still start. */
+  /**
+   * A fetch has failed permanently, or a loop with `follow: false` has found its topic drained. The consumer no longer
+   * fetches. It starts its prefetched messages, and then `take()` ends.
+   */
   | 'ending'
-  /** It has also released its prefetched messages. Only those that an old cluster cannot release still start. */
+  /**
+   * `signal` has aborted, the client is closing, a callback such as `onError` has thrown, or the inbox or the shared
+   * rate limit has failed permanently. The consumer recalls its fetch and releases its prefetched messages, and running
+   * handlers continue. Only the messages that an older cluster cannot release still start.
+   */
   | 'stopped'
-  /** It starts nothing, and waits for its handlers, requests and hooks. */
+  /**
+   * `take()` has ended, a loop was left, or the timeout of `close()` has expired. The consumer starts nothing, and
+   * waits for its handlers, requests and hooks.
+   */
   | 'closing'
-  /** It holds no message, and leaves its group. */
+  /** Nothing remains to wait for. The consumer holds no message, and leaves its group. */
   | 'closed'
 
 const ORDER: readonly ConsumerState[] = ['open', 'ending', 'stopped', 'closing', 'closed']
@@ -51,7 +61,7 @@ export class Lifecycle {
     this.#state = state
   }
 
-  /** Only the first error is kept. */
+  /** Records the error that ends the consumer. Only the first error is kept. */
   fail(error: unknown): void {
     this.#failure ??= { error }
   }
@@ -65,7 +75,10 @@ export class Lifecycle {
     return new Promise((resolve) => this.#waiters.push(resolve))
   }
 
-  /** Call it after any change that could let a handler start, a fetch begin or the consumer end. */
+  /**
+   * Resolves every pending `change()`. Call it after any change that could let a handler start, a fetch begin or the
+   * consumer end.
+   */
   readonly wake = (): void => {
     this.#onChange?.()
     if (this.#waiters.length > 0) for (const resolve of this.#waiters.splice(0)) resolve()

@@ -11,10 +11,13 @@ export interface MessageFilter {
   readonly key?: FieldFilter
 }
 
-/** A `not` around a list of prefixes in a header has this many objects. */
+/** The deepest nesting of a valid filter: the filter, its `headers`, a `not`, a list, and a `{ prefix }`. */
 const DEPTH_MAX = 5
 
-/** The cluster validates the filter. This rejects what JSON would drop or change, because that could widen the filter. */
+/**
+ * Rejects the values in a filter that JSON would drop or change, because that could widen the filter. The cluster
+ * validates the rest.
+ */
 export const messageFilter: Check = (value, name) => {
   if (!isPlainObject(value))
     throw new TypeError(`${name} must be an object such as { headers: { type: 'order.paid' } }.`)

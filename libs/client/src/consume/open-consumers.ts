@@ -39,7 +39,7 @@ const LOOP_WAIT_MS = 4000
 /** Tracks the workers and `subscribe()` loops of one client, from their registration until they have closed. */
 export class OpenConsumers {
   readonly aroundHandler: AroundHandler | undefined
-  /** Undefined if the client has neither hook. */
+  /** The client's `onCompleted` and `onFailed`, or undefined if it has neither. */
   readonly outcomeCallbacks: OutcomeCallbacks | undefined
   readonly #requests: ClusterRequests
   readonly #timeoutMs: number
@@ -134,7 +134,7 @@ async function closeEntry(entry: Entry, timeoutMs: number | undefined): Promise<
   consumer.stopAwaitingCallingHook()
   const waitMs = timeoutMs ?? (entry.kind === 'loop' ? LOOP_WAIT_MS : Number.POSITIVE_INFINITY)
   if (await endsWithin(consumer.closed, waitMs)) return
-  // The loop keeps its message, and acknowledges it if it ever continues.
+  // Without a timeout the loop is not aborted. It keeps its message, and acknowledges it if it ever continues.
   if (timeoutMs === undefined) return consumer.flush()
   const text = `The handler was still running ${timeoutMs} ms after close() was called.`
   await consumer.abort(new SluiceError('CLOSED', text, { retriable: false, outcome: 'no' }))

@@ -35,12 +35,18 @@ const delay = integerOrDigits(0, DAY_MS)
 const attempts = integerOrDigits(1, 1000)
 export const checkConcurrency = integer(1, Number.POSITIVE_INFINITY)
 
-/** Ignoring the option would silently drop the guarantee that the user asked for. */
+/**
+ * Rejects an option that `subscribe()` does not support. Ignoring it would silently drop the guarantee that the user
+ * asked for.
+ */
 const onlyInWork: Check = (_value, name) => {
   throw new TypeError(`Only work() and workBatch() support the ${name} option.`)
 }
 
-/** RabbitMQ's prefetch count is ignored with a warning, because programs written for earlier releases may pass it. */
+/**
+ * Validates `prefetch`. A number, as in RabbitMQ's prefetch count, is ignored with a warning, because programs written
+ * for earlier versions may pass one.
+ */
 const prefetch: Check = (value, name) => {
   if (!/^\d+$/.test(String(value))) oneOf(true, false)(value, name)
   else
@@ -89,7 +95,7 @@ const CONSUMER = {
   ...GROUP,
   autoOffsetReset: mustBe(
     "'earliest' or 'none' (the start position is set by \"from\")",
-    // Kafka's 'latest' is ignored with a warning, because programs written for earlier releases may pass it.
+    // Kafka's 'latest' is ignored with a warning, because programs written for earlier versions may pass it.
     (value) => value === 'earliest' || value === 'none' || value === 'latest',
   ),
   signal: abortSignal,
@@ -203,7 +209,10 @@ export const checkQueueOptions = consumerChecker(
 
 const weight = number(0.001, 1_000_000)
 
-/** @throws TypeError, RangeError */
+/**
+ * Validates a worker's topics, and returns the weight of each. A single topic has the weight 1.
+ * @throws TypeError, RangeError
+ */
 export function weightsOf(topics: unknown): ReadonlyMap<string, number> {
   if (typeof topics !== 'object' || topics === null) return new Map([[topics as string, 1]])
   const entries = Object.entries(topics as Readonly<Record<string, number>>)
@@ -237,7 +246,8 @@ const checkClose = checker(
  * name that `process.on('SIGTERM', close)` passes.
  */
 export function closeTimeoutOf(options: unknown): number | undefined {
-  // It must not throw: `process.on('exit', close)` passes a number.
+  // A number that cannot be an exit code gets a warning. It is no error, because `process.on('exit', close)` passes a
+  // number.
   if (typeof options === 'number' && options > 255)
     process.emitWarning(`close() ignores ${options}. Use close({ timeoutMs: ${options} }).`)
   if (typeof options !== 'object' || options === null) return undefined

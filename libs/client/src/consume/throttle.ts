@@ -5,14 +5,14 @@ import type { Registration } from './registration/registration.js'
 
 /** The hidden option of `work()` in which `sluice forward` passes its circuit breaker. In time or partition order, it needs `prefetch: false`. */
 export const THROTTLE = Symbol.for('sluice.throttle')
-/** See `markLogEpoch` in `libs/domain/src/log-epoch.ts`. */
+/** The lowest log epoch that carries a mark. See `markLogEpoch` in `libs/domain/src/log-epoch.ts`. */
 const MARKED_EPOCH_MIN = 2 ** 52
 
 /** Pauses a worker without leaving its group. */
 export interface Throttle {
   /** How many more handlers may start now. At 0, the worker fetches nothing, and releases what it still receives. */
   readonly startsMax: number
-  /** Must be false while `startsMax` is limited. */
+  /** Whether the worker may prefetch. It must be false while `startsMax` is limited. */
   readonly mayPrefetch: boolean
   /** Sets the function to call when `startsMax` has grown. */
   watch(onRoom: () => void): void
@@ -25,7 +25,10 @@ interface FetchReport {
   readonly isPaused: boolean
   /** The fetch's round-trip time per message, or the interval of the group's rate limit if that is longer. */
   readonly deliveryMs: number
-  /** The cluster and log epoch of each message that was stored at feature level 8 or later. Webhook ids depend on its format. */
+  /**
+   * The cluster id and log epoch of each message that was stored at feature level 8 or later. Webhook ids are derived
+   * from these strings, so their format must not change.
+   */
   readonly origins: ReadonlyMap<Message, string>
 }
 

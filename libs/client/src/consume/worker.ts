@@ -175,7 +175,7 @@ function withHook(handle: Handle, hook: AroundHandler, { options, inbox }: Job):
     handleWithHook(batch, {
       hook,
       handle: (running) => handle(consumer, running, startTimeout),
-      // Without an inbox, the handler's timeout includes the hooks.
+      // Only a worker with an inbox needs a separate timeout for the hooks. Otherwise the handler's timeout includes them.
       startTimeout: () => (inbox === undefined ? () => undefined : startTimeout(batch)),
       fail: (delivery, error) => fail(consumer, delivery, error, options),
       release: (delivery) => consumer.release(delivery),
@@ -300,12 +300,16 @@ function failTimedOut(consumer: Consumer, batch: Batch, { handlerTimeoutMs, onEr
 function fail(consumer: Consumer, delivery: Delivery, error: unknown, { onError }: WorkOptions): void {
   if (delivery.state !== 'acked') delivery.thrown ??= { error }
   consumer.fail(delivery, failureOf(error))
-  // Throwing is how a handler stops a cancelled job.
+  // The error of a cancelled job is not reported if its handler has read `signal`, because throwing is how that handler
+  // stops.
   if (delivery.cancellation !== undefined && delivery.isWatched) return
   report(consumer, delivery, error, onError)
 }
 
-/** If the job may have ended, `onError` waits for the nack's response, so that a fallback finds the job failed and its key free. */
+/**
+ * Passes a handler's error to `onError`. If the job may have ended, the call waits for the nack's response, so that
+ * `onError` finds the job failed and its key free.
+ */
 function report(
   consumer: Consumer,
   delivery: Delivery,
@@ -324,7 +328,7 @@ function printError(error: unknown, message?: Message): void {
     message === undefined
       ? 'Sluice: messages may be redelivered:'
       : `Sluice: the handler failed for the message at offset ${message.offset} of ${message.partition} (${describeAttempt(message)}):`
-  // A placeholder in the job's name would consume the error.
+  // Percent signs are escaped, because a format specifier in the job's name would consume the error.
   const format = subject.replaceAll('%', '%%')
   try {
     console.error(format, error)

@@ -2,7 +2,10 @@ import type { RequestOptions } from '../../requests/cluster-requests.js'
 import { SluiceError } from '../../sluice-error.js'
 import type { Registration } from '../registration/registration.js'
 
-/** How long `share_last_attempts` and `worker` are omitted after a read manager older than 0.5.0 rejected the first. */
+/**
+ * How long requests omit `share_last_attempts` and `worker` after a read manager older than 0.5.0 rejected one for
+ * `share_last_attempts`.
+ */
 const UNSHARED_MS = 60_000
 
 type Consume<Response> = (fields: object, holding: object, options: RequestOptions) => Promise<Response>
@@ -22,7 +25,8 @@ export class LastAttemptSharing<Response> {
   async consume(fields: object, holding: object, options: RequestOptions): Promise<Response> {
     if (performance.now() < this.#unsharedUntil) return this.#send(fields, holding, options)
     try {
-      // These are not among the newer fields, which are dropped together: 0.4.0 rejects them, but needs `holding`.
+      // These two fields are sent apart from the `newer` fields of `postWithNewerFields`, which are dropped together.
+      // Version 0.4.0 rejects these two, but needs the fields in `holding`.
       const worker = this.#workerName
       return await this.#send({ share_last_attempts: true, worker, ...fields }, holding, options)
     } catch (error) {

@@ -16,7 +16,7 @@ const DEFAULTS = { leaseMs: 30_000, deliveriesMax: 5 }
 
 /** Returns the settings to assume for a group whose cluster does not report them. */
 export function assumedSettingsOf(options: ConsumerOptions): typeof DEFAULTS {
-  // The options may hold digits in a string.
+  // Both options may be strings of digits, so they are converted to numbers.
   const leaseMs: unknown = options.leaseMs
   const deliveriesMax: unknown = options.maxDeliveries ?? options.deliveriesMax
   return {

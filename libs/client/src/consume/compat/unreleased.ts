@@ -1,7 +1,7 @@
 import type { Delivery } from '../held/delivery.js'
 
 interface Holder {
-  /** False if no handler can start any more. */
+  /** Whether a message may be kept for a handler. It is false once the consumer is closing, and starts no more handlers. */
   readonly mayKeep: boolean
   readonly keep: (delivery: Delivery) => void
   readonly nack: (delivery: Delivery) => void

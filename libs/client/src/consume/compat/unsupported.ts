@@ -8,7 +8,7 @@ export async function isSupported(request: Promise<unknown>): Promise<boolean> {
     return true
   } catch (error) {
     if (isCode(error, 'UNSUPPORTED_VERSION') || isCode(error, 'ROUTE_NOT_FOUND')) return false
-    // Version 0.4.0 does not know this field in a release.
+    // Version 0.4.0 rejects `delay_ms` in a request to release messages.
     if (isCode(error, 'INVALID_REQUEST') && (error as SluiceError).response['field'] === 'delay_ms')
       return false
     throw error

@@ -11,7 +11,10 @@ export interface FetchGate {
   reserve(handlerCount: number, isAlone: boolean): boolean
   /** @param isAlone the fetch may receive a last attempt that must run alone */
   mayLongPoll(isAlone: boolean): boolean
-  /** Each of these three is called after `FetchPolicy` has adapted to the same event. */
+  /**
+   * Reports that a fetch has returned. This method and the next two are called after `FetchPolicy` has adapted to the
+   * same event.
+   */
   fetched(): void
   expectBacklog(): void
   resize(): void

@@ -42,7 +42,7 @@ type FetchState =
   | 'fetching'
   | 'long-polling'
 
-/** One of a consumer's two fetches. The second is used only while they overlap. */
+/** The state of one of a consumer's two concurrent fetches. The second slot is used only while long polls overlap. */
 interface Slot {
   readonly fetcher: Fetcher
   state: FetchState
@@ -52,13 +52,35 @@ interface Slot {
   isAlone: boolean
 }
 
-/** Runs the fetches that a consumer's policy asks for, until the consumer stops or its messages end. */
+/**
+ * Runs the fetches that a consumer's policy asks for, until the consumer stops or its messages end.
+ *
+ * A consumer fetches unless one of these conditions holds. They are checked in this order:
+ *
+ * 1. A fetch is in flight or is being retried, and no other may overlap it. While an isolated attempt is deferred, this
+ *    includes a pause of `DEFERRING_POLL_MS` after an empty fetch.
+ * 2. The consumer is not `open`. It never fetches again, and the worker's promise or the loop ends with any error.
+ * 3. A surplus is being released (`Surplus`).
+ * 4. The worker drains for an isolated attempt, or holds one. That lasts until the attempt is settled, or the drain
+ *    times out (`Isolation`).
+ * 5. The topic is `paused` or `dormant` in its pool (`PooledTopic`).
+ * 6. The policy asks for no message (`FetchPolicy.countFor`).
+ *
+ * A response with `avoid_prefetch` concerns a fragile job, which the expiry of its lease would fail:
+ *
+ * - If a message has `last_attempt`, it runs beside others, unless its previous lease has expired.
+ * - If the response has `last_attempt_waits` and the request lacked `starts_at_once`, the consumer starts its
+ *   prefetched messages, and fetches again with that field. A pool's long poll never has the field, so the topic
+ *   becomes `backlogged` or `probing`.
+ * - If the response has `last_attempt_waits` and the request had `starts_at_once`, an isolated attempt is waiting, so
+ *   the worker drains.
+ */
 export class FetchLoop {
-  /** A pool replaces it before the first fetch. */
+  /** The restrictions on this consumer's fetches. A `PooledTopic` installs itself here before the first fetch. */
   gate: FetchGate = OPEN_GATE
   readonly #parts: FetchLoopParts
   readonly #slots: readonly [Slot, Slot]
-  /** How often a surplus has been released. */
+  /** The number of times that a surplus has been released. A fetch during which it grows may have overtaken the surplus. */
   #releaseCount = 0
 
   constructor(parts: FetchLoopParts) {
@@ -86,7 +108,11 @@ export class FetchLoop {
     return slot !== undefined && this.#mayJoin(this.#otherOf(slot))
   }
 
-  /** @param isStarved a handler is free, and none of the prefetched messages can run */
+  /**
+   * Begins a fetch if the consumer may fetch and has room: at once if it is starved, and otherwise at the end of this
+   * turn of the event loop.
+   * @param isStarved a handler is free, and none of the prefetched messages can run
+   */
   fetchIfWanted(isStarved: boolean): void {
     const slot = this.#idleSlot()
     const count = slot === undefined ? 0 : this.#wantedCount(slot, isStarved)
@@ -120,7 +146,10 @@ export class FetchLoop {
     return this.#slots[slot === this.#slots[0] ? 1 : 0]
   }
 
-  /** A pooled topic never overlaps, because its gate tracks one fetch. */
+  /**
+   * Whether two long polls may be in flight at once. That is never so for a pooled topic, because its gate tracks only
+   * one fetch.
+   */
   get #overlaps(): boolean {
     return this.#parts.policy.overlaps && this.gate === OPEN_GATE && !this.#parts.isolation.isDraining
   }
@@ -134,7 +163,7 @@ export class FetchLoop {
     const { lifecycle, surplus, isolation, workload, policy } = this.#parts
     const { gate } = this
     const other = this.#otherOf(slot)
-    // A fetch that overtook a release would receive later messages first.
+    // No fetch begins while a surplus is being released, because it could receive later messages before the released ones.
     if (!lifecycle.isOpen || surplus?.isReleasing === true) return 0
     if (!isolation.mayFetch(workload) || !gate.mayFetch || !this.#mayJoin(other)) return 0
     const count = policy.countFor(this.#load(), isStarved, gate.countMin)
@@ -176,7 +205,8 @@ export class FetchLoop {
       (isAlone || !policy.isSequential) &&
       gate.reserve(Math.ceil(countMax / capacity.batchSize), isAlone)
     const holding = holdingFields(isAlone, defers)
-    // Only a fetch that begins after the consumer has stopped following can show that no earlier message remains.
+    // This is read before the request, because only a fetch that begins after the consumer has stopped following can show
+    // that no earlier message remains.
     const { isFollowing } = policy
     const waitMs = gate.mayLongPoll(isAlone) ? policy.waitMs : 0
     slot.state = waitMs > 0 ? 'long-polling' : 'fetching'
@@ -235,7 +265,7 @@ export class FetchLoop {
   async #endIfDrained(empty: Fetched, wasIdle: boolean): Promise<void> {
     const { registration, policy } = this.#parts
     if (registration.leases === undefined) this.#end()
-    // The messages that the consumer holds may unblock other messages, or be redelivered.
+    // The consumer checks again when it is idle, because the messages that it holds may unblock others, or be redelivered.
     else if (!wasIdle) policy.fetchWhenIdle()
     else if (await this.#slots[0].fetcher.isDrained(empty)) this.#end()
     else policy.pollForRest()
@@ -247,7 +277,7 @@ export class FetchLoop {
     if (!lifecycle.isOpen) return
     if (failure !== undefined) lifecycle.fail(failure.error)
     lifecycle.moveTo('ending')
-    // The other long poll would delay the end.
+    // Both fetchers stop, because an overlapping long poll would delay the consumer's end.
     for (const { fetcher } of this.#slots) fetcher.stop()
   }
 

@@ -7,8 +7,9 @@ import { Overlap } from './overlap.js'
 import { PrefetchWindow } from './prefetch-window.js'
 import type { Registration } from '../registration/registration.js'
 
+/** How many messages a consumer can process and prefetch, as set by its options. */
 export interface Capacity {
-  /** It can change, and `aheadMax` with it. */
+  /** The number of handlers that may run at once. It can change while the consumer runs, and `aheadMax` changes with it. */
   readonly concurrency: number
   readonly batchSize: number
   /** The maximum number of messages to prefetch, unless the prefetch has grown. */
@@ -25,6 +26,7 @@ export interface Capacity {
   readonly throttle?: { readonly mayPrefetch: boolean } | undefined
 }
 
+/** The work that a consumer holds at one moment. */
 export interface Load {
   readonly prefetched: number
   /** The number of free handlers that the consumer may fetch for. */
@@ -35,8 +37,8 @@ export interface Load {
 }
 
 /**
- * The prefetch grows only if a job survives this many expired leases. A crash costs each prefetched message one, so with a
- * lower limit all of them would have to run alone afterwards.
+ * The number of expired leases that a job must survive for the prefetch to grow. A crash expires the lease of every
+ * prefetched message, so with a lower number all of them would have to run alone afterwards.
  */
 const GROWING_EXPIRIES_MIN = 2
 /** A job without options of its own, before its first attempt. */
@@ -51,7 +53,28 @@ const PREFETCHED_MS_MAX = 250
 /** How long a message may wait if the handler that it was fetched for is no longer free. */
 const DISPLACED_MS_MAX = 20
 
-/** Decides how many messages a consumer fetches, and how long a fetch waits for them. */
+/**
+ * Decides how many messages a consumer fetches, and how long a fetch waits for them. A fetch asks for the messages that
+ * the free handlers can start, plus the prefetch, minus the messages that are already waiting. Each response updates
+ * what the policy knows about the group's limits and its backlog.
+ *
+ * The policy asks for no message in these cases:
+ *
+ * - A loop with `follow: false` has had an empty fetch while it held messages, and has not settled them yet.
+ * - The consumer expects fragile jobs, and an ack, nack or release is in flight.
+ * - The consumer is not starved, and more than half of its prefetch is still waiting for a handler.
+ * - The consumer has no prefetch and no free handler. A `watching` topic of a pool still fetches one message, unless it
+ *   is exclusive.
+ *
+ * A consumer has no prefetch in these cases:
+ *
+ * - It has `prefetch: false` or `sharedRateLimit`, or `sluice forward` is throttling it.
+ * - It expects fragile jobs, or its group has a rate limit or a limit per key. A loop that sets a fixed prefetch with
+ *   `aheadMax` keeps it despite fragile jobs.
+ * - No handler call has recently finished within 100 ms (`PrefetchWindow`). In partition order, and for a loop, this
+ *   applies only after a surplus was released.
+ * - In fair order, its handlers take longer than 2 ms (`FairPrefetch`).
+ */
 export class FetchPolicy {
   readonly #capacity: Capacity
   readonly #isPartitionOrdered: boolean
@@ -70,9 +93,15 @@ export class FetchPolicy {
   #keyPermitMs = 0
   #deliveriesMax: number
   #stallsMax: number | undefined
-  /** The monotonic time of a recent response with `avoid_prefetch`. Only a later response clears it. */
+  /**
+   * The monotonic time of the latest response with `avoid_prefetch`. The first response without that field clears it,
+   * once `AVOID_PREFETCH_MS` have passed.
+   */
   #warnedAt: number | undefined
-  /** Whether the latest response had more jobs that a crash would isolate than a prefetch that never grows would hold. */
+  /**
+   * Whether the latest response had too many jobs that would have to run alone after a crash: more than the handlers
+   * and twice the initial prefetch can hold. Its surplus is then released sooner.
+   */
   #isExposed = false
   #waitsForIdle = false
   #drainPollMs = 0
@@ -80,12 +109,14 @@ export class FetchPolicy {
   constructor(capacity: Capacity, registration: Registration) {
     const { isPartitionOrdered, isTimeOrdered, isGroup, leases } = registration
     const { aheadMax, grownMax, prefetch } = capacity
-    // To reach a free handler's partition, a worker has to fetch past the messages of its busy partitions.
+    // In partition order the prefetch starts unpaced, because a worker has to fetch past the messages of its busy partitions
+    // to find one that a free handler can start.
     const isPaced = prefetch === 'paced' && !isPartitionOrdered
     this.#window = new PrefetchWindow({ min: aheadMax, max: grownMax, isPaced })
     this.#deliveriesMax = leases?.deliveriesMax ?? Infinity
     this.#stallsMax = leases?.stallsMax
-    // A surplus must be released, which older clusters cannot do, and which would stall a partition's order.
+    // A larger prefetch may leave a surplus to release, so the prefetch grows only if that is possible. An older cluster
+    // cannot release messages, and in partition order a release would hold up the partition.
     this.#mayGrow = !isPartitionOrdered && canRelease(registration)
     const mayOverlap = isGroup && leases?.isUnordered === true && capacity.followsUntil === Infinity
     this.#overlap = mayOverlap && this.#mayGrow ? new Overlap() : undefined
@@ -101,7 +132,7 @@ export class FetchPolicy {
         : undefined
   }
 
-  /** From the latest fetch response that reported it, or else from the registration. */
+  /** The group's `maxDeliveries`, from the latest fetch response that reported it, or else from the registration. */
   get deliveriesMax(): number {
     return this.#deliveriesMax
   }
@@ -136,7 +167,10 @@ export class FetchPolicy {
     return this.expectsFragile && this.#isGroup && this.#capacity.prefetch !== 'fixed'
   }
 
-  /** Whether a fetch should have `starts_at_once` if that is true. It never holds on a cluster that would reject the field. */
+  /**
+   * Whether a fetch should send `starts_at_once` when a free handler waits for each of its messages. It is never true
+   * on a cluster that would reject the field.
+   */
   get promisesStarts(): boolean {
     return (this.#warnedAt !== undefined || this.#stallsMax === 0) && this.avoidsPrefetch
   }
@@ -146,7 +180,10 @@ export class FetchPolicy {
     return this.#isPartitionOrdered || this.#isTimeOrdered
   }
 
-  /** Whether two long polls share the consumer's credit. Their responses can arrive in either order. */
+  /**
+   * Whether two long polls should be in flight, each for half of the messages. Their responses can arrive in either
+   * order.
+   */
   get overlaps(): boolean {
     if (this.#hasBacklog || this.#overlap?.isWanted !== true) return false
     const { concurrency, throttle } = this.#capacity
@@ -156,11 +193,11 @@ export class FetchPolicy {
 
   /** How long the messages of the latest fetch may wait for a handler, in milliseconds. */
   get holdMs(): number {
-    // A released message would be redelivered as a late one.
+    // In time order a message is held without a limit, because after a release it would be redelivered as a late message.
     if (this.#isTimeOrdered) return Infinity
-    // Only this member receives the messages of its partitions.
+    // In partition order a release would not help a prefetched message, because only this member receives its partition.
     if (this.#isPartitionOrdered && this.#askedWith > 0) return Infinity
-    // No other worker could receive them before the next permit.
+    // With a rate limit, messages are held for a permit's interval, because no other worker could receive them sooner.
     if (this.hasRateLimit && !this.promisesStarts)
       return Math.max(this.#permitMs, this.#keyPermitMs, PREFETCHED_MS_MAX)
     return this.#askedWith > 0 && !this.#isExposed ? PREFETCHED_MS_MAX : DISPLACED_MS_MAX
@@ -189,19 +226,23 @@ export class FetchPolicy {
     const prefetch = throttle?.mayPrefetch === false ? 'off' : this.#capacity.prefetch
     if (this.#waitsForIdle && !load.isIdle) return 0
     const { avoidsPrefetch } = this
-    // A crash would dead-letter a fragile job whose ack has not arrived, together with the next one.
+    // The fetch waits for the requests in flight. Otherwise one crash could dead-letter both the next job and a fragile job
+    // whose ack has not arrived.
     if (avoidsPrefetch && load.isSettling) return 0
-    // Prefetched messages could all start at once, and exceed a rate limit. They would also occupy their keys' slots.
+    // A group with limits gets no prefetch, because prefetched messages could all start at once and exceed a rate limit.
+    // They would also occupy their keys' slots.
     const isOff = prefetch === 'off' || avoidsPrefetch || this.#isRateLimited || this.#hasKeyLimits
     const { limit } = this.#window
-    // Fast handlers take this path for most messages, and it does not read the clock.
+    // More than half of the prefetch limit is still waiting. This check comes before `size`, which reads the clock, because
+    // fast handlers return here for most messages.
     if (!isStarved && load.prefetched - load.freeCount * batchSize > limit / 2) return 0
     const aheadMax = (this.#askedWith = isOff
       ? 0
       : Math.min(this.#window.size, this.#fair?.countMax ?? Infinity))
     if (isOff) return Math.min(this.#neededCount(load, isStarved, countMin), MESSAGES_MAX)
     if (aheadMax === 0) return Math.min(this.#neededCount(load, isStarved, countMin), limit)
-    // Handlers that sustain the whole window also get through a single partition's messages in time.
+    // Handlers that sustain the whole window count in full, even in partition order, because they also get through a single
+    // partition's messages in time.
     const room = aheadMax === limit ? load.freeCount * batchSize : this.roomOf(load.freeCount)
     const surplus = Math.max(load.prefetched - room, 0)
     if (surplus > aheadMax / 2)
@@ -213,7 +254,8 @@ export class FetchPolicy {
 
   /** Returns how many messages of one fetch this many free handlers are certain to start. */
   roomOf(freeCount: number): number {
-    // The messages may share a partition, and then only one batch of them can run.
+    // In partition order only one handler counts, because the messages may share a partition, which runs one batch at a
+    // time.
     return (this.#isPartitionOrdered ? Math.min(freeCount, 1) : freeCount) * this.#capacity.batchSize
   }
 
@@ -258,7 +300,7 @@ export class FetchPolicy {
   }
 
   surplusReleased(): void {
-    this.#window.stalled()
+    this.#window.surplusReleased()
     this.expectBacklog()
   }
 
@@ -277,7 +319,10 @@ export class FetchPolicy {
     this.#drainPollMs = DRAIN_POLL_MS
   }
 
-  /** Shrinks the prefetch until, at this response's share of them, it holds about `aheadMax` jobs that a crash would isolate. */
+  /**
+   * Limits the prefetched jobs that would have to run alone after a crash to about `aheadMax`. It shrinks the prefetch,
+   * and assumes that later responses have the same share of such jobs as these messages.
+   */
   #limitExposure(messages: Fetched['messages']): void {
     const { aheadMax, concurrency, batchSize } = this.#capacity
     let count = 0

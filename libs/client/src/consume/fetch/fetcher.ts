@@ -22,7 +22,7 @@ export interface Fetched {
   readonly avoid_prefetch?: boolean
   readonly max_stalls?: number
   readonly lease_ms?: number
-  /** Clusters before 0.4.0 do not report it. */
+  /** The group's `maxDeliveries`. Clusters before 0.4.0 do not report it. */
   readonly max_deliveries?: number
   /** How long the request waited before its messages were leased, in milliseconds. */
   readonly waited_ms?: number
@@ -40,10 +40,15 @@ export interface Fetched {
  * messages of a lost response.
  */
 const RETRY_MS = 300_000
-/** A fetch that ends this long after its deadline, which is longer than any attempt, was in a suspended process. */
+/** How long after its deadline a fetch must end to show that the process was suspended. No attempt takes this long. */
 const SUSPENDED_MS = 120_000
 const NOTHING: Fetched = { messages: [] }
 
+/**
+ * Sends a consumer's fetch requests, one at a time. A failed request is retried with the same idempotency key, so that
+ * the messages of a lost response are not lost with it. A consumer with leases retries for as long as the cluster is
+ * unavailable. An ephemeral consumer whose registration has expired registers again, and continues.
+ */
 export class Fetcher {
   readonly #registration: Registration
   readonly #stopping = new AbortController()
@@ -51,7 +56,7 @@ export class Fetcher {
   readonly #onSkipped: (skipped: Skipped | undefined) => void
   readonly #sharing: LastAttemptSharing<Fetched>
   #previousLag: number | undefined
-  /** The monotonic time before which the latest attempt of a fetch was not sent. */
+  /** The earliest monotonic time at which the latest attempt of a fetch can have been sent. */
   #sentAt = 0
   #interrupting: AbortController | undefined
 
@@ -78,7 +83,7 @@ export class Fetcher {
    */
   leasedAt({ waited_ms, max_deliveries }: Fetched): number {
     const now = performance.now()
-    // Clusters before 0.4.0 report neither field.
+    // Clusters before 0.4.0 report neither field, so their leases count from now.
     return max_deliveries === undefined ? now : Math.min(this.#sentAt + (waited_ms ?? 0), now)
   }
 
@@ -176,7 +181,10 @@ export class Fetcher {
     ).catch(() => NOTHING)
   }
 
-  /** An interrupted request is retried without a wait, so that the cluster requeues what it had leased to it. */
+  /**
+   * Sends a fetch that `interrupt` can abort. It is then retried without a wait, so that the cluster requeues the
+   * messages that it had leased to the aborted request.
+   */
   async #consumeInterruptibly(fields: object, holding: object, options: RequestOptions): Promise<Fetched> {
     const { signal } = (this.#interrupting = new AbortController())
     try {
@@ -199,7 +207,10 @@ export class Fetcher {
   }
 }
 
-/** A suspended process has had no chance to retry its fetch, and it is too late for the cluster to recognise a retry. */
+/**
+ * Returns whether an ephemeral consumer must register again after a failed fetch. It must if its registration is gone,
+ * or if the process was suspended for so long that the cluster would no longer recognise a retry of the fetch.
+ */
 function needsNewRegistration(error: unknown, deadline: number): boolean {
   if (isCode(error, 'CONSUMER_NOT_FOUND')) return true
   return error instanceof SluiceError && error.retriable && performance.now() > deadline + SUSPENDED_MS

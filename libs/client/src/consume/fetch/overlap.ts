@@ -1,11 +1,21 @@
 import type { Fetched } from './fetcher.js'
 
-/** This many responses in a row decide, so that a single burst causes no second request. */
+/**
+ * The number of consecutive responses that must arrive quickly before long polls overlap, so that a single burst causes
+ * no second request.
+ */
 const RESPONSE_COUNT = 10
-/** With longer waits, few messages arrive during the commit that ends a long poll. It includes that commit. */
+/**
+ * The longest mean wait of a long poll at which overlapping helps. The wait includes the commit that ends the long
+ * poll. With longer waits, few messages arrive during that commit.
+ */
 const MEAN_WAIT_MS_MAX = 12
 
-/** Detects that messages arrive so often that many would find no long poll waiting at the leader (ADR 86). */
+/**
+ * Decides whether a consumer should keep two long polls in flight. It should if messages arrive so often that many
+ * would find no long poll waiting at the leader (ADR 86). Overlapping begins after `RESPONSE_COUNT` quick responses
+ * that are not full, and ends as soon as the waits of such a series add up to too much.
+ */
 export class Overlap {
   #isWanted = false
   #count = 0
@@ -18,7 +28,7 @@ export class Overlap {
   /** @param hasBacklog the response was full, so its messages would have waited anyway */
   fetched({ waited_ms = Infinity, last_attempt_waits }: Fetched, hasBacklog: boolean): void {
     this.#waitedMs += last_attempt_waits === true ? Infinity : waited_ms
-    // Two long polls take turns, so each waits twice as long.
+    // The limit doubles while two long polls overlap, because they take turns, and so each waits twice as long.
     const isSlow = this.#waitedMs > RESPONSE_COUNT * MEAN_WAIT_MS_MAX * (this.#isWanted ? 2 : 1)
     if (isSlow) this.#isWanted = false
     else if (!hasBacklog) {

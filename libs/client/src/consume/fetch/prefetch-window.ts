@@ -6,7 +6,10 @@ const PERIOD_MS = 50
 export interface PrefetchLimits {
   readonly min: number
   readonly max: number
-  /** If false, the handlers' throughput limits the prefetch only after the first `stalled`. */
+  /**
+   * Whether the handlers' throughput limits the prefetch from the start. If false, it does so after the first
+   * `surplusReleased`.
+   */
   readonly isPaced: boolean
 }
 
@@ -45,7 +48,8 @@ export class PrefetchWindow {
   }
 
   finished(count: number, startedAt: number): void {
-    // Once a period has earned the whole limit, fast handlers need not read the clock.
+    // Once this period's count has reached the limit, counting more changes nothing, so fast handlers need not read the
+    // clock.
     const isEarned = this.#currentCount >= this.#limit && periodOf(startedAt) === this.#period
     if (!this.#isPaced || isEarned) return
     const now = performance.now()
@@ -58,8 +62,8 @@ export class PrefetchWindow {
     this.#period = Math.max(this.#period, periodOf(performance.now()) - 1)
   }
 
-  /** Records that prefetched messages waited too long for a handler. */
-  stalled(): void {
+  /** Resets the limit and turns pacing on, because prefetched messages have waited too long for a handler. */
+  surplusReleased(): void {
     this.#isPaced = true
     this.#limit = this.#min
   }

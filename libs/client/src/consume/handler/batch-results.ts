@@ -14,7 +14,7 @@ export async function resultsOf<Item>(
   messages: readonly Item[],
 ): Promise<readonly Result[]> {
   try {
-    // A copy, so that a handler that sorts or empties its array cannot confuse the results.
+    // The handler receives a copy, so that it cannot confuse the results by sorting or emptying its array.
     const given = [...messages]
     const returned = await handler(given)
     const isReordered = (): boolean =>
@@ -64,7 +64,8 @@ async function resultOf(entry: unknown): Promise<Result> {
     const value: unknown = await entry
     if (isError(value)) return { status: 'rejected', reason: value }
     if (!isSettled(value)) return success(value)
-    // Further fields make it the handler's own data. An apparent failure still fails, because an ack cannot be undone.
+    // A fulfilled result with further fields is the handler's own data. A rejected one counts as a failure even with further
+    // fields, because an ack cannot be undone.
     return value.status === 'fulfilled' && Object.keys(value).length > 2 ? success(value) : value
   } catch (reason) {
     return { status: 'rejected', reason }

@@ -1,6 +1,9 @@
 import { inspect, types } from 'node:util'
 
-/** `instanceof` would fail in a process that loads both the ES module and the CommonJS build. */
+/**
+ * The property that marks an `UnrecoverableError`. `instanceof` would fail in a process that loads both the ES module
+ * and the CommonJS build.
+ */
 const UNRECOVERABLE = Symbol.for('sluice.UnrecoverableError')
 /** The cluster stores at most this many characters of an error message and a stack trace. */
 const ERROR_LENGTH_MAX = 200
@@ -22,7 +25,7 @@ export interface Failure {
   readonly error: string
   readonly stack?: string | undefined
   readonly isUnrecoverable?: boolean
-  /** The error came from a message's method that rejected its options. */
+  /** Whether a method of a message threw the error because its options were invalid. */
   readonly isRejectedCall?: boolean
 }
 
@@ -32,7 +35,7 @@ export function markRejectedCall(error: unknown): void {
   if (isError(error)) rejectedCalls.add(error)
 }
 
-/** Never throws, whatever the handler threw. */
+/** Converts whatever a handler threw into the failure that its nack reports. It never throws. */
 export function failureOf(thrown: unknown): Failure {
   try {
     if (!isError(thrown)) {
@@ -56,7 +59,10 @@ export function isError(value: unknown): value is Error {
   return value instanceof Error || types.isNativeError(value)
 }
 
-/** Returns the stack traces of an error, its causes and the members of an `AggregateError`. A long one cannot displace the others. */
+/**
+ * Returns the stack traces of an error, its causes and the members of an `AggregateError`. Each trace has a share of
+ * the length limit, so that a long one cannot displace the others.
+ */
 function stackOf(thrown: unknown): string {
   const traces: string[] = []
   const seen = new Set<unknown>()
@@ -79,7 +85,7 @@ function stackOf(thrown: unknown): string {
   }
   add('', thrown)
   if (isIncomplete) traces.push('Further errors are omitted.')
-  // What a short trace leaves of its share goes to the longer ones.
+  // The traces are shortened from the shortest up, so that the longer ones can use the space that a short one leaves.
   let room = STACK_LENGTH_MAX - traces.length
   const shortestFirst = [...traces.keys()].sort((a, b) => traces[a]!.length - traces[b]!.length)
   for (const [rank, i] of shortestFirst.entries()) {
@@ -93,11 +99,14 @@ function traceOf(value: unknown): string {
   if (!isError(value)) return textOf(value, STACK_LENGTH_MAX)
   const heading = `${value.name}: ${textOf(value.message, STACK_LENGTH_MAX)}`
   if (typeof value.stack !== 'string') return heading
-  // The message may have changed since the stack was captured.
+  // The current message is added if the stack lacks it, because the message can change after the stack was captured.
   return value.stack.includes(value.message) ? value.stack : `${heading}\n${value.stack}`
 }
 
-/** A long message leaves half of the space to the stack frames, which are kept or omitted whole. */
+/**
+ * Cuts a stack trace to a length. A long message is cut to leave half of the space to the frames, and no frame is cut
+ * in the middle.
+ */
 function shortened(trace: string, lengthMax: number): string {
   if (trace.length <= lengthMax) return trace
   const framesAt = trace.indexOf('\n    at ')
@@ -112,6 +121,6 @@ function shortened(trace: string, lengthMax: number): string {
 
 function textOf(value: unknown, lengthMax: number): string {
   const text = typeof value === 'string' ? value : inspect(value, { breakLength: Number.POSITIVE_INFINITY })
-  // The cluster rejects half a surrogate pair.
+  // The cut can split a surrogate pair, which the cluster would reject, so a lone half is replaced.
   return text.slice(0, lengthMax).toWellFormed()
 }

@@ -71,7 +71,7 @@ async function callHook(
     outcome = (isDecided ? Promise.resolve() : Promise.race([handle(), abandoned])).then(() =>
       outcomeOf(delivery),
     )
-    // A hook that does not await it must not crash the process.
+    // The rejection is marked as handled, so that a hook that does not await `run()` cannot crash the process.
     outcome.catch(() => undefined)
     if (!isDecided) decide()
     isDecided = true

@@ -23,7 +23,8 @@ const checkRelease = messageChecker('message.release()', DELAY, {})
 const checkExtend = messageChecker('message.extend()', { leaseMs: number(1, DAY_MS) }, {})
 
 /**
- * Returns whole milliseconds.
+ * Validates the options of `message.nack()`, and returns their delay in whole milliseconds, or undefined if they have
+ * none.
  * @throws TypeError, RangeError
  */
 export function nackDelayOf(options: NackOptions): number | undefined {
@@ -39,7 +40,7 @@ export function nackDelayOf(options: NackOptions): number | undefined {
 }
 
 /**
- * Returns whole milliseconds.
+ * Validates the options of `message.release()`, and returns their delay in whole milliseconds.
  * @throws TypeError, RangeError
  */
 export function releaseDelayOf(options: ReleaseOptions): number {
@@ -48,7 +49,8 @@ export function releaseDelayOf(options: ReleaseOptions): number {
 }
 
 /**
- * Returns whole milliseconds.
+ * Validates the options of `message.extend()`, and returns their lease duration in whole milliseconds, or 0 if they
+ * have none.
  * @throws TypeError, RangeError
  */
 export function leaseMsOf(options: ExtendOptions): number {
@@ -56,7 +58,7 @@ export function leaseMsOf(options: ExtendOptions): number {
   return Math.ceil(options.leaseMs ?? 0)
 }
 
-/** @throws TypeError */
+/** @throws TypeError if the options of a message's method include a database transaction */
 export function checkNoTransaction(method: string, options: unknown): void {
   if (typeof options === 'object' && options !== null && hasTransaction(options))
     throw new TypeError(`${method} cannot join a transaction. Pass "database" to work() instead.`)
@@ -72,7 +74,7 @@ function messageChecker(...[method, checks, hints]: Parameters<typeof checker>):
   }
 }
 
-/** A `Retry-After` header takes precedence over `delayMs`. */
+/** Returns the delay of a `Retry-After` header, or else `delayMs`, in whole milliseconds. */
 function delayOf(delayMs: unknown, retryAfter: unknown): number | undefined {
   if (typeof delayMs === 'string')
     throw new RangeError(

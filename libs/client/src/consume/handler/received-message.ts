@@ -18,17 +18,23 @@ export interface MessageFields {
   readonly dedup_key?: string
   readonly receipt_id?: string
   readonly headers?: Readonly<Record<string, string>>
-  /** Present only if `headers` is not exact. */
+  /** The headers in order, with binary values. Present only if `headers` cannot represent them exactly. */
   readonly header_list?: readonly { readonly name: string; readonly value_base64?: string }[]
-  /** Present only with per-message acknowledgement. */
+  /**
+   * The id with which the delivery is acked, nacked, released or extended. Present only with per-message
+   * acknowledgement.
+   */
   readonly ack_id?: string
   readonly log_epoch?: number
   readonly delivery_count?: number
-  /** Present only if the job has its own limit. */
+  /** The job's own limit of attempts, if it has one. */
   readonly max_deliveries?: number
   readonly has_own_delay?: boolean
   readonly priority?: number
-  /** Present only in a group with `maxStalls`, from version 0.10.0. */
+  /**
+   * How many more of the job's leases may expire without failing it. Present only in a group with `maxStalls`, from
+   * version 0.10.0.
+   */
   readonly stalls_left?: number
   readonly last_attempt?: boolean
   readonly previous_lease_expired?: boolean
@@ -45,9 +51,9 @@ export interface MessageDelivery {
   readonly signal: AbortSignal
   readonly isLastAttempt: boolean
   readonly deliveriesMax: number
-  /** Whether user code has received the message, and the job cannot finish until it settles it. */
+  /** Whether user code has received the message, and has not settled it yet. */
   readonly isRunning: boolean
-  /** The last method that rejected its options. */
+  /** The method that most recently threw because its options were invalid. */
   rejectedCall: 'ack' | 'nack' | 'release' | 'extend' | undefined
   setResult(value: unknown): void
   progress(value: unknown): void
@@ -96,7 +102,10 @@ export class ReceivedMessage implements Message {
     this.#delivery = delivery
   }
 
-  /** Like the next two, it is not an own property, which would change the copies and the JSON of a message in released programs. */
+  /**
+   * `group`, `priority` and `maxDeliveries` are accessors, because own properties would change the copies and the JSON
+   * of a message in programs written for earlier versions.
+   */
   get group(): string | undefined {
     return this.#delivery.group
   }
@@ -205,7 +214,8 @@ export class ReceivedMessage implements Message {
 
   extend(options: ExtendOptions = {}): Promise<void> {
     const extended = this.#delivery.extend(this.#checked('extend', () => leaseMsOf(options)))
-    // A caller that does not await it must not crash the process: `signal` reports a lost lease too.
+    // The rejection is marked as handled, so that a caller that does not await it cannot crash the process. `signal` also
+    // reports a lost lease.
     extended.catch(() => undefined)
     return extended
   }
@@ -223,7 +233,10 @@ export class ReceivedMessage implements Message {
     this.#delivery.setResult(options.result)
   }
 
-  /** Runs the option check of a method, and records a rejection, so that it does not use up every attempt at once. */
+  /**
+   * Runs the option check of a method, and records the method if the check throws. `Settlements.nack` then delays the
+   * redelivery, because the same mistake would otherwise use up every attempt at once.
+   */
   #checked<Value>(method: MessageDelivery['rejectedCall'], check: () => Value): Value {
     try {
       return check()
@@ -250,7 +263,10 @@ export class ReceivedMessage implements Message {
   }
 }
 
-/** Released programs can add a property with the name of a newer getter. */
+/**
+ * Hides a getter behind an own property. Programs written for earlier versions may assign a property whose name a newer
+ * getter has taken.
+ */
 function shadow(message: Message, name: keyof Message, value: unknown): void {
   Object.defineProperty(message, name, { value, writable: true, enumerable: true, configurable: true })
 }

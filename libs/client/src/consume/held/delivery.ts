@@ -11,7 +11,9 @@ import { type AttemptFields, expiriesLeft } from './expiries-left.js'
  *      └────────────┴──────▶ released
  * ```
  * Only `running` counts as a delivery attempt. The lease is extended while a delivery is `prefetched` or `running`, and
- * afterwards only while its nack waits in `PendingNacks`. An attempt that a stop ends with a stall is `nacked` too.
+ * afterwards only while its nack waits in `PendingNacks`. A running delivery is `lost` when its lease has expired. One
+ * that outlasts the timeout of `close()` is `nacked`, even if the worker lets its lease expire instead of sending a
+ * nack.
  */
 type DeliveryState = 'prefetched' | 'running' | 'acked' | 'nacked' | 'released' | 'lost'
 
@@ -20,16 +22,16 @@ const NEXT_STATES: Readonly<Record<DeliveryState, readonly DeliveryState[]>> = {
   running: ['acked', 'nacked', 'released', 'lost'],
   acked: [],
   nacked: [],
-  // The cluster is too old to release it, and it has not started.
+  // A delivery that has not started returns to the queue if the cluster is too old to release it.
   released: ['prefetched'],
-  // The loss has been reported. No request is sent.
+  // If the handler of a lost delivery succeeds, the worker reports the loss and marks it as nacked, but sends no request.
   lost: ['nacked'],
 }
 
 export interface DeliveryOwner {
   readonly topic: string
   readonly group: string | undefined
-  /** The group's limit, as of the latest fetch. */
+  /** The group's `maxDeliveries`, as of the latest fetch. */
   readonly deliveriesMax: number
   readonly jobs: { setResult(delivery: Delivery, value: unknown): void }
   progress(delivery: Delivery, value: unknown): void
@@ -50,26 +52,32 @@ export class Delivery implements MessageDelivery {
    * crash of the process would dead-letter the message.
    */
   readonly isIsolated: boolean
-  /** The limit that the job was published with. */
+  /** The `maxDeliveries` that the job was published with, which overrides the group's. */
   readonly ownDeliveriesMax: number | undefined
   /** Whether the job was published with a retry delay, which can be 0. */
   readonly hasOwnDelay: boolean
   /** The group's `maxStalls` at the time of this delivery. The lease records it, so a later change does not apply. */
   stallsMax: number | undefined
-  /** Whether the response had `avoid_prefetch`, so that any of its jobs may lack a stall without being marked. */
+  /**
+   * Whether the fetch response had `avoid_prefetch`. Any of its jobs may then have no stall left, even one without
+   * `last_attempt`.
+   */
   mayBeFragile = false
   /** When the lease may expire, in monotonic milliseconds. */
   expiresAt = Number.POSITIVE_INFINITY
   /** The deadline for starting the job, in monotonic milliseconds. */
   startBy: number | undefined
-  /** Set if the nack may end the job. It resolves when `isLastAttempt` has the cluster's response, and never rejects. */
+  /**
+   * Resolves when the cluster has responded to the nack, after which `isLastAttempt` is certain. It is set only if the
+   * nack may end the job, and never rejects.
+   */
   nacked: Promise<void> | undefined
   /** When the cluster last showed that the job is not cancelled, in monotonic milliseconds. */
   checkedAt = Number.POSITIVE_INFINITY
   /** The extension in flight. It never rejects. */
   extension: Promise<void> | undefined
   wasStarted = false
-  /** Set when the attempt has ended without an ack. */
+  /** Whether the job gets another delivery. It is undefined until the attempt has ended without an ack. */
   isRedelivered: boolean | undefined
   /** Whether the ack or nack has decided the attempt's outcome. It stays undefined if the response does not say. */
   hasTakenEffect: boolean | undefined
@@ -78,7 +86,7 @@ export class Delivery implements MessageDelivery {
   isAckDeferred = false
   /** An earlier message of the same batch and partition failed, so this message must be redelivered after it. */
   followsFailure = false
-  /** Stored with the ack. */
+  /** The job's result, which is sent with the ack. */
   result: JobValue | undefined
   /** The handler's return value. */
   returned: unknown
@@ -88,18 +96,24 @@ export class Delivery implements MessageDelivery {
   isReported = false
   /** Called when the consumer stops waiting for the handler. */
   onAbandoned: (() => void) | undefined
-  /** Sent again before the ack, nack or release. */
+  /** The latest progress value. It is sent once more before the ack, nack or release. */
   lastProgress: JobValue | undefined
-  /** Set once the timeout of `close()` has expired. User code can then only release the message. */
+  /**
+   * The error with which the timeout of `close()` has interrupted the attempt. User code can then only release the
+   * message.
+   */
   interruption: Error | undefined
-  /** Set once the job is known to be cancelled. The delivery keeps running until user code stops. */
+  /** The `JOB_CANCELLED` error, once the job is known to be cancelled. The delivery keeps running until user code stops. */
   cancellation: Error | undefined
   #state: DeliveryState = 'prefetched'
   readonly #owner: DeliveryOwner
   readonly #attempt: AttemptFields
-  /** Unlike `startBy`, this monotonic deadline is never too early, so no attempt follows one that it marks as the last. */
+  /**
+   * The job's monotonic deadline, and the delay of its next retry. Unlike `startBy`, this deadline is never too early,
+   * so an attempt that it marks as the last is never followed by another.
+   */
   readonly #expiry: { readonly deadline: number; readonly retryDelayMs: number } | undefined
-  /** Created on first use, because most handlers never read `message.signal`. */
+  /** The controller of `message.signal`. It is created on first use, because most handlers never read the signal. */
   #controller: AbortController | undefined
   /** Resolves `ackAndWait()`. */
   #resolveAck: ((isConfirmed: boolean) => void) | undefined
@@ -171,7 +185,10 @@ export class Delivery implements MessageDelivery {
     return this.message.deliveryCount < this.deliveriesMax
   }
 
-  /** What the expiry of this lease would cost the job. Only a cluster of 0.9.0 can leave it open, because it omits `stalls_left`. */
+  /**
+   * What the expiry of this lease would cost the job. It is `stall-or-failure` only on a cluster of 0.9.0, which does
+   * not report `stalls_left`.
+   */
   get expiryCost(): 'attempt' | 'stall' | 'failure' | 'stall-or-failure' {
     if (this.isIsolated || expiriesLeft(this.#attempt, this) === 0) return 'failure'
     if (this.#attempt.stalls_left !== undefined) return 'stall'
@@ -241,7 +258,10 @@ export class Delivery implements MessageDelivery {
     return this.#owner.extend(this, leaseMs)
   }
 
-  /** Unlike `abort`, it leaves `isWatched` unchanged. */
+  /**
+   * Records that the job is cancelled, and aborts the signal if it exists. Unlike `abort`, it creates no signal, so
+   * `isWatched` is unchanged.
+   */
   cancel(reason: Error): void {
     this.cancellation = reason
     this.#controller?.abort(reason)

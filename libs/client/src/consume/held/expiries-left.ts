@@ -20,6 +20,6 @@ export function expiriesLeft(job: AttemptFields, group: GroupLimits): number {
   if (job.last_attempt === true) return 0
   if (group.stallsMax !== undefined) return group.stallsMax
   const deliveriesMax = job.max_deliveries ?? group.deliveriesMax
-  // A last attempt that runs beside other messages is repeated alone.
+  // A job survives at least one crash, because a last attempt that crashes beside other messages is repeated alone.
   return deliveriesMax === 1 ? 0 : Math.max(deliveriesMax - (job.delivery_count ?? 1), 1)
 }

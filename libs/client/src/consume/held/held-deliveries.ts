@@ -19,6 +19,12 @@ export interface HeldDeliveriesParts {
 /** The number of prefetched messages that one check covers, unless a batch is larger. */
 const CHECKED_COUNT = 1000
 
+/**
+ * The queue of a consumer's prefetched deliveries, and its running batches. `start` forms a batch from the front of the
+ * queue, which is in order of arrival, or of priority in order `any`. It skips the partitions that have a running batch
+ * in partition order, and has expired deliveries released. A batch ends before a delivery that needs a cancellation
+ * check, and an isolated attempt gets a batch of its own.
+ */
 export class HeldDeliveries {
   readonly #parts: HeldDeliveriesParts
   #prefetched: Delivery[] = []
@@ -46,7 +52,7 @@ export class HeldDeliveries {
 
   add(deliveries: readonly Delivery[]): void {
     const queue = this.#prefetched
-    // A response is sorted only within each partition.
+    // Even the deliveries of one response may be out of priority order, because it is sorted only within each partition.
     let overtakes = false
     for (const delivery of deliveries) {
       overtakes ||= queue.length > 0 && byPriority(delivery, queue[queue.length - 1]!) < 0

@@ -3,9 +3,13 @@ import type { HeldDeliveries, Batch } from './held-deliveries.js'
 /** How long a worker initially stops fetching so that its running handlers can finish. */
 const FIRST_DRAIN_MS = 2000
 const DRAIN_MS_MAX = 600_000
-/** How long a worker's other topics wait for the fetch of a last attempt. Its topic may be unavailable. */
+/**
+ * The longest time for which a worker's other topics wait for the fetch of a last attempt, whose topic may be
+ * unavailable.
+ */
 const FETCH_MS_MAX = 1000
 
+/** The work that one consumer holds. Each consumer of a worker is a member of its `Isolation`. */
 export interface Workload {
   readonly held: HeldDeliveries
   readonly isSettling: () => boolean
@@ -42,7 +46,10 @@ export class Isolation {
     this.#members.push(member)
   }
 
-  /** Whether a crash could not undo or interrupt the work of any handler. */
+  /**
+   * Whether no handler is running and no ack, nack or release is in flight, so that a crash could not undo any
+   * handler's work.
+   */
   get isQuiet(): boolean {
     return this.#members.every(({ held, isSettling }) => held.running.size === 0 && !isSettling())
   }
@@ -75,9 +82,10 @@ export class Isolation {
   }
 
   /**
-   * Records the start of a fetch that `mayFetch` allowed, and returns whether it may receive a last attempt. In a
-   * pool, an idle worker's long poll may not: another topic could start a handler before the response arrives.
-   * @param overlaps a second fetch may do the same
+   * Records the start of a fetch that `mayFetch` allowed, and returns whether it may receive a last attempt. In a pool,
+   * an idle worker's long poll may not: another topic could start a handler before the response arrives.
+   * @param overlaps a second fetch may be in flight beside this one, and its messages could start beside the last
+   *   attempt
    */
   beginFetch(member: Workload, overlaps: boolean): boolean {
     if (this.#next !== member) return !this.#isPooled && !overlaps && isIdle(member)

@@ -22,10 +22,15 @@ const CHECKS_PER_LEASE = 10
  */
 const EXTEND_AFTER = 0.25
 const PROGRESS_INTERVAL_MS = 1000
-/** A job that finishes sooner sends only its last value. */
+/** The delay before progress is first sent. A job that finishes sooner sends only its last value. */
 const PROGRESS_DELAY_MS = 20
 
-/** Extends the leases of prefetched and running messages, with one timer for all of them. */
+/**
+ * Extends the leases of prefetched and running messages, with one timer for all of them. The timer fires ten times per
+ * lease duration, and extends every lease of which a quarter has passed. Progress values are sent as extensions too,
+ * and a delivery has at most one extension in flight. A rejected extension tells which leases are lost and which jobs
+ * are cancelled.
+ */
 export class Leases {
   readonly #parts: LeasesParts
   readonly #held = new Set<Delivery>()
@@ -65,7 +70,8 @@ export class Leases {
     const isExpired = leasedAt + leaseMs <= now
     const { partition, offset } = deliveries[0]!.message
     const expired = isExpired ? `${partition}/${offset}` : undefined
-    // If the same message arrives expired twice in a row, the link is slower than the lease, and releasing would never end.
+    // If the same message arrives expired twice in a row, its lease counts from now. The link is then slower than the lease,
+    // and the consumer would otherwise release the message forever.
     const isRepeated = isExpired && expired === this.#expiredOnArrival
     const expiresAt = (isRepeated ? now : leasedAt) + leaseMs
     this.#expiredOnArrival = isRepeated ? undefined : expired
@@ -110,7 +116,8 @@ export class Leases {
    */
   async extendDue(): Promise<void> {
     const now = performance.now()
-    // A running handler that never read `signal` keeps its message: the cluster accepts a late ack until it redelivers.
+    // A running delivery counts as expired only if its handler has read `signal`. Any other handler keeps its message,
+    // because the cluster accepts a late ack until it redelivers the message.
     const expired = [...this.#held].filter(
       ({ expiresAt, state, isWatched }) => expiresAt <= now && (state === 'prefetched' || isWatched),
     )
@@ -127,7 +134,7 @@ export class Leases {
    * @throws SluiceError
    */
   async extend(delivery: Delivery, leaseMs = 0): Promise<void> {
-    // An automatic extension that arrived later would shorten this one.
+    // The extension in flight ends first, because it would shorten this one if it arrived later.
     while (delivery.extension !== undefined) await delivery.extension
     if (this.#held.has(delivery))
       await this.#extend([delivery], Math.max(leaseMs, this.#leaseMs), this.#parts.registration.timeoutMs)
@@ -154,7 +161,7 @@ export class Leases {
     if (this.#progress.size === 0) return
     this.#progressTimer = setTimeout(() => this.#sendProgress(), PROGRESS_INTERVAL_MS).unref()
     const { jobs, signal } = this.#parts
-    // One request at a time keeps a job's values in order.
+    // A delivery with a request in flight waits for the next interval, so that its progress values arrive in order.
     const due = new Map([...this.#progress].filter(([{ extension }]) => extension === undefined))
     for (const delivery of due.keys()) this.#progress.delete(delivery)
     if (due.size === 0) return
@@ -202,7 +209,11 @@ export class Leases {
     if (rejection !== undefined) await this.#handle(rejection)
   }
 
-  /** A cancelled job keeps its lease, and so its key, until its handler has stopped. One that has not started is released. */
+  /**
+   * Handles a rejected extension. Lost deliveries expire, and cancelled ones that have not started are released. A
+   * cancelled job that is running has its signal aborted, but keeps its lease, and so its key, until its handler has
+   * stopped.
+   */
   async #handle({ lost, cancelled }: Rejection): Promise<void> {
     this.#expire([...lost, ...cancelled].filter(({ state }) => state !== 'running'))
     for (const delivery of cancelled)

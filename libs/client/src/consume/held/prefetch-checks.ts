@@ -4,10 +4,13 @@ import type { Leases } from './leases.js'
 
 /** The longest time from the cluster's last response about a prefetched message to the start of its handler. */
 const UNCHECKED_MS_MAX = 250
-/** A worker that has started nothing for this many round trips checks sooner, which costs it at most 5% of its time. */
-const STALL_ROUND_TRIPS = 20
-const STALL_MS_MIN = 20
-/** If a check takes longer, its messages are released, so that an unavailable partition does not stop the others. */
+/**
+ * A waiting message is checked sooner if the consumer has started no batch for this many round trips. Such checks take
+ * at most 5% of the consumer's time.
+ */
+const IDLE_ROUND_TRIPS = 20
+const IDLE_MS_MIN = 20
+/** The timeout of a check. Its messages are then released, so that an unavailable partition does not stop the others. */
 const CHECK_MS_MAX = 1000
 
 /**
@@ -18,7 +21,7 @@ export class PrefetchChecks {
   readonly #leases: Pick<Leases, 'extendNow'>
   readonly #onChecked: (unconfirmed: readonly Delivery[]) => void
   #isChecking = false
-  #stallMs = STALL_MS_MIN
+  #idleMs = IDLE_MS_MIN
 
   /** @param onChecked must release the prefetched deliveries whose check has failed */
   constructor(leases: Pick<Leases, 'extendNow'>, onChecked: (unconfirmed: readonly Delivery[]) => void) {
@@ -30,19 +33,25 @@ export class PrefetchChecks {
     return this.#isChecking
   }
 
-  /** @param startedAt the monotonic time at which the consumer's latest batch started */
+  /**
+   * Returns whether a delivery needs a check before it starts.
+   * @param startedAt the monotonic time at which the consumer's latest batch started
+   */
   isDue({ checkedAt }: Delivery, startedAt: number, now: number): boolean {
-    const isStalled = now - Math.max(checkedAt, startedAt) > this.#stallMs
-    return isStalled || now - checkedAt > UNCHECKED_MS_MAX
+    const hasIdled = now - Math.max(checkedAt, startedAt) > this.#idleMs
+    return hasIdled || now - checkedAt > UNCHECKED_MS_MAX
   }
 
-  /** Never rejects. The consumer releases the cancelled deliveries before `onChecked` is called. */
+  /**
+   * Extends the deliveries' leases to learn of cancellations, and then calls `onChecked`. The consumer has released the
+   * cancelled deliveries by then. It never rejects.
+   */
   async check(deliveries: readonly Delivery[]): Promise<void> {
     this.#isChecking = true
     const sentAt = performance.now()
     await endsWithin(this.#leases.extendNow(deliveries), CHECK_MS_MAX)
     const now = performance.now()
-    this.#stallMs = Math.max(STALL_ROUND_TRIPS * (now - sentAt), STALL_MS_MIN)
+    this.#idleMs = Math.max(IDLE_ROUND_TRIPS * (now - sentAt), IDLE_MS_MIN)
     this.#isChecking = false
     this.#onChecked(deliveries.filter(({ state, checkedAt }) => state === 'prefetched' && checkedAt < sentAt))
   }

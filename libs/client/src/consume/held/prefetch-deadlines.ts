@@ -9,7 +9,10 @@ interface Deadline {
   readonly dueAt: number
 }
 
-/** Detects prefetched messages that wait too long for a handler. Its timer stops at a check that finds none. */
+/**
+ * Detects prefetched messages that wait too long for a handler. It keeps one deadline for each fetch response, and its
+ * timer stops at the first check that finds none of their messages waiting.
+ */
 export class PrefetchDeadlines {
   readonly #onOverdue: () => void
   #deadlines: readonly Deadline[] = []

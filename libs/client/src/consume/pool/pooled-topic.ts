@@ -7,26 +7,32 @@ import type { Concurrency } from '../concurrency.js'
 import type { Reservation } from './reservation.js'
 
 /**
- * How a topic of a pool fetches. The last three states replace the long poll while the pool is busy, for a topic that is
- * exclusive, or that would waste a permit of its rate limit with each message that it has to release.
- * `docs/internals/worker.md` lists the transitions.
+ * How a topic of a pool fetches. The last three states replace the long poll while the pool is busy, for a topic that
+ * is exclusive, or that would waste a permit of its rate limit with each message that it has to release. `PooledTopic`
+ * lists the transitions.
  */
 type TopicState =
   /** It probably has more messages. It fetches without a long poll, and free handlers wait for the response. */
   | { readonly kind: 'backlogged' }
   /** It is probably empty, or has a rate limit. It long-polls, and no handler waits for it. */
   | { readonly kind: 'watching' }
-  /** It fetches like a backlogged topic, to find out whether it has a message. */
+  /**
+   * It must not long-poll while the pool is busy. It fetches like a backlogged topic, to find out whether it has a
+   * message.
+   */
   | { readonly kind: 'probing' }
-  /** It has a rate limit, and its probe was not filled. From this monotonic time on, it counts as probing. */
+  /**
+   * It has a rate limit, and its probe was not filled. It does not fetch before the monotonic time `until`, and then
+   * counts as probing.
+   */
   | { readonly kind: 'paused'; readonly until: number }
   /** It is exclusive, and its probe was not filled. It does not fetch until a batch starts or the pool is idle. */
-  | { readonly kind: 'parked' }
+  | { readonly kind: 'dormant' }
 
 const BACKLOGGED: TopicState = { kind: 'backlogged' }
 const WATCHING: TopicState = { kind: 'watching' }
 const PROBING: TopicState = { kind: 'probing' }
-const PARKED: TopicState = { kind: 'parked' }
+const DORMANT: TopicState = { kind: 'dormant' }
 
 /** The bounds of the time for which a topic is paused. */
 const PAUSE_MS = { min: 50, max: 1000 } as const
@@ -35,10 +41,40 @@ const PAUSE_MS = { min: 50, max: 1000 } as const
  * network latency would decide the shares. The limit keeps an unavailable topic from blocking the others.
  */
 const REFILL_MS_MAX = 1000
-/** How long a message waits for another topic to vacate the worker. That topic may be unavailable. */
+/**
+ * The longest time for which a message waits for another topic to vacate the worker, because that topic may be
+ * unavailable.
+ */
 const VACATE_MS_MAX = 5000
 
-/** One topic of a `WorkerPool`. It decides when the topic's consumer fetches, and whether the other topics wait for that. */
+/**
+ * One topic of a `WorkerPool`. It decides when the topic's consumer fetches, and whether the other topics wait for
+ * that.
+ *
+ * A fetch is _filled_ if it returns as many messages as it asked for. A topic is _exclusive_ if it expects fragile jobs
+ * and the worker's concurrency is 1. A crash could dead-letter any message that such a topic holds, so it fetches only
+ * for a free handler. It must also _vacate_ the worker before another topic's handler starts: it interrupts its long
+ * poll, and releases its messages.
+ * ```
+ * backlogged ◀──▶ watching          the ordinary states
+ *      │             │
+ *      └─▶ probing ◀─┘              while the pool is busy
+ *          ▲     ▲
+ *          ▼     ▼
+ *      paused   dormant
+ * ```
+ * A topic starts as `backlogged`, or as `watching` if it has a rate limit. These are the transitions:
+ *
+ * - `backlogged` to `watching`: a fetch is not filled, or reports a rate limit.
+ * - `watching` to `backlogged`: the topic has no rate limit, and a fetch is filled or a surplus is released.
+ * - Any state to `probing`: a rate-limited topic releases a surplus, which wastes its permits. An exclusive topic
+ *   becomes `probing` when a batch of any topic starts, or when its fetch is interrupted.
+ * - `probing` to `paused`: a probe of a rate-limited topic that is not exclusive is not filled.
+ * - `paused` to `probing`: the interval between two permits has passed, within the bounds of `PAUSE_MS`.
+ * - `probing` to `dormant`: a probe of an exclusive topic is not filled.
+ * - `probing`, `paused` or `dormant` to an ordinary state: the pool has a free handler for which no topic has a
+ *   backlog, or the topic is no longer exclusive or rate-limited.
+ */
 export class PooledTopic implements FetchGate {
   readonly consumer: Consumer
   readonly intake: Intake
@@ -55,7 +91,7 @@ export class PooledTopic implements FetchGate {
   /** The monotonic time since which another topic's message has waited for this topic's requests to end. */
   #vacatingSince: number | undefined
 
-  /** The consumer must not have fetched yet. */
+  /** Installs the topic as the gate of the consumer's fetches. The consumer must not have fetched yet. */
   constructor(
     consumer: Consumer,
     weight: number,
@@ -69,7 +105,7 @@ export class PooledTopic implements FetchGate {
     this.#concurrency = concurrency
     this.#reservation = reservation
     this.intake.fetches.gate = this
-    // Until its first fetch returns, a topic must not lose its share.
+    // The topic is assumed to have a backlog until its first fetch returns, so that it does not lose its share meanwhile.
     this.#policy.expectBacklog()
     this.#stopProbing()
   }
@@ -79,7 +115,10 @@ export class PooledTopic implements FetchGate {
     return this.intake.hasPrefetched || this.#isAwaited
   }
 
-  /** Returns how many of these handlers it may fetch for. Messages with a reservation cannot wait until their topic is next. */
+  /**
+   * Returns how many of these free handlers the topic may fetch for. A topic that would send `starts_at_once` gets none
+   * unless it is next in order or exclusive, because its messages could not wait for their turn.
+   */
   shareOf(count: number, isNext: boolean): number {
     return isNext || !this.#policy.promisesStarts || this.#isExclusive ? count : 0
   }
@@ -138,7 +177,7 @@ export class PooledTopic implements FetchGate {
   batchStarted(topic: PooledTopic): void {
     if (topic === this) this.#awaitedSince = undefined
     if (this.#isExclusive) this.#state = PROBING
-    invariant(this.#state.kind !== 'parked', 'no topic stays parked after a batch has started')
+    invariant(this.#state.kind !== 'dormant', 'no topic stays dormant after a batch has started')
   }
 
   get mayFetch(): boolean {
@@ -149,23 +188,32 @@ export class PooledTopic implements FetchGate {
     return this.#offeredCount
   }
 
-  /** A busy pool has to learn that an empty topic has received a message, or that topic would lose its share. */
+  /**
+   * A watching topic fetches one message even if no handler is free. Otherwise a busy pool would not learn that an
+   * empty topic has received a message, and that topic would lose its share.
+   */
   get countMin(): number {
     return this.#state.kind === 'watching' && !this.#isExclusive ? 1 : 0
   }
 
-  /** The concurrency may fall to 1 during the long poll, so it does not matter here. */
+  /**
+   * Whether the topic may have to vacate the worker during a long poll. Unlike `#isExclusive`, this ignores the
+   * concurrency, which may fall to 1 during the poll.
+   */
   get isInterruptible(): boolean {
     return this.#policy.avoidsPrefetch
   }
 
   reserve(handlerCount: number, isAlone: boolean): boolean {
     if (this.mayLongPoll(isAlone)) return false
-    // An exclusive topic vacates the worker instead.
+    // An exclusive topic needs no reservation, because it vacates the worker before another topic's handler starts.
     return this.#isExclusive || this.#reservation.begin(this, handlerCount, REFILL_MS_MAX)
   }
 
-  /** The other topics wait for an awaited fetch, and for one that may receive an isolated attempt. */
+  /**
+   * Returns false for a fetch that the other topics wait for: an awaited one, or one that may receive an isolated
+   * attempt.
+   */
   mayLongPoll(isAlone: boolean): boolean {
     return !isAlone && !this.#isAwaited
   }
@@ -174,7 +222,7 @@ export class PooledTopic implements FetchGate {
     this.#reservation.fetched(this)
     const { hasBacklog, isRateLimited, permitMs } = this.#policy
     if (!this.#isProbed) this.#stopProbing()
-    else if (this.#isExclusive) this.#state = hasBacklog ? PROBING : PARKED
+    else if (this.#isExclusive) this.#state = hasBacklog ? PROBING : DORMANT
     else if (!isRateLimited) this.#stopProbing()
     else if (!hasBacklog) {
       const pauseMs = Math.min(Math.max(permitMs, PAUSE_MS.min), PAUSE_MS.max)
@@ -188,7 +236,7 @@ export class PooledTopic implements FetchGate {
   }
 
   resize(): void {
-    if (this.#state.kind === 'parked' && !this.#isExclusive) this.#stopProbing()
+    if (this.#state.kind === 'dormant' && !this.#isExclusive) this.#stopProbing()
   }
 
   /**

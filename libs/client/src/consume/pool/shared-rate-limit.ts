@@ -7,9 +7,12 @@ import { endsWithin } from '../ends-within.js'
 import { MESSAGES_MAX } from '../options.js'
 import { CLEANUP_MS, cleanupOptions } from '../registration/registration.js'
 
-/** The bounds of the pause after a request got no permit. It can end early, because other workers may return permits. */
+/**
+ * The bounds of the pause after a request got no permit. The maximum can end a pause before the time that the cluster
+ * named, because other workers may return permits.
+ */
 const PAUSE_MS = { min: 5, max: 1000 } as const
-/** Without jitter, the worker with the lowest latency would get every permit. */
+/** The most that is randomly added to a pause. Without jitter, the worker with the lowest latency would get every permit. */
 const JITTER_MS = 10
 
 interface SharedRateLimitParts {
@@ -60,14 +63,14 @@ export class SharedRateLimit {
     if (this.#inFlight !== undefined) await endsWithin(this.#inFlight, CLEANUP_MS)
     this.#closing.abort()
     clearTimeout(this.#pause)
-    // A lost permit only delays a message.
+    // A failure to return the unused permits is ignored, because a lost permit only delays a message.
     if (this.#unusedCount > 0) await this.#send(0, cleanupOptions()).catch(() => undefined)
   }
 
   async #take(count: number): Promise<void> {
     const { signal } = this.#closing
     try {
-      // It is not retried at once, so that the worker releases its messages during an outage.
+      // The deadline of 0 prevents retries, so that the worker pauses and releases its messages during an outage.
       const response = await this.#send(count, { deadline: 0, signal })
       this.#unusedCount = Number(response['permits'])
       this.#batchCount = this.#unusedCount / this.#parts.batchSize

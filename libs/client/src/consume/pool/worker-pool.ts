@@ -21,7 +21,13 @@ interface Polled {
   readonly waitMs?: number | undefined
 }
 
-/** Shares one pool of handlers, and any rate limit, among a worker's topics, by weight or by strict priority. */
+/**
+ * Shares one pool of handlers, and any rate limit, among a worker's topics, by weight or by strict priority.
+ *
+ * Weights use stride scheduling: each started batch advances its topic's virtual time by `1 / weight`, and the topic
+ * with the lowest time is next. While that topic's messages are being fetched, the pool holds free handlers for it for
+ * up to a second, because network latency would otherwise decide the shares.
+ */
 export class WorkerPool {
   readonly #topics: PooledTopic[] = []
   readonly #concurrency: Concurrency
@@ -50,7 +56,7 @@ export class WorkerPool {
     this.#topics.push(new PooledTopic(consumer, weight, this.#concurrency, this.#reservation))
   }
 
-  /** Call it after every consumer has been added. */
+  /** Applies `sharedRateLimit` to the pool. Call it after every consumer has been added. */
   limitRate(perSecond: number, batchSize: number): void {
     const consumers = this.#topics.map(({ consumer }) => consumer)
     this.#limit = new SharedRateLimit({ consumers, perSecond, batchSize, onChange: () => this.#wake?.() })
@@ -77,8 +83,8 @@ export class WorkerPool {
   }
 
   /**
-   * Counts a handler as free only while it has a permit. The topic is therefore chosen after the wait for the permit, and
-   * messages stay in the cluster meanwhile.
+   * Polls under a shared rate limit, where a handler counts as free only while it has a permit. The topic is therefore
+   * chosen after the wait for the permit, and messages stay in the cluster meanwhile.
    */
   #pollWithin(limit: SharedRateLimit, freeCount: number): Polled {
     // The concurrency may have been lowered since the permits were requested.
@@ -142,7 +148,10 @@ export class WorkerPool {
     return { waitMs }
   }
 
-  /** @param time the virtual time at which the topic was chosen */
+  /**
+   * Advances the virtual times after a topic has started a batch.
+   * @param time the virtual time at which the topic was chosen
+   */
   #recordStart(topic: PooledTopic, time: number): void {
     if (areInvariantsChecked())
       invariant(
@@ -150,7 +159,7 @@ export class WorkerPool {
         "no handler starts beyond a pool's concurrency",
       )
     for (const other of this.#topics) {
-      // A topic that had no messages must not save up its share.
+      // No topic's time stays behind, because a topic that had no messages would otherwise save up its share.
       other.time = Math.max(other.time, time)
       other.batchStarted(topic)
     }

@@ -17,7 +17,7 @@ interface EphemeralParts {
   readonly requests: ClusterRequests
   readonly identity: ConsumerIdentity
   readonly terms: EphemeralTerms
-  /** False with `autoOffsetReset: 'none'`. */
+  /** Whether the consumer continues past messages that retention has deleted. It is false with `autoOffsetReset: 'none'`. */
   readonly skipsDeleted: boolean
   /** Registers another ephemeral consumer at the oldest message. */
   readonly register: (options: AbortableOptions) => Promise<Reply>
@@ -121,7 +121,8 @@ export class EphemeralConsumer {
 
   #heartbeat(): void {
     const options = { deadline: 0, signal: this.#closing.signal }
-    // Any request counts as activity. A failure is left for the next fetch to handle.
+    // Any request keeps the registration alive, so the lag is read only if no fetch has returned since the last heartbeat. A
+    // failure is left for the next fetch to handle.
     if (!this.#hasFetched) void lagOf(this.#parts.requests, this.#identity, options).catch(() => undefined)
     this.#hasFetched = false
   }

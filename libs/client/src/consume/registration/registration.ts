@@ -28,17 +28,17 @@ interface LeaseSettings {
   readonly isFair?: boolean
   readonly isUnordered?: boolean
   readonly hasKeyLimits?: boolean
-  /** Retries are immediate, although the options did not ask for that. */
+  /** Whether the group retries without a delay, although the options did not ask for that. */
   readonly lacksBackoff?: boolean
 }
 
 export interface Registration {
   readonly requests: ClusterRequests
   readonly timeoutMs: number
-  /** Changes when an ephemeral consumer registers again. */
+  /** The consumer's id and topic. The id changes when an ephemeral consumer registers again. */
   readonly identity: ConsumerIdentity
   readonly ephemeral: EphemeralConsumer | undefined
-  /** Clusters before 0.4.0 do not report their id. */
+  /** The id of the cluster. Clusters before 0.4.0 do not report it. */
   readonly clusterId: string | undefined
   /** The topic's creation time, a slash, and an id of the cluster's latest restore. Clusters before 0.5.0 do not report it. */
   readonly lineage?: string | undefined
@@ -46,11 +46,11 @@ export interface Registration {
   readonly isGroup: boolean
   readonly group?: string | undefined
   readonly workerName?: string | undefined
-  /** Only a group with `order: 'partition'` has named members. */
+  /** The name of this group member. Only a group with `order: 'partition'` has named members. */
   readonly member: string | undefined
   readonly isPartitionOrdered: boolean
   readonly isTimeOrdered: boolean
-  /** As of the registration. Undefined without per-message acknowledgement. */
+  /** The group's settings as of the registration. Undefined without per-message acknowledgement. */
   readonly leases: LeaseSettings | undefined
 }
 
@@ -61,7 +61,10 @@ export interface RegistrationRequest {
   readonly options: ConsumerOptions & Pick<WorkOptions, 'results' | 'onError'>
   /** The worker's other topics, from which a new group takes the queue's pause. */
   readonly otherTopics?: readonly string[] | undefined
-  /** The request only creates the group, so it waits for the cluster no longer than the creation of a topic does. */
+  /**
+   * Whether the request only creates the group. It then waits for the cluster no longer than the creation of a topic
+   * does.
+   */
   readonly isSetup?: boolean
 }
 
@@ -108,7 +111,8 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
   const response = await post().catch(async (error: unknown) => {
     checkSupported(error, options)
     if (from === 'kafka' || isGroupStart(from)) throw error
-    // A group may start before the first publish. Without a group, the name is more likely misspelt.
+    // A missing topic is created for a group, which may start before the first publish. Without a group, the topic's name is
+    // more likely misspelt.
     if (group === undefined || !isCode(error, 'TOPIC_NOT_FOUND')) throw error
     await createTopic(requests, { topic_name: topic }, requestOptions).catch((cause: unknown) => {
       if (!isCode(cause, 'FORBIDDEN')) throw cause
@@ -167,7 +171,10 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
   return registration
 }
 
-/** Fails before anything is registered if the cluster cannot store results. It checks that before it looks for the group. */
+/**
+ * Throws if the cluster cannot store results, before anything is registered. A missing topic or group is no error here,
+ * because the cluster checks its support for results before it looks for the group.
+ */
 async function requireJobs(jobs: JobRequests, options: RequestOptions): Promise<void> {
   await jobs.checkGroup(options).catch((error: unknown) => {
     if (!isCode(error, 'TOPIC_NOT_FOUND') && !isCode(error, 'GROUP_NOT_FOUND')) throw error
@@ -179,10 +186,11 @@ function registerStandalone(
   { fields, hasLeases }: { readonly fields: object; readonly hasLeases: boolean },
   { signal, ...limits }: AbortableOptions,
 ): Promise<Reply> {
-  // Without the response, the consumer could not be deregistered.
+  // An abort takes effect late, because without the response the consumer could not be deregistered.
   return withLateAbort(signal, CLEANUP_MS, async (late) => {
     const options = { ...limits, signal: late }
-    // A new registration could not restore acknowledgements, delivery counts or the owner of dead letters.
+    // A consumer with leases is not ephemeral, because a new registration could not restore its acknowledgements, its
+    // delivery counts or the owner of its dead letters.
     if (hasLeases) return requests.post('consumer/register', fields, options)
     return (await registerEphemeral(requests, 'consumer/register', { fields }, options)).response
   })
@@ -245,7 +253,10 @@ function leaseSettingsOf(reported: ReportedSettings | undefined, options: Consum
   }
 }
 
-/** Settings that the user did not pass are omitted, so that they keep the group's values. */
+/**
+ * Returns the group's settings as fields of a registration. Those that the user did not pass are omitted, so that the
+ * group keeps its values.
+ */
 export function groupFields(options: ConsumerOptions): object {
   const hasBackoff = Boolean(options.backoffMs)
   return {

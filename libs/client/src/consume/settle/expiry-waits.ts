@@ -3,7 +3,7 @@ import { JobWatcher, type WatchedJob } from '../../jobs/job-watcher.js'
 import { SluiceError } from '../../sluice-error.js'
 
 const WAITS_MAX = 1000
-/** A job passes through these before its dead letter is stored. */
+/** The states that an expiring job passes through before its dead letter is stored. */
 const EXPIRING_STATES = new Set(['retrying', 'waiting', 'active'])
 
 /** Waits for nacked jobs that get no retry, but fail only at their deadline. */

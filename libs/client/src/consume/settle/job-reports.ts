@@ -32,7 +32,10 @@ interface JobReportsParts {
   readonly report: (callback: () => void) => void
 }
 
-/** How long the abort of a signal may wait for its reason. */
+/**
+ * The timeout for looking up whether jobs with lost leases were cancelled. Their signals abort only afterwards, with
+ * the right reason.
+ */
 const CANCELLED_CHECK_MS = 1000
 const APPLIED_EARLIER = unstorable(
   'the inbox skipped the handler, because an earlier delivery had committed its transaction',
@@ -41,20 +44,26 @@ const APPLIED_EARLIER = unstorable(
 /** Sends the results and progress of one consumer's jobs. A value that cannot be stored is reported, and fails no attempt. */
 export class JobReports {
   readonly #parts: JobReportsParts
-  /** The deliveries with reported progress errors, because a handler may call `progress()` in a loop. */
+  /**
+   * The deliveries for which a progress error has been reported. Each gets one report, because a handler may call
+   * `progress()` in a loop.
+   */
   readonly #warned = new WeakSet<Delivery>()
 
   constructor(parts: JobReportsParts) {
     this.#parts = parts
   }
 
-  /** Clusters before 0.5.0 report no lineage, and cannot cancel jobs. */
+  /**
+   * Whether the consumer's jobs can be cancelled. That needs a group, and a cluster from 0.5.0 on, which is one that
+   * reports a lineage.
+   */
   get areCancellable(): boolean {
     const { group, lineage } = this.#parts.registration
     return group !== undefined && lineage !== undefined
   }
 
-  /** Only a consumer with a group may use them. */
+  /** The requests about this consumer's jobs. Only a consumer with a group may use them. */
   get requests(): JobRequests {
     const { requests, identity, group } = this.#parts.registration
     return new JobRequests(requests, { topic: identity.topic_name, group: group! })
@@ -77,7 +86,7 @@ export class JobReports {
     if (this.#parts.options.results === true) delivery.result = APPLIED_EARLIER
   }
 
-  /** Returns undefined for an invalid value. */
+  /** Encodes a progress value. It reports an invalid value to `onError`, and returns undefined for it. */
   progressOf(delivery: Delivery, value: unknown): JobValue | undefined {
     const progress = encodeProgress(value)
     if (progress.problem === undefined) return progress
@@ -160,7 +169,7 @@ export class JobReports {
     return cancelled
   }
 
-  /** Returns undefined if the job's status cannot be read. */
+  /** Returns the status of a delivery's job, or undefined if it cannot be read. */
   statusOf({ message }: Delivery): Promise<JobFields | undefined> {
     const { registration, signal } = this.#parts
     return this.requests
@@ -168,7 +177,10 @@ export class JobReports {
       .catch(() => undefined)
   }
 
-  /** `values` has further fields as JSON, each with a comma before it. */
+  /**
+   * Sends an ack or extension for the deliveries. `values` has further fields that are already JSON, each with a comma
+   * before it.
+   */
   async #post(
     action: string,
     deliveries: readonly Delivery[],

@@ -13,17 +13,20 @@ export type JobValue =
 /** The hidden option in which a typed topic passes its result schema to a consumer. */
 export const RESULT_SCHEMA = Symbol('result schema')
 
-/** Makes the cluster store the outcome of a job that has no result. */
+/** An empty result, which makes the cluster store the outcome of a job that has no result. */
 export const NO_RESULT: JobValue = { json: '', bytes: 0 }
 
 const RESULT_BYTES_MAX = 64 * 1024
 const PROGRESS_BYTES_MAX = 1024
-/** Half of a read manager's limit for a request. */
+/** The most bytes of values in one request, which is half of a read manager's limit. */
 const REQUEST_BYTES_MAX = 512 * 1024
-/** An ack id appears twice in a request. */
+/** The bytes that a value adds to a request beyond its own size, because its ack id appears twice. */
 const ACK_ID_BYTES = 100
 
-/** It never throws, because that would repeat work that has succeeded. */
+/**
+ * Encodes a handler's result, or the reason why it cannot be stored. It never throws, because a failed attempt would
+ * repeat work that has succeeded.
+ */
 export function encodeResult(value: unknown, schema: StandardSchema | undefined): JobValue {
   if (value === UNMATCHED)
     return unstorable(
@@ -96,7 +99,7 @@ function encode(value: unknown, bytesMax: number, schema: StandardSchema | undef
     const json = value === undefined ? '' : jsonOf(value)
     const bytes = Buffer.byteLength(json)
     if (bytes > bytesMax) return unstorable(`its JSON has ${bytes} bytes, but the limit is ${bytesMax}`)
-    // The caller of `result()` validates the JSON form.
+    // The schema checks the value as parsed from its JSON, because that is what the caller of `result()` validates.
     const checked = schema && validate(schema, json === '' ? undefined : JSON.parse(json))
     if (checked === undefined || 'value' in checked) return { json, bytes }
     return unstorable(failureOf(`it does not match the result schema: ${checked.problem}`).error)

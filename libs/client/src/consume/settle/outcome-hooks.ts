@@ -27,7 +27,10 @@ interface OutcomeHooksParts {
   readonly onChange: () => void
 }
 
-/** `mayExpire`: the job has attempts left, so only its deadline can make this one the last. */
+/**
+ * How an attempt has ended. With `mayExpire`, the job has attempts left, so only its deadline can make this attempt the
+ * last.
+ */
 type Outcome =
   | { readonly kind: 'completed'; readonly result: unknown }
   | { readonly kind: 'failed'; readonly failure: Failure | undefined; readonly mayExpire: boolean }
@@ -35,20 +38,36 @@ type Outcome =
 interface Confirmed {
   readonly delivery: Delivery
   readonly outcome: Outcome
-  /** Whether the job had already finished. If the response does not say, whether the lease may have expired before it. */
+  /**
+   * Whether the job had already finished when the ack or nack arrived. If the response does not say, it is true if the
+   * lease may have expired by then.
+   */
   readonly isLate: boolean
 }
 
-/** Lets a single fast handler continue during the round trips of its acks. */
+/**
+ * The lowest limit on the outcomes that wait for their hooks. It lets a single fast handler continue during the round
+ * trips of its acks.
+ */
 const BACKLOG_MIN = 100
 
-/** Identifies the call of a hook within that call. */
+/** Identifies the hook call in whose async context the current code runs. */
 const currentCall = new AsyncLocalStorage<symbol>()
 
-/** Calls `onCompleted` and `onFailed` for the acks and nacks of one consumer that the cluster has confirmed. */
+/**
+ * Calls `onCompleted` and `onFailed` for the acks and nacks of one consumer that the cluster has confirmed.
+ *
+ * An outcome is _unconfirmed_ while its request is queued or in flight. After the response it is _queued_, and then its
+ * hook is _running_, with at most as many hooks at once as the consumer runs messages. A nack that fails its job only
+ * at the deadline waits in `ExpiryWaits` before it is queued. If the response does not show that this attempt decided
+ * the outcome, `#isStored` checks that before the hook is called.
+ */
 export class OutcomeHooks {
   readonly #parts: OutcomeHooksParts
-  /** Jobs share requests, so a hook would otherwise inherit the async context of another job. */
+  /**
+   * The async context in which hooks start. Jobs share requests, so a hook would otherwise inherit the context of
+   * another job.
+   */
   readonly #context = new AsyncResource('SluiceHook')
   readonly #unconfirmed = new Map<Delivery, Outcome>()
   readonly #queue: Confirmed[] = []
@@ -72,17 +91,21 @@ export class OutcomeHooks {
     return count >= Math.max(2 * this.#runningMax, BACKLOG_MIN)
   }
 
-  /** Call it before the ack is queued. */
+  /**
+   * Records that `onCompleted` is due once the cluster confirms this ack. Call it before the ack is queued, because it
+   * can add an empty result.
+   */
   expectAck(delivery: Delivery): void {
     if (this.#parts.callbacks.onCompleted === undefined) return
     this.#unconfirmed.set(delivery, { kind: 'completed', result: resultOf(delivery) })
-    // With a result, the cluster stores which attempt has completed the job. See `#isStored`.
+    // If another attempt may also complete the job, the ack gets an empty result. The cluster then stores which attempt has
+    // completed the job, and `#isStored` reads that.
     if (delivery.message.deliveryCount > 1 || delivery.expiresAt <= performance.now())
       delivery.result ??= NO_RESULT
   }
 
   expectNack(delivery: Delivery, failure: Failure | undefined): void {
-    // A nack also ends a cancelled job, and replaces a release on an old cluster.
+    // Not every nack is a failure: a nack also ends a cancelled job, and replaces a release on an older cluster.
     const hasFailed = delivery.state === 'nacked' && delivery.cancellation === undefined
     if (!hasFailed || this.#parts.callbacks.onFailed === undefined) return
     const mayExpire = delivery.canExpire && delivery.hasAttemptsLeft && failure?.isUnrecoverable !== true
@@ -114,12 +137,15 @@ export class OutcomeHooks {
     this.#parts.onChange()
   }
 
-  /** Starts the hooks that wait for their job's deadline, which can be hours away. */
+  /** Starts the hooks that wait for their job's deadline now, because that deadline can be hours away. */
   close(): void {
     this.#expiryWaits.close()
   }
 
-  /** If one of these hooks is the caller, it counts as finished, so that it can await the consumer's end. */
+  /**
+   * Counts the calling hook as finished, if the caller is one of this consumer's hooks. A hook that awaits `close()`
+   * would otherwise wait for itself.
+   */
   stopAwaitingCaller(): void {
     const call = currentCall.getStore()
     if (call !== undefined) this.#finish(call)
@@ -151,7 +177,10 @@ export class OutcomeHooks {
     this.#parts.onChange()
   }
 
-  /** Never rejects. */
+  /**
+   * Calls the hook for an outcome, unless that outcome may not be the stored one. Errors go to `onError`, so it never
+   * rejects.
+   */
   async #run(confirmed: Confirmed): Promise<void> {
     const { delivery, outcome } = confirmed
     const { callbacks, onError } = this.#parts
@@ -170,7 +199,10 @@ export class OutcomeHooks {
     }
   }
 
-  /** Retention can delete an expired job at once. After a manual retry, another attempt can fail the job. */
+  /**
+   * Returns whether the job has failed through this attempt or its deadline. An `unknown` job counts as failed, because
+   * retention can delete an expired job at once. A failure by another attempt, after a manual retry, does not count.
+   */
   async #hasFailed(delivery: Delivery): Promise<boolean> {
     const { state, error, attempts } = (await this.#parts.jobs.statusOf(delivery)) ?? {}
     const isOwn = error === 'expired' || attempts === delivery.message.deliveryCount
@@ -178,18 +210,22 @@ export class OutcomeHooks {
   }
 
   /**
-   * The cluster also confirms an ack or nack for a job that another worker has finished, or that the expired lease has
-   * failed. The job's status tells whether this attempt's outcome is the stored one.
+   * Returns whether this attempt's outcome is the stored one, judging by the job's status. A confirmation does not
+   * prove that, because the cluster also confirms an ack or nack for a job that another worker has finished, or that
+   * the expired lease has failed.
    */
   async #isStored({ delivery, outcome, isLate }: Confirmed): Promise<boolean> {
-    // The next attempt may have finished the job by now, so the status of a job that is retried proves nothing.
+    // A timely nack of a job that is retried counts as stored. Its status would prove nothing, because the next attempt may
+    // have finished the job by now.
     if (!isLate && delivery.isRedelivered === true) return true
     const status = await this.#parts.jobs.statusOf(delivery)
-    // Only a seek or a jump of the clocks ends a lease early, so a job that has not finished otherwise has this outcome.
+    // A timely request counts as stored unless the status has a final outcome to compare with, because only a seek or a jump
+    // of the clocks ends a lease early.
     if (!isLate && status?.state !== 'completed' && status?.state !== 'failed') return true
     if (status === undefined) return false
     const { state, attempts, error, result } = status
-    // After a stall, another worker's attempt has the same number.
+    // The result is compared as well as the attempt's number, because after a stall another worker's attempt has the same
+    // number.
     const isOwn =
       attempts === delivery.message.deliveryCount &&
       (result === undefined || isDeepStrictEqual(result, sentResultOf(delivery)))

@@ -5,7 +5,10 @@ import type { Failure } from '../handler/failure.js'
 const WAIT_MS_MAX = 5000
 /** The most that the wait may add to the time until a retry. */
 const LATENESS_MS_MAX = 500
-/** The same limit, as a fraction of the time between the retry and the job's deadline. */
+/**
+ * The most that the wait may add to the time until a retry, as a fraction of the time between the retry and the job's
+ * deadline.
+ */
 const LATENESS_SHARE_MAX = 0.1
 
 type Send = (delivery: Delivery, failure: Failure | undefined, delayMs: number | undefined) => void
@@ -36,7 +39,8 @@ export class PendingNacks {
   }
 
   add(delivery: Delivery, delayMs: number | undefined): void {
-    // Below feature level 9, a delivery reports its deadline, but not the group's retry delay.
+    // The time until the deadline is also computed from `startBy`, because `slackMsWith` needs the group's retry delay,
+    // which a delivery does not report below feature level 9.
     const untilDeadlineMs = (delivery.startBy ?? Infinity) - performance.now() - (delayMs ?? 0)
     const shareMs = Math.ceil(Math.min(delivery.slackMsWith(delayMs), untilDeadlineMs) * LATENESS_SHARE_MAX)
     const latenessMs = delivery.isLastAttempt ? WAIT_MS_MAX : Math.max(Math.min(shareMs, LATENESS_MS_MAX), 1)
@@ -55,7 +59,10 @@ export class PendingNacks {
   }
 }
 
-/** Deducts the wait in whole steps of `latenessMs`, because only nacks with the same delay share a request. */
+/**
+ * Returns the nack's delay minus the time that it has waited. The wait is deducted in whole steps of `latenessMs`,
+ * because only nacks with the same delay share a request.
+ */
 function remainingDelayOf({ delayMs, nackedAt, waitMs, latenessMs }: PendingNack): number | undefined {
   if (delayMs === undefined) return undefined
   const waitedMs = Math.min(performance.now() - nackedAt, waitMs)

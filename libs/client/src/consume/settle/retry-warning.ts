@@ -2,7 +2,10 @@ import { warnOnce } from '../../unknown-options.js'
 import type { Message } from '../message.js'
 import type { Registration } from '../registration/registration.js'
 
-/** Call it when a message has failed its last attempt. Warns once per group, unless the group has a retry delay. */
+/**
+ * Warns once per group that a message has used up its attempts without a pause, unless the group has a retry delay.
+ * Call it when a message has failed its last attempt.
+ */
 export function warnOfNoBackoff({ group, leases }: Registration, { topic, deliveryCount }: Message): void {
   if (group === undefined || leases?.lacksBackoff !== true) return
   warnOnce(

@@ -39,9 +39,12 @@ export interface SettlementsParts {
 
 /** The delay for the other messages of a batch whose handler passed invalid options for one message. */
 const REST_OF_BATCH_DELAY_MS = 1000
-/** A few requests' worth, so that a queued result reaches even a slow cluster before its lease expires. */
+/**
+ * The size of queued results above which handlers wait. It fills only a few requests, so that a queued result reaches
+ * even a slow cluster before its lease expires.
+ */
 const QUEUED_RESULT_BYTES_MAX = 1024 * 1024
-/** The shortest lease that an extension accepts. */
+/** The lease to which `stall` shortens a delivery. It is the shortest that an extension accepts. */
 const STALL_LEASE_MS = 1000
 const NOT_POSTPONED =
   'Postponing a message requires feature level 6, so it was nacked with the delay, which used up an attempt.'
@@ -50,8 +53,9 @@ const UPGRADE = 'Upgrade the cluster and raise its feature level.'
 type Send = (deliveries: readonly Delivery[]) => Promise<unknown>
 
 /**
- * Sends acks, nacks, releases and stalls. Those of one kind that accumulate while a request is in flight are batched into the
- * next request. Only an ack that the cluster may defer holds back no others.
+ * Sends acks, nacks and releases, and shortens the leases that are meant to expire as stalls. Each kind of request has
+ * a queue, and one request in flight. The deliveries that accumulate meanwhile are batched into the next request. An
+ * ack that the cluster may defer is sent outside its queue, so that it holds back no others.
  */
 export class Settlements {
   readonly #parts: SettlementsParts
@@ -85,7 +89,7 @@ export class Settlements {
   ack(delivery: Delivery): void {
     invariant(delivery.state === 'acked', 'an ack is sent only for an acked delivery')
     this.#parts.hooks?.expectAck(delivery)
-    // The cluster remembers an inbox's last ack.
+    // An inbox's ack includes the log epoch, because the cluster remembers an inbox's last ack.
     const logEpoch = delivery.isAckDeferred ? delivery.logEpoch : undefined
     if (hasProgress(delivery)) delivery.result ??= NO_RESULT
     if (delivery.result !== undefined)
@@ -104,7 +108,7 @@ export class Settlements {
     else this.#enqueue(`release ${delayMs}`, delivery, (deliveries) => this.#postpone(deliveries, delayMs))
   }
 
-  /** Shortens the lease to its minimum, because only an expiry uses a stall. */
+  /** Ends an attempt with a stall. Only the expiry of a lease uses a stall, so this shortens the lease to its minimum. */
   stall(delivery: Delivery): void {
     invariant(isReturned(delivery), 'a stall is sent only for a nacked or released delivery')
     delivery.isRedelivered = true
@@ -112,7 +116,9 @@ export class Settlements {
   }
 
   /**
-   * A failure that follows invalid options would repeat at once, so it gets a delay.
+   * Nacks a delivery. If a method of a message has rejected its options, the failure would repeat at once, so the
+   * message gets a delay. It is released instead if that method was `release()`, or belonged to another message of the
+   * batch.
    * @param delayMs the delay before redelivery, or undefined for the consumer group's retry delay
    */
   nack(delivery: Delivery, failure: Failure | undefined, delayMs: number | undefined): void {
@@ -134,9 +140,9 @@ export class Settlements {
       delivery.nacked = new Promise((resolve) => this.#awaited.set(delivery, resolve))
     const fields = { error: failure?.error, delay_ms: delayMs }
     const newer = { stack: failure?.stack }
-    // A final nack waits for its dead letter, so it must not hold back the others.
+    // Final nacks have their own queue, because each waits for its dead letter, and would hold back the other nacks.
     this.#enqueue(JSON.stringify([failure, delayMs, isLast]), delivery, async (deliveries) => {
-      // An extension that arrived after the nack would replace its delay.
+      // The extensions in flight end first, because one that arrived after the nack would replace its delay.
       await extensionsOf(deliveries)
       const nack = async (more?: object): Promise<void> => {
         const final = new Set(
@@ -187,18 +193,18 @@ export class Settlements {
       if (!canRelease(this.#parts.registration) || !(await isSupported(this.#post('release', deliveries))))
         this.#parts.onUnreleased(deliveries)
     } catch (error) {
-      // The messages are already available to others, which is all that a release would do.
+      // An expired lease is no error here: its message is already available to others, which is all that a release would do.
       if (!isCode(error, 'LEASE_EXPIRED')) throw error
     }
   }
 
   readonly #sendStall: Send = async (deliveries) => {
-    // An extension that arrived later would restore the full lease.
+    // The extensions in flight end first, because one that arrived later would restore the full lease.
     await extensionsOf(deliveries)
     try {
       await this.#post('extend', deliveries, { lease_ms: STALL_LEASE_MS })
     } catch (error) {
-      // These leases have already expired, or their jobs are cancelled. The request has still shortened the others.
+      // The rejected leases have already expired, or their jobs are cancelled. The request has still shortened the others.
       if (!isCode(error, 'LEASE_EXPIRED')) throw error
     }
   }
@@ -207,7 +213,7 @@ export class Settlements {
     await extensionsOf(deliveries)
     if (await isSupported(this.#post('release', deliveries, { delay_ms: delayMs }))) return
     await this.#post('nack', deliveries, { delay_ms: delayMs, error: NOT_POSTPONED })
-    // A loop may have no callback for the error.
+    // The error is also a warning, because a loop may have no callback that would receive it.
     warnOnce(NOT_POSTPONED, () => UPGRADE, { code: 'SLUICE_NOT_POSTPONED' })
     throw new SluiceError('UNSUPPORTED_VERSION', `${NOT_POSTPONED} ${UPGRADE}`, {
       retriable: false,
@@ -253,10 +259,13 @@ export class Settlements {
     return deliveries
   }
 
-  /** Never rejects. What keeps the progress from being stored also fails the request that follows, which reports it. */
+  /**
+   * Sends the latest progress of the deliveries once more. It ignores errors, because their cause also fails the ack,
+   * nack or release that follows, which reports it.
+   */
   async #sendLastProgress(deliveries: readonly Delivery[]): Promise<void> {
     const { registration, jobs, signal } = this.#parts
-    // An older value in flight must not arrive later.
+    // The requests in flight end first, so that an older progress value cannot arrive after this one.
     await extensionsOf(deliveries)
     const progress = new Map(deliveries.map((delivery) => [delivery, delivery.lastProgress!]))
     const deadline = performance.now() + Math.min(registration.timeoutMs, registration.leases!.leaseMs / 4)
@@ -274,7 +283,10 @@ export class Settlements {
   }
 }
 
-/** A nack can replace a release on an old cluster, and a release can replace the nack that follows invalid options. */
+/**
+ * Returns whether a delivery is nacked or released. Either state allows either request: a nack replaces a release on an
+ * older cluster, and a release can replace the nack that follows invalid options.
+ */
 function isReturned({ state }: Delivery): boolean {
   return state === 'nacked' || state === 'released'
 }

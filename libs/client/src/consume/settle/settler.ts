@@ -25,12 +25,18 @@ interface SettlerParts
   readonly leases: Leases | undefined
 }
 
-/** Decides whether each delivery of a consumer is acked, nacked or released. `Settlements` sends the requests. */
+/**
+ * Decides whether each delivery of a consumer is acked, nacked or released. `Settlements` sends the requests.
+ *
+ * Only a running delivery can be settled, so the first call for it decides. An ack becomes a nack if `close()` has
+ * interrupted the attempt, or if the handler may have stopped early for a cancellation. In partition order, a message
+ * that is not acked also has the later messages of its partition released, so that they are redelivered after it.
+ */
 export class Settler implements DeliveryOwner {
   readonly topic: string
   readonly group: string | undefined
   readonly jobs: JobReports
-  /** Undefined if the consumer keeps all that it has prefetched. */
+  /** Releases the prefetched messages that wait too long. Undefined if the consumer keeps all that it has prefetched. */
   readonly surplus: Surplus | undefined
   readonly #parts: SettlerParts
   readonly #leases: Leases | undefined
@@ -90,11 +96,12 @@ export class Settler implements DeliveryOwner {
       this.#parts.onLost(isFatal ? finalLeaseExpired(delivery) : leaseExpired(delivery))
     } else if (delivery.interruption !== undefined && !delivery.isAckDeferred) this.fail(delivery, undefined)
     else if (delivery.followsFailure) this.release(delivery)
-    // Unlike a release, a nack leaves the attempt in the cancelled job's status.
+    // A cancelled job is nacked rather than released, so that its status still shows the attempt.
     else if (mayHaveStopped(delivery)) this.fail(delivery, undefined)
     else if (this.#settle(delivery, 'acked')) {
       this.#settlements.ack(delivery)
-      // The cluster confirms the ack of a finished message, even if it finished as a dead letter.
+      // A late ack of a final attempt is reported as lost, because the cluster confirms it even if the job was
+      // dead-lettered.
       if (isFatal && delivery.expiresAt <= performance.now()) this.#parts.onLost(finalLeaseExpired(delivery))
     }
   }
@@ -147,7 +154,8 @@ export class Settler implements DeliveryOwner {
     this.releasePrefetched((delivery) => expired.has(delivery) || partitions.has(delivery.message.partition))
     for (const delivery of deliveries) {
       if (!this.#settle(delivery, 'lost')) continue
-      // A last attempt that ran beside other messages is repeated alone.
+      // The job is redelivered unless the expiry fails it. Even a last attempt is repeated, alone, if it ran beside other
+      // messages.
       delivery.isRedelivered = delivery.expiryCost !== 'failure'
       this.#holdBackPartition(delivery)
       delivery.abort(leaseExpired(delivery))
@@ -181,8 +189,8 @@ export class Settler implements DeliveryOwner {
   }
 
   /**
-   * Ends an attempt that has outlasted the timeout of `close()`. If a crash would only use a stall, so does the stop. Any other
-   * job is nacked, which stores the reason, and retries the job if it has attempts left.
+   * Ends an attempt that has outlasted the timeout of `close()`. If a crash would cost the job only a stall, its lease
+   * is left to expire. Any other job is nacked, which stores the reason, and retries the job if it has attempts left.
    */
   #interrupt(delivery: Delivery, reason: Error): void {
     const { expiryCost, hasAttemptsLeft, cancellation } = delivery
@@ -227,7 +235,10 @@ export class Settler implements DeliveryOwner {
   }
 }
 
-/** A handler that has seen its job's cancellation may have returned early. An inbox's ack follows a commit, so it stands. */
+/**
+ * Returns whether the handler may have returned early because it saw its job's cancellation. That is never assumed for
+ * an inbox's ack, which follows a commit.
+ */
 function mayHaveStopped(delivery: Delivery): boolean {
   return delivery.cancellation !== undefined && delivery.isWatched && !delivery.isAckDeferred
 }

@@ -24,7 +24,10 @@ export interface SurplusParts extends SettlementsParts {
 export class Surplus {
   readonly #parts: SurplusParts
   readonly #deadlines = new PrefetchDeadlines(() => this.releaseUnneeded())
-  /** Separate from the consumer's other requests, because its next fetch has to wait only for these. */
+  /**
+   * Sends the releases of the surplus. They are separate from the consumer's other requests, because its next fetch has
+   * to wait only for these.
+   */
   readonly #releases: Settlements
   /** The deliveries that are being released, and may still be handled if that is rejected. */
   readonly #keepable = new Set<Delivery>()
@@ -70,7 +73,7 @@ export class Surplus {
   }
 
   releaseUnneeded(): void {
-    // If the release in flight is rejected, its messages return to the end of the queue.
+    // No second release begins while one is in flight, whose messages return to the end of the queue if it is rejected.
     if (this.isReleasing || performance.now() < this.#unsupportedUntil) return
     const neededCount = this.#parts.neededCount()
     this.release(this.#parts.held.remove((_delivery, index) => index >= neededCount))

@@ -69,7 +69,8 @@ export function cancelJobs(
       sendSelection({ ...fields, ...step }, (body) => topic.cancelMany(body, { ...limits(), signal })).catch(
         explainOldCluster,
       ),
-    // The counts omit the jobs of an attempt whose response was lost.
+    // Any request may have cancelled jobs, even with counts of 0, because they omit the jobs of an attempt whose response
+    // was lost.
     isChange: () => true,
     add(sums, reply) {
       const skipped = (sums.skipped ?? 0) + countOf(reply, 'skipped')
@@ -126,7 +127,11 @@ export function discardJobs(
   })
 }
 
-/** A criterion that is present but has no value is an error, because omitting it would select more jobs. @throws TypeError */
+/**
+ * Checks that the options select jobs either with `all` or with criteria. A criterion that is present but has no value
+ * is an error, because ignoring it would select more jobs.
+ * @throws TypeError
+ */
 export function checkSelection(options: JobSelection & { readonly states?: unknown }): void {
   const given = Object.entries(CRITERIA).filter(([name]) => name in options)
   for (const [name, check] of given) check(options[name as keyof typeof CRITERIA], name)
@@ -136,7 +141,7 @@ export function checkSelection(options: JobSelection & { readonly states?: unkno
   const isNarrowed = given.length > (isOpen ? 1 : 0)
   if ('olderThanMs' in options) {
     checkAge(options.olderThanMs, 'olderThanMs')
-    // An age is a selection, with or without `all`.
+    // `olderThanMs` alone is a valid selection, with or without `all`.
     if (!isNarrowed) return
   }
   if (isOpen && !isNarrowed && options.all !== true)

@@ -29,7 +29,10 @@ export async function promoteJobs(
   }
 }
 
-/** An attempt can be in doubt, but only a first request is rejected in this way, and that changes nothing. */
+/**
+ * Returns whether the cluster rejected the bulk promotion as unsupported before any job was promoted. The error's
+ * outcome can be `unknown`, but only a first request is rejected in this way, so no job has changed.
+ */
 function isOlderCluster(error: unknown): boolean {
   return error instanceof SluiceError && error.code === 'UNSUPPORTED_VERSION' && !error.progress?.promoted
 }

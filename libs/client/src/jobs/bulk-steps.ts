@@ -22,9 +22,9 @@ interface Step {
 interface Rest {
   /** The unfinished topics, each with the cluster's cursor once it has begun. */
   readonly topics: readonly { readonly name: string; readonly after?: string | undefined }[]
-  /** The limit of the first of them, which is the same in all of its requests. */
+  /** The job limit of the first unfinished topic, which is the same in all requests for that topic. */
   readonly topicLimit?: number | undefined
-  /** In a selection by age, the first response fixes it for all topics. */
+  /** The cutoff time of a selection by age. The first response fixes it for all topics. */
   readonly cutoffAt?: number | undefined
 }
 
@@ -53,7 +53,8 @@ export async function runSteps<Counts>(
         ),
       )
       const replies = results.map(progressOf)
-      // A request with a cursor can end in the middle of a page, whose jobs a later one counts.
+      // A request with a cursor may have changed jobs even if it counts none, because it can end in the middle of a page,
+      // whose jobs a later request counts.
       mayHaveChanged ||= results.some((result, index) =>
         result.status === 'fulfilled'
           ? running[index]!.after !== undefined || isChange(result.value)
@@ -85,7 +86,10 @@ export function withProgress(cause: unknown, progress: BulkProgress): unknown {
   })
 }
 
-/** The error of a request has the fields of a response for the steps that it has finished. */
+/**
+ * Returns the response of a request. For a failed request, it returns the error's `progress`, which has the same fields
+ * for the steps that were finished.
+ */
 function progressOf(result: PromiseSettledResult<Reply>): Reply | undefined {
   if (result.status === 'fulfilled') return result.value
   return result.reason instanceof SluiceError
@@ -106,19 +110,25 @@ function advanced(rest: Rest, replies: readonly (Reply | undefined)[]): Rest {
     const after = reply['next'] as string | undefined
     return after === undefined ? [] : { name: topic.name, after }
   })
-  // The counts cannot tell what is left of the limit, because they omit the jobs of a lost response.
+  // The remaining limit comes from the cluster. The counts cannot tell it, because they omit the jobs of a lost response.
   const topicLimit = (replies[0]?.['limit_left'] as number | undefined) ?? rest.topicLimit
   const cutoffAt = rest.cutoffAt ?? (replies[0]?.['cutoff_at'] as number | undefined)
   return { topics: topicLimit === 0 ? [] : topics, topicLimit, cutoffAt }
 }
 
-/** The cursor of a single topic is the cluster's own, so it also works over HTTP and in the CLI. */
+/**
+ * Returns the cursor that resumes the operation, or undefined if it has ended. For a single topic this is the cluster's
+ * own cursor, so it also works over HTTP and in the CLI.
+ */
 function cursorOf(topics: readonly JobRequests[], rest: Rest): string | undefined {
   if (rest.topics.length === 0 || topics.length === 1) return rest.topics[0]?.after
   return Buffer.from(JSON.stringify(rest)).toString('base64url')
 }
 
-/** @throws TypeError */
+/**
+ * Returns the part of the operation that a cursor has left, or the whole operation without a cursor.
+ * @throws TypeError if the cursor is not from an operation with these topics and this limit
+ */
 function restOf(topics: readonly JobRequests[], cursor: string | undefined, limit: number | undefined): Rest {
   const names = topics.map(({ topic }) => topic)
   if (cursor === undefined || topics.length === 1)

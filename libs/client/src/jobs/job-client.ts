@@ -81,12 +81,14 @@ export class JobClient {
   job(reference: unknown, options: JobOptions, typed?: TypedTopic): Job {
     checkJobOptions(options)
     const { topic, id } = locateJob(reference, typed?.name)
-    // A received message and a status from `jobs()` name their group, and so does a receipt with a `dedupGroup`.
+    // The group can come from the reference: a received message, a status from `jobs()` and a receipt with a `dedupGroup`
+    // all name one.
     const group = options.group ?? (reference as JobOptions).group ?? DEFAULT_GROUP
     const requests = new JobRequests(this.#requests, { topic, group })
     let currentId = id
     const decode = (job: JobFields): JobStatus => {
-      // A position outlasts a ticket.
+      // Later requests use the id from the status, because an id with the job's position stays valid for longer than a
+      // ticket.
       if (!isKeyId(id) && job.state !== 'unknown') currentId = job.job_id
       return validated(statusOf(job), typed?.result)
     }
@@ -102,7 +104,7 @@ export class JobClient {
             options: given,
             clientTimeoutMs: this.#timeoutMs,
             decode: (job) => {
-              // A handler that starts the wait and returns at once has ended before the first status arrives.
+              // The check waits for a status, so that a handler that starts the wait and returns at once gets no warning.
               if (ReceivedMessage.isRunningIn(group, reference)) warnOfOwnResult(id, group)
               return decode(job)
             },
@@ -125,7 +127,7 @@ export class JobClient {
       cancel: async (given?: unknown) => {
         checkCancelArgument('job.cancel()', given)
         checkNoGroup('job.cancel()', given)
-        // As a listener, the method receives an event.
+        // An event is not taken for options. The method receives one when it is used as an event listener.
         const isOptions = typeof given === 'object' && given !== null && !(given instanceof Event)
         const chosen: CancelOptions = isOptions ? given : {}
         checkJobCancelOptions(chosen)
@@ -198,7 +200,10 @@ export class JobClient {
     for (const watcher of this.#watchers.values()) watcher.failAll(error)
   }
 
-  /** A misspelt topic fails the operation before it has changed any other. */
+  /**
+   * Checks the selection of a bulk operation, and returns the requests for its topics. Several topics are first checked
+   * for the group, so that a misspelt topic fails the operation before it has changed any other.
+   */
   async #prepareBulk(target: Topics, options: JobSelection & JobOptions): Promise<readonly JobRequests[]> {
     checkSelection(options)
     const topics = this.#requestsOf(target, options)
@@ -233,7 +238,7 @@ function warnOfOwnResult(id: string, group: string): void {
   )
 }
 
-/** A sum is only as accurate as its least accurate part. */
+/** Adds up the counts of several topics. A sum is only as accurate as its least accurate part. */
 function totalOf(all: readonly JobCounts[]): JobCounts {
   const states = Object.keys(all[0]!) as (keyof JobCounts)[]
   const entries = states.map((state) => {
@@ -250,7 +255,10 @@ function checkNoOptions(method: string, given: unknown): void {
   if (typeof given === 'object' && given !== null) checker(method, {}, {})(given)
 }
 
-/** Unlike other unknown options, it is an error, because the call would apply to another group's job. */
+/**
+ * Throws if the options of a job's method include `group`. Ignoring it, like most unknown options, would apply
+ * the call to another group's job.
+ */
 function checkNoGroup(method: string, given: unknown): void {
   if ((given as JobOptions | undefined)?.group !== undefined)
     throw new TypeError(`${method} has no option "group". Pass it to job(), as in job(id, { group }).`)

@@ -47,7 +47,10 @@ export async function discardJob(
   return isIdentified(job) ? requests.discard(job.job_id, options) : { job, discarded: false }
 }
 
-/** Without `due`, promotes the job. A dedup key is safe here, because the request is not repeated after it had an effect. */
+/**
+ * Reschedules a delayed job, or promotes it without `due`. Unlike the other commands, it may be sent for a dedup key,
+ * because the request is not retried once it may have taken effect.
+ */
 export async function moveJob(
   requests: JobRequests,
   id: string,
@@ -58,11 +61,15 @@ export async function moveJob(
   return requests.move(id, due, options)
 }
 
-/** A job whose message is gone keeps the id of the request. */
+/**
+ * Returns whether a status has an id that cannot pass to another job. The status of a job whose message is gone keeps
+ * the id of the request, which may be a dedup key.
+ */
 function isIdentified({ job_id, state }: JobFields): boolean {
   return state !== 'unknown' && !isKeyId(job_id)
 }
 
+/** Polls the status of an outbox job until the relay has published it, or the request's deadline is near. */
 async function awaitRelay(requests: JobRequests, id: string, options: RequestOptions): Promise<JobFields> {
   const isLast = (): boolean => performance.now() + 2 * RELAY_POLL_MS >= options.deadline
   for (;;) {
@@ -70,7 +77,7 @@ async function awaitRelay(requests: JobRequests, id: string, options: RequestOpt
       const job = await requests.status(id, options)
       if (job.state !== 'unknown' || job.job_id !== id || isLast()) return job
     } catch (error) {
-      // The relay may create the topic.
+      // A missing topic is awaited too, because the relay may create it.
       if (!isCode(error, 'TOPIC_NOT_FOUND') || isLast()) throw error
     }
     await delay(RELAY_POLL_MS)

@@ -18,7 +18,7 @@ interface SharedProgress {
 
 const PAGE_JOBS = 100
 const SKIPPED_MAX = 10_000
-/** The ids that one iteration remembers. They take about 100 MB. */
+/** The most ids of delayed jobs that one iteration remembers, to list each job once. They take about 100 MB. */
 const SEEN_MAX = 1_000_000
 const CRITERIA = ['filter', 'dedupKey', 'text', 'search', 'olderThanMs'] as const
 
@@ -67,10 +67,10 @@ const checkOptions = checker(
 
 export function checkListOptions(options: JobQuery): void {
   checkOptions(options)
-  // Elsewhere `null` counts as absent, which would select every job here.
+  // These options reject `null`. Elsewhere it counts as absent, which would select every job here.
   for (const [name, check] of Object.entries(SELECTION_CHECKS))
     if ((options as Record<string, unknown>)[name] === null) check(null, name)
-  // Since version 0.6.0, a list of one state accepts a `key` without a value.
+  // A criterion without a value is an error. `key` is exempt in a list with a `state`, which has accepted that since 0.6.0.
   const criteria = options.state === undefined ? ([...CRITERIA, 'key'] as const) : CRITERIA
   for (const name of criteria) {
     const value: unknown = options[name]
@@ -86,7 +86,7 @@ export async function* listJobs(
 ): AsyncGenerator<JobStatus, void, undefined> {
   const { limit = Infinity, data, signal } = options
   if (limit === 0) return
-  // The cluster can skip only within one topic.
+  // With several topics, the client skips jobs in the merged list, because the cluster can skip only within one topic.
   const shared: SharedProgress = { skipCount: topics.length > 1 ? (options.skip ?? 0) : 0 }
   const query = topics.length > 1 ? { ...options, skip: 0, limit: shared.skipCount + limit } : options
   const lists = topics.map((topic) => listTopic(topic, query, requestOptions, shared))
@@ -142,7 +142,7 @@ async function* listTopic(
     order,
     skip: skip === 0 ? undefined : skip?.toString(),
   }
-  // Delayed jobs are listed by due time, so a loop that postpones them would otherwise never end.
+  // Each delayed job is listed once. They are listed by due time, so a loop that postpones them would otherwise never end.
   const delayedIds = new Set<string>()
   let after: string | undefined
   for (let left = limit; left > 0;) {
@@ -173,7 +173,10 @@ async function* listTopic(
   }
 }
 
-/** The options have been checked, so only an older cluster rejects them in these ways. */
+/**
+ * Rethrows an error, as `UNSUPPORTED_VERSION` if the cluster has rejected an option of the list. The client has checked
+ * the options, so only an older cluster rejects them in these ways.
+ */
 function explainOldCluster(cause: unknown): never {
   const isInvalid = cause instanceof SluiceError && cause.code === 'INVALID_REQUEST'
   if (!isInvalid || !/^(unknown field|state |order must be)/.test(cause.message)) throw cause

@@ -27,7 +27,10 @@ const checkOptions = checker(
   rejectUnknownOptions,
 )
 
-/** Returns the fields of the request. @throws TypeError */
+/**
+ * Validates the options of `job.reschedule()`, and returns the due time as a field of the request.
+ * @throws TypeError
+ */
 export function dueFieldsOf(options: RescheduleOptions): object {
   checkOptions(options)
   const { delayMs, deliverAt } = options as Readonly<Record<string, unknown>>

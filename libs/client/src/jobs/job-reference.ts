@@ -15,7 +15,8 @@ export type JobKey = { readonly id: string } | { readonly dedupKey: string }
 /** Identifies a job for `sluice.job()`. */
 export type JobReference = JobReceipt | (JobKey & { readonly topic: string })
 
-// These match the cluster's rules, because one malformed id would fail a request that waits for many jobs.
+// The forms of a job id. They match the cluster's rules, because one malformed id would fail a request that waits for many
+// jobs.
 const POSITION = /^(?:([\w.-]{1,200})\.)?[1-9]\d{0,8}:\d{1,15}:-?\d{1,16}$/
 const KEYED = /^key:.{1,200}$|^ticket:(?:[\da-f-]{36}|\d{1,15}\.\d{1,15}):.{0,200}$/s
 
@@ -36,6 +37,7 @@ export function isDelayedId(id: string): boolean {
 }
 
 /**
+ * Returns the topic and the id of the job that an argument of `job()` refers to.
  * @param ownTopic the topic that the job must belong to
  * @throws SluiceError INVALID_REQUEST
  */

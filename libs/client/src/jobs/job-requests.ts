@@ -49,7 +49,10 @@ export class JobRequests {
     return (await this.#get(this.#path(id), {}, options))['job'] as JobFields
   }
 
-  /** Fails as a request about any of the group's jobs would. No topic has this partition, so the response does not depend on a leader. */
+  /**
+   * Throws the error that any request about the group's jobs would get, such as `GROUP_NOT_FOUND`. It asks for a job in
+   * a partition that no topic has, so that the response does not depend on a leader.
+   */
   async checkGroup(options: RequestOptions): Promise<void> {
     await this.status('999999999:0:0', options)
   }
@@ -65,7 +68,7 @@ export class JobRequests {
     return recent("Reading a job's data", this.#requests.request('GET', path, undefined, options), '0.8.0')
   }
 
-  /** An older cluster rejects the field `for_all_groups`, so its default is not sent. */
+  /** Cancels a job. `for_all_groups` is sent only if it is false, because an older cluster rejects the field. */
   async cancel(id: string, { forAllGroups }: CancelOptions, options: RequestOptions): Promise<JobFields> {
     const body = { group: this.group, ...(forAllGroups === false && { for_all_groups: false }) }
     const sent = this.#requests.post(this.#path(id, 'cancel'), body, options).catch((cause: unknown) => {
@@ -78,7 +81,10 @@ export class JobRequests {
     return (await supported(sent))['job'] as JobFields
   }
 
-  /** It is not sent again once it may have taken effect, because the job may have failed again by then. */
+  /**
+   * Retries a job. The request is not resent once it may have taken effect, because the job may have failed again by
+   * then.
+   */
   async retry(
     id: string,
     options: RequestOptions,
@@ -87,7 +93,7 @@ export class JobRequests {
     return (await supported(sent)) as { job: JobFields; retried: boolean }
   }
 
-  /** Like `retry`, it is not sent again once it may have taken effect. */
+  /** Discards a failed job. As in `retry`, the request is not resent once it may have taken effect. */
   async discard(
     id: string,
     options: RequestOptions,
@@ -96,7 +102,10 @@ export class JobRequests {
     return (await recent('Discarding a job', sent, '0.8.0')) as { job: JobFields; discarded: boolean }
   }
 
-  /** It is not sent again once it may have taken effect, because that could undo a later move. */
+  /**
+   * Reschedules a delayed job, or promotes it without `due`. The request is not resent once it may have taken effect,
+   * because that could undo a later move.
+   */
   async move(id: string, due: object | undefined, options: RequestOptions): Promise<JobFields> {
     const path = this.#path(id, due === undefined ? 'promote' : 'reschedule')
     const sent = this.#requests.request('POST', path, { group: this.group, ...due }, options)
@@ -123,7 +132,10 @@ export class JobRequests {
     return recent('Cancelling the jobs of a key', sent)
   }
 
-  /** Unless it is idempotent, it is not sent again once it may have taken effect, like `retry`. */
+  /**
+   * Sends one request of a bulk retry. Unless it is idempotent, it is not resent once it may have taken effect, as in
+   * `retry`.
+   */
   retryMany(
     fields: object,
     options: RequestOptions,

@@ -19,11 +19,19 @@ const WAIT_MS = 20_000
 /** How long a failing request is retried before its jobs receive the error. */
 const RETRY_MS = 5000
 const PAUSE_MS = 250
-/** With this many polls that are less than half full, new jobs wait up to `MERGE_MS` for one of them to end. */
+/**
+ * The number of polls that may be less than half full. From then on, new jobs wait for one of those to end. After
+ * `MERGE_MS`, the small polls are merged.
+ */
 const SMALL_POLLS_MAX = 8
 const MERGE_MS = 50
 
-/** Long-polls any number of jobs of one group. Each poll occupies a connection, so the jobs share a few polls. */
+/**
+ * Long-polls any number of jobs of one group. Each poll occupies a connection, so the jobs share a few polls.
+ *
+ * A job is either queued or in one poll. After each turn of the event loop, the queued jobs are sent in new polls of up
+ * to `WATCHED_JOBS_MAX`. When a poll ends, the jobs that are still watched return to the queue.
+ */
 export class JobWatcher {
   readonly #requests: JobRequests
   readonly #onIdle: () => void
@@ -85,7 +93,7 @@ export class JobWatcher {
     const poll: Poll = { jobs: new Set(jobs), ending: new AbortController() }
     const { signal } = poll.ending
     this.#polls.add(poll)
-    // Without a wait, a missing group is reported at once.
+    // A poll of jobs that have had no response yet does not wait, so that a missing group is reported at once.
     const waitMs = jobs.every(({ version }) => version === undefined) ? 0 : WAIT_MS
     try {
       const changes = await this.#requests.watch(jobs, {

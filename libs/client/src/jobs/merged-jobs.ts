@@ -20,7 +20,7 @@ export async function* mergeJobs(
     const { done, value: job } = await list.next()
     return done === true ? [] : [{ list, job, rank: rankOf(job, order) }]
   }
-  // The first response fixes the cutoff for the other topics.
+  // In a selection by age, the first topic is read before the others, because its response fixes the cutoff for all.
   const leading = olderThanMs === undefined ? [] : [await headOf(lists[0]!)]
   const heads = [...leading, ...(await allEnded(lists.slice(leading.length).map(headOf)))].flat()
   for (let left = limit; heads.length > 0;) {
@@ -39,7 +39,7 @@ function precedes([section, time]: Rank, [otherSection, otherTime]: Rank): boole
 function rankOf(job: JobStatus, order: JobListOptions['order']): Rank {
   const { state, deliverAt = 0, publishedAt, startedAt, finishedAt } = job
   if (state === 'delayed') return [0, deliverAt]
-  // A failed job that blocks its key has no finish time.
+  // The start time stands in for the finish time of a failed job that has none, because it blocks its key.
   const endedAt = finishedAt ?? (state === 'failed' ? startedAt : undefined)
   if (order === 'finished' && endedAt !== undefined) return [1, -endedAt]
   if (publishedAt === undefined) return [3, 0]

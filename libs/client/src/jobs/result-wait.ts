@@ -26,7 +26,10 @@ interface ResultWaitParts {
   readonly reject: (error: unknown) => void
 }
 
-/** One call of `job.result()`. */
+/**
+ * One call of `job.result()`. It watches the job until it has ended, and then resolves or rejects. A retriable error,
+ * or a job, group or topic that may not exist yet, is an _obstacle_ that the wait outlasts. Without `timeoutMs`, obstacles fail the wait once they have lasted for the client's timeout.
+ */
 export class ResultWait implements WatchedJob {
   id: string
   version: string | undefined
@@ -39,7 +42,7 @@ export class ResultWait implements WatchedJob {
   /** Why the job cannot be found at the moment. */
   #obstacle: SluiceError | undefined
 
-  /** The signal must not have aborted. */
+  /** Starts the timeout, and listens to the signal, which must not have aborted yet. */
   constructor(id: string, parts: ResultWaitParts) {
     const { timeoutMs, signal } = parts.options
     this.id = id
@@ -67,7 +70,8 @@ export class ResultWait implements WatchedJob {
   }
 
   onError(error: unknown): void {
-    // The first worker creates the group, and an outbox relay may create the topic.
+    // A missing group or topic may still appear: the first worker creates the group, and an outbox relay may create the
+    // topic.
     const isEarly =
       (isCode(error, 'GROUP_NOT_FOUND') && this.#status === undefined) ||
       (isCode(error, 'TOPIC_NOT_FOUND') && mayBeInOutbox(this.id))

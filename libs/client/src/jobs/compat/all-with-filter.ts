@@ -1,7 +1,10 @@
 import type { Reply } from '../../requests/request.js'
 import { SluiceError } from '../../sluice-error.js'
 
-/** Sends a request of a bulk operation. Before version 0.9.0, a cluster accepts a filter of empty prefixes only without `all`. */
+/**
+ * Sends a request of a bulk operation, and resends it without `all` if the cluster rejects that beside a filter. Before
+ * version 0.9.0, a cluster accepts a filter of empty prefixes only without `all`.
+ */
 export function sendSelection(
   fields: Readonly<Record<string, unknown>>,
   send: (fields: object) => Promise<Reply>,

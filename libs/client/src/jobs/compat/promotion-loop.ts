@@ -6,7 +6,7 @@ import { allEnded, withProgress } from '../bulk-steps.js'
 import { listJobs } from '../job-list.js'
 import type { JobRequests } from '../job-requests.js'
 
-/** The ids of this many jobs take about 100 MB. */
+/** The most delayed jobs that one call promotes. Their ids take about 100 MB. */
 const DELAYED_JOBS_MAX = 1_000_000
 const CONCURRENCY = 200
 
@@ -16,8 +16,9 @@ interface DelayedJob {
 }
 
 /**
- * Promotes jobs below feature level 10. It retries the retrying jobs, and then makes the delayed jobs due.
- * It lists those first, because a handler that publishes its own successor with a delay would otherwise keep it running.
+ * Promotes jobs below feature level 10. It retries the retrying jobs, and then makes the delayed jobs due. It lists the
+ * delayed jobs before it changes any job, because a handler that publishes its own successor with a delay would
+ * otherwise keep the operation running.
  */
 export async function promoteEach(
   topics: readonly JobRequests[],
@@ -53,7 +54,7 @@ export async function promoteEach(
       promoted++
     } catch (error) {
       isInDoubt ||= error instanceof SluiceError && error.outcome === 'unknown'
-      // It has become due, or has been cancelled or replaced.
+      // A job that is no longer delayed is skipped. It has become due, or has been cancelled or replaced.
       if (!isCode(error, 'JOB_NOT_DELAYED')) throw error
     }
   }

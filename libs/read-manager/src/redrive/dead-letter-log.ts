@@ -27,13 +27,14 @@ import { originHeader } from '../leases/dead-letter-headers.js'
 import { storeMoved } from '../leases/message-mover.js'
 import type { RedriveParts } from './redrive-parts.js'
 
+/** A message in a dead-letter topic. */
 export interface Letter {
   /** The partition of the dead-letter topic that holds the message. */
   readonly partition: PartitionInfo
   readonly record: StoredRecord
-  /** Undefined if the message is not a dead letter that Sluice wrote. */
+  /** The position and consumer of the original message. Undefined if the message is not a dead letter that Sluice wrote. */
   readonly origin: Origin | undefined
-  /** Undefined if the dead-letter topic has replaced it with the append time. */
+  /** The timestamp of the original message. Undefined if the dead-letter topic has replaced it with the append time. */
   readonly originalTimestamp: number | undefined
 }
 
@@ -65,13 +66,16 @@ export class DeadLetterLog {
     return new DeadLetterLog(parts, partition, logStart, end)
   }
 
-  /** Includes the messages that an open transaction holds back, so that a redrive does not report an empty topic. */
+  /**
+   * Counts the messages in a partition. It includes those that an open transaction holds back, so that a redrive does
+   * not report an empty topic.
+   */
   static async count(parts: RedriveParts, partition: PartitionInfo): Promise<number> {
     const { logStart, unread } = await parts.partitions.position(partition.groupId, 0, parts)
     return unread - erasedOf(partition).count(logStart)
   }
 
-  /** `next` is the offset at which the next read starts. */
+  /** Reads the messages from an offset on, without the erased ones. `next` is the offset at which the next read starts. */
   async read(
     offset: number,
     messagesMax: number,
@@ -109,8 +113,8 @@ export class DeadLetterLog {
    */
   async reappend({ partition, record, origin }: Letter): Promise<void> {
     const { timestamp, key, value, offset } = record
-    // The copy is written in a read manager's batch. The origin header prevents that from making a forged message
-    // trusted.
+    // The copy always gets an origin header, which is empty unless the message is a real dead letter. It is written in a
+    // read manager's batch, so a forged message would otherwise become trusted.
     const headers = [
       ...record.headers.filter((header) => !isBatchHeader(header) && header.key !== ORIGIN_HEADER),
       originHeader(origin === undefined ? '' : partitionName(origin.topic, origin.number)),
@@ -142,7 +146,7 @@ export class DeadLetterLog {
       return { letter, remove: () => this.trim(this.firstKept(offset + 1)) }
     const { featureLevel } = this.#parts.metadata.state.settings
     requireFeature(featureLevel, 'erasedMessages', `Removing any but the oldest message of ${name}`)
-    // An erasure can split one run into three.
+    // The limit must leave room for two more runs, because an erasure can split one run into three.
     const isFull = hasFeature(featureLevel, 'erasedRuns')
       ? this.#erased.runs.length + 2 > ERASED_RUNS_MAX
       : this.#erased.count(this.from) >= ERASED_MESSAGES_MAX
@@ -190,7 +194,7 @@ export class DeadLetterLog {
     }
   }
 
-  /** Skips the offsets that were removed individually. */
+  /** Returns the first offset at or after `from` that was not removed individually, or else `to`. */
   firstKept(from: number): number {
     return Math.min(this.#erased.firstKept(from), this.to)
   }
@@ -203,7 +207,10 @@ export class DeadLetterLog {
     )
   }
 
-  /** @param offsets only one without the feature `erasedRuns` */
+  /**
+   * Records the offsets as erased in the metadata, and waits until the partition's leader no longer serves the first.
+   * @param offsets only one without the feature `erasedRuns`
+   */
   async #erase(offsets: readonly number[], logStart: number): Promise<void> {
     const offset = offsets[0]!
     const { metadata, clock, timeoutMs } = this.#parts

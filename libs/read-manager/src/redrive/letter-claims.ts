@@ -3,15 +3,17 @@ import type { Letter } from './dead-letter-log.js'
 import type { RedriveParts } from './redrive-parts.js'
 
 /**
- * A claim is `lost` if its dead letter has been deleted or discarded, and a discard's also if a redrive has come first.
- * It is `contested` if another redrive is copying the dead letter to the other topic.
+ * The reasons for which a claim is denied. `lost`: the dead letter has been deleted or discarded, or, for a discard, a
+ * redrive has claimed it first. `contested`: one redrive would republish the dead letter, and another
+ * would requeue it.
  */
 const DENIALS = ['lost', 'contested'] as const
 type Denial = (typeof DENIALS)[number]
 
 /**
- * Claims dead letters for a discard, for a copy in their source topic, or for one at the end of their own topic. The metadata
- * decides, because a job is deleted with its group. Below feature level 10, every claim succeeds.
+ * Claims dead letters for a discard, for a copy in their source topic, or for a copy at the end of their own topic. The
+ * claims are stored in the metadata, because a claim on the job would be deleted with its group. Below feature level
+ * 10, every claim succeeds.
  * @returns the dead letters that were not claimed
  */
 export async function claimLetters(

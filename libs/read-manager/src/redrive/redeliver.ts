@@ -37,10 +37,10 @@ export async function redeliver(
 /** Returns the route of a dead letter whose job must not be redelivered, or else `undefined`. */
 function withheld(letter: Letter, outcome: ResolvedFailure | undefined): Route | undefined {
   if (outcome === 'discarded') return { letter, kind: 'remove' }
-  // If the dead letter is stored after all, its failure is restored.
+  // The dead letter is skipped rather than removed, because its failure is restored if it turns out to be stored after all.
   if (outcome === 'dropped')
     return skip(letter, 'OFFSET_OUT_OF_RANGE', 'was deleted, and its job is no longer failed.')
-  // Another seek can still pass the job, which then needs its dead letter.
+  // The dead letter stays during a replay, because another seek can still pass the job, which then needs it.
   if (outcome === 'replayed')
     return skip(
       letter,
@@ -50,7 +50,10 @@ function withheld(letter: Letter, outcome: ResolvedFailure | undefined): Route |
   return undefined
 }
 
-/** Claims each job first, so that either a discard or the copy wins. */
+/**
+ * Publishes the copies of the `republish` routes, and returns the routes taken. It claims each job first, so that a
+ * concurrent discard and the copy cannot both succeed.
+ */
 async function republish(
   parts: RedriveParts,
   router: RedriveRouter,
@@ -87,7 +90,7 @@ async function republish(
     else if (route.kind !== 'republish') taken.push(route)
     else taken.push(await publishCopy(parts, route, originals[i], outcomes))
   }
-  // A parked original would block its copy forever.
+  // The originals of the copies are unblocked, because a parked original would block its copy forever.
   const replaced = originals.filter((_, i) => taken[i]!.kind === 'republish')
   await resolveOriginals(
     parts,
@@ -97,7 +100,10 @@ async function republish(
   return taken
 }
 
-/** A stale dead letter is not republished, because its job has already been reopened. */
+/**
+ * Publishes the copy of one dead letter unless its job's state forbids that, and returns the route taken. A stale dead
+ * letter is not republished, because its job has already been reopened.
+ */
 async function publishCopy(
   parts: RedriveParts,
   route: Extract<Route, { kind: 'republish' }>,
@@ -128,7 +134,10 @@ export async function dropFailures(parts: RedriveParts, originals: readonly Orig
   }
 }
 
-/** Sends one request per consumer and partition. */
+/**
+ * Applies an action to the failed jobs of dead letters, and returns the outcome for each. It sends one request per
+ * consumer and partition.
+ */
 export async function resolveOriginals(
   parts: RedriveParts,
   action: ResolveFailuresRequest['action'],

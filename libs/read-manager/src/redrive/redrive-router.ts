@@ -30,7 +30,7 @@ export type Route = { readonly letter: Letter } & (
   | { readonly kind: 'reopen'; readonly original: Original }
   | { readonly kind: 'republish'; readonly target: PartitionInfo }
   | { readonly kind: 'remove' }
-  /** The error is built on demand, because only the first is reported and capturing a stack is costly. */
+  /** `reason` builds the error on demand, because only the first is reported, and capturing a stack is costly. */
   | { readonly kind: 'skip'; readonly reason: () => BrokerError }
 )
 
@@ -81,7 +81,8 @@ export class RedriveRouter {
           'INVALID_REQUEST',
           `is not a dead letter that Sluice wrote.${wrongTopicHint(this.#parts.metadata.state, partition.topic)}`,
         )
-    // Version 0.3.0 allowed this. Removing dead letters from such a topic would delete its other messages too.
+    // Version 0.3.0 allowed a topic to be its own dead-letter topic. Such a dead letter is rejected, because removing it
+    // would delete the topic's other messages too.
     if (origin.topic === partition.topic)
       return () =>
         problem(
@@ -114,7 +115,10 @@ export class RedriveRouter {
     return this.#republish(letter, letter.origin!).kind === 'republish'
   }
 
-  /** Republishes only if no other consumer would receive the copy, and otherwise skips. */
+  /**
+   * Returns the route of a dead letter whose original cannot be reopened. It is republished only if no other consumer
+   * would receive the copy, and is otherwise skipped.
+   */
   routeWithoutOriginal(letter: Letter): Route {
     const origin = letter.origin!
     const route = this.#republish(letter, origin)
@@ -131,7 +135,10 @@ export class RedriveRouter {
     return skip(letter, hasConsumer ? 'OFFSET_OUT_OF_RANGE' : 'CONSUMER_NOT_FOUND', text)
   }
 
-  /** A dead letter has the key and the headers of its original, so the filters of a split group's successors apply to it. */
+  /**
+   * Returns the consumer that has the dead letter's job now. If the group was split, the successors' filters decide.
+   * They apply to the dead letter, because it has the key and the headers of its original.
+   */
   #ownerOf({ origin, record }: Letter): ConsumerInfo | undefined {
     const { running, replaced } = ownersOf(this.#parts.metadata.state, origin!.topic, origin!.consumerId)
     const owners = [...running, ...replaced]
@@ -148,7 +155,7 @@ export class RedriveRouter {
     const topic = this.#parts.metadata.state.topic(origin.topic)
     if (topic === undefined)
       return skip(letter, 'TOPIC_NOT_FOUND', `came from topic ${origin.topic}, which does not exist.`)
-    // A check for a newer value would race with producers, so no copy of a key is safe.
+    // A message with a key is never republished to a compacted topic. A check for a newer value would race with producers.
     if (topic.settings.retentionByKey === true && letter.record.key !== null)
       return skip(
         letter,

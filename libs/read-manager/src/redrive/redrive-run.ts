@@ -12,9 +12,9 @@ import type { RedriveRouter, Route } from './redrive-router.js'
 export interface RedriveCounts {
   moved: number
   republished: number
-  /** Skipped messages stay in the dead-letter topic. */
+  /** The number of messages that could not be redriven, and stay in the dead-letter topic. */
   skipped: number
-  /** For the first skipped dead letter. */
+  /** Why the first skipped dead letter could not be redriven. */
   skipReason: BrokerError | undefined
 }
 
@@ -26,8 +26,9 @@ const MOVED_AT_ONCE = 100
 const SCANNED_AT_ONCE = 10_000
 
 /**
- * Executes one redrive request. A dead letter is removed from the dead-letter topic only after its original message is
- * available to the consumer again, or a copy is stored elsewhere.
+ * Executes one redrive request. It reads the dead letters in pages, has `RedriveRouter` choose the route of each, and
+ * then redelivers and removes them in steps, until it reaches the request's limit or its deadline. A dead letter is
+ * removed only after its original message is available to the consumer again, or a copy is stored elsewhere.
  */
 export class RedriveRun {
   readonly counts: RedriveCounts = { moved: 0, republished: 0, skipped: 0, skipReason: undefined }
@@ -45,7 +46,10 @@ export class RedriveRun {
     this.#task = new Task('redrive', { owner: request.topic })
   }
 
-  /** @throws BrokerError with the reason when it cannot be redriven */
+  /**
+   * Redrives the dead letter at an offset, or only counts it in a dry run.
+   * @throws BrokerError with the reason when it cannot be redriven
+   */
   async moveOne(log: DeadLetterLog, offset: number): Promise<void> {
     const { isDryRun } = this.#request
     const { letter, remove } = await log.find(offset)
@@ -132,7 +136,10 @@ export class RedriveRun {
     return this.#request.messagesMax - this.counts.moved
   }
 
-  /** If no message can be redriven, counts them all as skipped. */
+  /**
+   * Returns whether the partition has a message that can be redriven. If it has none, its messages are counted as
+   * skipped.
+   */
   async #hasMovable(log: DeadLetterLog): Promise<boolean> {
     let first: Route | undefined
     let count = 0
@@ -188,7 +195,10 @@ export class RedriveRun {
     if (waitMs > 0) await delay(waitMs)
   }
 
-  /** A dead letter belongs to the group that failed, to the one that has its job now, and to those that it replaced. */
+  /**
+   * Returns whether a dead letter belongs to the request's group, if it names one. A dead letter belongs to the group
+   * that failed, to the group that has its job now, and to the groups that this one replaced.
+   */
   #isSelected(letter: Letter): boolean {
     const { group } = this.#request
     if (group === undefined) return true

@@ -13,7 +13,7 @@ import { type RedriveCounts, RedriveRun } from './redrive-run.js'
 import { wrongTopicHint } from './wrong-topic-hint.js'
 
 interface Left {
-  /** The number of messages that are still in the dead-letter topic, or late on their way to it. */
+  /** The number of messages that are still in the dead-letter topic, plus the dead letters that are late in reaching it. */
   readonly left: number
 }
 
@@ -22,9 +22,10 @@ interface RedriveResult extends RedriveCounts, Left {
   readonly hint: string
 }
 
-/** How long an unreachable broker delays a redrive. */
+/** The timeout for counting late dead letters, which is how long an unreachable broker delays a redrive. */
 const COUNT_MS = 1000
 
+/** Serves the requests that redrive or discard the messages of a dead-letter topic. */
 export class Redrive {
   readonly #parts: RedriveParts
 
@@ -76,7 +77,8 @@ export class Redrive {
       if (outcome === 'claimed') throw new JobClaimed()
       const jobless = original === undefined ? [letter] : []
       const lost = await claimLetters(this.#parts, jobless, 'discard')
-      // A claim must not outlast the last chance to complete its redrive.
+      // A lost claim rejects the discard only while the dead letter can be republished. Otherwise no redrive could complete,
+      // and its claim would keep the dead letter forever.
       if (lost.size > 0 && router.canRepublish(letter))
         throw new BrokerError(
           'OFFSET_OUT_OF_RANGE',
@@ -94,7 +96,7 @@ export class Redrive {
     return { left: await this.#count(request.topic) }
   }
 
-  /** Counts the failed jobs whose dead letters are late. */
+  /** Counts the failed jobs whose dead letters are late in reaching the topic. */
   async #countUnmoved({ topic, group }: RedriveRequest): Promise<number> {
     const { metadata, leaseClient } = this.#parts
     if (!hasFeature(metadata.state.settings.featureLevel, 'earlyFailures')) return 0
@@ -106,7 +108,7 @@ export class Redrive {
     return ids.length === 0 ? 0 : leaseClient.countUnmoved(ids, { timeoutMs: COUNT_MS })
   }
 
-  /** Also refreshes the metadata, on which the routing relies. */
+  /** Returns the topic's partitions. It also refreshes the metadata, on which the routing relies. */
   async #currentPartitions(topic: TopicName): Promise<readonly PartitionInfo[]> {
     const partitions = await this.#parts.directory.freshPartitions(topic)
     if (partitions.length === 0) throw topicNotFound(topic, 'topic')

@@ -2,7 +2,10 @@ import { dropFailures, resolveOriginals } from '../redeliver.js'
 import type { RedriveParts } from '../redrive-parts.js'
 import type { Original } from '../redrive-router.js'
 
-/** Discards a dead letter below the feature `recordedDiscards`, where it would restore a failure that had ended first. */
+/**
+ * Discards a dead letter below the feature `recordedDiscards`. It removes the dead letter before it ends the job's
+ * failure, because a dead letter that is still stored would restore that failure.
+ */
 export async function discardLetterFirst(
   parts: RedriveParts,
   originals: readonly Original[],

@@ -75,7 +75,7 @@ export class OutcomeRetention {
     for (const [consumerId, { at }] of this.#evictions)
       if (this.#parts.now() - at > REPORTED_MS) this.#evictions.delete(consumerId)
     if (this.#holders.size === 0) return
-    this.#releaseRecent()
+    this.#freeRecent()
     const shares = this.#shares()
     const task = new Task('retention of job outcomes', { signal })
     for (const replica of this.#holders)
@@ -89,11 +89,11 @@ export class OutcomeRetention {
   }
 
   /** The other half of the memory is for unflushed outcomes. */
-  #releaseRecent(): void {
+  #freeRecent(): void {
     const recents = [...this.#holders].flatMap(({ committed }) => committed.recentOutcomes ?? [])
     const sizes = recents.flatMap((recent) => Array.from(recent.all(), ({ flushedBytes }) => flushedBytes))
     const bytesMax = fairShare(sizes, this.#parts.memoryBytesMax / 2)
-    if (bytesMax < Infinity) for (const recent of recents) recent.release(bytesMax)
+    if (bytesMax < Infinity) for (const recent of recents) recent.freeFlushed(bytesMax)
   }
 
   #shares(): Shares {

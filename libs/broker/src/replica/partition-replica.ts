@@ -419,7 +419,7 @@ export class PartitionReplica implements StateMachine {
     this.#limits.recent.enforce()
     const { recentOutcomes, jobConsumers } = this.#state
     recentOutcomes?.flushed()
-    recentOutcomes?.release(this.isLeading && jobConsumers.size > 0 ? RECENT_OUTCOME_BYTES_MAX : 0)
+    recentOutcomes?.freeFlushed(this.isLeading && jobConsumers.size > 0 ? RECENT_OUTCOME_BYTES_MAX : 0)
     this.#reportOutcomes()
   }
 

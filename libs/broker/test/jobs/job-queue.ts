@@ -171,7 +171,7 @@ export class JobQueue {
   /** Flushes, and leaves no outcome in memory. */
   async store(): Promise<void> {
     await this.#partition.flushed()
-    this.#partition.replica.committed.recentOutcomes?.release(0)
+    this.#partition.replica.committed.recentOutcomes?.freeFlushed(0)
   }
 
   async restart(limits = LIMITS): Promise<void> {

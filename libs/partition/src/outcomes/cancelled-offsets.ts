@@ -3,7 +3,10 @@ import { type OutcomePage, PAGE_OFFSETS, pageStartOf } from '../consumer/outcome
 import { PairTree } from '../consumer/pair-tree.js'
 import { bitCountOf, bitsWithin, lowestBitOf } from './page-bits.js'
 
-/** Bit n stands for the offset `from + n`. At least one is set. */
+/**
+ * The cancelled offsets among `PAGE_OFFSETS` consecutive ones. Bit n stands for the offset `from + n`, and at least one
+ * is set.
+ */
 interface Page {
   readonly from: number
   readonly bits: number
@@ -20,7 +23,10 @@ const EXTENTS = new OffsetExtents<Page>(({ from, bits }) => ({
 export class CancelledOffsets {
   readonly #pages: PairTree<Page>
   #pageCount: number
-  /** `undefined` if all pages must be written. */
+  /**
+   * The first offsets of the pages that have changed since the last `takeChanges`, or `undefined` if all pages must be
+   * written.
+   */
   #changed: Set<number> | undefined
 
   /** Copies `source` in constant time. */
@@ -98,7 +104,10 @@ export class CancelledOffsets {
     return this.#pages.collect(0, Infinity).map(({ from, bits }) => ({ from, text: String(bits) }))
   }
 
-  /** The first call returns all pages. */
+  /**
+   * Returns the pages that have changed since the last call. A deleted page has an empty text. The first call returns
+   * all pages.
+   */
   takeChanges(): readonly OutcomePage[] {
     const changed = this.#changed
     this.#changed = new Set()

@@ -2,11 +2,11 @@ import { type MarkBits, PAGE_OFFSETS, pageStartOf } from '../consumer/outcome-li
 import { PairTree } from '../consumer/pair-tree.js'
 import { bitCountOf, bitsWithin, lowestBitOf } from './page-bits.js'
 
-/** Part of the stored format. */
+/** The marks that a failed job can get. Their names are part of the stored format. */
 export const FAILURE_MARKS = ['discarded', 'dropped', 'claimed'] as const satisfies (keyof MarkBits)[]
 export type FailureMark = (typeof FAILURE_MARKS)[number]
 
-/** At least one bit is set. */
+/** The marks of `PAGE_OFFSETS` consecutive offsets from `from` on. At least one bit is set. */
 export interface MarkPage extends MarkBits {
   readonly from: number
 }
@@ -17,7 +17,10 @@ const NONE: MarkBits = { discarded: 0, dropped: 0, claimed: 0 }
 export class FailureMarks {
   readonly #pages: PairTree<MarkPage>
   #pageCount: number
-  /** `undefined` if all pages must be written. */
+  /**
+   * The first offsets of the pages that have changed since the last `takeChanges`, or `undefined` if all pages must be
+   * written.
+   */
   #changed: Set<number> | undefined
 
   /** Copies `source` in constant time. */

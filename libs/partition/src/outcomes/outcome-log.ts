@@ -18,7 +18,10 @@ import {
 } from './outcome-window.js'
 import type { TrackedOutcomes } from './tracked-outcomes.js'
 
-/** Beyond this, the lowest ranges are replaced by raising `knownFrom`. It must be the same on every replica. */
+/**
+ * The most `skipped` ranges that a summary keeps. Beyond it, `knownFrom` rises past the lowest ones instead. It must be
+ * the same on every replica.
+ */
 const SKIPPED_RANGES_MAX = 64
 
 /** The outcomes that a seek drops, whether or not it clears cancellations. */
@@ -29,7 +32,10 @@ export interface OutcomeSummary extends OutcomeWindow {
   /** The sequence number after the latest removal, or 0. */
   readonly removedTo: OutcomeSequence
   readonly segments: Readonly<Record<FinalState, readonly Segment[]>>
-  /** The jobs in these ranges have no known ending, unless they have an outcome. Disjoint, and in ascending order. */
+  /**
+   * The ranges of jobs that a seek passed unfinished, or whose outcomes were dropped. Those jobs have no known ending,
+   * unless they have an outcome. The ranges are disjoint, and in ascending order.
+   */
   readonly skipped: readonly OffsetRange[]
   /** Cancellations before this offset were forgotten while their messages were stored. */
   readonly forgottenTo: number
@@ -50,8 +56,12 @@ const EMPTY: OutcomeSummary = {
 }
 
 /**
- * The replicated state of one consumer's outcomes in one partition (ADR 52). It numbers each outcome and removal, hands
- * it over for storage, and keeps only a summary, the cancelled offsets and the failure marks. Nothing in it depends on flushes.
+ * The replicated state of one consumer's outcomes in one partition (ADR 52).
+ *
+ * The log does not hold the outcomes themselves. It gives each outcome and each removal the next sequence number, and
+ * passes it to `record`, from where a flush stores it. It keeps only a summary, the cancelled offsets and the failure
+ * marks. The summary groups the outcomes of each final state into segments, which tell where outcomes may be, and
+ * expire as a whole. Nothing in the log depends on flushes, so it is the same on every replica.
  * `docs/internals/jobs.md` defines its watermarks.
  */
 export class OutcomeLog implements TrackedOutcomes {
@@ -60,7 +70,7 @@ export class OutcomeLog implements TrackedOutcomes {
   readonly #cancelled: CancelledOffsets
   #summary: OutcomeSummary
   #knownFrom: number
-  /** The cursor has not passed the cancelled offsets from here on. */
+  /** The offset from which on the cursor has yet to pass the cancelled offsets. */
   #aheadFrom: number
   #aheadCount: number
 
@@ -154,11 +164,12 @@ export class OutcomeLog implements TrackedOutcomes {
     this.#knownFrom = Math.max(this.#knownFrom, offset)
   }
 
-  /** The offset must not have an outcome yet, unless a seek has kept it. */
+  /** Numbers and records an outcome. Its offset must not have an outcome yet, unless a seek has kept that one. */
   add(outcome: JobOutcome, isAhead = false): void {
-    // The database may have outcomes of a deleted consumer with this id.
+    // A new log begins by removing everything, because the database may have outcomes of a deleted consumer with this id.
     if (this.#summary.next === 0) this.#remove(0, Infinity, FINAL_STATES)
-    // Another leader may still have had a message that was compacted, and delivered it.
+    // An outcome that a seek has kept is replaced. Its job can run again, because another leader may still have had the
+    // compacted message, and delivered it.
     else if (outcome.offset < this.#summary.keptTo) {
       this.#remove(outcome.offset, outcome.offset + 1, FINAL_STATES)
       this.#clearEnding(outcome.offset)
@@ -236,7 +247,10 @@ export class OutcomeLog implements TrackedOutcomes {
     this.#skip([[offset, offset + 1]])
   }
 
-  /** Any mark but `claimed` makes a finished job `unknown`. A cancelled or discarded job does not change. */
+  /**
+   * Marks a failed job. Any mark but `claimed` also removes its outcome, which makes it `unknown`. A job that is
+   * cancelled or already discarded does not change.
+   */
   mark(offset: number, mark: FailureMark): void {
     if (this.#cancelled.next(offset) === offset || this.marks?.has(offset, 'discarded') === true) return
     if (mark !== 'claimed') this.remove(offset)
@@ -267,7 +281,7 @@ export class OutcomeLog implements TrackedOutcomes {
   expire(state: FinalState, before: OutcomeSequence): void {
     const { segments, keptFrom, next } = this.#summary
     const kept = segments[state].filter(({ firstSequence }) => firstSequence >= before)
-    // A forgotten failure must not look like an ordinary ack.
+    // `knownFrom` rises past the expired offsets, because a forgotten failure would otherwise look like an ordinary ack.
     if (state !== 'cancelled')
       for (const { firstSequence, to } of segments[state]) if (firstSequence < before) this.raiseKnownFrom(to)
     this.#summary = {
@@ -277,7 +291,10 @@ export class OutcomeLog implements TrackedOutcomes {
     }
   }
 
-  /** @param before must not be after the cursor */
+  /**
+   * Forgets the cancelled offsets below `before`, which makes their jobs `unknown`.
+   * @param before must not be after the cursor
+   */
   forgetCancelled(before: number, logStart: number): void {
     this.#pages.deleteCancelled(0, before)
     this.raiseKnownFrom(before)
@@ -312,7 +329,7 @@ export class OutcomeLog implements TrackedOutcomes {
       forgottenTo: Math.min(forgottenTo, offset),
       keptTo: Math.max(Math.min(keptTo, offset), gapsEnd),
     }
-    // Passing the gaps would raise it too.
+    // `knownFrom` rises to the end of the gaps now, as it would when the cursor passes them.
     this.#knownFrom = Math.max(Math.min(this.#knownFrom, offset), gapsEnd)
     this.#skip([...skipped, ...unfinished].map(([from, to]) => [from, Math.min(to, offset)]))
     if (clearsCancellations) this.#pages.deleteCancelled(offset, Infinity)
@@ -393,7 +410,10 @@ export class OutcomeLog implements TrackedOutcomes {
     this.#record({ sequence, from, to, states, ...(gaps && { gaps }) })
   }
 
-  /** A claim stays, because its redrive may still publish the copy. */
+  /**
+   * Removes the marks `discarded` and `dropped` of an offset. A claim stays, because its redrive may still publish the
+   * copy.
+   */
   #clearEnding(offset: number): void {
     if (this.marks?.hasEnded(offset) === true) this.#deleteMarks(offset, offset + 1, ['discarded', 'dropped'])
   }

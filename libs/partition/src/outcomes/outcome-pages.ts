@@ -6,7 +6,7 @@ import { FailureMarks } from './failure-marks.js'
 export class OutcomePages {
   readonly #cancelled: CancelledOffsets
   #marks: FailureMarks | undefined
-  /** The pages that have both. */
+  /** The number of pages that have both cancelled offsets and marks, which `count` must not count twice. */
   #sharedCount: number
 
   /** Copies `source` in constant time. */
@@ -16,12 +16,12 @@ export class OutcomePages {
     this.#sharedCount = source ? source.#sharedCount : 0
   }
 
-  /** Only this class may change them, and the marks. */
+  /** The cancelled offsets. Only this class may change them or the marks, because it counts the pages that they share. */
   get cancelled(): CancelledOffsets {
     return this.#cancelled
   }
 
-  /** `undefined` until the first mark. */
+  /** The failure marks, or `undefined` until the first mark. */
   get marks(): FailureMarks | undefined {
     return this.#marks
   }
@@ -38,7 +38,10 @@ export class OutcomePages {
     this.#change(from, to, () => this.#cancelled.delete(from, to))
   }
 
-  /** @param change must change only the pages that overlap [from, to) */
+  /**
+   * Applies a change to the failure marks.
+   * @param change must change only the pages that overlap [from, to)
+   */
   changeMarks(from: number, to: number, change: (marks: FailureMarks) => void): void {
     const marks = (this.#marks ??= new FailureMarks())
     this.#change(from, to, () => change(marks))
@@ -55,7 +58,7 @@ export class OutcomePages {
     return this.#join(this.#cancelled.pages(), marked)
   }
 
-  /** The first call returns all pages. */
+  /** Returns the pages that have changed since the last call. The first call returns all pages. */
   takeChanges(): readonly OutcomePage[] {
     return this.#join(this.#cancelled.takeChanges(), this.#marks?.takeChanges())
   }

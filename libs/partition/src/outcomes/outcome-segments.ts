@@ -1,9 +1,9 @@
 import type { OutcomeSequence } from '@sluice/domain'
 import type { LoggedOutcome } from '../consumer/outcome-line.js'
 
-/** Like the following limits, it must be the same on every replica. */
+/** The most segments of one final state. Like the following limits, it must be the same on every replica. */
 const SEGMENTS_MAX = 64
-/** The newest segment takes outcomes until it reaches either limit. */
+/** The time span and the size at which the newest segment stops taking outcomes. Either limit suffices. */
 const OPEN_MS_MAX = 1000
 const OPEN_BYTES_MAX = 256 * 1024
 const REBUILT_SEQUENCES = 256
@@ -11,12 +11,12 @@ const REBUILT_SEQUENCES = 256
 /** Summarises outcomes with consecutive sequence numbers. They expire together. */
 export interface Segment {
   readonly firstSequence: OutcomeSequence
-  /** All offsets are in [from, to). */
+  /** The offsets of all the segment's outcomes are in [from, to). */
   readonly from: number
   readonly to: number
   readonly oldestAt: number
   readonly newestAt: number
-  /** Includes outcomes that were removed singly, or with a part of the segment. */
+  /** The stored size of the outcomes. It does not fall when a single outcome or a part of the segment is removed. */
   readonly bytes: number
 }
 
@@ -48,7 +48,7 @@ export class RebuiltSegments {
       )
   }
 
-  /** Oldest first. */
+  /** Returns the segments, oldest first. */
   all(): readonly Segment[] {
     return [...this.#byRange.values()].sort((a, b) => a.firstSequence - b.firstSequence).reduce(appended, [])
   }

@@ -1,13 +1,16 @@
 import type { OutcomeSequence } from '@sluice/domain'
 import type { JobOutcome, LoggedOutcome } from '../consumer/outcome-line.js'
 
-/** Each is stored and expires separately, so that results cannot displace failures. */
+/**
+ * The states in which a job can end. The outcomes of each are stored and expire separately, so that results cannot
+ * displace failures.
+ */
 export const FINAL_STATES = ['completed', 'failed', 'cancelled'] as const
 export type FinalState = (typeof FINAL_STATES)[number]
 
-/** The sequence numbers that a consumer's outcomes have at one point of its `OutcomeLog`. */
+/** The range of sequence numbers in which a consumer's outcomes are valid, at one point of its `OutcomeLog`. */
 export interface OutcomeWindow {
-  /** The outcomes with lower sequence numbers have expired. */
+  /** For each final state, the sequence number below which its outcomes have expired. */
   readonly keptFrom: Readonly<Record<FinalState, OutcomeSequence>>
   readonly next: OutcomeSequence
 }
@@ -18,7 +21,10 @@ export type OffsetRange = readonly [from: number, to: number]
 export interface OutcomeRemoval {
   readonly sequence: OutcomeSequence
   readonly from: number
-  /** In an `OutcomeLog`, it is `from + 1` or infinity. A removal of one offset covers all states. */
+  /**
+   * The end of the range. In an `OutcomeLog`, it is `from + 1` or infinity, and a removal of one offset covers all
+   * states.
+   */
   readonly to: number
   readonly states: readonly FinalState[]
   /** The outcomes in these parts of [from, to) stay. Disjoint, and in ascending order. */
@@ -32,7 +38,7 @@ export interface OutcomeDelta {
   readonly consumerId: number
   readonly removals: readonly OutcomeRemoval[]
   readonly added: readonly LoggedOutcome[]
-  /** Present if outcomes have expired. */
+  /** The new `keptFrom`, if outcomes have expired since the previous flush. */
   readonly keptFrom?: OutcomeWindow['keptFrom']
 }
 
@@ -71,7 +77,7 @@ function contains(ranges: readonly OffsetRange[], offset: number): boolean {
   return low < ranges.length && ranges[low]![0] <= offset
 }
 
-/** Estimates the size on disk. It must be the same on every replica. */
+/** Estimates an outcome's size on disk. The estimate must be the same on every replica. */
 export function storedSizeOf({ text, worker, progress, lastError = '' }: JobOutcome): number {
   return 100 + Buffer.byteLength(text) + worker.length + progress.length + lastError.length
 }

@@ -24,7 +24,10 @@ export class PartitionOutcomes {
     return this.#byConsumer.values()
   }
 
-  /** @param keptFrom present if outcomes have expired */
+  /**
+   * Records the changes that one operation has made to a consumer's outcomes.
+   * @param keptFrom the new watermarks, if outcomes have expired
+   */
   add(consumerId: number, changes: readonly OutcomeChange[], keptFrom: OutcomeDelta['keptFrom']): void {
     const recent = this.#byConsumer.get(consumerId) ?? new RecentOutcomes()
     this.#byConsumer.set(consumerId, recent)
@@ -49,10 +52,13 @@ export class PartitionOutcomes {
     for (const recent of this.#byConsumer.values()) recent.flushed()
   }
 
-  /** @param bytesMax the flushed changes that each consumer may keep */
-  release(bytesMax: number): void {
+  /**
+   * Frees the oldest flushed changes of every consumer.
+   * @param bytesMax the size of the flushed changes that each consumer may keep
+   */
+  freeFlushed(bytesMax: number): void {
     for (const [consumerId, recent] of this.#byConsumer) {
-      recent.release(bytesMax)
+      recent.freeFlushed(bytesMax)
       if (recent.isEmpty) this.#byConsumer.delete(consumerId)
     }
   }

@@ -35,14 +35,17 @@ const EXTENTS = new OffsetExtents<OutcomeChange>((change) => ({
 /**
  * The newest changes of one consumer's `OutcomeLog` on one replica: all that are not flushed, and some that are. They
  * override the database. How many there are differs between replicas, so the state machine never reads them.
+ *
+ * A change is _pending_ until `drain` hands it to a flush, then _flushing_, and _flushed_ once the database has it.
+ * Only flushed changes can be freed.
  */
 export class RecentOutcomes {
-  /** Oldest first. */
+  /** The changes in the order of their sequence numbers. The first `#drainedCount` are flushing or flushed. */
   #changes: OutcomeChange[] = []
   #drainedCount = 0
   /** The newest outcome or single removal of each offset. */
   readonly #byOffset = new PairTree<OutcomeChange>()
-  /** The removals of all offsets from one on. */
+  /** The removals that have no end, such as those of a seek. Each covers all offsets from its `from` on. */
   readonly #cuts: OutcomeRemoval[] = []
   #keptFrom: OutcomeWindow['keptFrom'] | undefined
   readonly #bytes = { pending: 0, flushing: 0, flushed: 0 }
@@ -64,12 +67,15 @@ export class RecentOutcomes {
     return this.#changes.length === 0 && this.#keptFrom === undefined
   }
 
-  /** The sequence number from which on every change is here, unless there is none. */
+  /** The sequence number of the oldest change here, if there is one. Every later change is here too. */
   get firstSequence(): OutcomeSequence | undefined {
     return this.#changes[0]?.sequence
   }
 
-  /** Returns `undefined` if the database decides, unless `hides` is true for the outcome that it has. */
+  /**
+   * Returns the newest outcome of an offset, or `removed`. With `undefined`, the outcome in the database applies,
+   * unless `hides` is true for it.
+   */
   at(offset: number): LoggedOutcome | 'removed' | undefined {
     const change = this.#byOffset.get(offset, 0)
     if (change === undefined) return undefined
@@ -121,7 +127,7 @@ export class RecentOutcomes {
   }
 
   /** Frees the oldest flushed changes, until at most `bytesMax` of them are left. */
-  release(bytesMax: number): void {
+  freeFlushed(bytesMax: number): void {
     let count = 0
     for (; this.#bytes.flushed > bytesMax; count++) {
       const change = this.#changes[count]!

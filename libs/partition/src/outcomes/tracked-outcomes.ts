@@ -24,7 +24,10 @@ export interface TrackedOutcomes {
   /** Records that the cursor has passed the next cancelled offset. */
   pass(offset: number): void
 
-  /** @param isAhead true for a cancelled job that the cursor has not passed */
+  /**
+   * Records how a job has ended.
+   * @param isAhead true for a cancelled job that the cursor has not passed
+   */
   add(outcome: JobOutcome, isAhead?: boolean): void
   /** Removes the outcome of a job before the cursor that will run again. */
   remove(offset: number): void
@@ -35,7 +38,7 @@ export interface TrackedOutcomes {
   takeChanges(): readonly OutcomePage[]
 
   /**
-   * Takes constant time.
+   * Returns an independent copy, in constant time.
    * @param record receives the changes of the copy that are stored apart from its pages
    */
   copy(record: (change: OutcomeChange) => void): TrackedOutcomes

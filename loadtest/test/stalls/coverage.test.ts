@@ -37,7 +37,7 @@ const declared = [...Object.keys(API), ...KAFKA_APIS.map(({ name }) => `Kafka ${
 const covered = CASES.flatMap(({ covers }) => covers)
 
 test('the stall test has a case for every HTTP operation, Kafka API and background task, or says why not', () => {
-  // See "Add a case to the stall test" in docs/internals/recipes.md.
+  // See "Add a case to the event-loop stall test" in docs/internals/recipes.md.
   expect(declared.filter((name) => !covered.includes(name) && !(name in EXEMPTIONS))).toEqual([])
 })
 

@@ -175,8 +175,4 @@ export { PRIORITY_SPANS_MAX, PrioritySpans } from './priority-spans.js'
 export { withCancellations, withoutLeases, withUnknownEndings } from './lost-state.js'
 export { type JobRows, RebuiltCursor } from './rebuilt-cursor.js'
 export { isInSpans, type OffsetSpan } from './offset-span.js'
-export {
-  releasedCancellations,
-  releaseOperationsOf,
-  withCancelledJobs,
-} from './consumer/released-cancellations.js'
+export { dueBatchOperationsOf, dueCancellations, withCancelledJobs } from './consumer/due-cancellations.js'

@@ -26,7 +26,7 @@ import type { LostOffsets } from './dedup/lost-offsets.js'
 import { ConsumerLeases } from './consumer/consumer-leases.js'
 import { LEASES } from './entries/lease-entry.js'
 import { PartitionConsumers } from './consumer/partition-consumers.js'
-import { releaseOperationsOf } from './consumer/released-cancellations.js'
+import { dueBatchOperationsOf } from './consumer/due-cancellations.js'
 import { advanceSequence, producerToEvict, REMEMBERED_PRODUCERS_MAX } from './dedup/producer-sequence.js'
 import type { OffsetSpan } from './offset-span.js'
 import type { PartitionOutcomes } from './outcomes/partition-outcomes.js'
@@ -487,7 +487,7 @@ export class PartitionState {
       const source = sourcePositionOf(bytes)
       if (source === undefined) return batch
       this.sources.set({ ...source, baseOffset: header.baseOffset })
-      for (const operation of releaseOperationsOf(bytes)) {
+      for (const operation of dueBatchOperationsOf(bytes)) {
         this.#consumers.hasLeaseRows = true
         this.#move(operation)
       }

@@ -15,11 +15,11 @@ import type { MetadataSnapshot } from '@sluice/metadata'
 import {
   abortOpenTransactions,
   DedupKeys,
+  dueCancellations,
   isInSpans,
   type OffsetSpan,
   type PartitionSnapshot,
   PrioritySpans,
-  releasedCancellations,
   type StoredBatch,
   withCancelledJobs,
 } from '@sluice/partition'
@@ -105,7 +105,7 @@ export async function withLateCancellations(
     return state
   const late = []
   for await (const batch of (await open()).batches)
-    for (const job of releasedCancellations(batch))
+    for (const job of dueCancellations(batch))
       if (from <= job.offset && job.offset < state.nextOffset && hasConsumer(job.consumerId)) late.push(job)
   return { ...state, cursors: withCancelledJobs(state.cursors, late, state.logStart) }
 }

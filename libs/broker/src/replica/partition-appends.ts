@@ -29,6 +29,7 @@ import {
 import { invariant, systemRandom } from '@sluice/foundation'
 import {
   batchOf,
+  dueBatchOperationsOf,
   encodeAdvanceSource,
   encodeAppend,
   encodeAppendInPlace,
@@ -38,7 +39,6 @@ import {
   type JobTicket,
   type LeaderProjection,
   markPrioritised,
-  releaseOperationsOf,
   SOURCES_MAX,
   type StrictSequence,
   unpackIds,
@@ -159,7 +159,7 @@ export class PartitionAppends {
     if (hasPriority) projection.prioritised(plan.baseOffset)
     if (source !== undefined) {
       projection.sourceChanged(index, source.id, { ...source, baseOffset: plan.baseOffset })
-      const operations = releaseOperationsOf(logged)
+      const operations = dueBatchOperationsOf(logged)
       if (operations.length > 0) projection.moved(index, operations)
     }
     projection.keepBatch(plan.baseOffset, logged)

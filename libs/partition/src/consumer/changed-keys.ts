@@ -1,11 +1,14 @@
-/** Above this, the reader has probably lost its leadership, and recording stops. */
+/** The most keys that are recorded. Above it, the reader has probably lost its leadership, so recording stops. */
 const KEYS_MAX = 100_000
 
-/** Records for one reader which keys' leases have changed. All copies of a lease index share one. */
+/**
+ * Records which keys' leases have changed, for one reader: the leader's `KeyRotation`. All copies of a lease index
+ * share one instance.
+ */
 export class ChangedKeys {
   #reader: symbol | undefined
   #keys: Set<number> | undefined
-  /** One operation changes the same key several times in a row. */
+  /** The key that was added last. It saves a lookup, because one operation changes the same key several times in a row. */
   #newest: number | undefined
 
   add(key: number | undefined): void {

@@ -2,7 +2,10 @@ import { hashValue } from '@sluice/foundation'
 import type { Consumer } from './consumer.js'
 import type { Lease } from './lease.js'
 
-/** Yields nothing for a blank consumer, because that is not stored. */
+/**
+ * Yields hashes of the consumers' replicated state, with which replicas are compared. A blank consumer yields nothing,
+ * because it is not stored.
+ */
 export function* consumerHashes(consumers: readonly Consumer[], logStart: number): Generator<number> {
   for (const { row, table } of consumers) {
     const seed = hashValue(row.consumerId)
@@ -13,7 +16,7 @@ export function* consumerHashes(consumers: readonly Consumer[], logStart: number
       yield hashValue({ skipped, reports, lastAcked }, seed)
     yield* messageHashes(index.startingAt(0), seed)
     if (outcomes === undefined) continue
-    // Loading may raise `knownFrom` to the log start offset.
+    // `knownFrom` is hashed as at least the log start offset, because loading may raise it to that.
     const knownFrom = Math.max(outcomes.knownFrom, logStart)
     yield hashValue({ ...outcomeLog?.summary, revoked: undefined, knownFrom }, seed)
     yield* messageHashes(outcomeLog?.revoked ?? [], hashValue('revoked', seed))

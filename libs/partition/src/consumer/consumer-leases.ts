@@ -16,24 +16,30 @@ import {
 } from './lease.js'
 import type { PriorityIndex } from './priority-index.js'
 
-/** Per consumer and partition. Below feature level 5, it counts all unacknowledged messages, not only leased ones. */
+/**
+ * The most messages that one consumer may have leased in one partition. Below feature level 5, the limit counts all
+ * unacknowledged messages.
+ */
 export const LEASED_MESSAGES_MAX = 10_000
 /**
- * At this size in one partition, a consumer receives no new messages. That is about 250,000 messages in backoff, or 6
- * million that are blocked by their key.
+ * The size of one consumer's leases in one partition at which it receives no new messages. That is about 250,000
+ * messages in backoff, or 6 million that are blocked by their key.
  */
 export const CONSUMER_LEASE_BYTES_MAX = 64 * 1024 * 1024
-/** At this total size, each consumer is limited to `LEASED_MESSAGES_MAX` unacknowledged messages. */
+/**
+ * The size of all leases in one partition at which each consumer is limited to `LEASED_MESSAGES_MAX` unacknowledged
+ * messages.
+ */
 export const PARTITION_LEASE_BYTES_MAX = 160 * 1024 * 1024
 
 const EMPTY = new LeaseTable()
 
 /** Consecutive messages that can be leased together. */
 export interface Available {
-  /** At or after the end of the partition if no message is available. */
+  /** The first offset. It is at or after the end of the partition if no message is available. */
   readonly from: number
   readonly to: number
-  /** `undefined` for messages that the consumer has not reached before. */
+  /** The messages' earlier attempts, or `undefined` if the consumer has not reached them before. */
   readonly earlier: DeliveryHistory | undefined
 }
 
@@ -91,7 +97,7 @@ export class ConsumerLeases {
     return this.#table.outcomeLog
   }
 
-  /** `isKnown` is true from this offset on, except for the jobs whose failures are marked as ended. */
+  /** The offset from which on `isKnown` is true, except for the jobs whose failures are marked as ended. */
   get knownFrom(): number {
     const { outcomes, outcomeLog } = this.#table
     return Math.max(outcomes?.knownFrom ?? Infinity, outcomeLog?.summary.skipped.at(-1)?.[1] ?? 0)
@@ -183,7 +189,10 @@ export class ConsumerLeases {
     return priorities?.isEmpty === false ? priorities : undefined
   }
 
-  /** Like `room`, for the first delivery of jobs that wait by priority. Those must not count, or a full table would never drain. */
+  /**
+   * How many jobs that wait by priority the consumer may lease for the first time. Unlike `room`, it does not count the
+   * waiting jobs, or a full table would never drain.
+   */
   get roomForPrioritised(): number {
     const { leased, bytes, 'backing-off': backingOff } = this.counts
     const isFull =
@@ -203,8 +212,8 @@ export class ConsumerLeases {
   }
 
   /**
-   * Returns the oldest messages at or after `offset` that can be leased: redeliveries first, then new messages. With
-   * `priorities`, the result only shows whether any can be leased.
+   * Returns the oldest messages at or after `offset` that can be leased: redeliveries first, then new messages. While
+   * jobs wait by priority, the result only shows whether any can be leased, and need not be the most urgent.
    */
   next(offset = 0): Available {
     const start = Math.max(offset, this.#parts.logStart)
@@ -251,7 +260,7 @@ export class ConsumerLeases {
     return lease !== undefined && isExpired(lease.until, this.now) ? availableOf(lease) : undefined
   }
 
-  /** Scans every lease if any is parked. */
+  /** Returns the parked leases. If there are any, it scans every lease. */
   parked(): readonly LeaseRange[] {
     if (this.counts.parked === 0) return []
     return this.#index.within(0, Infinity).flatMap((lease) => (lease.state === 'parked' ? [lease] : []))

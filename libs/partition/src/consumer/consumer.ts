@@ -23,7 +23,14 @@ export interface ConsumerOutcome extends Omit<CursorOutcome, 'row'> {
   readonly finished?: readonly LeasedMessages[]
 }
 
-/** One consumer's cursor and leases in one partition. */
+/**
+ * One consumer's cursor and leases in one partition.
+ *
+ * `apply` is the consumer's part of the replicated state machine. It passes cursor operations to `moveCursor`, and
+ * lease operations to the `LeaseTable`, which it creates at the first one. An operation that passes new messages takes
+ * effect only if they begin exactly at the cursor, so a stale proposal changes nothing. The cursor then moves on past
+ * any cancelled jobs that come next.
+ */
 export class Consumer {
   #row: CursorRow
   #table: LeaseTable | undefined
@@ -41,7 +48,7 @@ export class Consumer {
     return this.#table
   }
 
-  /** Takes constant time. */
+  /** Returns an independent copy, in constant time. */
   copy(): Consumer {
     return new Consumer(this.#row, this.#table && new LeaseTable(this.#table))
   }
@@ -142,7 +149,8 @@ export class Consumer {
         else for (const backlog of operation.keys) table.block(backlog)
         if (operation.kind === 'set-aside' && operation.ignoresDeadline === true)
           table.ignoreDeadline(from, operation.key)
-        // Offsets that compaction has removed can be left out.
+        // The operation can leave out offsets that compaction has removed. `knownFrom` then rises, so that they do not look
+        // like acked jobs.
         if (
           operation.kind === 'block' &&
           operation.keys.reduce((sum, { offsets }) => sum + offsets.length, 0) < to - from

@@ -11,7 +11,7 @@ export type FirstCursorOperation =
       readonly requestId: string
       readonly from: number
       readonly to: number
-      /** The attempt of the request that sends the messages to the client. */
+      /** The number of the request's attempt that sends the messages to the client. */
       readonly attempt: number
     }
   /** Hands a request's messages over to its retry. */
@@ -21,7 +21,7 @@ export type FirstCursorOperation =
       readonly requestId: string
       readonly attempt: number
     }
-  /** The request's messages from offset `from` on never reached the client. */
+  /** Requeues the request's messages from offset `from` on, because they never reached the client. */
   | {
       readonly kind: 'requeue'
       readonly consumerId: number
@@ -40,7 +40,10 @@ export type FirstCursorOperation =
       readonly forwardOnly: boolean
       /** Only for a seek, from feature level 7 on: the cancelled jobs from `offset` on are delivered too. */
       readonly clearsCancellations?: true
-      /** Likewise: ascending ranges from `offset` on that have no messages. Their jobs keep their results and failures. */
+      /**
+       * Only for a seek, from feature level 7 on: ascending ranges from `offset` on that have no messages. Their jobs
+       * keep their results and failures.
+       */
       readonly gaps?: readonly OffsetRange[]
     }
 

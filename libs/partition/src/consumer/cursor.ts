@@ -4,8 +4,8 @@ import { IndexedCursor } from './indexed-cursor.js'
 import type { CursorDelivery, CursorRow } from '../rows.js'
 
 /**
- * Per consumer, so that a retried request gets the same messages. The leader keeps older deliveries in memory for a
- * while, so that it can still requeue them.
+ * The number of recent deliveries that each consumer remembers, so that a retried request gets the same messages. The
+ * leader keeps older deliveries in memory for a while, so that it can still requeue them.
  */
 export const REMEMBERED_DELIVERIES_MAX = 64
 
@@ -57,7 +57,10 @@ function hasRequeued(row: CursorRow | undefined): boolean {
   return false
 }
 
-/** Requeued messages come first, and deleted ones are skipped. A consumer without a row is at offset 0. */
+/**
+ * Returns the consumer's next unread messages. Requeued messages come first, and deleted ones are skipped. A consumer
+ * without a row is at offset 0.
+ */
 export function unreadOf(row: CursorRow | undefined, logStart: number): Unread {
   const cursor = row?.cursor ?? 0
   if (!hasRequeued(row))
@@ -88,8 +91,9 @@ export function countUnread(
 }
 
 /**
- * A retried request gets its earlier result. A `deliver` that does not start at the next unread message delivers
- * nothing, because another request has moved the cursor since the range was chosen.
+ * Applies an operation to a consumer's cursor. A retried request gets its earlier result. A `deliver` that does not
+ * start at the next unread message delivers nothing, because another request has moved the cursor since the range was
+ * chosen.
  */
 export function moveCursor(row: CursorRow, operation: CursorMove, logStart: number): CursorOutcome {
   const earlier = deliveryOf(row, operation.requestId)
@@ -180,7 +184,10 @@ function requeue(row: CursorRow, held: CursorDelivery, operation: Operation<'req
   return markRequeued({ ...row, grants: kept }, held.requestId, range)
 }
 
-/** Does nothing if any of the messages already counts as unread, for example after a seek to an earlier offset. */
+/**
+ * Requeues a range of messages. It does nothing if any of them already counts as unread, for example after a seek to an
+ * earlier offset.
+ */
 function requeueRange(row: CursorRow, { requestId, from, to }: Operation<'requeue-range'>): CursorOutcome {
   const isUnread = row.grants.some((one) => one.released === true && one.from < to && from < one.to)
   if (to > row.cursor || isUnread) return nothing(row, row.cursor)

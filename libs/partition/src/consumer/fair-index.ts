@@ -1,7 +1,10 @@
 import type { LeaseRange } from './lease.js'
 import { PairTree } from './pair-tree.js'
 
-/** The part of a lease index that only fair keys need. It depends on the clock, and a copy takes constant time. */
+/**
+ * The part of a lease index that only fair keys need: each key's number of unexpired leases, and its due redeliveries.
+ * Both depend on the clock. A copy takes constant time.
+ */
 export class FairIndex {
   /** The number of unexpired leases of each key that has any. */
   readonly #active: PairTree<number>
@@ -32,7 +35,7 @@ export class FairIndex {
     this.#activeCount += sign
   }
 
-  /** For comparison with a recomputed index. */
+  /** Returns the index's contents, for comparison with a recomputed index. */
   contents(): readonly unknown[] {
     return [this.#activeCount, ...this.#active.values(), ...this.#due.values()]
   }

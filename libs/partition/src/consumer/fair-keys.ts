@@ -5,7 +5,7 @@
 import type { LeaseTerms } from '@sluice/domain'
 
 const FAIR_KEY_MIN = 2 ** 32
-/** All messages without a key share it. */
+/** The fair key that all messages without a key share. */
 const NO_KEY = 2 ** 33
 
 export function isFairKey(key: number | undefined): boolean {

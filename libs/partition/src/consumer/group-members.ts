@@ -13,7 +13,7 @@ export interface PartitionMove {
   /** Absent if the partition was unassigned. */
   readonly from?: string
   readonly to: string
-  /** Milliseconds since the epoch. */
+  /** When the partition was moved, in milliseconds since the epoch. */
   readonly at: number
   readonly why: string
 }
@@ -25,7 +25,7 @@ export interface MemberView {
 
 interface Times {
   readonly now: number
-  /** Milliseconds since the epoch, whereas `now` is monotonic. */
+  /** The current time in milliseconds since the epoch, whereas `now` is monotonic. */
   readonly date: number
 }
 
@@ -47,7 +47,7 @@ const SETTLE_MS = 2000
  * time, so a member with a stale assignment just receives no messages.
  */
 export class GroupMembers {
-  /** In the order in which they joined. */
+  /** The members by name, in the order in which they joined. */
   readonly #members = new Map<string, Member>()
   readonly #owners = new Map<number, string>()
   /** Partitions whose member has left or timed out. */
@@ -66,7 +66,7 @@ export class GroupMembers {
   }
 
   /**
-   * Rebalances if necessary, and returns the member's share of the topic's `partitions`.
+   * Records a member's heartbeat, rebalances if necessary, and returns the member's share of the topic's `partitions`.
    * @throws BrokerError OVERLOADED
    */
   show(heartbeat: MemberHeartbeat, partitions: readonly number[], times: Times): readonly number[] {
@@ -83,7 +83,7 @@ export class GroupMembers {
     return this.#partitionsOf(member)
   }
 
-  /** The member's partitions are reassigned at another member's next heartbeat. */
+  /** Removes a member. Its partitions are reassigned at another member's next heartbeat. */
   leave(member: string): void {
     this.#remove(member, `${member} left`)
   }
@@ -139,7 +139,7 @@ export class GroupMembers {
   }
 }
 
-/** On a tie, returns the member that joined first. */
+/** Returns the member with the fewest partitions. On a tie, that is the one that joined first. */
 function smallest(shares: ReadonlyMap<string, readonly number[]>): string {
   return [...shares].reduce((best, share) => (share[1].length < best[1].length ? share : best))[0]
 }

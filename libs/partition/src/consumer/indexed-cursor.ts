@@ -1,8 +1,8 @@
 import type { CursorDelivery, CursorRow } from '../rows.js'
 
 /**
- * Hashing a request id's last digits suffices: ids from one load balancer differ at the end, and ids from clients
- * differ everywhere.
+ * The number of a request id's last digits that are hashed. They suffice, because ids from one load balancer differ at
+ * the end, and ids from clients differ everywhere.
  */
 const HASHED_DIGITS = 4
 
@@ -17,7 +17,7 @@ export class IndexedCursor implements CursorRow {
   readonly consumerId: number
   readonly cursor: number
   readonly grants: readonly CursorDelivery[]
-  /** In the same order as the deliveries. */
+  /** The hash of each delivery's request id, in the same order as the deliveries. */
   readonly #hashes: readonly number[]
 
   private constructor({ consumerId, cursor, grants: deliveries }: CursorRow, hashes: readonly number[]) {
@@ -48,14 +48,17 @@ export class IndexedCursor implements CursorRow {
   }
 }
 
-/** Copies the items once. A `push` onto a copy would copy them again. */
+/**
+ * Returns a copy of the items with one more. It copies them only once, whereas a `push` onto a copy would copy them
+ * again.
+ */
 function appended<T>(items: readonly T[], item: T, dropsFirst: boolean): readonly T[] {
   const copy = items.toSpliced(items.length, 0, item)
   if (dropsFirst) copy.shift()
   return copy
 }
 
-/** Returns a small integer, which V8 stores in an array without allocating. */
+/** Hashes a request id to a small integer, which V8 stores in an array without allocating. */
 function hashOf(requestId: string): number {
   let hash = 0
   for (let at = Math.max(requestId.length - HASHED_DIGITS, 0); at < requestId.length; at++)

@@ -2,7 +2,10 @@ import type { FinishedJob } from './lease-operation.js'
 import type { Cancellation, DeliveryHistory, LeaseRange } from './lease.js'
 import type { JobOutcome } from './outcome-line.js'
 
-/** The ack of a dead letter comes from the read manager that moved it, and not from a worker. */
+/**
+ * Returns whether an ack of this lease ends its job as failed. Such an ack comes from the read manager that moved the
+ * dead letter, and not from a worker.
+ */
 export function isFailure({ isDead, state }: LeaseRange): boolean {
   return isDead === true || state === 'parked'
 }
@@ -17,7 +20,7 @@ export function acknowledged(lease: LeaseRange, job: FinishedJob, at: number): J
   if (isFailure(lease)) return { ...cancelled(lease, offset, { at, timestamp }), state: 'failed' }
   const state = isError ? 'no-result' : 'completed'
   const { deliveries: attempts, progress = '' } = lease
-  // The worker's name would be a third of a small result's line.
+  // The worker's name is not stored, because it would take a third of a small result's line.
   return { offset, at, timestamp, state, attempts, text, worker: '', progress, startedAt: startOf(lease) }
 }
 

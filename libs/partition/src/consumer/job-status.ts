@@ -41,8 +41,9 @@ export interface JobMessage {
 const UNKNOWN: JobStatus = { state: 'unknown', attempts: 0 }
 
 /**
+ * Derives a job's status from its outcome, or else from its lease, or else from its position relative to the cursor.
  * @param message `undefined` if the partition has no message at the job's offset
- * @param outcome the job's outcome in the same state as `leases`, if it has one
+ * @param outcome the job's outcome, read at the same point of the Raft log as `leases`, if it has one
  */
 export function jobStatusOf(
   leases: ConsumerLeases,
@@ -67,7 +68,8 @@ export function stateOfLease(lease: Lease, now: number): JobStatus['state'] {
   if (isFailed(lease)) return 'failed'
   if (lease.cancellation !== undefined) return 'cancelling'
   if (lease.hasExpired === true && lease.state !== 'leased') return 'waiting'
-  // A job normally fails once its dead letter is stored, so that a client that sees the failure also finds the dead letter.
+  // A dead job stays `active` until its dead letter is stored or late, so that a client that sees the failure normally finds
+  // the dead letter too.
   if (lease.isDead === true || (lease.state === 'leased' && !isExpired(lease.until, now))) return 'active'
   return lease.state === 'ready' && lease.deliveries === 0 ? 'waiting' : 'retrying'
 }

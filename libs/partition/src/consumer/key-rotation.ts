@@ -6,18 +6,27 @@ import type { KeyedLeases } from './lease-index.js'
 import type { Lease } from './lease.js'
 import { PairTree } from './pair-tree.js'
 
-/** Per consumer and partition: the keys that have a deliverable message, or wait for their next permit. */
+/**
+ * The most keys in the rotation of one consumer in one partition. Those are the keys that have a deliverable message,
+ * or wait for their next permit.
+ */
 export const ROTATING_KEYS_MAX = 200_000
 /** A key may catch up on the permits of this many milliseconds, so that a slightly late request loses none. */
 const BURST_MS = 50
-/** A new leader does not know which keys have used their permits, so all wait for the next one, but at most this long. */
+/**
+ * The longest time for which a new leader delivers nothing to a consumer with a rate limit per key. It does not know
+ * which keys have used their permits, so all wait for the next one.
+ */
 const TAKEOVER_MS_MAX = 60_000
 
 interface KeyState {
   readonly key: number
   place: 'ready' | 'throttled' | 'none'
   active: number
-  /** Orders the keys that have the same number of active messages. 0 for a new key. */
+  /**
+   * The sequence number of the key's turn, which orders the keys that have the same number of active messages. 0 for a
+   * new key.
+   */
   turn: number
   /** When the last permit that the key has used was due. */
   permitAt: number | undefined
@@ -35,14 +44,20 @@ interface Planned {
   active: number
   permits: number
   lease: Lease | undefined
-  /** Within a blocked list. */
+  /** The position of the key's latest planned message in `lease`, if that is a blocked list. */
   index: number
 }
 
 /**
- * Chooses, in logarithmic time, the key whose message a partition's leader delivers next: the one with the fewest active
- * messages, and among those the one that has had that number for longest. It exists only in the leader's memory. Active
- * messages are counted in the replicated leases, so the concurrency limit survives a failover.
+ * Chooses, in logarithmic time, the key whose message a partition's leader delivers next: the one with the fewest
+ * active messages, and among those the one that has had that number for longest.
+ *
+ * A key is `ready` if it has a deliverable message and a permit, and `throttled` while it waits for a permit. Any other
+ * key is forgotten. `update` places the keys whose leases have changed, `turns` plans deliveries, and `served` records
+ * each one.
+ *
+ * The rotation exists only in the leader's memory. Active messages are counted in the replicated leases, so the
+ * concurrency limit survives a failover.
  */
 export class KeyRotation {
   readonly #id = Symbol()
@@ -71,13 +86,17 @@ export class KeyRotation {
     return (this.#throttled.first?.permitAt ?? Infinity) + this.#permitMs
   }
 
-  /** Call it before any query, whenever the leases or the time may have changed. */
+  /**
+   * Brings the rotation up to date with the leases, the limits and the time. Call it before any query, whenever those
+   * may have changed.
+   */
   update(leases: KeyedLeases, { keyConcurrency, keyRateLimit }: KeyLimits, now: number): void {
     this.#now = now
     this.#activeMax = keyConcurrency ?? Infinity
     this.#permitMs = 1000 / (keyRateLimit ?? Infinity)
     const known: KeyState[] = []
-    // A key that has just received its first message goes before one that has just finished a message.
+    // New keys are placed first, so that a key that has just received its first message goes before one that has just
+    // finished a message.
     for (const key of leases.changedKeys.take(this.#id) ?? this.#allKeys(leases)) {
       const state = this.#keys.get(key)
       if (state !== undefined) known.push(state)
@@ -136,7 +155,7 @@ export class KeyRotation {
     invariant(state !== undefined, 'a served key is in the rotation')
     this.#unplace(state)
     state.permitAt = this.#permitMs === 0 ? undefined : this.#firstPermitAt(state)
-    // The key must return to the rotation even if its lease could not be proposed.
+    // The key is marked as changed, so that it returns to the rotation even if its lease could not be proposed.
     leases.changedKeys.add(key)
   }
 
@@ -193,7 +212,7 @@ export class KeyRotation {
 
   #firstPermitAt({ permitAt }: KeyState): number {
     if (permitAt === undefined) return this.#now
-    // The limit may have been lowered since the key received its permit.
+    // The result is capped at the present, because the limit may have been lowered since the key received its permit.
     return Math.min(Math.max(permitAt + this.#permitMs, this.#now - BURST_MS), this.#now)
   }
 

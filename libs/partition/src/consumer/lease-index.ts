@@ -12,18 +12,26 @@ const ADVANCED_MAX = 10_000
 /** Up to this many leases, a scan is cheaper than an index by request, which hashes each id on every replica. */
 const SCANNED_MAX = 8
 
-/** Within a key, a leased message sorts first, so that an earlier message that was redriven waits for it. */
+/**
+ * Returns a lease's major key in `#keyed`. Within a key, a leased message sorts first, so that an earlier message that
+ * was redriven waits for it.
+ */
 const keyRankOf = ({ key, state }: Lease): number => 2 * key! + (state === 'leased' ? 0 : 1)
 const byKey = (a: Lease, b: Lease): number => keyRankOf(a) - keyRankOf(b) || a.from - b.from
 /**
- * Such a lease does not wait to be the first of its key. A cancelled one must expire, as after it was reinstated, and a dead
- * one must get its dead letter while an earlier job that was retried is still waiting.
+ * Returns whether a lease is scheduled even if it is not the first of its key. A cancelled lease must be able to
+ * expire, for example after it was reinstated. A dead job must get its dead letter even while an earlier job that was
+ * retried is still waiting.
  */
 const ignoresOrder = (lease: Lease): boolean =>
   lease.state !== 'blocked' &&
   (lease.isDead === true || (lease.state === 'leased' && lease.cancellation !== undefined))
 
-/** Ranks a failed message. One with its own limit is independent of the group's, so it counts only once it has reached that. */
+/**
+ * Returns a message's rank in `#failed`, which is its number of attempts. Dead messages rank highest. A job with its
+ * own limit ranks just below them once it has reached that limit, and has the rank 0 before, because the group's limit
+ * does not apply to it.
+ */
 function attemptsOf(lease: LeaseRange): number {
   if (lease.isDead === true) return Number.MAX_SAFE_INTEGER
   const { deliveries, deliveriesMax } = afterExpiry(lease)
@@ -35,7 +43,10 @@ function hasPriority(lease: Lease): lease is LeaseRange & { readonly priority: n
   return lease.state !== 'blocked' && lease.priority !== undefined
 }
 
-/** An expired job counts as waiting, except during its move to the dead-letter topic. */
+/**
+ * Returns whether a lease's messages count as `untried`: they have had no attempt, and are not postponed. An expired
+ * job counts too, except during its move to the dead-letter topic, or once it has failed.
+ */
 function isUntried(lease: Lease): boolean {
   if (lease.state === 'blocked') return true
   if (lease.hasExpired === true) return lease.state !== 'leased' && lease.hasFailed !== true
@@ -51,7 +62,7 @@ function keySetOf(keys: readonly number[]): ReadonlySet<number> {
   return set
 }
 
-/** Consecutive lookups are usually for the same request. */
+/** The latest result of `hashOf`, because consecutive lookups are usually for the same request. */
 const lastHashed = { requestId: '', hash: 0 }
 
 function hashOf(requestId: string): number {
@@ -90,7 +101,10 @@ export class LeaseIndex {
   readonly changedKeys: ChangedKeys
   readonly #all: PairTree<Lease>
   readonly #keyed: PairTree<Lease>
-  /** By the hash of the request id. It exists at least while there are more than `SCANNED_MAX` leases. */
+  /**
+   * The leases in state `leased`, by the hash of their request id. This index exists at least while there are more than
+   * `SCANNED_MAX` leases.
+   */
   #leased: PairTree<LeaseRange> | undefined
   readonly #waiting: PairTree<LeaseRange>
   readonly #available: PairTree<Lease>
@@ -103,7 +117,7 @@ export class LeaseIndex {
   #cancellingCount = 0
   #deadCount = 0
   #unmovedCount = 0
-  /** Replaced instead of changed, because copies of the index share it. */
+  /** The leases that hold several keys. The array is replaced instead of changed, because copies of the index share it. */
   #multiKeyed: readonly LeaseRange[] = []
   readonly #counts: Record<Lease['state'] | 'untried' | 'bytes', number>
   #advancedTo: number
@@ -142,7 +156,10 @@ export class LeaseIndex {
     this.#unkeyedAvailableCount = source.#unkeyedAvailableCount
   }
 
-  /** `untried` counts the messages that have had no attempt and are not postponed. `bytes` is an estimate. */
+  /**
+   * The number of messages in each state. `untried` counts the messages that have had no attempt and are not postponed.
+   * `bytes` is the estimated size of the leases.
+   */
   get counts(): Readonly<Record<Lease['state'] | 'untried' | 'bytes', number>> {
     return this.#counts
   }
@@ -175,7 +192,7 @@ export class LeaseIndex {
     return this.#deadCount > 0
   }
 
-  /** The failed jobs whose move to the dead-letter topic has not ended. */
+  /** The number of failed jobs whose move to the dead-letter topic has not ended. */
   get unmovedCount(): number {
     return this.#unmovedCount
   }
@@ -200,7 +217,7 @@ export class LeaseIndex {
     return this.#all.collect(from, to, found)
   }
 
-  /** In offset order. */
+  /** Returns the leases that a request holds, in offset order. */
   heldBy(requestId: string): readonly LeaseRange[] {
     if (this.#counts.leased === 0) return []
     const isHeld = (lease: Lease): lease is LeaseRange =>
@@ -210,7 +227,10 @@ export class LeaseIndex {
     return this.#leased.collect(hash, hash + 1).filter(isHeld)
   }
 
-  /** Includes expired leases. The order must never change, because a seek stores its revoked leases in it. */
+  /**
+   * Returns the leases in state `leased`, including expired ones. Their order must never change, because a seek stores
+   * its revoked leases in that order.
+   */
   held(): Iterable<LeaseRange> {
     return (this.#leased ?? this.#indexByRequest()).values()
   }
@@ -237,7 +257,7 @@ export class LeaseIndex {
     return first?.key === key ? first : undefined
   }
 
-  /** Ignores leases in state `leased`, and those that start at or after `offset`. */
+  /** Returns the last lease of a key that starts before `offset` and is not in state `leased`. */
   lastOfKey(key: number, offset = Infinity): Lease | undefined {
     const last = this.#keyed.before(2 * key + 1, offset)
     return last?.key === key && last.state !== 'leased' ? last : undefined
@@ -257,7 +277,7 @@ export class LeaseIndex {
     return this.#fair?.activeOf(key) ?? 0
   }
 
-  /** Iterates over a key's deliverable messages: redeliveries first, and then the blocked lists. */
+  /** Returns a key's next deliverable lease after `previous`: redeliveries first, and then the blocked lists. */
   nextOfKey(key: number, previous?: Lease): Lease | undefined {
     if (!isFairKey(key)) {
       const first = previous === undefined ? this.#firstOfKey(key) : undefined
@@ -277,7 +297,8 @@ export class LeaseIndex {
 
   /** Makes the messages whose lease or backoff has expired by `now` available for redelivery. */
   advance(now: number): void {
-    // A new leader's clock may be behind the one that this replica used in an earlier term.
+    // If the time has gone back, the expired leases are scheduled again. A new leader's clock may be behind the one that
+    // this replica used in an earlier term.
     if (now < this.#advancedTo)
       for (const lease of [
         ...this.#available.values(),
@@ -350,7 +371,7 @@ export class LeaseIndex {
     this.#schedule(lease)
   }
 
-  /** Both lists must have the same first offset. */
+  /** Replaces a priority list with another that has the same first offset. */
   replaceList(list: PriorityList, next: PriorityList): void {
     this.#all.set(next.from, 0, next)
     this.#countList(list, -1)
@@ -381,7 +402,7 @@ export class LeaseIndex {
   checkConsistency(): void {
     const rebuilt = new LeaseIndex()
     for (const lease of this.#all.values()) rebuilt.add(lease)
-    // Which leases have expired depends on when `advance` was called.
+    // The rebuilt index expires the same leases as this one, because that depends on when `advance` was called.
     for (const lease of [...rebuilt.waiting()])
       if (this.#waiting.get(lease.until, lease.from) === undefined) rebuilt.#expire(lease)
     checkDerived('the lease index', this.#derived(), rebuilt.#derived())
@@ -457,7 +478,10 @@ export class LeaseIndex {
     } else this.#stopWaiting(lease)
   }
 
-  /** Nothing blocks these jobs, so they count as ready. They have a limit of their own, instead of counting towards `bytes`. */
+  /**
+   * Adds a priority list to the counts or subtracts it, and returns the priority index. Nothing blocks these jobs, so
+   * they count as ready. They have a limit of their own, instead of counting towards `bytes`.
+   */
   #countList({ offsets }: PriorityList, sign: 1 | -1): PriorityIndex {
     this.#counts.ready += sign * offsets.length
     this.#counts.untried += sign * offsets.length

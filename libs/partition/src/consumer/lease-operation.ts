@@ -5,7 +5,7 @@ import type { AttemptLimits, Cancellation, Isolation } from './lease.js'
 import type { JobOutcome } from './outcome-line.js'
 
 export interface LeasedMessages {
-  /** 32 hex digits. */
+  /** The id of the request that has leased the messages, as 32 hex digits. */
   readonly requestId: string
   readonly from: number
   readonly to: number
@@ -15,20 +15,20 @@ export interface LeasedMessages {
 export interface FinishedJob {
   readonly offset: number
   readonly timestamp: number
-  /** `text` is not a result, but the reason why there is none. */
+  /** Whether `text` is the reason why there is no result, instead of a result. */
   readonly isError: boolean
   readonly text: string
 }
 
 /** A settlement as the Raft log stores it: durations have become times on the leader's clock. */
 export type LoggedSettlement =
-  /** With `logEpoch`, the last acknowledged message is remembered. */
+  /** Finishes the messages. With `logEpoch`, the last of them is remembered as `lastAcked`. */
   | {
       readonly kind: 'acknowledge'
       readonly logEpoch?: number
       readonly finished?: { readonly at: number; readonly jobs: readonly FinishedJob[] }
     }
-  /** With `progress`, it shortens no lease. */
+  /** Makes the leases expire at `until`. With `progress`, it shortens no lease. */
   | {
       readonly kind: 'extend'
       readonly until: number
@@ -57,11 +57,14 @@ export interface KeyBacklog {
 export interface Skips {
   /** In ascending order. A `block` operation lists none, because its keys name all other offsets. */
   readonly ranges: readonly OffsetRange[]
-  /** The end of the last of them that compaction has removed, or 0. The others leave the status of earlier jobs known. */
+  /**
+   * The end of the last skipped offset that compaction has removed, or 0. The consumer's `knownFrom` rises to it.
+   * Offsets that are skipped for another reason leave the status of earlier jobs known.
+   */
   readonly knownFrom: number
 }
 
-/** Exempts a single job from its deadline. It needs the feature `jobExpiry`. */
+/** The field that exempts a single job from its deadline. It needs the feature `jobExpiry`. */
 interface Exemption {
   readonly ignoresDeadline?: true
 }
@@ -72,33 +75,39 @@ export interface LimitedRange extends AttemptLimits {
   readonly to: number
 }
 
-/** In place of a `key`, in the order `any`. It needs the feature `jobOptions`. */
+/** A job's priority, which takes the place of a `key` in the order `any`. It needs the feature `jobOptions`. */
 interface Prioritised {
   readonly priority?: number
 }
 
-/** `lease.ts` shows the state transitions. */
+/** A change to one consumer's leases, as the Raft log stores it. `lease.ts` shows the state transitions. */
 export type LeaseOperation = { readonly consumerId: number } & (
   | (LoggedSettlement & { readonly messages: readonly LeasedMessages[] })
-  /** The messages are either due for redelivery, or the consumer's next new ones. */
+  /** Leases messages to a request. They are either due for redelivery, or the consumer's next new ones. */
   | (LeasedMessages & {
       readonly kind: 'lease'
-      /** 0 without a request: the leader leases and immediately acknowledges offsets that compaction has removed. */
+      /**
+       * The number of the request's attempt. It is 0 without a request, when the leader leases and immediately
+       * acknowledges offsets that compaction has removed.
+       */
       readonly attempt: number
       /** The leader's time, in milliseconds since the epoch, like `until`. */
       readonly at: number
       readonly until: number
       /** The key's hash, for a single new message of a consumer that is ordered by key. */
       readonly key?: number
-      /** In place of `key`, for several new messages. All are different. */
+      /** The hash of each message's key, in place of `key`, for several new messages. All are different. */
       readonly keys?: readonly number[]
-      /** Only for new messages. `keys` then has one for each offset that is not skipped. */
+      /**
+       * The offsets in [from, to) that are not leased, only among new messages. `keys` then has one for each offset
+       * that is not skipped.
+       */
       readonly skips?: Skips
       /** Leases only these blocked messages of [from, to), in ascending order. They are the oldest of their keys, or wait by priority. */
       readonly offsets?: readonly number[]
       /** Set if the lease is for moving the messages to the dead-letter topic, which does not count as an attempt. */
       readonly isDead?: true
-      /** Only for a redelivery. */
+      /** How a crash of the worker would affect this attempt. Only a redelivery has it. */
       readonly isolation?: Isolation
       readonly worker?: string | undefined
       readonly limits?: readonly LimitedRange[] | undefined
@@ -135,9 +144,9 @@ export type LeaseOperation = { readonly consumerId: number } & (
       readonly kind: 'expire'
       readonly from: number
       readonly to: number
-      /** In ascending order. */
+      /** The overdue jobs, in ascending order. */
       readonly offsets: readonly number[]
-      /** The keys of those that are blocked. */
+      /** The keys of the overdue jobs that are blocked. */
       readonly keys: readonly number[]
       /** See `Skips`. */
       readonly knownFrom: number
@@ -154,7 +163,7 @@ export type LeaseOperation = { readonly consumerId: number } & (
   | (Exemption & Prioritised & { readonly kind: 'redrive'; readonly offset: number; readonly key?: number })
   /** Starts to keep outcomes, if the consumer has none yet, and raises `knownFrom`. */
   | { readonly kind: 'track'; readonly knownFrom: number }
-  /** `key` finds a blocked message. */
+  /** Cancels the job at an offset. A blocked message can be found only with its `key`. */
   | (Cancellation & {
       readonly kind: 'cancel'
       readonly offset: number
@@ -163,25 +172,25 @@ export type LeaseOperation = { readonly consumerId: number } & (
       readonly earlier?: Pick<JobOutcome, 'attempts' | 'startedAt' | 'text' | 'worker' | 'progress'>
     })
   | (Exemption & { readonly kind: 'end-backoff'; readonly offset: number })
-  /** Only for the outcomes of feature level 6. */
+  /** Removes old outcomes from memory. Only the outcomes of feature level 6 need it. */
   | { readonly kind: 'evict'; readonly before: number; readonly bytesMax: number }
   /** Makes the consumer keep its outcomes in an `OutcomeLog`. The following operations need one. */
   | { readonly kind: 'open-outcome-log' }
   | { readonly kind: 'expire-outcomes'; readonly state: FinalState; readonly before: OutcomeSequence }
   /** Makes a completed or failed job `unknown`, below the feature `recordedDiscards`. */
   | { readonly kind: 'drop-outcome'; readonly offset: number }
-  /** Only a claim applies to a job that still has a lease. */
+  /** Sets a mark on a failed job. If the job still has a lease, only the mark `claimed` takes effect. */
   | { readonly kind: 'mark-failure'; readonly offset: number; readonly mark: FailureMark }
   /** Adds the marks of the group that this one takes over. */
   | { readonly kind: 'inherit-marks'; readonly pages: readonly MarkPage[] }
-  /** `before` is an offset. */
+  /** Forgets the marks of the offsets below `before`. */
   | { readonly kind: 'forget-marks'; readonly before: number }
   /** Makes an `unknown` job failed, because its dead letter is stored. */
   | ({ readonly kind: 'restore-failure' } & Pick<
       JobOutcome,
       'offset' | 'at' | 'timestamp' | 'attempts' | 'startedAt' | 'text' | 'lastError'
     >)
-  /** `before` is an offset. */
+  /** Forgets the cancellations of the offsets below `before`. */
   | { readonly kind: 'forget-cancelled'; readonly before: number }
   /** Forgets the revoked leases that have expired by `at`, which is the leader's time. */
   | { readonly kind: 'forget-revoked'; readonly at: number }

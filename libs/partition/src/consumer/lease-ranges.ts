@@ -5,7 +5,7 @@ import { expired, leased, type LeaseOf, named, partOf, ready } from './lease-tra
 import { afterExpiry, countOf, isFailing, type Lease, type LeaseRange } from './lease.js'
 import { isPriorityList, placeIn, PRIORITY_KEY, type PriorityList } from './priority-index.js'
 
-/** Offsets per blocked list. Small, because delivering one message copies the rest of the list. */
+/** The most offsets in one blocked list. It is small, because delivering one message copies the rest of the list. */
 const BLOCKED_TOGETHER_MAX = 128
 
 /** Maximum number of leases that hold several keys. Looking up a key checks each of them. */
@@ -40,7 +40,7 @@ export class LeaseRanges {
     this.#index.add(lease)
   }
 
-  /** The first call returns all leases. */
+  /** Returns the leases to write and to delete since the last call. The first call returns all leases. */
   takeChanges(): LeaseChanges {
     const changed = this.#changed
     this.#changed = new Map()
@@ -71,7 +71,10 @@ export class LeaseRanges {
     this.splitByKey(MULTI_KEYED_MAX)
   }
 
-  /** Returns false, without a change, if any of the messages is not in the table. */
+  /**
+   * Leases messages that the cursor has already passed. Returns false, without a change, if any of them is not in the
+   * table.
+   */
   leaseAgain(operation: LeaseOf): boolean {
     const { from, to, offsets } = operation
     this.splitByKey()
@@ -127,7 +130,10 @@ export class LeaseRanges {
     return true
   }
 
-  /** Consecutive jobs with the same priority share a lease. */
+  /**
+   * Leases jobs from the priority lists. Consecutive jobs with the same priority share a lease. Returns false, without
+   * a change, if any job is in no list.
+   */
   #leaseListed(offsets: readonly number[], { requestId, attempt, at, until, worker }: LeaseOf): boolean {
     const priorities: number[] = []
     const rests = new Map<PriorityList, Record<'offsets' | 'priorities', number[]>>()
@@ -172,7 +178,7 @@ export class LeaseRanges {
           this.add({ ...this.cutOut(lease, from, to), ...limits })
   }
 
-  /** The offsets must be higher than all others in the table. */
+  /** Adds jobs to the priority lists. Their offsets must be higher than all others in the table. */
   prioritise({ offsets, priorities }: Pick<PriorityList, 'offsets' | 'priorities'>): void {
     const last = this.#index.priorities?.lastList
     let at = 0
@@ -191,7 +197,10 @@ export class LeaseRanges {
       )
   }
 
-  /** With computed priorities, every delivery does this on every replica, and most keep the list's first offset. */
+  /**
+   * Replaces a priority list with what is left of it, in place if its first offset stays. That is the fast path: with
+   * computed priorities, every delivery shortens a list on every replica, and most keep its first offset.
+   */
   #shortenList(list: PriorityList, offsets: readonly number[], priorities: readonly number[]): void {
     const { from } = list
     if (offsets[0] === from) {
@@ -213,7 +222,7 @@ export class LeaseRanges {
     else this.block({ key, offsets: Array.from({ length: to - from }, (_, i) => from + i) })
   }
 
-  /** The offsets must be higher than all others in the table. */
+  /** Adds messages to the blocked lists of their key. Their offsets must be higher than all others in the table. */
   block({ key, offsets }: KeyBacklog): void {
     this.splitByKey()
     const last = this.#index.lastOfKey(key)
@@ -226,7 +235,10 @@ export class LeaseRanges {
       this.add({ state: 'blocked', from: all[at]!, key, offsets: all.slice(at, at + BLOCKED_TOGETHER_MAX) })
   }
 
-  /** @param isNew whether the cursor has just passed the messages, so that they are not in the table */
+  /**
+   * Marks overdue jobs as expired, which makes them due for the dead-letter topic.
+   * @param isNew whether the cursor has just passed the messages, so that they are not in the table
+   */
   expire(
     { from, to, offsets, keys, at, keepsErrors }: Extract<LeaseOperation, { readonly kind: 'expire' }>,
     isNew: boolean,
@@ -239,7 +251,7 @@ export class LeaseRanges {
     for (const [start, end] of rangesOf(untried)) this.add(expired(ready(start, end, undefined), at))
   }
 
-  /** Returns the removed offsets, in ascending order. */
+  /** Removes the given offsets from the blocked lists of these keys, and returns those that it found, in ascending order. */
   #takeBlocked(
     keys: readonly number[],
     offsets: ReadonlySet<number>,
@@ -261,13 +273,19 @@ export class LeaseRanges {
     return taken.sort((a, b) => a - b)
   }
 
-  /** `key` finds a blocked message, which must be the last of its key. */
+  /**
+   * Exempts one job from its deadline. A blocked message can be found only with its `key`, and must be the last of that
+   * key.
+   */
   ignoreDeadline(offset: number, key?: number): void {
     const lease = this.take(offset, key)
     if (lease !== undefined) this.add({ ...lease, ignoresDeadline: true })
   }
 
-  /** A job that was cancelled meanwhile may still end as cancelled. */
+  /**
+   * Marks the dead jobs in [from, to) as failed. It skips a job that was cancelled meanwhile, which may still end as
+   * cancelled.
+   */
   fail(from: number, to: number): void {
     for (const lease of this.#index.within(from, to))
       if (lease.state !== 'blocked' && isFailing(lease) && lease.cancellation === undefined)
@@ -280,7 +298,7 @@ export class LeaseRanges {
       this.add({ ...this.cutOut(lease, offset, offset + 1), state: 'ready', until: 0 })
   }
 
-  /** Removes and returns one message. `key` finds a blocked one. */
+  /** Removes and returns one message. A blocked message can be found only with its `key`. */
   take(offset: number, key: number | undefined): LeaseRange | undefined {
     this.splitByKey()
     const [found] = this.#index.within(offset, offset + 1)
@@ -297,7 +315,10 @@ export class LeaseRanges {
     return ready(offset, offset + 1, list.key, list.priorities?.[placeIn(list, offset)])
   }
 
-  /** Returns the number of dropped messages. Leased ones stay, because the worker may still acknowledge them. */
+  /**
+   * Drops the messages before an offset, and returns their number. Leased ones stay, because the worker may still
+   * acknowledge them.
+   */
   dropBefore(offset: number): number {
     let count = 0
     this.splitByKey()
@@ -377,7 +398,7 @@ export class LeaseRanges {
   }
 }
 
-/** Joins ascending offsets. */
+/** Joins ascending offsets into ranges of consecutive ones. */
 function rangesOf(offsets: readonly number[]): readonly OffsetRange[] {
   const ranges: [number, number][] = []
   for (const offset of offsets) {

@@ -12,8 +12,8 @@ interface Range {
 }
 
 /**
- * The blocked lists of different keys interleave, so a search at one offset can meet a list for each key. It gives up after
- * this many.
+ * The most blocked lists that a search at one offset examines before it gives up. The lists of different keys
+ * interleave, so it can meet one for each key.
  */
 export const SPANNING_LISTS_MAX = 2048
 
@@ -28,7 +28,10 @@ const STATE_BITS: Partial<Record<State, number>> = {
 const bitsOf = (states: readonly State[]): number =>
   states.reduce((bits, state) => bits | (STATE_BITS[state] ?? 0), 0)
 
-/** An extent must not depend on the clock, so it has the states before and after the lease's expiry. */
+/**
+ * The offsets and job states of each lease. An extent must not depend on the clock, so it has the states both before
+ * and after the lease's expiry.
+ */
 const EXTENTS = new OffsetExtents<Lease>((lease) => ({
   from: lease.from,
   to: lease.state === 'blocked' ? lease.offsets.at(-1)! + 1 : lease.to,

@@ -14,7 +14,7 @@ import { countOf, isExpired, type LastAck, type Lease, type LeaseRange, NO_HISTO
 import type { JobOutcome } from './outcome-line.js'
 import { singleOf, withoutMessages, withRevoked } from './revoked-leases.js'
 
-/** Skip reports kept per consumer, so that one can be repeated if its response is lost. */
+/** The number of skip reports that each consumer keeps, so that a report can be repeated if its response is lost. */
 const REPORTS_MAX = 16
 
 /** How many deleted messages were reported to a request. */
@@ -38,10 +38,10 @@ export type CancelOperation = Extract<LeaseOperation, { readonly kind: 'cancel' 
 export class LeaseTable extends LeaseRanges {
   /** Unfinished messages that retention deleted, and that have not been reported yet. */
   skipped: number
-  /** Oldest first. */
+  /** The latest skip reports, oldest first. */
   reports: readonly SkipReport[]
   lastAcked: LastAck | undefined
-  /** `undefined` until the first lease. At feature level 6, a seek resets it. */
+  /** The consumer's job outcomes, or `undefined` until it starts to keep them. At feature level 6, a seek resets them. */
   outcomes: TrackedOutcomes | undefined
   #outcomeChanges: OutcomeChange[] | undefined
 
@@ -63,7 +63,7 @@ export class LeaseTable extends LeaseRanges {
     return this.outcomes instanceof OutcomeLog ? this.outcomes : undefined
   }
 
-  /** Call it after each operation. */
+  /** Returns the changes of the `OutcomeLog` since the last call, if any. Call it after each operation. */
   takeOutcomeChanges(): readonly OutcomeChange[] | undefined {
     const changes = this.#outcomeChanges
     this.#outcomeChanges = undefined
@@ -71,9 +71,9 @@ export class LeaseTable extends LeaseRanges {
   }
 
   /**
-   * Drops the leases. With an `OutcomeLog`, the jobs that are not replayed keep their outcomes, and those that are being
-   * cancelled keep their leases, because their handlers are still running. Such a lease can then be after the cursor,
-   * which skips it like a cancelled job. The workers' other leases are remembered as revoked.
+   * Applies a seek, which drops the leases. With an `OutcomeLog`, the jobs that are not replayed keep their outcomes,
+   * and those that are being cancelled keep their leases, because their handlers are still running. Such a lease can
+   * then be after the cursor, which skips it like a cancelled job. The workers' other leases are remembered as revoked.
    */
   seek(cursor: number, { offset, clearsCancellations, gaps }: SetOperation): void {
     const log = this.outcomeLog
@@ -100,7 +100,10 @@ export class LeaseTable extends LeaseRanges {
     }
   }
 
-  /** Calls `pass`, which may add leases for the new messages [from, to), without the leases that a seek has left there. */
+  /**
+   * Calls `pass`, which may add leases for the new messages [from, to). The leases that a seek has left in that range
+   * are taken out of the table meanwhile.
+   */
   passOver<Result>(from: number, to: number, pass: () => Result): Result {
     const held = this.index.within(from, to)
     for (const lease of held) this.remove(lease)
@@ -138,7 +141,7 @@ export class LeaseTable extends LeaseRanges {
     log.raiseKnownFrom(earlier?.knownFrom ?? cursor)
     for (const outcome of [...(earlier?.startingAt(0) ?? [])].sort((a, b) => a.at - b.at)) log.add(outcome)
     log.placeCursor(cursor)
-    // Only a flush that rewrites all leases deletes the stored pages.
+    // All leases are rewritten, because only such a flush deletes the stored pages of the earlier outcomes.
     if (earlier !== undefined) this.markAllChanged()
     return log
   }
@@ -172,8 +175,9 @@ export class LeaseTable extends LeaseRanges {
   }
 
   /**
-   * Returns the rejected messages: those that another request has leased since, for an ack also cancelled ones,
-   * and for an extension all finished ones. `finished` has the messages whose outcome was decided before.
+   * Applies a settlement to leased messages. It returns as `rejected` the messages that another request has leased
+   * since, for an ack also cancelled ones, and for an extension all finished ones. `finished` has the messages whose
+   * outcome was decided before.
    */
   settle(settlement: LoggedSettlement, messages: readonly LeasedMessages[], logStart: number): Unsettled {
     const unsettled: Unsettled = { rejected: [], finished: [] }
@@ -181,7 +185,7 @@ export class LeaseTable extends LeaseRanges {
     if (settlement.kind !== 'acknowledge') this.splitByKey()
     if (settlement.kind !== 'extend' && this.outcomeLog?.revoked !== undefined) {
       this.outcomeLog.setRevoked(withoutMessages(this.outcomeLog.revoked, messages))
-      // `endCancelled` must not split the leases that the loop below has found.
+      // The leases are split now, because `endCancelled` would otherwise split those that the loop below has already found.
       if (this.index.hasCancelling) this.splitByKey()
     }
     const settle = this.#settler(settlement, logStart)
@@ -233,7 +237,8 @@ export class LeaseTable extends LeaseRanges {
       if (lease.state === 'blocked') return
       this.cutOut(lease, offset, offset + 1)
     }
-    // A blocked message is found through the lease of its key that precedes it, so no list may span the new lease.
+    // A blocked list that spans the redriven offset is split there, because a blocked message is found through the lease of
+    // its key that precedes it.
     const around = key === undefined ? undefined : this.index.lastOfKey(key, offset)
     if (around?.state === 'blocked' && around.offsets.at(-1)! > offset) {
       const later = around.offsets.filter((one) => one > offset)
@@ -247,7 +252,7 @@ export class LeaseTable extends LeaseRanges {
     this.add(ready(offset, offset + 1, key, priority))
   }
 
-  /** Returns false, without a change, if the job is not finished. */
+  /** Sets a mark on a failed job. Returns false, without a change, if the job is not finished. */
   markFailure(
     { offset, mark }: { readonly offset: number; readonly mark: FailureMark },
     cursor: number,
@@ -322,8 +327,8 @@ export class LeaseTable extends LeaseRanges {
       const jobs = finished && new Map(finished.jobs.map((job) => [job.offset, job]))
       return (range) => {
         const { cancellation } = range
-        // The job has completed before a seek's replay has reached it, so it is replayed like any completed job, unless
-        // that replay is what was cancelled.
+        // This job was being cancelled, and has completed before a seek's replay has reached it. It is replayed like any
+        // completed job, unless that replay is what was cancelled.
         if (cancellation !== undefined && this.outcomeLog?.unmark(range.from) === true) {
           if (cancellation.followsSeek === true)
             this.endCancelled(cancelled(range, range.from, cancellation), true)
@@ -333,7 +338,7 @@ export class LeaseTable extends LeaseRanges {
         for (let offset = range.from; offset < range.to; offset++) {
           const job = jobs?.get(offset)
           if (job !== undefined) this.outcomes!.add(acknowledged(range, job, finished!.at))
-          // A failure without an outcome must not look like an ordinary ack.
+          // `knownFrom` rises past a failure without an outcome, which would otherwise look like an ordinary ack.
           else if (isFailure(range)) this.outcomes?.raiseKnownFrom(offset + 1)
         }
       }
@@ -363,13 +368,19 @@ export class LeaseTable extends LeaseRanges {
       rejected.push({ requestId: messages.requestId, from, to: from + 1 })
   }
 
-  /** After a seek, a job can wait inside a list, where its offset alone makes it look finished. */
+  /**
+   * Rejects the messages that wait in a priority list, as they can after a seek. A lookup by offset misses a job inside
+   * a list, so it would otherwise count as finished.
+   */
   #rejectListed({ requestId, from, to }: LeasedMessages, rejected: LeasedMessages[]): void {
     for (const offset of this.index.priorities!.listAround(from)?.offsets ?? [])
       if (from <= offset && offset < to) rejected.push({ requestId, from: offset, to: offset + 1 })
   }
 
-  /** Deleted messages that no worker holds cannot be redelivered, so they count as skipped instead. */
+  /**
+   * Puts a settled range back into the table. A cancelled job whose lease has ended is finished instead. Deleted
+   * messages that no worker holds cannot be redelivered, so they count as skipped.
+   */
   #put(range: LeaseRange, logStart: number): void {
     if (range.cancellation !== undefined && range.state !== 'leased') {
       const { cancellation, ...rest } = range

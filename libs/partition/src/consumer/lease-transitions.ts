@@ -10,12 +10,15 @@ import {
   withoutLastDelivery,
 } from './lease.js'
 
-/** Delivery times kept per message. */
+/** The number of delivery times that each message keeps. */
 const TIMES_MAX = 16
 
 export type LeaseOf = Extract<LeaseOperation, { readonly kind: 'lease' }>
 
-/** Changes a range that was just created, because a copy would slow down every delivery. */
+/**
+ * Sets the worker's name on a range. It changes the range, which must have just been created, because a copy would slow
+ * down every delivery.
+ */
 export function named(
   range: Omit<LeaseRange, 'worker'> & { worker?: string },
   worker: string | undefined,
@@ -71,7 +74,7 @@ export function expired(range: LeaseRange, at: number, keepsErrors = false): Lea
     state: 'ready',
     from,
     to,
-    // A late ack or nack of the last attempt must not settle the job.
+    // No request holds the job, so that a late ack or nack of the last attempt cannot settle it.
     requestId: NO_REQUEST,
     until: at,
     deliveries,
@@ -106,14 +109,17 @@ export function leased(
   )
 }
 
-/** Each delivery records the limit again, unless the group no longer has one. */
+/** Removes a range's `stallsMax`. Each delivery records the limit again, unless the group no longer has one. */
 function withoutStallLimit(range: LeaseRange): LeaseRange {
   if (range.stallsMax === undefined) return range
   const { stallsMax: _stallsMax, ...rest } = range
   return rest
 }
 
-/** An extension that arrives after a nack or release would delay the redelivery. */
+/**
+ * Returns whether a settlement applies to a range. An extension applies only while the range is leased, because after a
+ * nack or release it would delay the redelivery. It applies to a cancelled job only if it has `at`.
+ */
 export function maySettle({ state, cancellation }: LeaseRange, settlement: LoggedSettlement): boolean {
   if (settlement.kind !== 'extend') return true
   return state === 'leased' && (cancellation === undefined || settlement.at !== undefined)
@@ -146,7 +152,7 @@ export function settled(
       if (attempt === undefined) return range
       const free = { ...unheld, state: 'ready', until: 0 } as const
       if (range.isDead === true) return free
-      // Like a nack, postponing shows that a handler has run without crashing its process.
+      // Postponing drops `isolation`, as a nack does, because it shows that a handler has run without crashing its process.
       if (settlement.kind === 'postpone')
         return { ...withoutLastDelivery(free), state: 'backing-off', until: settlement.until }
       return withoutLastDelivery(isolation === 'required' ? { ...free, isolation } : free)
@@ -156,7 +162,7 @@ export function settled(
         error: settlement.error.slice(0, LEASE_ERROR_MAX),
         stack: settlement.stack.slice(0, LEASE_STACK_MAX),
       }
-      // With a spread, each result gets its own hidden class, which slows down every index.
+      // `Object.assign` is used because a spread gives each result its own hidden class, which slows down every index.
       return Object.assign(unheld, failure, { state: 'ready', until: 0, isDead: true } as const)
     }
     case 'park': {

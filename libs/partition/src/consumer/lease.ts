@@ -25,7 +25,7 @@
  * and counts as expired.
  */
 export const LEASE_MS_MAX = 24 * 3_600_000
-/** In characters. */
+/** The longest stack trace that a lease stores, in characters. */
 export const LEASE_STACK_MAX = 4000
 /** The placeholder request id of messages that have never been delivered. */
 export const NO_REQUEST = '0'.repeat(32)
@@ -39,20 +39,23 @@ const STALLED_ERROR =
  */
 export type Isolation = 'required' | 'waived'
 
-/** What a lease records about the end of its job's attempts, because replicas read neither messages nor settings. */
+/**
+ * The limits that decide whether a job gets another attempt. A lease records them, because replicas read neither
+ * messages nor settings.
+ */
 export interface AttemptLimits {
-  /** Overrides the group's limit. */
+  /** The job's own limit of attempts, which overrides the group's. */
   readonly deliveriesMax?: number
-  /** The group's setting at the latest delivery. */
+  /** The group's `maxStalls` at the latest delivery. */
   readonly stallsMax?: number
 }
 
 export interface DeliveryHistory extends AttemptLimits {
-  /** A released delivery does not count. */
+  /** The number of attempts. A delivery that the worker has released does not count. */
   readonly deliveries: number
-  /** The newest attempts, oldest first, in milliseconds since the epoch. */
+  /** The delivery times of the newest attempts, oldest first, in milliseconds since the epoch. */
   readonly deliveredAt: readonly number[]
-  /** From the last nack or rejection. */
+  /** The error of the last nack or rejection. */
   readonly error?: string
   readonly stack?: string
   /** The `error` that a job had before its expiry replaced it. `stack` belongs to it. */
@@ -66,10 +69,10 @@ export interface DeliveryHistory extends AttemptLimits {
    * Without an attempt, `deliveredAt` holds the time of the expiry, which distinguishes this failure from the job's others.
    */
   readonly hasExpired?: true
-  /** The job was retried manually. */
+  /** The job's deadline no longer applies, because the job was retried manually. */
   readonly ignoresDeadline?: true
   readonly isolation?: Isolation
-  /** The leases that have expired while the group had a `stallsMax`. */
+  /** The number of leases that have expired while the group had a `stallsMax`. */
   readonly stalls?: number
   /** The worker of the latest attempt, and the progress that it reported as JSON. Either can be empty. */
   readonly worker?: string
@@ -81,7 +84,7 @@ export interface Cancellation {
   readonly at: number
   /** The message's timestamp. */
   readonly timestamp: number
-  /** Set if it has reinstated a revoked lease. It then also applies to the replay. */
+  /** Set if the cancellation has reinstated a lease that a seek had revoked. It then also cancels the job's replay. */
   readonly followsSeek?: true
 }
 
@@ -94,7 +97,7 @@ export interface LeaseRange extends DeliveryHistory {
   readonly to: number
   /** The request that last received the messages. Only its ack ids can settle them. */
   readonly requestId: string
-  /** The attempt of the request that holds the lease. Only in state `leased`. */
+  /** The number of the request's attempt that holds the lease. Only in state `leased`. */
   readonly attempt?: number
   /** When the lease or backoff expires on the leader's clock, in milliseconds since the epoch. 0 in other states. */
   readonly until: number
@@ -106,9 +109,12 @@ export interface LeaseRange extends DeliveryHistory {
    * It is split into single messages before that could change, and before any update other than an ack.
    */
   readonly keys?: readonly number[]
-  /** Only in the order `any`. It can be absent if it is 0. */
+  /** The jobs' priority, only in the order `any`. It can be absent if it is 0. */
   readonly priority?: number
-  /** Only for a single leased message. Unless it is acknowledged, it is cancelled when its lease ends. */
+  /**
+   * Set if the job was cancelled while leased. Such a range has one message, which is cancelled when its lease ends
+   * without an ack.
+   */
   readonly cancellation?: Cancellation
 }
 
@@ -123,7 +129,7 @@ export interface BlockedMessages {
   readonly key: number
   /** In ascending order, never empty. */
   readonly offsets: readonly number[]
-  /** One for each offset, if the key is `PRIORITY_KEY`. */
+  /** The priority of each offset, if the key is `PRIORITY_KEY`. */
   readonly priorities?: readonly number[]
 }
 

@@ -7,15 +7,16 @@ export interface Extent {
   readonly to: number
   /** The number of offsets. */
   readonly count: number
-  /** A set of bits, whose meaning is the tree's. */
+  /** The kinds of the values, with one bit for each. The owner of the tree defines the bits. */
   readonly kinds: number
 }
 
 export type Searchable<Value> = Pick<PairTree<Value>, 'search'>
 
 /**
- * Searches trees whose values each stand for some offsets, and passes the other values in logarithmic time. Only a search
- * computes extents, for the nodes that have changed since the last one, so writing to a tree costs nothing extra.
+ * Searches and counts in trees whose values each stand for some offsets. It skips the values outside a range, or of
+ * other kinds, in logarithmic time. Only a search computes extents, for the nodes that have changed since the last one,
+ * so writing to a tree costs nothing extra.
  */
 export class OffsetExtents<Value> {
   readonly #summaries: Summaries<Value, Extent>
@@ -31,8 +32,8 @@ export class OffsetExtents<Value> {
 
   /**
    * Counts the offsets in [from, to).
-   * @param countPart counts those of a value that also has others
-   * @param partsMax makes the result a lower bound if there are more such values
+   * @param countPart counts the offsets within the range, for a value that lies partly outside it
+   * @param partsMax the most such values to count. With more, the result is a lower bound.
    */
   count(
     tree: Searchable<Value>,

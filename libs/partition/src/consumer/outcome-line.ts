@@ -9,19 +9,22 @@
 import { FIRST_OUTCOME_SEQUENCE, type OutcomeSequence } from '@sluice/domain'
 import { escapeNonAscii } from '@sluice/foundation'
 
-/** Part of the stored format. */
+/** The number of consecutive offsets in one page. It is part of the stored format. */
 export const PAGE_OFFSETS = 32
 
 /** What a consumer's state holds for `PAGE_OFFSETS` consecutive offsets. */
 export interface OutcomePage {
   readonly from: number
-  /** In a flush, an empty text deletes the page. */
+  /**
+   * The page's cancelled offsets, or at feature level 6 the lines of its outcomes. In a flush, an empty text deletes
+   * the page.
+   */
   readonly text: string
-  /** From feature level 10 on. Absent if no bit is set. */
+  /** The page's failure marks, from feature level 10 on. Absent if no bit is set. */
   readonly marks?: MarkBits
 }
 
-/** Bit n stands for the page's offset `from + n`. */
+/** The failure marks of one page, as one bitmap for each mark. Bit n stands for the page's offset `from + n`. */
 export interface MarkBits {
   /** A discard has ended the job's failure, so its dead letter must be removed. */
   readonly discarded: number
@@ -90,7 +93,7 @@ export function lineOf({
   return `\n${escapeNonAscii(JSON.stringify(fields))}`
 }
 
-/** The lines have no line breaks. */
+/** Splits a stored text into the lines of its outcomes, without the line breaks. */
 export function linesOf(text: string): readonly string[] {
   return text.split('\n').slice(1)
 }
@@ -129,7 +132,7 @@ export function decodeOutcomes(text: string): readonly LoggedOutcome[] {
   return linesOf(text).map(parseLine)
 }
 
-/** Much faster than `parseLine`. */
+/** Reads only the offset, the time and the state of a line, which is much faster than `parseLine`. */
 export function headOf(line: string): {
   readonly offset: number
   readonly at: number

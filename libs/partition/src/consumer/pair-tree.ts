@@ -1,7 +1,7 @@
 const NODE_SIZE_MAX = 32
 
 interface TreeNode {
-  /** Only this tree may change the node in place. */
+  /** The token of the only tree that may change the node in place. Any other tree copies the node first. */
   readonly owner: object
   /** Two numbers for each item. In an inner node, they are a lower bound of the child's keys. */
   readonly keys: number[]
@@ -16,12 +16,18 @@ export interface Summaries<Value, Summary> {
   readonly byNode: WeakMap<object, Summary>
 }
 
-/** Its arrays are typed for doubles and objects like those of other nodes, so that V8 sees few kinds of array. */
+/**
+ * The root of an empty tree. Its arrays are typed for doubles and objects like those of other nodes, so that V8 sees
+ * few kinds of array.
+ */
 const EMPTY: TreeNode = { owner: {}, keys: [0.5].slice(1), items: [{}].slice(1) }
 
 /**
- * A sorted map whose keys are pairs of numbers: a copy-on-write B+ tree. It stores and compares the numbers inline, which
- * is about twice as fast as calling a comparator on objects. Values must not be `undefined`.
+ * A sorted map whose keys are pairs of numbers: a copy-on-write B+ tree. It stores and compares the numbers inline,
+ * which is about twice as fast as calling a comparator on objects. Values must not be `undefined`.
+ *
+ * Each tree has an owner token, and changes only the nodes that carry it. `clone` shares the root and leaves both trees
+ * with new tokens, so a later change to either tree copies the nodes on its path.
  */
 export class PairTree<Value> {
   #owner = {}
@@ -29,7 +35,7 @@ export class PairTree<Value> {
   #height = 0
   #size = 0
 
-  /** Takes constant time. */
+  /** Returns an independent copy, in constant time. */
   clone(): PairTree<Value> {
     const copy = new PairTree<Value>()
     if (this.#size === 0) return copy
@@ -85,7 +91,7 @@ export class PairTree<Value> {
     return found
   }
 
-  /** Starts at the major key `from`. The tree must not change during the iteration. */
+  /** Yields the values in order, from the major key `from` on. The tree must not change during the iteration. */
   values(from = -Infinity): Generator<Value, undefined> {
     return valuesOf(this.#root, this.#height, from) as Generator<Value, undefined>
   }
@@ -98,7 +104,7 @@ export class PairTree<Value> {
     summaries: Summaries<Value, Summary>,
     isWanted: (summary: Summary) => boolean,
   ): Generator<Value, undefined> {
-    // Later changes copy the nodes, so a cached summary never becomes stale.
+    // With a new token, later changes copy the nodes, so a cached summary never becomes stale.
     this.#owner = {}
     return search(this.#root, this.#height, summaries, isWanted)
   }
@@ -117,7 +123,7 @@ export class PairTree<Value> {
     this.#split(this.#root, 0)
   }
 
-  /** Returns false if the key was absent. */
+  /** Removes a key. Returns false if it was absent. */
   delete(major: number, minor: number): boolean {
     if (this.#size === 0) return false
     if (this.#size === 1 && isAt(this.#root, 0, major, minor)) {
@@ -173,7 +179,7 @@ export class PairTree<Value> {
     const { keys, items } = parent.items[index] as TreeNode
     const owner = this.#owner
     const half = NODE_SIZE_MAX / 2
-    // Slices have no spare capacity.
+    // Both halves are copied with `slice`, whose arrays have no spare capacity.
     parent.items[index] = { owner, keys: keys.slice(0, 2 * half), items: items.slice(0, half) }
     const right = { owner, keys: keys.slice(2 * half), items: items.slice(half) }
     insert(parent, index + 1, right.keys[0]!, right.keys[1]!, right)
@@ -263,7 +269,10 @@ function* search<Value, Summary>(
   }
 }
 
-/** @param height that of the item's parent */
+/**
+ * Returns the summary of a value or a node, and caches that of a node.
+ * @param height the height of the item's parent
+ */
 function summaryOf<Value, Summary>(
   item: unknown,
   height: number,

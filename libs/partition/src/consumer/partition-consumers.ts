@@ -20,7 +20,7 @@ export class PartitionConsumers {
    * applied. By then no broker runs version 0.3.0, which cannot read them.
    */
   hasLeaseRows = false
-  /** `undefined` until an `OutcomeLog` changes. */
+  /** The consumers' newest outcomes, or `undefined` until an `OutcomeLog` changes. */
   recentOutcomes: PartitionOutcomes | undefined
   #withJobs: Map<number, Consumer> | undefined
   /** The consumers that have changed since the last `drain`. */

@@ -13,7 +13,10 @@ export interface Rank {
 
 export type PriorityList = Required<BlockedMessages>
 
-/** The jobs of a list up to a priority, which one of them has. */
+/**
+ * The jobs of a list that `listed` has not returned yet: those with at most this priority. At least one has exactly
+ * this priority.
+ */
 interface Rest {
   readonly list: PriorityList
   readonly priority: number
@@ -32,17 +35,21 @@ export function rankOf({ priority = 0, from }: LeaseRange): Rank {
   return { priority, offset: from }
 }
 
-/** Returns -1 if the list lacks the offset. */
+/** Returns the index of an offset in a list, or -1 if the list lacks it. */
 export function placeIn({ offsets }: BlockedMessages, offset: number): number {
   const place = binarySearch(offsets, (other) => other < offset)
   return offsets[place] === offset ? place : -1
 }
 
-/** Indexes the available leases that have a priority, most urgent first. A copy takes constant time. */
+/**
+ * Indexes the available leases that have a priority, most urgent first. It keeps three kinds apart: lists of jobs that
+ * have only been filed, other ranges that were never delivered, and redeliveries. A list is in offset order and mixes
+ * priorities, so it is indexed by its highest one. A copy takes constant time.
+ */
 export class PriorityIndex {
-  /** The lists never overlap, so an offset alone finds its list. */
+  /** The lists by their first offset. They never overlap, so an offset alone finds its list. */
   readonly #listsByOffset: PairTree<PriorityList>
-  /** By their highest priority. */
+  /** The lists by their highest priority, most urgent first. */
   readonly #lists: PairTree<PriorityList>
   readonly #undelivered: PairTree<LeaseRange>
   readonly #redeliveries: PairTree<LeaseRange>
@@ -155,12 +162,12 @@ export class PriorityIndex {
     this.#treeOf(range).set(-range.priority!, range.from, range)
   }
 
-  /** Returns false if the range was not available. */
+  /** Removes a range. Returns false if it was not available. */
   remove(range: LeaseRange): boolean {
     return this.#treeOf(range).delete(-range.priority!, range.from)
   }
 
-  /** For the comparison with a rebuilt index. */
+  /** Returns the index's contents, for comparison with a rebuilt index. */
   contents(): object {
     const trees = [this.#listsByOffset, this.#lists, this.#undelivered, this.#redeliveries]
     return [this.#listedCount, trees.map((tree) => [...tree.values()])]

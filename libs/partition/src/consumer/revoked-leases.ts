@@ -2,7 +2,10 @@ import type { LeasedMessages } from './lease-operation.js'
 import { named, partOf } from './lease-transitions.js'
 import type { LeaseRange } from './lease.js'
 
-/** Per consumer and partition. The oldest are forgotten first. It must be the same on every replica. */
+/**
+ * The most revoked leases that one consumer remembers in one partition. The oldest are forgotten first. It must be the
+ * same on every replica.
+ */
 export const REVOKED_LEASES_MAX = 10_000
 
 /** Adds the leases that a seek ends, without the texts of their histories. */

@@ -42,7 +42,10 @@ export function rowWithChanges(row: CursorRow, table: LeaseTable): CursorRow {
   }
 }
 
-/** @param asDeliveries stores the leases in `grants` instead of `leases`, as feature level 4 does */
+/**
+ * Returns a consumer's row with all its leases and outcome pages.
+ * @param asDeliveries stores the leases in `grants` instead of `leases`, as feature level 4 does
+ */
 export function wholeRow(row: CursorRow, table: LeaseTable, asDeliveries: boolean): CursorRow {
   const deliveries = [...row.grants, ...skipCounts(table)]
   const leases = table.index.within(0, Infinity)

@@ -8,8 +8,8 @@ export interface UnfinishedJobs {
 }
 
 /**
- * Returns those within `spanMax` offsets of the first one at or after `from`. It scans all earlier leases, because a blocked
- * list is indexed only by its first offset.
+ * Returns the unfinished jobs within `spanMax` offsets of the first one at or after `from`. It scans all earlier
+ * leases, because a blocked list is indexed only by its first offset.
  */
 export function unfinishedJobs(leases: ConsumerLeases, from: number, spanMax: number): UnfinishedJobs {
   const found: Lease[] = []

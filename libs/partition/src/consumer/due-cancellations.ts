@@ -7,11 +7,11 @@ import { type CancelOperation, LeaseTable } from './lease-table.js'
 import { loadRow, wholeRow } from './stored-leases.js'
 
 /**
- * Returns the operations that are applied together with a source's batch. They cancel the jobs that groups had cancelled
- * while they were delayed, so no lease can come between the release and the cancellation.
+ * Returns the operations that are applied together with a batch of due messages. They cancel the jobs that groups had
+ * cancelled while they were delayed, so that no lease can come between a job's arrival and its cancellation.
  */
-export function releaseOperationsOf(batch: Uint8Array): readonly LeaseOperation[] {
-  const cancellations = releasedCancellations(batch)
+export function dueBatchOperationsOf(batch: Uint8Array): readonly LeaseOperation[] {
+  const cancellations = dueCancellations(batch)
   const ids = new Set(cancellations.map(({ consumerId }) => consumerId))
   return [
     ...Array.from(ids, (consumerId) => ({ kind: 'open-outcome-log', consumerId }) as const),
@@ -19,7 +19,7 @@ export function releaseOperationsOf(batch: Uint8Array): readonly LeaseOperation[
   ]
 }
 
-export function releasedCancellations(batch: Uint8Array): readonly CancelOperation[] {
+export function dueCancellations(batch: Uint8Array): readonly CancelOperation[] {
   const cancellations = cancellationsOf(batch)
   if (cancellations === undefined) return []
   const { baseOffset, baseTimestamp } = readBatchHeader(batch)

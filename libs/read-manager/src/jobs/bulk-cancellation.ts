@@ -65,15 +65,18 @@ async function cancelStoredJobs(run: Run, counts: CancelCounts): Promise<void> {
   }
 }
 
-/** Below feature level 9, `for_all_groups: false` keeps its released meaning: shared jobs are skipped, and reported. */
+/**
+ * Returns the request without `isForOwnGroup` below feature level 9. `for_all_groups: false` then keeps its older
+ * meaning: shared jobs are skipped, and reported.
+ */
 async function supportedPart(
   { metadata }: BulkParts,
   request: CancelJobsRequest,
 ): Promise<CancelJobsRequest> {
-  const { isForOwnGroup, ...released } = request
+  const { isForOwnGroup, ...supported } = request
   const isSupported = (): boolean => hasFeature(metadata.state.settings.featureLevel, 'groupCancellations')
   if (isForOwnGroup === true && !isSupported()) await metadata.refresh()
-  return isSupported() ? request : released
+  return isSupported() ? request : supported
 }
 
 /** @throws BrokerError UNSUPPORTED_VERSION if a broker could ignore an option, and cancel other jobs */
@@ -85,8 +88,9 @@ function checkSupported({ metadata }: BulkParts, { dedupKey, text, limit }: Canc
 }
 
 /**
- * Under a limit, a request cancels only the jobs that its cursor names, so that sending it again cancels no others.
- * @returns `undefined` once it has named the next ones
+ * Takes the next step of a cancellation in the walk's current range. Under a limit, a request cancels only the jobs
+ * that its cursor names, so that sending it again cancels no others.
+ * @returns `undefined` once it has named the jobs for the next request
  */
 async function cancelNext(run: Run): Promise<CancelledJobs | undefined> {
   const { request, owners, walk } = run
@@ -134,8 +138,9 @@ async function cancelSlice(run: Run): Promise<CancelledJobs> {
 }
 
 /**
- * A successor may have copied a job before it was cancelled, so each one is cancelled again on its own, which reaches the
- * successors too. That includes older cancellations, because an earlier attempt of the request may have failed here.
+ * Repeats the range's cancellations in the groups that are taking over, which may have copied a job before it was
+ * cancelled. Each job is cancelled again on its own, because that command reaches the successors too. Older
+ * cancellations are included, because an earlier attempt of the request may have failed here.
  */
 async function repeatInSuccessors(
   run: Run,
@@ -174,7 +179,10 @@ function isRunning({ state }: JobReport): boolean {
   return state === 'active' || state === 'cancelling'
 }
 
-/** A job that was selected as delayed is cancelled in whatever state it has reached. */
+/**
+ * Returns the states to cancel in the current range. A job that was selected as delayed is cancelled in whatever state
+ * it has reached.
+ */
 function statesOf({ request, walk }: Run): CancelRangeRequest['states'] {
   return (['waiting', 'active', 'retrying'] as const).filter(
     (state) => walk.range!.delayedBefore !== undefined || request.states.includes(state),

@@ -8,7 +8,10 @@ import type { FailureScope } from './failed-jobs.js'
 
 type Page = NonNullable<BulkWalk['page']>
 
-/** A retry or a discard. Neither is idempotent, because a job can fail again. */
+/**
+ * What a bulk retry, discard or promotion does to the listed jobs. Repeating it is not safe, because a job can fail
+ * again.
+ */
 export interface BulkChange {
   readonly states: readonly ('retrying' | 'failed')[]
   readonly includesInherited?: boolean
@@ -19,7 +22,10 @@ export interface BulkChange {
   isNeeded?(job: JobReport): boolean
   /** Receives the jobs of each step before they change, also in a dry run. */
   inspect?(jobs: readonly JobReport[]): void
-  /** Tells whether each job was changed, in any order. The result for a skipped one is `undefined`. The walk must track its commands. */
+  /**
+   * Changes the jobs, and returns for each whether it was changed, or `undefined` if it was skipped. The results may be
+   * in any order. It must pass its commands to the walk's `track`.
+   */
   apply(
     jobs: readonly JobReport[],
     scopeOf: (job: JobReport) => FailureScope,
@@ -28,7 +34,10 @@ export interface BulkChange {
 
 export type ChangeCounts = Record<'changed' | 'skipped', number>
 
-/** An older page is not counted after a failover, because another operation may have changed its jobs instead. */
+/**
+ * The age up to which a page's count is reconstructed after a failover. For an older page, another operation may have
+ * changed the jobs instead.
+ */
 const FAILOVER_MS_MAX = 5 * 60_000
 
 /**
@@ -39,7 +48,8 @@ export async function changeJobs(run: BulkRun, sums: ChangeCounts, change: BulkC
   const { request, walk } = run
   const { isDryRun, isKeyOnly, after } = request
   const { states, includesInherited } = change
-  // Clients of 0.6.0 can retry a key's few jobs with a single request.
+  // A dry run needs no described page. Neither does a request with only a key and no bulk cursor, so that clients of 0.6.0
+  // can retry a key's few jobs with a single request.
   const actsAtOnce = isDryRun || (isKeyOnly && after?.kind !== 'bulk')
   const limit = actsAtOnce && !isDryRun ? JOBS_AT_ONCE : PAGE_JOBS_MAX
   while (walk.range !== undefined && (await walk.pace())) {
@@ -49,7 +59,8 @@ export async function changeJobs(run: BulkRun, sums: ChangeCounts, change: BulkC
       await describePage(run, change, { jobs, next })
       break
     }
-    // The finish time would not do, because a failed job gets it only when its dead letter is stored.
+    // A job that has run since its page was described is left out. Its start time shows that. Its finish time would not,
+    // because a failed job gets that only when its dead letter is stored.
     const listed = isDryRun
       ? walk.take(jobs, (job) => isTarget(change, job))
       : jobs.filter(({ startedAt = 0 }) => startedAt <= (page?.attemptAt ?? Infinity))
@@ -70,6 +81,7 @@ export async function changeJobs(run: BulkRun, sums: ChangeCounts, change: BulkC
   }
 }
 
+/** Puts the listed jobs into the cursor as the page that the next request changes, with a new tally for them. */
 async function describePage(
   { parts, walk }: BulkRun,
   change: BulkChange,
@@ -77,7 +89,7 @@ async function describePage(
 ): Promise<void> {
   const id = systemRandom().below(2 ** 31)
   const { term } = (await readTally(parts, walk.partition.groupId, id)) ?? {}
-  // A leader before version 0.8.0 would take too long for a full page.
+  // A leader without tallies, before version 0.8.0, gets a shorter page, because it would take too long for a full one.
   const to = term === undefined ? (jobs[JOBS_AT_ONCE]?.offset ?? next) : next
   const taken = walk.take(
     jobs.filter((job) => job.offset < to && (change.isSkipped(job) || isTarget(change, job))),
@@ -99,8 +111,9 @@ async function describePage(
 }
 
 /**
- * Counts the jobs that all attempts of a page's request have changed. The tally of an earlier leader is lost. A discard then
- * counts the page's jobs that are recorded as discarded, and another operation the others that no longer need the change.
+ * Counts the jobs that all attempts of a page's request have changed, from the leader's tally. A failover loses that
+ * tally. A discard then counts the page's jobs that are recorded as discarded. Another operation counts the remaining
+ * jobs, apart from those that it has skipped.
  * @param last the counts of the page's last step
  */
 async function countPage(
@@ -124,7 +137,10 @@ async function countPage(
   return Math.max(known, isDiscard ? discarded : jobCount - last.skipped - discarded)
 }
 
-/** Returns `undefined` for a leader before version 0.8.0. */
+/**
+ * Returns the leader's count of the jobs that were changed under a tally id, or `undefined` for a leader before version
+ * 0.8.0.
+ */
 function readTally(parts: BulkParts, raftGroupId: GroupId, id: number): Promise<RetryTally | undefined> {
   return parts.partitions.retryTally(raftGroupId, id, parts).catch(ignoring('UNSUPPORTED_VERSION'))
 }

@@ -62,7 +62,11 @@ async function cancelSelected(
   })
 }
 
-/** Removing a message takes it from later groups too, which a key without the scope `publish` must not do. */
+/**
+ * Returns the other consumers that would receive the delayed jobs. For a cancellation in one group without the scope
+ * `publish`, that is `ANY_READER`: removing a message would take it from later groups too, which such an access key
+ * must not do.
+ */
 async function readersOf({ parts, request, owners }: Run, mayPublish: boolean): Promise<readonly Reader[]> {
   if (request.isForOwnGroup === true) return mayPublish ? remainingReaders(parts, owners) : [ANY_READER]
   const kafka = request.isForAllGroups ? [] : await kafkaReaders(parts, request.topic)

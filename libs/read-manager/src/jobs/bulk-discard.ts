@@ -23,7 +23,7 @@ export async function discardJobs(
     states: request.states,
     includesInherited: true,
     isDiscard: true,
-    // A dead letter that arrives after the discard would make its job failed again.
+    // A job whose dead letter is late is skipped, because that dead letter would make it failed again after the discard.
     isSkipped: (job) => job.isUnmoved === true || (isSearch && !hasMessage(job)),
     apply: (jobs, scopeOf) => discardEach(run, jobs, scopeOf),
   }

@@ -41,11 +41,15 @@ interface PageSelection extends Pick<ScanJobsRequest, 'states' | 'includesDelete
   readonly includesInherited?: boolean | undefined
 }
 
-/** Their commands run concurrently, so that they share log entries. */
+/** The number of jobs whose commands run concurrently, so that they share log entries. */
 export const JOBS_AT_ONCE = 128
 export const PAGE_JOBS_MAX = 1000
 
-/** @throws BrokerError INVALID_REQUEST, UNSUPPORTED_VERSION */
+/**
+ * Begins or resumes the walk of a bulk request.
+ * @param Bounded the class to use, unless the operation needs an `UnboundedWalk`
+ * @throws BrokerError INVALID_REQUEST, UNSUPPORTED_VERSION
+ */
 export async function openWalk(
   parts: BulkParts,
   request: BulkJobsRequest,

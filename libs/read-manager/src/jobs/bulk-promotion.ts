@@ -36,7 +36,10 @@ export async function promoteJobs(
   return bulkResponse(run, () => ({ promoted: sums.changed }), runSteps).finally(() => checkTakeovers(run))
 }
 
-/** After a split, only the group that owns a job has its backoff. A replaced group runs no jobs. */
+/**
+ * Ends the jobs' backoffs, and returns for each job whether it had one. Every running owner is asked, because after a
+ * split only the group that owns a job has its backoff. A replaced group runs no jobs.
+ */
 async function endBackoffs(
   { parts, owners, walk }: BulkRun,
   jobs: readonly JobReport[],
@@ -62,7 +65,7 @@ async function endBackoffs(
   return jobs.map(({ offset }) => promoted.has(offset))
 }
 
-/** That needs the scope `publish` only if it finds a job. */
+/** Promotes the next selected delayed jobs. That needs the scope `publish` only if it finds one. */
 async function promoteDelayed(run: BulkRun, sums: ChangeCounts): Promise<void> {
   const { parts, request, owners, walk, checkScope } = run
   if (walk.delayed === undefined) return
@@ -85,7 +88,8 @@ async function promoteDelayed(run: BulkRun, sums: ChangeCounts): Promise<void> {
         return { ...page, count: page.promoted }
       },
       add({ promoted, tally }) {
-        // The tally includes the attempts whose response was lost, but begins again with each leader.
+        // The larger count is used, because the tally includes the attempts whose response was lost, but begins again with
+        // each leader.
         sums.changed += Math.max(promoted, tally - reported)
         reported = tally
         walk.delayed &&= { ...walk.delayed, tally: { id, count: tally } }

@@ -29,8 +29,9 @@ export async function bulkResponse<Counts extends object>(
 }
 
 /**
- * Only a finished takeover matters. Until then, the leader rejects the retry of a failed job, and copies have no backoff.
- * Its error has no cursor, because the whole request must be sent again.
+ * Throws `OVERLOADED` if another group has just finished taking over the jobs. The error has no cursor, because the
+ * whole request must be sent again. An unfinished takeover does not matter: until it ends, the leader rejects the retry
+ * of a failed job, and copied jobs have no backoff.
  */
 export async function checkTakeovers({ parts, owners, walk }: BulkRun): Promise<void> {
   for (const { consumer } of owners.filter(({ isReplaced }) => !isReplaced)) {

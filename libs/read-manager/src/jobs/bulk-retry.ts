@@ -40,7 +40,7 @@ export async function retryJobs(
   }
 }
 
-/** Skips the jobs that a replacement has left behind. */
+/** Retries the jobs of one step. It skips those that a replacement has left behind. */
 async function retryEach(
   run: BulkRun,
   jobs: readonly JobReport[],
@@ -50,7 +50,7 @@ async function retryEach(
   const { commands, failedJobs } = parts
   const { partition } = walk
   const { consumer } = owners[0]!
-  // The list has then shown everything that a retry would find out before it looks for the dead letter.
+  // Such a job goes straight to `FailedJobs`, because the list has already shown all that a single retry would check first.
   const hasLetter = ({ state, isUnmoved }: JobReport): boolean =>
     state === 'failed' && isUnmoved !== true && owners.length === 1 && failedJobs.areIndexed
   const redrive = (job: JobReport): Promise<boolean | undefined> => {

@@ -22,15 +22,29 @@ export interface BulkWalkParts {
   readonly timeoutMs: number
 }
 
-/** A request starts no further step after either limit. */
+/** The limits of one request. It starts no further step after reaching either. */
 const REQUEST = { stepsMax: 32, msMax: 1000 } as const
-/** The share includes the waits for brokers, so that an operation slows down in a busy cluster. */
+/**
+ * The share of time that a bulk operation may take. It includes the waits for brokers, so that an operation slows down
+ * in a busy cluster.
+ */
 const BULK_OPERATION: WorkKind = { name: 'bulk operation', percent: 20, pauseMsMax: 100 }
 const ENDS_AT_ONCE = 64
 
-/** The position of a bulk operation during one request. It visits the delayed jobs, and then ranges of offsets. */
+/**
+ * The position of a bulk operation during one request. The cluster stores nothing about the operation, so the walk is
+ * read from the request's cursor, and written to the response's.
+ *
+ * The first request fixes what the operation covers: the end of the schedule log, and a range of offsets in each
+ * partition. The walk visits the delayed jobs first (`delayed`). It then adds the offsets that were appended meanwhile,
+ * and visits the ranges in order (`range`). Where a resent request could change other jobs than its first attempt did,
+ * one request only describes the next jobs in the cursor (`page`), and the following request changes them.
+ */
 export class BulkWalk {
-  /** False below feature level 8, where an operation continues to the current end of each partition. */
+  /**
+   * Whether the operation covers only the offsets that existed when it began. Below feature level 8, it continues to
+   * the current end of each partition.
+   */
   readonly isBounded: boolean = true
   delayed: BulkCursor['delayed']
   page: BulkCursor['page']
@@ -55,13 +69,17 @@ export class BulkWalk {
     this.request = request
     this.left = request.limit
     this.partitions = new Map(partitions.map((partition) => [partition.number, partition]))
-    // Offsets can belong to other jobs after a restore or a forced recovery, and in a recreated topic.
+    // The hash ties a cursor to its selection, and also to the cluster and topic, because offsets can belong to other jobs
+    // after a restore or a forced recovery, and in a recreated topic.
     this.#selection =
       hashValue([selection, state.clusterId, state.recoveries().length, partitions[0]?.groupId]) >>> 0
     this.#deadline = parts.clock.monotonic() + REQUEST.msMax
   }
 
-  /** @throws BrokerError INVALID_REQUEST, UNSUPPORTED_VERSION */
+  /**
+   * Begins the operation, or resumes it from the request's cursor.
+   * @throws BrokerError INVALID_REQUEST, UNSUPPORTED_VERSION
+   */
   async start(): Promise<void> {
     const { featureLevel } = this.#parts.metadata.state.settings
     requireFeature(featureLevel, 'bulkSelection', 'A bulk operation with options other than a key')
@@ -118,7 +136,10 @@ export class BulkWalk {
     return this.#stepCount <= REQUEST.stepsMax && clock.monotonic() < this.#deadline
   }
 
-  /** Returns the first jobs that the limit allows, and charges it for them. */
+  /**
+   * Returns as many of the jobs as the operation's limit allows, and subtracts those for which `isCharged` is true from
+   * `left`.
+   */
   take<Job>(jobs: readonly Job[], isCharged: (job: Job) => boolean = () => true): readonly Job[] {
     if (this.left === undefined) return jobs
     let count = 0
@@ -139,15 +160,18 @@ export class BulkWalk {
     else this.ranges.shift()
   }
 
-  /** Adds the offsets at which delayed jobs may have been released before the walk reached them. */
+  /**
+   * Ends the visit of the delayed jobs. It adds the offsets that were appended meanwhile, because delayed jobs may have
+   * become due and been published there before the walk reached them.
+   */
   async endDelayed(): Promise<void> {
     const delayedBefore = this.delayed!.sequenceEnd
     this.delayed = undefined
     const ends = new Map(this.ranges.map(({ partition, to }) => [partition, to]))
-    const released = (await this.#currentRanges())
+    const appended = (await this.#currentRanges())
       .map((range) => ({ ...range, from: ends.get(range.partition) ?? 0, delayedBefore }))
       .filter(({ from, to }) => from < to && delayedBefore > 0)
-    this.ranges = [...(this.#selectsStored ? this.ranges : []), ...released]
+    this.ranges = [...(this.#selectsStored ? this.ranges : []), ...appended]
   }
 
   protected cursor(): string {
@@ -188,7 +212,8 @@ export class BulkWalk {
     if (!fitsLimit(after, this.request.limit)) throw foreignCursor()
     this.left = after.left
     this.delayed = after.delayed
-    // A closing partition may have been removed since.
+    // The ranges of missing partitions are dropped, because a closing partition may have been removed since the previous
+    // request.
     this.ranges = after.ranges.filter(({ partition }) => this.partitions.has(partition))
     if (this.ranges[0] === after.ranges[0]) this.page = after.page
   }

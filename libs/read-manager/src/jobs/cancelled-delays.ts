@@ -12,10 +12,16 @@ import { filtersOf, type JobOwner, lineageOfAll } from './job-owners.js'
 import type { JobViewPage } from './job-view.js'
 
 export const FIRST_CANCELLED: ScheduledKey = [CANCELLED_FROM, 0]
-/** A rank counts sequences down from here, because later ranks are lower. */
+/**
+ * The number from which a job's sequence is subtracted to give its rank, because a list by finish time runs from higher
+ * ranks to lower ones.
+ */
 const SEQUENCE_END = 1e14
 
-/** Without `end`, no other jobs follow. */
+/**
+ * A page of jobs with their ranks by finish time. `end` is the rank up to which it is complete, or `undefined` if no
+ * other jobs follow.
+ */
 export interface RankedViews {
   readonly jobs: readonly { readonly rank: FinishRank; readonly view: JobView }[]
   readonly end: FinishRank | undefined

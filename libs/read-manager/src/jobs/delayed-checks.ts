@@ -4,7 +4,7 @@ interface Pauses {
   pause(ms: number): Promise<unknown>
 }
 
-/** Per topic. With more, the checks would keep its schedule log from serving moves and cancellations. */
+/** The most checks per second in one topic. More would keep its schedule log from serving moves and cancellations. */
 const CHECKS_PER_SECOND = 500
 /** A long pause is recomputed at this interval, because other requests come and go. */
 const STEP_MS = 1000
@@ -13,7 +13,7 @@ const STEP_MS = 1000
 export class DelayedChecks {
   readonly #clock: Pick<Clock, 'now' | 'monotonic'>
   readonly #pauses: Pauses
-  /** The awaited jobs of each topic. */
+  /** The number of awaited jobs in each topic. */
   readonly #counts = new Map<string, number>()
 
   constructor(clock: Pick<Clock, 'now' | 'monotonic'>, pauses: Pauses) {

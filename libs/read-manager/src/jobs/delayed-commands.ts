@@ -36,12 +36,18 @@ const REASONS = {
   unknown: "it does not exist, is still in the outbox, was replaced, or is skipped by its group's filter",
 }
 
-/** @throws BrokerError JOB_NOT_DELAYED */
+/**
+ * Returns the message of a delayed job, with its value.
+ * @throws BrokerError JOB_NOT_DELAYED
+ */
 export function readDelayedMessage(parts: Parts, request: JobIdRequest): Promise<Message> {
   return withWaiting(parts, request, (message) => Promise.resolve(message), { needsValue: true })
 }
 
-/** An overdue job keeps its due time. @throws BrokerError JOB_NOT_DELAYED */
+/**
+ * Makes a delayed job due now. An overdue job keeps its due time.
+ * @throws BrokerError JOB_NOT_DELAYED
+ */
 export function promoteJob(parts: Parts, request: JobIdRequest, caller: Caller): Promise<JobView> {
   const now = earliestTime(parts.clock)
   return move(parts, request, caller, ({ dueAt }) => Math.min(dueAt, now))
@@ -59,12 +65,15 @@ export function rescheduleJob(parts: Parts, request: RescheduleJobRequest, calle
   return move(parts, request, caller, () => dueAt)
 }
 
-/** Returns a time that has passed whether or not a jump is right. */
+/** Returns the current time, or the earlier of the two possible times while a clock jump is in doubt. */
 function earliestTime(clock: Clock): number {
   return Math.round(clock.now() + Math.min(clock.jump?.sizeMs ?? 0, 0))
 }
 
-/** Nothing is read after the move, because a failure would look as if the job had not moved. */
+/**
+ * Gives a delayed job a new due time. The status is built without a further read, because a failure of that read would
+ * look as if the job had not moved.
+ */
 async function move(
   parts: Parts,
   request: JobIdRequest,
@@ -95,7 +104,10 @@ async function move(
   })
 }
 
-/** @param use returns `undefined` if the message no longer waits at its position. The job is then located again. */
+/**
+ * Locates a delayed job, and calls `use` with its message.
+ * @param use returns `undefined` if the message no longer waits at its position. The job is then located again.
+ */
 async function withWaiting<T>(
   parts: Parts,
   request: JobIdRequest,
@@ -117,7 +129,7 @@ async function withWaiting<T>(
         `Job ${formatJobId(request.id, topic)} is not delayed: ${REASONS[job.kind]}.`,
         { field: 'job_id', outcome: 'no' },
       )
-    // A dedup key can pass to another job.
+    // Later attempts look for the job's ticket, because a dedup key can pass to another job.
     if (id.kind === 'key') id = { ...id, ticket: job.ticket }
     const message = await delayedMessage(parts, topic, job, options)
     const result = message && (await use(message))

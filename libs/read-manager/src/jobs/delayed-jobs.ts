@@ -147,7 +147,7 @@ interface Search {
 
 interface Found extends Pick<ScheduledPage, 'hasUnsent'> {
   readonly found: ScheduledPage['messages']
-  /** Set if a limit has ended the search. */
+  /** The position at which the search continues, if a limit has ended it. */
   readonly next?: ScheduledKey
 }
 
@@ -221,8 +221,8 @@ export function applyCancellations(owners: readonly JobOwner[], job: LocatedJob)
 }
 
 /**
- * Returns `undefined` if the message has become due, or was cancelled or replaced. After a move, it may be found at its
- * new position. Its value may be empty, unless `needsValue` is set.
+ * Reads a delayed job's message from the schedule log. Returns `undefined` if it has become due, or was cancelled or
+ * replaced. After a move, it may be found at its new position. Its value may be empty, unless `needsValue` is set.
  */
 export async function delayedMessage(
   parts: DelayedJobsParts,

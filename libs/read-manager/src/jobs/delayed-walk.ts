@@ -15,12 +15,12 @@ interface DelayedChange<Page> {
   add(page: Page, step: Step): void
 }
 
-/** The delayed jobs that one cursor names. */
+/** The most delayed jobs that one cursor names. */
 const NAMED_MAX = 500
 
 /**
  * Cancels or promotes the next delayed jobs, a page at a time.
- * @param rejection is thrown instead of changing a job
+ * @param rejection if set, no job is changed, and this error is thrown as soon as one is selected
  */
 export async function walkDelayed<Page extends DelayedPage>(
   { request: { isDryRun }, walk }: BulkRun,

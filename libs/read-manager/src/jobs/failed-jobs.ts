@@ -45,9 +45,12 @@ interface DiscardGroups extends Pick<RetryGroups, 'failedIn'>, Pick<JobOwner, 'p
 
 /** What a bulk retry or discard knows about a job. */
 export interface FailureScope {
-  /** See RETRY_TALLY. */
+  /** The id under which the leader counts the changed jobs. See RETRY_TALLY. */
   readonly tallyId?: number | undefined
-  /** A failure with a later attempt has followed a retry since the job was listed. */
+  /**
+   * The time of the job's latest attempt when it was listed. A failure with a later attempt follows a retry since then,
+   * and is left alone.
+   */
   readonly attemptAtMax?: number | undefined
 }
 
@@ -59,12 +62,19 @@ type Resolution = Failure & FailureScope & Pick<Letter, 'attemptAt'> & Pick<Reso
 type Letter = FoundLetter & { readonly partition: PartitionInfo }
 type FilteredLetter = Letter & { readonly filters: readonly FilterJson[] }
 
-/** How long an unavailable dead-letter topic delays a status. */
+/**
+ * The timeout for reading a failed job's error and stack, which is how long an unavailable dead-letter topic delays a
+ * status.
+ */
 const STACK_MS = 2000
-/** An error and its stack take several kilobytes. */
+/** The most jobs in one batch. Fewer are described at once, because an error and its stack take several kilobytes. */
 const AT_ONCE = { retried: 500, described: 100 } as const
 
-/** Finds, retries and discards failed jobs through their dead letters. Concurrent calls share each step. */
+/**
+ * Finds, retries and discards failed jobs through their dead letters. A retry or a discard has three steps: it finds
+ * the job's dead letter, has the job's leader reopen or discard the job, and then removes the dead letter. Each step
+ * has a batcher, so that concurrent calls for one partition share their requests.
+ */
 export class FailedJobs {
   readonly #parts: FailedJobParts
   readonly #descriptions = jobBatcher<Failure, Letter | undefined>(
@@ -110,7 +120,7 @@ export class FailedJobs {
     this.#parts = parts
   }
 
-  /** False below the feature `storedFailures`, where only a scan finds a job's dead letter. */
+  /** Whether a leader can look up a job's dead letter. Below the feature `storedFailures`, only a scan finds it. */
   get areIndexed(): boolean {
     return hasFeature(this.#parts.metadata.state.settings.featureLevel, 'storedFailures')
   }
@@ -139,7 +149,7 @@ export class FailedJobs {
     }
   }
 
-  /** Returns `undefined` if the job is not failed. It needs `areIndexed`. */
+  /** Returns a job's dead letter, or `undefined` if the job is not failed. It needs `areIndexed`. */
   letterOf({ id }: ConsumerInfo, job: StoredJob): Promise<Letter | undefined> {
     const failure = { ...job, consumerId: id }
     return this.#searches.call(keyOf(failure), failure)
@@ -179,7 +189,8 @@ export class FailedJobs {
         `in ${job.partition.name}, the group has reached its limit of unfinished jobs; let its workers finish some`,
         { outcome: 'no' },
       )
-    // If such a dead letter is stored after all, its failure is restored.
+    // The dead letter of a dropped failure is not removed, because it restores the failure if it turns out to be stored
+    // after all.
     if (outcome === 'dropped') return false
     await afterChange(this.#removals.call(String(partition.groupId), letter))
     return outcome === 'done'
@@ -208,7 +219,8 @@ export class FailedJobs {
       afterChange(this.#discards.call(String(partition.groupId), letter))
     const outcome = await (this.#areRecorded ? discardRecorded : discardUnrecorded)(resolve, removeLetter)
     if (outcome === undefined) return false
-    // The job would inherit the failure of a predecessor, which a search for the removed dead letter ends.
+    // The job would now inherit a predecessor's failure. A search for the removed dead letter in each predecessor ends that
+    // failure too.
     for (const { id } of predecessors) {
       const inherited = { ...job, consumerId: id }
       await afterChange(this.#searches.call(keyOf(inherited), inherited))
@@ -222,7 +234,7 @@ export class FailedJobs {
    */
   async confirmDiscard({ id }: ConsumerInfo, job: StoredJob, { tallyId }: FailureScope): Promise<boolean> {
     if (!this.#areRecorded) return true
-    // A dead letter of the earliest attempt is stale if the job has failed again.
+    // `attemptAt: 1` is earlier than any attempt, so the discard is stale, and changes nothing, if the job has failed again.
     const outcome = await this.#resolve({ ...job, consumerId: id, action: 'discard', attemptAt: 1, tallyId })
     return outcome === 'done' || (outcome === 'discarded' && tallyId === undefined)
   }
@@ -243,7 +255,10 @@ export class FailedJobs {
     return hasFeature(this.#parts.metadata.state.settings.featureLevel, 'recordedDiscards')
   }
 
-  /** After a split, every successor has the failures whose messages were deleted. Only the dead letter shows whose job it is. */
+  /**
+   * Throws `GROUP_MISMATCH` unless the dead letter matches an owner's filter. After a split, every successor has the
+   * failures whose messages were deleted, so only the dead letter shows whose job it is.
+   */
   async #checkOwner(owners: readonly JobOwner[], letter: Letter): Promise<void> {
     const filters = filtersOf(owners)
     const key = [letter.partition.groupId, ...owners.map(({ consumer }) => consumer.id)].join('/')
@@ -261,7 +276,10 @@ export class FailedJobs {
   }
 }
 
-/** Returns `undefined` if nothing has changed, because the job is no longer failed. */
+/**
+ * Records a job's discard, and then removes its dead letter. Returns `undefined` if nothing has changed, because the
+ * job is no longer failed.
+ */
 async function discardRecorded(
   resolve: (action: 'discard') => Promise<ResolvedFailure>,
   removeLetter: () => Promise<void>,
@@ -297,7 +315,10 @@ async function matchEach(
   return letters.map(({ offset }) => !rejected.has(offset))
 }
 
-/** @param failures one consumer's, in one partition */
+/**
+ * Returns the dead letter of each failed job, or `undefined` for a job that has none.
+ * @param failures jobs of one consumer in one partition
+ */
 async function lettersOf(
   parts: FailedJobParts,
   failures: readonly [Failure, ...Failure[]],

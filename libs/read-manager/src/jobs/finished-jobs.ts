@@ -22,13 +22,13 @@ export interface RankSource {
 type Place = Pick<FinishCursor, 'rank' | 'partition'>
 
 interface Candidate extends Place {
-  /** Absent for a job that was cancelled while delayed. */
+  /** The job's partition. Absent for a job that was cancelled while delayed. */
   readonly source?: PartitionInfo
-  /** It is absent until the job has been read, and `null` if the job is not listed at this place. */
+  /** The job's status. It is absent until the job has been read, and `null` if the job is not listed at this place. */
   view?: JobView | null
 }
 
-/** From all partitions together. */
+/** The most ranks that one request fetches from all partitions together. */
 const RANKS_MAX = 50_000
 const READ_AT_ONCE = 1000
 const START: Place = { rank: [Number.MAX_SAFE_INTEGER, 0], partition: 0 }
@@ -36,7 +36,11 @@ const START: Place = { rank: [Number.MAX_SAFE_INTEGER, 0], partition: 0 }
 const comparePlaces = (a: Place, b: Place): number =>
   compareRanks(a.rank, b.rank) || b.partition - a.partition
 
-/** Lists the jobs that have a finish time, latest first. The cursor is a place in that order, so later finishes shift no page. */
+/**
+ * Lists the jobs that have a finish time, latest first. It merges the leaders' ranks, each of which is a finish time
+ * and an offset, and then reads those jobs in order until the page is full. The cursor is a place in that order, so
+ * jobs that finish later shift no page.
+ */
 export async function listByFinishTime(
   request: JobListRequest,
   sources: readonly RankSource[],
@@ -61,7 +65,8 @@ export async function listByFinishTime(
   let size = isSearch ? READ_AT_ONCE : countMax
   for (let round = 1; round <= SCANS_MAX && passed < candidates.length && jobs.length < countMax; round++) {
     if (task.isDue(size)) await task.yield()
-    // A leader reads in offset order and may stop early, but it always reads one job.
+    // If no job has been passed by the last round, it asks for only the first, so that the cursor advances. A leader reads
+    // in offset order and may stop early, but it always reads one job.
     if (round === SCANS_MAX && passed === 0) size = 1
     const batch = candidates.filter(({ view }) => view === undefined).slice(0, size)
     await readReports(request, batch, read, task)
@@ -141,7 +146,7 @@ async function readReports(
       for (const candidate of own) {
         const [time, offset] = candidate.rank
         const report = reports.get(offset)
-        // A job that has finished again has another place.
+        // A job that has finished again since it was ranked is left out, because it now has another place.
         if (offset < next)
           candidate.view =
             report !== undefined && rankTimeOf(report) === time

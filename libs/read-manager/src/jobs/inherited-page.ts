@@ -53,7 +53,7 @@ export async function inheritedPage(
       return jobs.filter((_, i) => sources[i]!.id === consumerIds[age])
     }),
   )
-  // A job that changes between the requests can be in two lists.
+  // Duplicates are removed by offset, because a job that changes between the requests can be in two lists.
   const byOffset = new Map(lists.reverse().flatMap((jobs) => jobs.map((job) => [job.offset, job] as const)))
   const jobs = [...byOffset.values()].sort((a, b) => compare(a.offset, b.offset))
   const [omitted] = jobs.splice(request.limit)

@@ -17,7 +17,7 @@ export async function inheritedStatus(
 ): Promise<{ readonly report: JobReport; readonly predecessor?: ConsumerInfo }> {
   for (const predecessor of own.state === 'unknown' && own.isRejected !== true ? predecessors : []) {
     const report = (await statusIn(predecessor)) ?? own
-    // The group has the message but not its cancellation, so a seek would run the job.
+    // A predecessor's cancellation does not count if the group has the message without it, because a seek would run the job.
     if (report.state === 'cancelled' && own.isSkipped === true) break
     if (canBeInherited(report.state)) return { report, predecessor }
     if (report.state !== 'unknown') break

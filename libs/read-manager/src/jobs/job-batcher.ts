@@ -1,7 +1,7 @@
 import { BrokerError } from '@sluice/domain'
 import { Batcher, type BatcherOptions } from '@sluice/foundation'
 
-/** The steps of a call whose caller then sends an HTTP response. */
+/** The steps of work that a caller takes with its result, if it then sends an HTTP response. */
 export const RESPONSE_STEPS = 64
 
 /** Returns a serial batcher for one step of the commands on jobs. */
@@ -14,7 +14,10 @@ export function jobBatcher<Item, Result>(
   return new Batcher({ name, countMax, serve, serial: { stepsPerCall, failsWaiting: isOutage } })
 }
 
-/** During an outage, one batch after another would otherwise wait for its own timeout. */
+/**
+ * Returns whether an error should also fail the waiting calls. During an outage, one batch after another would
+ * otherwise wait for its own timeout.
+ */
 function isOutage(error: unknown): boolean {
   return error instanceof BrokerError && error.retriable
 }

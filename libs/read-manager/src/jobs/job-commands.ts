@@ -63,7 +63,10 @@ export function checkFailureScopes(owners: readonly JobOwner[], checkScope: Chec
 /** Cancels, retries and discards jobs. A command needs the scopes of any other route that has the same effect. */
 export class JobCommands {
   readonly #parts: JobCommandsParts
-  /** Finding the readers asks every group coordinator, so concurrent cancellations of one group share it. */
+  /**
+   * Finds the consumers that keep a delayed message. That asks every group coordinator, so concurrent cancellations of
+   * one group share the search.
+   */
   readonly #readers = new Batcher({
     name: 'job cancellation',
     serve: async (all: readonly (readonly JobOwner[])[]) => {
@@ -113,7 +116,8 @@ export class JobCommands {
     const { partition } = job
     const owner = await this.#ownerOf(owners, job)
     const report = await this.#cancelIn(owner.consumer, job)
-    // Another successor may have a wider filter, or be replaced by a group that has one.
+    // The cancellation is repeated in the other running owners, because one may have a wider filter, or be replaced by a
+    // group that has one.
     if (report.state === 'cancelled' || report.state === 'cancelling')
       for (const { consumer } of owners.filter((one) => one !== owner && !one.isReplaced))
         await afterChange<unknown>(
@@ -122,7 +126,10 @@ export class JobCommands {
     return storedJobView(request, partition, (await this.#orInherited(report, owner, job)).report)
   }
 
-  /** Without the scope `publish`, the message stays even if no other group would receive it. */
+  /**
+   * Cancels a delayed job for the owners only. Its message is removed if no other consumer would receive it, but only
+   * with the scope `publish`.
+   */
   async #cancelForGroup(
     owners: readonly JobOwner[],
     { key, job }: { readonly key: string; readonly job: DelayedJob },
@@ -164,7 +171,10 @@ export class JobCommands {
     return report
   }
 
-  /** @throws BrokerError GROUP_MISMATCH if a replacement has left the job behind */
+  /**
+   * Ends a retrying job's backoff, or redelivers a failed job.
+   * @throws BrokerError GROUP_MISMATCH if a replacement has left the job behind
+   */
   async retry(
     request: JobIdRequest,
     checkScope: CheckScope,
@@ -176,7 +186,8 @@ export class JobCommands {
     const owner = await this.#ownerOf(owners, job)
     const { consumer } = owner
     const { tallyId } = scope
-    // Unlike the request that ends a backoff, a status is batched.
+    // The status is read first, because that is batched, unlike the request that ends a backoff, which a failed job does not
+    // need.
     let outcome = { isRetried: false, job: await this.#statusIn(consumer, job) }
     if (outcome.job.state !== 'failed')
       outcome = await this.#retry(consumer, job, { redrives: false, tallyId })
@@ -185,7 +196,8 @@ export class JobCommands {
         field: 'job_id',
         outcome: 'no',
       })
-    // A predecessor's failure that the filter rejects causes an error that says so.
+    // `isRejected` is cleared so that a predecessor's failure is found even if the filter rejects the job. The retry then
+    // fails with an error that says so.
     const status = await this.#orInherited({ ...outcome.job, isRejected: false }, owner, job)
     let { report } = status
     if (!outcome.isRetried && report.state === 'failed') {
@@ -206,7 +218,10 @@ export class JobCommands {
     return { retried: outcome.isRetried, job: storedJobView(request, job.partition, report) }
   }
 
-  /** @throws BrokerError OVERLOADED if the job's dead letter is late, GROUP_MISMATCH if it is another group's */
+  /**
+   * Discards a failed job, and removes its dead letter.
+   * @throws BrokerError OVERLOADED if the job's dead letter is late, GROUP_MISMATCH if it is another group's
+   */
   async discard(
     request: JobIdRequest,
     checkScope: CheckScope,
@@ -278,11 +293,15 @@ export class JobCommands {
     return { isRetried, job: await (isRetried ? afterChange(status) : status) }
   }
 
-  /** The dead letter is removed last, so that a failure cannot lose the message. */
+  /**
+   * Retries a failed job below the feature `storedFailures`, where a scan has to find its dead letter. The dead letter
+   * is removed last, so that a failure cannot lose the message.
+   */
   async #redriveAfterScan(consumer: ConsumerInfo, job: StoredJob): Promise<RetriedJob> {
     const { deadLetterTopic } = consumer.leases!
     const removals = await findDeadLetters(this.#parts, consumer, job)
-    // A missing dead letter may be in the group's previous dead-letter topic, or may have been republished.
+    // The job is reopened only if its dead letter was found. A missing one may be in the group's previous dead-letter topic,
+    // or may have been republished.
     const outcome = await this.#retry(consumer, job, { redrives: removals.length > 0 })
     if (!outcome.isRetried && ['failed', 'unknown'].includes(outcome.job.state)) {
       const reason =

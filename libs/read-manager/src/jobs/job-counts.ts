@@ -10,9 +10,12 @@ interface JobCountsParts extends JobListParts, LeftBehindParts {
   readonly partitions: JobListParts['partitions'] & Pick<PartitionClient, 'countJobs'>
 }
 
-/** A sum is only as accurate as its least accurate part, which comes first here. */
+/** The accuracies other than `exact`, least accurate first. A sum is only as accurate as its least accurate part. */
 const INEXACT = ['estimate', 'at_least'] as const
-/** A replacement spreads finished jobs over several groups. Up to this many are listed, which counts each once. */
+/**
+ * The most finished jobs of one state that are counted by listing them. A replacement spreads such jobs over several
+ * groups, and only a list has each of them once.
+ */
 const LISTED_MAX = 1000
 
 export async function countJobs(
@@ -48,19 +51,20 @@ export async function countJobs(
     ])
   const mayInherit = (state: keyof JobCounts): boolean =>
     earlier.some((counts) => counts[state].count > 0 || counts[state].accuracy !== 'exact')
-  // A takeover copies these jobs, unless their messages were deleted.
+  // A takeover copies failures and cancellations unless their messages were deleted, so the count is a lower bound if a
+  // predecessor has any.
   const copied = (state: 'failed' | 'cancelled'): JobCount =>
     mayInherit(state) ? { ...sum(state), accuracy: 'at_least' } : sum(state)
   const summed: JobCounts = {
     waiting: withLeft('waiting', sum('waiting')),
     active: sum('active'),
     retrying: sum('retrying'),
-    // After a seek, a job can have completed in two groups.
+    // A sum over several groups is an estimate, because after a seek a job can have completed in two of them.
     completed: mayInherit('completed')
       ? { ...sum('completed', [...own, ...earlier]), accuracy: 'estimate' }
       : sum('completed'),
     failed: withLeft('failed', copied('failed')),
-    // Each successor has a copy of every earlier cancellation.
+    // A sum over several successors is an estimate, because each has a copy of every earlier cancellation.
     cancelled: totalOf([
       withdrawn,
       running.length > 1 && sum('cancelled').count > 0

@@ -75,7 +75,8 @@ async function findData(parts: JobDataParts, lookup: Lookup): Promise<RecordData
     if (job.kind === 'cancelled') return cancelledData(parts, lookup, job)
     const message = await delayedMessage(parts, lookup.topic, job, { needsValue: true })
     if (message !== undefined) return delayedData(message)
-    // The job has just been released, moved or cancelled, and its dedup key can pass to another job.
+    // The job has just become due, or was moved or cancelled. It is located again by its ticket, because its dedup key can
+    // pass to another job.
     id = { ...id, ticket: job.ticket }
   }
   throw jobChanged()
@@ -117,7 +118,11 @@ async function storedData(parts: JobDataParts, lookup: Lookup, job: StoredJob): 
   return record
 }
 
-/** Unlike a read, a status confirms the leadership, and compares the id's timestamp with the job's outcome. */
+/**
+ * Handles a job whose message the partition did not return: it reads a failed job's dead letter, and otherwise throws
+ * the reason. It first asks for the job's status, which, unlike a read, confirms the leadership, and compares the id's
+ * timestamp with the job's outcome.
+ */
 async function dataWithoutMessage(
   parts: JobDataParts,
   lookup: Lookup,
@@ -153,7 +158,8 @@ async function deadLetterData(
     throw notFound(lookup, `${reason}, and reading its dead letter needs the scope consume:${topic}`)
   const read = await new MessageReader(parts).read(letter.partition, letter.offset)
   if (read.kind === 'found') return { ...read.record, headers: messageHeaders(read.record) }
-  // A redrive moves the dead letters that it keeps to the end of their partition.
+  // The dead letter has left its offset since the lookup. A redrive moves the ones that it keeps to the end of their
+  // partition.
   throw new BrokerError('OVERLOADED', `the job's dead letter in ${topic} is being moved; retry the request`, {
     outcome: 'no',
   })

@@ -21,7 +21,8 @@ export async function findDeadLetters(
   const partitions = await parts.directory.freshPartitions(deadLetterTopic)
   const deadline = parts.clock.monotonic() + SCAN_MS
   const removals: (() => Promise<void>)[] = []
-  // They are in the first of these partitions, unless the dead-letter topic has grown.
+  // The scan begins at the partition that corresponds to the job's, which has its dead letters unless the dead-letter topic
+  // has grown.
   for (let i = 0; i < partitions.length; i++) {
     const log = await DeadLetterLog.open(parts, partitions[(number - 1 + i) % partitions.length]!)
     for (let offset = log.from; offset < log.to;) {
@@ -48,7 +49,7 @@ export async function findDeadLetters(
   return removals
 }
 
-/** Returns nothing if a concurrent retry has removed the dead letter. */
+/** Returns the function that removes a dead letter, or nothing if a concurrent retry has already removed it. */
 async function removalOf(log: DeadLetterLog, offset: number): Promise<readonly (() => Promise<void>)[]> {
   try {
     return [(await log.find(offset)).remove]

@@ -33,7 +33,10 @@ export class JobDirectory {
     )
   }
 
-  /** @throws BrokerError UNSUPPORTED_VERSION, TOPIC_NOT_FOUND, GROUP_NOT_FOUND, GROUP_MISMATCH */
+  /**
+   * Returns the consumer of a group that has jobs.
+   * @throws BrokerError UNSUPPORTED_VERSION, TOPIC_NOT_FOUND, GROUP_NOT_FOUND, GROUP_MISMATCH
+   */
   async consumer({ topic, group }: JobGroup): Promise<ConsumerInfo> {
     if (!this.isKnown({ topic, group })) await this.#metadata.refresh()
     const { state } = this.#metadata
@@ -74,8 +77,9 @@ export class JobDirectory {
   }
 
   /**
-   * Like `successors`, for a change that does not take effect once one of them has started.
-   * @throws BrokerError OVERLOADED if one has. The repeated request goes to that group.
+   * Returns the successors that have not started yet. It is for a change that would not take effect once one of them
+   * has started.
+   * @throws BrokerError OVERLOADED if one has started. The retried request goes to that group.
    */
   async pendingSuccessors(consumer: ConsumerInfo): Promise<readonly ConsumerInfo[]> {
     const successors = await this.successors(consumer)
@@ -91,7 +95,7 @@ export class JobDirectory {
     return this.#withPartition(topic, id.kind === 'key' ? await this.#keys.find(topic, id) : id)
   }
 
-  /** Returns the stored job instead if it has become due. */
+  /** Cancels a delayed job. If it has become due meanwhile, it returns the stored job instead. */
   async cancelDelayed(
     topic: TopicName,
     key: string,

@@ -24,7 +24,7 @@ export interface DelayedJob {
   readonly deliverAt: number
   readonly offset: number
   readonly ticket: string
-  /** The end of the job's id. Absent if the job was found by its held dedup key. */
+  /** The last part of the job's id: its dedup key or schedule id. Absent if the job was found by its held dedup key. */
   readonly label?: string
   readonly cancelledFor?: CancelledFor | undefined
 }
@@ -34,7 +34,10 @@ export type ForGroup = Omit<CancelForGroupCall, 'key'>
 export type KeyTarget =
   | { readonly kind: 'stored'; readonly partition: number; readonly offset: number }
   | DelayedJob
-  /** `loggedAs` replaces a source's ticket, which tells clients that the job is no longer in the outbox. */
+  /**
+   * `loggedAs` is the schedule log's ticket for a job from an outbox. It replaces the outbox's ticket in the status,
+   * which tells clients that the job is no longer in the outbox.
+   */
   | { readonly kind: 'unknown'; readonly loggedAs?: string }
 
 interface JobKeysParts {
@@ -52,21 +55,31 @@ interface JobKeysParts {
 }
 
 type Found = ReadonlyMap<string, KeyTarget>
-/** What each hash stands for. */
+/** The hashes to look up, each with whether it stands for a dedup key or a ticket. */
 type Hashes = Map<string, 'key' | 'ticket'>
 
 const TIME = { timeoutMs: 10_000 }
 const KEYS_AT_ONCE = 1000
-/** The leader reads their whole messages. */
+/** The most delayed jobs in one lookup. It is small, because the leader reads their whole messages. */
 const DELAYED_AT_ONCE = 100
 const FOLLOWED_MOVES_MAX = 100
 const KEY_LOOKUPS_MAX = 5
 const REFRESH_MS = 500
-/** A higher sequence suggests that the ticket's base is not in the metadata yet. */
+/**
+ * The highest plausible sequence in a schedule log. A higher one suggests that the ticket's base is not in the metadata
+ * yet.
+ */
 const LIKELY_SEQUENCE_MAX = 1e11
 const UNKNOWN: KeyTarget = { kind: 'unknown' }
 
-/** Finds jobs by their dedup keys and tickets. Lookups that start in one turn of the event loop share their RPCs. */
+/**
+ * Finds jobs by their dedup keys and tickets, which `docs/internals/jobs.md` describes.
+ *
+ * A lookup asks the schedule log first, and then the topic's partitions, because a hash does not say which one has the
+ * job. A job leaves the schedule log only after its ticket is stored, so this order cannot miss it. A ticket that no
+ * leader has in memory is then searched in the brokers' databases. Lookups that start in one turn of the event loop
+ * share their RPCs.
+ */
 export class JobKeys {
   readonly #parts: JobKeysParts
   readonly #hashes = new Batcher({
@@ -97,13 +110,17 @@ export class JobKeys {
     this.#parts = parts
   }
 
-  /** Without a ticket, returns the job that holds the key, and otherwise the newest one that had it. @throws BrokerError */
+  /**
+   * Returns where the job with this id is. For an id without a ticket, that is the job that holds the key, or else the
+   * newest one that had it.
+   * @throws BrokerError
+   */
   async find(topic: string, id: KeyedJobId): Promise<KeyTarget> {
     const job = await this.#findById(topic, id)
     const { featureLevel } = this.#parts.metadata.state.settings
     if (job.kind !== 'cancelled' || id.key === '' || !hasFeature(featureLevel, 'groupCancellations'))
       return job
-    // The key of a unique job is also cancelled if the job continues for other groups.
+    // The ticket is followed, because a unique job's key counts as cancelled even if the job continues for other groups.
     const key = [job.deliverAt, job.offset] as const
     const followed = await this.#follow(topic, { ticket: job.ticket, label: id.key, key })
     return followed.kind === 'delayed' || followed.kind === 'stored' ? followed : job
@@ -114,7 +131,8 @@ export class JobKeys {
     const wasKnown = this.#knowsForm(topic, ticket)
     const job = await this.#findTicket(topic, key, ticket)
     if (job.kind !== 'unknown' || wasKnown) return job
-    // The level may just have been raised.
+    // The lookup is repeated with fresh metadata, because the feature level may just have been raised, or a ticket base
+    // added.
     await endedWithin([this.#parts.metadata.refresh().catch(() => undefined)], REFRESH_MS)
     return this.#knowsForm(topic, ticket) ? this.#findTicket(topic, key, ticket) : job
   }
@@ -140,8 +158,8 @@ export class JobKeys {
   }
 
   /**
-   * Returns the ticket base of the job in a dedup key's row, which has only its position. Returns `undefined` if the job has
-   * just been moved or released.
+   * Returns the ticket base of the job in a dedup key's row, which has only its position. Returns `undefined` if the
+   * job has just been moved, or has become due.
    * @param assumed the result for a cancelled job whose position is not its ticket, because it was moved before
    */
   async #baseOf(topic: string, label: string, job: DelayedJob, assumed: number): Promise<number | undefined> {
@@ -205,14 +223,17 @@ export class JobKeys {
       : this.#findWaiting(topic, ticket)
   }
 
-  /** In a schedule log, a source's ticket says only which message it is, and not what has become of it. */
+  /**
+   * Finds a job by the ticket that an outbox gave it. In a schedule log, that ticket says only which message it is, so
+   * a second lookup finds what has become of the message.
+   */
   async #findFromSource(topic: string, label: string, ticket: string): Promise<KeyTarget> {
     const keyed =
       label === '' ? UNKNOWN : await this.#lookUp(topic, ticketHash(dedupKeyHash(label), ticket), 'ticket')
     if ('ticket' in keyed) return this.#findPosition(topic, label, keyed)
     if (keyed.kind === 'stored' || !this.#hasKeylessTickets()) return keyed
     const logged = await this.#logged.call(topic, logTicketHash('delayed', ticket))
-    // A job can be moved beyond the expiry of that ticket.
+    // Without a logged ticket, the job may still be delayed, because it can be moved beyond that ticket's expiry.
     if (logged === undefined)
       return (await this.#findInTopic(topic, ticket)) ?? this.#follow(topic, { ticket, label })
     const job = await this.#follow(topic, { ticket, label, key: [logged.deliverAt, logged.offset] })
@@ -230,7 +251,10 @@ export class JobKeys {
     return UNKNOWN
   }
 
-  /** A job leaves the schedule log only after its ticket is stored, so this order cannot miss it. */
+  /**
+   * Looks for a ticket's job among the delayed jobs, then in the topic, and then among the cancelled ones. A job leaves
+   * the schedule log only after its ticket is stored, so this order cannot miss it.
+   */
   async #follow(topic: string, wanted: RpcRequest<'FIND_DELAYED'>['request'][number]): Promise<KeyTarget> {
     const waiting = await this.#waiting.call(topic, wanted)
     if (waiting !== null) {
@@ -269,7 +293,10 @@ export class JobKeys {
     return (await Promise.all(found)).find((job) => job !== undefined)
   }
 
-  /** Without the feature `keylessTickets`, a message without a dedup key can be found only while it is delayed. */
+  /**
+   * Finds a message without a dedup key below the feature `keylessTickets`, where that is possible only while it is
+   * delayed.
+   */
   async #findWaiting(topic: string, ticket: string): Promise<KeyTarget> {
     const [deliverAt, offset] = scheduledKeyOfTicket(ticket)!
     const log = await this.scheduleLog(topic)
@@ -281,7 +308,11 @@ export class JobKeys {
     return isWaiting === true ? { kind: 'delayed', deliverAt, offset, ticket, label: '' } : UNKNOWN
   }
 
-  /** A delayed message holds its key until a release or a cancellation has stored its ticket. */
+  /**
+   * Finds a job by the ticket of a delayed publish that has a label. It tries the label as a dedup key first, because a
+   * delayed message holds its key until its ticket is stored, which happens when it is published to its topic or
+   * cancelled.
+   */
   async #findDelayed(topic: string, label: string, first: string): Promise<KeyTarget> {
     const keyHash = dedupKeyHash(label)
     // Only the receipt of a duplicate of a moved job has to follow the later moves one by one.
@@ -290,7 +321,8 @@ export class JobKeys {
       if ('ticket' in newest && newest.ticket === ticket) return newest
       const { base, key } = positionOfTicket(ticket, this.#bases(topic))!
       const canFollow = moveCount === 0 && this.#hasKeylessTickets()
-      // The label is then probably a schedule id, and the next lookup would read every partition's database.
+      // If no job has the label as its key, it is probably a schedule id. The ticket is then followed first, because the
+      // next lookup would read every partition's database.
       const followsFirst = canFollow && newest.kind === 'unknown'
       const early = followsFirst ? await this.#follow(topic, { ticket, label, key }) : UNKNOWN
       if (early.kind !== 'unknown') return early
@@ -309,8 +341,8 @@ export class JobKeys {
   }
 
   /**
-   * A cancelled dedup key leaves a ticket without a base.
-   * @param found the result for the ticket with its base
+   * Finds a cancelled job with a dedup key, whose cancellation has stored its ticket without the base.
+   * @param found the result of the lookup for the ticket with its base
    */
   async #findCancelledKey(
     topic: string,
@@ -378,7 +410,10 @@ export class JobKeys {
     return (await Promise.all(found)).flat()
   }
 
-  /** The topic's first delayed message may just have created the log. */
+  /**
+   * Returns the topic's schedule log, if it has one. A miss refreshes the metadata, because the topic's first delayed
+   * message may just have created the log.
+   */
   async scheduleLog(topic: string): Promise<PartitionInfo | undefined> {
     const { metadata } = this.#parts
     if (metadata.state.scheduleLog(topic) === undefined) await metadata.refresh()
@@ -396,7 +431,7 @@ function withBase(job: DelayedJob, base: number): DelayedJob {
   return { ...job, ticket: delayedTicket(job.offset, job.deliverAt, base) }
 }
 
-/** The ticket lacks its base. */
+/** Converts a row of a schedule log into a job. Its ticket lacks the base, which `withBase` adds. */
 function delayedTarget({
   isHeld,
   offset,

@@ -35,7 +35,7 @@ export interface JobListParts extends DelayedJobsParts {
 
 /** A list consists of sections, each with its own kind of cursor. */
 interface Section {
-  /** The first section needs none. */
+  /** The cursor at which the section begins. The first section needs none. */
   readonly start?: JobCursor
   list(request: JobListRequest): Promise<JobViewPage>
 }
@@ -45,9 +45,9 @@ const STORED_STATES = ['waiting', 'active', 'retrying', ...FINAL_STATES] as cons
 
 /** A page ends after this many requests to leaders, even if it is not full. */
 const CALLS_MAX = 128
-/** The cursor of a merged list has an offset for each partition, and must fit into a URL. */
+/** The most partitions that a merged list supports. Its cursor has an offset for each, and must fit into a URL. */
 const MERGED_PARTITIONS_MAX = 1000
-/** The jobs that one request skips and returns. */
+/** The most jobs that one request skips and returns together. */
 const PASSED_MAX = 1000
 
 export async function listJobs(
@@ -83,7 +83,10 @@ async function listSections(parts: JobListParts, request: JobListRequest): Promi
   return { jobs }
 }
 
-/** The delayed jobs come first, because one that becomes due meanwhile is then found in its partition. */
+/**
+ * Returns the sections of a list, in order. The delayed jobs come first, because one that becomes due meanwhile is then
+ * found in its partition.
+ */
 async function sectionsOf(parts: JobListParts, request: JobListRequest): Promise<readonly Section[]> {
   const { states, order } = request
   const owners = await parts.jobDirectory.owners(request)
@@ -167,7 +170,10 @@ function mergedSection(
   }
 }
 
-/** Uses the older RPC where it suffices, so that such lists also work during an upgrade. */
+/**
+ * Reads a page of one consumer's jobs from a partition. It uses the older RPC where that suffices, so that such lists
+ * also work during an upgrade.
+ */
 function readPage(
   parts: JobListParts,
   raftGroupId: PartitionInfo['groupId'],

@@ -9,9 +9,12 @@ export interface JobOwner {
   readonly consumer: ConsumerInfo
   /** The existing groups that it has taken over, newest first. Each has the outcomes of the jobs that it finished. */
   readonly predecessors: readonly ConsumerInfo[]
-  /** It runs nothing, and has only the jobs that its successors have left behind. */
+  /**
+   * Whether other groups have replaced this one. It then runs nothing, and has only the jobs that its successors have
+   * left behind.
+   */
   readonly isReplaced: boolean
-  /** What its successors have taken over. */
+  /** The parts of its jobs that its successors have taken over, described by their filters. */
   readonly shares: LeftJobsRequest['shares']
 }
 
@@ -31,7 +34,7 @@ export function takenShares(state: MetadataState, consumer: ConsumerInfo): LeftJ
   }))
 }
 
-/** Returns `undefined` if one of the owners has no filter. */
+/** Returns the owners' filters, or `undefined` if one of them has none, and so receives every message. */
 export function filtersOf(owners: readonly JobOwner[]): readonly FilterJson[] | undefined {
   const filters = owners.flatMap(({ consumer }) => consumer.leases!.filter ?? [])
   return filters.length === owners.length ? filters : undefined
@@ -56,7 +59,10 @@ export function findOwners(
   )
 }
 
-/** Chooses by filter. Several can match, as all do once the message is deleted, and then one that knows the job wins. */
+/**
+ * Returns the owner of one job, which is the group whose filter matches it. Several can match, as all do once the
+ * message is deleted, and then one that knows the job wins.
+ */
 export async function ownerAmong(
   parts: JobOwnerParts,
   owners: readonly JobOwner[],
@@ -73,7 +79,8 @@ export async function ownerAmong(
   if (knowing !== undefined) return knowing.owner
   for (const { owner, own } of running)
     if ((await inheritedStatus(own, owner.predecessors, statusIn)).predecessor !== undefined) return owner
-  // A widened successor also matches the jobs that were left behind before it started.
+  // A job that still waits in a replaced group belongs to that group. A widened successor matches it too, but does not have
+  // it if it was left behind before that successor started.
   for (const { owner, own } of running.length > 0 ? matching : []) {
     if (own.state !== 'waiting' && own.state !== 'retrying') continue
     if (running.some((one) => hasGapAfter(one.owner, owner.consumer.id))) continue
@@ -96,7 +103,7 @@ function hasGapAfter({ consumer, predecessors }: JobOwner, predecessorId: number
     .some(({ id }) => predecessors.every((one) => one.id !== id))
 }
 
-/** Returns a function for each job. They share one lookup per consumer. */
+/** Returns a function for each job that reads its status in a consumer. The functions share one lookup per consumer. */
 export function statusLookups(
   parts: JobOwnerParts,
   raftGroupId: GroupId,
@@ -105,7 +112,7 @@ export function statusLookups(
   const lookups = new Map<number, Promise<ReadonlyMap<number, JobReport>>>()
   const lookUp = async (consumerId: number): Promise<ReadonlyMap<number, JobReport>> => {
     const reports = new Map<number, JobReport>()
-    // A response can omit some jobs, but not all.
+    // The request is repeated for the jobs that a response omits. It never omits all of them, so the loop ends.
     for (let left = [...jobs.keys()]; left.length > 0; left = left.filter((i) => !reports.has(i))) {
       const request = { consumerId, jobs: left.map((i) => jobs[i]!), waitMs: 0 }
       for (const { index, job } of await parts.partitions.jobStatus(raftGroupId, request, parts))

@@ -16,7 +16,10 @@ interface Lookup extends PolledJob {
 type Change = Promise<JobReport | undefined>
 
 const POLL_MS = 5000
-/** Job requests leave most of a broker connection's capacity to consume requests and acks. */
+/**
+ * The numbers of requests in flight at which long polls stop, and at which any further request is rejected. They leave
+ * most of a broker connection's capacity to consume requests and acks.
+ */
 const POLLS_MAX = 1000
 const CALLS_MAX = 1500
 const LOOKUPS_AT_ONCE = 100
@@ -85,13 +88,19 @@ export class JobPolls {
     this.#closing.abort()
   }
 
-  /** Concurrent requests for the status of one job each share an RPC, and its reads from the database. */
+  /**
+   * Reads the status of one job. Concurrent calls for the same partition and consumer share an RPC, and its reads from
+   * the database.
+   */
   async #status(lookup: Lookup): Change {
     const shared = await this.#lookups.call(`${lookup.raftGroupId}/${lookup.consumerId}`, lookup)
     return shared ?? (await this.#lookUp([lookup]))[0]
   }
 
-  /** Omits jobs if the response is full, or if one of several is damaged. */
+  /**
+   * Reads the status of several jobs in one RPC. It omits jobs if the response is full, and all of them if one of
+   * several is damaged.
+   */
   async #lookUp(lookups: readonly Lookup[]): Promise<readonly (JobReport | undefined)[]> {
     const { raftGroupId, consumerId } = lookups[0]!
     try {

@@ -25,13 +25,17 @@ type Report = ReturnType<JobPolls['changes']>[number]
 type TimeLeft = () => number
 
 const FINAL_STATES: readonly JobView['state'][] = ['completed', 'failed', 'cancelled', 'unknown']
-/** What no leader can watch, such as a missing group or a delayed message, is checked at intervals in this range. */
+/** The bounds of the interval between checks of what no leader can watch, such as a missing group or a delayed message. */
 const CHECK_MS_MIN = 50
 const CHECK_MS_MAX = 1000
 /** How long an unavailable partition delays the changes of the others. */
 const STRAGGLER_MS = 250
 
-/** Reads the status of jobs, and waits for it to change. */
+/**
+ * Reads the status of jobs, and waits for it to change. Each round locates the jobs, and compares their versions with
+ * those that the caller has. If all are in their partitions, it long-polls the leaders. Otherwise it repeats the round
+ * at growing intervals, because no leader can watch a job that is delayed or not found.
+ */
 export class JobStatuses {
   readonly #parts: JobStatusesParts
   readonly #delayed: DelayedChecks
@@ -41,7 +45,10 @@ export class JobStatuses {
     this.#delayed = new DelayedChecks(parts.clock, parts.longPoll)
   }
 
-  /** Waits for a version other than the given one, or without one, for a final state. */
+  /**
+   * Returns a job's status. It first waits up to `waitMs` for a version other than the given one, or, without a given
+   * version, for a final state.
+   */
   async status({ id, version, waitMs, ...group }: GetJobRequest, caller: Caller): Promise<JobView> {
     const leftMs = this.#countDown(waitMs, caller)
     let job: JobView | undefined
@@ -68,7 +75,8 @@ export class JobStatuses {
   async #watch(request: WatchJobsRequest, leftMs: TimeLeft): Promise<Changes> {
     const { jobDirectory, polls } = this.#parts
     const { topic, group, jobs } = request
-    // A version shows that the group has existed, so a missing group was deleted.
+    // A request with a version does not wait for a missing group. The version shows that the group has existed, so it was
+    // deleted.
     const hadGroup = jobs.some(({ version }) => version !== undefined)
     for (let checkMs = CHECK_MS_MIN; ; checkMs = Math.min(2 * checkMs, CHECK_MS_MAX)) {
       const owners = await (hadGroup ? jobDirectory.owners(request) : this.#awaitGroup(request, leftMs))
@@ -89,7 +97,7 @@ export class JobStatuses {
         ? []
         : located.flatMap((job) => (job.kind === 'delayed' ? job.deliverAt : []))
       await this.#delayed.pause(topic, dueTimes, checkMs, leftMs)
-      // The client's next request checks them again.
+      // Several delayed jobs get no last check when the wait has ended, because the client's next request checks them again.
       if (dueTimes.length > 1 && leftMs() <= 0) return []
     }
   }
@@ -100,7 +108,8 @@ export class JobStatuses {
     { id, version }: WatchJobsRequest['jobs'][number],
   ): Promise<LocatedJob> {
     const job = await this.#parts.jobDirectory.locate(topic, id)
-    // This version shows that the message has matched, so a long wait does not read it every second.
+    // If the caller has the delayed job's current version, its message has already matched the filter. A long wait therefore
+    // need not read the message every second.
     const hasMatched =
       job.kind === 'delayed' &&
       owners[0]!.consumer.groupName === group &&
@@ -122,7 +131,10 @@ export class JobStatuses {
     }
   }
 
-  /** @throws the error of a partition, unless another one has reported a change */
+  /**
+   * Returns the changes of the jobs that are in their partitions.
+   * @throws the error of a partition, unless another one has reported a change
+   */
   async #storedChanges(
     { topic, group, jobs }: WatchJobsRequest,
     owners: readonly JobOwner[],
@@ -205,7 +217,8 @@ export class JobStatuses {
         ({ id }) => polls.changes(id, [{ raftGroupId, job: position }], { waits: false })[0]!,
       )
       if (report.version !== version) return report
-      // Only the group itself can run the job again.
+      // The inherited status is unchanged, so the poll waits for a change in the group itself, which alone can run the job
+      // again.
       const unknown = { raftGroupId, job: { ...position, version: own.version } }
       const later = await polls.changes(consumer.id, [unknown], options)[0]
       return later?.version === version ? undefined : later

@@ -25,7 +25,10 @@ function rankOf(name: string): number {
   return REPORTED_JOB_FIELDS.findIndex(({ field }) => field === (name === 'expires_at' ? 'retry_at' : name))
 }
 
-/** A job whose message is gone has no timestamp, so it keeps the `id` of the request. */
+/**
+ * Converts a leader's report into the status that the API returns. A job whose message is gone has no timestamp, so it
+ * keeps the `id` of the request.
+ */
 export function storedJobView(
   { topic, group, id }: JobGroup & { readonly id?: JobId },
   partition: PartitionInfo,
@@ -33,7 +36,8 @@ export function storedJobView(
 ): JobView {
   const { offset, timestamp } = report
   const position: JobId = { kind: 'stored', partition: partition.number, offset, timestamp: timestamp ?? 0 }
-  // The message may be gone, or older than the feature `receiptIds`.
+  // The request's ticket serves as the receipt id if the report has none, because the message is gone, or older than the
+  // feature `receiptIds`.
   const ticketId = id?.kind === 'key' && id.ticket !== undefined ? formatJobId(id, topic) : undefined
   const jobId = formatJobId(timestamp === undefined ? (id ?? position) : position, topic)
   const view: Record<string, unknown> = idFieldsOf(jobId, report.receiptId ?? ticketId)

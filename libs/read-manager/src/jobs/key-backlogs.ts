@@ -66,7 +66,7 @@ export class KeyBacklogs {
     throw new BrokerError('INVALID_REQUEST', message, { field: 'group' })
   }
 
-  /** Returns `undefined` if the message has been deleted. */
+  /** Reads the key of the message at an offset. Returns `undefined` if the message has been deleted. */
   async #keyAt({ groupId }: PartitionInfo, offset: number, timeoutMs: number): Promise<KeyField | undefined> {
     try {
       const request = { offset, messagesMax: 1, bytesMax: 1 }

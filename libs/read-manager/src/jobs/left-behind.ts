@@ -61,7 +61,10 @@ function asIncomplete(error: unknown): false {
   throw error
 }
 
-/** Returns `undefined` if it is certain that no job was left behind. */
+/**
+ * Returns a warning about the jobs that a replaced group still has, or `undefined` if it is certain that none was left
+ * behind.
+ */
 export function leftBehindText(consumer: ConsumerInfo, left: LeftBehind | undefined): string | undefined {
   if (left === undefined) return undefined
   const { delayed, waiting, failed, accuracy } = left
@@ -73,7 +76,7 @@ export function leftBehindText(consumer: ConsumerInfo, left: LeftBehind | undefi
   return `Group ${consumer.groupName!} of topic ${consumer.topic} ${amount} jobs that no new group has taken over. To run them, start another group from it, with a filter for the rest.`
 }
 
-/** Continues a sentence about one job or its dead letter. */
+/** Returns why a job that was left behind cannot run, as the end of a sentence about that job or its dead letter. */
 export function leftBehindReason({ groupName }: ConsumerInfo): string {
   return `was left behind by a replacement, because it does not match the group's filter. Start another group from group ${groupName!}, with a filter that matches it.`
 }

@@ -16,7 +16,7 @@ interface WantedJob {
   readonly offset: number
 }
 
-/** The size of a response's data as JSON, and the time after which no further read starts. */
+/** The limits of one response: the size of its data as JSON, and the time after which no further read starts. */
 const RESPONSE = { bytesMax: 2 * 1024 * 1024, msMax: 1000 } as const
 const READS_AT_ONCE = 8
 const OMITTED: DataFields = { data_omitted: true }
@@ -32,13 +32,14 @@ export async function withData(
   const deadline = parts.clock.monotonic() + RESPONSE.msMax
   let bytesLeft = RESPONSE.bytesMax
   const read = async ({ job, id }: WantedJob, reader: MessageReader): Promise<DataFields> => {
-    // Otherwise, all jobs that remain after the deadline would be omitted in one turn.
+    // The task yields before the limits are checked, or all jobs that remain after the deadline would be omitted in one
+    // turn.
     if (task.isDue()) await task.yield()
     if ((job.message_bytes ?? 0) >= bytesLeft || parts.clock.monotonic() > deadline) return OMITTED
     const record = await readJobData(parts, { topic, group, id }, checkScope, reader)
     if (task.isDue(Math.ceil(sizeOfRecord(record) / 64))) await task.yield()
     const json = sizeOfRecord(record) > bytesLeft ? undefined : MessageJson.contentResponse(record)
-    // A read that turns out not to fit is the last one.
+    // Data that does not fit uses up the rest of the budget, so that no further job is read.
     bytesLeft -= json?.length ?? Infinity
     if (json === undefined || bytesLeft < 0) return OMITTED
     const { status: _, ...data } = JSON.parse(json.toString()) as DataFields['data'] & { status: string }

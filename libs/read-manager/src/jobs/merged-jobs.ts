@@ -15,7 +15,10 @@ interface Source {
   nextTimestamp?: number | undefined
 }
 
-/** A partition that finds nothing within its limit on work holds up only the jobs beyond the time that it has reached. */
+/**
+ * Lists jobs by publish time, by merging a page from each partition, and refilling the page that runs out. A partition
+ * that finds nothing within its limit on work holds up only the jobs beyond the time that it has reached.
+ */
 export async function listByPublishTime(
   request: JobListRequest & { readonly order: 'oldest' | 'newest' },
   partitions: readonly PartitionInfo[],

@@ -11,7 +11,10 @@ interface Parts {
 /** What a partition has at an offset. */
 export type Read =
   | { readonly kind: 'found'; readonly record: StoredRecord }
-  /** `later` is at or after the last stable offset. */
+  /**
+   * The message is missing: `deleted` before the log start, `gap` within the log, and `later` at or after the last
+   * stable offset.
+   */
   | { readonly kind: 'deleted' | 'gap' | 'later' }
 
 const AHEAD = { messagesMax: 1000, bytesMax: 256 * 1024 } as const

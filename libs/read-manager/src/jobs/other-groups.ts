@@ -11,7 +11,7 @@ import { endedWithin } from '@sluice/foundation'
 import { lineageOf, mayHaveLeftJobs, type MetadataState } from '@sluice/metadata'
 import { type JobOwner, lineageOfAll } from './job-owners.js'
 
-/** A cancellation must stay available without a metadata leader. */
+/** The timeout for refreshing the metadata, because a cancellation must stay available without a metadata leader. */
 const REFRESH_MS = 1000
 
 /** A cancelled delayed message. It is `undefined` if the broker has not reported it, so that any filter may match. */
@@ -19,10 +19,11 @@ export type CancelledMessage =
   | (FilteredFields & { readonly cancelledFor?: CancelledFor | undefined })
   | undefined
 
+/** A consumer or Kafka group that would receive a topic's delayed messages. */
 export interface Reader {
   readonly group: string | undefined
   readonly filter?: FilterJson | undefined
-  /** Only a group with jobs has one. */
+  /** The consumer ids whose cancellations of delayed jobs apply to this reader. Only a group with jobs has them. */
   readonly lineage?: readonly number[] | undefined
 }
 
@@ -102,7 +103,10 @@ export async function remainingReaders(
   return readers
 }
 
-/** Describes the readers to a schedule log's leader. `places` has each reader's index in `others`, which alike ones share. */
+/**
+ * Describes the readers to a schedule log's leader. Readers with the same filter and lineage share one entry of
+ * `others`, and `places` has each reader's index there.
+ */
 export function audienceOf(
   owners: readonly JobOwner[],
   readers: readonly Reader[],

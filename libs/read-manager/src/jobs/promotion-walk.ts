@@ -2,7 +2,10 @@ import type { JobRange } from '@sluice/contracts'
 import { systemRandom } from '@sluice/foundation'
 import { BulkWalk } from './bulk-walk.js'
 
-/** Visits the ranges before the delayed jobs, because a job in a backoff is the older one. It ignores jobs that become due. */
+/**
+ * The walk of a bulk promotion. It visits the ranges before the delayed jobs, because a job in a backoff is older than
+ * a delayed one. It ignores the jobs that become due meanwhile.
+ */
 export class PromotionWalk extends BulkWalk {
   override async start(): Promise<void> {
     await super.start()

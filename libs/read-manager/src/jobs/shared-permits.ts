@@ -6,7 +6,10 @@ import { GroupNotFound } from '../group-not-found.js'
 
 type Metadata = Pick<MetadataFollower, 'state' | 'refresh' | 'callLeader'>
 
-/** Takes permits from the metadata leader, so that an unavailable topic does not stop a worker's other topics. */
+/**
+ * Takes the permits of a shared rate limit. They come from the metadata leader, so that an unavailable topic does not
+ * stop a worker's other topics.
+ */
 export class SharedPermits {
   readonly #metadata: Metadata
   readonly #timeoutMs: number
@@ -26,7 +29,8 @@ export class SharedPermits {
     await confirmFeature(metadata, 'sharedRateLimits', { subject: 'a shared rate limit' })
     const consumerIds = [consumer.id]
     for (const topic of otherTopics) consumerIds.push((await this.#groupIn(topic, consumer)).id)
-    // Taking permits twice only delays messages, but returning them twice would exceed the limit.
+    // Only a request that returns no permits is retried. Taking permits twice only delays messages, but returning them twice
+    // would exceed the limit.
     const options = { timeoutMs: this.#timeoutMs, retriable: demand.unused === 0 }
     return metadata.callLeader(RPC.SHARED_PERMITS, { consumerIds, ...demand }, options)
   }

@@ -5,7 +5,10 @@ import type { BulkRun, CancelCounts } from '../bulk-page.js'
 import { filtersOf } from '../job-owners.js'
 import { type CancelledMessage, otherGroupsField } from '../other-groups.js'
 
-/** Per request, because each one is compared with every group's filter. */
+/**
+ * The number of cancelled jobs after which a request ends. It is limited because each job is compared with every
+ * group's filter.
+ */
 const DELAYED_MAX = 1000
 
 /** Cancels the next delayed jobs of a key with the RPCs of feature level 7. */

@@ -2,10 +2,10 @@ import type { PartitionClient } from '@sluice/broker-client'
 import type { FindLettersRequest, FoundLetter } from '@sluice/contracts'
 import type { GroupId } from '@sluice/domain'
 
-/** Such a broker spends milliseconds on each. */
+/** The number of concurrent lookups. A leader before version 0.8.0 spends milliseconds on each. */
 const LETTERS_AT_ONCE = 32
 
-/** Replaces FIND_LETTERS for a leader before version 0.8.0. */
+/** Finds dead letters with one request each, for a leader before version 0.8.0, which lacks FIND_LETTERS. */
 export async function findEachLetter(
   parts: { readonly partitions: Pick<PartitionClient, 'findLetter'>; readonly timeoutMs: number },
   raftGroupId: GroupId,

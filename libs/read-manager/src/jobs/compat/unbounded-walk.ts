@@ -2,7 +2,10 @@ import { type BulkJobsRequest, formatJobCursor, type JobCursor } from '@sluice/c
 import { hasFeature } from '@sluice/domain'
 import { BulkWalk, foreignCursor } from '../bulk-walk.js'
 
-/** An operation that began below feature level 8 stays unbounded after the level is raised. */
+/**
+ * Returns whether a request needs an `UnboundedWalk`. An operation that began below feature level 8 stays unbounded
+ * after the level is raised.
+ */
 export function isUnbounded({ isKeyOnly, after }: BulkJobsRequest, featureLevel: number): boolean {
   return isKeyOnly && (after ? after.kind !== 'bulk' : !hasFeature(featureLevel, 'bulkSelection'))
 }

@@ -2,7 +2,8 @@ import type { ResolvedFailure } from '@sluice/contracts'
 import { afterChange } from '@sluice/domain'
 
 /**
- * Discards a failed job below the feature `recordedDiscards`. In another order, the dead letter would restore the failure.
+ * Discards a failed job below the feature `recordedDiscards`. It removes the dead letter before it drops the failure,
+ * because a dead letter that is still stored would restore that failure.
  * @returns `undefined` if nothing has changed, because the job is no longer failed
  */
 export async function discardUnrecorded(

@@ -7,6 +7,8 @@ test.each([
   ['@weekdays', '0 0 * * 1-5'],
   ['@daily', '@daily'],
   ['0 9 * * THU', '0 9 * * THU'],
+  ['*/90 * * * *', '0 * * * *'],
+  ['*/60  * * * *', '*/60  * * * *'],
   ['9 * * 1', '* 9 * * 1'],
 ])('the pattern %s is the cron expression %s', (pattern, cron) => {
   expect(cronOf(pattern, 'seed')).toBe(cron)
@@ -34,7 +36,7 @@ test.each([
   ['Asia/Tokyo', 'Asia/Tokyo'],
   ['UTC+3', 'Etc/GMT-3'],
   ['utc-08:00', 'Etc/GMT+8'],
-  ['UTC+5:30', '+05:30'],
+  ['UTC+5:30', 'Asia/Kolkata'],
 ])('the tz %s is the time zone %s', (tz, timeZone) => {
   expect(timeZoneOf(tz, 'Europe/Oslo')).toBe(timeZone)
 })

@@ -10,15 +10,34 @@ const NAMED_PATTERNS = new Map([
   ['@weekends', '0 0 * * 0,6'],
 ])
 
-/** The values among which `H` chooses in each field, from the second to the weekday. Every month has the 28th. */
-const HASHED_RANGES = [
-  [0, 59],
-  [0, 59],
-  [0, 23],
-  [1, 28],
-  [1, 12],
-  [0, 6],
-] as const
+interface Field {
+  readonly min: number
+  readonly max: number
+  /** The highest value of a plain `H`, if `max` does not always occur. */
+  readonly hashedMax?: number
+}
+
+/** The fields of a pattern, from the second to the weekday. */
+const FIELDS: readonly Field[] = [
+  { min: 0, max: 59 },
+  { min: 0, max: 59 },
+  { min: 0, max: 23 },
+  { min: 1, max: 31, hashedMax: 28 },
+  { min: 1, max: 12 },
+  { min: 0, max: 6 },
+]
+
+/** The offsets with minutes that an IANA time zone has all year. */
+const ZONES_BY_OFFSET = new Map([
+  ['-9:30', 'Pacific/Marquesas'],
+  ['+3:30', 'Asia/Tehran'],
+  ['+4:30', 'Asia/Kabul'],
+  ['+5:30', 'Asia/Kolkata'],
+  ['+5:45', 'Asia/Kathmandu'],
+  ['+6:30', 'Asia/Yangon'],
+  ['+8:45', 'Australia/Eucla'],
+  ['+9:30', 'Australia/Darwin'],
+])
 
 /** Matches `H`, `H(min-max)`, `H/step` and `H(min-max)/step`, but not the letter in `THU`. */
 const HASHED = /(?<![a-z])H(?![a-z])(?:\((\d+)-(\d+)\))?(?:\/(\d+))?/gi
@@ -45,24 +64,25 @@ export function normalizedRepeat(repeat: RepeatableOptions): RepeatableOptions {
 export function cronOf(pattern: string, seed: string): string {
   if (pattern.startsWith('@')) return NAMED_PATTERNS.get(pattern) ?? pattern
   const given = pattern.trim().split(/\s+/)
-  if (given.length > HASHED_RANGES.length || (given.length >= 5 && pattern.search(HASHED) < 0)) return pattern
+  if (given.length > FIELDS.length) return pattern
   // BullMQ reads a short pattern as the last fields.
-  const fields = [...Array.from({ length: 5 - given.length }, () => '*'), ...given]
-  const ranges = HASHED_RANGES.slice(-fields.length)
+  const texts = [...Array.from({ length: 5 - given.length }, () => '*'), ...given]
+  const fields = FIELDS.slice(-texts.length)
   const hash = createHash('sha256').update(seed).digest()
-  return fields
-    .map((field, index) =>
-      field.replace(HASHED, (_match, from?: string, to?: string, step?: string) => {
-        const [lowest, highest] = ranges[index]!
-        const min = Math.max(Number(from ?? lowest), lowest)
-        // A step skips the days that a month lacks, so it can use all 31.
-        const max = Number(to ?? (step !== undefined && highest === 28 ? 31 : highest))
-        const choiceCount = Math.min(max - min + 1, Number(step ?? Infinity))
-        const first = min + (hash.readUInt32BE(4 * index) % choiceCount)
-        return step === undefined ? String(first) : `${first}-${max}/${step}`
-      }),
-    )
-    .join(' ')
+  const translated = texts.map((text, index) => fieldOf(text, fields[index]!, hash.readUInt32BE(4 * index)))
+  // An upsert keeps the pending tick only if the expression is the same string.
+  return translated.join(' ') === given.join(' ') ? pattern : translated.join(' ')
+}
+
+function fieldOf(text: string, field: Field, hash: number): string {
+  // The broker rejects a step that exceeds its field, which matches only the first value.
+  if (Number(/^\*\/(\d+)$/.exec(text)?.[1]) > field.max + 1 - field.min) return String(field.min)
+  return text.replace(HASHED, (_match, from?: string, to?: string, step?: string) => {
+    const min = Math.max(Number(from ?? 0), field.min)
+    const max = Number(to ?? (step === undefined ? (field.hashedMax ?? field.max) : field.max))
+    const first = min + (hash % Math.min(max - min + 1, Number(step ?? Infinity)))
+    return step === undefined ? String(first) : `${first}-${max}/${step}`
+  })
 }
 
 /** Returns the broker's time zone for BullMQ's `tz`, which can also be an offset such as `UTC+3`. */
@@ -72,5 +92,5 @@ export function timeZoneOf(tz: string | undefined, localZone: string): string {
   if (hours === undefined) return tz
   // The IANA names invert the sign, and exist only for whole hours.
   if (minutes === '00') return `Etc/GMT${sign === '+' ? '-' : '+'}${Number(hours)}`
-  return `${sign}${hours.padStart(2, '0')}:${minutes}`
+  return ZONES_BY_OFFSET.get(`${sign}${Number(hours)}:${minutes}`) ?? tz
 }

@@ -21,7 +21,9 @@ import type { Sluice } from '@sluice/client'
 import type { BackendFactory, QueueOptions } from 'bullmq'
 import { SluiceBackend } from './backend/backend.js'
 import { noFlows } from './errors.js'
+import { warnIfUntested } from './option-warnings.js'
 import { SharedQueue } from './queue/shared-queue.js'
+import { loadedCopies } from './switching/copies.js'
 import { checkManualSwitch, IS_SLUICE } from './switching/not-switched.js'
 import { topicOf } from './topic-name.js'
 import { checkWorkerOptions } from './worker/worker-options.js'
@@ -40,6 +42,7 @@ export function sluiceBackend(sluice: Sluice): BackendFactory {
 
 /** Returns the factory that both `sluiceBackend()` and the preload (`register.ts`) give to BullMQ. */
 export function backendFactoryOf(sluice: Sluice): BackendFactory {
+  for (const { version } of loadedCopies()) if (version !== undefined) warnIfUntested(version)
   const open = new Map<string, { readonly queue: SharedQueue; userCount: number }>()
   return (name, options, { blocking = false, withBlockingConnection = false } = {}) => {
     if (name === '') throw noFlows('FlowProducer')

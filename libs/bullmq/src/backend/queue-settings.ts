@@ -30,7 +30,7 @@ export class QueueSettings {
         'setGlobalConcurrency()',
         'Set the "concurrency" of each worker, or use the recipe for a concurrency limit for all workers.',
       )
-    // Each `Queue` stores its library's version as `bullmq:<version>`.
+    // Each `Queue` stores its library's version as `bullmq:<version>`, which also reveals that of a bundled BullMQ.
     if ('version' in values) warnIfUntested(String(values['version']).replace(/^bullmq:/, ''))
     const { native, notes, topic } = this.#queue
     await this.#queue.ready()

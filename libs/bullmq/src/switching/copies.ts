@@ -12,6 +12,8 @@ export interface BackendRegistry {
 /** One installed BullMQ. A dependency can have its own, with a separate default backend. */
 export interface Copy {
   readonly folder: string
+  /** Undefined in old releases, which do not export it. */
+  readonly version: string | undefined
   /** Undefined before BullMQ 6, which has no backends. */
   readonly registry: BackendRegistry | undefined
   /** Whether it has opened a Redis connection from options. A client that the application passes in leaves no such trace. */
@@ -43,6 +45,7 @@ export function loadedCopies(): Copy[] {
     const required = moduleAt('classes/redis-connection.js')?.children ?? []
     return {
       folder,
+      version: exportOf('version.js', 'version') as string | undefined,
       registry: registryIn(moduleAt('utils/create-backend.js')),
       hasConnected: required.some(({ id }) => /[\\/]ioredis[\\/]/.test(id)),
       owns: (instance: object) => classes.some((one) => instance instanceof one),

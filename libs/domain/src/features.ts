@@ -202,8 +202,8 @@ export const FEATURE_LEVELS = {
   longestRetention: 11,
   /** A pause that a new group has inherited records its sources, and ends with them. */
   pauseSources: 11,
-  /** A request can create a queue without changing a group or a retention that exists. */
-  queueIfMissing: 11,
+  /** Topics and queues record which settings requests have passed, and a request can apply only the others. */
+  ifMissing: 11,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

@@ -73,6 +73,8 @@ export {
 } from './entities/feature-level.js'
 export { firstVersionOf, versionSupports } from './entities/level-versions.js'
 export { changesBrokers, isLeaving } from './entities/entities.js'
+export { ungivenKeysOf, unsetKeysOf, unsetPartOfGroup } from './entities/unset-settings.js'
+export { topicLineageOf } from './state/topic-lineage.js'
 export { changedSettings, settingsOf } from './entities/consumer-settings.js'
 export type { ErasedOffsets } from './entities/erased-offsets.js'
 export { ERASED_MESSAGES_MAX, ERASED_RUNS_MAX, erasedOf } from './state/erase-message.js'

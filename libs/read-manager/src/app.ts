@@ -7,6 +7,7 @@ import {
   startManager,
 } from '@sluice/broker-client'
 import { AttemptClock, deliveryReceipt } from '@sluice/contracts'
+import { topicLineageOf } from '@sluice/metadata'
 import { READ_MANAGER, type ReadManagerConfig } from './config.js'
 import { TopicBrowser } from './browse/topic-browser.js'
 import { ConsumerDirectory } from './consumer-directory.js'
@@ -171,12 +172,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
         directory,
         groupOf: (consumerId) => metadata.state.consumer(consumerId)?.groupName,
         clusterId: () => metadata.state.originId,
-        lineage: (topic) => {
-          const { state } = metadata
-          return [state.topic(topic)?.createdAt, state.clusterId, state.recoveries().at(-1)?.at ?? 0].join(
-            '/',
-          )
-        },
+        lineage: (topic) => topicLineageOf(metadata.state, topic),
       })
       addJobRoutes(app, { cluster, clock, directory, longPoll, polls, timeoutMs })
       app.get('/clock', () => ({ ...time.report, lateMessages: counts.lateMessages }))

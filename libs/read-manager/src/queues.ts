@@ -1,8 +1,20 @@
 import { type ActivityReporter, type MetadataFollower, topicNotFound } from '@sluice/broker-client'
 import { type CreateQueueRequest, newLeaseTerms, type QueueRequest } from '@sluice/contracts'
-import { BrokerError, type ConsumerId, requireFeature, type TopicName } from '@sluice/domain'
+import {
+  BrokerError,
+  type ConsumerId,
+  type GroupSettingsChange,
+  requireFeature,
+  type TopicName,
+} from '@sluice/domain'
 import { type Clock, delay } from '@sluice/foundation'
-import { type ConsumerInfo, isReplaced, type MetadataCommand, replacedQueueText } from '@sluice/metadata'
+import {
+  type ConsumerInfo,
+  isReplaced,
+  type MetadataCommand,
+  replacedQueueText,
+  unsetPartOfGroup,
+} from '@sluice/metadata'
 import {
   checkJoin,
   type ConsumerGroups,
@@ -32,11 +44,19 @@ interface Creation extends CreateQueueRequest {
   readonly by: string
 }
 
+interface Current {
+  readonly exists: boolean
+  readonly group: ConsumerInfo | undefined
+  /** The settings that the request would apply in this topic. */
+  readonly settings: GroupSettingsChange
+}
+
 /** The plan for one of a queue's topics. */
 interface Member {
   readonly registration: GroupRegistration
   readonly lacks: 'topic' | 'group' | 'nothing'
   readonly predecessor?: ConsumerInfo
+  readonly knownId?: ConsumerId
   preparedId?: ConsumerId
 }
 
@@ -55,19 +75,20 @@ export class Queues {
   /** @param authorize throws if the caller may not do this in a topic, given its current state */
   async create(
     creation: Creation,
-    authorize: (topic: TopicName, current: { exists: boolean; group: ConsumerInfo | undefined }) => void,
+    authorize: (topic: TopicName, current: Current) => void,
   ): Promise<{ readonly groups: readonly ConsumerInfo[]; readonly warnings: Warnings }> {
     const { metadata, activity } = this.#parts
     const { topics, groupName, start, ifMissing } = creation
     for (let count = 0; count < ATTEMPTS_MAX; count++) {
       await this.#refreshAtLevel()
       const { state } = metadata
-      if (ifMissing) requireFeature(state.settings.featureLevel, 'queueIfMissing', 'if_missing')
-      for (const topic of topics)
-        authorize(topic, {
-          exists: state.topic(topic) !== undefined,
-          group: state.consumerOfGroup(topic, groupName),
-        })
+      if (ifMissing) requireFeature(state.settings.featureLevel, 'ifMissing', 'if_missing')
+      for (const topic of topics) {
+        const [known, group] = [state.topic(topic), state.consumerOfGroup(topic, groupName)]
+        const settings =
+          ifMissing && known && group ? unsetPartOfGroup(group, known, creation.settings) : creation.settings
+        authorize(topic, { exists: known !== undefined, group, settings })
+      }
       const members = topics.map((topic) => this.#plan(creation, topic))
       const warnings = await this.#share(creation, members)
       if (warnings === undefined) continue
@@ -143,7 +164,7 @@ export class Queues {
     const known = metadata.state.consumerOfGroup(topic, groupName)
     if (known !== undefined) {
       checkJoin(known, registration)
-      return { registration, lacks: 'nothing' }
+      return { registration, lacks: 'nothing', knownId: known.id }
     }
     newLeaseTerms(topic, settings)
     if (start?.kind === 'group')
@@ -226,8 +247,9 @@ export class Queues {
       at: clock.now(),
       by,
       groupName,
-      topics: members.map(({ registration: { topic }, lacks, preparedId }) => ({
+      topics: members.map(({ registration: { topic }, lacks, knownId, preparedId }) => ({
         topic,
+        ...(ifMissing && knownId !== undefined && { knownId }),
         ...(preparedId !== undefined && { preparedId }),
         ...(lacks === 'topic' && {
           newTerms: newLeaseTerms(topic, settings, metadata.state.settings.defaultRetry),

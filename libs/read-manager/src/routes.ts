@@ -211,11 +211,13 @@ function addQueueRoutes(app: FastifyInstance, { queues, groups }: RouteParts): v
   serve(app, API.createQueue, async (request, http) => {
     const caller = keyHolderOf(http)
     const creation = { ...request, host: clientHostOf(http.headers), by: askerOf(http) }
-    const { groups: created, warnings } = await queues.create(creation, (topic, { exists, group }) => {
-      const isUnchanged = request.ifMissing && group !== undefined
-      checkGroupChange(group ?? { topic }, isUnchanged ? {} : request.settings, caller)
-      if (!exists) checkScope('admin', topic, caller)
-    })
+    const { groups: created, warnings } = await queues.create(
+      creation,
+      (topic, { exists, group, settings }) => {
+        checkGroupChange(group ?? { topic }, settings, caller)
+        if (!exists) checkScope('admin', topic, caller)
+      },
+    )
     return {
       group: request.groupName,
       topics: created.map((consumer) => consumerView(consumer, groups)),
@@ -398,7 +400,7 @@ function membersView(
   }
 }
 
-function addBrowseRoutes(app: FastifyInstance, { browser, keyBacklogs }: RouteParts): void {
+function addBrowseRoutes(app: FastifyInstance, { browser, keyBacklogs, lineage }: RouteParts): void {
   serve(app, API.listKeys, ({ topic, group, countMax }, _http, reply) =>
     keyBacklogs.largest(topic, group, countMax, abandonmentOf(reply.raw)),
   )
@@ -415,7 +417,8 @@ function addBrowseRoutes(app: FastifyInstance, { browser, keyBacklogs }: RoutePa
     return Buffer.concat([
       Buffer.from('{"status":"success","messages":['),
       messages,
-      Buffer.from(`],"partitions":${JSON.stringify(partitions)}}`),
+      Buffer.from(`],"partitions":${JSON.stringify(partitions)}`),
+      Buffer.from(`,"topic_lineage":${JSON.stringify(lineage(request.topic))}}`),
     ])
   })
 }

@@ -10,7 +10,7 @@ import {
   parseProduceRequest,
   type ResponseOf,
 } from '@sluice/contracts'
-import { isInternalTopic, partitionName, toSettingFields } from '@sluice/domain'
+import { isInternalTopic, partitionName, topicSettings, toSettingFields } from '@sluice/domain'
 import { endedWithin } from '@sluice/foundation'
 import {
   enforcedKafkaSettings,
@@ -19,7 +19,9 @@ import {
   openPartitions,
   replicatedPartitions,
   type TopicInfo,
+  topicLineageOf,
   topicRetentionWarnings,
+  unsetKeysOf,
 } from '@sluice/metadata'
 import { serve } from '@sluice/service'
 import type { FastifyInstance } from 'fastify'
@@ -153,6 +155,10 @@ function addTopicRoutes(app: FastifyInstance, { administration, cluster }: Route
     return {
       topic: topic.name,
       ...view,
+      topic_lineage: topicLineageOf(state, topic.name),
+      unset_settings: topicSettings()
+        .filter(({ key }) => unsetKeysOf(topic).includes(key))
+        .map(({ field }) => field),
       replicas,
       replication_settled: isReplicationSettled(state, topic),
       kafka_partitions: indexes,
@@ -169,7 +175,7 @@ function addTopicRoutes(app: FastifyInstance, { administration, cluster }: Route
     return {
       topic: topic.name,
       ...topicView(topic),
-      ...warningsOf(topic, request),
+      ...(!request.ifMissing && warningsOf(topic, request)),
       message: `Topic ${topic.name} changed${pending}`,
     }
   })

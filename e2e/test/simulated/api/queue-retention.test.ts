@@ -362,7 +362,7 @@ test('below level 10, the retentions are those of the topics, and the client pau
   await sluice.work(topics, { group: 'billing', signal: stop.signal }, () => stop.abort())
 })
 
-test('ifMissing applies the settings only where the group is new, and shortens no retention', async () => {
+test('ifMissing applies the settings only where nobody has set them, and shortens no retention', async () => {
   await start()
   await sluice.queue('known').create({ maxDeliveries: 7, retentionAckedMs: 2 * HOUR })
   await sluice.createTopic('bare', { retentionAckedMs: 3 * HOUR })
@@ -382,5 +382,7 @@ test('ifMissing applies the settings only where the group is new, and shortens n
 test('ifMissing is rejected below feature level 11, and creates nothing', async () => {
   await start(10)
   await expect(billing.create({ ifMissing: true })).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
+  const change = sluice.request('PATCH', '/topics/orders', { retention_ms: HOUR, if_missing: true })
+  await expect(change).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
   await expect(sluice.describeTopic('orders')).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' })
 })

@@ -1,7 +1,8 @@
 import { BrokerError, type TopicName } from '@sluice/domain'
-import { optional } from '../definition/fields.js'
+import { optional, withDefault } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
+import { BOOLEAN } from '../definition/value-types.js'
 import { invalidField, TOPIC_SPELLINGS } from '../request-fields.js'
 import {
   PARTITION_COUNT,
@@ -18,6 +19,7 @@ export interface AlterTopicRequest {
   /** The number of partitions that should accept messages. */
   readonly partitions: number | undefined
   readonly replicationFactor: number | undefined
+  readonly ifMissing: boolean
 }
 
 const body = {
@@ -32,6 +34,12 @@ const body = {
   ...topicSettingFields,
 }
 
+const IF_MISSING = withDefault(
+  BOOLEAN,
+  false,
+  'Applies only the settings that nobody has set, and adds no limit to a topic that has a retention of its own. It excludes `partitions`, `replication_factor` and `growth`, and needs feature level 11.',
+)
+
 export const alterTopic = defineOperation({
   method: 'PATCH',
   path: '/topics/{topic}',
@@ -43,7 +51,7 @@ export const alterTopic = defineOperation({
   description:
     'Changes the settings of a topic, its number of partitions or its replication factor. Omitted fields keep their values. A topic cannot be renamed.',
   request: validated(
-    { params: topicParams, body, tolerated: TOPIC_SPELLINGS },
+    { params: topicParams, body: { ...body, if_missing: IF_MISSING }, tolerated: TOPIC_SPELLINGS },
     (values, input): AlterTopicRequest => {
       const { field, value: newName } = input.pick(TOPIC_SPELLINGS)
       if (newName !== undefined)
@@ -56,7 +64,12 @@ export const alterTopic = defineOperation({
           `the request changes nothing; set one of ${Object.keys(body).join(', ')}`,
           { field: 'partitions' },
         )
-      return { topic, change, partitions, replicationFactor }
+      const excluded = (['partitions', 'replication_factor', 'growth'] as const).find(
+        (one) => values[one] !== undefined,
+      )
+      if (values.if_missing && excluded !== undefined)
+        throw invalidField(excluded, 'cannot be combined with if_missing')
+      return { topic, change, partitions, replicationFactor, ifMissing: values.if_missing }
     },
   ),
   response: TopicResponse,

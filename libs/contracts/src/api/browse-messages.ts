@@ -16,7 +16,7 @@ import {
 } from '../definition/value-types.js'
 import { invalidField } from '../request-fields.js'
 import { deliveredMessage } from './shared/message.js'
-import { topicParams } from './shared/topic.js'
+import { TopicLineage, topicParams } from './shared/topic.js'
 
 export type BrowsePlace =
   | { readonly kind: 'offset'; readonly offset: number }
@@ -103,6 +103,7 @@ export const browseMessages = defineOperation({
       }),
       'The range that was scanned in each partition.',
     ),
+    topic_lineage: TopicLineage,
   }),
   example: { params: { topic: 'orders' }, query: { key: 'customer-7' } },
   errors: ['TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND', 'OFFSET_OUT_OF_RANGE'],

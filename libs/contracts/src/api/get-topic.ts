@@ -1,7 +1,7 @@
 import Type from 'typebox'
 import { defineOperation } from '../definition/operation.js'
 import { List, Strict, Success, Text, TopicName } from '../definition/response.js'
-import { topicDetails, topicInPath } from './shared/topic.js'
+import { topicDetails, topicInPath, TopicLineage } from './shared/topic.js'
 
 export const getTopic = defineOperation({
   method: 'GET',
@@ -16,6 +16,11 @@ export const getTopic = defineOperation({
   response: Success({
     topic: TopicName,
     ...topicDetails,
+    topic_lineage: TopicLineage,
+    unset_settings: List(
+      Type.String(),
+      'The settings that nobody has set, which `if_missing` can change. One that has a value took it from `default_retention`.',
+    ),
     replicas: List(
       Strict({
         name: Text('Name of the partition.'),

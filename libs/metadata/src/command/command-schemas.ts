@@ -122,8 +122,16 @@ export const COMMAND_SCHEMAS = {
     { topic, partitions: positive, replicationFactor: optional(positive), ...topicChange },
     topicChangeLevel,
   ),
-  'alter-topic': command(2, { topic, replicationFactor: optional(positive), ...topicChange }, (change) =>
-    Math.max(topicChangeLevel(change), ifSet(change.replicationFactor, LEVELS.replicationChange)),
+  /** With `ifMissing`, it applies only those of `settings` and `growthMax` that nobody has set. */
+  'alter-topic': command(
+    2,
+    { topic, replicationFactor: optional(positive), ...topicChange, ifMissing: trueOrAbsent },
+    (change) =>
+      Math.max(
+        topicChangeLevel(change),
+        ifSet(change.replicationFactor, LEVELS.replicationChange),
+        ifSet(change.ifMissing, LEVELS.ifMissing),
+      ),
   ),
   /** `groupId` identifies the topic's first partition, so that a retry cannot delete a newer topic of the same name. */
   'delete-topic': command(2, { topic, groupId: optional(positive) }, ({ groupId }) =>
@@ -215,6 +223,8 @@ export const COMMAND_SCHEMAS = {
           preparedId: optional(positive),
           /** The group's settings in a topic that the command may create. */
           newTerms: optional(leaseTerms),
+          /** With `ifMissing`: the existing group, against whose settings the proposer has checked the caller's scopes. */
+          knownId: optional(positive),
         }),
       ),
       start: consumerStart,
@@ -223,10 +233,10 @@ export const COMMAND_SCHEMAS = {
       order: optional(text),
       filter: optional(filter),
       host,
-      /** Applies `change` only to the groups that the command creates, and replaces no period of a topic. */
+      /** Applies to an existing group only the settings that nobody has set, and replaces no period of a topic. */
       ifMissing: trueOrAbsent,
     },
-    ({ ifMissing }) => (ifMissing === true ? LEVELS.queueIfMissing : 0),
+    ({ ifMissing }) => (ifMissing === true ? LEVELS.ifMissing : 0),
   ),
   /** Pauses or resumes a group in all of the topics, or in none. */
   'pause-queue': command(LEVELS.queueCommands, { groupName, topics: listOf(topic), isPaused: isTrue }),

@@ -75,7 +75,8 @@ export function longestOf(periodsMs: readonly (number | null | undefined)[]): nu
   return periodsMs.reduce<number>((most, periodMs) => Math.max(most, periodMs ?? 0), 0) || null
 }
 
-function defaultKeysOf(topic: TopicInfo): readonly RetentionKey[] {
+/** Returns the retention settings that still have the value of the cluster's default. */
+export function defaultKeysOf(topic: TopicInfo): readonly RetentionKey[] {
   if (topic.hasDefaultRetention !== true) return topic.defaultRetentionKeys ?? []
   return RETENTION_FIELDS.filter((key) => topic.settings[key] !== undefined) as RetentionKey[]
 }

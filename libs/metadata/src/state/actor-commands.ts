@@ -4,6 +4,7 @@ import type { AuditEvent } from '../entities/audit-trail.js'
 import { changedSettings, type ConsumerChange, withConsumerChange } from '../entities/consumer-settings.js'
 import type { ConsumerInfo, HealthCheck, TopicInfo } from '../entities/entities.js'
 import { withoutDefaultRetention } from '../entities/own-retention.js'
+import { withGivenKeys } from '../entities/unset-settings.js'
 import { type InheritedPause, inheritedPauseOf } from './inherited-pauses.js'
 import { type Change, merged, type MetadataOutcome, rejected, topicNotFound } from './outcome.js'
 import type { ChangedConsumer } from './retention/retention-rules.js'
@@ -201,8 +202,13 @@ export function changeConsumer(
   const settings = changedSettings(consumer, change).map(
     ({ field, from, to }) => `${field} from ${from} to ${to}`,
   )
-  if (settings.length === 0) return {}
-  const changed = withConsumerChange(consumer, change)
+  const recorded = withGivenKeys(consumer, change)
+  if (settings.length === 0) {
+    if (recorded === consumer) return {}
+    tables.consumers.put(recorded)
+    return { consumers: [recorded] }
+  }
+  const changed = withConsumerChange(recorded, change)
   tables.consumers.put(changed)
   const reason = `group ${consumer.groupName ?? id} of topic ${topic}: ${settings.join(', ')}`
   const event = tables.recordOfGroup(command, 'consumer-changed', id, reason)

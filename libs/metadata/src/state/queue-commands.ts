@@ -1,6 +1,8 @@
-import { type TopicName, withFirstDelay } from '@sluice/domain'
+import { hasFeature, type TopicName, withFirstDelay } from '@sluice/domain'
 import type { CommandOf } from '../command/command.js'
+import type { ConsumerChange } from '../entities/consumer-settings.js'
 import type { ConsumerInfo, TopicInfo } from '../entities/entities.js'
+import { unsetPartOfGroup, withGivenKeys } from '../entities/unset-settings.js'
 import {
   assignName,
   changeConsumer,
@@ -69,25 +71,51 @@ export function createQueue(tables: ClusterTables, command: Creation): MetadataO
   const names = topics.map(({ topic }) => topic)
   const pause = inheritedPauseOf(tables, groupName, names)
   const ifMissing = command.ifMissing === true
-  const requested = names.filter((topic) => !ifMissing || consumers.ofGroup(topic, groupName) === undefined)
+  const changes = names.map((topic): ConsumerChange => {
+    const known = ifMissing ? consumers.ofGroup(topic, groupName) : undefined
+    return known ? unsetPartOfGroup(known, tables.topics.get(topic)!, command.change) : command.change
+  })
+  const created = names.filter((topic) => consumers.ofGroup(topic, groupName) === undefined)
   const steps = [
     ...Array.from(missing, ([name, partitionCount]) => addTopic(tables, command, name, partitionCount)),
-    ...topics.flatMap((member) => join(tables, command, member, pause)),
+    ...topics.flatMap((member, i) => join(tables, { ...command, change: changes[i]! }, member, pause)),
+    ...created.map((topic) => recordGivenKeys(tables, consumers.ofGroup(topic, groupName)!, command)),
   ]
-  const groups = requested.map((topic) => consumers.ofGroup(topic, groupName)!)
-  const retained = retentionRulesOf(tables).groupsRequested(tables, groups, command.change, {
-    keepsOwn: ifMissing,
-  })
-  return { result: {}, changes: merged([...steps, retained]) }
+  const retain = (requested: readonly string[], periods: ConsumerChange): Change => {
+    const groups = requested.map((topic) => consumers.ofGroup(topic, groupName)!)
+    return retentionRulesOf(tables).groupsRequested(tables, groups, periods, { keepsOwn: ifMissing })
+  }
+  const retained = [retain(ifMissing ? created : names, command.change)]
+  const { retentionAckedMs } = command.change
+  const filled = names.filter(
+    (_, i) => changes[i] !== command.change && changes[i]!.retentionAckedMs !== undefined,
+  )
+  if (ifMissing && retentionAckedMs !== undefined) retained.push(retain(filled, { retentionAckedMs }))
+  return { result: {}, changes: merged([...steps, ...retained]) }
+}
+
+/** Starts a new group's record. A successor has none, because it inherits settings from its predecessor. */
+function recordGivenKeys(
+  tables: ClusterTables,
+  group: ConsumerInfo,
+  { change, ifMissing }: Creation,
+): Change {
+  if (!hasFeature(tables.settings.featureLevel, 'ifMissing') || group.start === 'group') return {}
+  // An ordinary request without a period has chosen to keep finished jobs, so `ifMissing` must not start to delete them.
+  const givenKeys = ifMissing === true ? [] : ['retentionAckedMs']
+  const recorded = withGivenKeys<ConsumerInfo>({ ...group, givenKeys }, change)
+  tables.consumers.put(recorded)
+  return { consumers: [recorded] }
 }
 
 /** Returns false if the topic or its group has changed in a way that the proposer has not checked or prepared. */
 function isCurrent(
   { topics, consumers }: ClusterTables,
   { groupName, order, filter }: Creation,
-  { topic, preparedId, newTerms }: Member,
+  { topic, preparedId, newTerms, knownId }: Member,
 ): boolean {
   const known = consumers.ofGroup(topic, groupName)
+  if (knownId !== undefined && knownId !== known?.id) return false
   if (known === undefined)
     return topics.has(topic)
       ? preparedId !== undefined && consumers.get(preparedId)?.topic === topic
@@ -119,7 +147,6 @@ function join(
   const known = tables.consumers.ofGroup(topic, groupName)
   const name = (id: number): Change => assignName(tables, { id, topic, groupName }, pause).changes
   const named = preparedId === undefined ? [] : [name(preparedId)]
-  if (known !== undefined && command.ifMissing === true) return named
   if (known !== undefined)
     return [...named, changeConsumer(tables, command, known, withFirstDelay(change, known.leases!.retry))]
   if (preparedId !== undefined) return named

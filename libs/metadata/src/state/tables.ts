@@ -136,6 +136,7 @@ export class ClusterTables {
       replicationFactor,
       settings,
       ...(Object.keys(settings).length > 0 && { hasDefaultRetention: true }),
+      ...(hasFeature(this.settings.featureLevel, 'ifMissing') && { givenKeys: [] }),
       trimmed: false,
       createdAt: at,
       partitions,

@@ -1,5 +1,6 @@
 import type { TopicInfo } from '../entities/entities.js'
 import { RETENTION_FIELDS, withoutNulls, withSettingsChange } from '../entities/topic-settings.js'
+import { withGivenKeys } from '../entities/unset-settings.js'
 import type { TopicChange } from '../command/command-fields.js'
 
 export function withTopicChange(topic: TopicInfo, change: TopicChange): TopicInfo {
@@ -9,7 +10,7 @@ export function withTopicChange(topic: TopicInfo, change: TopicChange): TopicInf
     growthMax: growthMaxBefore,
     hasDefaultRetention,
     ...rest
-  } = withSettingsChange(topic, settings ?? {})
+  } = withSettingsChange(withGivenKeys(topic, settings ?? {}), settings ?? {})
   const growthNow = growth === undefined ? growthBefore : growth
   const growthMaxNow = growthMax === undefined ? growthMaxBefore : growthMax
   const keepsRetention = RETENTION_FIELDS.every((field) => settings?.[field] === undefined)

@@ -1,6 +1,7 @@
 import { scheduleLogOf, type TopicName } from '@sluice/domain'
-import type { Removal } from '../entities/entities.js'
+import type { Removal, TopicInfo } from '../entities/entities.js'
 import { isClosing, nextToClose, openPartitions } from '../entities/topic-partitions.js'
+import { unsetPartOfTopic } from '../entities/unset-settings.js'
 import { type MetadataOutcome, rejected, topicNotFound } from './outcome.js'
 import { endMoves } from './replica-commands.js'
 import { retentionRulesOf } from './retention/rules-at-level.js'
@@ -45,6 +46,7 @@ export function createTopic(tables: ClusterTables, command: CommandOf<'create-to
 export function alterTopic(tables: ClusterTables, command: CommandOf<'alter-topic'>): MetadataOutcome {
   const topic = tables.topics.get(command.topic)
   if (topic === undefined) return topicNotFound(command.topic)
+  if (command.ifMissing === true) return alterUnset(tables, topic, command)
   const { replicationFactor = topic.replicationFactor } = command
   if (replicationFactor > topic.replicationFactor && replicationFactor > tables.placeable().length)
     return tooFewBrokers(tables, replicationFactor)
@@ -58,6 +60,23 @@ export function alterTopic(tables: ClusterTables, command: CommandOf<'alter-topi
   const event = tables.record(command, 'topic-changed', `topic/${topic.name}`, changeText(command))
   const changes = { topics, ...(consumers.length > 0 && { consumers }), auditEvents: [event] }
   return { result: { topic: topic.name }, changes }
+}
+
+function alterUnset(
+  tables: ClusterTables,
+  topic: TopicInfo,
+  command: CommandOf<'alter-topic'>,
+): MetadataOutcome {
+  const { ifMissing: _, growthMax, ...rest } = command
+  const settings = unsetPartOfTopic(topic, command.settings ?? {})
+  const limitsGrowth =
+    growthMax !== undefined &&
+    topic.givenKeys !== undefined &&
+    (topic.growth ?? topic.growthMax) === undefined &&
+    topic.partitions.length <= (growthMax ?? 0)
+  if (Object.keys(settings).length === 0 && !limitsGrowth)
+    return { result: { topic: topic.name }, changes: {} }
+  return alterTopic(tables, { ...rest, settings, ...(limitsGrowth && { growthMax }) })
 }
 
 export function closePartition(

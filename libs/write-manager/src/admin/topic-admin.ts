@@ -138,14 +138,15 @@ export class Administration {
    * NOT_ENOUGH_BROKERS if the replication factor is raised above the number of available brokers
    */
   async alterTopic(request: AlterTopicRequest, by: string): Promise<TopicInfo> {
-    const { topic, change, partitions, replicationFactor } = request
+    const { topic, change, partitions, replicationFactor, ifMissing } = request
+    if (ifMissing) await confirmFeature(this.#metadata, 'ifMissing', { field: 'if_missing' })
     await this.#checkMessageSize(change)
     const known = await this.topic({ topic, topicField: 'topic_name' })
     if (partitions !== undefined) this.#checkCount(known, partitions)
     const fields = replicationFactor === undefined ? change : { ...change, replicationFactor }
     if (Object.keys(fields).length > 0)
       await this.#metadata.propose(
-        { kind: 'alter-topic', at: this.#clock.now(), topic, ...fields, by },
+        { kind: 'alter-topic', at: this.#clock.now(), topic, ...fields, ...(ifMissing && { ifMissing }), by },
         { timeoutMs: METADATA_TIMEOUT_MS, retriable: true },
       )
     if (partitions !== undefined) await this.#bringTo(topic, partitions, by)

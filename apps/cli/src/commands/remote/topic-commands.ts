@@ -71,7 +71,9 @@ export function addTopicCommands(program: Command, context: TopicContext): void 
       ...(indexes && { kafka_partitions: indexes.map((one) => `${one.name}=${one.index}`) }),
     }
     const rows = Object.entries({ ...response, ...shown, ...settings }).flatMap(([field, value]) =>
-      ['status', 'message', 'topic', 'kafka_settings'].includes(field) ? [] : [[field, textOf(value)]],
+      ['status', 'message', 'topic', 'kafka_settings', 'topic_lineage', 'unset_settings'].includes(field)
+        ? []
+        : [[field, textOf(value)]],
     )
     printRows(context, flags, { rows, response })
   })

@@ -78,6 +78,10 @@ export const topicDetails = {
   created_at: DateTime('When the topic was created.'),
 }
 
+export const TopicLineage = Text(
+  'Changes when the topic is created again, restored or recovered by force, after which its offsets may be reused.',
+)
+
 export const TopicResponse = Success({
   topic: TopicName,
   ...topicDetails,

@@ -18,6 +18,18 @@ export function isTooLarge(error: unknown): boolean {
   return codeOf(error) === 'MESSAGE_TOO_LARGE' || codeOf(error) === 'PAYLOAD_TOO_LARGE'
 }
 
+const MISSING_CODES: readonly unknown[] = [
+  'TOPIC_NOT_FOUND',
+  'GROUP_NOT_FOUND',
+  'CONSUMER_NOT_FOUND',
+  'CONSUMER_TOPIC_MISMATCH',
+]
+
+/** Returns whether a request has failed because a topic or a group no longer exists. */
+export function isMissing(error: unknown): error is SluiceError {
+  return MISSING_CODES.includes(codeOf(error))
+}
+
 /** Returns a rejection handler that ignores these codes. */
 export function ignoring(...codes: readonly ErrorCode[]): (error: unknown) => undefined {
   return (error) => {

@@ -3,7 +3,7 @@
  *
  * 1. BullMQ calls the factory below for each `Queue`, `Worker` and `QueueEvents`, and gets a `SluiceBackend`
  *    (`backend/backend.ts`). The backends of one queue share a `SharedQueue` (`queue/shared-queue.ts`), which creates the
- *    topic (`topic-name.ts`), its group and the side topics.
+ *    topic (`topic-name.ts`), its group and the side topics (`queue/queue-setup.ts`), and keeps verifying them.
  * 2. `add()` reaches `jobs/producer.ts`, which checks a custom id (`rules/ids.ts`), and publishes the job's data with its
  *    options in the header `bullmq` (`rules/envelope.ts`). The job is now durable.
  * 3. A worker calls `moveToActive()` in `backend/processing.ts`. `worker/job-source.ts` starts the native worker of
@@ -58,7 +58,9 @@ export function backendFactoryOf(sluice: Sluice): BackendFactory {
       isWorker: withBlockingConnection,
       readsEvents: blocking,
       onClose() {
-        if (--entry.userCount === 0) open.delete(topic)
+        if (--entry.userCount > 0) return
+        open.delete(topic)
+        entry.queue.verifier.close()
       },
     })
     return Object.assign(backend, { [IS_SLUICE]: true })

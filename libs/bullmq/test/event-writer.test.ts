@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import type { Sluice } from '@sluice/client'
 import { EventWriter } from '../src/queue/event-writer.js'
+import { Verifier } from '../src/queue/verifier.js'
 
 let writer: EventWriter
 /** The number of events in each published message. */
@@ -11,7 +12,11 @@ beforeEach(() => {
   sizes = []
   const publish = (_topic: string, json: string): Promise<{ offset: number }> =>
     Promise.resolve({ offset: sizes.push((JSON.parse(json) as unknown[]).length) })
-  writer = new EventWriter({ publish } as unknown as Sluice, 'mail')
+  const verifier = new Verifier(
+    () => Promise.resolve(),
+    () => false,
+  )
+  writer = new EventWriter({ sluice: { publish } as unknown as Sluice, topic: 'mail', verifier })
 })
 afterEach(() => void jest.useRealTimers())
 

@@ -25,5 +25,9 @@ type LibraryWarningCode =
   | 'SLUICE_OPTION_IGNORED'
   /** A handler waits for the result of its own job, which cannot finish before the handler does. For another group's job, pass `{ group }` to `job()`. */
   | 'SLUICE_OWN_RESULT'
+  /** A BullMQ queue lacks settings that its access key cannot apply. Open it once with a key that has `admin`. */
+  | 'SLUICE_BULLMQ_INCOMPLETE'
+  /** A BullMQ worker cannot apply `removeOnFail`, because its access key lacks `admin`. */
+  | 'SLUICE_BULLMQ_JOBS_KEPT'
   /** An option is ignored, because its name or its value is unknown. */
   | 'SLUICE_UNKNOWN_OPTION'

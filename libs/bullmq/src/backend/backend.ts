@@ -16,6 +16,7 @@ import { Producer } from '../jobs/producer.js'
 import { warnIfSpaced } from '../option-warnings.js'
 import { EventReader } from '../queue/event-reader.js'
 import { Presence } from '../queue/presence.js'
+import type { QueuePart } from '../queue/queue-setup.js'
 import { perSecond, recordLimiter } from '../queue/rate-limit.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import type { NextJob } from '../worker/job-source.js'
@@ -24,6 +25,7 @@ import { JobQueries } from './job-queries.js'
 import { JobSchedulers, type SchedulerArguments } from './job-schedulers.js'
 import { type Delay, type Finish, type Finished, Processing } from './processing.js'
 import { QueueSettings } from './queue-settings.js'
+import { recovering } from './recovering.js'
 
 interface BackendParts {
   readonly queue: SharedQueue
@@ -63,14 +65,15 @@ export class SluiceBackend extends EventEmitter implements IQueueBackend {
       ready: () => this.waitUntilReady(),
       onError: (error) => this.emit('error', error),
     })
-    this.#queries = new JobQueries(queue, (id) => this.toKey(id))
-    this.#settings = new QueueSettings(queue)
-    this.#edits = new JobEdits(queue, this.#settings)
-    this.#schedulers = new JobSchedulers(queue, options)
+    this.#queries = recovering(queue.verifier, new JobQueries(queue, (id) => this.toKey(id)))
+    this.#settings = recovering(queue.verifier, new QueueSettings(queue))
+    this.#edits = recovering(queue.verifier, new JobEdits(queue, this.#settings))
+    this.#schedulers = recovering(queue.verifier, new JobSchedulers(queue, options))
     this.#presence = new Presence(queue.notes)
-    this.#reader = new EventReader(queue.sluice, queue.events.topic, queue.earlyOutcomes)
+    this.#reader = new EventReader(queue, queue.events.topic, queue.earlyOutcomes)
     if (parts.isWorker && options.limiter) warnIfSpaced(queue.topic, options.limiter)
     if (parts.readsEvents) queue.readers.add(this.#reader)
+    if (parts.readsEvents || parts.isWorker) queue.watchers.add(this.#rejoin)
   }
 
   waitUntilReady(): Promise<void> {
@@ -446,15 +449,34 @@ export class SluiceBackend extends EventEmitter implements IQueueBackend {
   // Opening and closing
 
   async #open(): Promise<void> {
-    const { name, limiter, lastEventId } = this.#parts.options
+    const { options, readsEvents } = this.#parts
     await this.#queue.ready()
-    if (this.#parts.readsEvents) await Promise.all([this.#reader.open(lastEventId), this.#announce(':qe')])
+    await this.#queue.verifier.recovering(() =>
+      Promise.all([readsEvents && this.#reader.open(options.lastEventId), this.#join()]),
+    )
+    this.emit('ready')
+  }
+
+  /** Stores what a worker or an event reader contributes to its queue. */
+  async #join(): Promise<void> {
+    const { name, limiter } = this.#parts.options
+    if (this.#parts.readsEvents) await this.#announce(':qe')
     if (this.#parts.isWorker)
       await Promise.all([
+        this.#queue.setup.limitAttempts(),
         recordLimiter(this.#queue, limiter ? perSecond(limiter) : 0),
         this.#announce(name === undefined ? '' : `:w:${name}`),
       ])
-    this.emit('ready')
+  }
+
+  /** Continues in a queue of which these parts have been created again or restored. */
+  readonly #rejoin = (parts: readonly QueuePart[]): void => {
+    if (this.#opened === undefined) return
+    if (parts.includes('jobs')) this.#processing.restart()
+    if (parts.includes('events')) this.#reader.restart()
+    this.#join().catch((error: unknown) => {
+      if (this.closing === undefined) this.emit('error', error)
+    })
   }
 
   async #announce(suffix: string): Promise<void> {
@@ -463,6 +485,7 @@ export class SluiceBackend extends EventEmitter implements IQueueBackend {
 
   async #close(): Promise<void> {
     this.#queue.readers.delete(this.#reader)
+    this.#queue.watchers.delete(this.#rejoin)
     await Promise.all([
       this.#processing.close(),
       this.#reader.close(),

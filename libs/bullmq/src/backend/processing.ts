@@ -48,6 +48,10 @@ export class Processing {
     return this.#source.close()
   }
 
+  restart(): void {
+    this.#source.restart()
+  }
+
   moveToActive(token: string): Promise<NextJob> {
     return this.#source.next(token, this.#ready())
   }
@@ -91,7 +95,7 @@ export class Processing {
       if (!keepsNothing(keep)) return
       // A trim reads its job's finish time, so it must run before that job is discarded.
       if (keep.count !== 0) await applyTrims(queue)
-      await queue.job(lock.message.jobId).discard()
+      await queue.job(lock.message.jobId).discard().catch(queue.setup.keepFailedJobs)
     }
     return this.#finish(fail(), token, fetchNext)
   }

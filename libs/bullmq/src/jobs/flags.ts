@@ -10,7 +10,7 @@ export async function raiseFlags(
   queue: SharedQueue,
   { priority, removeOnComplete }: JobsOptions,
 ): Promise<void> {
-  await queue.ready()
+  await queue.readyForJobs()
   if (priority) await queue.raise('priorities')
   if (keepsNothing(keepOf(removeOnComplete))) await queue.raise('removeOnComplete')
 }

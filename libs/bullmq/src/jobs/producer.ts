@@ -11,6 +11,7 @@ import { isFinished, isGone, stateOf } from '../rules/states.js'
 import { Sequence } from '../sequence.js'
 import { raiseFlags } from './flags.js'
 import { ruleOf } from './hiding.js'
+import { JobPublisher } from './job-publisher.js'
 import { findJob } from './lookup.js'
 import { removeJob } from './removal.js'
 import { trimRecent } from './trims.js'
@@ -21,6 +22,7 @@ import { trimRecent } from './trims.js'
  */
 export class Producer {
   readonly #queue: SharedQueue
+  readonly #publisher: JobPublisher
   /** Resolves when the latest job may be published. */
   #turn: Promise<unknown> = Promise.resolve()
   readonly #adding = new Set<Promise<unknown>>()
@@ -33,6 +35,7 @@ export class Producer {
 
   constructor(queue: SharedQueue) {
     this.#queue = queue
+    this.#publisher = new JobPublisher(queue)
   }
 
   /** Adds jobs, and returns their ids once they are durable. An unsupported option in one job rejects all of them. */
@@ -73,7 +76,8 @@ export class Producer {
     await raiseFlags(this.#queue, options)
     const id = customIdOf(options)
     if (id === undefined) return false
-    const status = await this.#queue.statuses.read(`key:${keyOf(id)}`)
+    const { verifier, statuses } = this.#queue
+    const status = await verifier.recovering(() => statuses.read(`key:${keyOf(id)}`))
     return isFinished(status) ? this.#isKept(id) : !isGone(status)
   }
 
@@ -94,8 +98,8 @@ export class Producer {
 
   async #publish(json: JobJson, options: DelayOptions): Promise<string> {
     const { data, opts } = json
-    const { sluice, topic, events } = this.#queue
-    const receipt = await sluice.publish(topic, data, options)
+    const { sluice, events } = this.#queue
+    const receipt = await this.#publisher.publish(data, options)
     const job = sluice.job(receipt)
     if (receipt.duplicate === true && opts.deduplication) {
       const { receiptId } =

@@ -56,7 +56,8 @@ async function apply(queue: SharedQueue, { state, keep, jobId }: Trim): Promise<
     queue.notes.refresh(),
   ])
   if (current !== state || finishedAt === undefined) return
-  await (state === 'failed' ? trimFailed : trimCompleted)(queue, keep, finishedAt)
+  if (state === 'failed') await trimFailed(queue, keep, finishedAt).catch(queue.setup.keepFailedJobs)
+  else await trimCompleted(queue, keep, finishedAt)
 }
 
 async function trimFailed(queue: SharedQueue, keep: Keep, time: number): Promise<void> {

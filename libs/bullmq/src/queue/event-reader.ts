@@ -1,9 +1,10 @@
 import type { Sluice } from '@sluice/client'
-import { unsupported } from '../errors.js'
+import { isMissing, unsupported } from '../errors.js'
 import { Wakeup } from '../wakeup.js'
 import type { EarlyOutcomes } from './early-outcomes.js'
 import type { QueueEvent } from './event-writer.js'
-import type { SideTopic } from './side-topic.js'
+import type { Owner, SideTopic } from './side-topic.js'
+import type { Verifier } from './verifier.js'
 
 /**
  * An event in the form of a Redis stream entry. The id is `<offset>-<index in the message>`, and the fields alternate
@@ -16,6 +17,7 @@ const BUFFERED_MAX = 10_000
 /** Reads the events for one `QueueEvents`. */
 export class EventReader {
   readonly #sluice: Sluice
+  readonly #verifier: Verifier
   readonly #topic: SideTopic
   readonly #earlyOutcomes: EarlyOutcomes
   readonly #closing = new AbortController()
@@ -24,10 +26,16 @@ export class EventReader {
   /** The jobs of `waitUntilFinished()`. Each controller aborts when its job's last event arrives. */
   readonly #awaited = new Map<string, AbortController>()
   #lastId: string | undefined
+  /** The timestamp of the latest message that is not new to this reader. */
+  #readUpTo = 0
+  /** Set if the topic has been replaced, so that `#readUpTo` decides which messages are new, instead of `#lastId`. */
+  #isReplaced = false
+  #subscription = new AbortController()
   #following: Promise<void> | undefined
   #failure: Error | undefined
 
-  constructor(sluice: Sluice, topic: SideTopic, earlyOutcomes: EarlyOutcomes) {
+  constructor({ sluice, verifier }: Owner, topic: SideTopic, earlyOutcomes: EarlyOutcomes) {
+    this.#verifier = verifier
     this.#sluice = sluice
     this.#topic = topic
     this.#earlyOutcomes = earlyOutcomes
@@ -35,7 +43,8 @@ export class EventReader {
 
   /** Fixes the position from which events are read, so that no later event is missed. */
   async open(lastEventId = '$'): Promise<void> {
-    const { end } = await this.#topic.bounds()
+    const { end, newestAt } = await this.#topic.bounds()
+    this.#readUpTo = newestAt
     if (lastEventId !== '$' && !(Number.parseInt(lastEventId) <= end))
       throw unsupported(`the lastEventId "${lastEventId}"`, 'Pass the id of an event from Sluice, or "0-0".')
     this.#lastId = lastEventId === '$' ? `${end}-0` : lastEventId
@@ -68,19 +77,41 @@ export class EventReader {
     }
   }
 
+  /** Continues in a topic that has been created again or restored, whose offsets mean other events. */
+  restart(): void {
+    this.#isReplaced = true
+    this.#subscription.abort()
+  }
+
   async close(): Promise<void> {
     this.#closing.abort()
+    this.#subscription.abort()
     for (const arrival of this.#awaited.values()) arrival.abort()
     this.#wakeup.wakeAll()
     await this.#following
   }
 
   async #follow(): Promise<void> {
-    const { signal } = this.#closing
-    const [offset = 0, readCount = 0] = this.#lastId!.split('-').map(Number)
+    try {
+      do await this.#subscribe()
+      while (this.#subscription.signal.aborted && !this.#closing.signal.aborted)
+    } catch (error) {
+      if (!this.#closing.signal.aborted) this.#fail(error)
+    }
+    this.#following = undefined
+  }
+
+  /** Reads events until the reader is closed or restarted. */
+  async #subscribe(): Promise<void> {
+    const { signal } = (this.#subscription = new AbortController())
+    const [offset = 0, readCount = 0] = this.#isReplaced ? [] : this.#lastId!.split('-').map(Number)
     try {
       const from = { offset: Math.max(offset, (await this.#topic.bounds()).start) }
       for await (const message of this.#sluice.subscribe(this.#topic.name, { from, signal })) {
+        if (signal.aborted) return
+        if (this.#isReplaced && message.timestamp <= this.#readUpTo) continue
+        this.#isReplaced = false
+        this.#readUpTo = message.timestamp
         for (const [index, event] of message.json<QueueEvent[]>().entries()) {
           if (message.offset === offset && index < readCount) continue
           this.#lastId = `${message.offset}-${index + 1}`
@@ -89,9 +120,10 @@ export class EventReader {
         while (this.#entries.length > BUFFERED_MAX && !signal.aborted) await this.#wakeup.wait(1000)
       }
     } catch (error) {
-      if (!signal.aborted) this.#fail(error)
+      // If the topic has been replaced, the verification restarts this reader.
+      if (!signal.aborted) await (isMissing(error) ? this.#verifier.recover() : this.#verifier.recheck())
+      if (!signal.aborted) throw error
     }
-    this.#following = undefined
   }
 
   #push(event: QueueEvent): void {

@@ -1,7 +1,6 @@
-import type { Sluice } from '@sluice/client'
 import { isTooLarge } from '../errors.js'
 import { placeholderOf, shortened } from '../rules/job-values.js'
-import { DAY_MS, SideTopic } from './side-topic.js'
+import { DAY_MS, type Owner, SideTopic } from './side-topic.js'
 
 export type QueueEvent = Readonly<Record<string, string | number | undefined>>
 
@@ -29,9 +28,9 @@ export class EventWriter {
   /** The end of the linger after a large batch, in monotonic milliseconds. */
   #busyUntil = 0
 
-  constructor(sluice: Sluice, topic: string) {
+  constructor(owner: Owner) {
     const settings = { retentionMs: DAY_MS, retentionBytes: 16 * 1024 * 1024 }
-    this.topic = new SideTopic(sluice, `${topic}.bullmq-events`, settings)
+    this.topic = new SideTopic(owner, 'events', settings)
   }
 
   add(event: string, fields: QueueEvent = {}): void {

@@ -1,8 +1,9 @@
-import { type Sluice, SluiceError } from '@sluice/client'
+import { SluiceError } from '@sluice/client'
 import { ignoring } from '../errors.js'
 import { nextRunOf } from '../next-run.js'
 import { JOB_NOTES, type NoteKind, type NoteName, type NoteValue } from './note-table.js'
-import { DAY_MS, SideTopic } from './side-topic.js'
+import { DAY_MS, type Owner, SideTopic } from './side-topic.js'
+import type { Verifier } from './verifier.js'
 
 const CHARACTERS_MAX = 64 * 1024 * 1024
 /** The small notes that full notes still accept, because a retry or a removal needs one to make room. */
@@ -16,12 +17,16 @@ const RESERVE = { characters: 200, countPerKind: 100_000 }
 export class Notes {
   readonly topic: SideTopic
   /** Resolves when the copy has every note that was stored before the call. */
-  readonly refresh = nextRunOf(() => this.#refresh())
+  readonly refresh = nextRunOf(() => this.#verifier.recovering(() => this.#refresh()))
+  readonly #verifier: Verifier
   #copy = emptyCopy()
+  /** Whether the next refresh must read the topic from its start. */
+  #isOutdated = true
 
-  constructor(sluice: Sluice, topic: string) {
+  constructor(owner: Owner) {
+    this.#verifier = owner.verifier
     const settings = { compacted: true, retentionMs: null, tombstoneRetentionMs: DAY_MS }
-    this.topic = new SideTopic(sluice, `${topic}.bullmq-notes`, settings)
+    this.topic = new SideTopic(owner, 'notes', settings)
   }
 
   /**
@@ -65,35 +70,54 @@ export class Notes {
     await this.topic.append(`${kind}/${name}`, undefined)
   }
 
-  async #refresh(): Promise<void> {
-    // An old copy may have missed tombstones that compaction has deleted since.
-    const isRecent = Date.now() - this.#copy.readAt < DAY_MS / 2
-    const updated = isRecent
-      ? await this.#update(this.#copy).catch(ignoring('OFFSET_OUT_OF_RANGE'))
-      : undefined
-    this.#copy = updated ?? (await this.#update(emptyCopy((await this.topic.bounds()).start)))
+  /** Replaces the copy, because the topic has been created again or restored. */
+  reload(): Promise<void> {
+    this.#isOutdated = true
+    return this.refresh()
   }
 
-  async #update(copy: Copy): Promise<Copy> {
-    for await (const { messages, partitions } of this.topic.read(copy.offset)) {
+  async #refresh(): Promise<void> {
+    // An old copy may have missed tombstones that compaction has deleted since.
+    const isRecent = !this.#isOutdated && Date.now() - this.#copy.readAt < DAY_MS / 2
+    if (isRecent && (await this.#update(this.#copy).catch(ignoring('OFFSET_OUT_OF_RANGE')))) return
+    this.#isOutdated = false
+    try {
+      let copy: Copy
+      do copy = emptyCopy(await this.topic.bounds())
+      while (!(await this.#update(copy)))
+      const hasChanged = this.#copy.lineage !== undefined && this.#copy.lineage !== copy.lineage
+      this.#copy = copy
+      if (hasChanged) await this.#verifier.recheck()
+    } catch (error) {
+      this.#isOutdated = true
+      throw error
+    }
+  }
+
+  /** Returns false if the topic is no longer the one that the copy was read from. */
+  async #update(copy: Copy): Promise<boolean> {
+    for await (const { messages, partitions, topic_lineage: lineage } of this.topic.read(copy.offset)) {
+      // During an upgrade from version 0.9.0, only some responses have a lineage.
+      if (lineage !== undefined && lineage !== (copy.lineage ??= lineage)) return false
       for (const { key = '', message, tombstone } of messages)
         apply(copy, key, tombstone ? undefined : message)
       copy.offset = partitions[0].to
     }
     copy.readAt = Date.now()
-    return copy
+    return true
   }
 }
 
 interface Copy {
   readonly kinds: Map<string, Map<string, string>>
+  lineage: string | undefined
   characters: number
   offset: number
   readAt: number
 }
 
-function emptyCopy(offset = 0): Copy {
-  return { kinds: new Map(), characters: 0, offset, readAt: Date.now() }
+function emptyCopy({ start = 0, lineage }: { start?: number; lineage?: string | undefined } = {}): Copy {
+  return { kinds: new Map(), lineage, characters: 0, offset: start, readAt: Date.now() }
 }
 
 function apply(copy: Copy, key: string, json: string | undefined): void {

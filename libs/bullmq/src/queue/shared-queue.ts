@@ -1,5 +1,4 @@
 import type { Job, Queue, Sluice } from '@sluice/client'
-import { ignoring } from '../errors.js'
 import type { Trim } from '../rules/keep.js'
 import { Sequence } from '../sequence.js'
 import { EarlyOutcomes } from './early-outcomes.js'
@@ -8,20 +7,24 @@ import { EventWriter } from './event-writer.js'
 import { JobLogs } from './job-logs.js'
 import type { Lock } from './lock.js'
 import { Notes } from './notes.js'
-import { DAY_MS, ONE_PARTITION } from './side-topic.js'
+import { type Group, type QueuePart, QueueSetup } from './queue-setup.js'
 import { Statuses } from './statuses.js'
+import { Verifier } from './verifier.js'
 
-interface Group {
-  readonly consumer_id: number
-  readonly paused?: boolean
-  readonly settings: { readonly rate_limit?: number | null }
-}
+type Flag = 'priorities' | 'removeOnComplete'
 
 /** What the `Queue`, `Worker` and `QueueEvents` objects of one queue share within a process. */
 export class SharedQueue {
   readonly sluice: Sluice
   readonly topic: string
   readonly native: Queue
+  readonly setup: QueueSetup
+  readonly verifier = new Verifier(
+    () => this.#verify(),
+    () => this.watchers.size > 0,
+  )
+  /** Each worker and event reader is told which parts of the queue have been created again or restored. */
+  readonly watchers = new Set<(parts: readonly QueuePart[]) => void>()
   readonly notes: Notes
   readonly logs: JobLogs
   readonly events: EventWriter
@@ -36,25 +39,34 @@ export class SharedQueue {
   readonly trims = new Map<string, Trim>()
   /** Runs trims and changes of a rule one at a time. */
   readonly trimming = new Sequence()
-  readonly #raised = new Map<string, Promise<void>>()
-  #created: Promise<void> | undefined
+  readonly #raised = new Map<Flag, Promise<void>>()
 
   constructor(sluice: Sluice, topic: string) {
     this.sluice = sluice
     this.topic = topic
     this.native = sluice.queue(topic)
-    this.notes = new Notes(sluice, topic)
-    this.logs = new JobLogs(sluice, topic)
-    this.events = new EventWriter(sluice, topic)
+    this.notes = new Notes(this)
+    this.logs = new JobLogs(this)
+    this.events = new EventWriter(this)
     this.statuses = new Statuses(sluice, topic)
+    this.setup = new QueueSetup(sluice, this.native, {
+      notes: this.notes.topic.managed,
+      events: this.events.topic.managed,
+      logs: this.logs.topic.managed,
+    })
   }
 
-  /** Creates the topics and the group. Those that exist keep their settings. */
+  /** Resolves when the topics and the group exist, as far as the access key can create them. */
   ready(): Promise<void> {
-    return (this.#created ??= this.#create().catch((error: unknown) => {
-      this.#created = undefined
-      throw error
-    }))
+    return this.verifier.ready()
+  }
+
+  /** Like `ready()`, but rejects if a new job could be deleted while it waits. */
+  async readyForJobs(): Promise<void> {
+    await this.ready()
+    if (this.setup.hazard !== undefined) await this.verifier.recheck()
+    const { hazard } = this.setup
+    if (hazard !== undefined) throw hazard
   }
 
   async refresh(): Promise<void> {
@@ -66,15 +78,12 @@ export class SharedQueue {
     return this.sluice.job({ topic: this.topic, id })
   }
 
-  async group(): Promise<Group> {
-    return (await this.sluice.request(
-      'GET',
-      `/topics/${this.topic}/groups/${this.native.group}`,
-    )) as unknown as Group
+  group(): Promise<Group> {
+    return this.setup.group()
   }
 
   /** Records permanently that the queue uses a feature for which counts need a scan. */
-  raise(flag: 'priorities' | 'removeOnComplete'): Promise<void> {
+  raise(flag: Flag): Promise<void> {
     const raised =
       this.#raised.get(flag) ??
       this.notes.set('flag', flag, true).catch((error: unknown) => {
@@ -85,28 +94,21 @@ export class SharedQueue {
     return raised
   }
 
-  async #create(): Promise<void> {
-    // An access key without the scope `admin` can use a queue that exists.
-    await Promise.all([
-      this.#createQueue().catch(ignoring('FORBIDDEN')),
-      this.notes.topic.create(),
-      this.events.topic.create(),
-    ])
-  }
-
-  /** Creates the main topic and its group. The cluster applies the settings only to what is missing, so they overwrite no concurrent change. */
-  async #createQueue(): Promise<void> {
-    const settings = { retentionMs: null, retentionAckedMs: DAY_MS, dedupWindowMs: DAY_MS }
-    const isNew = await this.sluice.createTopic(this.topic, { ...ONE_PARTITION, ...settings })
-    if ((await this.group().catch(ignoring('GROUP_NOT_FOUND'))) !== undefined) return
-    // A new topic has the day as its own period. That of another topic may be a default or a second group's, which can fall.
-    const defaults = { maxDeliveries: 1, maxStalls: 1, retentionAckedMs: isNew ? undefined : DAY_MS }
-    await this.native.create({ ...defaults, ifMissing: true }).catch(async (error: unknown) => {
-      ignoring('UNSUPPORTED_VERSION')(error)
-      // Below feature level 11, a group's period replaces that of its topic, so it must not be the shorter one.
-      const { retentionAckedMs } = await this.sluice.describeTopic(this.topic)
-      const period = isNew ? {} : { retentionAckedMs: Math.max(retentionAckedMs ?? 0, DAY_MS) }
-      await this.native.create({ ...defaults, ...period })
-    })
+  /** Verifies the queue, and drops what this process knows about the parts that have been replaced. */
+  async #verify(): Promise<void> {
+    const parts = await this.setup.verify()
+    if (parts.length === 0) return
+    if (parts.includes('jobs')) {
+      this.listed.clear()
+      this.trims.clear()
+    }
+    if (parts.includes('notes')) {
+      // A job that is being added may rely on a flag that the former notes had.
+      const flags = [...this.#raised.keys()]
+      this.#raised.clear()
+      // These requests can wait for a verification themselves. After a failure, the next use repeats them.
+      void Promise.allSettled([this.notes.reload(), ...flags.map((flag) => this.raise(flag))])
+    }
+    for (const watcher of this.watchers) watcher(parts)
   }
 }

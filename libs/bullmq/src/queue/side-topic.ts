@@ -1,45 +1,60 @@
 import type { Sluice, TopicChange } from '@sluice/client'
-import { ignoring } from '../errors.js'
+import { ManagedTopic } from './managed-topic.js'
+import type { Verifier } from './verifier.js'
 
 export const DAY_MS = 86_400_000
-export const ONE_PARTITION = { partitions: 1, partitionsMax: 1 }
 
 interface Page {
   readonly messages: readonly {
     readonly key?: string
     readonly message?: string
     readonly tombstone?: true
+    readonly timestamp: number
   }[]
+  /** Version 0.9.0 omits it. */
+  readonly topic_lineage?: string
   readonly partitions: readonly [{ readonly start: number; readonly to: number; readonly end: number }]
+}
+
+/** The queue to which a side topic belongs. */
+export interface Owner {
+  readonly sluice: Sluice
+  readonly topic: string
+  readonly verifier: Verifier
+}
+
+interface Bounds {
+  readonly start: number
+  readonly end: number
+  readonly lineage: string | undefined
+  /** The timestamp of the newest message, or 0. */
+  readonly newestAt: number
 }
 
 /** A topic with one partition, for what BullMQ stores beside its jobs. */
 export class SideTopic {
   readonly name: string
+  readonly managed: ManagedTopic
   readonly #sluice: Sluice
-  readonly #settings: TopicChange
+  readonly #verifier: Verifier
 
-  constructor(sluice: Sluice, name: string, settings: TopicChange) {
-    this.name = name
+  constructor({ sluice, topic, verifier }: Owner, suffix: string, settings: TopicChange) {
+    this.name = `${topic}.bullmq-${suffix}`
+    this.managed = new ManagedTopic(sluice, this.name, settings)
     this.#sluice = sluice
-    this.#settings = settings
-  }
-
-  /** Creates the topic if it is missing. An access key without the scope `admin` can use a topic that exists. */
-  async create(): Promise<void> {
-    await this.#sluice
-      .createTopic(this.name, { ...ONE_PARTITION, ...this.#settings })
-      .catch(ignoring('FORBIDDEN'))
+    this.#verifier = verifier
   }
 
   /** Appends a message, or a tombstone if there is no value, and returns its offset. */
   async append(key: string | undefined, value: string | undefined): Promise<number> {
     const options = value === undefined ? { key, tombstone: true } : { key }
-    return (await this.#sluice.publish(this.name, value ?? null, options)).offset
+    return (await this.#verifier.recovering(() => this.#sluice.publish(this.name, value ?? null, options)))
+      .offset
   }
 
-  async bounds(): Promise<{ readonly start: number; readonly end: number }> {
-    return (await this.#page({ max_messages: '1' })).partitions[0]
+  async bounds(): Promise<Bounds> {
+    const { messages, partitions, topic_lineage: lineage } = await this.#page({ max_messages: '1' })
+    return { ...partitions[0], lineage, newestAt: messages[0]?.timestamp ?? 0 }
   }
 
   /** Reads up to the end that the topic has when the read begins. */

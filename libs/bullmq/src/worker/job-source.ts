@@ -1,5 +1,5 @@
 import type { JobJson, WorkerOptions } from 'bullmq'
-import { codeOf, STALLED_TOO_OFTEN } from '../errors.js'
+import { codeOf, isMissing, STALLED_TOO_OFTEN } from '../errors.js'
 import { firstOf } from '../first-of.js'
 import { startedJson } from '../jobs/job-json.js'
 import { dueRetries } from '../jobs/lists.js'
@@ -53,7 +53,10 @@ export class JobSource {
   /** The last time at which a job was waiting when an attempt ended, in monotonic milliseconds. */
   #backloggedAt = -Infinity
 
-  constructor(queue: SharedQueue, options: WorkerOptions, onError: (error: unknown) => void) {
+  constructor(queue: SharedQueue, options: WorkerOptions, report: (error: unknown) => void) {
+    // A missing topic or group is created again, so only a failure of that is an error.
+    const onError = (error: unknown): void =>
+      isMissing(error) ? void queue.verifier.recover().catch(report) : report(error)
     const workerName = workerNameOf(options)
     this.#housekeeping = new Housekeeping(queue, onError)
     this.#queue = queue
@@ -76,10 +79,12 @@ export class JobSource {
     return this.#feed.wanting(async () => {
       try {
         await ready
-        return await this.#fetch(token, isInterrupted)
+        return await this.#queue.verifier.recovering(() => this.#fetch(token, isInterrupted))
       } catch (error) {
         // BullMQ retries immediately, so the pause prevents a busy loop.
-        if (!isInterrupted()) await this.#feed.wakeup.wait(ERROR_PAUSE_MS)
+        const until = performance.now() + ERROR_PAUSE_MS
+        while (!isInterrupted() && performance.now() < until)
+          await this.#feed.wakeup.wait(until - performance.now())
         throw error
       }
     })
@@ -106,11 +111,16 @@ export class JobSource {
       // BullMQ keeps calling after `disconnect()`, so the pause prevents a busy loop.
       if (this.#isClosed) await this.#feed.wakeup.wait(TICK_MS)
       else if (!this.#feed.hasReady && limitedMsOf(this.#queue.notes) === 0) {
-        this.#feed.start()
-        await this.#feed.wakeup.wait(timeoutMs)
+        if (this.#startFeed()) await this.#feed.wakeup.wait(timeoutMs)
       }
       return !isInterrupted()
     })
+  }
+
+  /** Leaves a group that has been created again or restored. The next fetch joins the current one. */
+  restart(): void {
+    this.#consumerId = undefined
+    this.#feed.stop()
   }
 
   interrupt(): void {
@@ -147,7 +157,10 @@ export class JobSource {
     while (!isInterrupted()) {
       if (limitedMsOf(notes) > 0) return [undefined, undefined, limitedMsOf(notes)]
       this.#timer ??= setInterval(() => this.#tick(), TICK_MS).unref()
-      feed.start()
+      if (!this.#startFeed()) {
+        await this.#queue.ready()
+        continue
+      }
       const arrival = feed.take()
       if (arrival !== undefined) return this.#lock(arrival, token)
       if (feed.hasArriving) await feed.wakeup.wait(DELIVERY_MS)
@@ -155,6 +168,17 @@ export class JobSource {
       else if (!(await this.#awaitDelivery())) deadline = 0
     }
     return []
+  }
+
+  /** Returns false if the queue must be verified first, because a native worker would create it without its settings. */
+  #startFeed(): boolean {
+    try {
+      if (this.#queue.verifier.isVerified) this.#feed.start()
+    } catch (error) {
+      if (!isMissing(error)) throw error
+      this.#onError(error)
+    }
+    return this.#queue.verifier.isVerified
   }
 
   /** Waits briefly for a message. Returns false if the broker has none for this worker. */

@@ -1,0 +1,269 @@
+// The backend verifies its queue: with a key that lacks `admin`, after a deletion, and after a restore.
+import { describe, expect, test } from '@jest/globals'
+import { sluiceBackend } from '@sluice/bullmq'
+import type { Sluice } from '@sluice/client'
+import { delay } from '@sluice/foundation'
+import { eventually } from '@sluice/foundation/testing'
+import { Queue, QueueEvents, setDefaultBackendFactory, Worker } from 'bullmq'
+import { SimulatedBackups } from '../../../src/simulation/simulated-backups.js'
+import { currentWorld } from '../../../src/simulation/world/world.js'
+import { cluster, connect, onCleanup, sluice, useClusterPerTest } from '../fixture.js'
+import { recordWarnings } from './process-warnings.js'
+
+const connection = {}
+const DAY = 86_400_000
+const SUFFIXES = ['', '.bullmq-notes', '.bullmq-events', '.bullmq-logs']
+const COMPLETE = [
+  { retention_acked_ms: DAY, dedup_window_ms: DAY, partitions_max: 1 },
+  { retention_by_key: true, partitions_max: 1 },
+  { retention_ms: DAY, retention_bytes: 16 * 1024 * 1024, partitions_max: 1 },
+  { retention_ms: 7 * DAY, retention_bytes: 64 * 1024 * 1024, partitions_max: 1 },
+]
+/** Covers a routine verification. */
+const NOTICE_MS = 8000
+
+const start = useClusterPerTest({ brokers: 1, env: { SLUICE_ADMIN_KEY: 'a'.repeat(40) } })
+
+/** Opens BullMQ's objects as separate processes would, and records what they report. */
+function application(newClient: () => Sluice = connect) {
+  const [errors, ran, completed] = [[] as Error[], [] as unknown[], [] as unknown[]]
+  const opened = <One extends Queue | Worker | QueueEvents>(open: () => One): One => {
+    setDefaultBackendFactory(sluiceBackend(newClient()))
+    const one = open()
+    ;(one as Queue).on('error', (error) => errors.push(error))
+    onCleanup(() => one.close())
+    return one
+  }
+  const run = ({ data }: { readonly data: unknown }): Promise<unknown> => {
+    ran.push(data)
+    return data === 'bounce' ? Promise.reject(new Error('bounced')) : Promise.resolve(data)
+  }
+  return {
+    errors,
+    ran,
+    completed,
+    queue: () => opened(() => new Queue('mail', { connection })),
+    worker: (options = {}) => opened(() => new Worker('mail', run, { connection, ...options })),
+    events: () =>
+      opened(() => new QueueEvents('mail', { connection })).on('completed', ({ returnvalue }) =>
+        completed.push(returnvalue),
+      ),
+  }
+}
+
+async function applicationWith(...scopes: string[]): Promise<ReturnType<typeof application>> {
+  const { key } = await sluice.request('POST', '/access-keys', { scopes })
+  return application(() => connect({ key: key as string }))
+}
+
+function settings(): Promise<object[]> {
+  return Promise.all(
+    SUFFIXES.map(async (suffix) => {
+      const fields = Object.entries(await sluice.request('GET', `/topics/mail${suffix}`))
+      return Object.fromEntries(fields.filter(([name]) => /^(retention_|dedup_|partitions_max)/.test(name)))
+    }),
+  )
+}
+
+const groupSettings = async () => (await sluice.request('GET', '/topics/mail/groups/workers'))['settings']
+const setDefaultLimit = () =>
+  sluice.request('PATCH', '/settings', { default_retention: { retention_ms: 60_000 } })
+const wipe = (suffixes = SUFFIXES) =>
+  Promise.all(suffixes.map((one) => sluice.request('DELETE', `/topics/mail${one}`)))
+
+async function deleteGroup(): Promise<void> {
+  const { consumer_id } = await sluice.request('GET', '/topics/mail/groups/workers')
+  await sluice.request('POST', '/consumer/deregister', { consumer_id, topic_name: 'mail' })
+}
+
+describe('with a key that lacks admin', () => {
+  test('a missing queue works with a warning, and creating it later repairs it', async () => {
+    await start()
+    const warnings = recordWarnings()
+    const app = await applicationWith('publish:mail*', 'consume:mail*')
+    await app.queue().add('send', 'first')
+    expect(warnings()).toEqual([expect.stringMatching(/^SLUICE_BULLMQ_INCOMPLETE: .*admin:mail\*/)])
+    app.worker()
+    await eventually(() => expect(app.ran).toEqual(['first']))
+    await application().queue().waitUntilReady()
+    expect(await settings()).toEqual(COMPLETE)
+    expect(await groupSettings()).toMatchObject({ deliveries_max: 1 })
+    expect(app.errors).toEqual([])
+  })
+
+  test('a repair leaves what somebody has set, also if that is no limit or a default', async () => {
+    await start()
+    recordWarnings()
+    await (await applicationWith('publish:mail*', 'consume:mail*')).queue().waitUntilReady()
+    await sluice.alterTopic('mail', { retentionMs: 30 * DAY, dedupWindowMs: null })
+    await sluice.alterTopic('mail.bullmq-events', { retentionMs: null })
+    await sluice.queue('mail').create({ maxDeliveries: 5 })
+    await application().worker().waitUntilReady()
+    const one = { partitions_max: 1 }
+    expect(await settings()).toEqual([{ retention_ms: 30 * DAY, ...one }, COMPLETE[1], one, COMPLETE[3]])
+    expect(await groupSettings()).toMatchObject({ deliveries_max: 5 })
+  })
+
+  test.each([11, 10])(
+    'at level %i, add() fails while a default limit could delete the job',
+    async (featureLevel) => {
+      await start({ featureLevel })
+      recordWarnings()
+      await setDefaultLimit()
+      const queue = (await applicationWith('publish:mail*', 'consume:mail*')).queue()
+      await expect(queue.add('send', 'lost')).rejects.toMatchObject({ code: 'FORBIDDEN', outcome: 'no' })
+      await application().queue().waitUntilReady()
+      await queue.add('send', 'kept')
+      expect((await settings())[0]).not.toHaveProperty('retention_ms')
+      expect(await queue.getWaiting()).toMatchObject([{ data: 'kept' }])
+    },
+  )
+
+  test("a limit that the topic's owner has chosen does not fail add(), even with only the scope publish", async () => {
+    await start()
+    const warnings = recordWarnings()
+    await application().queue().waitUntilReady()
+    await sluice.alterTopic('mail', { retentionMs: DAY })
+    await (await applicationWith('publish:mail*')).queue().add('send', 'first')
+    expect(await sluice.listOffsets('mail')).toMatchObject([{ end: 1 }])
+    expect(warnings()).toEqual([])
+  })
+
+  test('the first add() after a wipe fails if a default limit could delete the job', async () => {
+    await start()
+    recordWarnings()
+    await application().queue().waitUntilReady()
+    const app = await applicationWith('publish:mail*', 'consume:mail*')
+    const [used, unused] = [app.queue(), app.queue()]
+    await Promise.all([used.add('send', 'before'), unused.waitUntilReady(), setDefaultLimit()])
+    await wipe()
+    for (const queue of [used, unused])
+      await expect(queue.add('send', 'after')).rejects.toMatchObject({ code: 'FORBIDDEN' })
+  })
+
+  test('removeOnFail keeps the job with a warning, and the worker emits failed', async () => {
+    await start()
+    const warnings = recordWarnings()
+    await application().queue().waitUntilReady()
+    const app = await applicationWith('publish:mail*', 'consume:mail*')
+    const failed: unknown[] = []
+    app.worker().on('failed', (job) => failed.push(job?.name))
+    const queue = app.queue()
+    await queue.add('removed', 'bounce', { removeOnFail: true })
+    await queue.add('trimmed', 'bounce', { removeOnFail: 1 })
+    await delay(5000)
+    expect({ failed, errors: app.errors }).toEqual({ failed: ['removed', 'trimmed'], errors: [] })
+    expect(warnings()).toEqual([expect.stringMatching(/^SLUICE_BULLMQ_JOBS_KEPT: /)])
+  })
+})
+
+test('only a worker lowers the attempts of a native queue, which keeps its finished jobs', async () => {
+  await start()
+  await setDefaultLimit()
+  await sluice.queue('mail').create()
+  const app = application()
+  await app.queue().waitUntilReady()
+  expect(await groupSettings()).toMatchObject({ deliveries_max: 5 })
+  await app.worker().waitUntilReady()
+  expect(await groupSettings()).toMatchObject({ deliveries_max: 1 })
+  expect((await settings())[0]).toEqual({ dedup_window_ms: DAY, partitions_max: 1 })
+})
+
+test('a native worker that passes the default attempts keeps them', async () => {
+  await start()
+  await sluice.queue('mail').create()
+  void sluice.work('mail', { maxDeliveries: 5 }, () => undefined)
+  await delay(1000)
+  await application().worker().waitUntilReady()
+  expect(await groupSettings()).toMatchObject({ deliveries_max: 5 })
+})
+
+test.each([
+  { what: 'all topics', remove: () => wipe(), featureLevel: 11 },
+  { what: 'all topics', remove: () => wipe(), featureLevel: 10 },
+  { what: 'the main topic', remove: () => wipe(['']), featureLevel: 11 },
+  { what: 'the notes', remove: () => wipe(['.bullmq-notes']), featureLevel: 11 },
+  { what: 'the events', remove: () => wipe(['.bullmq-events']), featureLevel: 11 },
+  { what: 'the group', remove: deleteGroup, featureLevel: 11 },
+])(
+  'at level $featureLevel, an application continues after the deletion of $what',
+  async ({ remove, featureLevel }) => {
+    await start({ featureLevel })
+    await setDefaultLimit()
+    const app = application()
+    const queue = app.queue()
+    await Promise.all([
+      app.worker({ limiter: { max: 50, duration: 1000 } }).waitUntilReady(),
+      app.events().waitUntilReady(),
+    ])
+    await queue.add('send', 'before')
+    await eventually(() => expect(app.completed).toEqual(['before']))
+    await remove()
+    await queue.add('send', 'after')
+    await delay(NOTICE_MS)
+    // A new group also runs the jobs that the topic still has.
+    expect(app.ran.filter((data) => data === 'after')).toEqual(['after'])
+    expect(app.completed.at(-1)).toBe('after')
+    expect(await settings()).toEqual(COMPLETE)
+    expect(await groupSettings()).toMatchObject({ deliveries_max: 1, rate_limit: 50 })
+    expect(await queue.getWorkersCount()).toBe(1)
+    expect(app.errors).toEqual([])
+  },
+)
+
+test.each([0, 1])(
+  'jobs that are the first requests after a wipe keep their order, after %i earlier jobs',
+  async (count) => {
+    await start()
+    await setDefaultLimit()
+    const app = application()
+    const queue = app.queue()
+    await queue.waitUntilReady()
+    if (count > 0) await queue.add('send', 'before')
+    await delay(100)
+    await wipe()
+    const numbers = Array.from({ length: 50 }, (_, n) => n)
+    await queue.addBulk(numbers.map((data) => ({ name: 'send', data })))
+    expect(await settings()).toEqual(COMPLETE)
+    app.worker()
+    await eventually(() => expect(app.ran).toEqual(numbers))
+  },
+)
+
+test('a Queue reads no notes of a deleted queue, even if the new notes are longer', async () => {
+  await start()
+  const [stale, other] = [application().queue(), application().queue()]
+  await stale.setGlobalRateLimit(1, 1000)
+  expect(await stale.getGlobalRateLimit()).toEqual({ max: 1, duration: 1000 })
+  await wipe()
+  expect(await other.getJobCounts('waiting')).toEqual({ waiting: 0 })
+  for (let count = 0; count < 10; count++) await other.rateLimit(1)
+  expect(await stale.getGlobalRateLimit()).toBeNull()
+})
+
+test.each(['older', 'newer'])(
+  'an application continues after the restore of a backup that is %s than its queue',
+  async (age) => {
+    await start({ env: { SLUICE_READ_MANAGER_COUNT: '1' } })
+    const backups = new SimulatedBackups(currentWorld(), cluster.simulated, `/simulated/${age}`)
+    const older = age === 'older' ? await backups.take() : undefined
+    const app = application()
+    const queue = app.queue()
+    await Promise.all([app.worker().waitUntilReady(), app.events().waitUntilReady()])
+    await queue.add('send', 'first')
+    await delay(NOTICE_MS)
+    const backup = older ?? (await backups.take())
+    await queue.setGlobalRateLimit(100, 1000)
+    await queue.add('send', 'second')
+    await eventually(() => expect(app.completed).toEqual(['first', 'second']))
+    expect(await queue.getGlobalRateLimit()).not.toBeNull()
+    await backups.restore(backup)
+    await queue.add('send', 'third')
+    await delay(NOTICE_MS)
+    expect(app.ran).toEqual(['first', 'second', 'third'])
+    expect(app.completed).toEqual(app.ran)
+    expect(await queue.getGlobalRateLimit()).toBeNull()
+    expect(await settings()).toEqual(COMPLETE)
+    expect(app.errors.length).toBeLessThan(5)
+  },
+)

@@ -1,0 +1,87 @@
+import { type Delayed, type DelayOptions, type Published, SluiceError } from '@sluice/client'
+import { isMissing } from '../errors.js'
+import type { SharedQueue } from '../queue/shared-queue.js'
+
+type Receipt = Published | Delayed
+
+/** A job whose publish has found no topic. */
+interface Retry {
+  readonly sequence: number
+  readonly resume: (failure?: unknown) => void
+}
+
+/**
+ * Publishes jobs to a topic that may have been deleted since it was verified. A publish then fails, or creates the topic
+ * with the cluster's default retention, so this class repairs the queue before it confirms the job.
+ */
+export class JobPublisher {
+  readonly #queue: SharedQueue
+  /** The highest offset that a job of this publisher has received in each partition. */
+  readonly #offsets = new Map<unknown, number>()
+  #retries: Retry[] = []
+  #recovery: Promise<void> | undefined
+  #recheck: Promise<void> | undefined
+  #sentCount = 0
+  /** The sequence number of the latest job that was stored. */
+  #storedSequence = -1
+
+  constructor(queue: SharedQueue) {
+    this.#queue = queue
+  }
+
+  async publish(data: string, options: DelayOptions): Promise<Receipt> {
+    const { sluice, topic, verifier } = this.#queue
+    if (this.#recovery !== undefined) await this.#recovery
+    const sequence = this.#sentCount++
+    const send = (): Promise<Receipt> => sluice.publish(topic, data, options)
+    const receipt = await send().catch((error: unknown) => {
+      if (!isMissing(error)) throw error
+      return this.#retry(sequence, error, send)
+    })
+    const isFirst = this.#storedSequence < 0
+    this.#storedSequence = Math.max(this.#storedSequence, sequence)
+    // The first publish registers a producer, which creates a missing topic.
+    if (this.#hasRewound(receipt) || isFirst) {
+      const recheck: Promise<void> = verifier.recheck().then(() => {
+        if (this.#recheck === recheck) this.#recheck = undefined
+      })
+      this.#recheck = recheck
+    }
+    if (this.#recheck === undefined) return receipt
+    await this.#recheck
+    const { hazard } = this.#queue.setup
+    if (hazard === undefined) return receipt
+    throw new SluiceError(hazard.code, hazard.message, { retriable: false, outcome: 'unknown' })
+  }
+
+  /** Returns whether the receipt has an offset that an earlier job has passed, so that the topic must be another one. */
+  #hasRewound(receipt: Receipt): boolean {
+    if (!('offset' in receipt) || receipt.duplicate === true) return false
+    const hasRewound = receipt.offset <= (this.#offsets.get(receipt.partition) ?? -1)
+    this.#offsets.set(receipt.partition, receipt.offset)
+    return hasRewound
+  }
+
+  /** Sends a job again once the queue exists, unless it may have been stored, or a later job has overtaken it. */
+  #retry(sequence: number, error: SluiceError, send: () => Promise<Receipt>): Promise<Receipt> {
+    this.#recovery ??= this.#recover()
+    return new Promise((resolve) => {
+      const resume = (failure: unknown): void => {
+        const isSafe = error.outcome !== 'unknown' && sequence > this.#storedSequence
+        resolve(failure === undefined && isSafe ? send() : Promise.reject((failure ?? error) as Error))
+      }
+      this.#retries.push({ sequence, resume })
+    })
+  }
+
+  /** Repairs the queue, waits until no publish is in flight, and then resumes the failed jobs in call order. */
+  async #recover(): Promise<void> {
+    const { sluice, verifier } = this.#queue
+    const [recovered] = await Promise.allSettled([verifier.recover(), sluice.flush()])
+    const failure: unknown = recovered.status === 'rejected' ? recovered.reason : this.#queue.setup.hazard
+    const retries = this.#retries.sort((a, b) => a.sequence - b.sequence)
+    this.#retries = []
+    this.#recovery = undefined
+    for (const { resume } of retries) resume(failure)
+  }
+}

@@ -45,10 +45,19 @@ test('under sustained load, a batch is sent every 10 ms, and no event is lost', 
 
 test('a large batch is followed by a linger, which hurry() ends', () => {
   add(51)
+  jest.advanceTimersByTime(200)
   add(1)
   jest.advanceTimersByTime(99)
   expect(sizes).toEqual([51])
   writer.hurry()
   jest.advanceTimersByTime(0)
   expect(sizes).toEqual([51, 1])
+})
+
+test('while a worker has a backlog, a batch lingers for 10 ms', () => {
+  writer.expectMore()
+  add(1)
+  add(1)
+  jest.advanceTimersByTime(10)
+  expect(sizes).toEqual([2])
 })

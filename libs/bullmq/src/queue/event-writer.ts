@@ -6,8 +6,8 @@ export type QueueEvent = Readonly<Record<string, string | number | undefined>>
 
 /** The interval between batches under sustained load, and how many batches may be sent sooner after a quiet period. */
 const PACE = { intervalMs: 10, burstCount: 10 }
-/** The linger that follows a batch of more than `eventCount` events, so that events compete less with acks. */
-const BUSY = { eventCount: 50, lingerMs: 100 }
+/** The linger of a batch that begins within `forMs` of one with over `eventCount` events, so that events compete less with acks. */
+const BUSY = { eventCount: 50, forMs: 1000, lingerMs: 100 }
 const BATCH_CHARACTERS = 100_000
 const SHORTENED_CHARACTERS = 4000
 
@@ -25,8 +25,10 @@ export class EventWriter {
   #isFailing = false
   /** The time by which the batches so far would have been sent at the pace, in monotonic milliseconds. */
   #pacedUntil = 0
-  /** The end of the linger after a large batch, in monotonic milliseconds. */
+  /** The time until which a new batch lingers because the previous one was large, in monotonic milliseconds. */
   #busyUntil = 0
+  /** The time until which a new batch lingers because a worker has a backlog, in monotonic milliseconds. */
+  #backloggedUntil = 0
 
   constructor(owner: Owner) {
     const settings = { retentionMs: DAY_MS, retentionBytes: 16 * 1024 * 1024 }
@@ -38,10 +40,17 @@ export class EventWriter {
     if (this.#characters + json.length > BATCH_CHARACTERS) this.#sendBatch()
     this.#characters += json.length
     if (this.#batch.push(json) > 1) return
-    const dueAt = Math.max(this.#pacedUntil - PACE.burstCount * PACE.intervalMs, this.#busyUntil)
-    const waitMs = dueAt - performance.now()
+    const now = performance.now()
+    const pacedMs = this.#pacedUntil - PACE.burstCount * PACE.intervalMs - now
+    const waitMs =
+      now < this.#busyUntil ? BUSY.lingerMs : now < this.#backloggedUntil ? PACE.intervalMs : pacedMs
     if (waitMs > 0) this.#timer = setTimeout(() => this.#sendPaced(), Math.ceil(waitMs))
     else this.#immediate = setImmediate(() => this.#sendPaced())
+  }
+
+  /** Lets the next batches linger, because more events will follow soon. */
+  expectMore(): void {
+    this.#backloggedUntil = performance.now() + BUSY.forMs
   }
 
   /** Sends the current batch in this turn of the event loop, regardless of the pace. */
@@ -68,7 +77,7 @@ export class EventWriter {
     this.#timer = this.#immediate = undefined
     this.#batch = []
     this.#characters = 0
-    this.#busyUntil = batch.length > BUSY.eventCount ? performance.now() + BUSY.lingerMs : 0
+    this.#busyUntil = batch.length > BUSY.eventCount ? performance.now() + BUSY.forMs : 0
     const sent = this.#send(batch).finally(() => this.#sending.delete(sent))
     this.#sending.add(sent)
   }

@@ -140,8 +140,10 @@ export class JobSource {
   /** Sends the events of an attempt immediately if the worker has no backlog, because `waitUntilFinished()` waits for them. */
   #reportUnlessBusy(): void {
     const now = performance.now()
-    if (this.#feed.hasReady || this.#feed.hasArriving) this.#backloggedAt = now
-    else if (now - this.#backloggedAt > BUSY_MS) this.#queue.events.hurry()
+    if (this.#feed.hasReady || this.#feed.hasArriving) {
+      this.#backloggedAt = now
+      this.#queue.events.expectMore()
+    } else if (now - this.#backloggedAt > BUSY_MS) this.#queue.events.hurry()
   }
 
   /** Returns a function that tells whether the source has been interrupted or closed since this call. */

@@ -91,7 +91,7 @@ describe('with a key that lacks admin', () => {
     expect(app.errors).toEqual([])
   })
 
-  test('a repair leaves what somebody has set, also if that is no limit or a default', async () => {
+  test('a repair leaves what a request has set, also if that is no limit or a default', async () => {
     await start()
     recordWarnings()
     await (await applicationWith('publish:mail*', 'consume:mail*')).queue().waitUntilReady()

@@ -38,7 +38,7 @@ export class ManagedTopic {
     return typeof found === 'string' ? undefined : (found.topic_lineage ?? found.created_at)
   }
 
-  /** Whether the topic lacks a setting of the backend's, for which nobody has chosen another value. */
+  /** Whether the topic lacks a setting of the backend's, for which no request has set another value. */
   get isIncomplete(): boolean {
     return Object.entries(this.#repairs).some(([field, value]) =>
       value === null ? this.defaultLimits.includes(field) : this.#isUnset(field),
@@ -64,7 +64,7 @@ export class ManagedTopic {
     return this.#sluice.createTopic(this.name, { partitions: 1, partitionsMax: 1, ...this.#settings })
   }
 
-  /** Applies the settings that nobody has set. @throws SluiceError FORBIDDEN, UNSUPPORTED_VERSION */
+  /** Applies the settings that were never set. @throws SluiceError FORBIDDEN, UNSUPPORTED_VERSION */
   async repair(): Promise<void> {
     const found = this.#found
     if (typeof found === 'string' || found.unset_settings === undefined) return
@@ -93,7 +93,7 @@ export class ManagedTopic {
   #isUnset(field: string): boolean {
     const found = this.#found
     if (typeof found === 'string') return false
-    // Version 0.9.0 does not tell, so only the process that has created a bare topic knows, until somebody changes it.
+    // Version 0.9.0 does not tell, so only the process that has created a bare topic knows, until the topic changes.
     return found.unset_settings?.includes(field) ?? JSON.stringify(found) === this.#bare
   }
 }

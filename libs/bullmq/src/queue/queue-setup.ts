@@ -20,7 +20,7 @@ const REJECTED_MS = 60_000
 
 /**
  * Compares a queue's topics and group with what the backend needs, and creates or repairs them. It reads only to save
- * requests: the broker decides which settings nobody has set, so no concurrent change is overwritten.
+ * requests: the broker decides which settings were never set, so no concurrent change is overwritten.
  */
 export class QueueSetup {
   readonly #sluice: Sluice
@@ -44,7 +44,7 @@ export class QueueSetup {
     this.#sides = sides
   }
 
-  /** The error for a new job, if a limit that nobody has chosen for this queue could delete the job while it waits. */
+  /** The error for a new job, if a default limit of the cluster could delete the job while it waits. */
   get hazard(): SluiceError | undefined {
     const { name, defaultLimits } = this.#main
     if (defaultLimits.length === 0) return undefined
@@ -77,7 +77,7 @@ export class QueueSetup {
   }
 
   /**
-   * Gives a job without `attempts` one attempt, unless somebody has set the group's limit. Only a BullMQ worker asks for
+   * Gives a job without `attempts` one attempt, unless a request has set the group's limit. Only a BullMQ worker asks for
    * that, because a `Queue` can also feed or inspect a queue of native workers.
    */
   async limitAttempts(): Promise<void> {

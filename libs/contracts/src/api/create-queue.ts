@@ -35,7 +35,7 @@ export const createQueue = defineOperation({
         if_missing: withDefault(
           BOOLEAN,
           false,
-          "Applies only the settings that nobody has set, and replaces no longer period of a topic. An existing group's `order` and `filter` must still match. It needs feature level 11.",
+          "Applies only the settings that were never set, and replaces no longer period of a topic. An existing group's `order` and `filter` must still match. It needs feature level 11.",
         ),
       },
     },

@@ -19,7 +19,7 @@ export const getTopic = defineOperation({
     topic_lineage: TopicLineage,
     unset_settings: List(
       Type.String(),
-      'The settings that nobody has set, which `if_missing` can change. One that has a value took it from `default_retention`.',
+      'The settings that were never set, which `if_missing` can change. One that has a value took it from `default_retention`.',
     ),
     replicas: List(
       Strict({

@@ -122,7 +122,7 @@ export const COMMAND_SCHEMAS = {
     { topic, partitions: positive, replicationFactor: optional(positive), ...topicChange },
     topicChangeLevel,
   ),
-  /** With `ifMissing`, it applies only those of `settings` and `growthMax` that nobody has set. */
+  /** With `ifMissing`, it applies only those of `settings` and `growthMax` that were never set. */
   'alter-topic': command(
     2,
     { topic, replicationFactor: optional(positive), ...topicChange, ifMissing: trueOrAbsent },
@@ -233,7 +233,7 @@ export const COMMAND_SCHEMAS = {
       order: optional(text),
       filter: optional(filter),
       host,
-      /** Applies to an existing group only the settings that nobody has set, and replaces no period of a topic. */
+      /** Applies to an existing group only the settings that were never set, and replaces no period of a topic. */
       ifMissing: trueOrAbsent,
     },
     ({ ifMissing }) => (ifMissing === true ? LEVELS.ifMissing : 0),

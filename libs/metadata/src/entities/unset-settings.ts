@@ -1,4 +1,4 @@
-// A request with `if_missing` applies only the settings that nobody has set. A value cannot show that, because a request
+// A request with `if_missing` applies only the settings that were never set. A value cannot show that, because a request
 // can pass the default, so topics and groups record the keys that requests have passed.
 import { type TopicSettings, topicSettings, type TopicSettingsChange } from '@sluice/domain'
 import type { ConsumerChange } from './consumer-settings.js'
@@ -19,7 +19,7 @@ export function ungivenKeysOf({ givenKeys }: TopicInfo | ConsumerInfo, change: o
     .map(([key]) => key)
 }
 
-/** Returns the settings that nobody has set. One that has a value took it from the cluster's default retention. */
+/** Returns the settings that were never set. One that has a value took it from the cluster's default retention. */
 export function unsetKeysOf(topic: TopicInfo): (keyof TopicSettings)[] {
   const isUnset = (key: keyof TopicSettings): boolean =>
     isRetention(key)
@@ -30,7 +30,7 @@ export function unsetKeysOf(topic: TopicInfo): (keyof TopicSettings)[] {
     .filter(isUnset)
 }
 
-/** Returns the part of a change that overrides nobody's setting. A null remains only where it removes a cluster's default. */
+/** Returns the part of a change that overrides no given setting. A null remains only where it removes a cluster's default. */
 export function unsetPartOfTopic(topic: TopicInfo, change: TopicSettingsChange): TopicSettingsChange {
   const unset: readonly string[] = unsetKeysOf(topic)
   const applies = ([key, value]: [string, unknown]): boolean =>
@@ -40,7 +40,7 @@ export function unsetPartOfTopic(topic: TopicInfo, change: TopicSettingsChange):
 }
 
 /**
- * Returns the part of a change that overrides nobody's setting in an existing group. It leaves out the dead-letter topic and
+ * Returns the part of a change that overrides no given setting in an existing group. It leaves out the dead-letter topic and
  * its period, which other groups can share.
  */
 export function unsetPartOfGroup(

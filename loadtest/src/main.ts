@@ -339,7 +339,12 @@ program
   .option('--parts <list>', PRIORITY_PARTS.join(', '), parsePriorityParts, PRIORITY_PARTS)
   .option('--jobs <number>', 'drain and inversions: number of jobs', parseWhole(100), 200_000)
   .option('--rounds <number>', 'drain: number of rounds; the median is reported', parseWhole(1), 3)
-  .option('--small <number>', 'growth: jobs in the smaller backlog, a tenth of the larger', parseWhole(100), 50_000)
+  .option(
+    '--small <number>',
+    'growth: jobs in the smaller backlog, a tenth of the larger',
+    parseWhole(100),
+    50_000,
+  )
   .option('--partitions <list>', 'inversions: numbers of partitions', parseTimes, [1, 4, 16])
   .option('--backlog <number>', 'urgent: number of waiting jobs', parseWhole(10_000), 1_000_000)
   .option(

@@ -92,7 +92,8 @@ export function resultOf(notes: Notes, jobId: string, { receiptId, result, resul
 export function failedReasonOf(notes: Notes, { receiptId, error = STALLED_TOO_OFTEN }: JobStatus): string {
   if (LEASE_EXPIRED.some((start) => error.startsWith(start))) return STALLED_TOO_OFTEN
   // Version 0.9.0 also stored reasons that are not strings.
-  const whole = String((notes.get('history', receiptId)?.failedReason ?? '') as unknown)
+  const stored: unknown = notes.get('history', receiptId)?.failedReason ?? ''
+  const whole = String(stored)
   return whole.toWellFormed().startsWith(error) ? whole : error
 }
 

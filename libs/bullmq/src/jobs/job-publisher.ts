@@ -65,10 +65,11 @@ export class JobPublisher {
   /** Sends a job again once the queue exists, unless it may have been stored, or a later job has overtaken it. */
   #retry(sequence: number, error: SluiceError, send: () => Promise<Receipt>): Promise<Receipt> {
     this.#recovery ??= this.#recover()
-    return new Promise((resolve) => {
+    return new Promise((resolve, reject) => {
       const resume = (failure: unknown): void => {
         const isSafe = error.outcome !== 'unknown' && sequence > this.#storedSequence
-        resolve(failure === undefined && isSafe ? send() : Promise.reject((failure ?? error) as Error))
+        if (failure === undefined && isSafe) resolve(send())
+        else reject(failure instanceof Error ? failure : error)
       }
       this.#retries.push({ sequence, resume })
     })

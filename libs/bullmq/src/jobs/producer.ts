@@ -106,7 +106,9 @@ export class Producer {
         opts.deduplication.reschedule && !opts.deduplication.replace
           ? await this.#rescheduling.run(async () => this.#reschedule(await job.status(), json))
           : await job.status()
-      events.add('deduplicated', { jobId: receiptId, deduplicationId: String(opts.deduplication.id) })
+      // An application can pass a number, although BullMQ's type is a string.
+      const id: unknown = opts.deduplication.id
+      events.add('deduplicated', { jobId: receiptId, deduplicationId: String(id) })
       return receiptId
     }
     const jobId = customIdOf(opts) ?? job.id

@@ -117,13 +117,17 @@ export class EventReader {
           this.#lastId = `${message.offset}-${index + 1}`
           this.#push(event)
         }
-        while (this.#entries.length > BUFFERED_MAX && !signal.aborted) await this.#wakeup.wait(1000)
+        await this.#awaitRoom(signal)
       }
     } catch (error) {
       // If the topic has been replaced, the verification restarts this reader.
       if (!signal.aborted) await (isMissing(error) ? this.#verifier.recover() : this.#verifier.recheck())
       if (!signal.aborted) throw error
     }
+  }
+
+  async #awaitRoom(signal: AbortSignal): Promise<void> {
+    while (this.#entries.length > BUFFERED_MAX && !signal.aborted) await this.#wakeup.wait(1000)
   }
 
   #push(event: QueueEvent): void {

@@ -122,10 +122,10 @@ export class QueueSetup {
   }
 
   async #repair(): Promise<void> {
-    let isRejected = false
+    const rejections: unknown[] = []
     const tolerate = (error: unknown): undefined => {
       ignoring('FORBIDDEN', 'UNSUPPORTED_VERSION')(error)
-      isRejected = true
+      rejections.push(error)
       return undefined
     }
     const create = async (topic: ManagedTopic): Promise<boolean> => {
@@ -146,6 +146,7 @@ export class QueueSetup {
     )
     await this.#inspect()
     this.#offered = this.#identities.jobs
+    const isRejected = rejections.length > 0
     this.#rejected = isRejected
       ? { identities: JSON.stringify(this.#identities), at: performance.now() }
       : undefined

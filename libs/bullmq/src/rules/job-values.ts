@@ -12,7 +12,7 @@ export function fitsJob(kind: keyof typeof BYTES_MAX, json: string, value: unkno
 function isAccepted(value: unknown, depthMax: number): boolean {
   if (typeof value !== 'object' || value === null) return true
   if (depthMax === 0 || Object.hasOwn(value, '__proto__')) return false
-  if (Object.hasOwn(value, 'constructor') && Object.hasOwn(Object(value.constructor), 'prototype'))
+  if (Object.hasOwn(value, 'constructor') && Object.hasOwn(Object(value.constructor) as object, 'prototype'))
     return false
   return Object.values(value).every((member) => isAccepted(member, depthMax - 1))
 }

@@ -57,7 +57,9 @@ export async function complete(queue: SharedQueue, lock: Lock, value: unknown): 
   let needsNote: boolean
   let acked: Promise<boolean>
   try {
-    returnvalue = (JSON.stringify(value) as string | undefined) ?? 'null'
+    // A function, a symbol and `undefined` have no JSON.
+    const json = JSON.stringify(value) as string | undefined
+    returnvalue = json ?? 'null'
     result = JSON.parse(returnvalue)
     needsNote = !fitsJob('result', returnvalue, result)
     if (needsNote) await noteResult(queue, lock, returnvalue)
@@ -148,7 +150,8 @@ async function record(
     delayMs,
   }
   // The message of a thrown value can have any type.
-  const failedReason = String((failure?.failedReason ?? job.failedReason) as unknown)
+  const reason: unknown = failure?.failedReason ?? job.failedReason
+  const failedReason = String(reason)
   const stacktrace = failure?.stacktrace ?? job.stacktrace ?? '[]'
   const store = (texts: Ending['failure']): Promise<void> =>
     notes.set('history', receiptId, { ...counts, ...texts })

@@ -212,6 +212,7 @@ export class ClusterMember {
     }
     const ackedRetention = new AckedRetention({
       ...retentionParts,
+      batchAt: (groupId, offset) => stores.batches.batchAt(groupId, offset),
       kafkaOffsets: (some) => this.#kafka.groups.lowestOffsets(some),
     })
     this.#tasks = new BackgroundTasks(

@@ -375,13 +375,14 @@ test('what holds back deletion is named after an hour', async () => {
 })
 
 test.each([
-  [100_000, 1, 120_000, 'warning deletion_held'],
-  [1000, GIB / 4, 120_000, 'warning deletion_held'],
-  [99_999, GIB / 4 - 1, HOUR_MS - 1, 'healthy'],
-  [100_000, GIB, 119_999, 'healthy'],
+  [100_000, 1, 120_000, 0, 'warning deletion_held'],
+  [1000, GIB / 4, 120_000, 0, 'warning deletion_held'],
+  [99_999, GIB / 4 - 1, HOUR_MS - 1, 0, 'healthy'],
+  [100_000, GIB, 119_999, 0, 'healthy'],
+  [100_000, GIB, 1_199_999, 600_000, 'healthy'],
 ])(
-  'under a retention of a minute, a job that retains %i messages with %i bytes at the age of %i ms is %s',
-  async (finishedCount, estimatedBytes, messageAgeMs, expected) => {
+  'under a retention of a minute, a job that retains %i messages with %i bytes at the age of %i ms, on a broker that keeps them for %i ms, is %s',
+  async (finishedCount, estimatedBytes, messageAgeMs, periodMsMin, expected) => {
     apply({
       kind: 'create-topic',
       at: 1,
@@ -391,7 +392,7 @@ test.each([
     })
     const held = state.partition('mail', 1)!.groupId
     const partitions = [groupId, held].map((id) => ({ groupId: id, start: 0, end: 200_000 }))
-    const job = { timestamp: 5, finishedCount, estimatedBytes }
+    const job = { timestamp: 5, finishedCount, estimatedBytes, periodMsMin }
     const deletionHolds = [{ groupId: held, offset: 7, holder: 'group billing', job }]
     expect(await judged({ partitions, deletionHolds }, { messageAgeMs })).toBe(expected)
   },

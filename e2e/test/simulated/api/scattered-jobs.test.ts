@@ -5,7 +5,11 @@ import { sluice, topic, useCluster } from '../fixture.js'
 import { joinGroup, type Leased } from './group-member.js'
 import { listed } from './queries.js'
 
-useCluster({ brokers: 1, topics: { prefix: 'scattered', partitions: 1 } })
+useCluster({
+  brokers: 1,
+  env: { BROKER_RETENTION_ACKED_MS_MIN: '1000' },
+  topics: { prefix: 'scattered', partitions: 1 },
+})
 
 const range = (count: number): number[] => Array.from({ length: count }, (_, i) => i)
 

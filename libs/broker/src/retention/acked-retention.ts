@@ -7,9 +7,8 @@ import type { MetadataSource } from '../metadata/metadata-source.js'
 import { abortedTailOf } from '../replica/aborted-batches.js'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import { ReplicasBySetting } from '../metadata/replicas-by-setting.js'
-import type { ReadBatches } from './batch-rewrites.js'
 import type { DeadLetterIndex, IndexedLetter, LetterView } from '../dead-letters/dead-letter-index.js'
-import { holdingJobOf } from './holding-job.js'
+import { holdingJobOf, type HoldingJobParts } from './holding-job.js'
 import { type Hold, QueueProgress, type Readers } from './queue-progress.js'
 import { SparseDeletion } from './sparse-deletion.js'
 import { StoredMarks } from './stored-marks.js'
@@ -18,15 +17,13 @@ type KafkaOffsets = ReadonlyMap<number, Readers['kafka']>
 
 const ACKED_RETENTION = 'retention of finished messages'
 
-interface AckedRetentionParts {
+interface AckedRetentionParts extends HoldingJobParts {
   readonly letters: DeadLetterIndex
-  readonly readBatches: ReadBatches
   readonly clock: Clock
   readonly replicas: ReadonlyMap<number, PartitionReplica>
   readonly source: Pick<MetadataSource, 'state' | 'refresh'>
   /** Returns the lowest committed offset of Kafka groups, by Raft group id. @throws if a coordinator is unreachable */
   readonly kafkaOffsets: (partitions: readonly PartitionInfo[]) => Promise<KafkaOffsets>
-  readonly periodMsMin: number
   readonly logger: Logger
 }
 
@@ -111,8 +108,7 @@ export class AckedRetention {
     const { holder, consumer, offset: held } = holdOf(queue)
     const offset = Math.max(held, replica.logStart)
     if (offset >= abortedTailOf(replica).from) return []
-    const job =
-      consumer && (await holdingJobOf(replica, this.#parts.readBatches, { consumerId: consumer.id, offset }))
+    const job = consumer && (await holdingJobOf(replica, this.#parts, { consumerId: consumer.id, offset }))
     return [{ groupId: replica.info.groupId, offset, holder, ...(job && { job }) }]
   }
 

@@ -1,21 +1,27 @@
 import type { HoldingJob } from '@sluice/contracts'
 import { readBatchHeader } from '@sluice/domain'
+import type { Stores } from '@sluice/persistence'
 import { timestampIn } from '../delivery/batch-timestamps.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import type { ReadBatches } from './batch-rewrites.js'
 
-/** A job that fewer have overtaken is not worth the reads. */
+export interface HoldingJobParts {
+  readonly readBatches: ReadBatches
+  readonly batchAt: Stores['batches']['batchAt']
+  /** The shortest period for which this broker keeps finished messages. */
+  readonly periodMsMin: number
+}
+
+/** How many later jobs must have finished before a job is described, which takes three queries. */
 const FINISHED_MIN = 1000
-/** The batches at these fractions of the way from the job to the cursor give the mean size of a message. */
-const SAMPLED = [0.25, 0.5, 0.75]
 
 /**
  * Describes a consumer's oldest unfinished job, if the consumer has finished many later ones.
  * @returns `undefined` also if the job is not flushed yet
  */
 export async function holdingJobOf(
-  { consumers, info }: PartitionReplica,
-  readBatches: ReadBatches,
+  { consumers, info, flushedOffset }: PartitionReplica,
+  parts: HoldingJobParts,
   { consumerId, offset }: { readonly consumerId: number; readonly offset: number },
 ): Promise<HoldingJob | undefined> {
   const leases = consumers.leases(consumerId)
@@ -25,17 +31,19 @@ export async function holdingJobOf(
   const finishedCount = cursor - offset - unfinishedCount
   // Without a lease, the offset is from a sample that the consumer has passed since.
   if (finishedCount < FINISHED_MIN || leases.within(offset, offset + 1).length === 0) return undefined
+  const { groupId } = info
   // Other health checks report a failing database.
-  const batchAt = async (at: number): Promise<Uint8Array | undefined> =>
-    (await readBatches(info.groupId, at, 1).catch(() => []))[0]
-  const batch = await batchAt(offset)
+  const [batch] = await parts.readBatches(groupId, offset, 1).catch(() => [])
   const timestamp = batch && timestampIn(batch, offset - readBatchHeader(batch).baseOffset)
   if (batch === undefined || timestamp === undefined) return undefined
-  let [bytes, count] = [0, 0]
-  for (const share of SAMPLED) {
-    const sample = (await batchAt(Math.floor(offset + share * (cursor - offset)))) ?? batch
-    bytes += sample.length
-    count += readBatchHeader(sample).lastOffsetDelta + 1
-  }
-  return { timestamp, finishedCount, estimatedBytes: Math.round((finishedCount * bytes) / count) }
+  const [first, last] = await Promise.all(
+    [offset, Math.min(cursor, flushedOffset) - 1].map((at) =>
+      parts.batchAt(groupId, at).catch(() => undefined),
+    ),
+  )
+  if (first === undefined || last === undefined) return undefined
+  // The mean size of the stored messages from the job's batch to the cursor also applies to those that are not flushed yet.
+  const meanBytes = (last.endBytes - first.endBytes + batch.length) / (last.lastOffset - first.baseOffset + 1)
+  const estimatedBytes = Math.round(finishedCount * meanBytes)
+  return { timestamp, finishedCount, estimatedBytes, periodMsMin: parts.periodMsMin }
 }

@@ -83,6 +83,7 @@ function open(lettersMax = 1000): AckedRetention {
     source,
     letters,
     readBatches: (...range) => jobs.stores.batches.read(...range),
+    batchAt: (...position) => jobs.stores.batches.batchAt(...position),
     kafkaOffsets: async () => {
       await hook('kafka')
       return new Map(kafkaOffset === undefined ? [] : [[groupId, { offset: kafkaOffset, group: 'etl' }]])

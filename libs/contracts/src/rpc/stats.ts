@@ -126,8 +126,13 @@ const transactionHold = object({
   timeoutMs: number,
 })
 
-/** An unfinished job's timestamp, and the later messages that its group has finished. Since version 0.10.0. */
-const holdingJob = object({ timestamp: figure, finishedCount: figure, estimatedBytes: figure })
+/** An unfinished job's timestamp, the later messages that its group has finished, and the broker's shortest period for those. Since version 0.10.0. */
+const holdingJob = object({
+  timestamp: figure,
+  finishedCount: figure,
+  estimatedBytes: figure,
+  periodMsMin: figure,
+})
 export type HoldingJob = json.Of<typeof holdingJob>
 
 const brokerStats = object({

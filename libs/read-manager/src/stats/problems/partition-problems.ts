@@ -93,10 +93,10 @@ export function heldDeletions(
 
 /** Within twice the retention period, most of the finished messages would still be stored without the job. */
 function holdsMuch(
-  { finishedCount, estimatedBytes }: HoldingJob,
+  { finishedCount, estimatedBytes, periodMsMin }: HoldingJob,
   { ageMs, periodMs }: { readonly ageMs: number; readonly periodMs: number },
 ): boolean {
-  if (ageMs < Math.max(2 * periodMs, HELD_MUCH.ageMsMin)) return false
+  if (ageMs < Math.max(2 * periodMs, 2 * periodMsMin, HELD_MUCH.ageMsMin)) return false
   return finishedCount >= HELD_MUCH.count || estimatedBytes >= HELD_MUCH.bytes
 }
 

@@ -108,15 +108,13 @@ test("removing a scheduler reports its next job's removal", async () => {
   await eventually(() => expect(removed).toEqual([id]), WAIT_MS)
 })
 
-test('removing a scheduler removes its due job, but no other job', async () => {
-  const removed = await removedIds()
+test('removing a scheduler keeps its job that is already waiting', async () => {
   await queue.add('print', 'plain')
   await queue.upsertJobScheduler('other', { pattern: '* * * * * *' }, { data: 'other' })
-  const { id } = await queue.upsertJobScheduler('report', { pattern: '* * * * * *' }, { data: 'report' })
+  await queue.upsertJobScheduler('report', { pattern: '* * * * * *' }, { data: 'report' })
   await eventually(async () => expect(await queue.getWaitingCount()).toBe(3), WAIT_MS)
   await queue.removeJobScheduler('report')
-  expect((await waitingData()).sort()).toEqual(['other', 'plain'])
-  await eventually(() => expect(removed).toEqual([id]), WAIT_MS)
+  expect((await waitingData()).sort()).toEqual(['other', 'plain', 'report'])
 })
 
 test('removing a scheduler spares its running job', async () => {

@@ -1,6 +1,6 @@
 import type { PublishOptions, ScheduleInfo, ScheduleOptions } from '@sluice/client'
 import type { JobJson, JobsOptions, RepeatableOptions } from 'bullmq'
-import { ignoring, unsupported } from '../errors.js'
+import { unsupported } from '../errors.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { envelopeOf, messageOptionsOf, uniqueJob } from '../rules/envelope.js'
 import { keyOf, parseTickId, tickHeaders, tickId } from '../rules/ids.js'
@@ -82,37 +82,16 @@ async function publishFirstJob(
   }
 }
 
-/** Removes a scheduler with its next job, and returns whether the scheduler existed. */
+/**
+ * Removes a scheduler with its next job, and returns whether the scheduler existed. A job that is already due stays: Redis
+ * removes it only if no worker has run since, which the broker does not record.
+ */
 export async function removeScheduler(queue: SharedQueue, id: string): Promise<boolean> {
   const [schedule] = await listSchedulers(queue, id)
   if (!(await queue.sluice.unschedule(queue.topic, id))) return false
-  // A key that may only publish can still remove a scheduler.
-  const dueTime = await cancelWaitingTick(queue, schedule).catch(ignoring('FORBIDDEN', 'JOB_DATA_NOT_FOUND'))
-  const time = dueTime ?? schedule?.nextRunAt
+  const time = schedule?.nextRunAt
   if (time !== undefined) queue.events.add('removed', { jobId: tickId(id, time), prev: 'delayed' })
   return true
-}
-
-/**
- * Cancels a schedule's last tick if no worker has received it, and then returns its time. On Redis, that job is still the
- * scheduler's next one. An immediate first job is no tick, and stays as it does on Redis.
- */
-async function cancelWaitingTick(
-  queue: SharedQueue,
-  schedule: ScheduleInfo | undefined,
-): Promise<number | undefined> {
-  if (schedule?.lastRun === undefined) return undefined
-  const job = queue.job(schedule.lastRun.jobId)
-  if ((await job.status()).state !== 'waiting') return undefined
-  const time = Date.parse((await job.data()).headers['scheduled-at']!)
-  // Unlike `job.cancel()`, this spares the job if a worker has received it meanwhile.
-  const { cancelled } = await queue.native.cancelJobs({
-    filter: { headers: tickHeaders(schedule.id, time) },
-    states: ['waiting'],
-    forAllGroups: false,
-    limit: 1,
-  })
-  return cancelled > 0 ? time : undefined
 }
 
 /** Returns true for one of the processes that start a scheduler together. The broker decides, by the dedup key of an empty batch of events. */

@@ -270,6 +270,16 @@ describe('crashes', () => {
     expect(await run(2000, () => 'done')).toBe(1)
   })
 
+  test("forced closes do not fail a scheduler's job", async () => {
+    await queue.upsertJobScheduler('report', { every: 3_600_000 })
+    for (let i = 0; i < 2; i++) {
+      const worker = work(() => new Promise(() => undefined), { lockDuration: 1000 })
+      await new Promise((resolve) => worker.once('active', resolve))
+      await worker.close(true)
+    }
+    expect(await run(5000, () => 'done')).toBe(1)
+  })
+
   test('maxStalledCount: 0 repeats no job', async () => {
     await queue.addBulk(['a', 'b'].map((name) => ({ name, data: {} })))
     expect(await crash({ maxStalledCount: 0 })).toEqual(['a', 'b'])

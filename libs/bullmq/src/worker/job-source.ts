@@ -237,7 +237,9 @@ export class JobSource {
     if (name !== undefined) job.processedBy = name
     if (message.previousLeaseExpired || notes.get('history', message.receiptId)?.endedInStall === true) {
       const stallsMax = message.previousLeaseExpired ? crashesMaxOf(this.#options) : maxStalledCount
-      if (job.stalledCounter > stallsMax) job.deferredFailure = STALLED_TOO_OFTEN
+      // BullMQ exempts a scheduler's jobs from `maxStalledCount`.
+      if (job.stalledCounter > stallsMax && job.repeatJobKey === undefined)
+        job.deferredFailure = STALLED_TOO_OFTEN
       if (this.stalledIds.length < STALLED_IDS_MAX) this.stalledIds.push(job.id)
       events.add('stalled', { jobId: job.id })
     }

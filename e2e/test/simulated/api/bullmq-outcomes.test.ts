@@ -148,6 +148,20 @@ describe('waitUntilFinished() in the process that adds the job', () => {
     expect(await call(data)).toEqual([outcome, 0])
   })
 
+  test('it sends no request after its timeout and a close', async () => {
+    const client = connect()
+    const factory = sluiceBackend(client)
+    const own = new Queue(queue.name, { connection }, factory)
+    const events = new QueueEvents(queue.name, { connection }, factory)
+    await events.waitUntilReady()
+    const job = await own.add('parse', {})
+    const lookups = jest.spyOn(client, 'job')
+    await expect(job.waitUntilFinished(events, 50)).rejects.toThrow('timed out')
+    await Promise.all([own.close(), events.close()])
+    await delay(1000)
+    expect(lookups).not.toHaveBeenCalled()
+  })
+
   test('it rejects if the result is too large', async () => {
     expect((await call('large'))[0]).toMatch('completed, but its result')
   })

@@ -110,9 +110,13 @@ export class JobQueries {
    */
   async #outcomeOf(id: string): Promise<[number, string]> {
     const queue = this.#queue
-    const event = queue.readers.size > 0 ? await queue.earlyOutcomes.lastEventOf(id) : undefined
+    const isListening = (): boolean => queue.readers.size > 0
+    const wasListening = isListening()
+    const event = wasListening ? await queue.earlyOutcomes.lastEventOf(id) : undefined
     if (event?.['event'] === 'completed') return [OUTCOMES.completed, String(event['returnvalue'])]
     if (event !== undefined) return [OUTCOMES.failed, String(event['failedReason'] ?? '')]
+    // The application has closed its `QueueEvents` meanwhile, and a request could now keep it from exiting.
+    if (wasListening && !isListening()) return [OUTCOMES.unfinished, '']
     if ((await findNextTick(queue, id)) !== undefined) return [OUTCOMES.unfinished, '']
     const status = await findStatus(queue, id)
     if (status === undefined) return [OUTCOMES.missing, missingJob(this.#toKey(id), 'isFinished').message]

@@ -191,6 +191,7 @@ describe('failures and progress', () => {
   test.each([
     ['a number', 404, '404'],
     ['half an emoji', `\ud83d${'x'.repeat(300)}`, `\ud83d${'x'.repeat(300)}`],
+    ['an emoji where the broker cuts it', `a${'😀'.repeat(3000)}`, `a${'😀'.repeat(3000)}`],
     ['a zero byte', 'a\0b', 'a\0b'],
   ])('the reason of a failure can have %s', async (_, message, failedReason) => {
     const job = await queue.add('parse', {})

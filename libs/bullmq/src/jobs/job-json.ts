@@ -94,7 +94,8 @@ export function failedReasonOf(notes: Notes, { receiptId, error = STALLED_TOO_OF
   // Version 0.9.0 also stored reasons that are not strings.
   const stored: unknown = notes.get('history', receiptId)?.failedReason ?? ''
   const whole = String(stored)
-  return whole.toWellFormed().startsWith(error) ? whole : error
+  // The broker's cut can split a surrogate pair.
+  return whole.toWellFormed().startsWith(error.toWellFormed().replace(/\uFFFD…?$/u, '')) ? whole : error
 }
 
 /** Returns a job's data as JSON. BullMQ parses the data, so a native producer's value that is not JSON becomes a string. */

@@ -11,7 +11,7 @@ import { LocalCluster } from '../../src/harness/local-cluster.js'
 import { projectWithPackage } from './packed-package.js'
 
 const NODES = [process.execPath, process.env['SLUICE_TEST_OTHER_NODE'] ?? []].flat()
-const PRELOAD = '--import sluice/bullmq/register'
+const PRELOAD = '--require sluice/bullmq/register'
 const ADMIN_KEY = 'the-admin-key-of-the-preload-tests'
 
 const CONNECTION = `{ host: '127.0.0.1', port: Number(process.env.REDIS_PORT) }`
@@ -138,7 +138,7 @@ describe.each(NODES)('on %s,', (node) => {
     redisConnectionCount = 0
   })
 
-  test.each([PRELOAD, '--require sluice/bullmq/register'])(
+  test.each([PRELOAD, '--import sluice/bullmq/register'])(
     "NODE_OPTIONS=%s moves a queue at import, both sandboxes and a dependency's BullMQ, and the program exits",
     async (NODE_OPTIONS) => {
       expect(await outcomeOf(node, ['main.js'], { NODE_OPTIONS })).toEqual(
@@ -156,7 +156,7 @@ describe.each(NODES)('on %s,', (node) => {
   })
 
   // BullMQ 6.2 reads the default before its constructor runs.
-  test.each([PRELOAD, `--require bullmq ${PRELOAD}`])(
+  test.each([PRELOAD, '--import sluice/bullmq/register', `--require bullmq ${PRELOAD}`])(
     'NODE_OPTIONS=%s sets the default before any queue exists',
     async (NODE_OPTIONS) => {
       const isRedis =

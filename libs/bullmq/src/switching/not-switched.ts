@@ -4,7 +4,7 @@ import { type Copy, defaultsToRedis, loadedCopies } from './copies.js'
 /** Marks Sluice's backends. It is a registered symbol, because a process can load this package in both formats. */
 export const IS_SLUICE = Symbol.for('sluice.bullmq.backend')
 
-export const USE_PRELOAD = 'Start Node with NODE_OPTIONS="--import sluice/bullmq/register".'
+export const USE_PRELOAD = 'Start Node with NODE_OPTIONS="--require sluice/bullmq/register".'
 
 export function warnNotSwitched(message: string): void {
   process.emitWarning(message, { type: 'SluiceWarning', code: 'SLUICE_BULLMQ_NOT_SWITCHED' })

@@ -56,6 +56,10 @@ export abstract class FiledPass<Job extends FiledJob> implements OrderPass {
   /** Leases as long a prefix of the jobs as is in memory and fits into the response. */
   protected leaseFiled(jobs: readonly Job[], leases: ConsumerLeases, now: number): Step {
     const { leader, request, leased } = this.parts
+    const known = this.ranges.knownFragile
+    const skipped = known && jobs.filter(({ offset }) => known.at(offset, request) !== undefined)
+    if (skipped !== undefined && skipped.length > 0)
+      return this.#isolate(jobs, new Set(skipped.map(({ offset }) => offset)), leases, now)
     const runs = runsOf(jobs)
     const ranges: MessageRange[] = []
     const batches = new Set<Uint8Array>()
@@ -91,8 +95,8 @@ export abstract class FiledPass<Job extends FiledJob> implements OrderPass {
       return (
         this.#avoidUndecided(jobs, ranges, leases, now) ?? this.ranges.expire(overdue.sort((a, b) => a - b))
       )
-    const isolating = this.#isolateFragile(jobs, ranges, leases, now)
-    if (isolating !== undefined) return isolating
+    const fragile = this.#fragileIn(ranges)
+    if (fragile !== undefined) return this.#isolate(jobs, fragile, leases, now)
     const countBefore = leased.count
     const gaps = leased.leaseFiled(ranges, now)
     for (const job of jobs)
@@ -118,18 +122,18 @@ export abstract class FiledPass<Job extends FiledJob> implements OrderPass {
     return this.ranges.afterUndecided(this.hold(jobs, undecided))
   }
 
-  /** Leases the jobs before the first one that must run alone, or else that one. Returns `undefined` if there is none. */
-  #isolateFragile(
-    jobs: readonly Job[],
-    ranges: readonly MessageRange[],
-    leases: ConsumerLeases,
-    now: number,
-  ): Step | undefined {
+  /** Returns the offsets of the jobs that must run alone, or `undefined` if there are none. */
+  #fragileIn(ranges: readonly MessageRange[]): ReadonlySet<number> | undefined {
+    let offsets: Set<number> | undefined
+    for (const range of ranges)
+      for (const { from, to } of this.ranges.fragileIn(range) ?? [])
+        for (let offset = from; offset < to; offset++) (offsets ??= new Set()).add(offset)
+    return offsets
+  }
+
+  /** Leases the jobs before the first fragile one, or else that one. */
+  #isolate(jobs: readonly Job[], fragile: ReadonlySet<number>, leases: ConsumerLeases, now: number): Step {
     const { leased } = this.parts
-    if (ranges.every((range) => leased.fragileIn(range) === undefined)) return undefined
-    const fragile = new Set<number>()
-    for (const { from, to } of ranges.flatMap((range) => leased.fragileIn(range) ?? []))
-      for (let offset = from; offset < to; offset++) fragile.add(offset)
     const first = jobs.findIndex(({ offset }) => fragile.has(offset))
     if (first > 0) return this.leaseFiled(jobs.slice(0, first), leases, now)
     const { offset } = jobs[0]!

@@ -92,7 +92,7 @@ export class LeasedMessages {
   }
 
   /** Returns the jobs that this request can receive only alone, because it may prefetch, or `undefined` if there are none. */
-  fragileIn(range: MessageRange, earlier?: DeliveryHistory): readonly Offsets[] | undefined {
+  fragileIn(range: MessageRange, earlier?: DeliveryHistory): readonly LimitedRange[] | undefined {
     if (this.#request.startsAtOnce === true) return undefined
     const fragile = this.#limitsOf(range)?.filter(({ deliveriesMax }) =>
       isFragile(this.#request, earlier, deliveriesMax),

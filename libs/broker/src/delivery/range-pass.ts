@@ -1,9 +1,16 @@
 import { isAbortedGap, RECORDS_BYTES_MAX } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
-import { type Available, type ConsumerLeases, isDead } from '@sluice/partition'
+import {
+  type Available,
+  type ConsumerLeases,
+  type DeliveryHistory,
+  isDead,
+  type LimitedRange,
+} from '@sluice/partition'
 import { undecidedIn } from './batch-deadlines.js'
 import { confirmEmpty } from './consumer-state.js'
 import { ExpiryPass } from './expiry-pass.js'
+import { FragileJobs } from './fragile-jobs.js'
 import { GAPS_PER_REQUEST, type MessageRange } from './gaps.js'
 import { canExpire, EXPIRED_AT_ONCE } from './job-expiry.js'
 import { isFragile, lastAttemptOf } from './last-attempts.js'
@@ -17,12 +24,14 @@ const DEAD_MAX = 100
 const EXPIRED_MAX = 1000
 /** How often one request skips messages whose last attempt must run alone, or whose expiry is undecided. */
 const DEFERRED_MAX = 1000
+/** How much one request reads to find fragile jobs. The leader remembers them, so the next request continues after them. */
+const FRAGILE_BYTES_MAX = 8 * 1024 * 1024
 
 interface Run {
   readonly to: number
   readonly keys?: readonly number[]
   /** The delivery limit of the run's jobs, which have no lease that records it yet. */
-  readonly ownLimit?: number
+  readonly ownLimit?: number | undefined
 }
 
 /**
@@ -37,6 +46,7 @@ export class RangePass {
   #gaps = 0
   #deferred = 0
   #deferredTo = 0
+  #fragileBytes = 0
   #hasUndecided = false
 
   constructor(parts: PassParts) {
@@ -73,7 +83,7 @@ export class RangePass {
    */
   lease({ from, to, earlier }: Available, leases: ConsumerLeases, now: number, run?: Run): Step {
     const { leader, reader, request, leased } = this.#parts
-    const { deliveriesMax, messagesMax, hasOthers, order } = request
+    const { deliveriesMax, messagesMax, order } = request
     const dead = isDead(earlier, deliveriesMax)
     const ownLimit = run?.ownLimit ?? earlier?.deliveriesMax
     const isAlone = lastAttemptOf(leader.replica, request, earlier, ownLimit) === 'alone'
@@ -83,8 +93,9 @@ export class RangePass {
       ? (hasExpired ? EXPIRED_MAX : DEAD_MAX) - leased.deadCount
       : messagesMax - leased.liveCount
     if (room <= 0) return 'done'
-    if (isAlone && (leased.liveCount > 0 || hasOthers))
-      return this.#withhold({ from, to, earlier }, ownLimit, run?.keys)
+    if (isAlone && this.#isBusy) return this.#withhold({ from, to, earlier }, ownLimit, run?.keys)
+    const known = this.#knownRun({ from, to: Math.min(to, run?.to ?? to), earlier })
+    if (known !== undefined) return this.#withhold({ from, to: known.to, earlier }, known.ownLimit, run?.keys)
     const bounds = {
       messagesMax: Math.min(isAlone ? 1 : room, to - from),
       bytesMax: request.bytesMax - leased.bytes,
@@ -106,7 +117,7 @@ export class RangePass {
         : this.expire([from])
     if (overdue !== undefined)
       return this.lease({ from, to: overdue, earlier }, leases, now, { ...run, to: overdue })
-    const fragile = isAlone ? undefined : leased.fragileIn(range, earlier)?.[0]
+    const fragile = isAlone ? undefined : this.fragileIn(range, earlier)?.[0]
     if (fragile !== undefined) {
       const first = fragile.from === from ? { to: fragile.to, ownLimit: 1 } : { to: fragile.from }
       return this.lease({ from, to: first.to, earlier }, leases, now, { ...run, ...first })
@@ -120,6 +131,21 @@ export class RangePass {
     if (earlier === undefined && isLarge) return 'done'
     const blocksPartition = dead && !hasExpired && order === 'partition' && request.parksDead === true
     return isAlone || blocksPartition ? 'done' : 'continue'
+  }
+
+  /** Returns the jobs of a range that the request can receive only alone, and remembers them for later requests. */
+  fragileIn(range: MessageRange, earlier?: DeliveryHistory): readonly LimitedRange[] | undefined {
+    const { leader, request, leased } = this.#parts
+    const fragile = leased.fragileIn(range, earlier)
+    if (fragile !== undefined && FragileJobs.of(leader, request.consumerId).note(range, fragile))
+      this.#fragileBytes += range.uncutBytes ?? range.batches.reduce((sum, { length }) => sum + length, 0)
+    return fragile
+  }
+
+  /** The fragile jobs that the request can skip without reading them. It is `undefined` for an idle worker, which skips none. */
+  get knownFragile(): FragileJobs | undefined {
+    const { leader, request } = this.#parts
+    return this.#isBusy ? FragileJobs.find(leader, request.consumerId) : undefined
   }
 
   /** Ends a request that finds no further message. An empty response is first confirmed against committed state. */
@@ -149,6 +175,21 @@ export class RangePass {
     return 'continue'
   }
 
+  get #isBusy(): boolean {
+    return this.#parts.leased.liveCount > 0 || this.#parts.request.hasOthers
+  }
+
+  /** Returns the leading jobs that are in `knownFragile`, with the delivery limit of the first. */
+  #knownRun({ from, to: end, earlier }: Available): Run | undefined {
+    const { request } = this.#parts
+    const known = this.knownFragile
+    const first = known?.at(from, request, earlier)
+    if (first === undefined) return undefined
+    let to = from + 1
+    while (to < end && known!.at(to, request, earlier) !== undefined) to++
+    return { to, ownLimit: first.ownLimit }
+  }
+
   /** Leaves the leading jobs whose expiry is undecided waiting. */
   #skipUndecided({ from, to: end, earlier }: Available, hashes: Run['keys']): Next {
     const { leader, reader } = this.#parts
@@ -174,9 +215,12 @@ export class RangePass {
     if (!defersLast || order === 'partition' || (areFragile && stallsMax === 0)) return 'done'
     if (earlier === undefined && !this.#setAside(from, to, hashes)) return 'done'
     this.#deferredTo = to
-    // Only its message shows that a new job is fragile, so every request that skips it reads it again.
+    // Each fragile job counts, because the leader must remember all that a request skips.
     this.#deferred += areFragile ? to - from : 1
-    return this.#deferred < DEFERRED_MAX ? 'continue' : 'done'
+    if (this.#deferred >= DEFERRED_MAX) return 'done'
+    if (this.#fragileBytes < FRAGILE_BYTES_MAX) return 'continue'
+    leased.hasMore = leased.count === 0
+    return 'done'
   }
 
   /**

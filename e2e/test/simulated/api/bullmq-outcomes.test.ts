@@ -88,7 +88,7 @@ describe('results', () => {
     async (size) => {
       const { events, seen } = await listen('completed')
       const job = await queue.add('parse', {}, { attempts: 3 })
-      const early = job.waitUntilFinished(events).catch((error: Error) => error.message)
+      const early = job.waitUntilFinished(events).catch((error: unknown) => (error as Error).message)
       await delay(500)
       expect(await run(3000, () => 'x'.repeat(size))).toBe(1)
       const error = expect.stringMatching(`completed, but its result .* ${size + 2} bytes`)
@@ -136,7 +136,9 @@ describe('waitUntilFinished() in the process that adds the job', () => {
     const job = await own.add('parse', data)
     const lookups = jest.spyOn(client, 'job')
     if (pauseMs > 0) await delay(pauseMs)
-    const outcome: unknown = await job.waitUntilFinished(events).catch((error: Error) => error.message)
+    const outcome: unknown = await job
+      .waitUntilFinished(events)
+      .catch((error: unknown) => (error as Error).message)
     await delay(500)
     return [outcome, lookups.mock.calls.length]
   }

@@ -43,7 +43,7 @@ interface BatchJobs {
 const windows = processLocal(() => new Map<string, JobWindow>())
 
 /**
- * The next jobs of one consumer's priority lists, read ahead from the database without the rest of their batches (ADR 83).
+ * The next prioritised jobs of one consumer, read ahead from the database without the rest of their batches (ADR 83).
  * A job that it cannot read or verify stays `wanted`. The page cache then loads its batch, and reports any damage.
  */
 export class JobWindow {
@@ -54,7 +54,7 @@ export class JobWindow {
   /** The excerpts are stale once the partition has replaced either. */
   readonly #version: Pick<PartitionReplica, 'pages' | 'info'>
   #slots = new Map<number, Slot>()
-  /** The offsets that the last fill wanted, in ascending order. */
+  /** Includes the offset of every `wanted` job, in ascending order. */
   #wanted = new Float64Array()
   #filling: Promise<void> | undefined
   #sizeBytes = 0
@@ -107,6 +107,22 @@ export class JobWindow {
     if (!this.has(offset) && this.isOpen) await this.#fill(countMin, offset)
   }
 
+  /**
+   * Tries to read jobs that no list has, such as redeliveries, without ranking the lists again. The next fill releases them.
+   * @param offsets the most urgent first
+   */
+  async readUnlisted(offsets: readonly number[]): Promise<void> {
+    while (this.#filling !== undefined) await this.#filling
+    if (!this.isOpen || this.has(offsets[0]!)) return
+    const lacking = [...new Set(offsets)].filter((offset) => !this.has(offset))
+    const added = lacking.slice(0, this.#countFitting(lacking))
+    const earlier = this.#wanted.filter((offset) => this.#slots.get(offset) === 'wanted')
+    for (const offset of added) this.#slots.set(offset, 'wanted')
+    this.#wanted = new Float64Array([...earlier, ...added]).sort()
+    const reading = this.#readWanted(new Float64Array(added).sort()).then(() => undefined)
+    await (this.#filling = reading.finally(() => (this.#filling = undefined)))
+  }
+
   /** Copies the wanted jobs of a batch that the page cache has loaded. */
   copyFrom(batch: {
     readonly baseOffset: number
@@ -120,9 +136,14 @@ export class JobWindow {
     if (this.isOpen) this.#copy(batch.bytes, offsets)
   }
 
-  delivered(offset: number): void {
+  remove(offset: number): void {
     this.#release(this.#slots.get(offset))
     this.#slots.delete(offset)
+  }
+
+  /** Removes a job that was in a list, and reads further ahead if the window runs low. */
+  delivered(offset: number): void {
+    this.remove(offset)
     if (++this.#deliveredCount < this.#refillAt || this.#filling !== undefined) return
     // A request that needs one of the jobs reports the failure.
     this.#fill(0).catch(() => undefined)
@@ -130,28 +151,31 @@ export class JobWindow {
 
   #fill(countMin: number, offset?: number): Promise<void> {
     this.#refillAt = Infinity
-    const task = new Task('read-ahead of prioritised jobs', { owner: this.#leader.replica.info.topic })
     // It starts after the step that has called it, which may still be leasing jobs.
     const filling = Promise.resolve().then(async () => {
       if (!this.isOpen) return
       const count = Math.min(Math.max(countMin, GROWTH * this.#deliveredCount), JOBS_MAX)
       this.#plan(this.#nextJobs(count), offset)
       const refillAt = this.#deliveredCount + REFILL_AT * this.#slots.size
-      if (await this.#readWanted(task)) this.#refillAt = refillAt
+      if (await this.#readWanted(this.#wanted)) this.#refillAt = refillAt
     })
     return (this.#filling = filling.finally(() => (this.#filling = undefined)))
   }
 
   /** Returns the most urgent jobs, as far as they fit into this window's share of the memory. */
   #nextJobs(countMax: number): readonly Rank[] {
-    const { outlines } = this.#leader
     const jobs = this.#leader.proposedLeases(this.#consumerId).priorities?.listed(countMax) ?? []
+    return jobs.slice(0, this.#countFitting(jobs.map(({ offset }) => offset)))
+  }
+
+  #countFitting(offsets: readonly number[]): number {
+    const { outlines } = this.#leader
     let bytesLeft = (PLANNED_SHARE * PRIORITY_READ_AHEAD_BYTES_MAX) / windows().size
-    const count = jobs.findIndex(({ offset }) => {
+    const count = offsets.findIndex((offset) => {
       bytesLeft -= OVERHEAD_BYTES.job + (outlines.at(offset)?.recordBytesAt(offset) ?? this.#jobBytes)
       return bytesLeft < 0
     })
-    return count === -1 ? jobs : jobs.slice(0, count)
+    return count === -1 ? offsets.length : count
   }
 
   /** Makes these jobs the window, and releases all others. */
@@ -178,10 +202,11 @@ export class JobWindow {
   }
 
   /** Returns true if it has queried the database. */
-  async #readWanted(task: Task): Promise<boolean> {
+  async #readWanted(wanted: Float64Array): Promise<boolean> {
+    const task = new Task('read-ahead of prioritised jobs', { owner: this.#leader.replica.info.topic })
     let hasQueried = false
-    for (let place = 0; place < this.#wanted.length && this.isOpen;) {
-      const { outlined, others, end } = this.#nextQuery(place)
+    for (let place = 0; place < wanted.length && this.isOpen;) {
+      const { outlined, others, end } = this.#nextQuery(wanted, place)
       place = end
       hasQueried ||= outlined.length + others.length > 0
       if (outlined.length > 0) await this.#readOutlined(outlined)
@@ -192,9 +217,11 @@ export class JobWindow {
   }
 
   /** Divides the wanted jobs from an index by how they are read, and copies those that are in memory. */
-  #nextQuery(from: number): { outlined: readonly BatchJobs[]; others: readonly number[]; end: number } {
+  #nextQuery(
+    wanted: Float64Array,
+    from: number,
+  ): { outlined: readonly BatchJobs[]; others: readonly number[]; end: number } {
     const { replica, outlines } = this.#leader
-    const wanted = this.#wanted
     const outlined: BatchJobs[] = []
     const others: number[] = []
     let [end, sizeBytes] = [from, 0]

@@ -143,6 +143,14 @@ export function countPrioritised({ committed }: PartitionReplica): number {
   return count
 }
 
+/** Returns the first offset that a lease table has, or infinity. Any such job may yet be redelivered. */
+function firstUnfinished({ committed, logStart }: PartitionReplica): number {
+  let first = Infinity
+  for (const { table } of committed.leasingConsumers.values())
+    first = Math.min(first, table!.index.firstOffset ?? Infinity)
+  return Math.max(first, logStart)
+}
+
 function isIndexFull(replica: PartitionReplica, { priorities }: ConsumerLeases): boolean {
   return (
     (priorities?.listedCount ?? 0) >= PRIORITISED_JOBS_MIN &&
@@ -159,7 +167,7 @@ export function fileAhead(leader: PartitionLeader, parts: FilingParts, state: Me
     leader.dropOutlines()
     return
   }
-  leader.dropOutlines(countPrioritised(leader.replica) === 0 ? Infinity : leader.replica.logStart)
+  leader.dropOutlines(firstUnfinished(leader.replica))
   for (const id of state.consumersOf(leader.replica.info.topic)) {
     const { groupName, leases } = state.consumer(id)!
     // A group gets its name once it is at its start position.

@@ -35,7 +35,7 @@ export class PriorityPass extends FiledPass<Rank> {
   constructor(parts: PassParts, ranges: RangePass, filing: PriorityFiling) {
     const readAhead = new PriorityReadAhead(parts)
     super(parts, ranges, readAhead)
-    this.#readAhead = readAhead
+    this.#readAhead = ranges.readAhead = readAhead
     this.#filing = filing
     this.#end = parts.leader.projection.stableOffset
   }

@@ -1,9 +1,11 @@
 import { baseOffsetOfBatch, endOffsetOfBatch, recordBytesIn, sliceBatch } from '@sluice/domain'
+import type { Available } from '@sluice/partition'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import type { MessageRange } from './gaps.js'
 import { JobWindow, SCATTERED_RUN_MAX } from './job-window.js'
 import type { PassParts } from './lease-step.js'
 import type { BoundsTo, Found } from './partition-reader.js'
+import { rankedRanges } from './ranked-jobs.js'
 
 /** A smaller batch is sent whole. */
 const UNCUT_BYTES_MIN = 8 * 1024
@@ -12,7 +14,7 @@ const CUT_BYTES = 128
 const WHOLE_PAGE = { messagesMax: Infinity, bytesMax: Infinity }
 
 /**
- * Reads the jobs of priority lists for one lease request. If their order jumps through a backlog that exceeds the page
+ * Reads prioritised jobs for one lease request. If their order jumps through a backlog that exceeds the page
  * cache, each job would load a page, so the first miss opens a `JobWindow`.
  */
 export class PriorityReadAhead {
@@ -38,20 +40,72 @@ export class PriorityReadAhead {
   }
 
   async load(replica: PartitionReplica, offset: number): Promise<void> {
-    const { leader, reader, request } = this.#parts
-    const { consumerId, messagesMax } = request
-    const window = JobWindow.find(leader, consumerId) ?? new JobWindow(leader, reader, consumerId)
-    this.#found = window
+    const window = this.#open()
     // The window has only a part of the job's run, so the whole run comes from a page.
     const isPartial = window.excerptWith(offset) !== undefined
-    await window.read(offset, messagesMax)
-    if (!isPartial && window.excerptWith(offset) !== undefined) return
-    await reader.load(replica, offset)
-    for (const batch of replica.pages.read(offset, WHOLE_PAGE) ?? []) window.copyFrom(batch)
+    await window.read(offset, this.#parts.request.messagesMax)
+    if (isPartial || window.excerptWith(offset) === undefined) await this.#loadPage(replica, window, offset)
+  }
+
+  /** Returns the leading jobs of a short range that are in memory, such as redeliveries. Its batches need no cutting. */
+  peekPrefix(from: number, bounds: BoundsTo): Found {
+    const { leader, reader } = this.#parts
+    const window = this.#window
+    const excerpt = window?.excerptWith(from)
+    if (excerpt === undefined) {
+      const found = reader.peek(leader.replica, from, bounds)
+      return found.range === undefined ? found : { range: found.range, missing: undefined }
+    }
+    const end = Math.min(bounds.end!, from + bounds.messagesMax)
+    let to = from + 1
+    while (
+      to < end &&
+      window!.excerptWith(to) === excerpt &&
+      recordBytesIn(excerpt, from, to + 1) <= bounds.bytesMax
+    )
+      to++
+    const range = { from, to, batches: [sliceBatch(excerpt, from, to - from)], count: to - from }
+    return { range, missing: undefined }
+  }
+
+  /** Loads what `peekPrefix` lacks at the offset `from`, together with the request's further redeliveries. */
+  async loadPrefix(from: number, missing: number): Promise<void> {
+    const window = this.#open()
+    if (missing === from) await window.readUnlisted([from, ...this.#nextRedeliveries()])
+    if (window.excerptWith(from) === undefined)
+      await this.#loadPage(this.#parts.leader.replica, window, missing)
+  }
+
+  /** Frees the jobs that `peekPrefix` has returned. */
+  leased({ from, to }: MessageRange): void {
+    for (let offset = from; offset < to; offset++) this.#found?.remove(offset)
   }
 
   delivered(offset: number): void {
     this.#found?.delivered(offset)
+  }
+
+  #open(): JobWindow {
+    const { leader, reader, request } = this.#parts
+    return (this.#found =
+      JobWindow.find(leader, request.consumerId) ?? new JobWindow(leader, reader, request.consumerId))
+  }
+
+  async #loadPage(replica: PartitionReplica, window: JobWindow, offset: number): Promise<void> {
+    await this.#parts.reader.load(replica, offset)
+    for (const batch of replica.pages.read(offset, WHOLE_PAGE) ?? []) window.copyFrom(batch)
+  }
+
+  /** Returns the offsets of as many of the most urgent jobs in short ranges as the request has room for. */
+  #nextRedeliveries(): readonly number[] {
+    const { leader, request, leased } = this.#parts
+    const countMax = request.messagesMax - leased.liveCount
+    const offsets: number[] = []
+    for (const range of rankedRanges(leader, leader.proposedLeases(request.consumerId), countMax))
+      if (isScattered(range))
+        for (let offset = range.from; offset < range.to && offsets.length < countMax; offset++)
+          offsets.push(offset)
+    return offsets
   }
 
   get #window(): JobWindow | undefined {
@@ -68,6 +122,11 @@ export class PriorityReadAhead {
     if (batch === undefined || batch.length < UNCUT_BYTES_MIN) return reader.peek(replica, from, bounds)
     return { range: uncutRange(batch, from, to), missing: undefined }
   }
+}
+
+/** True if the cursor has passed the jobs, and they are too few to be read in pages. */
+export function isScattered({ from, to, earlier }: Available): boolean {
+  return earlier !== undefined && to - from <= SCATTERED_RUN_MAX
 }
 
 /** The window must have every job in [from, to). */

@@ -16,6 +16,7 @@ import { canExpire, EXPIRED_AT_ONCE } from './job-expiry.js'
 import { isFragile, lastAttemptOf } from './last-attempts.js'
 import type { Next, PassParts, Step } from './lease-step.js'
 import { PAGES_PER_READ } from './partition-reader.js'
+import { isScattered, type PriorityReadAhead } from './priority-read-ahead.js'
 import { noteWithheld } from './withheld-jobs.js'
 
 /** Dead letters per response. */
@@ -39,6 +40,8 @@ interface Run {
  * all orders share: the response's limits, last attempts, dead letters, deadlines and gaps.
  */
 export class RangePass {
+  /** Set while jobs have priorities. It reads the short ranges, which then jump through the log. */
+  readAhead: PriorityReadAhead | undefined
   readonly #parts: PassParts
   #expiry: ExpiryPass | undefined
   #expiredTo = 0
@@ -103,11 +106,13 @@ export class RangePass {
       end: earlier === undefined ? (run?.to ?? leases.nextCancelled) : to,
       withProposed: leader.projection,
     }
-    const { range, missing } = reader.peek(leader.replica, from, bounds)
+    const readAhead = isScattered({ from, to, earlier }) ? this.readAhead : undefined
+    const { range, missing } =
+      readAhead?.peekPrefix(from, bounds) ?? reader.peek(leader.replica, from, bounds)
     if (missing !== undefined && this.#loads >= PAGES_PER_READ && range === undefined && leased.count > 0)
       return 'done'
     if (missing !== undefined && (range === undefined || this.#loads < PAGES_PER_READ))
-      return this.load(missing)
+      return readAhead === undefined ? this.load(missing) : this.#after(readAhead.loadPrefix(from, missing))
     invariant(range !== undefined, 'the next offset to lease is in the partition')
     invariant(range.to <= bounds.end, 'a lease ends within the chosen messages')
     const overdue = canExpire(earlier, deliveriesMax) ? leased.firstOverdue(range) : undefined
@@ -124,6 +129,7 @@ export class RangePass {
     }
     if (leased.count > 0 && leased.bytes + (range.batches[0]?.length ?? 0) > RECORDS_BYTES_MAX) return 'done'
     leased.lease(range, { earlier, now, skipped: leases.skipped, keys: run?.keys })
+    readAhead?.leased(range)
     if (hasExpired) this.#expiredTo = range.to
     if (range.count === 0) return this.#afterGap(range)
     // Filling a large response to its limit would cut a batch in two, and both parts would have to be re-encoded.
@@ -168,10 +174,14 @@ export class RangePass {
     return this.#deferred < DEFERRED_MAX ? 'continue' : 'done'
   }
 
-  async load(offset: number): Promise<Next> {
+  load(offset: number): Promise<Next> {
     const { leader, reader } = this.#parts
+    return this.#after(reader.load(leader.replica, offset))
+  }
+
+  async #after(load: Promise<void>): Promise<Next> {
     this.#loads++
-    await reader.load(leader.replica, offset)
+    await load
     return 'continue'
   }
 

@@ -1,4 +1,5 @@
 import { afterEach, expect, test } from '@jest/globals'
+import type { Settlement } from '@sluice/contracts'
 import {
   decodeRecords,
   encodeRecordBatch,
@@ -10,13 +11,17 @@ import {
   verifyRecordBatch,
 } from '@sluice/domain'
 import { SeededRandom } from '@sluice/foundation'
+import { MetadataState } from '@sluice/metadata'
 import { FilteredReader } from '../../src/delivery/filtered-reader.js'
 import { JobWindow, PRIORITY_READ_AHEAD_BYTES_MAX } from '../../src/delivery/job-window.js'
+import { fileAhead, type FilingParts } from '../../src/delivery/priority-filing.js'
 import { readIntact } from '../../src/repair/intact-batches.js'
 import { ACK, JobQueue, LEASE_MS } from '../jobs/job-queue.js'
 import { LIMITS, requestId, SingleReplica } from '../single-replica.js'
 
 const SMALL_CACHES = { ...LIMITS, recentBytesMax: 0, pagesBytesMax: 500_000, unflushedBytesMax: 2 ** 30 }
+
+const BACK_OFF = { kind: 'nack', afterMs: 100, error: 'busy' } as const
 
 let partition: SingleReplica
 let priorities: number[]
@@ -76,8 +81,12 @@ function watchReads(): void {
   }
 }
 
-/** Completes the next jobs, checks their values, and returns their offsets in the order of their priorities. */
-async function complete(messagesMax: number, consumerId = 1): Promise<readonly number[]> {
+/** Settles the next jobs, checks their values, and returns their offsets in the order of their priorities. */
+async function complete(
+  messagesMax: number,
+  consumerId = 1,
+  settlement: Settlement = ACK,
+): Promise<readonly number[]> {
   const id = requestId(++requestCount)
   const { parts, batches } = await partition.leases.lease({
     consumerId,
@@ -104,18 +113,28 @@ async function complete(messagesMax: number, consumerId = 1): Promise<readonly n
         offsets.push(offset)
       }
   const held = offsets.map((from) => ({ requestId: id, from, to: from + 1 }))
-  await new JobQueue(partition, 'any', consumerId).settle(ACK, held)
+  await new JobQueue(partition, 'any', consumerId).settle(settlement, held)
   return offsets.sort(byUrgency)
 }
 
 const byUrgency = (a: number, b: number): number => priorities[b]! - priorities[a]! || a - b
 const inOrder = (): readonly number[] => priorities.map((_, offset) => offset).sort(byUrgency)
 
-async function completeMany(count: number, consumerId = 1): Promise<readonly number[]> {
+async function completeMany(
+  count: number,
+  consumerId = 1,
+  settlement: Settlement = ACK,
+): Promise<readonly number[]> {
   const offsets: number[] = []
   for (let tries = 0; offsets.length < count && tries < count; tries++)
-    offsets.push(...(await complete(Math.min(50, count - offsets.length), consumerId)))
+    offsets.push(...(await complete(Math.min(50, count - offsets.length), consumerId, settlement)))
   return offsets
+}
+
+/** Nacks the most urgent jobs, and ends their backoff. */
+async function nack(count: number): Promise<void> {
+  expect(await completeMany(count, 1, BACK_OFF)).toEqual(inOrder().slice(0, count))
+  partition.clock.advance(BACK_OFF.afterMs + 1)
 }
 
 const backlogBytes = (): number => priorities.length * (valueBytes + 100)
@@ -139,6 +158,32 @@ test('a few jobs are read without the rest of the backlog', async () => {
   expect(readBytes).toBeLessThan(0.15 * backlogBytes())
 })
 
+test.each([
+  { perBatch: 100, distinct: 100_000 },
+  { perBatch: 1, distinct: 100_000 },
+])(
+  'redeliveries with $distinct priorities in batches of $perBatch are read without the rest of the backlog',
+  async (shape) => {
+    await start(shape)
+    await nack(200)
+    readBytes = 0
+    expect(await completeMany(200)).toEqual(inOrder().slice(0, 200))
+    expect(readBytes).toBeLessThan(0.15 * backlogBytes())
+    expect(await completeMany(100)).toEqual(inOrder().slice(200, 300))
+  },
+)
+
+test('a backlog that has only redeliveries is read once', async () => {
+  await start({ jobs: 1200 })
+  await nack(1200)
+  fileAhead(partition.replica.leader(), {} as FilingParts, new MetadataState())
+  readBytes = 0
+  expect(await completeMany(100)).toEqual(inOrder().slice(0, 100))
+  expect(readBytes).toBeLessThan(0.15 * backlogBytes())
+  expect(await completeMany(1100)).toEqual(inOrder().slice(100))
+  expect(readBytes).toBeLessThan(1.2 * backlogBytes())
+})
+
 test('a new leader reads the backlog at most once more', async () => {
   await start()
   const first = await completeMany(200)
@@ -158,8 +203,12 @@ test('two groups each read the backlog once', async () => {
   expect(readBytes).toBeLessThan(2.4 * backlogBytes())
 })
 
-test('a record that was damaged after its filing is not delivered', async () => {
+test.each([
+  ['filing', 0],
+  ['first delivery', 200],
+])('a record that was damaged after its %s is not delivered', async (_, nackedCount) => {
   await start()
+  await nack(nackedCount)
   const [urgent] = inOrder()
   const { batches } = partition.stores
   const damaged = (bytes: Uint8Array): Uint8Array => {

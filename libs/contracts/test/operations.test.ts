@@ -67,7 +67,12 @@ test('a broker id in the path overrides one in the body or the query', () => {
 test('a topic cannot be renamed, but its name may be null in the body', () => {
   const parse = (body: object): unknown => API.alterTopic.request.parse({ params: { topic: 'a' }, body })
   expect(() => parse({ partitions: 2, topic: 'b' })).toThrow(rejected('topic'))
-  expect(parse({ partitions: 2, topic_name: null })).toEqual({ topic: 'a', partitions: 2, change: {} })
+  expect(parse({ partitions: 2, topic_name: null })).toEqual({
+    topic: 'a',
+    ifMissing: false,
+    partitions: 2,
+    change: {},
+  })
 })
 
 test('an invalid key id is not repeated in the error, because it may be a secret', () => {

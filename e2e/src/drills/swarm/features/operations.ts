@@ -50,7 +50,10 @@ const IDLE =
 /** How the test uses each operation whose method is not GET, or why it does not. */
 export const USAGES: Readonly<Partial<Record<OperationId, Usage | string>>> = {
   createTopic: { options: ['topic'] },
-  alterTopic: { options: ['topic'] },
+  alterTopic: {
+    options: ['topic'],
+    omits: { if_missing: 'It only drops settings from a change. The tests of the BullMQ backend cover it.' },
+  },
   deleteTopic: {},
   addPartition: {},
   publish: PUBLISH,

@@ -119,6 +119,17 @@ describe('with a key that lacks admin', () => {
     },
   )
 
+  test('updateData() fails while a default limit could delete the new data', async () => {
+    await start()
+    recordWarnings()
+    await setDefaultLimit()
+    await sluice.queue('mail').create({ retentionAckedMs: DAY })
+    const job = await (await applicationWith('publish:mail*', 'consume:mail*')).queue().add('send', 'old')
+    await expect(job.updateData('lost')).rejects.toMatchObject({ code: 'FORBIDDEN', outcome: 'no' })
+    await application().queue().waitUntilReady()
+    await job.updateData('kept')
+  })
+
   test("a limit that the topic's owner has chosen does not fail add(), even with only the scope publish", async () => {
     await start()
     const warnings = recordWarnings()
@@ -157,25 +168,39 @@ describe('with a key that lacks admin', () => {
   })
 })
 
-test('only a worker lowers the attempts of a native queue, which keeps its finished jobs', async () => {
+test.each([11, 10])(
+  'at level %i, a native queue accepts jobs, and keeps its settings',
+  async (featureLevel) => {
+    await start({ featureLevel })
+    await setDefaultLimit()
+    await sluice.queue('mail').create()
+    const before = await groupSettings()
+    const app = application()
+    await app.queue().add('send', 'first')
+    app.worker()
+    await delay(NOTICE_MS)
+    expect(app.ran).toEqual(['first'])
+    expect(await groupSettings()).toEqual({ ...(before as object), max_stalls: 2, lease_ms: 30_000 })
+    expect((await settings())[0]).toEqual({ retention_ms: 60_000 })
+  },
+)
+
+test('a process that only adds jobs leaves a deleted group deleted', async () => {
   await start()
-  await setDefaultLimit()
-  await sluice.queue('mail').create()
-  const app = application()
-  await app.queue().waitUntilReady()
-  expect(await groupSettings()).toMatchObject({ deliveries_max: 5 })
-  await app.worker().waitUntilReady()
-  expect(await groupSettings()).toMatchObject({ deliveries_max: 1 })
-  expect((await settings())[0]).toEqual({ dedup_window_ms: DAY, partitions_max: 1 })
+  const queue = application().queue()
+  await queue.add('send', 'before')
+  await deleteGroup()
+  await delay(NOTICE_MS)
+  await queue.add('send', 'after')
+  await expect(groupSettings()).rejects.toMatchObject({ code: 'GROUP_NOT_FOUND' })
 })
 
-test('a native worker that passes the default attempts keeps them', async () => {
+test('a topic whose group acknowledges automatically accepts jobs', async () => {
   await start()
-  await sluice.queue('mail').create()
-  void sluice.work('mail', { maxDeliveries: 5 }, () => undefined)
-  await delay(1000)
-  await application().worker().waitUntilReady()
-  expect(await groupSettings()).toMatchObject({ deliveries_max: 5 })
+  await sluice.createTopic('mail')
+  await sluice.request('POST', '/consumer/register', { topic_name: 'mail', group: 'workers', ack: 'auto' })
+  await application().queue().add('send', 'first')
+  expect(await sluice.listOffsets('mail')).toMatchObject([{ end: 1 }])
 })
 
 test.each([

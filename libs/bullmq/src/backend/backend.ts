@@ -72,6 +72,7 @@ export class SluiceBackend extends EventEmitter implements IQueueBackend {
     this.#presence = new Presence(queue.notes)
     this.#reader = new EventReader(queue, queue.events.topic, queue.earlyOutcomes)
     if (parts.isWorker && options.limiter) warnIfSpaced(queue.topic, options.limiter)
+    if (parts.isWorker) queue.setup.noteWorker()
     if (parts.readsEvents) queue.readers.add(this.#reader)
     if (parts.readsEvents || parts.isWorker) queue.watchers.add(this.#rejoin)
   }
@@ -463,7 +464,6 @@ export class SluiceBackend extends EventEmitter implements IQueueBackend {
     if (this.#parts.readsEvents) await this.#announce(':qe')
     if (this.#parts.isWorker)
       await Promise.all([
-        this.#queue.setup.limitAttempts(),
         recordLimiter(this.#queue, limiter ? perSecond(limiter) : 0),
         this.#announce(name === undefined ? '' : `:w:${name}`),
       ])

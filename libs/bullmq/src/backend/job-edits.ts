@@ -29,7 +29,9 @@ export class JobEdits {
 
   async updateData({ id }: JobRef, data: unknown = {}): Promise<void> {
     const json = JSON.stringify(data)
-    await this.#queue.notes.set('data', await this.#receiptOf(id!, 'updateData'), json)
+    const receiptId = await this.#receiptOf(id!, 'updateData')
+    await this.#queue.readyFor('dataHazard')
+    await this.#queue.notes.set('data', receiptId, json)
   }
 
   async updateProgress(jobId: string, progress: JobProgress): Promise<void> {

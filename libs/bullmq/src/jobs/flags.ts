@@ -10,7 +10,7 @@ export async function raiseFlags(
   queue: SharedQueue,
   { priority, removeOnComplete }: JobsOptions,
 ): Promise<void> {
-  await queue.readyForJobs()
+  await queue.readyFor('hazard')
   if (priority) await queue.raise('priorities')
   if (keepsNothing(keepOf(removeOnComplete))) await queue.raise('removeOnComplete')
 }

@@ -32,6 +32,10 @@ export class ManagedTopic {
     return this.#found === 'missing'
   }
 
+  get createdAt(): string | undefined {
+    return typeof this.#found === 'string' ? undefined : this.#found.created_at
+  }
+
   /** Changes when the topic is created again or restored. */
   get lineage(): string | undefined {
     const found = this.#found

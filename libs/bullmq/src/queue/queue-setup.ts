@@ -21,6 +21,9 @@ const REJECTED_MS = 60_000
 /**
  * Compares a queue's topics and group with what the backend needs, and creates or repairs them. It reads only to save
  * requests: the broker decides which settings were never set, so no concurrent change is overwritten.
+ *
+ * A main topic that has the group can be a native queue, which must keep its settings. It is repaired only if it is
+ * _unfinished_: this process has seen it missing or created again, or a key without `admin` has left a bare side topic.
  */
 export class QueueSetup {
   readonly #sluice: Sluice
@@ -29,8 +32,13 @@ export class QueueSetup {
   readonly #sides: SideTopics
   /** A group is `hidden` if the access key lacks the scope `consume`. */
   #group: Group | 'missing' | 'hidden' = 'missing'
-  /** The identity of the group that has been offered its period. */
-  #offered: string | undefined
+  /** Whether the main topic and its group still have to get the backend's settings. */
+  #isUnfinished = false
+  /** The creation time of the main topic when it was last seen. */
+  #createdAt: string | undefined
+  /** The lineage of the main topic in which the group was last seen. */
+  #groupLineage: string | undefined
+  #hasWorker = false
   /** The latest identity of each part that has existed. */
   readonly #known = new Map<QueuePart, string>()
   #rejected: { readonly identities: string; readonly at: number } | undefined
@@ -46,10 +54,17 @@ export class QueueSetup {
 
   /** The error for a new job, if a default limit of the cluster could delete the job while it waits. */
   get hazard(): SluiceError | undefined {
-    const { name, defaultLimits } = this.#main
-    if (defaultLimits.length === 0) return undefined
-    const text = `Queue ${name} accepts no jobs, because the cluster's default ${defaultLimits.join(' and ')} could delete them while they wait. ${this.#advice} Or give the topic a retention of its own.`
-    return new SluiceError('FORBIDDEN', text, { retriable: false, outcome: 'no' })
+    return this.#isUnfinished ? this.#hazardOf(this.#main, 'jobs', 'while they wait') : undefined
+  }
+
+  /** The error for `updateData()`, if a default limit of the cluster could delete the new data. */
+  get dataHazard(): SluiceError | undefined {
+    return this.#hazardOf(this.#sides.notes, 'updates of data', 'before their jobs run')
+  }
+
+  /** Lets this process create the group again after a deletion. One that only adds jobs leaves it deleted. */
+  noteWorker(): void {
+    this.#hasWorker = true
   }
 
   async group(): Promise<Group> {
@@ -64,8 +79,7 @@ export class QueueSetup {
     const isFutile =
       rejected?.identities === JSON.stringify(this.#identities) &&
       performance.now() < rejected.at + REJECTED_MS
-    const isSound = this.#flawedTopics.length === 0 && this.#group !== 'missing'
-    if (!isFutile && !(isSound && this.#offered === this.#identities.jobs)) await this.#repair()
+    if (!isFutile && (this.#isUnfinished || this.#flawedTopics.length > 0)) await this.#repair()
     return (Object.entries(this.#identities) as [QueuePart, string | undefined][]).flatMap(
       ([part, identity]) => {
         const known = this.#known.get(part)
@@ -74,15 +88,6 @@ export class QueueSetup {
         return known === undefined ? [] : [part]
       },
     )
-  }
-
-  /**
-   * Gives a job without `attempts` one attempt, unless a request has set the group's limit. Only a BullMQ worker asks for
-   * that, because a `Queue` can also feed or inspect a queue of native workers.
-   */
-  async limitAttempts(): Promise<void> {
-    if (typeof this.#group === 'string' || this.#group.settings.deliveries_max === 1) return
-    await this.#native.create({ maxDeliveries: 1, ifMissing: true }).catch(ignoring('UNSUPPORTED_VERSION'))
   }
 
   /** A rejection handler for `removeOnFail`, which must not fail the worker if the access key cannot discard jobs. */
@@ -99,7 +104,23 @@ export class QueueSetup {
   }
 
   get #flawedTopics(): ManagedTopic[] {
-    return this.#topics.filter((topic) => topic.isMissing || topic.isIncomplete)
+    const topics = this.#isUnfinished ? this.#topics : Object.values(this.#sides)
+    return topics.filter((topic) => topic.isMissing || topic.isIncomplete)
+  }
+
+  get #lacksGroup(): boolean {
+    const wasDeleted = this.#groupLineage !== undefined && this.#groupLineage === this.#main.lineage
+    return this.#group === 'missing' && (this.#hasWorker || !wasDeleted)
+  }
+
+  get #hasBareSide(): boolean {
+    return Object.values(this.#sides).some((topic) => topic.isIncomplete)
+  }
+
+  #hazardOf({ name, defaultLimits }: ManagedTopic, what: string, when: string): SluiceError | undefined {
+    if (defaultLimits.length === 0) return undefined
+    const text = `Queue ${this.#main.name} accepts no ${what}, because the cluster's default ${defaultLimits.join(' and ')} could delete them ${when}. ${this.#advice} Or set or remove that limit in topic ${name}.`
+    return new SluiceError('FORBIDDEN', text, { retriable: false, outcome: 'no' })
   }
 
   get #identities(): Record<QueuePart, string | undefined> {
@@ -119,6 +140,11 @@ export class QueueSetup {
       .then((group) => group ?? ('missing' as const), ignoring('FORBIDDEN'))
     const [group] = await Promise.all([found, ...this.#topics.map((topic) => topic.inspect())])
     this.#group = group ?? 'hidden'
+    const { isMissing, createdAt, lineage } = this.#main
+    const isRecreated = createdAt !== (this.#createdAt ?? createdAt)
+    this.#isUnfinished ||= isMissing || isRecreated || this.#lacksGroup || this.#hasBareSide
+    this.#createdAt = createdAt
+    if (typeof this.#group !== 'string') this.#groupLineage = lineage
   }
 
   async #repair(): Promise<void> {
@@ -136,16 +162,18 @@ export class QueueSetup {
       else if (isNew === false) await topic.inspect()
       return isNew === true
     }
-    await Promise.all(
-      this.#topics.map(async (topic) => {
-        const isNew = await create(topic)
-        // The group comes first, because it accepts no period once a request has changed the topic's retention.
-        if (topic === this.#main) await this.#createGroup(isNew).catch(tolerate)
-        await topic.repair().catch(tolerate)
-      }),
-    )
+    // A bare side topic is the record of an unfinished queue, so the side topics are created first and repaired last.
+    const sides = Object.values(this.#sides)
+    await Promise.all(sides.map(create))
+    this.#isUnfinished ||= this.#hasBareSide
+    if (this.#isUnfinished) {
+      // The group comes first, because it accepts no period once a request has changed the topic's retention.
+      await this.#createGroup(await create(this.#main)).catch(tolerate)
+      await this.#main.repair().catch(tolerate)
+    }
+    await Promise.all(sides.map((topic) => topic.repair().catch(tolerate)))
+    if (rejections.length === 0) [this.#isUnfinished, this.#createdAt] = [false, undefined]
     await this.#inspect()
-    this.#offered = this.#identities.jobs
     const isRejected = rejections.length > 0
     this.#rejected = isRejected
       ? { identities: JSON.stringify(this.#identities), at: performance.now() }
@@ -155,15 +183,16 @@ export class QueueSetup {
 
   /** Creates the group, or offers an existing one the period that a key without `admin` could not give it. */
   async #createGroup(isNewTopic: boolean): Promise<void> {
-    if (this.#group === 'hidden') return
     const isMissing = this.#group === 'missing'
+    if (this.#group === 'hidden' || (isMissing && !this.#lacksGroup)) return
     // A new topic has the day as its own period. That of another topic may be a default or a second group's, which can fall.
     const period = isNewTopic ? {} : { retentionAckedMs: DAY_MS }
     try {
       await this.#native.create({ ...(isMissing && GROUP_DEFAULTS), ...period, ifMissing: true })
     } catch (error) {
-      ignoring('FORBIDDEN', 'UNSUPPORTED_VERSION')(error)
-      if (!isMissing) return
+      // A group that another program has created can have another way of acknowledging.
+      ignoring('FORBIDDEN', 'UNSUPPORTED_VERSION', 'GROUP_MISMATCH')(error)
+      if (!isMissing || (error as SluiceError).code === 'GROUP_MISMATCH') return
       if ((error as SluiceError).code === 'FORBIDDEN')
         await this.#native.create({ ...GROUP_DEFAULTS, ifMissing: true })
       else await this.#createGroupAtLevel10(isNewTopic)

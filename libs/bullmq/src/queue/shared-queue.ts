@@ -61,12 +61,12 @@ export class SharedQueue {
     return this.verifier.ready()
   }
 
-  /** Like `ready()`, but rejects if a new job could be deleted while it waits. */
-  async readyForJobs(): Promise<void> {
+  /** Like `ready()`, but rejects if a default limit could delete a new job, or a job's new data. */
+  async readyFor(kind: 'hazard' | 'dataHazard'): Promise<void> {
     await this.ready()
-    if (this.setup.hazard !== undefined) await this.verifier.recheck()
-    const { hazard } = this.setup
-    if (hazard !== undefined) throw hazard
+    if (this.setup[kind] !== undefined) await this.verifier.recheck()
+    const error = this.setup[kind]
+    if (error !== undefined) throw error
   }
 
   async refresh(): Promise<void> {

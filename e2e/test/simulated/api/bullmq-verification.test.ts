@@ -119,6 +119,27 @@ describe('with a key that lacks admin', () => {
     },
   )
 
+  test.each(['mail*', 'mail'])(
+    'after a key for %s has created the main topic, every process rejects jobs until the repair',
+    async (pattern) => {
+      await start()
+      recordWarnings()
+      if (pattern === 'mail*') {
+        const first = application().queue()
+        await first.waitUntilReady()
+        await first.close()
+        await wipe([''])
+      }
+      await setDefaultLimit()
+      const app = await applicationWith(`publish:${pattern}`, `consume:${pattern}`)
+      const publisher = await applicationWith(`publish:${pattern}`)
+      for (const one of [app, app, publisher])
+        await expect(one.queue().add('send', 'lost')).rejects.toMatchObject({ code: 'FORBIDDEN' })
+      await application().queue().add('send', 'kept')
+      expect(await settings()).toEqual(COMPLETE)
+    },
+  )
+
   test('updateData() fails while a default limit could delete the new data', async () => {
     await start()
     recordWarnings()
@@ -174,6 +195,9 @@ test.each([11, 10])(
     await start({ featureLevel })
     await setDefaultLimit()
     await sluice.queue('mail').create()
+    // A key without `admin` left such a topic in version 0.9.0.
+    await sluice.publish('mail.bullmq-logs', 'row')
+    recordWarnings()
     const before = await groupSettings()
     const app = application()
     await app.queue().add('send', 'first')
@@ -185,14 +209,29 @@ test.each([11, 10])(
   },
 )
 
-test('a process that only adds jobs leaves a deleted group deleted', async () => {
+test('a process that now only adds jobs leaves a deleted group deleted', async () => {
   await start()
   const queue = application().queue()
-  await queue.add('send', 'before')
+  const worker = new Worker('mail', null, { connection })
+  await Promise.all([queue.add('send', 'before'), worker.waitUntilReady()])
+  await worker.close()
   await deleteGroup()
   await delay(NOTICE_MS)
   await queue.add('send', 'after')
   await expect(groupSettings()).rejects.toMatchObject({ code: 'GROUP_NOT_FOUND' })
+})
+
+test('a queue without a logs topic works at the partition limit', async () => {
+  await start({ env: { SLUICE_CLUSTER_PARTITIONS_MAX: '100' } })
+  recordWarnings()
+  const app = application()
+  for (const suffix of SUFFIXES.slice(0, 3)) await sluice.createTopic(`mail${suffix}`, { partitions: 1 })
+  await sluice.createTopic('filler', { partitions: 50 })
+  await sluice.createTopic('rest', { partitions: 47 })
+  await app.queue().add('send', 'first')
+  app.worker()
+  await eventually(() => expect(app.ran).toEqual(['first']))
+  await expect(sluice.describeTopic('mail.bullmq-logs')).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' })
 })
 
 test('a topic whose group acknowledges automatically accepts jobs', async () => {

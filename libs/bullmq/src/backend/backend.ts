@@ -72,7 +72,7 @@ export class SluiceBackend extends EventEmitter implements IQueueBackend {
     this.#presence = new Presence(queue.notes)
     this.#reader = new EventReader(queue, queue.events.topic, queue.earlyOutcomes)
     if (parts.isWorker && options.limiter) warnIfSpaced(queue.topic, options.limiter)
-    if (parts.isWorker) queue.setup.noteWorker()
+    if (parts.isWorker) queue.setup.workers.add(this)
     if (parts.readsEvents) queue.readers.add(this.#reader)
     if (parts.readsEvents || parts.isWorker) queue.watchers.add(this.#rejoin)
   }
@@ -485,6 +485,7 @@ export class SluiceBackend extends EventEmitter implements IQueueBackend {
 
   async #close(): Promise<void> {
     this.#queue.readers.delete(this.#reader)
+    this.#queue.setup.workers.delete(this)
     this.#queue.watchers.delete(this.#rejoin)
     await Promise.all([
       this.#processing.close(),

@@ -6,7 +6,11 @@ import { DAY_MS } from './side-topic.js'
 export interface Group {
   readonly consumer_id: number
   readonly paused?: boolean
-  readonly settings: { readonly deliveries_max: number; readonly rate_limit?: number | null }
+  readonly settings: {
+    readonly deliveries_max: number
+    readonly rate_limit?: number | null
+    readonly retention_acked_ms?: number
+  }
 }
 
 type SideTopics = Readonly<Record<'notes' | 'events' | 'logs', ManagedTopic>>
@@ -23,9 +27,12 @@ const REJECTED_MS = 60_000
  * requests: the broker decides which settings were never set, so no concurrent change is overwritten.
  *
  * A main topic that has the group can be a native queue, which must keep its settings. It is repaired only if it is
- * _unfinished_: this process has seen it missing or created again, or a key without `admin` has left a bare side topic.
+ * _unfinished_: this process has seen it missing or created again, the broker would still give its group a period, or a
+ * key without `admin` has left a bare topic for notes or events, as in version 0.9.0.
  */
 export class QueueSetup {
+  /** The workers in this process. Only while there is one, a group that has been deleted is created again. */
+  readonly workers = new Set<object>()
   readonly #sluice: Sluice
   readonly #native: Queue
   readonly #main: ManagedTopic
@@ -38,7 +45,8 @@ export class QueueSetup {
   #createdAt: string | undefined
   /** The lineage of the main topic in which the group was last seen. */
   #groupLineage: string | undefined
-  #hasWorker = false
+  /** The identity of the group that has been offered its period. */
+  #offered: string | undefined
   /** The latest identity of each part that has existed. */
   readonly #known = new Map<QueuePart, string>()
   #rejected: { readonly identities: string; readonly at: number } | undefined
@@ -54,17 +62,14 @@ export class QueueSetup {
 
   /** The error for a new job, if a default limit of the cluster could delete the job while it waits. */
   get hazard(): SluiceError | undefined {
-    return this.#isUnfinished ? this.#hazardOf(this.#main, 'jobs', 'while they wait') : undefined
+    // A key that cannot see the group cannot tell a native queue from an unfinished one.
+    const isNative = !this.#isUnfinished && this.#group !== 'hidden'
+    return isNative ? undefined : this.#hazardOf(this.#main, 'jobs', 'while they wait')
   }
 
   /** The error for `updateData()`, if a default limit of the cluster could delete the new data. */
   get dataHazard(): SluiceError | undefined {
     return this.#hazardOf(this.#sides.notes, 'updates of data', 'before their jobs run')
-  }
-
-  /** Lets this process create the group again after a deletion. One that only adds jobs leaves it deleted. */
-  noteWorker(): void {
-    this.#hasWorker = true
   }
 
   async group(): Promise<Group> {
@@ -75,6 +80,7 @@ export class QueueSetup {
   /** Returns the parts that have been created again or restored since the previous call. */
   async verify(): Promise<QueuePart[]> {
     await this.#inspect()
+    await this.#offerPeriod()
     const rejected = this.#rejected
     const isFutile =
       rejected?.identities === JSON.stringify(this.#identities) &&
@@ -110,11 +116,11 @@ export class QueueSetup {
 
   get #lacksGroup(): boolean {
     const wasDeleted = this.#groupLineage !== undefined && this.#groupLineage === this.#main.lineage
-    return this.#group === 'missing' && (this.#hasWorker || !wasDeleted)
+    return this.#group === 'missing' && (this.workers.size > 0 || !wasDeleted)
   }
 
   get #hasBareSide(): boolean {
-    return Object.values(this.#sides).some((topic) => topic.isIncomplete)
+    return this.#sides.notes.isIncomplete || this.#sides.events.isIncomplete
   }
 
   #hazardOf({ name, defaultLimits }: ManagedTopic, what: string, when: string): SluiceError | undefined {
@@ -147,6 +153,24 @@ export class QueueSetup {
     if (typeof this.#group !== 'string') this.#groupLineage = lineage
   }
 
+  /**
+   * Finds out whether a key without `admin` has created the group. The broker accepts a period with `ifMissing` only in a
+   * group that was created with `ifMissing` and without one, and requires `admin` only then.
+   */
+  async #offerPeriod(): Promise<void> {
+    const [group, { jobs }] = [this.#group, this.#identities]
+    if (this.#isUnfinished || !this.#main.isIncomplete || this.#offered === jobs) return
+    if (typeof group === 'string' || group.settings.retention_acked_ms !== undefined) return
+    try {
+      await this.#native.create({ retentionAckedMs: DAY_MS, ifMissing: true })
+      this.#isUnfinished = (await this.group()).settings.retention_acked_ms === DAY_MS
+    } catch (error) {
+      ignoring('FORBIDDEN', 'UNSUPPORTED_VERSION', 'GROUP_MISMATCH')(error)
+      this.#isUnfinished = (error as SluiceError).code === 'FORBIDDEN'
+    }
+    this.#offered = jobs
+  }
+
   async #repair(): Promise<void> {
     const rejections: unknown[] = []
     const tolerate = (error: unknown): undefined => {
@@ -156,9 +180,12 @@ export class QueueSetup {
     }
     const create = async (topic: ManagedTopic): Promise<boolean> => {
       if (!topic.isMissing) return false
-      const isNew = await topic.create().catch(tolerate)
-      // The first log row creates its topic, and a missing one reads as empty.
-      if (isNew === undefined && topic !== this.#sides.logs) await topic.createBare().catch(tolerate)
+      // Jobs run without the logs topic, as at the partition limit: its first row creates it, and a missing one reads as empty.
+      const isLogs = topic === this.#sides.logs
+      const isNew = await topic
+        .create()
+        .catch(isLogs ? (error: unknown) => void rejections.push(error) : tolerate)
+      if (isNew === undefined && !isLogs) await topic.createBare().catch(tolerate)
       else if (isNew === false) await topic.inspect()
       return isNew === true
     }
@@ -167,12 +194,13 @@ export class QueueSetup {
     await Promise.all(sides.map(create))
     this.#isUnfinished ||= this.#hasBareSide
     if (this.#isUnfinished) {
+      const countBefore = rejections.length
       // The group comes first, because it accepts no period once a request has changed the topic's retention.
       await this.#createGroup(await create(this.#main)).catch(tolerate)
       await this.#main.repair().catch(tolerate)
+      if (rejections.length === countBefore) [this.#isUnfinished, this.#createdAt] = [false, undefined]
     }
     await Promise.all(sides.map((topic) => topic.repair().catch(tolerate)))
-    if (rejections.length === 0) [this.#isUnfinished, this.#createdAt] = [false, undefined]
     await this.#inspect()
     const isRejected = rejections.length > 0
     this.#rejected = isRejected

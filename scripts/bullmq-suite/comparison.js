@@ -56,7 +56,7 @@ function resultsOf({ testResults }) {
     for (const { ancestorTitles, title, status, failureMessages } of file.assertionResults) {
       let name = [basename(file.name, '.test.ts'), ...ancestorTitles, title].join(' > ')
       while (results.has(name)) name += ' (again)'
-      const needsClock = failureMessages.some((message) => message.includes(NEEDS_CLOCK))
+      const needsClock = failureMessages.some((message) => message?.includes(NEEDS_CLOCK))
       results.set(name, { hasPassed: status === 'passed', needsClock })
     }
   return results

@@ -209,6 +209,40 @@ test.each([11, 10])(
   },
 )
 
+test.each([11, 10])(
+  'at level %i, a default limit deletes no job after a native worker has created the main topic again',
+  async (featureLevel) => {
+    await start({ featureLevel })
+    recordWarnings()
+    const first = application().queue()
+    await first.waitUntilReady()
+    await first.close()
+    await Promise.all([wipe(['']), setDefaultLimit()])
+    await sluice.createTopic('mail')
+    await sluice.request('POST', '/consumer/register', { topic_name: 'mail', group: 'workers', ack: 'each' })
+    const isAdded = await application()
+      .queue()
+      .add('send', 'first')
+      .then(Boolean, () => false)
+    const hasLimit = 'retention_ms' in (await settings())[0]!
+    expect({ isAdded, hasLimit }).toEqual({ isAdded: featureLevel === 11, hasLimit: featureLevel === 10 })
+  },
+)
+
+test('a native queue keeps its settings when a key without admin creates its events topic again', async () => {
+  await start()
+  recordWarnings()
+  await setDefaultLimit()
+  await sluice.queue('mail').create()
+  const first = application().queue()
+  await first.waitUntilReady()
+  await first.close()
+  await wipe(['.bullmq-events'])
+  await (await applicationWith('publish:mail*', 'consume:mail*')).queue().add('send', 'first')
+  await application().queue().waitUntilReady()
+  expect((await settings())[0]).toEqual({ retention_ms: 60_000 })
+})
+
 test('a process that now only adds jobs leaves a deleted group deleted', async () => {
   await start()
   const queue = application().queue()

@@ -27,8 +27,8 @@ const REJECTED_MS = 60_000
  * requests: the broker decides which settings were never set, so no concurrent change is overwritten.
  *
  * A main topic that has the group can be a native queue, which must keep its settings. It is repaired only if it is
- * _unfinished_: this process has seen it missing or created again, the broker would still give its group a period, or a
- * key without `admin` has left a bare topic for notes or events, as in version 0.9.0.
+ * _unfinished_: this process has seen it missing or created again, the broker would still give its group a period, or the
+ * side topics show that it came into being under BullMQ.
  */
 export class QueueSetup {
   /** The workers in this process. Only while there is one, a group that has been deleted is created again. */
@@ -119,8 +119,16 @@ export class QueueSetup {
     return this.#group === 'missing' && (this.workers.size > 0 || !wasDeleted)
   }
 
-  get #hasBareSide(): boolean {
-    return this.#sides.notes.isIncomplete || this.#sides.events.isIncomplete
+  /**
+   * Whether the main topic lacks settings although BullMQ was there first: it is younger than the notes, as after a deletion,
+   * or no key with `admin` has ever opened the queue.
+   */
+  get #wasLeftIncomplete(): boolean {
+    const { notes, events } = this.#sides
+    const isYounger = Date.parse(this.#main.createdAt ?? '') > Date.parse(notes.createdAt ?? '')
+    if (isYounger && (this.#main.isIncomplete || notes.isIncomplete)) return true
+    const existing = [notes, events].filter(({ createdAt }) => createdAt !== undefined)
+    return existing.length > 0 && existing.every((topic) => topic.isIncomplete)
   }
 
   #hazardOf({ name, defaultLimits }: ManagedTopic, what: string, when: string): SluiceError | undefined {
@@ -148,7 +156,7 @@ export class QueueSetup {
     this.#group = group ?? 'hidden'
     const { isMissing, createdAt, lineage } = this.#main
     const isRecreated = createdAt !== (this.#createdAt ?? createdAt)
-    this.#isUnfinished ||= isMissing || isRecreated || this.#lacksGroup || this.#hasBareSide
+    this.#isUnfinished ||= isMissing || isRecreated || this.#lacksGroup || this.#wasLeftIncomplete
     this.#createdAt = createdAt
     if (typeof this.#group !== 'string') this.#groupLineage = lineage
   }
@@ -189,10 +197,10 @@ export class QueueSetup {
       else if (isNew === false) await topic.inspect()
       return isNew === true
     }
-    // A bare side topic is the record of an unfinished queue, so the side topics are created first and repaired last.
+    // The side topics are the record of an unfinished queue, so they are created first and repaired last.
     const sides = Object.values(this.#sides)
     await Promise.all(sides.map(create))
-    this.#isUnfinished ||= this.#hasBareSide
+    this.#isUnfinished ||= this.#wasLeftIncomplete
     if (this.#isUnfinished) {
       const countBefore = rejections.length
       // The group comes first, because it accepts no period once a request has changed the topic's retention.

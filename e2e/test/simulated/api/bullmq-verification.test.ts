@@ -243,6 +243,29 @@ test('a native queue keeps its settings when a key without admin creates its eve
   expect((await settings())[0]).toEqual({ retention_ms: 60_000 })
 })
 
+test.each(['running worker', 'new process'])(
+  'a deleted group keeps its period when a %s creates it again',
+  async (who) => {
+    await start()
+    const first = application().worker()
+    await first.waitUntilReady()
+    if (who === 'new process') await first.close()
+    await sluice.queue('mail').create({ retentionAckedMs: 30 * DAY })
+    await deleteGroup()
+    if (who === 'new process') application().worker()
+    await delay(NOTICE_MS)
+    expect(await groupSettings()).toMatchObject({ deliveries_max: 1 })
+    expect((await settings())[0]).toMatchObject({ retention_acked_ms: 30 * DAY })
+  },
+)
+
+test('a new queue needs room for only three topics', async () => {
+  await start({ env: { SLUICE_CLUSTER_PARTITIONS_MAX: '3' } })
+  recordWarnings()
+  await application().queue().add('send', 'first')
+  expect(await sluice.listOffsets('mail')).toMatchObject([{ end: 1 }])
+})
+
 test('a process that now only adds jobs leaves a deleted group deleted', async () => {
   await start()
   const queue = application().queue()

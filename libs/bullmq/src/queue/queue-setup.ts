@@ -114,9 +114,13 @@ export class QueueSetup {
     return topics.filter((topic) => topic.isMissing || topic.isIncomplete)
   }
 
+  /** Whether this process has seen the group in the present main topic. */
+  get #hasSeenGroup(): boolean {
+    return this.#groupLineage !== undefined && this.#groupLineage === this.#main.lineage
+  }
+
   get #lacksGroup(): boolean {
-    const wasDeleted = this.#groupLineage !== undefined && this.#groupLineage === this.#main.lineage
-    return this.#group === 'missing' && (this.workers.size > 0 || !wasDeleted)
+    return this.#group === 'missing' && (this.workers.size > 0 || !this.#hasSeenGroup)
   }
 
   /**
@@ -197,9 +201,8 @@ export class QueueSetup {
       else if (isNew === false) await topic.inspect()
       return isNew === true
     }
-    // The side topics are the record of an unfinished queue, so they are created first and repaired last.
-    const sides = Object.values(this.#sides)
-    await Promise.all(sides.map(create))
+    // The side topics are the record of an unfinished queue, so they are repaired last, and these two are created first.
+    await Promise.all([this.#sides.notes, this.#sides.events].map(create))
     this.#isUnfinished ||= this.#wasLeftIncomplete
     if (this.#isUnfinished) {
       const countBefore = rejections.length
@@ -208,7 +211,8 @@ export class QueueSetup {
       await this.#main.repair().catch(tolerate)
       if (rejections.length === countBefore) [this.#isUnfinished, this.#createdAt] = [false, undefined]
     }
-    await Promise.all(sides.map((topic) => topic.repair().catch(tolerate)))
+    await create(this.#sides.logs)
+    await Promise.all(Object.values(this.#sides).map((topic) => topic.repair().catch(tolerate)))
     await this.#inspect()
     const isRejected = rejections.length > 0
     this.#rejected = isRejected
@@ -221,8 +225,7 @@ export class QueueSetup {
   async #createGroup(isNewTopic: boolean): Promise<void> {
     const isMissing = this.#group === 'missing'
     if (this.#group === 'hidden' || (isMissing && !this.#lacksGroup)) return
-    // A new topic has the day as its own period. That of another topic may be a default or a second group's, which can fall.
-    const period = isNewTopic ? {} : { retentionAckedMs: DAY_MS }
+    const period = isMissing ? await this.#periodOfNewGroup(isNewTopic) : { retentionAckedMs: DAY_MS }
     try {
       await this.#native.create({ ...(isMissing && GROUP_DEFAULTS), ...period, ifMissing: true })
     } catch (error) {
@@ -231,15 +234,19 @@ export class QueueSetup {
       if (!isMissing || (error as SluiceError).code === 'GROUP_MISMATCH') return
       if ((error as SluiceError).code === 'FORBIDDEN')
         await this.#native.create({ ...GROUP_DEFAULTS, ifMissing: true })
-      else await this.#createGroupAtLevel10(isNewTopic)
+      else await this.#native.create({ ...GROUP_DEFAULTS, ...period })
     }
   }
 
-  /** Below feature level 11, a group's period replaces that of its topic, so it must not be the shorter one. */
-  async #createGroupAtLevel10(isNewTopic: boolean): Promise<void> {
+  /**
+   * Returns the period for a missing group. A new topic has the day as its own period, and one whose group has just been
+   * deleted keeps what it had. That of any other topic may be a default or a second group's, which can fall, so the group
+   * takes it over, with a minimum of a day.
+   */
+  async #periodOfNewGroup(isNewTopic: boolean): Promise<{ readonly retentionAckedMs?: number }> {
+    if (isNewTopic || this.#hasSeenGroup) return {}
     const { retentionAckedMs } = await this.#sluice.describeTopic(this.#main.name)
-    const period = isNewTopic ? {} : { retentionAckedMs: Math.max(retentionAckedMs ?? 0, DAY_MS) }
-    await this.#native.create({ ...GROUP_DEFAULTS, ...period })
+    return { retentionAckedMs: Math.max(retentionAckedMs ?? 0, DAY_MS) }
   }
 
   #warn(): void {

@@ -259,6 +259,17 @@ test.each(['running worker', 'new process'])(
   },
 )
 
+test('a repair keeps the period of a deleted group that a key without admin has replaced', async () => {
+  await start()
+  recordWarnings()
+  await (await applicationWith('publish:mail*', 'consume:mail*')).worker().waitUntilReady()
+  await sluice.queue('mail').create({ retentionAckedMs: 30 * DAY })
+  await deleteGroup()
+  await delay(NOTICE_MS)
+  await application().queue().waitUntilReady()
+  expect((await settings())[0]).toMatchObject({ retention_acked_ms: 30 * DAY })
+})
+
 test('a new queue needs room for only three topics', async () => {
   await start({ env: { SLUICE_CLUSTER_PARTITIONS_MAX: '3' } })
   recordWarnings()

@@ -174,8 +174,8 @@ export class QueueSetup {
     if (this.#isUnfinished || !this.#main.isIncomplete || this.#offered === jobs) return
     if (typeof group === 'string' || group.settings.retention_acked_ms !== undefined) return
     try {
-      await this.#native.create({ retentionAckedMs: DAY_MS, ifMissing: true })
-      this.#isUnfinished = (await this.group()).settings.retention_acked_ms === DAY_MS
+      await this.#native.create({ ...(await this.#period()), ifMissing: true })
+      this.#isUnfinished = (await this.group()).settings.retention_acked_ms !== undefined
     } catch (error) {
       ignoring('FORBIDDEN', 'UNSUPPORTED_VERSION', 'GROUP_MISMATCH')(error)
       this.#isUnfinished = (error as SluiceError).code === 'FORBIDDEN'
@@ -225,7 +225,8 @@ export class QueueSetup {
   async #createGroup(isNewTopic: boolean): Promise<void> {
     const isMissing = this.#group === 'missing'
     if (this.#group === 'hidden' || (isMissing && !this.#lacksGroup)) return
-    const period = isMissing ? await this.#periodOfNewGroup(isNewTopic) : { retentionAckedMs: DAY_MS }
+    // A new topic has the day as its own period.
+    const period = isNewTopic && isMissing ? {} : await this.#period()
     try {
       await this.#native.create({ ...(isMissing && GROUP_DEFAULTS), ...period, ifMissing: true })
     } catch (error) {
@@ -239,14 +240,14 @@ export class QueueSetup {
   }
 
   /**
-   * Returns the period for a missing group. A new topic has the day as its own period, and one whose group has just been
-   * deleted keeps what it had. That of any other topic may be a default or a second group's, which can fall, so the group
-   * takes it over, with a minimum of a day.
+   * Returns the period for the group. That of the topic may be a default, or a deleted or second group's, and can fall, so
+   * the group takes it over. It gets at least a day, unless it replaces a group that has just been deleted.
    */
-  async #periodOfNewGroup(isNewTopic: boolean): Promise<{ readonly retentionAckedMs?: number }> {
-    if (isNewTopic || this.#hasSeenGroup) return {}
+  async #period(): Promise<{ readonly retentionAckedMs?: number }> {
     const { retentionAckedMs } = await this.#sluice.describeTopic(this.#main.name)
-    return { retentionAckedMs: Math.max(retentionAckedMs ?? 0, DAY_MS) }
+    const wasDeleted = this.#group === 'missing' && this.#hasSeenGroup
+    const periodMs = Math.max(retentionAckedMs ?? 0, wasDeleted ? 0 : DAY_MS)
+    return periodMs === 0 ? {} : { retentionAckedMs: periodMs }
   }
 
   #warn(): void {

@@ -73,6 +73,10 @@ const floors = {
       'kafka',
     ],
   },
+  'libs/broker/src/delivery': {
+    base: ['ids', 'offset-errors'],
+    folders: ['compat', 'reading', 'groups', 'acks', 'leasing', 'filters', 'filing', 'choosing'],
+  },
   'libs/persistence/src': {
     base: [],
     folders: [
@@ -111,7 +115,7 @@ const floors = {
 }
 const floorRules = Object.entries(floors).flatMap(([source, { base, folders }]) =>
   folders.map((folder, at) => ({
-    name: `${source.split('/').at(-2)}-${folder}-imports-only-what-is-below`,
+    name: `${source.replace('/src', '').split('/').at(-1)}-${folder}-imports-only-what-is-below`,
     severity: 'error',
     from: { path: `^${source}/${folder}/` },
     to: {

@@ -219,7 +219,7 @@ export const MUTANTS: readonly (Omit<Mutant, 'faults'> & { readonly seed: number
     bug: 'A lease request delivers the messages that the filter rejects.',
     changes: [
       {
-        file: 'libs/broker/dist/delivery/lease-pass.js',
+        file: 'libs/broker/dist/delivery/choosing/lease-pass.js',
         find: '(parts.filters.required(leader, request) ?? parts).reader',
         replace: 'parts.reader',
       },
@@ -232,7 +232,7 @@ export const MUTANTS: readonly (Omit<Mutant, 'faults'> & { readonly seed: number
     bug: 'A message that the filter has skipped is reported as a completed job.',
     changes: [
       {
-        file: 'libs/broker/dist/delivery/job-messages.js',
+        file: 'libs/broker/dist/delivery/reading/job-messages.js',
         find: 'this.#matcher = matcher;',
         replace: '',
       },

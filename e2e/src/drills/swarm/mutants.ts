@@ -97,9 +97,9 @@ export const SWARM_MUTANTS: readonly SwarmMutant[] = [
     id: 'confirms-nack-before-failure',
     bug: 'A final nack is confirmed while its job is still active.',
     changes: [
-      { file: 'libs/broker/dist/delivery/final-nacks.js', find: 'waitMs > 0 &&', replace: 'false &&' },
+      { file: 'libs/broker/dist/delivery/acks/final-nacks.js', find: 'waitMs > 0 &&', replace: 'false &&' },
       {
-        file: 'libs/broker/dist/delivery/final-nacks.js',
+        file: 'libs/broker/dist/delivery/acks/final-nacks.js',
         find: "if (hasFeature(leader.replica.featureLevel, 'earlyFailures'))",
         replace: 'if (false)',
       },
@@ -125,7 +125,7 @@ export const SWARM_MUTANTS: readonly SwarmMutant[] = [
     bug: 'The messages of an aborted Kafka transaction become jobs.',
     changes: [
       {
-        file: 'libs/broker/dist/delivery/aborted-messages.js',
+        file: 'libs/broker/dist/delivery/reading/aborted-messages.js',
         find: 'isAborted(replica, batch) ? placeholderOf(batch) : batch',
         replace: 'batch',
       },
@@ -160,7 +160,7 @@ export const SWARM_MUTANTS: readonly SwarmMutant[] = [
     bug: 'The leader files every job with the priority 0.',
     changes: [
       {
-        file: 'libs/broker/dist/delivery/priority-filing.js',
+        file: 'libs/broker/dist/delivery/filing/priority-filing.js',
         find: 'priorityAt?.(offset) ?? 0',
         replace: '0',
       },
@@ -208,7 +208,7 @@ export const SWARM_MUTANTS: readonly SwarmMutant[] = [
     bug: 'Urgent jobs overtake the job that a worker has drained for, so it drains forever, and no ordinary job runs.',
     changes: [
       {
-        file: 'libs/broker/dist/delivery/withheld-jobs.js',
+        file: 'libs/broker/dist/delivery/choosing/withheld-jobs.js',
         find: 'jobs?.get(request.consumerId)',
         replace: 'undefined',
       },

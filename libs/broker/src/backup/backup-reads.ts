@@ -3,8 +3,8 @@ import { BrokerError, hasFeature } from '@sluice/domain'
 import { endedWithin, randomId, systemClock } from '@sluice/foundation'
 import type { PartitionSnapshot } from '@sluice/partition'
 import { encodePartitionState } from '../copying/partition-snapshot.js'
-import { withoutAborted } from '../delivery/aborted-messages.js'
-import type { PartitionReader } from '../delivery/partition-reader.js'
+import { withoutAborted } from '../delivery/reading/aborted-messages.js'
+import type { PartitionReader } from '../delivery/reading/partition-reader.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
 const PAGE = { bytesMax: 1024 * 1024, messagesMax: Number.MAX_SAFE_INTEGER }

@@ -11,7 +11,7 @@ import {
 import type { Task } from '@sluice/foundation'
 import { type ConsumerInfo, isOrReplaces } from '@sluice/metadata'
 import type { LeaseRange } from '@sluice/partition'
-import { confirmConsumer } from '../delivery/consumer-state.js'
+import { confirmConsumer } from '../delivery/groups/consumer-state.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { replicaRulesOf } from '../replica/replica-rules.js'
 import type { IndexedLetter } from './dead-letter-index.js'

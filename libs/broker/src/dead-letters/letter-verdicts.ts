@@ -11,11 +11,11 @@ import {
   NO_REQUEST,
   placementOf,
 } from '@sluice/partition'
-import { confirmConsumer } from '../delivery/consumer-state.js'
-import { acknowledge } from '../delivery/job-acks.js'
-import { exemptionOf } from '../delivery/job-expiry.js'
-import { JobMessages } from '../delivery/job-messages.js'
-import type { PartitionReader } from '../delivery/partition-reader.js'
+import { confirmConsumer } from '../delivery/groups/consumer-state.js'
+import { acknowledge } from '../delivery/acks/job-acks.js'
+import { exemptionOf } from '../delivery/leasing/job-expiry.js'
+import { JobMessages } from '../delivery/reading/job-messages.js'
+import type { PartitionReader } from '../delivery/reading/partition-reader.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { checkRemovable, pagesAround } from '../replica/removable-outcomes.js'
 import { OutcomeReads } from '../jobs/outcome-reads.js'

@@ -1,9 +1,9 @@
 import { BrokerError } from '@sluice/domain'
 import type { ConsumerOutcome } from '@sluice/partition'
-import { acknowledge } from './job-acks.js'
-import type { PartitionReader } from './partition-reader.js'
-import { findReplayGaps, gapsToKeep } from './replay-gaps.js'
-import type { TakeoverFence } from './takeover-fence.js'
+import { acknowledge } from './acks/job-acks.js'
+import type { PartitionReader } from './reading/partition-reader.js'
+import { findReplayGaps, gapsToKeep } from './reading/replay-gaps.js'
+import type { TakeoverFence } from './groups/takeover-fence.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { checkRemovable } from '../replica/removable-outcomes.js'
 

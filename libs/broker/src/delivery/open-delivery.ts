@@ -1,9 +1,9 @@
 import type { MemberParts } from '../member-parts.js'
 import type { RepairingReads } from '../repair/repairing-reads.js'
 import { ConsumerFetches } from './consumer-fetches.js'
-import type { TermsOf } from './key-queues.js'
-import { PartitionReader } from './partition-reader.js'
-import type { FenceMetadata } from './takeover-fence.js'
+import type { TermsOf } from './filing/key-queues.js'
+import { PartitionReader } from './reading/partition-reader.js'
+import type { FenceMetadata } from './groups/takeover-fence.js'
 
 interface Needs extends Pick<MemberParts, 'clock'> {
   readonly reads: RepairingReads

@@ -4,7 +4,7 @@ import { systemClock, toError } from '@sluice/foundation'
 import type { RpcConnection } from '@sluice/rpc'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import { type LeaseParts, MessageLeases } from './message-leases.js'
-import { isLeasable } from './partition-filter.js'
+import { isLeasable } from './filters/partition-filter.js'
 
 /** The credit of one waiting consume request, for all partitions of its topic that this broker leads. */
 interface Subscription {

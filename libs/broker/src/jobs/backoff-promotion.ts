@@ -1,6 +1,6 @@
 import type { EndBackoffsRequest } from '@sluice/contracts'
 import { afterChange } from '@sluice/domain'
-import { confirmAll } from '../delivery/consumer-state.js'
+import { confirmAll } from '../delivery/groups/consumer-state.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { tallyRetry } from './retry-tallies.js'
 

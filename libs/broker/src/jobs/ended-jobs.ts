@@ -1,7 +1,7 @@
 import type { FilterMatcher } from '@sluice/domain'
 import type { Task } from '@sluice/foundation'
 import { type ConsumerLeases, type JobStatus, leasesIn, offsetsOfLease } from '@sluice/partition'
-import type { JobMessages } from '../delivery/job-messages.js'
+import type { JobMessages } from '../delivery/reading/job-messages.js'
 import type { OutcomeReads } from './outcome-reads.js'
 
 /** The work of one call. */

@@ -8,9 +8,9 @@ import {
   jobStatusOf,
   type LeaseOperation,
 } from '@sluice/partition'
-import { confirmAll, confirmedLeases } from '../delivery/consumer-state.js'
-import type { JobMessages } from '../delivery/job-messages.js'
-import { awaitOutcomeRoom } from '../delivery/outcome-room.js'
+import { confirmAll, confirmedLeases } from '../delivery/groups/consumer-state.js'
+import type { JobMessages } from '../delivery/reading/job-messages.js'
+import { awaitOutcomeRoom } from '../delivery/acks/outcome-room.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { isListed } from './job-candidates.js'
 import { type FoundJob, JobScan } from './job-scan.js'

@@ -10,12 +10,12 @@ import {
   unfinishedJobs,
 } from '@sluice/partition'
 import type { PartitionLeader } from '../replica/partition-replica.js'
-import { confirmAll } from '../delivery/consumer-state.js'
+import { confirmAll } from '../delivery/groups/consumer-state.js'
 import { unusedRequestId } from '../delivery/ids.js'
-import { JobMessages } from '../delivery/job-messages.js'
-import { dropAbandoned } from '../delivery/lease-cleanup.js'
-import { awaitOutcomeRoom } from '../delivery/outcome-room.js'
-import type { PartitionReader } from '../delivery/partition-reader.js'
+import { JobMessages } from '../delivery/reading/job-messages.js'
+import { dropAbandoned } from '../delivery/leasing/lease-cleanup.js'
+import { awaitOutcomeRoom } from '../delivery/acks/outcome-room.js'
+import type { PartitionReader } from '../delivery/reading/partition-reader.js'
 import { type EndedJob, endedJobs } from './ended-jobs.js'
 import { OutcomeReads } from './outcome-reads.js'
 

@@ -4,7 +4,7 @@ import { Task } from '@sluice/foundation'
 import { bytesOf, FINAL_STATES, type LeaseOperation, type Segment } from '@sluice/partition'
 import type { Logger } from 'pino'
 import { evictResident, RESIDENT_OUTCOME_BYTES_MAX } from '../delivery/compat/resident-eviction.js'
-import { dropAbandoned } from '../delivery/lease-cleanup.js'
+import { dropAbandoned } from '../delivery/leasing/lease-cleanup.js'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import { MarkRetention } from './mark-retention.js'
 

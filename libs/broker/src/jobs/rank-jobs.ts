@@ -1,7 +1,7 @@
 import type { RankedJobs, RankJobsRequest } from '@sluice/contracts'
 import { BrokerError, compareRanks } from '@sluice/domain'
 import { systemClock, type Task } from '@sluice/foundation'
-import { confirmAll } from '../delivery/consumer-state.js'
+import { confirmAll } from '../delivery/groups/consumer-state.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { FinishRanking } from './finish-ranking.js'
 

@@ -1,6 +1,6 @@
 import type { RetryTally } from '@sluice/contracts'
 import { systemClock } from '@sluice/foundation'
-import { confirmAll } from '../delivery/consumer-state.js'
+import { confirmAll } from '../delivery/groups/consumer-state.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 
 /** Per partition. Without its tally, a resent request counts only the jobs that it has retried itself. */

@@ -1,6 +1,6 @@
 import type { Clock } from '@sluice/foundation'
 import type { MetadataState } from '@sluice/metadata'
-import type { ConsumerFilters } from '../delivery/consumer-filters.js'
+import type { ConsumerFilters } from '../delivery/filters/consumer-filters.js'
 import { missingReplicas } from '../replica/missing-replicas.js'
 import { PacedScan } from '../replica/paced-scan.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'

@@ -3,7 +3,7 @@ import { hasDeadLetterName } from '@sluice/domain'
 import { type Clock, messageOf, Task, type WorkKind } from '@sluice/foundation'
 import { isClosing, type MetadataCommand, type MetadataState, type PartitionInfo } from '@sluice/metadata'
 import type { Logger } from 'pino'
-import { confirmAll } from '../delivery/consumer-state.js'
+import { confirmAll } from '../delivery/groups/consumer-state.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
 /** The share applies to the checks of each partition, which visit every consumer of its topic. */

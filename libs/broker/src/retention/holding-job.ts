@@ -1,7 +1,7 @@
 import type { HoldingJob } from '@sluice/contracts'
 import { readBatchHeader } from '@sluice/domain'
 import type { Stores } from '@sluice/persistence'
-import { timestampIn } from '../delivery/batch-timestamps.js'
+import { timestampIn } from '../delivery/reading/batch-timestamps.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import type { ReadBatches } from './batch-rewrites.js'
 

@@ -1,6 +1,6 @@
 import type { FindLettersRequest, FoundLetter } from '@sluice/contracts'
 import type { RpcCaller } from '@sluice/rpc'
-import { confirmAll } from '../delivery/consumer-state.js'
+import { confirmAll } from '../delivery/groups/consumer-state.js'
 import { endBackoffs } from '../jobs/backoff-promotion.js'
 import { JobTakeover } from '../jobs/job-takeover.js'
 import { findOriginals } from '../jobs/original-jobs.js'

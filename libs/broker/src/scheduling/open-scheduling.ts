@@ -2,7 +2,7 @@ import { BrokerLinks, type PartitionClient, partitionClient, PartitionLeaders } 
 import { callRpc, RPC } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import type { BrokerPeers } from '../broker-peers.js'
-import type { PartitionReader } from '../delivery/partition-reader.js'
+import type { PartitionReader } from '../delivery/reading/partition-reader.js'
 import type { MemberParts } from '../member-parts.js'
 import type { MetadataSource } from '../metadata/metadata-source.js'
 import { intactRuns } from '../repair/intact-batches.js'

@@ -20,7 +20,7 @@ import {
 import { nextTurn } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import { type IndexedMessage, scheduledKeyOf } from '@sluice/partition'
-import { cancellationHeirs } from '../delivery/inherited-cancellations.js'
+import { cancellationHeirs } from '../delivery/groups/inherited-cancellations.js'
 import { planTick } from './schedule-transitions.js'
 import type { ScheduleDecision } from './schedule-decision.js'
 import type { SchedulingParts } from './scheduling-parts.js'

@@ -4,7 +4,7 @@ import type { Clock } from '@sluice/foundation'
 import type { MetadataState } from '@sluice/metadata'
 import type { BatchRange, Stores } from '@sluice/persistence'
 import type { Logger } from 'pino'
-import type { PartitionReader } from '../delivery/partition-reader.js'
+import type { PartitionReader } from '../delivery/reading/partition-reader.js'
 
 export interface SchedulingParts {
   readonly indexes: Stores['scheduleIndexes']

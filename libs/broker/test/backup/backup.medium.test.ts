@@ -23,7 +23,7 @@ import type { BackupContents } from '../../src/backup/restored-partition.js'
 import { Broker } from '../../src/broker.js'
 import { readBrokerConfig } from '../../src/config.js'
 import { decodePartitionState, encodePartitionState } from '../../src/copying/partition-snapshot.js'
-import { PartitionReader } from '../../src/delivery/partition-reader.js'
+import { PartitionReader } from '../../src/delivery/reading/partition-reader.js'
 import { restoreBroker } from '../../src/restore-broker.js'
 import { INFO, LIMITS, SingleReplica } from '../single-replica.js'
 

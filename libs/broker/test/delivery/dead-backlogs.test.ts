@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, jest, test } from '@jest/globals'
 import { systemClock } from '@sluice/foundation'
 import { type ConsumerInfo, MetadataState } from '@sluice/metadata'
-import { DeadBacklogs } from '../../src/delivery/dead-backlogs.js'
+import { DeadBacklogs } from '../../src/delivery/acks/dead-backlogs.js'
 import type { PartitionReplica } from '../../src/replica/partition-replica.js'
 
 test.each([

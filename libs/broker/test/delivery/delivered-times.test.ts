@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import { DeliveredTimes } from '../../src/delivery/delivered-times.js'
+import { DeliveredTimes } from '../../src/delivery/groups/delivered-times.js'
 
 test('seeks by many consumers do not grow the cache of delivered timestamps without limit', () => {
   const times = new DeliveredTimes()

@@ -8,7 +8,7 @@ import {
   verifyRecordBatch,
   withLogEpoch,
 } from '@sluice/domain'
-import { withoutErased } from '../../src/delivery/erased-messages.js'
+import { withoutErased } from '../../src/delivery/reading/erased-messages.js'
 
 const OFFSETS = [100, 101, 102, 103]
 

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import { FetchFences } from '../../src/delivery/fetch-fences.js'
+import { FetchFences } from '../../src/delivery/groups/fetch-fences.js'
 
 const GROUP = 7
 const tryOf = (attempt: number, lookupOnly = false) => ({

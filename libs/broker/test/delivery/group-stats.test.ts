@@ -2,7 +2,7 @@ import { describe, expect, test } from '@jest/globals'
 import type { Settlement } from '@sluice/contracts'
 import { systemClock } from '@sluice/foundation'
 import { DEFAULT_SETTINGS, type MetadataCommand, MetadataState } from '@sluice/metadata'
-import { AttemptOutcomes } from '../../src/delivery/attempt-outcomes.js'
+import { AttemptOutcomes } from '../../src/delivery/groups/attempt-outcomes.js'
 import { PacedScan } from '../../src/replica/paced-scan.js'
 import { reportedGroups } from '../../src/rpc/reported-groups.js'
 

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals'
 import fc from 'fast-check'
-import { RateLimits } from '../../src/delivery/rate-limits.js'
+import { RateLimits } from '../../src/delivery/groups/rate-limits.js'
 
 test('no interval has more deliveries than the rate allows, plus one and those of 50 ms', () => {
   const request = fc.record({

@@ -15,16 +15,16 @@ import {
   VolatileStore,
 } from '@sluice/raft'
 import type { RpcConnection } from '@sluice/rpc'
-import { ConsumerFilters } from '../../src/delivery/consumer-filters.js'
-import { FetchFences } from '../../src/delivery/fetch-fences.js'
+import { ConsumerFilters } from '../../src/delivery/filters/consumer-filters.js'
+import { FetchFences } from '../../src/delivery/groups/fetch-fences.js'
 import { type LeaseParts, MessageLeases } from '../../src/delivery/message-leases.js'
-import { PartitionReader } from '../../src/delivery/partition-reader.js'
+import { PartitionReader } from '../../src/delivery/reading/partition-reader.js'
 import { Subscriptions } from '../../src/delivery/subscriptions.js'
-import { TakeoverFence } from '../../src/delivery/takeover-fence.js'
+import { TakeoverFence } from '../../src/delivery/groups/takeover-fence.js'
 import { MemoryPartition } from '../../src/testing/memory-partitions.js'
 import { TestCluster } from '../../src/testing/test-cluster.js'
 import { requestId as id } from '../single-replica.js'
-import { KeyQueues } from '../../src/delivery/key-queues.js'
+import { KeyQueues } from '../../src/delivery/filing/key-queues.js'
 
 const CONSUMER = 1
 const NODES = [1, 2, 3] as NodeId[]

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals'
 import { encodeSparseBatch } from '@sluice/domain'
-import { timestampIn } from '../../src/delivery/batch-timestamps.js'
+import { timestampIn } from '../../src/delivery/reading/batch-timestamps.js'
 
 test('each message of a compacted batch has its own timestamp, and a gap has none', () => {
   const timestamps = [undefined, 70, 70, undefined, 70, 50, 90, 90, undefined]

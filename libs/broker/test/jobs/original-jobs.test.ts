@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import { encodeRecordBatch } from '@sluice/domain'
-import { PartitionReader } from '../../src/delivery/partition-reader.js'
+import { PartitionReader } from '../../src/delivery/reading/partition-reader.js'
 import { findOriginals } from '../../src/jobs/original-jobs.js'
 import { LIMITS, SingleReplica } from '../single-replica.js'
 

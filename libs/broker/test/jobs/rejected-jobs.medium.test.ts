@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import { deferred } from '@sluice/foundation'
-import { JobMessages } from '../../src/delivery/job-messages.js'
+import { JobMessages } from '../../src/delivery/reading/job-messages.js'
 import { LIMITS, SingleReplica } from '../single-replica.js'
 import { ACK, type Held, JobQueue } from './job-queue.js'
 

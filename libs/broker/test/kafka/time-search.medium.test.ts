@@ -3,7 +3,7 @@ import { encodeRecordBatch, withDedupEntries } from '@sluice/domain'
 import { SeededRandom } from '@sluice/foundation'
 import { ErrorCode } from '@sluice/kafka-protocol'
 import { BatchSlices } from '@sluice/persistence'
-import { PartitionReader } from '../../src/delivery/partition-reader.js'
+import { PartitionReader } from '../../src/delivery/reading/partition-reader.js'
 import { TimeSearch } from '../../src/kafka/apis/time-search.js'
 import { INFO, LIMITS, requestId, SingleReplica } from '../single-replica.js'
 

@@ -13,7 +13,7 @@ import { SeededRandom } from '@sluice/foundation'
 import { WalRangeError } from '@sluice/raft'
 import { eventually } from '@sluice/foundation/testing'
 import { MOVES_PER_ENTRY_MAX } from '../../src/replica/partition-proposals.js'
-import { PartitionReader } from '../../src/delivery/partition-reader.js'
+import { PartitionReader } from '../../src/delivery/reading/partition-reader.js'
 import { batchOf, LIMITS, requestId, SingleReplica } from '../single-replica.js'
 
 let one: SingleReplica

@@ -3,7 +3,7 @@ import { GROUP_CANCELLATIONS_MAX, type ScheduledMessage, type ScheduleEntry } fr
 import type { MetadataState } from '@sluice/metadata'
 import { ScheduleChanges } from '@sluice/partition'
 import { MemoryDatabase } from '@sluice/persistence/testing'
-import { checkHeirs } from '../../src/delivery/inherited-cancellations.js'
+import { checkHeirs } from '../../src/delivery/groups/inherited-cancellations.js'
 import { GroupCancellations } from '../../src/scheduling/group-cancellations.js'
 
 const JOB: ScheduledMessage = { dueAt: 5, name: 'kx', key: null, value: new Uint8Array(), details: {} }

@@ -21,7 +21,7 @@ import { deferred, nextTurn, randomId, SeededRandom, systemClock } from '@sluice
 import { eventually } from '@sluice/foundation/testing'
 import { createTestDatabase, MemoryDatabase, type TestDatabase } from '@sluice/persistence/testing'
 import { pino } from 'pino'
-import { PartitionReader } from '../../src/delivery/partition-reader.js'
+import { PartitionReader } from '../../src/delivery/reading/partition-reader.js'
 import { intactRuns } from '../../src/repair/intact-batches.js'
 import { copyIntactIndex, readIndexPage } from '../../src/scheduling/index-copy.js'
 import { planTick } from '../../src/scheduling/schedule-transitions.js'

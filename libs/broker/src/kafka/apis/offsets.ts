@@ -1,7 +1,7 @@
 import { Task } from '@sluice/foundation'
 import { DELETE_RECORDS, ErrorCode, LIST_OFFSETS, OFFSET_FOR_LEADER_EPOCH } from '@sluice/kafka-protocol'
 import type { TimedOffset } from '@sluice/persistence'
-import { readableEnd } from '../../delivery/partition-reader.js'
+import { readableEnd } from '../../delivery/reading/partition-reader.js'
 import type { PartitionLeader, PartitionReplica } from '../../replica/partition-replica.js'
 import { handle, type Handler, type RequestContext } from '../handler.js'
 import type { Verb } from '../kafka-access.js'

@@ -13,10 +13,10 @@ import {
   countPrioritised,
   PRIORITISED_JOBS_MAX,
   PRIORITISED_JOBS_MIN,
-} from '../../delivery/priority-filing.js'
-import { PRIORITY_READ_AHEAD_BYTES_MAX } from '../../delivery/job-window.js'
+} from '../../delivery/filing/priority-filing.js'
+import { PRIORITY_READ_AHEAD_BYTES_MAX } from '../../delivery/choosing/job-window.js'
 import { OUTLINE_BYTES_MAX } from '../../replica/batch-outlines.js'
-import { REPLAY_GAPS_MAX, REPLAY_SEARCH_BYTES_MAX } from '../../delivery/replay-gaps.js'
+import { REPLAY_GAPS_MAX, REPLAY_SEARCH_BYTES_MAX } from '../../delivery/reading/replay-gaps.js'
 import { MARK_KEPT_MS, MARKED_PAGES_MAX } from '../../jobs/mark-retention.js'
 import { CANCELLED_PAGES_MAX } from '../../jobs/outcome-retention.js'
 import { CANCELLABLE_SPAN, CANCELLED_AHEAD_MAX } from '../../jobs/job-cancellation.js'

@@ -1,0 +1,139 @@
+import type { LeasedRange, Settlement } from '@sluice/contracts'
+import { JOB_RESULT_BYTES_MAX, type LeaseTerms, requireFeature } from '@sluice/domain'
+import { type ConsumerLeases, type ConsumerOutcome, type FinishedJob, isFailure } from '@sluice/partition'
+import type { PartitionReader } from '../reading/partition-reader.js'
+import type { PartitionLeader } from '../../replica/partition-replica.js'
+import { JobMessages } from '../reading/job-messages.js'
+import { evictExcess } from '../compat/resident-eviction.js'
+import { awaitOutcomeRoom } from './outcome-room.js'
+import { type SettleOperation, settleUnlessRejected } from './rejected-jobs.js'
+
+export interface AckRules {
+  readonly terms?: Partial<LeaseTerms> | undefined
+  /** Every gap raises `knownFrom`, so most ordinary acks of a compacted topic would otherwise store an outcome. */
+  readonly isCompacted?: boolean | undefined
+  /** Returns true for a job that may still have the dead letter of an earlier failure. */
+  readonly needsOutcome?: ((offset: number) => boolean) | undefined
+}
+
+interface Ack extends Omit<Extract<Settlement, { kind: 'acknowledge' }>, 'kind'> {
+  readonly consumerId: number
+  readonly messages: readonly LeasedRange[]
+  /** Set by a discard, which also finishes jobs that await their move to the dead-letter topic. */
+  readonly discards?: true
+}
+
+type Result = Pick<FinishedJob, 'isError' | 'text'> & { readonly isDead?: true }
+
+/** A lease with less time left could expire during the failover that loses its deferred ack. */
+const DEFERRED_LEASE_MS_MIN = 5000
+
+const NO_RESULT: Result = { isError: false, text: '' }
+const FAILURE: Result = { ...NO_RESULT, isDead: true }
+const TOO_LARGE: Result = {
+  isError: true,
+  text: `The result exceeds the limit of ${JOB_RESULT_BYTES_MAX} bytes.`,
+}
+
+/**
+ * Acknowledges messages, and stores the outcomes that could not be inferred later. Unless one of their messages must be
+ * read from storage, or the database lags, the ack is proposed before this function returns.
+ */
+export function acknowledge(
+  leader: PartitionLeader,
+  reader: PartitionReader,
+  ack: Ack,
+  rules: AckRules = {},
+): Promise<ConsumerOutcome> {
+  const { consumerId, messages, logEpoch, results } = ack
+  if (results !== undefined) requireFeature(leader.replica.featureLevel, 'jobs', 'Storing a result')
+  const plain = { kind: 'acknowledge', consumerId, messages } as const
+  const operation = logEpoch === undefined ? plain : { ...plain, logEpoch }
+  if (!leader.replica.hasJobs) return propose(leader, ack, operation)
+  const leases = leader.proposedLeases(consumerId)
+  const stored = resultsToStore(leases, ack, rules)
+  // Every dead job is in `stored`.
+  if (stored === undefined || stored.size === 0)
+    return leader.updateConsumer(
+      operation,
+      ack.mayWait === true && mayDefer(leader, consumerId, leases, rules),
+    )
+  const finish = async (): Promise<ConsumerOutcome> => {
+    const room = awaitOutcomeRoom(leader, consumerId, 'acknowledge')
+    if (room !== undefined) await room
+    const jobMessages = new JobMessages(leader.replica, reader)
+    const jobs: FinishedJob[] = []
+    for (const [offset, { isError, text }] of stored) {
+      const loading = jobMessages.seek(offset)
+      try {
+        if (loading !== undefined) await loading
+      } catch (error) {
+        // The move of a dead letter is retried. Without its outcome, every earlier job would become `unknown` too.
+        if (results !== undefined || [...stored.values()].some(({ isDead }) => isDead)) throw error
+        // Other acks must continue while the database is down. The remaining jobs become `unknown`.
+        break
+      }
+      const timestamp = jobMessages.timestampAt(offset)
+      if (timestamp !== undefined) jobs.push({ offset, timestamp, isError, text })
+    }
+    leader.openOutcomeLog(consumerId)
+    const decided = propose(leader, ack, { ...operation, finished: { at: leader.replica.appendTime, jobs } })
+    evictExcess(leader, consumerId)
+    return decided
+  }
+  return finish()
+}
+
+function propose(
+  leader: PartitionLeader,
+  { discards }: Ack,
+  operation: SettleOperation,
+): Promise<ConsumerOutcome> {
+  return discards === true ? leader.updateConsumer(operation) : settleUnlessRejected(leader, operation)
+}
+
+/** Returns true if nothing waits for a consumer's acks. Whatever starts to wait later reads or appends, which ends the delay. */
+function mayDefer(
+  leader: PartitionLeader,
+  consumerId: number,
+  leases: ConsumerLeases,
+  { terms }: AckRules,
+): boolean {
+  return (
+    terms !== undefined &&
+    (terms.order ?? 'any') === 'any' &&
+    (terms.keyConcurrency ?? terms.keyRateLimit) === undefined &&
+    leases.cursor >= leader.projection.stableOffset &&
+    leader.replica.heldKeys.size === 0 &&
+    !leader.jobWatchers.isWatching(consumerId) &&
+    (leases.nextExpiry() ?? 0) - leases.now >= DEFERRED_LEASE_MS_MIN
+  )
+}
+
+function resultsToStore(
+  leases: ConsumerLeases,
+  { messages, results }: Ack,
+  { terms, isCompacted = false, needsOutcome }: AckRules,
+): ReadonlyMap<number, Result> | undefined {
+  // An outcome that a seek has kept must be replaced if its job runs after all.
+  const inferredFrom = isCompacted ? (leases.outcomeLog?.summary.keptTo ?? 0) : leases.knownFrom
+  const uncertain =
+    leases.hasDead || needsOutcome !== undefined
+      ? messages
+      : messages.filter(({ from }) => from < inferredFrom)
+  if (uncertain.length === 0 && results === undefined) return undefined
+  const stored = new Map<number, Result>()
+  for (const { requestId, from, to } of uncertain)
+    for (const lease of leases.within(from, to)) {
+      if (lease.state === 'blocked' || lease.requestId !== requestId) continue
+      // At feature level 4, only its delivery count marked a lease for the move to the dead-letter topic.
+      if (!isFailure(lease) && lease.deliveries > (lease.deliveriesMax ?? terms?.deliveriesMax ?? Infinity))
+        continue
+      for (let offset = Math.max(from, lease.from); offset < Math.min(to, lease.to); offset++)
+        if (needsOutcome?.(offset) === true || isFailure(lease) || offset < inferredFrom)
+          stored.set(offset, isFailure(lease) ? FAILURE : NO_RESULT)
+    }
+  for (const result of results ?? [])
+    stored.set(result.offset, Buffer.byteLength(result.text) > JOB_RESULT_BYTES_MAX ? TOO_LARGE : result)
+  return stored
+}

@@ -1,0 +1,179 @@
+import type { LeaseResponse, LeaseRequest } from '@sluice/contracts'
+import { BrokerError } from '@sluice/domain'
+import { invariant, processLocal, TurnBudget } from '@sluice/foundation'
+import type { ConsumerLeases } from '@sluice/partition'
+import type { ConsumerFilters } from '../filters/consumer-filters.js'
+import { confirmedLeases } from '../groups/consumer-state.js'
+import { defersExpiredJobs } from '../leasing/expiry-bursts.js'
+import { timeUnconfirmed } from '../leasing/job-expiry.js'
+import { dropAbandoned } from '../leasing/lease-cleanup.js'
+import type { FetchFences } from '../groups/fetch-fences.js'
+import { KeyPass } from './key-pass.js'
+import type { KeyQueues } from '../filing/key-queues.js'
+import type { Next, OrderPass, PassParts, Step } from './lease-step.js'
+import { LeasedMessages } from '../leasing/leased-messages.js'
+import { deletedUnleased } from '../offset-errors.js'
+import { OffsetPass } from './offset-pass.js'
+import type { PartitionReader } from '../reading/partition-reader.js'
+import { type FilingParts, PriorityFiling } from '../filing/priority-filing.js'
+import { hasPriorities, PriorityPass } from './priority-pass.js'
+import { RangePass } from './range-pass.js'
+import type { TakeoverFence } from '../groups/takeover-fence.js'
+import { TurnPass } from './turn-pass.js'
+import type { PartitionLeader } from '../../replica/partition-replica.js'
+
+/** Counts the requests that start or continue in one turn of the event loop. A thousand can arrive together, or wait for the same commit. */
+export const leaseBudget = processLocal(() => new TurnBudget(48))
+
+/**
+ * Builds the response to one lease request on a partition's leader. Each step chooses messages and proposes their lease
+ * to Raft without awaiting in between, so no two requests get the same message. It also leases messages that are not
+ * committed yet, because the response waits for the lease, which follows them in the Raft log.
+ */
+export class LeasePass {
+  readonly #parts: PassParts
+  readonly #fences: FetchFences
+  readonly #takeovers: TakeoverFence
+  readonly #ranges: RangePass
+  readonly #filingParts: FilingParts
+  #order: OrderPass
+
+  constructor(
+    leader: PartitionLeader,
+    parts: {
+      readonly reader: PartitionReader
+      readonly fences: FetchFences
+      readonly takeovers: TakeoverFence
+      readonly keyQueues: KeyQueues
+      readonly filters: ConsumerFilters
+    },
+    request: LeaseRequest,
+  ) {
+    const reader = (parts.filters.required(leader, request) ?? parts).reader
+    this.#parts = { leader, reader, request, leased: new LeasedMessages(leader, request) }
+    this.#filingParts = parts
+    this.#fences = parts.fences
+    this.#takeovers = parts.takeovers
+    this.#ranges = new RangePass(this.#parts)
+    this.#order = chooseOrder(this.#parts, this.#ranges, parts.keyQueues)
+  }
+
+  /** Includes any messages that are due for the dead-letter topic. */
+  leaseNext(): Promise<LeaseResponse> {
+    return this.#run('next')
+  }
+
+  /** Leases only messages that are due for the dead-letter topic. */
+  leaseDead(): Promise<LeaseResponse> {
+    return this.#run('dead')
+  }
+
+  async #run(wanted: 'next' | 'dead'): Promise<LeaseResponse> {
+    const { leader, request, leased } = this.#parts
+    const { consumerId, bytesMax } = request
+    try {
+      this.#checkNotOvertaken()
+      for (let next: Step = 'continue'; next === 'continue' && !leased.isFull && leased.bytes < bytesMax;) {
+        const now = leader.replica.appendTime
+        // The request's own messages are available again, and another step would lease them a second time.
+        if (now >= leased.expiresAt) break
+        const leases = leader.projection.leases(consumerId, now)
+        next = wanted === 'next' ? this.#step(leases, now) : this.#stepDead(leases, now)
+        if (typeof next === 'string') continue
+        next = await next
+        const resuming = next === 'continue' ? leaseBudget().spend(1) : undefined
+        if (resuming !== undefined) await resuming
+        this.#checkNotOvertaken()
+      }
+    } finally {
+      await leased.committed()
+    }
+    invariant(
+      leased.liveCount <= request.messagesMax,
+      'a response has at most the requested number of messages',
+    )
+    invariant(!leased.hasMore || leased.count === 0, 'only an empty response reports an unfinished search')
+    const response = leased.toResponse()
+    // The skipped jobs are still available, so a long poll would repeat an empty request without pause.
+    if (
+      this.#ranges.hasUndecided &&
+      leased.count === 0 &&
+      response.skipped === 0 &&
+      !leased.hasMore &&
+      !leased.lastWaits
+    )
+      throw timeUnconfirmed(leader.replica.info.name)
+    return response
+  }
+
+  #step(leases: ConsumerLeases, now: number): Step {
+    const { leader, request, leased } = this.#parts
+    const { consumerId, requestId, order } = request
+    const isFirst = leased.count === 0
+    // Once the request holds a lease, a takeover waits for it.
+    if (isFirst) this.#takeovers.checkLease(consumerId)
+    const dropping = isFirst ? dropAbandoned(leader, consumerId, leases) : undefined
+    if (dropping !== undefined) return dropping.then(() => 'continue')
+    if (order === 'partition' && leases.isBusy(requestId))
+      return isFirst ? leader.barrier().then(() => 'done') : 'done'
+    // The first priority can arrive while the request waits for a read.
+    if (hasPriorities(this.#parts, leases) && this.#order instanceof OffsetPass)
+      this.#order = new PriorityPass(
+        this.#parts,
+        this.#ranges,
+        new PriorityFiling(leader, this.#filingParts, consumerId),
+      )
+    return this.#reportDeleted(leases) ?? this.#order.step(leases, now)
+  }
+
+  #stepDead(leases: ConsumerLeases, now: number): Step {
+    const { leader, request } = this.#parts
+    const dead =
+      leases.nextDead(request.deliveriesMax) ??
+      (defersExpiredJobs(leader) ? undefined : leases.nextExpiredJobs(this.#ranges.expiredTo))
+    return dead === undefined ? 'done' : this.#ranges.lease(dead, leases, now)
+  }
+
+  /** Returns `undefined` if retention has deleted no unfinished message, or if the next lease reports them. */
+  #reportDeleted(leases: ConsumerLeases): Step | undefined {
+    if (leases.skipped === 0) return undefined
+    const { leader, request, leased } = this.#parts
+    const isSeparate = !this.#order.canReportDeleted(leases)
+    // Below feature level 5, deleted messages are reported only together with the next delivered messages.
+    if (isSeparate && (this.#ranges.hasDeferred || !leader.replica.hasLeaseTable)) return this.#ranges.end()
+    if (!request.skipDeleted) return leased.count === 0 ? this.#confirmSkipped() : 'done'
+    if (!isSeparate) return undefined
+    leased.reportSkipped(leases)
+    return 'done'
+  }
+
+  /** @throws BrokerError OFFSET_OUT_OF_RANGE if committed state confirms that unread messages were deleted */
+  async #confirmSkipped(): Promise<Next> {
+    const { leader, request } = this.#parts
+    const { skipped } = await confirmedLeases(leader, request.consumerId)
+    if (skipped > 0) throw deletedUnleased(leader.replica, skipped)
+    return 'continue'
+  }
+
+  /** @throws BrokerError MANAGER_UNAVAILABLE if a retry has requeued this attempt's messages */
+  #checkNotOvertaken(): void {
+    const { leader, request, leased } = this.#parts
+    const { consumerId, requestId } = request
+    this.#fences.pass(leader.replica.info.groupId, request)
+    if (leader.projection.countHeldBy(consumerId, requestId) !== leased.count)
+      throw new BrokerError(
+        'MANAGER_UNAVAILABLE',
+        'this consume request was superseded by a retry, which released its leases',
+        {
+          component: 'read-manager',
+          outcome: 'no',
+        },
+      )
+  }
+}
+
+function chooseOrder(parts: PassParts, ranges: RangePass, keyQueues: KeyQueues): OrderPass {
+  const queue = keyQueues.of(parts.leader, parts.request)
+  if (queue !== undefined) return new TurnPass(parts, ranges, queue)
+  return parts.request.order === 'key' ? new KeyPass(parts, ranges) : new OffsetPass(parts, ranges)
+}

@@ -1,0 +1,37 @@
+import type { PartitionLeader } from '../../replica/partition-replica.js'
+
+/** Every replica applies the operations of one commit in one turn of its event loop. */
+const PENDING_BLOCKED_MAX = 2000
+
+interface Pending {
+  messageCount: number
+  /** Resolves when the newest operation has been committed, or has failed. */
+  ended: Promise<void>
+}
+
+/** By consumer id. */
+const pendingBlocks = new WeakMap<PartitionLeader, Map<number, Pending>>()
+
+/** Counts the blocked messages that a request has skipped, until that is committed. */
+export function noteBlock(
+  leader: PartitionLeader,
+  consumerId: number,
+  messageCount: number,
+  decided: Promise<unknown>,
+): void {
+  const all = pendingBlocks.get(leader) ?? new Map<number, Pending>()
+  const end = (): void => {
+    const pending = all.get(consumerId)!
+    pending.messageCount -= messageCount
+    if (pending.messageCount === 0) all.delete(consumerId)
+  }
+  const earlierCount = all.get(consumerId)?.messageCount ?? 0
+  all.set(consumerId, { messageCount: earlierCount + messageCount, ended: decided.then(end, end) })
+  pendingBlocks.set(leader, all)
+}
+
+/** Returns a promise if a consumer's concurrent requests must wait before they skip further messages. */
+export function awaitBlocks(leader: PartitionLeader, consumerId: number): Promise<void> | undefined {
+  const pending = pendingBlocks.get(leader)?.get(consumerId)
+  return pending !== undefined && pending.messageCount >= PENDING_BLOCKED_MAX ? pending.ended : undefined
+}

@@ -1,0 +1,182 @@
+import { systemClock, Task } from '@sluice/foundation'
+import { erasedOf, isReplaced, type MetadataState } from '@sluice/metadata'
+import { type ConsumerLeases, followsPriorities } from '@sluice/partition'
+import { SMALL_BATCH_BYTES } from '../../replica/batch-outlines.js'
+import type { PartitionLeader, PartitionReplica } from '../../replica/partition-replica.js'
+import { optionsOf, prioritiesIn } from '../reading/batch-options.js'
+import type { ConsumerFilters } from '../filters/consumer-filters.js'
+import { FilteredReader, type MessageReader } from '../reading/filtered-reader.js'
+import { gapsIn, offsetsOf } from '../reading/gaps.js'
+import { noteSkipped } from '../leasing/lease-cleanup.js'
+
+/** The jobs that wait in the priority lists of one partition, in all groups together. */
+export const PRIORITISED_JOBS_MAX = 10_000_000
+/** A group may always file this many, so that another group's backlog cannot stop it. */
+export const PRIORITISED_JOBS_MIN = 10_000
+/** The limits of one operation that reads its messages. */
+const FILED_AT_ONCE = { messagesMax: 4096, bytesMax: 2 * 1024 * 1024, isWhole: true } as const
+/** The number of messages without a priority that become one range, instead of being read. */
+const UNREAD = { countMin: 256, countMax: 262_144 } as const
+
+export interface FilingParts {
+  readonly reader: MessageReader
+  readonly filters: ConsumerFilters
+}
+
+/** The filing of a backlog in the background. */
+interface CatchUp {
+  /** A monotonic time. */
+  readonly startedMs: number
+  readonly ended: Promise<void>
+}
+
+/** By consumer id, while they run. */
+const catchUps = new WeakMap<PartitionLeader, Map<number, CatchUp>>()
+
+/** Moves a consumer's cursor past the messages that may have a priority, and files them in its lease table (ADR 83). */
+export class PriorityFiling {
+  readonly #leader: PartitionLeader
+  readonly #reader: MessageReader
+  readonly #filters: ConsumerFilters
+  readonly #consumerId: number
+
+  /** If the consumer has a filter, this broker's metadata must have the consumer. */
+  constructor(leader: PartitionLeader, parts: FilingParts, consumerId: number) {
+    this.#leader = leader
+    this.#filters = parts.filters
+    this.#reader = (parts.filters.of(leader, consumerId) ?? parts).reader
+    this.#consumerId = consumerId
+  }
+
+  /** True if a message before the offset `end` needs filing, and there is room for it. */
+  isPending(end = Infinity): boolean {
+    const leases = this.#leader.proposedLeases(this.#consumerId)
+    return hasUnfiled(this.#leader, leases, end) && !isIndexFull(this.#leader.replica, leases)
+  }
+
+  /**
+   * Files what one operation can, without waiting for its commit, and continues in the background if that is not all.
+   * @returns `undefined` if nothing before the offset `end` is left
+   */
+  file(end = Infinity): CatchUp | undefined {
+    if (!this.isPending(end)) return undefined
+    const running = catchUps.get(this.#leader) ?? new Map<number, CatchUp>()
+    if (running.has(this.#consumerId)) return running.get(this.#consumerId)
+    const first = this.#fileNext()
+    // A lease follows it in the log, and fails with it.
+    first.catch(() => undefined)
+    if (!this.isPending(end)) return undefined
+    const ended = this.#fileAll(first).finally(() => running.delete(this.#consumerId))
+    // The lease requests that wait for it report a failure, and the next call retries.
+    ended.catch(() => undefined)
+    const catchUp = { startedMs: systemClock.monotonic(), ended }
+    catchUps.set(this.#leader, running.set(this.#consumerId, catchUp))
+    return catchUp
+  }
+
+  async #fileAll(first: Promise<unknown>): Promise<void> {
+    const { projection, replica } = this.#leader
+    const task = new Task('filing of priorities', { owner: replica.info.topic })
+    const end = projection.stableOffset
+    for (let filed = first; ; filed = this.#fileNext()) {
+      await filed
+      if (task.isDue()) await task.yield()
+      if (this.#filters.wasDeleted(this.#consumerId) || !this.isPending(end)) return
+    }
+  }
+
+  /** Synchronously proposes to file the next messages, or else loads them. */
+  #fileNext(): Promise<unknown> {
+    const [leader, consumerId] = [this.#leader, this.#consumerId]
+    const { projection, replica } = leader
+    const { cursor: from, nextCancelled } = leader.proposedLeases(consumerId)
+    const span = projection.nextPrioritySpan(from)!
+    const plainTo = Math.min(span.from, nextCancelled, from + UNREAD.countMax)
+    if (plainTo - from >= UNREAD.countMin && this.#areAllJobs(from, plainTo))
+      return leader.updateConsumer({ kind: 'set-aside', consumerId, from, to: plainTo, priority: 0 })
+    const { range, missing } = this.#reader.peek(replica, from, {
+      ...FILED_AT_ONCE,
+      withProposed: projection,
+    })
+    if (range === undefined) return this.#reader.load(replica, missing!)
+    for (const batch of range.batches) if (batch.length > SMALL_BATCH_BYTES) leader.outlines.add(batch)
+    const offsets = offsetsOf(range)
+    const priorityAt = optionsOf(range, prioritiesIn)
+    const priorities = offsets.map((offset) => priorityAt?.(offset) ?? 0)
+    const knownFrom = noteSkipped(leader, consumerId, gapsIn(range))
+    return leader.updateConsumer({
+      kind: 'prioritise',
+      consumerId,
+      from,
+      to: range.to,
+      offsets,
+      priorities,
+      knownFrom,
+    })
+  }
+
+  /** An offset in the lease table counts as a waiting job. */
+  #areAllJobs(from: number, to: number): boolean {
+    const { committed, info } = this.#leader.replica
+    return (
+      !(this.#reader instanceof FilteredReader) &&
+      committed.transactions?.hasAborted(from, to) !== true &&
+      erasedOf(info).count(from, to) === 0
+    )
+  }
+}
+
+/** True if a message between the cursor and the offset `end` may have a priority. */
+export function hasUnfiled(
+  { projection }: PartitionLeader,
+  { cursor }: ConsumerLeases,
+  end = Infinity,
+): boolean {
+  const span = projection.nextPrioritySpan(cursor)
+  return span !== undefined && Math.max(span.from, cursor) < Math.min(end, projection.stableOffset)
+}
+
+export function countPrioritised({ committed }: PartitionReplica): number {
+  let count = 0
+  for (const { table } of committed.leasingConsumers.values())
+    count += table!.index.priorities?.listedCount ?? 0
+  return count
+}
+
+/** Returns the first offset that a lease table has, or infinity. Any such job may yet be redelivered. */
+function firstUnfinished({ committed, logStart }: PartitionReplica): number {
+  let first = Infinity
+  for (const { table } of committed.leasingConsumers.values())
+    first = Math.min(first, table!.index.firstOffset ?? Infinity)
+  return Math.max(first, logStart)
+}
+
+function isIndexFull(replica: PartitionReplica, { priorities }: ConsumerLeases): boolean {
+  return (
+    (priorities?.listedCount ?? 0) >= PRIORITISED_JOBS_MIN &&
+    countPrioritised(replica) >= PRIORITISED_JOBS_MAX
+  )
+}
+
+/**
+ * Files for the groups whose workers are busy or absent, so that no request has to file a backlog first. It also frees the
+ * outlines that no job needs.
+ */
+export function fileAhead(leader: PartitionLeader, parts: FilingParts, state: MetadataState): void {
+  if (leader.projection.nextPrioritySpan(0) === undefined) {
+    leader.dropOutlines()
+    return
+  }
+  leader.dropOutlines(firstUnfinished(leader.replica))
+  for (const id of state.consumersOf(leader.replica.info.topic)) {
+    const { groupName, leases } = state.consumer(id)!
+    // A group gets its name once it is at its start position.
+    if (
+      groupName !== undefined &&
+      leases !== undefined &&
+      followsPriorities(leases) &&
+      !isReplaced(state, id)
+    )
+      new PriorityFiling(leader, parts, id).file()
+  }
+}

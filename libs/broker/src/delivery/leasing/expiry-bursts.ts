@@ -1,0 +1,22 @@
+import type { PartitionLeader } from '../../replica/partition-replica.js'
+
+/** A burst consists of large expiries that follow each other closely. */
+const BURST = { jobsMin: 2000, gapMsMax: 1000, priorityMs: 60_000 } as const
+
+/** On the monotonic clock. */
+const bursts = new WeakMap<PartitionLeader, { readonly startedMs: number; readonly endsMs: number }>()
+
+export function recordExpiry(leader: PartitionLeader, jobCount: number): void {
+  if (jobCount < BURST.jobsMin) return
+  const nowMs = leader.replica.clock.monotonic()
+  const last = bursts.get(leader)
+  const startedMs = last !== undefined && nowMs < last.endsMs ? last.startedMs : nowMs
+  bursts.set(leader, { startedMs, endsMs: nowMs + BURST.gapMsMax })
+}
+
+/** True while a worker is skipping a backlog of expired jobs. Storing their dead letters would slow it down. */
+export function defersExpiredJobs(leader: PartitionLeader): boolean {
+  const burst = bursts.get(leader)
+  if (burst === undefined) return false
+  return leader.replica.clock.monotonic() < Math.min(burst.endsMs, burst.startedMs + BURST.priorityMs)
+}

@@ -1,0 +1,126 @@
+import type { LeaseRequest } from '@sluice/contracts'
+import { BrokerError, hasFeature } from '@sluice/domain'
+import { expiryTime } from '@sluice/foundation'
+import {
+  availableOf,
+  CONSUMER_LEASE_BYTES_MAX,
+  type ConsumerLeases,
+  type DeliveryHistory,
+  isDead,
+  type JobMessage,
+  type Lease,
+  type LeaseOperation,
+  NO_REQUEST,
+} from '@sluice/partition'
+import type { PartitionLeader } from '../../replica/partition-replica.js'
+import { overdueIn } from '../reading/batch-deadlines.js'
+import { recordExpiry } from './expiry-bursts.js'
+import type { MessageReader } from '../reading/filtered-reader.js'
+import { gapsIn, type MessageRange, offsetsOf } from '../reading/gaps.js'
+import { KeyRuns } from '../reading/key-runs.js'
+import { noteSkipped } from './lease-cleanup.js'
+
+/** The limits of the messages that one `expire` operation covers. */
+export const EXPIRED_AT_ONCE = { messagesMax: 4096, bytesMax: 4 * 1024 * 1024 } as const
+/** An expired job can take more room than a blocked one, so a full lease table must still be able to grow. */
+const LEASE_BYTES_MAX = 1.25 * CONSUMER_LEASE_BYTES_MAX
+
+/**
+ * Once a request has found an overdue job that a worker has released, it also gives up those with less time left than this.
+ * Otherwise the oldest job of an overloaded queue would always expire on its way to the worker, and none would run.
+ */
+export const EXPIRY_MARGIN_MS = 200
+
+type Expire = Extract<LeaseOperation, { readonly kind: 'expire' }>
+
+export interface ExpiryParts {
+  readonly leader: PartitionLeader
+  readonly reader: MessageReader
+  readonly request: Pick<LeaseRequest, 'consumerId' | 'deliveriesMax'>
+}
+
+/** A job that has used up its attempts fails with its own error instead. */
+export function canExpire(earlier: DeliveryHistory | undefined, deliveriesMax: number): boolean {
+  return earlier?.ignoresDeadline !== true && !isDead(earlier, deliveriesMax)
+}
+
+/** Returns the field with which a manual retry exempts a job from its deadline, if it has one. */
+export function exemptionOf(message: JobMessage | undefined): Pick<DeliveryHistory, 'ignoresDeadline'> {
+  return message?.expiresAt === undefined ? {} : { ignoresDeadline: true }
+}
+
+/** Returns the margin for the jobs after an overdue one. */
+export function marginMsAfter({ leader, request }: ExpiryParts, offset: number): number {
+  const [lease] = leader.proposedLeases(request.consumerId).within(offset, offset + 1)
+  return lease?.state === 'ready' && lease.requestId !== NO_REQUEST ? EXPIRY_MARGIN_MS : 0
+}
+
+/**
+ * Plans the expiry of the overdue job at `from`, and of those that wait soon after it. Propose it without awaiting.
+ * @returns `undefined` if the job is no longer in memory, or none of them is waiting
+ * @throws BrokerError OVERLOADED if the job can neither start nor expire yet
+ */
+export function planExpiry(
+  { leader, reader, request: { consumerId, deliveriesMax } }: ExpiryParts,
+  from: number,
+  marginMs: number,
+  messagesMax: number = EXPIRED_AT_ONCE.messagesMax,
+): Expire | undefined {
+  const { replica, projection } = leader
+  const leases = leader.proposedLeases(consumerId)
+  if (from < leases.logStart || from > leases.cursor) return undefined
+  if (leases.hasExpiredJobs && leases.counts.bytes >= LEASE_BYTES_MAX)
+    throw notYet(`Too many expired jobs of ${replica.info.name} are waiting for their dead-letter topic.`)
+  const isNew = from === leases.cursor
+  const end = isNew ? leases.nextCancelled : leases.cursor
+  const bounds = { ...EXPIRED_AT_ONCE, messagesMax, end, isWhole: true, withProposed: projection }
+  const { range } = reader.peek(replica, from, bounds)
+  if (range === undefined) return undefined
+  const overdue = [...overdueIn(range, expiryTime(replica.clock) ?? -Infinity, replica.clock, marginMs)]
+  if (overdue[0] !== from) throw timeUnconfirmed(replica.info.name)
+  const { offsets, keys } = isNew ? leading(range, overdue) : waiting(range, overdue, leases, deliveriesMax)
+  if (offsets.length === 0) return undefined
+  recordExpiry(leader, offsets.length)
+  const to = offsets.at(-1)! + 1
+  const passed = isNew ? gapsIn(range).filter((gap) => gap.to < to) : []
+  const knownFrom = noteSkipped(leader, consumerId, passed)
+  const at = leases.now + EXPIRY_MARGIN_MS
+  const expiry = { kind: 'expire', consumerId, from, to, offsets, keys, knownFrom, at } as const
+  return !isNew && hasFeature(replica.featureLevel, 'expiryErrors')
+    ? { ...expiry, keepsErrors: true }
+    : expiry
+}
+
+/** The cursor must not pass a job that is still in time. */
+function leading(range: MessageRange, overdue: readonly number[]): Pick<Expire, 'offsets' | 'keys'> {
+  const all = offsetsOf(range)
+  return { offsets: overdue.filter((offset, i) => offset === all[i]), keys: [] }
+}
+
+function waiting(
+  range: MessageRange,
+  overdue: readonly number[],
+  leases: ConsumerLeases,
+  deliveriesMax: number,
+): Pick<Expire, 'offsets' | 'keys'> {
+  const hashes = new KeyRuns(range)
+  const isDue = (lease: Lease): boolean =>
+    leases.keyed.isAvailable(lease) && canExpire(availableOf(lease).earlier, deliveriesMax)
+  const offsets: number[] = []
+  const keys = new Set<number>()
+  for (const offset of overdue) {
+    const lease = leases.find(offset, hashes.keyAt(offset))
+    if (lease?.state === 'blocked') keys.add(lease.key)
+    else if (lease === undefined || !isDue(lease)) continue
+    offsets.push(offset)
+  }
+  return { offsets, keys: [...keys] }
+}
+
+export function timeUnconfirmed(partition: string): BrokerError {
+  return notYet(`The next job of ${partition} may have expired, but the cluster time is unconfirmed.`)
+}
+
+function notYet(reason: string): BrokerError {
+  return new BrokerError('OVERLOADED', `${reason} Retry later.`, { component: 'broker', outcome: 'no' })
+}

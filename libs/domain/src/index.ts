@@ -115,7 +115,7 @@ export {
 export { type FreedKeys, freedKeysOf, withFreedKeys } from './freed-keys.js'
 export { DEFAULT_GROUP, type KeyHold, UNNAMED_GROUP } from './key-hold.js'
 export { mayHaveReceiptIds, RECEIPT_HEADER, receiptHeader, receiptIdOf, ticketJobId } from './receipt-id.js'
-export { releasedRecord } from './released-record.js'
+export { dueRecord } from './due-record.js'
 export { DURABILITIES, type Durability } from './durability.js'
 export { keyHashes } from './key-hashes.js'
 export {
@@ -218,7 +218,7 @@ export {
 } from './schedule-progress.js'
 export { type ScheduleUsage, sumByKey } from './schedule-usage.js'
 export {
-  type ReleaseRound,
+  type PublishRound,
   type ScheduledKey,
   type ScheduleEntry,
   scheduleEntryOf,

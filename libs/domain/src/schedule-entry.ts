@@ -8,7 +8,7 @@ import type { ScheduledDetails, ScheduledMessage } from './scheduled-message.js'
  *   { dueAt, name?, sequence?, details?, ticketBase? }   add the message whose key and value the record has
  *   { cancel: name }                                     remove the message with this name
  *   { remove: [dueAt, sequence] }                        remove the message with this key
- *   { round: { position, token, at, … } }                release these messages; the previous round is complete
+ *   { round: { position, token, at, … } }                publish these messages; the previous round is complete
  */
 const ENTRY_HEADER = 'sluice.schedule'
 
@@ -19,18 +19,18 @@ export const TICKET_BASE_BYTES = ',"ticketBase":'.length + 15
 export type ScheduledKey = readonly [dueAt: number, sequence: number]
 
 /** The scheduled messages that are appended to their topic together. */
-export interface ReleaseRound {
+export interface PublishRound {
   /** The source position of the round's batches. It is higher than that of the previous round. */
   readonly position: number
   readonly token: string
-  /** The time of the release, in milliseconds since the epoch. */
+  /** The time at which the round began, in milliseconds since the epoch. */
   readonly at: number
   readonly keys: readonly ScheduledKey[]
   /** The names of the ticks, the moved messages and those with a dedup key, by sequence, because the index no longer has them. */
   readonly names?: Readonly<Record<number, string>> | undefined
-  /** Released jobs carry their sequences. Later rounds inherit this, even if their leader has not learned of level 8 yet. */
+  /** Published jobs carry their sequences. Later rounds inherit this, even if their leader has not learned of level 8 yet. */
   readonly hasSequences?: true
-  /** Released jobs carry their receipt ids. These can end with a schedule id, so `names` has every name. */
+  /** Published jobs carry their receipt ids. These can end with a schedule id, so `names` has every name. */
   readonly hasReceipts?: true | undefined
 }
 
@@ -43,7 +43,7 @@ export type ScheduleEntry =
     }
   | { readonly kind: 'cancel'; readonly name: string }
   | { readonly kind: 'remove'; readonly key: ScheduledKey }
-  | { readonly kind: 'round'; readonly round: ReleaseRound }
+  | { readonly kind: 'round'; readonly round: PublishRound }
 
 interface EntryJson {
   readonly dueAt?: number
@@ -53,7 +53,7 @@ interface EntryJson {
   readonly ticketBase?: number | undefined
   readonly cancel?: string
   readonly remove?: ScheduledKey
-  readonly round?: ReleaseRound
+  readonly round?: PublishRound
 }
 
 /** Encodes an entry of a schedule log. @param timestamp the current time, in milliseconds since the epoch */

@@ -1,4 +1,4 @@
-import type { ReleaseRound, ScheduledKey, ScheduledMessage, ScheduleEntry } from '@sluice/domain'
+import type { PublishRound, ScheduledKey, ScheduledMessage, ScheduleEntry } from '@sluice/domain'
 
 export interface IndexedMessage extends ScheduledMessage {
   /** The offset at which the message was first logged. */
@@ -10,29 +10,29 @@ export interface IndexedMessage extends ScheduledMessage {
  * declared here. The result does not depend on how the log is divided into runs of entries.
  */
 export class ScheduleChanges {
-  /** The messages whose release has begun. They lose their names, so they can no longer be replaced or cancelled. */
-  readonly releasing: ScheduledKey[] = []
+  /** The messages that a round has begun to publish. They lose their names, so they can no longer be replaced or cancelled. */
+  readonly publishing: ScheduledKey[] = []
   /** The names of the messages that were replaced or cancelled. */
   readonly removedNames = new Set<string>()
-  /** The messages whose release is complete, and the cancelled ones without a name. */
-  readonly released: ScheduledKey[] = []
+  /** The messages that are published, and the cancelled ones without a name. */
+  readonly published: ScheduledKey[] = []
   /** The new messages by sequence. One that is already in the index stays unchanged. */
   readonly added = new Map<number, IndexedMessage>()
   /** The newest round, which may be incomplete. */
-  round: ReleaseRound | undefined
+  round: PublishRound | undefined
   /** What `withdraw` has cancelled: messages of these entries, and the names of earlier ones. It changes no index. */
   readonly withdrawn = { added: [] as IndexedMessage[], names: [] as string[] }
   readonly #addedByName = new Map<string, number>()
 
   /** @param round the newest round before these entries */
-  constructor(round: ReleaseRound | undefined) {
+  constructor(round: PublishRound | undefined) {
     this.round = round
   }
 
   apply(entry: ScheduleEntry, offset: number): void {
     if (entry.kind === 'round') this.#begin(entry.round)
     else if (entry.kind === 'cancel') this.#remove(entry.name)
-    else if (entry.kind === 'remove') this.#release(entry.key)
+    else if (entry.kind === 'remove') this.#markPublished(entry.key)
     else this.#add({ ...entry.message, sequence: entry.sequence ?? offset })
   }
 
@@ -58,20 +58,20 @@ export class ScheduleChanges {
     this.#addedByName.delete(name)
   }
 
-  #release(key: ScheduledKey): void {
-    this.released.push(key)
+  #markPublished(key: ScheduledKey): void {
+    this.published.push(key)
     // The sequence can return under another name.
     const name = this.added.get(key[1])?.name
     if (name !== undefined) this.#addedByName.delete(name)
     this.added.delete(key[1])
   }
 
-  #begin(round: ReleaseRound): void {
+  #begin(round: PublishRound): void {
     // A round may repeat the previous one at a higher position.
     const repeated = new Set(round.keys.map(([, sequence]) => sequence))
-    for (const key of this.round?.keys ?? []) if (!repeated.has(key[1])) this.#release(key)
+    for (const key of this.round?.keys ?? []) if (!repeated.has(key[1])) this.#markPublished(key)
     for (const key of round.keys) {
-      this.releasing.push(key)
+      this.publishing.push(key)
       const message = this.added.get(key[1])
       if (message?.name === undefined) continue
       this.#addedByName.delete(message.name)

@@ -85,7 +85,7 @@ export const SWARM_MUTANTS: readonly SwarmMutant[] = [
     bug: 'A message that stands for missed ticks has the deadline of the first.',
     changes: [
       {
-        file: 'libs/broker/dist/scheduling/release-round.js',
+        file: 'libs/broker/dist/scheduling/publish-round.js',
         find: 'newestMissedTick(message, round.at)',
         replace: 'message.dueAt',
       },

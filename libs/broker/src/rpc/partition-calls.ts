@@ -44,7 +44,7 @@ export const PARTITION_HANDLERS = handlers({
     const hashes = (): readonly string[] => unpackIds(request)
     const find = async (): Promise<readonly KeyLookup[]> => {
       if (hasDelayedKeys(leader))
-        await reading(() => parts.schedulers.of(leader.replica).awaitRelease(hashes()))
+        await reading(() => parts.schedulers.of(leader.replica).awaitPublished(hashes()))
       return withHeldMessages(leader, parts.fetches.reader, hashes, () =>
         leader.appends.findDedupKeys(request),
       )
@@ -57,7 +57,8 @@ export const PARTITION_HANDLERS = handlers({
 
   async FIND_KEYED_JOBS(parts, { raftGroupId, request }, caller) {
     const leader = leaderOf(parts, raftGroupId)
-    if (hasDelayedKeys(leader)) await reading(() => parts.schedulers.of(leader.replica).awaitRelease(request))
+    if (hasDelayedKeys(leader))
+      await reading(() => parts.schedulers.of(leader.replica).awaitPublished(request))
     await leader.barrier()
     if (hasDelayedKeys(leader) && request.some((hash) => leader.replica.heldKeys.get(hash) !== undefined))
       return reading(() =>

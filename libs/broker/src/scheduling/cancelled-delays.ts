@@ -62,7 +62,7 @@ export class CancelledDelays {
   }
 
   /** Finds the messages that a source has cancelled. Call it before the changes are applied to the index. */
-  async noteWithdrawn(state: ScheduleIndexState, { withdrawn, releasing }: ScheduleChanges): Promise<void> {
+  async noteWithdrawn(state: ScheduleIndexState, { withdrawn, publishing }: ScheduleChanges): Promise<void> {
     const note = (message: IndexedMessage): void => {
       if (this.#unlogged.size < CANCELLED_DELAYS_MAX)
         this.#unlogged.set(ticketOf(message), this.#recordOf(message))
@@ -70,17 +70,17 @@ export class CancelledDelays {
     for (const message of withdrawn.added) note(message)
     const names = [...withdrawn.names]
     if (names.length === 0) return
-    const released = new Set(releasing.map(([, sequence]) => sequence))
+    const inRound = new Set(publishing.map(([, sequence]) => sequence))
     while (names.length > 0) {
       const named = await this.#parts.messages.named(state, names.slice(0, PAGE_RECORDS_MAX))
       for (const message of named.values())
-        if (message !== undefined && !released.has(message.sequence)) note(message)
+        if (message !== undefined && !inRound.has(message.sequence)) note(message)
       names.splice(0, named.size)
     }
   }
 
-  noteApplied({ added, released }: ScheduleChanges): void {
-    for (const [dueAt, sequence] of released) if (dueAt >= CANCELLED_FROM) this.#keys.delete(sequence)
+  noteApplied({ added, published }: ScheduleChanges): void {
+    for (const [dueAt, sequence] of published) if (dueAt >= CANCELLED_FROM) this.#keys.delete(sequence)
     for (const message of added.values()) {
       if (message.dueAt < CANCELLED_FROM) continue
       this.#keys.set(message.sequence, scheduledKeyOf(message))

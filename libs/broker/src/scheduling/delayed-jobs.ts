@@ -24,7 +24,7 @@ export type MoveCall = RpcRequest<'MOVE_DELAYED'>['request']
 export type MoveResult = RpcResponse<'MOVE_DELAYED'>
 
 /**
- * Looks up delayed jobs whose release has not begun, with at most four queries.
+ * Looks up delayed jobs that are not in a round yet, with at most four queries.
  * @returns the messages of the first jobs: all of them, unless they exceed one page
  */
 export async function findWaiting(
@@ -32,7 +32,7 @@ export async function findWaiting(
   { messages }: SchedulingParts,
   wanted: readonly WantedJob[],
 ): Promise<readonly (IndexedMessage | undefined)[]> {
-  const releasing = new Set(state.round?.keys.map(([, sequence]) => sequence))
+  const publishing = new Set(state.round?.keys.map(([, sequence]) => sequence))
   const found: (IndexedMessage | undefined)[] = wanted.map(() => undefined)
   /** Looks for each missing job in one place, and gives up the jobs that the page does not cover. */
   const search = async <Place extends ScheduledKey | string>(
@@ -47,7 +47,7 @@ export async function findWaiting(
       if (place === undefined) continue
       if (!page.has(place)) return void found.splice(i)
       const message = page.get(place)
-      if (message && !releasing.has(message.sequence) && isWanted(message, wanted[i]!)) found[i] = message
+      if (message && !publishing.has(message.sequence) && isWanted(message, wanted[i]!)) found[i] = message
     }
   }
   // A key that the database rejects would fail the other lookups too.
@@ -74,7 +74,7 @@ export async function findWaiting(
 }
 
 /** Returns a test for the jobs that may be in the newest round. */
-export function releasingTest({ state: { round } }: ScheduleDecision): (wanted: WantedJob) => boolean {
+export function publishingTest({ state: { round } }: ScheduleDecision): (wanted: WantedJob) => boolean {
   const sequences = new Set(round?.keys.map(([, sequence]) => sequence))
   const names = new Set(Object.values(round?.names ?? {}))
   return (wanted) =>

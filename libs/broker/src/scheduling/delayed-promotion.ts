@@ -16,7 +16,7 @@ const tallies = new WeakMap<PartitionLeader, Map<number, number>>()
 
 /**
  * Makes the next selected jobs due, with one record batch. They get one due time and ascending sequences, so they are
- * released in their old order, and before every job that the operation has yet to reach.
+ * published in their old order, and before every job that the operation has yet to reach.
  * @throws BrokerError OVERLOADED while the time is unknown
  */
 export async function promoteSelected(
@@ -29,11 +29,11 @@ export async function promoteSelected(
     throw new BrokerError('OVERLOADED', 'the cluster time is in doubt; retry later', { component: 'broker' })
   const dueAt = Math.floor(now)
   const { selected, ...position } = await selectDelayed(decision, parts, { ...call, dueAfter: dueAt })
-  // A release may have begun before the clock was set back.
-  const releasing = new Set(decision.state.round?.keys.map(([, sequence]) => sequence))
+  // A round may have begun before the clock was set back.
+  const publishing = new Set(decision.state.round?.keys.map(([, sequence]) => sequence))
   const jobs = decision
     .withoutReplaced(
-      selected.filter((job) => !releasing.has(job.sequence) && !isCancelledFor(job, call.lineage)),
+      selected.filter((job) => !publishing.has(job.sequence) && !isCancelledFor(job, call.lineage)),
     )
     .toSorted((a, b) => a.dueAt - b.dueAt || a.sequence - b.sequence)
     .slice(0, call.countMax)

@@ -15,7 +15,7 @@ import type {
 import {
   afterChange,
   labelOf,
-  type ReleaseRound,
+  type PublishRound,
   requireFeature,
   scheduledBytes,
   ticketOf,
@@ -29,12 +29,12 @@ import {
   type MoveCall,
   type MoveResult,
   moveWaiting,
-  releasingTest,
+  publishingTest,
   type WantedJob,
   withCancelledFor,
 } from './delayed-jobs.js'
 import { promoteSelected } from './delayed-promotion.js'
-import type { ReleaseWaits } from './release-waits.js'
+import type { RoundWaits } from './round-waits.js'
 import type { ScheduleIndex } from './schedule-index.js'
 import { type RunDecision, ScheduleDecision } from './schedule-decision.js'
 import { listScheduled } from './scheduled-list.js'
@@ -42,7 +42,7 @@ import type { SchedulingParts } from './scheduling-parts.js'
 import { DecisionBatcher } from './decision-batcher.js'
 import { WaitableDecisions } from './waitable-decisions.js'
 
-/** In a large index, each job that is not found can cost a read, and a release waits for the whole batch. */
+/** In a large index, each job that is not found can cost a read, and the next round waits for the whole batch. */
 const LOOKUPS_AT_ONCE = 200
 /** Each call has the filters of all other groups. */
 const GROUP_CANCELLATIONS_AT_ONCE = 100
@@ -51,15 +51,15 @@ const NO_VALUE = new Uint8Array(0)
 interface Log {
   readonly replica: PartitionReplica
   readonly index: ScheduleIndex
-  readonly releases: ReleaseWaits
+  readonly roundWaits: RoundWaits
   wake(): void
-  isUnsent(round: ReleaseRound | undefined): boolean
+  isUnsent(round: PublishRound | undefined): boolean
 }
 
 interface Lookup {
   readonly message: IndexedMessage | undefined
   /** The newest round, if the missing job may be in it. */
-  readonly round: ReleaseRound | undefined
+  readonly round: PublishRound | undefined
 }
 
 /**
@@ -111,12 +111,12 @@ export class DelayedRequests {
     this.#promotions = new WaitableDecisions('promotion of delayed jobs', name, runConfirmed)
   }
 
-  /** If a job is not found, its release or cancellation has stored its ticket. */
+  /** If a job is not found, its round or its cancellation has stored its ticket. */
   async find(
     wanted: RpcRequest<'FIND_DELAYED'>['request'],
     signal?: AbortSignal,
   ): Promise<RpcResponse<'FIND_DELAYED'>> {
-    const rounds = new Set<ReleaseRound | undefined>()
+    const rounds = new Set<PublishRound | undefined>()
     const lookups = wanted.map(async ({ key, ticket, label }) => {
       const { message, round } = await this.#lookups.add({ key, job: { ticket, label } }, signal)
       rounds.add(round)
@@ -126,11 +126,11 @@ export class DelayedRequests {
       return { dueAt, sequence, ticket: ticketOf(message), label: labelOf(message), cancelledFor }
     })
     const jobs = await Promise.all(lookups)
-    for (const round of rounds) await this.#log.releases.awaitSent(round)
+    for (const round of rounds) await this.#log.roundWaits.awaitSent(round)
     return jobs
   }
 
-  /** Looks up held keys, with the groups that have cancelled their jobs. Call `awaitRelease` first, which updates the index. */
+  /** Looks up held keys, with the groups that have cancelled their jobs. Call `awaitPublished` first, which updates the index. */
   async findHeld(lookUp: () => readonly KeyedJob[], signal?: AbortSignal): Promise<readonly KeyedJob[]> {
     const { state, groupCancellations } = this.#log.index
     if (state !== undefined && groupCancellations.count === 0) return lookUp()
@@ -138,11 +138,11 @@ export class DelayedRequests {
   }
 
   async list(query: ScheduledQuery, signal?: AbortSignal): Promise<ScheduledPage> {
-    const { index, releases } = this.#log
+    const { index, roundWaits } = this.#log
     const messages = await this.#lookUpListed(query, signal)
     if (messages !== undefined)
       return { waitingCount: index.waitingCount, cancelledCount: index.cancelled.count, messages }
-    if (query.kind !== 'named' && query.includesUnsent === true) await releases.tryAwaitNewest()
+    if (query.kind !== 'named' && query.includesUnsent === true) await roundWaits.tryAwaitNewest()
     return listScheduled((decide) => this.#lists.run(decide, signal), this.#log, this.#parts, query)
   }
 
@@ -172,7 +172,7 @@ export class DelayedRequests {
     )
     this.#log.wake()
     if (!call.isDryRun && (page.next === undefined || call.keys !== undefined))
-      await afterChange(this.#log.releases.awaitDue(dueAt))
+      await afterChange(this.#log.roundWaits.awaitDue(dueAt))
     return page
   }
 
@@ -183,10 +183,10 @@ export class DelayedRequests {
 
   async #lookUp(decision: ScheduleDecision, wanted: readonly WantedJob[]): Promise<readonly Lookup[]> {
     await this.#log.index.cancelled.logWithdrawn(decision)
-    const isReleasing = releasingTest(decision)
+    const isPublishing = publishingTest(decision)
     return (await findWaiting(decision, this.#parts, wanted)).map((message, i) => ({
       message,
-      round: message === undefined && isReleasing(wanted[i]!) ? decision.state.round : undefined,
+      round: message === undefined && isPublishing(wanted[i]!) ? decision.state.round : undefined,
     }))
   }
 
@@ -219,7 +219,7 @@ export class DelayedRequests {
       signal,
     )
     if (page.next !== undefined) return page
-    const sent = this.#log.releases.awaitSent(round)
+    const sent = this.#log.roundWaits.awaitSent(round)
     await (isDryRun === true ? sent : afterChange(sent))
     return page
   }

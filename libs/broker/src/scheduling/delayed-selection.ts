@@ -51,7 +51,7 @@ export async function selectDelayed(
   return { ...position, selected: await searchInTurns(owned, search) }
 }
 
-/** The decision holds the index's lock. A `Task` could wait much longer than a turn, and with it the release of due messages. */
+/** The decision holds the index's lock. A `Task` could wait much longer than a turn, and so would the due messages. */
 async function searchInTurns(
   messages: readonly IndexedMessage[],
   search: SearchMatcher,
@@ -112,7 +112,7 @@ async function olderPage(
     const last: IndexedMessage | undefined = lastOfFullPage(all, PAGE_MESSAGES_MAX)
     next = last && [last.dueAt, last.sequence + 1]
     const page = all.filter((message) => firstSequenceOf(message) < sequenceEnd)
-    if (page.length > 0 || decision.delaysRelease) return { page, next }
+    if (page.length > 0 || decision.delaysRound) return { page, next }
   }
   return { page: [], next }
 }

@@ -70,9 +70,9 @@ export class DoubtedDelays {
   /** Corrects one page. The newest round must have been sent. */
   async correct(decision: Decision, now: number): Promise<void> {
     const page = this.#firstPage()
-    const released = new Set(decision.state.round?.keys.map(([, sequence]) => sequence))
+    const publishing = new Set(decision.state.round?.keys.map(([, sequence]) => sequence))
     const wrong = page.filter(
-      ({ key, startedAt }) => startedAt > now + CLOCK_TOLERANCE_MS && !released.has(key[1]),
+      ({ key, startedAt }) => startedAt > now + CLOCK_TOLERANCE_MS && !publishing.has(key[1]),
     )
     const bySequence = new Map(wrong.map((delay) => [delay.key[1], delay]))
     const keys = wrong.map(({ key }) => key)

@@ -48,14 +48,14 @@ export class GroupCancellations {
   }
 
   /** Changes the tracked messages as the index has changed its rows. */
-  noteApplied({ releasing, removedNames, released, added }: ScheduleChanges): void {
+  noteApplied({ publishing, removedNames, published, added }: ScheduleChanges): void {
     if (this.#count > 0) {
-      for (const [, sequence] of releasing) {
+      for (const [, sequence] of publishing) {
         const message = this.#remove(sequence)
         if (message !== undefined) this.#add({ ...message, name: undefined })
       }
       for (const name of removedNames) this.#remove(this.#sequencesByName.get(name) ?? -1)
-      for (const [, sequence] of released) this.#remove(sequence)
+      for (const [, sequence] of published) this.#remove(sequence)
     }
     for (const { dueAt, sequence, name, details } of added.values())
       if (details.cancelledFor !== undefined && !this.#bySequence.has(sequence))
@@ -66,18 +66,18 @@ export class GroupCancellations {
     return this.#bySequence.get(sequence)?.cancelledFor
   }
 
-  /** Visits a group's cancelled jobs whose release has not begun, in no order, and returns their number. */
+  /** Visits a group's cancelled jobs that are not in a round yet, in no order, and returns their number. */
   forEachWaiting(
     { round }: ScheduleIndexState,
     lineage: readonly number[] | undefined,
     visit?: (cancellation: GroupCancellation) => void,
   ): number {
     if (lineage === undefined || this.#count === 0) return 0
-    const releasing = new Set(round?.keys.map(([, sequence]) => sequence))
+    const publishing = new Set(round?.keys.map(([, sequence]) => sequence))
     let count = 0
     for (const { dueAt, sequence, cancelledFor } of this.#bySequence.values()) {
       const at = cancelledAtFor(cancelledFor, lineage)
-      if (at === undefined || releasing.has(sequence)) continue
+      if (at === undefined || publishing.has(sequence)) continue
       count++
       visit?.({ key: [dueAt, sequence], rank: [CANCELLED_TO - at, sequence], at })
     }

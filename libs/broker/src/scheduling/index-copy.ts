@@ -54,12 +54,12 @@ async function readEntries(
   from: ScheduledKey | undefined,
 ): Promise<Omit<Page, 'batches'> & { readonly entries: readonly ScheduleEntry[] }> {
   const { round, indexedTo, leaderEpoch } = state
-  const releasing =
+  const publishing =
     from === undefined && round !== undefined ? await messages.withKeys(state, round.keys) : []
   const until = Number.MAX_SAFE_INTEGER
   const waiting = await messages.waiting(state, { from: from ?? [0, 0], until, countMax: PAGE_MESSAGES_MAX })
   const entries: ScheduleEntry[] = round === undefined ? [] : [{ kind: 'round', round }]
-  for (const message of [...releasing, ...waiting])
+  for (const message of [...publishing, ...waiting])
     entries.push({ kind: 'add', message, sequence: message.sequence })
   const last = waiting.at(-1)
   const next: ScheduledKey | undefined = last && [last.dueAt, last.sequence + 1]
@@ -112,7 +112,7 @@ async function storePages(
   for (let page: Page | undefined = first; ; page = (await read(page.next)).page) {
     const changes = new ScheduleChanges(undefined)
     for (const batch of page?.batches ?? []) {
-      // No release waits for the lock meanwhile, because the index that it needs is missing.
+      // No round waits for the lock meanwhile, because the index that it needs is missing.
       if (task.isDue()) await task.yield()
       const record = decodeRecords(Buffer.from(batch, 'base64'))[0]!
       const entry = scheduleEntryOf(record)

@@ -4,17 +4,17 @@ import type { Clock } from '@sluice/foundation'
 /** The bounds of one kind of request, such as lookups or moves. */
 export const REQUEST_QUEUE = { countMax: 10_000, bytesMax: 64 * 1024 * 1024 } as const
 
-/** The release of due messages goes before every request. */
-export type LockPriority = 'release' | 'request'
+/** Who waits for the lock. A round, which publishes due messages, goes before every request. */
+export type LockPriority = 'round' | 'request'
 
 /**
- * Runs the users of a schedule index one at a time. Requests cannot starve, because a release does not hold the lock while it sends
- * its round. Most queue in a `DecisionBatcher`, so only a few wait here.
+ * Runs the users of a schedule index one at a time. Requests cannot starve, because a round does not hold the lock while it sends
+ * its messages. Most queue in a `DecisionBatcher`, so only a few wait here.
  */
 export class IndexLock {
   readonly #clock: Pick<Clock, 'monotonic'>
   readonly #waiting: Record<LockPriority, { readonly sinceMs: number; start(): void }[]> = {
-    release: [],
+    round: [],
     request: [],
   }
   #isHeld = false
@@ -23,9 +23,9 @@ export class IndexLock {
     this.#clock = clock
   }
 
-  /** How long a release has been waiting for the lock. */
-  get releaseWaitMs(): number {
-    const [first] = this.#waiting.release
+  /** How long a round has been waiting for the lock. */
+  get roundWaitMs(): number {
+    const [first] = this.#waiting.round
     return first === undefined ? 0 : this.#clock.monotonic() - first.sinceMs
   }
 
@@ -44,7 +44,7 @@ export class IndexLock {
   }
 
   #startNext(): void {
-    const next = this.#waiting.release.shift() ?? this.#waiting.request.shift()
+    const next = this.#waiting.round.shift() ?? this.#waiting.request.shift()
     this.#isHeld = next !== undefined
     next?.start()
   }

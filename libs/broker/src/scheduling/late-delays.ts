@@ -18,7 +18,7 @@ const PAGE_KEYS_MAX = 1000
 
 /**
  * Frees the dedup keys of delayed unique jobs that cannot start before their deadlines. Such a job stays in the schedule
- * log under another name, so that a successor does not replace it, and is released without its key.
+ * log under another name, so that a successor does not replace it, and is published without its key.
  */
 export class LateDelays {
   readonly #replica: PartitionReplica
@@ -34,7 +34,7 @@ export class LateDelays {
   }
 
   /**
-   * Frees those of the keys whose jobs are late. Returns true if any key is free now, or is being released.
+   * Frees those of the keys whose jobs are late. Returns true if any key is free now, or is being published.
    * @throws BrokerError NOT_LEADER, OVERLOADED
    */
   async free(hashes: readonly string[]): Promise<boolean> {
@@ -59,14 +59,14 @@ export class LateDelays {
     const { heldKeys, info } = this.#replica
     const nameOf = (hash: string): string => scheduledName('keyed', hash)
     const named = await messages.named(decision.state, hashes.slice(0, PAGE_KEYS_MAX).map(nameOf))
-    const releasing = new Set(decision.state.round?.keys.map(([, sequence]) => sequence))
+    const publishing = new Set(decision.state.round?.keys.map(([, sequence]) => sequence))
     const entries: ScheduleEntry[] = []
     const freed: string[] = []
     let hasLeft = false
     for (const hash of hashes.splice(0, named.size)) {
       const message = named.get(nameOf(hash))
       const row = heldKeys.get(hash)
-      if (message === undefined || row?.offset !== message.sequence || releasing.has(message.sequence)) {
+      if (message === undefined || row?.offset !== message.sequence || publishing.has(message.sequence)) {
         hasLeft = true
         continue
       }

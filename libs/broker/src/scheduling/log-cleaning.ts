@@ -23,8 +23,8 @@ interface Log {
 
 /**
  * Deletes the oldest page of a schedule log, after copying the messages in it that still wait to the end of the log. A
- * message that waits for a year thus keeps no other entry alive. The copying runs beside the releases. Only the deletion
- * is a step of the release loop, because the messages of an unsent round are not copied.
+ * message that waits for a year thus keeps no other entry alive. The copying runs beside the rounds. Only the deletion
+ * is a step of the scheduler's loop, because the messages of an unsent round are not copied.
  */
 export class LogCleaning {
   readonly #log: Log
@@ -129,10 +129,10 @@ export class LogCleaning {
 
   async #copy(decision: ScheduleDecision, keys: readonly ScheduledKey[]): Promise<void> {
     const { state } = decision
-    const released = new Set(state.round?.keys.map(([, sequence]) => sequence))
+    const publishing = new Set(state.round?.keys.map(([, sequence]) => sequence))
     const found = await this.#parts.messages.withKeys(state, keys)
     const copies = decision
-      .withoutReplaced(found.filter(({ sequence }) => !released.has(sequence)))
+      .withoutReplaced(found.filter(({ sequence }) => !publishing.has(sequence)))
       .map((message): ScheduleEntry => ({ kind: 'add', message, sequence: message.sequence }))
     if (copies.length > 0) await decision.appendAs('compaction', copies)
   }

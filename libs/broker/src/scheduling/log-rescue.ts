@@ -23,7 +23,7 @@ interface Log {
 
 /**
  * Makes a schedule log with lost entries agree with its index, which has the last copy of their effects. Otherwise a
- * restore or a rebuilt index would lack their messages, and bring back those that they had cancelled or released.
+ * restore or a rebuilt index would lack their messages, and bring back those that they had cancelled or published.
  */
 export class LogRescue {
   readonly #log: Log

@@ -32,8 +32,8 @@ export async function missedMoves(
         found.set(job.sequence, job)
       offset = lastOffset + 1
     }
-    if (decision.delaysRelease) break
-    // The page may have come from memory. A `Task` could wait much longer, and with it the release.
+    if (decision.delaysRound) break
+    // The page may have come from memory. A `Task` could wait much longer, and so would the due messages.
     await nextTurn()
   }
   for (const [, sequence] of state.round?.keys ?? []) found.delete(sequence)

@@ -8,7 +8,7 @@ import {
   keyHashOfName,
   type KeylessTicket,
   logTicketHash,
-  type ReleaseRound,
+  type PublishRound,
   type ScheduledKey,
   type ScheduledMessage,
   type ScheduleEntry,
@@ -31,7 +31,7 @@ import type { LockPriority } from './index-lock.js'
 
 export type RunDecision = <T>(decide: (decision: ScheduleDecision) => Promise<T>) => Promise<T>
 
-const RELEASE_WAIT_MS_MAX = 100
+const ROUND_WAIT_MS_MAX = 100
 
 type MovedKey = Omit<DedupEntry, 'id' | 'at' | 'count'>
 
@@ -75,8 +75,8 @@ export class ScheduleDecision {
   }
 
   /** True if a decision that reads several pages should end after the current page. */
-  get delaysRelease(): boolean {
-    return this.#index.releaseWaitMs >= RELEASE_WAIT_MS_MAX
+  get delaysRound(): boolean {
+    return this.#index.roundWaitMs >= ROUND_WAIT_MS_MAX
   }
 
   /**
@@ -131,8 +131,8 @@ export class ScheduleDecision {
   nextRound(
     keys: readonly ScheduledKey[],
     at: number,
-    { names, hasReceipts }: Pick<ReleaseRound, 'names' | 'hasReceipts'> = {},
-  ): ReleaseRound {
+    { names, hasReceipts }: Pick<PublishRound, 'names' | 'hasReceipts'> = {},
+  ): PublishRound {
     // Following the clock keeps positions rising even if a forced recovery has lost the log's last rounds.
     const position = Math.max((this.state.round?.position ?? 0) + 1, at)
     const round = { position, token: randomId(8), at, keys, names, ...(hasReceipts && { hasReceipts }) }
@@ -203,7 +203,7 @@ export class ScheduleDecision {
   }
 
   #freedBy(entries: readonly ScheduleEntry[], freed: readonly string[]): FreedKeys {
-    const released = entries.flatMap((entry) => {
+    const published = entries.flatMap((entry) => {
       if (entry.kind !== 'round') return []
       const repeated = new Set(keyHashesOf(entry.round))
       return keyHashesOf(this.state.round).filter((hash) => !repeated.has(hash))
@@ -211,7 +211,7 @@ export class ScheduleDecision {
     const cancelled = entries.flatMap((entry) =>
       entry.kind === 'cancel' ? (keyHashOfName(entry.name) ?? []) : [],
     )
-    return { released: [...released, ...freed], cancelled }
+    return { released: [...published, ...freed], cancelled }
   }
 }
 
@@ -225,6 +225,6 @@ function cancellationTickets(entry: ScheduleEntry, index: number): readonly Keyl
 }
 
 /** Returns the hashes of the dedup keys that the schedule log holds until the round is complete. */
-export function keyHashesOf(round: ReleaseRound | undefined): readonly string[] {
+export function keyHashesOf(round: PublishRound | undefined): readonly string[] {
   return Object.values(round?.names ?? {}).flatMap((name) => keyHashOfName(name) ?? [])
 }

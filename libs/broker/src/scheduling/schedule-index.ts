@@ -38,7 +38,7 @@ export class ScheduleIndex {
   /** The replica's `restoreCount` when the index was last compared with the log. */
   #restoreCount = 0
   /**
-   * No waiting message has a lower key. Searches start here, so they skip the index entries of released messages that
+   * No waiting message has a lower key. Searches start here, so they skip the index entries of published messages that
    * PostgreSQL has not vacuumed yet.
    */
   #floor = FIRST_KEY
@@ -66,8 +66,8 @@ export class ScheduleIndex {
     return this.lag === 0 && this.#restoreCount === this.#replica.restoreCount ? this.#state : undefined
   }
 
-  get releaseWaitMs(): number {
-    return this.#lock.releaseWaitMs
+  get roundWaitMs(): number {
+    return this.#lock.roundWaitMs
   }
 
   /** The number of committed entries that are not indexed yet. Before the index is loaded, it is 0. */
@@ -75,7 +75,7 @@ export class ScheduleIndex {
     return this.#replica.nextOffset - (this.#state?.indexedTo ?? this.#replica.nextOffset)
   }
 
-  /** The number of indexed messages whose release has not begun. */
+  /** The number of indexed messages that are not in a round yet. */
   get waitingCount(): number {
     return Math.max(
       (this.#state?.messageCount ?? 0) - (this.#state?.round?.keys.length ?? 0) - this.cancelled.count,
@@ -88,7 +88,7 @@ export class ScheduleIndex {
     return this.#movesEnd
   }
 
-  /** No indexed message whose release has not begun is due before this time. */
+  /** No indexed message that is not in a round yet is due before this time. */
   get earliestDueAt(): number {
     return this.#floor[0]
   }
@@ -188,7 +188,7 @@ export class ScheduleIndex {
       const records = decodeRecords(bytes)
       const isFromSource = sourcePositionOf(bytes) !== undefined
       for (const [i, record] of records.entries()) {
-        // Releases wait for this lock, so a large batch is not indexed as a task.
+        // Rounds wait for this lock, so a large batch is not indexed as a task.
         if (records.length > PAGE.messagesMax && i % RECORDS_PER_TURN === 0) await nextTurn()
         const entry = scheduleEntryOf(record)
         if (entry.kind === 'cancel' && isFromSource) changes.withdraw(entry.name)

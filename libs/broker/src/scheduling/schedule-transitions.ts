@@ -9,7 +9,7 @@ import {
 
 /** A clock that is set back by less repeats no tick. A larger step is a correction, as in cron. */
 export const CORRECTION_MS_MIN = 3 * 3_600_000
-/** A tick counts as missed if it is released at least this many milliseconds late. */
+/** A tick counts as missed if it is published at least this many milliseconds late. */
 const MISSED_AFTER_MS = 60_000
 
 /**

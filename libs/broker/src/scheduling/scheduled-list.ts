@@ -1,5 +1,5 @@
 import type { ScheduledPage, ScheduledQuery } from '@sluice/contracts'
-import { CANCELLED_FROM, lastOfFullPage, type ReleaseRound, type ScheduledKey } from '@sluice/domain'
+import { CANCELLED_FROM, lastOfFullPage, type PublishRound, type ScheduledKey } from '@sluice/domain'
 import { type IndexedMessage, scheduledKeyOf } from '@sluice/partition'
 import { cancelledRecordOf } from './cancelled-delays.js'
 import type { GroupCancellation } from './group-cancellations.js'
@@ -15,7 +15,7 @@ type View = Pick<ScheduleDecision, 'state' | 'groupCancellations'>
 
 interface Log {
   readonly index: Pick<ScheduleIndex, 'waitingCount' | 'cancelled'>
-  isUnsent(round: ReleaseRound | undefined): boolean
+  isUnsent(round: PublishRound | undefined): boolean
 }
 
 export async function listScheduled(

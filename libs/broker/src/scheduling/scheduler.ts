@@ -3,7 +3,7 @@ import {
   BrokerError,
   decodeRecords,
   hasFeature,
-  type ReleaseRound,
+  type PublishRound,
   scheduledBytes,
   type ScheduledMessage,
   scheduledName,
@@ -18,8 +18,8 @@ import type { PartitionLeader, PartitionReplica } from '../replica/partition-rep
 import { DelayedRequests } from './delayed-requests.js'
 import { LateDelays } from './late-delays.js'
 import { LogCleaning } from './log-cleaning.js'
-import { beginRound, type OpenRound, sendRound } from './release-round.js'
-import { RELEASE_WAIT_MS, ReleaseWaits } from './release-waits.js'
+import { beginRound, type OpenRound, sendRound } from './publish-round.js'
+import { ROUND_WAIT_MS, RoundWaits } from './round-waits.js'
 import { commitEdits, type EditResult, type ScheduleEdit } from './schedule-edits.js'
 import { ScheduleIndex } from './schedule-index.js'
 import { CORRECTION_MS_MIN } from './schedule-transitions.js'
@@ -35,20 +35,20 @@ const ROUND_GAP_MS = 20
 /** A sent round is declared complete by the next one. If nothing is due within this time, an empty round does that. */
 const IDLE_MS = 1000
 const RETRY_MS = 250
-/** Producers wait while this many entries are not indexed, because an unindexed message cannot be released on time. */
+/** Producers wait while this many entries are not indexed, because an unindexed message cannot be published on time. */
 const INDEX_LAG_MAX = 10_000
 const INDEX_WAIT_MS = 2000
 
 /**
  * Runs one replica of a schedule log. Every replica keeps an index by due time, so that any can take over at once. The
- * leader also releases the messages that are due, in rounds: it logs a round, sends the round's messages to the topic,
+ * leader also publishes the messages that are due, in rounds: it logs a round, sends the round's messages to the topic,
  * and then logs the next round.
  */
 export class Scheduler {
   readonly replica: PartitionReplica
   readonly index: ScheduleIndex
   readonly lateDelays: LateDelays
-  readonly releases: ReleaseWaits
+  readonly roundWaits: RoundWaits
   readonly delayed: DelayedRequests
   readonly #parts: SchedulingParts
   readonly #cleaning: LogCleaning
@@ -83,13 +83,13 @@ export class Scheduler {
     this.replica = replica
     this.index = new ScheduleIndex(replica, parts)
     this.lateDelays = new LateDelays(replica, parts, (decide) => this.#decide(decide))
-    this.releases = new ReleaseWaits(this, parts.clock)
+    this.roundWaits = new RoundWaits(this, parts.clock)
     this.delayed = new DelayedRequests(this, parts)
     this.#cleaning = new LogCleaning(this, parts)
     this.#parts = parts
   }
 
-  /** How long the oldest due message has been waiting for its release, in milliseconds. */
+  /** How long the oldest due message has been waiting to be published, in milliseconds. */
   get latenessMs(): number {
     const { earliestDueAt } = this.index
     // The time is 0 until the leader has searched the index.
@@ -154,7 +154,7 @@ export class Scheduler {
    * finished, so the schedule log cannot speak for it.
    * @throws BrokerError NOT_LEADER, OVERLOADED
    */
-  async awaitRelease(hashes: readonly string[]): Promise<void> {
+  async awaitPublished(hashes: readonly string[]): Promise<void> {
     const { replica } = this
     const { clock } = this.#parts
     const rows = hashes.flatMap((hash) => replica.heldKeys.get(hash) ?? [])
@@ -162,7 +162,7 @@ export class Scheduler {
     const leader = replica.leader()
     const { round } = this.index.currentState ?? (await this.#indexedState.ask())
     const inFlight = new Set(keyHashesOf(round))
-    const deadline = clock.monotonic() + RELEASE_WAIT_MS
+    const deadline = clock.monotonic() + ROUND_WAIT_MS
     while (rows.some((row) => inFlight.has(row.hash) && replica.heldKeys.get(row.hash) === row)) {
       const waitMs = Math.ceil(deadline - clock.monotonic())
       if (waitMs <= 0)
@@ -181,7 +181,7 @@ export class Scheduler {
   }
 
   /**
-   * Returns the next sequence, once every further release will carry its sequence. This broker may learn of a raised
+   * Returns the next sequence, once every job that is published from then on will carry its sequence. This broker may learn of a raised
    * feature level later than the read manager that begins a bulk operation.
    * @throws BrokerError NOT_LEADER, OVERLOADED
    */
@@ -195,7 +195,7 @@ export class Scheduler {
         { component: 'broker', outcome: 'no' },
       )
     const { round: indexed } = await this.#indexedState.ask()
-    await this.releases.awaitSent(indexed)
+    await this.roundWaits.awaitSent(indexed)
     if (indexed?.hasSequences === true) return replica.nextOffset
     await this.#decide(async (decision) => {
       const { round } = decision.state
@@ -223,7 +223,7 @@ export class Scheduler {
   }
 
   /** True if the round has messages that may not be in the topic yet. */
-  isUnsent(round: ReleaseRound | undefined): boolean {
+  isUnsent(round: PublishRound | undefined): boolean {
     return round !== undefined && round.keys.length > 0 && round.token !== this.#sentToken
   }
 
@@ -251,7 +251,7 @@ export class Scheduler {
     while (edits.length > 0) {
       const results = await this.#decide(
         (decision) => commitEdits(decision, this.#parts, edits, () => undefined),
-        'release',
+        'round',
       )
       edits.splice(0, results.length)
     }
@@ -313,24 +313,24 @@ export class Scheduler {
     const { clock } = this.#parts
     let isFull: boolean
     try {
-      isFull = await this.#release()
+      isFull = await this.#publishDue()
     } finally {
       if (cancelled.needsUpkeep)
         await this.#decide(
           (decision) => cancelled.keepUp(decision, topicOfScheduleLog(this.replica.info.topic)!),
-          'release',
+          'round',
         )
     }
     const now = expiryTime(clock)
     if (now !== undefined && this.#cleaning.dueAt <= now)
       await this.#decide(async (decision) => {
         if (!this.isUnsent(decision.state.round)) await this.#cleaning.step(decision, now)
-      }, 'release')
+      }, 'round')
     return isFull
   }
 
-  async #release(): Promise<boolean> {
-    const open = await this.#decide((decision) => this.#nextRound(decision), 'release')
+  async #publishDue(): Promise<boolean> {
+    const open = await this.#decide((decision) => this.#nextRound(decision), 'round')
     if (open?.endsSchedule === true) this.#countedIn = undefined
     if (open === undefined || open.messages.length === 0) return false
     this.#sendingSince = open.messages[0]!.dueAt
@@ -338,7 +338,7 @@ export class Scheduler {
       await this.#recordRuns(await sendRound(this.#parts, this.replica.info, open))
     } catch (error) {
       if (!(error instanceof BrokerError) || error.code !== 'SOURCE_BEHIND') throw error
-      await this.#decide((decision) => this.#repeatRound(decision, open), 'release')
+      await this.#decide((decision) => this.#repeatRound(decision, open), 'round')
       throw error
     }
     this.#sentToken = open.round.token

@@ -113,7 +113,7 @@ export class Schedulers {
     await indexes.deleteObsolete(signal)
   }
 
-  /** The topics whose due messages are waiting for this broker to release them. */
+  /** The topics whose due messages are waiting for this broker to publish them. */
   get late(): NonNullable<BrokerStats['lateSchedules']> {
     return [...this.#schedulers.values()].flatMap(({ replica, latenessMs }) =>
       replica.isLeading && latenessMs > 0

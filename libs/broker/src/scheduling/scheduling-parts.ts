@@ -17,7 +17,7 @@ export interface SchedulingParts {
     brokerId: number,
     call: RpcRequest<'SCHEDULE_INDEX_READ'>,
   ) => Promise<RpcResponse<'SCHEDULE_INDEX_READ'>>
-  /** Sends released messages to the leaders of their partitions. */
+  /** Sends due messages to the leaders of their partitions. */
   readonly client: Pick<PartitionClient, 'produce' | 'read'>
   readonly metadata: () => MetadataState
   readonly waitingMax: number

@@ -5,7 +5,7 @@ import { asBuffer } from '@sluice/foundation'
 import { type PartitionInfo, topicRulesOf } from '@sluice/metadata'
 import type { SchedulingParts } from './scheduling-parts.js'
 
-/** The schedule of each tick in a release round. */
+/** The schedule of each tick in a round. */
 type Ticks = ReadonlyMap<SourceRecord, Omit<RecordRunCall, 'run'>>
 
 type SentBatch = Awaited<ReturnType<typeof sendSourceBatch<SourceRecord>>>
@@ -43,7 +43,7 @@ export async function runsOf(
   })
 }
 
-/** A batch that is deleted or unreadable must not stop the releases, so its schedules keep their previous run. */
+/** A batch that is deleted or unreadable must not stop the rounds, so its schedules keep their previous run. */
 async function readBack(
   client: SchedulingParts['client'],
   { groupId }: PartitionInfo,

@@ -116,7 +116,7 @@ const add = (...messages: ScheduledMessage[]) =>
     }),
   )
 const textOf = ({ value }: { value: Uint8Array | null }) => Buffer.from(value!).toString()
-const released = () => [1, 2].flatMap((number) => cluster.partition('A', number).records().map(textOf))
+const published = () => [1, 2].flatMap((number) => cluster.partition('A', number).records().map(textOf))
 const waiting = async () =>
   (await scheduler.delayed.list({ kind: 'waiting', from: [0, 0], countMax: 1000 })).messages.map(textOf)
 const cancel = (name: string, requestId = randomBytes(16).toString('hex')) =>
@@ -162,7 +162,7 @@ test('a leader that has not learned of level 8 still marks the jobs that a bulk 
   jest.spyOn(log.replica, 'featureLevel', 'get').mockReturnValue(7)
   await failOver({ losesIndex: true })
   now += HOUR_MS
-  await until(() => expect(released()).toEqual(['a']))
+  await until(() => expect(published()).toEqual(['a']))
   expect(wasDelayedBefore(cluster.partition('A', 1).records()[0]!, end)).toBe(true)
 })
 
@@ -186,7 +186,7 @@ test("a copy of another replica's index has all its pages, its open round and la
   const copy = (await parts.indexes.load(log.replica.info.groupId))!
   expect(copy).toMatchObject({ indexedTo: 1003, messageCount: 1002, round })
   now += 2
-  await until(() => expect(released()).toEqual(['due', ...Array<string>(1000).fill('old'), 'new']))
+  await until(() => expect(published()).toEqual(['due', ...Array<string>(1000).fill('old'), 'new']))
   expect(scheduler.index.state!.id).toBe(copy.id)
 })
 
@@ -198,7 +198,7 @@ test('messages are released by due time, then in publishing order, and not a mil
     messageOf('late', now + 21),
   )
   now += 20
-  await until(() => expect(released()).toEqual(['a', 'b', 'c']))
+  await until(() => expect(published()).toEqual(['a', 'b', 'c']))
   expect(await waiting()).toEqual(['late'])
   expect(cluster.partition('A').records()[0]!.timestamp).toBe(now)
 })
@@ -209,14 +209,14 @@ test.each([false, true])(
     let sendCount = 0
     onSend = (send) => (sendCount++ === 0 ? send() : Promise.reject(new BrokerError('NO_QUORUM', 'down')))
     await add(messageOf('one', now, 'd1'), messageOf('two', now, 'd2', { partition: 2 }))
-    await until(() => expect(released()).toEqual(['one']))
+    await until(() => expect(published()).toEqual(['one']))
     now += 5000
     expect(scheduler.latenessMs).toBe(5000)
     expect(await cancel('d2')).toBe(false)
     await add(messageOf('two again', now + HOUR_MS, 'd2'))
     await failOver({ losesIndex })
     onSend = (send) => send()
-    await until(() => expect(released()).toEqual(['one', 'two']))
+    await until(() => expect(published()).toEqual(['one', 'two']))
     expect(await waiting()).toEqual(['two again'])
     expect(receiptIdOf(cluster.partition('A', 2).records()[0]!)).toBe(`ticket:1.${now - 5000}:2`)
   },
@@ -234,7 +234,7 @@ test('a round that began at level 8 has no receipt ids, because it lacks the sch
   level.mockRestore()
   await failOver()
   onSend = (send) => send()
-  await until(() => expect(released()).toEqual(['one']))
+  await until(() => expect(published()).toEqual(['one']))
   expect(receiptIdOf(cluster.partition('A', 1).records()[0]!)).toBeUndefined()
 })
 
@@ -251,8 +251,8 @@ test('a new leader releases a keyed message even if the topic has its key, and o
   expect([await cancel(`k${keyHash}`), log.replica.heldKeys.size]).toEqual([false, 1])
   await failOver({ losesIndex: true })
   onSend = (send) => send()
-  await until(() => scheduler.awaitRelease([keyHash]))
-  expect([released(), log.replica.heldKeys.size]).toEqual([['rival', 'job'], 0])
+  await until(() => scheduler.awaitPublished([keyHash]))
+  expect([published(), log.replica.heldKeys.size]).toEqual([['rival', 'job'], 0])
   expect(topic.replica.leader().holds.holderOf(keyHash)).toMatchObject({ baseOffset: 1 })
 })
 
@@ -263,15 +263,15 @@ test('ticks keep their schedule id through a failover, and are skipped while the
   await until(() => expect(scheduler.index.state?.round?.keys).toHaveLength(1))
   await failOver()
   onSend = (send) => send()
-  await until(() => expect(released()).toEqual(['tick']))
+  await until(() => expect(published()).toEqual(['tick']))
   const topic = cluster.partition('A')
   expect(textOf(topic.records()[0]!.headers.find(({ key }) => key === 'schedule-id')!)).toBe('sync')
   await add(messageOf('other', now + HOUR_MS))
   now += HOUR_MS
-  await until(() => expect(released()).toEqual(['tick', 'other']))
+  await until(() => expect(published()).toEqual(['tick', 'other']))
   await topic.trim(2)
   now += HOUR_MS
-  await until(() => expect(released()).toEqual(['tick']))
+  await until(() => expect(published()).toEqual(['tick']))
 })
 
 test('a message that replaces a due one while the leader reads its index wins', async () => {
@@ -282,7 +282,7 @@ test('a message that replaces a due one while the leader reads its index wins', 
     return due
   })
   await add(messageOf('old', now, 'dx'), messageOf('other', now))
-  await until(() => expect(released()).toEqual(['other']))
+  await until(() => expect(published()).toEqual(['other']))
   expect(await waiting()).toEqual(['new'])
 })
 
@@ -301,7 +301,7 @@ test('an index that the database has rolled back or lost is built again', async 
   expect(await waiting()).toEqual(['b'])
   await database.db.deleteFrom('schedule_indexes').execute()
   now += 1
-  await until(() => expect(released()).toEqual(['b']))
+  await until(() => expect(published()).toEqual(['b']))
 })
 
 test('an index of another history of the log is not used', async () => {
@@ -331,7 +331,7 @@ test('a topic that is ahead of the log, as after a forced recovery, still receiv
   await add(messageOf('a', now))
   await until(() => {
     now += 100
-    expect(released()).toEqual(['lost', 'a'])
+    expect(published()).toEqual(['lost', 'a'])
   })
 })
 
@@ -347,7 +347,7 @@ test('delays that were counted from a wrong time move back once, also if the ind
   expect(await waiting()).toEqual(['a', 'b'])
   await failOver({ losesIndex: true })
   now += HOUR_MS
-  await until(() => expect(released()).toEqual(['a', 'b']))
+  await until(() => expect(published()).toEqual(['a', 'b']))
   expect(await waiting()).toEqual([])
 })
 
@@ -356,9 +356,9 @@ test('a leader with a wrong clock releases nothing', async () => {
   await add(messageOf('a', now))
   await until(() => expect(scheduler.index.waitingCount).toBe(1))
   await failOver()
-  expect([released(), log.end]).toEqual([[], 1])
+  expect([published(), log.end]).toEqual([[], 1])
   isClockWrong = false
-  await until(() => expect(released()).toEqual(['a']))
+  await until(() => expect(published()).toEqual(['a']))
 })
 
 test('a schedule resumes after a clock that was 30 days ahead is corrected, and a small step back repeats no tick', async () => {
@@ -367,7 +367,7 @@ test('a schedule resumes after a clock that was 30 days ahead is corrected, and 
     (await scheduler.delayed.list({ kind: 'recurring', after: '', countMax: 1 })).messages[0]!.dueAt
   const tickAt = async (time: number, count: number) => {
     now = time
-    await until(() => expect(released()).toHaveLength(count))
+    await until(() => expect(published()).toHaveLength(count))
   }
   const start = now - (now % HOUR_MS)
   now = start
@@ -588,7 +588,7 @@ describe('concurrent requests about delayed jobs', () => {
     scheduler.wake()
     unlock()
     expect(await moves).toEqual(jobs.map(() => ({})))
-    await until(() => expect(released()).toHaveLength(10))
+    await until(() => expect(published()).toHaveLength(10))
   })
 
   test('find no job before its release is in the topic, and wait for that without a turn', async () => {
@@ -602,7 +602,7 @@ describe('concurrent requests about delayed jobs', () => {
     scheduler.wake()
     await sending.promise
     const decisions = jest.spyOn(scheduler.index, 'upToDate')
-    const lookups = Promise.all(jobs.map(async (job) => [await dueAtOf(job), released().length]))
+    const lookups = Promise.all(jobs.map(async (job) => [await dueAtOf(job), published().length]))
     await eventually(() => expect(decisions).toHaveBeenCalled())
     await decisions.mock.results[0]!.value
     await nextTurn()
@@ -630,7 +630,7 @@ describe('concurrent requests about delayed jobs', () => {
     const unlock = holdLock()
     const accepted = Array.from({ length: 10_000 }, () => scheduler.index.upToDate(() => undefined))
     await expect(waiting()).rejects.toMatchObject({ code: 'OVERLOADED', outcome: 'no' })
-    accepted.push(scheduler.index.upToDate(() => undefined, 'release'))
+    accepted.push(scheduler.index.upToDate(() => undefined, 'round'))
     unlock()
     await Promise.all(accepted)
   })
@@ -666,14 +666,14 @@ test('while a release is stalled, a list of jobs has its messages, and a promoti
   expect(await list()).toMatchObject({ waitingCount: 1, hasUnsent: true, messages: [{ name: 'da' }] })
   onSend = (send) => send()
   expect(await promote()).toMatchObject({ promoted: 0, tally: 1 })
-  expect(released()).toEqual(['a'])
+  expect(published()).toEqual(['a'])
   expect(await list()).toEqual({ waitingCount: 0, cancelledCount: 0, messages: [] })
 })
 
 test('a release does not wait for log cleaning, which keeps the messages of an unsent round', async () => {
   await add(messageOf('later', now + 2 * HOUR_MS))
   await add(...Array.from({ length: 20 }, (_, n) => messageOf(String(n), now)))
-  await until(() => expect(released()).toHaveLength(20))
+  await until(() => expect(published()).toHaveLength(20))
   const [reading, read] = [deferred<undefined>(), deferred<undefined>()]
   const batchesAt = parts.reader.batchesAt.bind(parts.reader)
   jest.spyOn(parts.reader, 'batchesAt').mockImplementation(async (replica, offset, bounds) => {
@@ -695,19 +695,19 @@ test('a release does not wait for log cleaning, which keeps the messages of an u
   await until(() => expect(sendCount).toBeGreaterThan(2))
   expect(log.replica.logStart).toBe(0)
   onSend = (send) => send()
-  await until(() => expect([released().at(-1), log.replica.logStart > 0]).toEqual(['later', true]))
+  await until(() => expect([published().at(-1), log.replica.logStart > 0]).toEqual(['later', true]))
 })
 
 test('one message that waits for a year keeps no other entry alive', async () => {
   await add(messageOf('far', now + 8760 * HOUR_MS, 'dfar'))
   await add(...Array.from({ length: 500 }, (_, n) => messageOf(String(n), now)))
-  await until(() => expect(released()).toHaveLength(500))
+  await until(() => expect(published()).toHaveLength(500))
   expect(log.replica.logStart).toBe(0)
   log.aheadMs = HOUR_MS
   now += HOUR_MS
   await until(() => expect(log.end - log.replica.logStart).toBeLessThanOrEqual(4))
   await failOver({ losesIndex: true })
-  expect([await waiting(), released().length, await cancel('dfar')]).toEqual([['far'], 500, true])
+  expect([await waiting(), published().length, await cancel('dfar')]).toEqual([['far'], 500, true])
 })
 
 test.each([1, 2, 3])(
@@ -741,13 +741,13 @@ test.each([1, 2, 3])(
             .map(textOf),
         )
         model = model.filter(({ dueAt }) => dueAt > now)
-        await until(() => expect(released()).toEqual(expected))
+        await until(() => expect(published()).toEqual(expected))
       }
       scheduler.wake()
     }
     expect(log.replica.logStart).toBeGreaterThan(0)
     await failOver({ losesIndex: true })
-    expect([released(), await waiting()]).toEqual([
+    expect([published(), await waiting()]).toEqual([
       expected,
       model.sort((a, b) => a.dueAt - b.dueAt).map(textOf),
     ])
@@ -827,7 +827,7 @@ test('a resent round counts each tick once, and records no run for a tick that w
     throw new BrokerError('BROKER_UNREACHABLE', 'the response was lost')
   }
   await failOver()
-  await until(() => expect(released()).toEqual(['ra', 'rb']))
+  await until(() => expect(published()).toEqual(['ra', 'rb']))
   await failOver({ losesIndex: true })
   onSend = (send) => send()
   await until(async () =>

@@ -56,8 +56,8 @@ export type RecordRunCall = json.Of<typeof recordRunCall>
 const movedJob = json.optional(json.object({ ticket: json.string, label: json.string }))
 
 /**
- * Waits briefly for the release in flight, and treats its messages as waiting if it continues. Every message that the page
- * omits as released is then in the topic. Brokers before 0.9.0 ignore it.
+ * Waits briefly for the round in flight, and treats its messages as waiting if it continues. Every message that the page
+ * omits as published is then in the topic. Brokers before 0.9.0 ignore it.
  */
 const includesUnsent = json.optional(json.boolean)
 

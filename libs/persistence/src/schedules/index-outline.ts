@@ -77,18 +77,18 @@ export class IndexOutline {
 
   /** Call it before the commit: a damaged index can make a statement miss its row, or change another. */
   checkWritten(changes: ScheduleChanges, { unnamed, removed, added }: WrittenEntries): void {
-    const releasing = new Set(changes.releasing.map(([, sequence]) => sequence))
-    const released = new Set(changes.released.map(([, sequence]) => sequence))
+    const publishing = new Set(changes.publishing.map(([, sequence]) => sequence))
+    const published = new Set(changes.published.map(([, sequence]) => sequence))
     const gone = new Set(removed.map(({ sequence }) => sequence))
     const isLeft = (sequence: number): boolean => this.has(sequence) && !gone.has(sequence)
     const isCancelled = ({ name, sequence }: IndexEntry): boolean =>
-      name !== null && changes.removedNames.has(name) && !releasing.has(sequence)
+      name !== null && changes.removedNames.has(name) && !publishing.has(sequence)
     const near = this.byName.cachedNear(Array.from(changes.removedNames, (name) => [name]))
-    checkIndex(unnamed.every(({ sequence }) => releasing.has(sequence) && this.has(sequence)))
+    checkIndex(unnamed.every(({ sequence }) => publishing.has(sequence) && this.has(sequence)))
     checkIndex(
-      removed.every((one) => this.has(one.sequence) && (released.has(one.sequence) || isCancelled(one))),
+      removed.every((one) => this.has(one.sequence) && (published.has(one.sequence) || isCancelled(one))),
     )
-    checkIndex(![...released].some(isLeft) && !near.some((one) => isCancelled(one) && isLeft(one.sequence)))
+    checkIndex(![...published].some(isLeft) && !near.some((one) => isCancelled(one) && isLeft(one.sequence)))
     const newCount = [...changes.added.keys()].filter((sequence) => !isLeft(sequence)).length
     checkIndex(added.length === newCount && !added.some(({ sequence }) => isLeft(sequence)))
   }

@@ -1,4 +1,4 @@
-import type { ReleaseRound } from '@sluice/domain'
+import type { PublishRound } from '@sluice/domain'
 import { type RawBuilder, sql } from 'kysely'
 
 /** How far the index of a schedule log has been built. */
@@ -10,7 +10,7 @@ export interface ScheduleIndexState {
   readonly leaderEpoch: number
   /** The number of messages in the index, including those of `round`. */
   readonly messageCount: number
-  readonly round: ReleaseRound | undefined
+  readonly round: PublishRound | undefined
 }
 
 /** Thrown when the database no longer has the index in the expected state, for example after it crashed. */

@@ -1,4 +1,4 @@
-import type { ReleaseRound, ScheduledKey } from '@sluice/domain'
+import type { PublishRound, ScheduledKey } from '@sluice/domain'
 import { secureRandomBelow } from '@sluice/foundation'
 import type { IndexedMessage, ScheduleChanges } from '@sluice/partition'
 import { type RawBuilder, sql } from 'kysely'
@@ -29,7 +29,7 @@ export class ScheduleIndexes {
     await checkRows(this.#db, 'schedule_indexes', row ? { scopes: [row.id], where: sql`id = ${row.id}` } : {})
     if (row === undefined) return undefined
     if (row.group_id !== groupId) await reportIncomplete(this.#db, 'schedule_indexes', [row.id])
-    const round = row.round === null ? undefined : (JSON.parse(row.round) as ReleaseRound)
+    const round = row.round === null ? undefined : (JSON.parse(row.round) as PublishRound)
     return {
       id: row.id,
       indexedTo: row.indexed_to,
@@ -136,7 +136,7 @@ export function hasNameIn(id: number, names: readonly string[]): RawBuilder<bool
 async function writeChanges(
   transaction: Database,
   id: number,
-  { releasing, removedNames, released, added }: ScheduleChanges,
+  { publishing, removedNames, published, added }: ScheduleChanges,
 ): Promise<WrittenEntries> {
   const run = async <Row = IndexEntry>(count: number, statement: () => RawBuilder<unknown>): Promise<Row[]> =>
     count === 0 ? [] : ((await statement().execute(transaction)).rows as Row[])
@@ -144,10 +144,10 @@ async function writeChanges(
     sql`DELETE FROM scheduled_messages AS r WHERE ${condition} RETURNING ${ENTRY_COLUMNS}`
   // The outer query still sees the rows as they were before the update.
   const unnamed = await run<WrittenEntries['unnamed'][number]>(
-    releasing.length,
+    publishing.length,
     () => sql`
       WITH changed AS (
-        UPDATE scheduled_messages AS r SET name = NULL WHERE ${hasKeyIn(id, releasing)} AND name IS NOT NULL
+        UPDATE scheduled_messages AS r SET name = NULL WHERE ${hasKeyIn(id, publishing)} AND name IS NOT NULL
         RETURNING due_at AS due, sequence AS seq, row_hash(r) AS "newHash"
       )
       SELECT entry.*, "newHash" FROM changed, LATERAL (
@@ -157,7 +157,7 @@ async function writeChanges(
   )
   const removed = [
     ...(await run(removedNames.size, () => remove(hasNameIn(id, [...removedNames])))),
-    ...(await run(released.length, () => remove(hasKeyIn(id, released)))),
+    ...(await run(published.length, () => remove(hasKeyIn(id, published)))),
   ]
   return { unnamed, removed, added: await run(added.size, () => insertion(id, [...added.values()])) }
 }

@@ -50,7 +50,7 @@ export class ScheduledMessages {
     this.#outlines = outlines
   }
 
-  /** Returns a page of the messages whose release has not begun, from the key `from` up to the due time `until`. */
+  /** Returns a page of the messages that are not in a round yet, from the key `from` up to the due time `until`. */
   waiting(
     state: ScheduleIndexState,
     {
@@ -59,16 +59,16 @@ export class ScheduledMessages {
       countMax,
     }: { readonly from: ScheduledKey; readonly until: number; readonly countMax: number },
   ): Promise<readonly IndexedMessage[]> {
-    const releasing = releasingOf(state)
+    const publishing = publishingOf(state)
     const condition = sql`index_id = ${state.id} AND (due_at, sequence) >= (${from[0]}, ${from[1]})
-      AND due_at <= ${until} AND sequence <> ALL(${int8Array([...releasing])}::bigint[])`
+      AND due_at <= ${until} AND sequence <> ALL(${int8Array([...publishing])}::bigint[])`
     return this.#outlines.use(state, async ({ byDueTime }) => {
       const found = await this.#read(state, page(condition, BY_DUE_TIME, countMax), BY_DUE_TIME)
       const entries = await byDueTime.entries(
         from,
         [until, Infinity],
         countToCheck(found, countMax),
-        ({ sequence }) => !releasing.has(sequence),
+        ({ sequence }) => !publishing.has(sequence),
       )
       return checked(found, entries)
     })
@@ -159,8 +159,8 @@ export class ScheduledMessages {
     const order = sql`array_position(${textArray(names)}::text[], name)`
     return this.#outlines.use(state, async (outline) => {
       const found = await this.#read(state, page(hasNameIn(state.id, names), order, names.length), order)
-      const releasing = releasingOf(state)
-      checkIndex(found.every(({ sequence }) => outline.has(sequence) && !releasing.has(sequence)))
+      const publishing = publishingOf(state)
+      checkIndex(found.every(({ sequence }) => outline.has(sequence) && !publishing.has(sequence)))
       const messages = byNames(names, found)
       await outline.byName.checkAbsent([...messages].flatMap(([name, message]) => (message ? [] : [[name]])))
       return messages
@@ -232,7 +232,7 @@ function cancelledForOf(times: string): CancelledFor {
   return Object.fromEntries(Array.from(times.matchAll(/"(\d+)":(\d+)/g), ([, id, at]) => [id!, Number(at)]))
 }
 
-function releasingOf({ round }: ScheduleIndexState): ReadonlySet<number> {
+function publishingOf({ round }: ScheduleIndexState): ReadonlySet<number> {
   return new Set(round?.keys.map(([, sequence]) => sequence))
 }
 

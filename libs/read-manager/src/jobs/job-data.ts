@@ -5,7 +5,7 @@ import {
   FilterMatcher,
   isWholeRecord,
   type RecordData,
-  releasedRecord,
+  dueRecord,
   scheduledKeyOfTicket,
   ticketOf,
 } from '@sluice/domain'
@@ -87,7 +87,7 @@ function mayBeInOutbox({ ticket }: KeyedJobId): boolean {
 }
 
 function delayedData(message: ScheduledPage['messages'][number]): RecordData {
-  return releasedRecord(message, { now: message.dueAt, idOf: () => undefined })
+  return dueRecord(message, { now: message.dueAt, idOf: () => undefined })
 }
 
 async function cancelledData(

@@ -5,7 +5,7 @@ import {
   encodeRecordBatch,
   hasFeature,
   parsePartitionName,
-  releasedRecord,
+  dueRecord,
   type ScheduledMessage,
   withAppendTime,
   withDedupEntries,
@@ -51,7 +51,7 @@ export async function runSchedule(
   const number = tick.details.partition ?? indexOfId(id, partitions.length) + 1
   const partition = partitions[number - 1]!
   const idOf = (group: string): number | undefined => state.consumerOfGroup(topic, group)?.id
-  const { keyHash, hold, ...record } = releasedRecord({ ...tick, dueAt: now }, { now, idOf })
+  const { keyHash, hold, ...record } = dueRecord({ ...tick, dueAt: now }, { now, idOf })
   const records = withAppendTime(
     withDedupEntries([record], [{ id, at: now, first: 0, count: 1, keyHash, hold }]),
   )

@@ -1,7 +1,7 @@
 import { formatJobId, type ResponseOf, scheduledContentOf, type ScheduleSet } from '@sluice/contracts'
 import {
   FilterMatcher,
-  releasedRecord,
+  dueRecord,
   type ScheduledMessage,
   scheduleStateOf,
   toJobOptionFields,
@@ -85,7 +85,7 @@ function awaitedFields(
   tick: ScheduledMessage,
 ): { readonly awaited_groups: string[]; readonly unmatched?: true } {
   const ids = [...awaitedGroups(state, topic, tick.details.dedupGroup!).values()]
-  const { key, headers } = releasedRecord(tick, { now: tick.dueAt, idOf: () => undefined })
+  const { key, headers } = dueRecord(tick, { now: tick.dueAt, idOf: () => undefined })
   const texts = Object.fromEntries(headers.map((header) => [header.key, asBuffer(header.value!).toString()]))
   const runners = runnersOf(runnerChoices(state, topic, ids), (filter) =>
     new FilterMatcher(filter).matches({ key, headers: texts }),

@@ -21,7 +21,7 @@ export function cancellationHeirs(
 }
 
 /**
- * Rejects a release whose sender has missed a takeover or a deletion. A successor may already have copied its group's jobs,
+ * Rejects a batch of due messages whose sender has missed a takeover or a deletion. A successor may already have copied its group's jobs,
  * and would run these. Call it in the turn of the event loop that proposes the batch.
  * @throws BrokerError OVERLOADED
  */

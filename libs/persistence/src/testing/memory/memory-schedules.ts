@@ -65,11 +65,11 @@ export function memoryScheduledMessages(transact: Transact): Stores['scheduledMe
   return {
     waiting: (state, { from, until, countMax }) =>
       read(state, (index) => {
-        const releasing = new Set(state.round?.keys.map(([, sequence]) => sequence))
+        const publishing = new Set(state.round?.keys.map(([, sequence]) => sequence))
         const start = positionOf(index, from)
-        const candidates = index.messages.slice(start, start + countMax + releasing.size)
+        const candidates = index.messages.slice(start, start + countMax + publishing.size)
         return page(
-          candidates.filter(({ dueAt, sequence }) => dueAt <= until && !releasing.has(sequence)),
+          candidates.filter(({ dueAt, sequence }) => dueAt <= until && !publishing.has(sequence)),
           countMax,
         )
       }),
@@ -172,14 +172,14 @@ function applyChanges(transaction: Transaction, index: ScheduleRows, changes: Sc
     transaction.deleteRange(messages, at, at + 1)
     if (message.name !== undefined) transaction.delete(byName, message.name)
   }
-  for (const key of changes.releasing) {
+  for (const key of changes.publishing) {
     const message = find(index, key)
     if (message?.name === undefined) continue
     transaction.delete(byName, message.name)
     transaction.update(message, { name: undefined })
   }
   for (const name of changes.removedNames) remove(byName.get(name))
-  for (const key of changes.released) remove(find(index, key))
+  for (const key of changes.published) remove(find(index, key))
   for (const message of Array.from(changes.added.values(), copyMessage)) {
     const key: ScheduledKey = [message.dueAt, message.sequence]
     if (find(index, key) !== undefined) continue

@@ -8,11 +8,11 @@ import { receiptHeader } from './receipt-id.js'
 import { type ScheduledMessage, scheduleIdOf } from './scheduled-message.js'
 import type { SourceRecord } from './source-position.js'
 
-interface Release {
+interface Publication {
   readonly now: number
   /** When the cluster was last restored from a backup. */
   readonly restoredAt?: number | undefined
-  /** Lets a bulk cancellation recognise a delayed job after its release. */
+  /** Lets a bulk cancellation recognise a delayed job after it is published. */
   readonly firstSequence?: number | undefined
   readonly receiptId?: string | undefined
   /** The time from which `expiresInMs` counts. Default: the due time. */
@@ -22,9 +22,9 @@ interface Release {
 }
 
 /** Converts a delayed message or a tick to the record that is appended to its topic. A dedup key needs `sequence`. */
-export function releasedRecord(
+export function dueRecord(
   { dueAt, name, key, value, details, sequence }: ScheduledMessage & { readonly sequence?: number },
-  { now, restoredAt = -Infinity, firstSequence, receiptId, expiresFrom = dueAt, idOf }: Release,
+  { now, restoredAt = -Infinity, firstSequence, receiptId, expiresFrom = dueAt, idOf }: Publication,
 ): SourceRecord {
   const { timestamp = now, clockOffsetMs, recurrence, dedupKey, dedupGroup: group } = details
   const scheduleId = recurrence === undefined || name === undefined ? undefined : scheduleIdOf(name)
@@ -32,7 +32,7 @@ export function releasedRecord(
     ...(scheduleId !== undefined && { 'schedule-id': scheduleId }),
     ...details.headers,
     ...(recurrence && { 'scheduled-at': new Date(dueAt).toISOString() }),
-    // The original cluster may have released this message after the backup.
+    // The original cluster may have published this message after the backup.
     ...(dueAt <= restoredAt && { 'possible-duplicate': 'restore' }),
   }
   const headers = [

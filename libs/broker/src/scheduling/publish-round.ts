@@ -8,8 +8,8 @@ import {
   labelOf,
   newestMissedTick,
   receiptTicketOf,
-  type ReleaseRound,
-  releasedRecord,
+  type PublishRound,
+  dueRecord,
   type ScheduleEntry,
   SCHEDULER_SOURCE,
   type SourceRecord,
@@ -26,9 +26,9 @@ import type { ScheduleDecision } from './schedule-decision.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 import { runsOf } from './tick-runs.js'
 
-/** A committed release round with its messages, in the order of their keys. */
+/** A committed round with its messages, in the order of their keys. */
 export interface OpenRound {
-  readonly round: ReleaseRound
+  readonly round: PublishRound
   readonly messages: readonly IndexedMessage[]
   readonly endsSchedule?: boolean
 }
@@ -38,7 +38,7 @@ const TICKS_MAX = 50
 const SEND_TIMEOUT_MS = 5000
 
 /**
- * Logs the release of messages that are due, together with the next tick of each recurring one. From then on they cannot
+ * Logs a round of messages that are due, together with the next tick of each recurring one. From then on they cannot
  * be cancelled, and any later leader sends exactly these messages.
  */
 export async function beginRound(
@@ -119,9 +119,9 @@ export async function sendRound(
       round.hasReceipts === true && recurrence === undefined
         ? ticketJobId(receiptTicketOf(message), labelOf({ ...message, name }))
         : undefined
-    const release = { now: round.at, restoredAt, firstSequence, receiptId, expiresFrom, idOf }
-    const released = releasedRecord({ ...message, name }, release)
-    const record = cancelledFor ? { ...released, cancelledFor: withHeirs(cancelledFor) } : released
+    const context = { now: round.at, restoredAt, firstSequence, receiptId, expiresFrom, idOf }
+    const due = dueRecord({ ...message, name }, context)
+    const record = cancelledFor ? { ...due, cancelledFor: withHeirs(cancelledFor) } : due
     if (name !== undefined && hasProgress(message, state.settings.featureLevel))
       ticks.set(record, { name, createdAt: message.details.progress?.createdAt })
     records.push(
@@ -155,7 +155,7 @@ function needsKeylessTicket({ details }: IndexedMessage, featureLevel: number): 
 function namingOf(
   messages: readonly IndexedMessage[],
   featureLevel: number,
-): Pick<ReleaseRound, 'names' | 'hasReceipts'> {
+): Pick<PublishRound, 'names' | 'hasReceipts'> {
   if (hasFeature(featureLevel, 'receiptIds') && messages.length > 0)
     return { names: namesOf(messages.filter(({ name }) => name !== undefined)), hasReceipts: true }
   // This broker may learn of a raised feature level later than the write manager that accepted a dedup key.
@@ -168,7 +168,7 @@ function namingOf(
   return hasNames ? { names: namesOf(named) } : {}
 }
 
-function namesOf(named: readonly IndexedMessage[]): ReleaseRound['names'] {
+function namesOf(named: readonly IndexedMessage[]): PublishRound['names'] {
   return named.length === 0
     ? undefined
     : Object.fromEntries(named.map(({ sequence, name }) => [sequence, name!]))

@@ -1,25 +1,25 @@
-import { BrokerError, type ReleaseRound } from '@sluice/domain'
+import { BrokerError, type PublishRound } from '@sluice/domain'
 import { type Clock, delay } from '@sluice/foundation'
 import type { ScheduleIndexState } from '@sluice/persistence'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import type { ScheduleIndex } from './schedule-index.js'
 
-export const RELEASE_WAIT_MS = 2000
+export const ROUND_WAIT_MS = 2000
 const POLL_MS = 20
 
 interface Log {
   readonly replica: PartitionReplica
   readonly index: ScheduleIndex
   /** True if the round has messages that may not be in the topic yet. */
-  isUnsent(round: ReleaseRound | undefined): boolean
+  isUnsent(round: PublishRound | undefined): boolean
   indexedState(): Promise<ScheduleIndexState>
 }
 
 /**
- * Waits for released messages to reach their topic. That needs no lock, because a round that is sent or followed by another
+ * Waits for the messages of a round to reach their topic. That needs no lock, because a round that is sent or followed by another
  * stays complete. All methods throw the `BrokerError` NOT_LEADER or OVERLOADED.
  */
-export class ReleaseWaits {
+export class RoundWaits {
   readonly #log: Log
   readonly #clock: Pick<Clock, 'monotonic'>
   /** The first sequence of the last round for which `tryAwaitNewest` has timed out. */
@@ -31,8 +31,8 @@ export class ReleaseWaits {
   }
 
   /** Waits until the messages of an indexed round are in the topic. Until then, they cannot be cancelled. */
-  async awaitSent(round: ReleaseRound | undefined): Promise<void> {
-    if (round !== undefined && !(await this.#poll(() => this.#isSent(round)))) throw this.#stillReleasing()
+  async awaitSent(round: PublishRound | undefined): Promise<void> {
+    if (round !== undefined && !(await this.#poll(() => this.#isSent(round)))) throw this.#stillPublishing()
   }
 
   /** Like `awaitSent` for the newest round, but it returns after a timeout. A stalled round delays only the first callers. */
@@ -47,15 +47,15 @@ export class ReleaseWaits {
   async awaitDue(dueAt: number): Promise<void> {
     const { index } = this.#log
     await this.#log.indexedState()
-    const isReleased = (): boolean => {
+    const isPublished = (): boolean => {
       if (index.state === undefined || index.earliestDueAt <= dueAt) return false
       const { round } = index.state
       return !this.#log.isUnsent(round) || round!.keys[0]![0] > dueAt
     }
-    if (!(await this.#poll(isReleased))) throw this.#stillReleasing()
+    if (!(await this.#poll(isPublished))) throw this.#stillPublishing()
   }
 
-  #isSent(round: ReleaseRound): boolean {
+  #isSent(round: PublishRound): boolean {
     // An index that is being rebuilt has an earlier round, and the same messages can be repeated in a later one.
     const indexed = this.#log.index.state?.round
     const newest = indexed !== undefined && indexed.position > round.position ? indexed : round
@@ -65,7 +65,7 @@ export class ReleaseWaits {
   /** Returns false after a timeout. */
   async #poll(isDone: () => boolean): Promise<boolean> {
     const { replica } = this.#log
-    const deadline = this.#clock.monotonic() + RELEASE_WAIT_MS
+    const deadline = this.#clock.monotonic() + ROUND_WAIT_MS
     while (!isDone()) {
       if (!replica.isLeading) throw replica.notLeader()
       if (this.#clock.monotonic() >= deadline) return false
@@ -74,7 +74,7 @@ export class ReleaseWaits {
     return true
   }
 
-  #stillReleasing(): BrokerError {
+  #stillPublishing(): BrokerError {
     return new BrokerError(
       'OVERLOADED',
       `${this.#log.replica.info.name} is still releasing due messages; retry with backoff`,

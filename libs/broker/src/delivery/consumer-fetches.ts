@@ -65,6 +65,7 @@ export class ConsumerFetches {
   }
 }
 
+/** Serves reads, seeks and the consumers that have only a cursor, on a partition's leader. */
 export class PartitionFetches {
   readonly #leader: PartitionLeader
   readonly #replica: PartitionReplica
@@ -86,6 +87,7 @@ export class PartitionFetches {
     this.#delivered = delivered
   }
 
+  /** Returns a consumer's next messages. A retry of the request receives what its earlier attempt received. */
   async fetch(request: FetchRequest): Promise<FetchResponse> {
     this.#fences.pass(this.#raftGroupId, request)
     const earlier = this.#earlierDelivery(request)
@@ -131,7 +133,7 @@ export class PartitionFetches {
     return this.#resolve({ kind: 'time', ms })
   }
 
-  /** Does nothing if a retry of the request has since received the messages. */
+  /** Makes a request's messages available again, unless a retry of the request has since received them. */
   async requeue(request: RequeueRequest): Promise<RequeueResponse> {
     await this.#requeue(request)
     const latest = Math.max(
@@ -156,7 +158,7 @@ export class PartitionFetches {
     await this.#leader.updateConsumer({ kind: 'requeue', ...request })
   }
 
-  /** A retry with the same request id returns the same offset. */
+  /** Moves a consumer's cursor, and returns its new offset. A retry with the same request id returns the same offset. */
   async seek(request: {
     readonly consumerId: number
     readonly requestId: string
@@ -179,7 +181,7 @@ export class PartitionFetches {
     return moved.to
   }
 
-  /** Confirms leadership first. */
+  /** Returns a consumer's position and the partition's bounds, after confirming leadership. */
   async offsets(consumerId: number): Promise<PositionResponse> {
     const search = this.#reader.findAbortedTail(this.#replica)
     if (search !== undefined) await endedWithin([search], TAIL_SEARCH_MS)
@@ -193,7 +195,10 @@ export class PartitionFetches {
     }
   }
 
-  /** Synchronous, so that a duplicate request cannot get a delivery between this check and the caller's next step. */
+  /**
+   * Returns what an earlier attempt of the request received. It is synchronous, so that a duplicate request cannot get a
+   * delivery between this check and the caller's next step.
+   */
   #earlierDelivery(request: RequestAttempt): EarlierDelivery | undefined {
     return this.#leader.projection.earlierDelivery(request.consumerId, request.requestId)
   }
@@ -204,7 +209,8 @@ export class PartitionFetches {
    */
   async #repeatDelivery(request: FetchRequest, earlier: EarlierDelivery): Promise<FetchResponse> {
     const { holder: attempt } = earlier
-    // Only the holder may send the messages, because its requeue would deliver them again.
+    // Only the attempt that holds the delivery may send its messages, because that attempt's requeue would deliver them
+    // again.
     if (attempt !== undefined && attempt > request.attempt) throw superseded()
     if (request.autoAck && attempt !== undefined && attempt < request.attempt) {
       const held = await this.#leader.updateConsumer(holdOf(request))
@@ -238,7 +244,10 @@ export class PartitionFetches {
     return this.#forgotten.take(this.#raftGroupId, { consumerId, requestId, attempt, orEarlier })
   }
 
-  /** @param start messages before this offset reached the client and are not requeued */
+  /**
+   * Requeues a delivery that the partition no longer tracks.
+   * @param start messages before this offset reached the client and are not requeued
+   */
   async #requeueForgotten(
     { consumerId, requestId }: RequestAttempt,
     forgotten: CursorDelivery,
@@ -251,7 +260,7 @@ export class PartitionFetches {
       await this.#leader.updateConsumer({ kind: 'requeue-range', consumerId, requestId, from, to })
   }
 
-  /** Returns false if a seek has made the requeue impossible. */
+  /** Undoes the delivery to an earlier attempt of the request. Returns false if a seek has made the requeue impossible. */
   async #requeueEarlier(request: FetchRequest): Promise<boolean> {
     const { consumerId, requestId, attempt } = request
     await this.#leader.updateConsumer({
@@ -273,7 +282,7 @@ export class PartitionFetches {
     return this.#nothing(request.consumerId)
   }
 
-  /** For `ack: manual`: moves the cursor only past gaps. */
+  /** Serves `ack: manual`: returns the messages at the cursor, and moves the cursor only past gaps. */
   async #browse(request: FetchRequest): Promise<FetchResponse> {
     await this.#leader.barrier()
     for (let gaps = 0; gaps < GAPS_PER_REQUEST;) {
@@ -302,7 +311,7 @@ export class PartitionFetches {
     await this.#leader.updateConsumer({ kind: 'set', consumerId, requestId, offset, forwardOnly: true })
   }
 
-  /** For `ack: auto`: moves the cursor past the messages. */
+  /** Serves `ack: auto`: returns the messages at the cursor, and moves the cursor past them. */
   async #deliver(request: FetchRequest): Promise<FetchResponse> {
     for (let loads = 0, gaps = 0; ;) {
       // The caller may have timed out in the meantime, and been told that nothing was delivered.
@@ -371,7 +380,10 @@ export class PartitionFetches {
     return this.#nothing(consumerId)
   }
 
-  /** @throws BrokerError OFFSET_OUT_OF_RANGE if confirmed, committed state shows that unread messages were deleted */
+  /**
+   * Checks a suspected deletion of unread messages against committed state.
+   * @throws BrokerError OFFSET_OUT_OF_RANGE if confirmed, committed state shows that unread messages were deleted
+   */
   async #confirmDeleted(consumerId: number): Promise<void> {
     await this.#leader.appliedTo(this.#leader.projection.cursorIndex(consumerId))
     await this.#leader.barrier()

@@ -4,7 +4,7 @@ export function consumerKey(raftGroupId: number, consumerId: number): string {
   return `${raftGroupId}/${consumerId}`
 }
 
-/** For an operation that belongs to no client request. */
+/** Returns a request id for an operation that belongs to no client request. */
 export function unusedRequestId(): string {
   return randomId()
 }

@@ -55,7 +55,10 @@ type Unsettled = Readonly<Record<keyof SettleResponse, readonly LeasedRange[]>>
 type Extension = SettleRequest & { readonly settlement: { readonly kind: 'extend' } }
 
 const UNPARKED_AT_ONCE = 10_000
-/** Beyond this size of a consumer's leases, a nack stores no stack, so that stacks never keep new messages from being delivered. */
+/**
+ * The size of a consumer's leases beyond which a nack stores no stack trace, so that stacks never keep new messages from
+ * being delivered.
+ */
 const STACKS_UNTIL_BYTES = CONSUMER_LEASE_BYTES_MAX / 4
 export const NOTHING: LeaseResponse = { parts: [], skipped: 0, lastWaits: false, batches: [] }
 
@@ -73,7 +76,7 @@ export class MessageLeases {
   }
 
   /**
-   * First requeues what an earlier attempt received.
+   * Leases a consumer's next messages, after requeuing what an earlier attempt of the request received.
    * @throws BrokerError OFFSET_OUT_OF_RANGE; MANAGER_UNAVAILABLE if a retry has superseded the request
    */
   async lease(request: LeaseRequest): Promise<LeaseResponse> {
@@ -120,7 +123,10 @@ export class MessageLeases {
     return { isEmpty: true, end: leader.replica.stableOffset }
   }
 
-  /** Rejects the messages that are no longer leased to the given requests. Finished ones count only for an extension. */
+  /**
+   * Applies an ack, a nack or another settlement. Returns as `rejected` the messages that are no longer leased to the
+   * given requests. A message that is already finished counts as rejected only for an extension.
+   */
   settle(request: SettleRequest, rules?: AckRules): Promise<Unsettled> {
     const { consumerId, settlement } = request
     return this.#fenced(request, async (messages) => {
@@ -302,7 +308,10 @@ export class MessageLeases {
     }
   }
 
-  /** Also rejects the expired leases of a group that another takes over, because their jobs may have been copied. */
+  /**
+   * Calls `settle` for the messages, but rejects the expired leases of a group that another takes over, because their
+   * jobs may have been copied.
+   */
   #fenced(
     { consumerId, messages }: Omit<SettleRequest, 'settlement'>,
     settle: (admitted: readonly LeasedRange[]) => Promise<Unsettled>,

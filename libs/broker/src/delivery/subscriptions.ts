@@ -9,7 +9,7 @@ import { isLeasable } from './filters/partition-filter.js'
 /** The credit of one waiting consume request, for all partitions of its topic that this broker leads. */
 interface Subscription {
   readonly request: LeaseRequest
-  /** Monotonic time. */
+  /** The monotonic time at which the consume request began to wait. */
   readonly sinceMs: number
   /** Removes the subscription, and sends the response to the read manager. */
   readonly end: (response: SubscribeResponse | Promise<SubscribeResponse>) => void
@@ -30,9 +30,12 @@ export class Subscriptions {
   readonly #parts: LeaseParts
   readonly #replicaOf: (raftGroupId: number) => PartitionReplica | undefined
   readonly #byId = new Map<string, Subscription>()
-  /** By partition and consumer. */
+  /** The waiting subscriptions, by partition and consumer id. */
   readonly #queues = new WeakMap<PartitionLeader, Map<number, Set<Subscription>>>()
-  /** The limit on a connection's requests in flight bounds their number. */
+  /**
+   * The subscriptions of each connection, which end when it closes. The limit on its requests in flight bounds their
+   * number.
+   */
   readonly #byConnection = new WeakMap<RpcConnection, Set<Subscription>>()
   /** The monotonic time at which each leader last began to confirm its leadership. */
   readonly #confirmedMs = new WeakMap<PartitionLeader, number>()
@@ -163,10 +166,10 @@ export class Subscriptions {
     }
   }
 
-  /** The lease is proposed to Raft before this method returns its promise. */
+  /** Leases messages to a subscription. The lease is proposed to Raft before this method returns its promise. */
   async #lease(leader: PartitionLeader, request: LeaseRequest): Promise<SubscribeResponse> {
     const { groupId } = leader.replica.info
-    // A lease would requeue what the request already holds. A delayed subscription must not do that.
+    // A delayed subscription leases nothing, because a lease would requeue what the request already holds.
     if (leader.projection.hasReceived(request.consumerId, request.requestId))
       return { kind: 'ended', raftGroupIds: [groupId] }
     return {
@@ -198,7 +201,10 @@ function hasNews(
   )
 }
 
-/** Idle workers come before busy ones, and then the one that has waited longest. */
+/**
+ * Returns the subscription to serve next. Idle workers come before busy ones, and then the worker that has waited
+ * longest.
+ */
 function nextOf(queue: ReadonlySet<Subscription>): Subscription | undefined {
   let next: Subscription | undefined
   for (const other of queue) {

@@ -28,14 +28,14 @@ import type { PartitionLeader, PartitionReplica } from '../replica/partition-rep
 const ARRIVALS_MAX = 10_000
 const FILTERED_MAX = 50_000
 const LOOK_BYTES_MAX = 32 * 1024 * 1024
-/** A request that finds gaps in this many scans returns, and the read manager repeats it. */
+/** How many scans of one request may find gaps. The request then returns, and the read manager repeats it. */
 const LOOKS_MAX = 4
 const READ_BYTES = 1024 * 1024
 /** How many messages before the cursor a new leader scans for the newest delivered timestamp. */
 const BEFORE_MAX = 1000
-/** Tells the read manager not to wait for older messages from this partition. */
+/** A value of `completeTo` that tells the read manager not to wait for older messages from this partition. */
 const END_OF_TIME = Number.MAX_SAFE_INTEGER
-/** Counts messages. */
+/** Limits the messages that all requests scan in one turn of the event loop. */
 const scans = processLocal(() => new TurnBudget(ARRIVALS_MAX, 100))
 
 type Handling = NonNullable<ArrivalsResponse['handlings']>[number]
@@ -107,7 +107,10 @@ export class TimeOrderedLeases {
     return { arrivals: [], completeTo: 0, newest: 0, now: this.#replica.appendTime }
   }
 
-  /** @throws BrokerError MANAGER_UNAVAILABLE if a retry of this request has superseded it */
+  /**
+   * Leases the messages that the read manager has chosen, as far as they are still available.
+   * @throws BrokerError MANAGER_UNAVAILABLE if a retry of this request has superseded it
+   */
   async lease(request: LeaseChosenRequest): Promise<LeaseResponse> {
     const { consumerId } = request
     const { groupId } = this.#replica.info
@@ -165,7 +168,7 @@ export class TimeOrderedLeases {
     if (operation !== undefined) await leader.updateConsumer(operation)
   }
 
-  /** Each range reflects the leases at the moment when it is yielded. */
+  /** Yields the consumer's available ranges from an offset on. Each reflects the leases at the moment when it is yielded. */
   *#available(consumerId: number, offset: number): Generator<Available> {
     for (
       let next = this.#leader.proposedLeases(consumerId).next(offset);
@@ -182,10 +185,10 @@ export class TimeOrderedLeases {
   }
 
   /**
-   * Collects the timestamps of the available messages. Returns `undefined` if messages were deleted in the meantime.
-   * It stops at an overdue job, and returns its offset, unless the cursor must first pass other messages.
+   * Collects the timestamps of the available messages. Returns `undefined` if messages were deleted in the meantime. It
+   * stops at an overdue job, and returns its offset, unless the cursor must first pass other messages.
    * @param gaps receives the ranges that have no message
-   * @param handlings receives those of the messages that the group's delivery limit does not decide
+   * @param handlings receives how to deliver each message that has its own delivery limit, or whose group counts stalls
    */
   async #look(
     request: ArrivalsRequest & AttemptRules & { readonly completeTo: number },

@@ -11,11 +11,17 @@ interface BacklogParts {
 }
 
 const DEAD_BACKLOGS_MAX = 10_000
-/** A read manager asks at most once a second, so each still gets a new scan every time. */
+/**
+ * How long requests share the result of a scan. A read manager asks at most once a second, so each still gets a new scan
+ * every time.
+ */
 const SHARED_MS = 500
 /** The interval of scans while requests wait. */
 const SCAN_MS = 1000
-/** The requests that wake together share a scan. An older one would add its age to the interval. */
+/**
+ * How long waiting requests share a scan. It covers only those that wake together, because an older scan would add its
+ * age to the interval.
+ */
 const SHARED_BY_WAITING_MS = 50
 
 /**

@@ -31,7 +31,10 @@ export async function failJobs(
   return dead
 }
 
-/** Returns true if it has seen the moves end. That is committed state, so it needs no confirmation of leadership. */
+/**
+ * Waits for the failing jobs to move to the dead-letter topic, and returns true if it has seen every move end. It watches
+ * committed state, so it needs no confirmation of leadership.
+ */
 async function awaitMoves(
   leader: PartitionLeader,
   { consumerId, messages, waitMs }: FailRequest,
@@ -60,7 +63,10 @@ async function awaitMoves(
   }
 }
 
-/** Ignores the leases' request ids, because a read manager takes a lease over for its move. */
+/**
+ * Returns the messages whose leases match. It ignores the request ids, because a read manager takes a lease over for its
+ * move.
+ */
 function among(
   leases: ConsumerLeases,
   messages: readonly LeasedRange[],

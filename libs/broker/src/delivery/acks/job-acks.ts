@@ -10,7 +10,10 @@ import { type SettleOperation, settleUnlessRejected } from './rejected-jobs.js'
 
 export interface AckRules {
   readonly terms?: Partial<LeaseTerms> | undefined
-  /** Every gap raises `knownFrom`, so most ordinary acks of a compacted topic would otherwise store an outcome. */
+  /**
+   * True for a compacted topic, whose acks store no outcome merely because they precede `knownFrom`. Every gap raises
+   * `knownFrom`, so most ordinary acks of a compacted topic would otherwise store an outcome.
+   */
   readonly isCompacted?: boolean | undefined
   /** Returns true for a job that may still have the dead letter of an earlier failure. */
   readonly needsOutcome?: ((offset: number) => boolean) | undefined
@@ -25,7 +28,10 @@ interface Ack extends Omit<Extract<Settlement, { kind: 'acknowledge' }>, 'kind'>
 
 type Result = Pick<FinishedJob, 'isError' | 'text'> & { readonly isDead?: true }
 
-/** A lease with less time left could expire during the failover that loses its deferred ack. */
+/**
+ * The time that a consumer's leases must have left for an ack to be deferred. A shorter lease could expire during a
+ * failover that loses the ack.
+ */
 const DEFERRED_LEASE_MS_MIN = 5000
 
 const NO_RESULT: Result = { isError: false, text: '' }

@@ -5,8 +5,9 @@ import { LEASE_MS_MAX } from '@sluice/partition'
 import type { PartitionLeader } from '../../replica/partition-replica.js'
 
 /**
- * A shortened backoff ends between one and two steps after the deadline. Jobs with similar deadlines thus share a log entry,
- * and a leader whose clock differs slightly still finds them late.
+ * The step to which the backoff of a late job is rounded. A shortened backoff ends between one and two steps after the
+ * deadline. Jobs with similar deadlines thus share a log entry, and a leader whose clock differs slightly still finds
+ * them late.
  */
 const STEP_MS = 100
 

@@ -3,9 +3,9 @@ import { endedWithin, systemClock } from '@sluice/foundation'
 import type { OutcomeWork } from '../../replica/outcome-memory.js'
 import type { PartitionLeader } from '../../replica/partition-replica.js'
 
-/** A consumer with fewer unflushed outcomes is never held up by those of others. */
+/** The size of unflushed outcomes up to which a consumer is never held up by the outcomes of others. */
 const OWN_BYTES_MIN = 256 * 1024
-/** Well below the timeout of a manager's attempt. */
+/** How long a request waits for room. It is well below the timeout of a manager's attempt. */
 const WAIT_MS_MAX = 1000
 
 /**

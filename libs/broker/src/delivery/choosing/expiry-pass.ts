@@ -3,10 +3,10 @@ import type { PassParts, Step } from './lease-step.js'
 
 /** The messages that a request's first expiry examines. The number grows while most of them are overdue. */
 const EXAMINED_MIN = 32
-/** A request that has yielded this often returns, and the read manager repeats it. */
+/** How often one request yields. It then returns, and the read manager repeats it. */
 const YIELDS_MAX = 4
 
-/** The steps of a lease request that has reached overdue jobs. They do not count towards its limits. */
+/** The steps of a lease request that has reached overdue jobs. Those jobs do not count towards the request's limits. */
 export class ExpiryPass {
   readonly #parts: PassParts
   #messagesMax = EXAMINED_MIN
@@ -17,7 +17,11 @@ export class ExpiryPass {
     this.#parts = parts
   }
 
-  /** @param overdue in ascending order @throws BrokerError OVERLOADED */
+  /**
+   * Proposes the expiry of overdue jobs.
+   * @param overdue in ascending order
+   * @throws BrokerError OVERLOADED
+   */
   step(overdue: readonly number[]): Step {
     const { leased } = this.#parts
     const { messagesMax } = EXPIRED_AT_ONCE

@@ -6,7 +6,10 @@ import type { RangePass } from './range-pass.js'
 
 /** Messages per lease operation. */
 export const LEASED_AT_ONCE = 1000
-/** The jobs have distant offsets, so a request loads several pages at once. After these rounds it returns what it has. */
+/**
+ * How many pages a request loads at once, because its jobs have distant offsets. After `roundsMax` such loads, it returns
+ * what it has.
+ */
 const LOADS = { atOnce: 8, roundsMax: 4 } as const
 /** How many lease operations of one request may find only offsets that compaction has removed. */
 const EMPTY_LEASES_MAX = 100
@@ -43,7 +46,10 @@ export abstract class FiledPass<Job extends FiledJob> implements OrderPass {
 
   abstract step(): Step
 
-  /** The operation that leases filed jobs reports no deleted messages, so those get a response of their own. */
+  /**
+   * Returns false, because the operation that leases filed jobs reports no deleted messages. Those get a response of
+   * their own.
+   */
   canReportDeleted(): boolean {
     return false
   }
@@ -107,7 +113,10 @@ export abstract class FiledPass<Job extends FiledJob> implements OrderPass {
     return 'done'
   }
 
-  /** Returns `undefined` if the expiry of every job is decided. */
+  /**
+   * Leases the jobs before the first whose expiry is undecided, or else skips the undecided jobs. Returns `undefined` if
+   * there are none.
+   */
   #avoidUndecided(
     jobs: readonly Job[],
     ranges: readonly MessageRange[],
@@ -166,7 +175,10 @@ export abstract class FiledPass<Job extends FiledJob> implements OrderPass {
   }
 }
 
-/** Sorted by rank, so that all jobs before a run's rank are in earlier runs. */
+/**
+ * Groups jobs into runs of consecutive offsets. The runs are sorted by rank, so all jobs before a run's rank are in
+ * earlier runs.
+ */
 function runsOf(jobs: readonly FiledJob[]): readonly Run[] {
   const runs: Run[] = []
   const singles = jobs.map(({ offset }, rank) => ({ from: offset, to: offset + 1, rank }))

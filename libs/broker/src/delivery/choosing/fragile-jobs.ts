@@ -8,9 +8,12 @@ import type { MessageRange } from '../reading/gaps.js'
 import { canExpire } from '../leasing/job-expiry.js'
 import { lastAttemptOf } from '../leasing/last-attempts.js'
 
-/** Per consumer and partition. It exceeds what one request skips, so that the next request finds all of those. */
+/**
+ * How many jobs are remembered per consumer and partition. It exceeds what one request skips, so that the next request
+ * finds all of those.
+ */
 const JOBS_MAX = 4096
-/** The jobs of one range that are remembered. More would evict the first ones, which a request needs most. */
+/** How many jobs of one range are remembered. More would evict the first ones, which a request needs most. */
 const NOTED_MAX = 1000
 const IDLE_MS_MAX = 60_000
 
@@ -20,7 +23,7 @@ interface FragileJob {
   readonly deadline: Deadline | undefined
 }
 
-/** By consumer id, until they are unused for `IDLE_MS_MAX`. */
+/** The fragile jobs of each consumer, by its id, until they are unused for `IDLE_MS_MAX`. */
 const known = new WeakMap<PartitionLeader, Map<number, FragileJobs>>()
 
 /**
@@ -29,7 +32,7 @@ const known = new WeakMap<PartitionLeader, Map<number, FragileJobs>>()
  */
 export class FragileJobs {
   readonly #leader: PartitionLeader
-  /** By offset, in the order of their reading. Some may have been delivered since. */
+  /** The jobs by offset, in the order in which they were read. Some may have been delivered since. */
   readonly #jobs = new Map<number, FragileJob>()
   #isUsed = false
 

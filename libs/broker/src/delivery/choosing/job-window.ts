@@ -5,20 +5,20 @@ import { SMALL_BATCH_BYTES } from '../../replica/batch-outlines.js'
 import type { PartitionLeader, PartitionReplica } from '../../replica/partition-replica.js'
 import type { MessageReader } from '../reading/filtered-reader.js'
 
-/** Per broker. */
+/** The memory that all windows of a broker share. */
 export const PRIORITY_READ_AHEAD_BYTES_MAX = 32 * 1024 * 1024
-/** Ranking this many jobs takes a few milliseconds. */
+/** The most jobs in one window. Ranking them takes a few milliseconds. */
 const JOBS_MAX = 20_000
-/** A window looks ahead by this multiple of the jobs that it has delivered, so that little is read in vain. */
+/** How far a window looks ahead, as a multiple of the jobs that it has delivered, so that little is read in vain. */
 const GROWTH = 2
-/** The next jobs are read in the background once this share of the window is delivered. */
+/** The share of a window that is delivered before the next jobs are read in the background. */
 const REFILL_AT = 0.75
 /** The share of its memory that a window plans to fill. An excerpt stays until the last of its jobs is delivered. */
 const PLANNED_SHARE = 0.55
 const OVERHEAD_BYTES = { job: 50, excerpt: 300 } as const
 /** The limits of one query, whose result is verified in one turn of the event loop. */
 const QUERY = { jobsMax: 1024, bytesMax: 2 * 1024 * 1024 } as const
-/** More jobs than this that follow each other in the log are read in pages, like jobs without priorities. */
+/** The longest run of consecutive jobs that a window reads. A longer run is read in pages, like jobs without priorities. */
 export const SCATTERED_RUN_MAX = 16
 const IDLE_MS_MAX = 10_000
 const ONE_BATCH = { messagesMax: 1, bytesMax: 1 } as const
@@ -30,7 +30,7 @@ interface Excerpt {
   count: number
 }
 
-/** A job is `wanted` until it has been read, and `paged` if the page cache serves it. */
+/** The state of one job in a window. A job is `wanted` until it has been read, and `paged` if the page cache serves it. */
 type Slot = Excerpt | 'wanted' | 'paged'
 
 /** The wanted jobs of one batch, in offset order. */
@@ -39,7 +39,7 @@ interface BatchJobs {
   readonly offsets: number[]
 }
 
-/** By Raft group id and consumer id. */
+/** The broker's windows, by Raft group id and consumer id. */
 const windows = processLocal(() => new Map<string, JobWindow>())
 
 /**
@@ -51,10 +51,13 @@ export class JobWindow {
   readonly #reader: MessageReader
   readonly #consumerId: number
   readonly #key: string
-  /** The excerpts are stale once the partition has replaced either. */
+  /**
+   * The partition's page cache and metadata when the window opened. The excerpts are stale once the partition has
+   * replaced either.
+   */
   readonly #version: Pick<PartitionReplica, 'pages' | 'info'>
   #slots = new Map<number, Slot>()
-  /** Includes the offset of every `wanted` job, in ascending order. */
+  /** Ascending offsets that include those of all `wanted` jobs. */
   #wanted = new Float64Array()
   #filling: Promise<void> | undefined
   #sizeBytes = 0
@@ -63,7 +66,7 @@ export class JobWindow {
   #deliveredCount = 0
   #refillAt = Infinity
 
-  /** Returns `undefined` if the consumer has no window, or a stale one. */
+  /** Returns a consumer's window, or `undefined` if it has none, or a stale one. */
   static find(leader: PartitionLeader, consumerId: number): JobWindow | undefined {
     const window = windows().get(keyOf(leader, consumerId))
     return window !== undefined && window.#leader === leader && window.isOpen ? window : undefined
@@ -108,7 +111,8 @@ export class JobWindow {
   }
 
   /**
-   * Tries to read jobs that no list has, such as redeliveries, without ranking the lists again. The next fill releases them.
+   * Tries to read jobs that no priority list has, such as redeliveries, without ranking the lists again. The next fill
+   * frees them.
    * @param offsets the most urgent first
    */
   async readUnlisted(offsets: readonly number[]): Promise<void> {
@@ -137,7 +141,7 @@ export class JobWindow {
   }
 
   remove(offset: number): void {
-    this.#release(this.#slots.get(offset))
+    this.#free(this.#slots.get(offset))
     this.#slots.delete(offset)
   }
 
@@ -151,7 +155,7 @@ export class JobWindow {
 
   #fill(countMin: number, offset?: number): Promise<void> {
     this.#refillAt = Infinity
-    // It starts after the step that has called it, which may still be leasing jobs.
+    // The fill starts after the calling step, which may still be leasing jobs.
     const filling = Promise.resolve().then(async () => {
       if (!this.isOpen) return
       const count = Math.min(Math.max(countMin, GROWTH * this.#deliveredCount), JOBS_MAX)
@@ -178,7 +182,7 @@ export class JobWindow {
     return count === -1 ? offsets.length : count
   }
 
-  /** Makes these jobs the window, and releases all others. */
+  /** Makes these jobs the window, and frees all others. */
   #plan(jobs: readonly Rank[], extraOffset: number | undefined): void {
     const previous = this.#slots
     const wanted: number[] = []
@@ -193,7 +197,7 @@ export class JobWindow {
         if (slot === 'wanted') wanted.push(offset)
       }
     }
-    for (const [offset, slot] of previous) if (!this.has(offset)) this.#release(slot)
+    for (const [offset, slot] of previous) if (!this.has(offset)) this.#free(slot)
     if (extraOffset !== undefined && !this.has(extraOffset)) {
       this.#slots.set(extraOffset, 'wanted')
       wanted.push(extraOffset)
@@ -201,7 +205,7 @@ export class JobWindow {
     this.#wanted = new Float64Array(wanted).sort()
   }
 
-  /** Returns true if it has queried the database. */
+  /** Reads the wanted jobs. Returns true if it has queried the database. */
   async #readWanted(wanted: Float64Array): Promise<boolean> {
     const task = new Task('read-ahead of prioritised jobs', { owner: this.#leader.replica.info.topic })
     let hasQueried = false
@@ -269,7 +273,10 @@ export class JobWindow {
     if (sizeBytes > 0) this.#jobBytes += (sizeBytes / offsets.length - this.#jobBytes) / 8
   }
 
-  /** Returns the memory that the excerpt takes, or 0 if it is not kept. */
+  /**
+   * Verifies the jobs that were read, and keeps them as an excerpt. Returns the memory that the excerpt takes, or 0 if it
+   * is not kept.
+   */
   #keep({ outline, offsets }: BatchJobs, read: Uint8Array): number {
     const stored = outline.excerptOf(offsets, read)
     if (stored === undefined) return 0
@@ -305,7 +312,7 @@ export class JobWindow {
     return this.#sizeBytes + this.#slots.size * OVERHEAD_BYTES.job
   }
 
-  #release(slot: Slot | undefined): void {
+  #free(slot: Slot | undefined): void {
     if (typeof slot === 'object' && --slot.count === 0)
       this.#sizeBytes -= slot.bytes.length + OVERHEAD_BYTES.excerpt
   }

@@ -11,16 +11,19 @@ const KEYS_AT_ONCE = 1000
 const KEYS_BYTES = 1024 * 1024
 /** How many blocked messages a request skips without finding one to lease. It yields after every `KEYS_AT_ONCE`. */
 const BLOCKED_MAX = 50_000
-/** How often it waits while other requests skip them. It then lets the read manager try other partitions. */
+/**
+ * How often a request waits while other requests skip blocked messages. It then lets the read manager try other
+ * partitions.
+ */
 const BLOCK_WAITS_MAX = 4
 /**
- * While a consumer has this many messages in flight, its lease requests do not skip a blocked message whose key was
+ * The number of messages in flight from which a consumer's lease requests do not skip a blocked message whose key was
  * leased within the last `RECENT_MS`. That key is probably free soon, and a skipped message costs several times as much
  * to deliver.
  */
 const MANY_IN_FLIGHT = 200
 const RECENT_MS = 100
-/** How often and how long one request waits for such a key. */
+/** How often and how long one request waits for a key that is probably free soon. */
 const KEY_WAITS = { countMax: 4, eachMs: 25 } as const
 
 /**

@@ -22,7 +22,10 @@ import type { TakeoverFence } from '../groups/takeover-fence.js'
 import { TurnPass } from './turn-pass.js'
 import type { PartitionLeader } from '../../replica/partition-replica.js'
 
-/** Counts the requests that start or continue in one turn of the event loop. A thousand can arrive together, or wait for the same commit. */
+/**
+ * Limits the lease requests that start or continue in one turn of the event loop. A thousand can arrive together, or wait
+ * for the same commit.
+ */
 export const leaseBudget = processLocal(() => new TurnBudget(48))
 
 /**
@@ -58,7 +61,7 @@ export class LeasePass {
     this.#order = chooseOrder(this.#parts, this.#ranges, parts.keyQueues)
   }
 
-  /** Includes any messages that are due for the dead-letter topic. */
+  /** Leases the consumer's next messages, including any that are due for the dead-letter topic. */
   leaseNext(): Promise<LeaseResponse> {
     return this.#run('next')
   }
@@ -75,7 +78,7 @@ export class LeasePass {
       this.#checkNotOvertaken()
       for (let next: Step = 'continue'; next === 'continue' && !leased.isFull && leased.bytes < bytesMax;) {
         const now = leader.replica.appendTime
-        // The request's own messages are available again, and another step would lease them a second time.
+        // Once the request's first lease has expired, another step would lease the same messages again.
         if (now >= leased.expiresAt) break
         const leases = leader.projection.leases(consumerId, now)
         next = wanted === 'next' ? this.#step(leases, now) : this.#stepDead(leases, now)
@@ -110,7 +113,7 @@ export class LeasePass {
     const { leader, request, leased } = this.#parts
     const { consumerId, requestId, order } = request
     const isFirst = leased.count === 0
-    // Once the request holds a lease, a takeover waits for it.
+    // Only the first lease needs the check, because a takeover waits for a request that holds a lease.
     if (isFirst) this.#takeovers.checkLease(consumerId)
     const dropping = isFirst ? dropAbandoned(leader, consumerId, leases) : undefined
     if (dropping !== undefined) return dropping.then(() => 'continue')
@@ -134,7 +137,10 @@ export class LeasePass {
     return dead === undefined ? 'done' : this.#ranges.lease(dead, leases, now)
   }
 
-  /** Returns `undefined` if retention has deleted no unfinished message, or if the next lease reports them. */
+  /**
+   * Takes the step that reports deleted messages. Returns `undefined` if retention has deleted no unfinished message, or
+   * if the next lease reports them.
+   */
   #reportDeleted(leases: ConsumerLeases): Step | undefined {
     if (leases.skipped === 0) return undefined
     const { leader, request, leased } = this.#parts
@@ -147,7 +153,10 @@ export class LeasePass {
     return 'done'
   }
 
-  /** @throws BrokerError OFFSET_OUT_OF_RANGE if committed state confirms that unread messages were deleted */
+  /**
+   * Checks a suspected deletion of unread messages against committed state.
+   * @throws BrokerError OFFSET_OUT_OF_RANGE if committed state confirms that unread messages were deleted
+   */
   async #confirmSkipped(): Promise<Next> {
     const { leader, request } = this.#parts
     const { skipped } = await confirmedLeases(leader, request.consumerId)
@@ -155,7 +164,10 @@ export class LeasePass {
     return 'continue'
   }
 
-  /** @throws BrokerError MANAGER_UNAVAILABLE if a retry has requeued this attempt's messages */
+  /**
+   * Checks that this attempt of the request still holds all that it has leased.
+   * @throws BrokerError MANAGER_UNAVAILABLE if a retry has requeued this attempt's messages
+   */
   #checkNotOvertaken(): void {
     const { leader, request, leased } = this.#parts
     const { consumerId, requestId } = request

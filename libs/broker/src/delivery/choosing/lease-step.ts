@@ -11,7 +11,7 @@ export type Step = Next | Promise<Next>
 /** What all steps of one lease request share. */
 export interface PassParts {
   readonly leader: PartitionLeader
-  /** Applies the consumer's filter. */
+  /** Reads the partition through the consumer's filter, if it has one. */
   readonly reader: MessageReader
   readonly request: LeaseRequest
   readonly leased: LeasedMessages

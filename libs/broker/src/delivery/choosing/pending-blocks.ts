@@ -1,6 +1,9 @@
 import type { PartitionLeader } from '../../replica/partition-replica.js'
 
-/** Every replica applies the operations of one commit in one turn of its event loop. */
+/**
+ * The number of uncommitted blocked messages at which a consumer's requests wait. Every replica applies the operations of
+ * one commit in one turn of its event loop, so more could stall it.
+ */
 const PENDING_BLOCKED_MAX = 2000
 
 interface Pending {
@@ -9,7 +12,7 @@ interface Pending {
   ended: Promise<void>
 }
 
-/** By consumer id. */
+/** The uncommitted `block` operations, by consumer id. */
 const pendingBlocks = new WeakMap<PartitionLeader, Map<number, Pending>>()
 
 /** Counts the blocked messages that a request has skipped, until that is committed. */

@@ -11,7 +11,7 @@ import { withheldFor } from './withheld-jobs.js'
 
 /** How long one request waits for filing, before the read manager repeats it. */
 export const FILING_WAIT_MS = 250
-/** Once the filing of a backlog has taken this long, requests choose among the jobs that are filed so far. */
+/** How long requests wait for the filing of a backlog. They then choose among the jobs that are filed so far. */
 const CATCH_UP_MS = 3000
 /** How many steps of one request may lease nothing. */
 const EMPTY_STEPS_MAX = 2000
@@ -25,7 +25,7 @@ export function hasPriorities({ leader, request }: PassParts, leases: ConsumerLe
 export class PriorityPass extends FiledPass<Rank> {
   readonly #filing: PriorityFiling
   readonly #readAhead: PriorityReadAhead
-  /** The request need not wait for the messages that were published after it. */
+  /** The stable offset at the start of the request, which need not wait for the filing of later messages. */
   readonly #end: number
   /** The end of each job or range that this request has deferred, by its first offset. */
   readonly #skipped = new Map<number, number>()
@@ -86,7 +86,10 @@ export class PriorityPass extends FiledPass<Rank> {
       : jobs.filter(({ offset }) => !this.#skipped.has(offset)).slice(0, countMax)
   }
 
-  /** As in `OffsetPass`, among the redeliveries of one priority. */
+  /**
+   * Gives an idle worker an isolated attempt before the other redeliveries of its priority, for the same reason as
+   * `OffsetPass`.
+   */
   #preferIsolated(first: RankedRange, leases: ConsumerLeases): RankedRange {
     const { leader, request, leased } = this.parts
     if (request.hasOthers || leased.count > 0 || request.sharesLast !== true) return first

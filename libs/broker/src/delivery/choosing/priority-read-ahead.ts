@@ -7,9 +7,9 @@ import type { PassParts } from './lease-step.js'
 import type { BoundsTo, Found } from '../reading/partition-reader.js'
 import { rankedRanges } from './ranked-jobs.js'
 
-/** A smaller batch is sent whole. */
+/** The size from which a batch is cut down to its leased jobs. A smaller batch is sent whole. */
 const UNCUT_BYTES_MIN = 8 * 1024
-/** For the header of a cut batch. */
+/** The size that is counted for the header of a cut batch. */
 const CUT_BYTES = 128
 const WHOLE_PAGE = { messagesMax: Infinity, bytesMax: Infinity }
 
@@ -26,7 +26,10 @@ export class PriorityReadAhead {
     this.#found = JobWindow.find(parts.leader, parts.request.consumerId)
   }
 
-  /** The bounds must have an `end`, and `messagesMax` must reach it. */
+  /**
+   * Reads consecutive jobs from the window or the page cache. The bounds must have an `end`, and `messagesMax` must reach
+   * it.
+   */
   peek(replica: PartitionReplica, from: number, bounds: BoundsTo): Found {
     const window = this.#window
     if (window === undefined) return this.#peekUncut(replica, from, bounds)
@@ -129,7 +132,7 @@ export function isScattered({ from, to, earlier }: Available): boolean {
   return earlier !== undefined && to - from <= SCATTERED_RUN_MAX
 }
 
-/** The window must have every job in [from, to). */
+/** Returns the jobs in [from, to), all of which the window must have. */
 function rangeIn(window: JobWindow, from: number, to: number): MessageRange {
   const batches: Uint8Array[] = []
   for (let start = from, end = from + 1; start < to; start = end++) {

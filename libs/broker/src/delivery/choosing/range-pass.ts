@@ -21,7 +21,7 @@ import { noteWithheld } from './withheld-jobs.js'
 
 /** Dead letters per response. */
 const DEAD_MAX = 100
-/** The same for expired jobs, whose dead letters are stored in one batch. */
+/** Expired jobs per response. Their dead letters are stored in one batch. */
 const EXPIRED_MAX = 1000
 /** How often one request skips messages whose last attempt must run alone, or whose expiry is undecided. */
 const DEFERRED_MAX = 1000
@@ -40,7 +40,7 @@ interface Run {
  * all orders share: the response's limits, last attempts, dead letters, deadlines and gaps.
  */
 export class RangePass {
-  /** Set while jobs have priorities. It reads the short ranges, which then jump through the log. */
+  /** The reader of short ranges while jobs have priorities, because those ranges then jump through the log. */
   readAhead: PriorityReadAhead | undefined
   readonly #parts: PassParts
   #expiry: ExpiryPass | undefined
@@ -61,7 +61,7 @@ export class RangePass {
     return this.#expiredTo
   }
 
-  /** A search in offset order continues here. Available messages before it were skipped. */
+  /** The offset at which a search in offset order continues. The request has skipped the available messages before it. */
   get deferredTo(): number {
     return this.#deferredTo
   }
@@ -161,7 +161,10 @@ export class RangePass {
     return confirmEmpty(leader, request.consumerId).then((isEmpty) => (isEmpty ? 'done' : 'continue'))
   }
 
-  /** @param overdue the offsets of overdue jobs, in ascending order */
+  /**
+   * Takes the step that expires overdue jobs.
+   * @param overdue the offsets of overdue jobs, in ascending order
+   */
   expire(overdue: readonly number[]): Step {
     this.#expiry ??= new ExpiryPass(this.#parts)
     return this.#expiry.step(overdue)
@@ -221,7 +224,7 @@ export class RangePass {
     leased.lastWaits = true
     const areFragile = isFragile(request, earlier, ownLimit)
     leased.avoidsPrefetch ||= areFragile
-    // With no stalls, every later job is fragile too.
+    // With `maxStalls: 0`, every later job is fragile too.
     if (!defersLast || order === 'partition' || (areFragile && stallsMax === 0)) return 'done'
     if (earlier === undefined && !this.#setAside(from, to, hashes)) return 'done'
     this.#deferredTo = to

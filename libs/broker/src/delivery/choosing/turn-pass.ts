@@ -33,7 +33,8 @@ export class TurnPass extends FiledPass<Turn> {
       this.#filings++
       return filed.then(() => 'continue')
     }
-    // The lease, or the confirmation that there is none, follows it in the log and fails with it.
+    // The request reports a failure, because its lease, or its confirmation that there is none, follows the filing in the
+    // log.
     filed?.catch(() => undefined)
     // Filing has read the clock, and returning to an earlier time would make the index reschedule its leases.
     const now = leader.replica.appendTime
@@ -59,7 +60,10 @@ export class TurnPass extends FiledPass<Turn> {
     return this.#tried.has(from) || from < this.parts.leader.projection.logStart
   }
 
-  /** An idle worker may have drained for a last attempt that must run alone, so it receives that out of turn. */
+  /**
+   * Returns a last attempt that must run alone, if the request is from an idle worker. That worker may have drained for
+   * the attempt, so it receives it out of turn.
+   */
   #isolated(leases: ConsumerLeases): Lease | undefined {
     const { leader, request, leased } = this.parts
     if (request.hasOthers || leased.count > 0) return undefined

@@ -11,10 +11,13 @@ interface Withheld {
   readonly ownLimit: number | undefined
 }
 
-/** The consumers of one partition. The worker of an evicted one drains a second time, as it does after a failover. */
+/**
+ * How many consumers of one partition are remembered. The worker of an evicted consumer drains a second time, as it does
+ * after a failover.
+ */
 const CONSUMERS_MAX = 1000
 
-/** By consumer id, until an idle request finds that the job is no longer available. */
+/** Each consumer's withheld job, by consumer id, until an idle request finds that the job is no longer available. */
 const withheldJobs = new WeakMap<PartitionLeader, Map<number, Withheld>>()
 
 /** Remembers the job for which a worker of the consumer is about to drain. */
@@ -24,7 +27,7 @@ export function noteWithheld(leader: PartitionLeader, consumerId: number, job: W
   if (jobs.size > CONSUMERS_MAX) jobs.delete(jobs.keys().next().value!)
 }
 
-/** The job may no longer be available. */
+/** True if a job was withheld from the consumer. It may no longer be available. */
 export function hasWithheld(leader: PartitionLeader, consumerId: number): boolean {
   return withheldJobs.get(leader)?.has(consumerId) === true
 }

@@ -1,16 +1,22 @@
 import type { PartitionLeader } from '../../replica/partition-replica.js'
 
-/** At feature level 6, per consumer and partition. That is about 200,000 small results. */
+/**
+ * The size of the outcomes that stay in memory at feature level 6, per consumer and partition. That is about 200,000
+ * small results.
+ */
 export const RESIDENT_OUTCOME_BYTES_MAX = 16 * 1024 * 1024
-/** An eviction frees a little more than it must, so that the next one does not follow immediately. */
+/** The share of the limit that an eviction keeps, so that the next eviction does not follow immediately. */
 const KEPT_SHARE = 15 / 16
 
-/** Call it after proposing outcomes. */
+/** Evicts a consumer's outcomes that exceed the size limit. Call it after proposing outcomes. */
 export function evictExcess(leader: PartitionLeader, consumerId: number): void {
   if (leader.isCurrent) evictResident(leader, consumerId, { before: 0, bytesMax: RESIDENT_OUTCOME_BYTES_MAX })
 }
 
-/** A failure is ignored, because the next round of `OutcomeRetention` repeats the eviction. */
+/**
+ * Proposes to evict the outcomes that are too old or exceed the size. A failure is ignored, because the next round of
+ * `OutcomeRetention` repeats the eviction.
+ */
 export function evictResident(
   leader: PartitionLeader,
   consumerId: number,

@@ -27,7 +27,7 @@ export interface KeyQueueParts {
   readonly filter: () => PartitionFilter | undefined
   readonly consumerId: number
   readonly isFair: boolean
-  /** From this broker's metadata, which may not have a new consumer yet. */
+  /** Returns the consumer's settings from this broker's metadata, which may not have a new consumer yet. */
   readonly terms: () => LeaseTerms | undefined
 }
 
@@ -152,7 +152,10 @@ export class KeyQueue {
     while (this.#parts.terms() !== undefined && this.unfiledCount >= countMin) await this.file()
   }
 
-  /** Without a filter, it passes aborted offsets separately, because a filing with a gap makes the status of all earlier jobs unknown. */
+  /**
+   * Proposes to file a range's messages under their keys. Without a filter, it passes aborted offsets separately, because
+   * a filing with a gap makes the status of all earlier jobs unknown.
+   */
   #fileRange(range: MessageRange): Promise<unknown> {
     const { leader, consumerId } = this.#parts
     const hashes = new KeyRuns(range)

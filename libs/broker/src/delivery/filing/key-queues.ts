@@ -6,7 +6,10 @@ import { KeyQueue } from './key-queue.js'
 import type { PartitionFilter } from '../filters/partition-filter.js'
 import type { PartitionReader } from '../reading/partition-reader.js'
 
-/** Fewer new messages are left to the next lease request, which files them in the log entry of its lease. */
+/**
+ * The number of new messages from which they are filed in the background. The next lease request files fewer itself, in
+ * the log entry of its lease.
+ */
 const FILED_AHEAD_MIN = 256
 
 export type TermsOf = (consumerId: number) => LeaseTerms | undefined
@@ -26,7 +29,7 @@ export class KeyQueues {
   }
 
   /**
-   * Returns `undefined` unless the consumer has fair order or a rate limit per key.
+   * Returns a consumer's key queue, or `undefined` unless the consumer has fair order or a rate limit per key.
    * @throws BrokerError NOT_LEADER
    */
   of(leader: PartitionLeader, asker: Asker): KeyQueue | undefined {

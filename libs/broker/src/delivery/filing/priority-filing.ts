@@ -9,9 +9,9 @@ import { FilteredReader, type MessageReader } from '../reading/filtered-reader.j
 import { gapsIn, offsetsOf } from '../reading/gaps.js'
 import { noteSkipped } from '../leasing/lease-cleanup.js'
 
-/** The jobs that wait in the priority lists of one partition, in all groups together. */
+/** How many jobs may wait in the priority lists of one partition, in all groups together. */
 export const PRIORITISED_JOBS_MAX = 10_000_000
-/** A group may always file this many, so that another group's backlog cannot stop it. */
+/** How many jobs a group may always file, so that another group's backlog cannot stop it. */
 export const PRIORITISED_JOBS_MIN = 10_000
 /** The limits of one operation that reads its messages. */
 const FILED_AT_ONCE = { messagesMax: 4096, bytesMax: 2 * 1024 * 1024, isWhole: true } as const
@@ -25,12 +25,12 @@ export interface FilingParts {
 
 /** The filing of a backlog in the background. */
 interface CatchUp {
-  /** A monotonic time. */
+  /** The monotonic time at which the filing began. */
   readonly startedMs: number
   readonly ended: Promise<void>
 }
 
-/** By consumer id, while they run. */
+/** The filings that are running, by consumer id. */
 const catchUps = new WeakMap<PartitionLeader, Map<number, CatchUp>>()
 
 /** Moves a consumer's cursor past the messages that may have a priority, and files them in its lease table (ADR 83). */
@@ -63,11 +63,11 @@ export class PriorityFiling {
     const running = catchUps.get(this.#leader) ?? new Map<number, CatchUp>()
     if (running.has(this.#consumerId)) return running.get(this.#consumerId)
     const first = this.#fileNext()
-    // A lease follows it in the log, and fails with it.
+    // The lease request reports a failure, because its lease follows the filing in the log and fails with it.
     first.catch(() => undefined)
     if (!this.isPending(end)) return undefined
     const ended = this.#fileAll(first).finally(() => running.delete(this.#consumerId))
-    // The lease requests that wait for it report a failure, and the next call retries.
+    // The lease requests that wait for the filing report a failure, and the next call retries.
     ended.catch(() => undefined)
     const catchUp = { startedMs: systemClock.monotonic(), ended }
     catchUps.set(this.#leader, running.set(this.#consumerId, catchUp))
@@ -115,7 +115,10 @@ export class PriorityFiling {
     })
   }
 
-  /** An offset in the lease table counts as a waiting job. */
+  /**
+   * True if the range has no filtered, aborted or erased offset. Only such a range may be filed unread, because every
+   * offset in the lease table counts as a waiting job.
+   */
   #areAllJobs(from: number, to: number): boolean {
     const { committed, info } = this.#leader.replica
     return (

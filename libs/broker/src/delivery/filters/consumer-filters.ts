@@ -26,7 +26,7 @@ export class ConsumerFilters {
   readonly #catchingUp = new Set<PartitionFilter>()
   /** The partitions that are reading messages in the background, for held keys or for statistics. */
   readonly #reading = new Set<PartitionLeader>()
-  /** By consumer id. */
+  /** The number of messages that each consumer's filter has skipped, by consumer id. */
   readonly #skippedCounts = new Map<number, number>()
   #hasWork = false
 
@@ -35,7 +35,10 @@ export class ConsumerFilters {
     this.#metadata = metadata
   }
 
-  /** Returns `undefined` if the consumer has no filter, or if this broker's metadata lacks the consumer. */
+  /**
+   * Returns a consumer's filter in a partition, or `undefined` if it has none, or if this broker's metadata lacks the
+   * consumer.
+   */
   of(leader: PartitionLeader, consumerId: number): PartitionFilter | undefined {
     const json = this.#metadata.state.consumer(consumerId)?.leases?.filter
     if (json === undefined) return undefined
@@ -65,7 +68,10 @@ export class ConsumerFilters {
     return this.#metadata.state.wasDeregistered(consumerId)
   }
 
-  /** Returns `undefined` if this broker's metadata is recent enough for the request. */
+  /**
+   * Refreshes this broker's metadata if it lacks the request's filter. Returns `undefined` if there is nothing to wait
+   * for.
+   */
   refresh(asker: Asker): Promise<void> | undefined {
     const isStale = this.isMissing(asker) && !this.wasDeleted(asker.consumerId)
     return isStale ? this.#metadata.refresh() : undefined
@@ -94,13 +100,16 @@ export class ConsumerFilters {
       }
   }
 
-  /** For statistics, which must not wait for storage. A later call benefits from what this one starts to load. */
+  /**
+   * Continues the scan of a consumer's backlog without waiting for storage, as statistics require. A later call benefits
+   * from what this one starts to load.
+   */
   scanAhead(replica: PartitionReplica, consumerId: number): void {
     const missing = this.#backlogOf(replica, consumerId)?.step()
     if (missing !== undefined) this.#startReading(replica.leader(), () => this.#reader.load(replica, missing))
   }
 
-  /** Covers the messages that have been scanned. */
+  /** Counts the offsets after a consumer's cursor that its filter skips, as far as they have been scanned. */
   skippedAhead(replica: PartitionReplica, consumerId: number): SkippedAhead | undefined {
     return this.#backlogOf(replica, consumerId)?.skipped()
   }
@@ -126,7 +135,10 @@ export class ConsumerFilters {
     this.#startReading(leader, () => matchHeldKeys(leader, this.#reader, signal))
   }
 
-  /** The callers repeat a read that has failed or found no room. */
+  /**
+   * Starts a read in the background, unless the partition has one or too many are running. The callers repeat a read that
+   * has failed or has not started.
+   */
   #startReading(leader: PartitionLeader, read: () => Promise<void>): void {
     if (this.#reading.has(leader) || this.#reading.size >= CATCHING_UP_MAX) return
     this.#reading.add(leader)
@@ -143,7 +155,7 @@ export class ConsumerFilters {
       if (this.#metadata.state.consumer(id) === undefined) filters!.delete(id)
   }
 
-  /** After a failure, the next round retries. */
+  /** Moves an active consumer's cursor towards its next match. After a failure, the next round of `maintain` retries. */
   #advance(leader: PartitionLeader, consumerId: number): void {
     const isActive = (): boolean => {
       const consumer = this.#metadata.state.consumer(consumerId)

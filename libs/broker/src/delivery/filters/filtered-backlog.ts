@@ -4,9 +4,9 @@ import type { PartitionReplica } from '../../replica/partition-replica.js'
 import type { FilteredReader } from '../reading/filtered-reader.js'
 import { offsetsOf } from '../reading/gaps.js'
 
-/** The lag and the job counts of a group with a filter are exact up to this many matches per partition. */
+/** The number of matches per partition up to which the lag and the job counts of a group with a filter are exact. */
 export const COUNTED_MATCHES_MAX = 2000
-/** A request scans until either limit. */
+/** The limits of one request's scan, which ends at either. */
 const SCAN = { stepsMax: 32, waitMs: 500 } as const
 
 /** The offsets after a consumer's cursor that count as unread, although it will receive nothing for them. */
@@ -33,7 +33,7 @@ export class FilteredBacklog {
     this.#consumerId = consumerId
   }
 
-  /** Never rejects, because the lag must stay available without the database. */
+  /** Continues the scan for a limited time. It never rejects, because the lag must stay available without the database. */
   scan(): Promise<void> {
     this.#scanning ??= this.#scan().finally(() => (this.#scanning = undefined))
     return endedWithin([this.#scanning], SCAN.waitMs)

@@ -56,7 +56,7 @@ export async function withHeldMessages<Result>(
   }
 }
 
-/** A publish waits for this, so it does not run as a task. */
+/** Reads and matches the messages of held keys for one request. A publish waits for this, so it does not run as a task. */
 async function matchForRequest(
   leader: PartitionLeader,
   reader: PartitionReader,

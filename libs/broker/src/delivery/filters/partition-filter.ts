@@ -16,7 +16,10 @@ export class PartitionFilter {
   readonly backlog: FilteredBacklog
   readonly #leader: PartitionLeader
   readonly #consumerId: number
-  /** No message in [from, to) matches. Within a term, an offset never gets another message. */
+  /**
+   * The offsets [from, to) at which no message matches. They stay valid, because within a term an offset never gets
+   * another message.
+   */
   #scanned = { from: 0, to: 0, endsAtMatch: false }
 
   constructor(leader: PartitionLeader, reader: PartitionReader, consumerId: number, filter: FilterJson) {
@@ -75,7 +78,10 @@ export class PartitionFilter {
   }
 }
 
-/** Whether a lease request may find a message in `next`, so that one that a filter rejects wakes no worker. */
+/**
+ * True if a lease request may find a message in the range. It applies the filter, so that a rejected message wakes no
+ * worker.
+ */
 export function isLeasable(
   { from, earlier }: Available,
   end: number,

@@ -24,7 +24,10 @@ interface Outcomes {
 export class AttemptOutcomes {
   readonly #byConsumer = new Map<number, Outcomes>()
 
-  /** @param leases the consumer's leases before the settlement */
+  /**
+   * Records whether a settlement ends its attempts with a success or a failure.
+   * @param leases the consumer's leases before the settlement
+   */
   record(
     call: SettleCall,
     leases: Pick<ConsumerLeases, 'find'>,
@@ -74,7 +77,8 @@ export class AttemptOutcomes {
 
   #recordFailure(consumerId: number, message: FailedMessage, now: number): void {
     const outcomes = this.#byConsumer.get(consumerId) ?? {}
-    // The retries of a few poison messages continue after all other messages have succeeded.
+    // A message that was first delivered before the last success is ignored, because the retries of a few poison messages
+    // continue after all others have succeeded.
     if (message.firstDeliveredAt <= (outcomes.succeededAt ?? 0)) return
     const { firstAt = now, newest: known = [] } = outcomes.failures ?? {}
     const newest = known

@@ -1,6 +1,6 @@
 import { consumerKey } from '../ids.js'
 
-/** An evicted timestamp is recomputed from the stored messages. */
+/** How many timestamps are cached. An evicted timestamp is recomputed from the stored messages. */
 const KNOWN_MAX = 10_000
 
 /** Caches the newest timestamp delivered to each timestamp-ordered consumer in each partition, to detect late messages. */
@@ -11,13 +11,13 @@ export class DeliveredTimes {
     return this.#newest.get(consumerKey(raftGroupId, consumerId))
   }
 
-  /** The cached newest timestamp never decreases. */
+  /** Records the timestamp of a delivered message. The cached timestamp never decreases. */
   delivered(raftGroupId: number, consumerId: number, time: number): void {
     const key = consumerKey(raftGroupId, consumerId)
     this.#set(key, Math.max(this.#newest.get(key) ?? 0, time))
   }
 
-  /** After a seek, earlier deliveries no longer make messages count as late. */
+  /** Resets a consumer's timestamp after a seek, so that earlier deliveries no longer make messages count as late. */
   moved(raftGroupId: number, consumerId: number): void {
     this.#set(consumerKey(raftGroupId, consumerId), 0)
   }

@@ -5,7 +5,10 @@ interface RequestName {
   readonly requestId: string
 }
 
-/** A fence only needs to outlast a stale fetch that a paused process or a full socket has delayed. */
+/**
+ * How many fences are kept. A fence only needs to outlast a stale fetch that a paused process or a full socket has
+ * delayed.
+ */
 const FENCES_MAX = 10_000
 
 /**

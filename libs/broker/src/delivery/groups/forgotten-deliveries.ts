@@ -1,10 +1,10 @@
 import type { CursorDelivery } from '@sluice/partition'
 import { consumerKey } from '../ids.js'
 
-/** Across all partitions, and far more than the consume requests in flight at any time. */
+/** How many deliveries are kept across all partitions. It is far more than the consume requests in flight at any time. */
 const DELIVERIES_MAX = 20_000
 
-/** By partition and consumer, then by request id. */
+/** The deliveries by partition and consumer, and then by request id. */
 type Deliveries = Map<string, Map<string, CursorDelivery>>
 
 interface Attempt {
@@ -64,7 +64,7 @@ export class ForgottenDeliveries {
     return undefined
   }
 
-  /** After a seek, the consumer's earlier deliveries cannot be requeued. */
+  /** Forgets a consumer's deliveries after a seek, because they can no longer be requeued. */
   moved(raftGroupId: number, consumerId: number): void {
     const key = consumerKey(raftGroupId, consumerId)
     this.#newer.delete(key)

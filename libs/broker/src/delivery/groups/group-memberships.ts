@@ -1,10 +1,13 @@
 import { GroupMembers } from '@sluice/partition'
 import { consumerKey } from '../ids.js'
 
-/** Groups without members are evicted first. */
+/** How many groups a broker tracks. Groups without members are evicted first. */
 const GROUPS_MAX = 10_000
 
-/** A consumer group is coordinated by the leader of its topic's first partition. */
+/**
+ * The members of the consumer groups that this broker coordinates, kept only in memory. A consumer group is coordinated
+ * by the leader of its topic's first partition.
+ */
 export class GroupMemberships {
   readonly #groups = new Map<string, GroupMembers>()
 

@@ -43,7 +43,10 @@ export class TakeoverFence {
     return !this.#confirmed.has(leader) || isReplaced(this.#metadata.state, consumerId)
   }
 
-  /** Call it in the turn of the event loop that proposes the lease. @throws BrokerError MANAGER_UNAVAILABLE */
+  /**
+   * Rejects a lease for a group that another takes over. Call it in the turn of the event loop that proposes the lease.
+   * @throws BrokerError MANAGER_UNAVAILABLE
+   */
   checkLease(consumerId: number): void {
     if (isReplaced(this.#metadata.state, consumerId))
       throw new BrokerError(
@@ -53,7 +56,10 @@ export class TakeoverFence {
       )
   }
 
-  /** Call it in the turn of the event loop that proposes the seek. @throws BrokerError GROUP_MISMATCH */
+  /**
+   * Rejects a seek of a group that another takes over. Call it in the turn of the event loop that proposes the seek.
+   * @throws BrokerError GROUP_MISMATCH
+   */
   checkSeek(consumerId: number): void {
     checkNotReplaced(this.#metadata.state, consumerId)
   }

@@ -1,9 +1,12 @@
 import type { PartitionLeader } from '../../replica/partition-replica.js'
 
-/** A burst consists of large expiries that follow each other closely. */
+/**
+ * A burst is a series of expiries of at least `jobsMin` jobs, at most `gapMsMax` apart. It defers their dead letters for
+ * up to `priorityMs`.
+ */
 const BURST = { jobsMin: 2000, gapMsMax: 1000, priorityMs: 60_000 } as const
 
-/** On the monotonic clock. */
+/** The start and the end of each partition's newest burst, on the monotonic clock. */
 const bursts = new WeakMap<PartitionLeader, { readonly startedMs: number; readonly endsMs: number }>()
 
 export function recordExpiry(leader: PartitionLeader, jobCount: number): void {

@@ -22,12 +22,16 @@ import { noteSkipped } from './lease-cleanup.js'
 
 /** The limits of the messages that one `expire` operation covers. */
 export const EXPIRED_AT_ONCE = { messagesMax: 4096, bytesMax: 4 * 1024 * 1024 } as const
-/** An expired job can take more room than a blocked one, so a full lease table must still be able to grow. */
+/**
+ * The size of a lease table at which no further jobs expire. An expired job can take more room than a blocked one, so a
+ * full lease table must still be able to grow.
+ */
 const LEASE_BYTES_MAX = 1.25 * CONSUMER_LEASE_BYTES_MAX
 
 /**
- * Once a request has found an overdue job that a worker has released, it also gives up those with less time left than this.
- * Otherwise the oldest job of an overloaded queue would always expire on its way to the worker, and none would run.
+ * How early a job may expire. Once a request has found an overdue job that a worker has released, it also expires the
+ * jobs with less time left than this. Otherwise the oldest job of an overloaded queue would always expire on its way to
+ * the worker, and none would run.
  */
 export const EXPIRY_MARGIN_MS = 200
 
@@ -39,7 +43,7 @@ export interface ExpiryParts {
   readonly request: Pick<LeaseRequest, 'consumerId' | 'deliveriesMax'>
 }
 
-/** A job that has used up its attempts fails with its own error instead. */
+/** True if a job's deadline applies to it. A job that has used up its attempts fails with its own error instead. */
 export function canExpire(earlier: DeliveryHistory | undefined, deliveriesMax: number): boolean {
   return earlier?.ignoresDeadline !== true && !isDead(earlier, deliveriesMax)
 }
@@ -49,7 +53,10 @@ export function exemptionOf(message: JobMessage | undefined): Pick<DeliveryHisto
   return message?.expiresAt === undefined ? {} : { ignoresDeadline: true }
 }
 
-/** Returns the margin for the jobs after an overdue one. */
+/**
+ * Returns how early the jobs after an overdue one may expire: `EXPIRY_MARGIN_MS` if a worker has released that job, and
+ * otherwise 0.
+ */
 export function marginMsAfter({ leader, request }: ExpiryParts, offset: number): number {
   const [lease] = leader.proposedLeases(request.consumerId).within(offset, offset + 1)
   return lease?.state === 'ready' && lease.requestId !== NO_REQUEST ? EXPIRY_MARGIN_MS : 0
@@ -91,7 +98,10 @@ export function planExpiry(
     : expiry
 }
 
-/** The cursor must not pass a job that is still in time. */
+/**
+ * Returns the overdue jobs at the start of a range of new messages, because the cursor must not pass a job that is still
+ * in time.
+ */
 function leading(range: MessageRange, overdue: readonly number[]): Pick<Expire, 'offsets' | 'keys'> {
   const all = offsetsOf(range)
   return { offsets: overdue.filter((offset, i) => offset === all[i]), keys: [] }

@@ -39,8 +39,8 @@ export function lastAttemptOf(
 }
 
 /**
- * True if the expiry of its next lease would fail a job that is not suspected of a crash, so that it must not wait in a
- * prefetch buffer. The workers of a group whose own limit is one delivery prefetch nothing anyway.
+ * True if a job is fragile: it is not suspected of a crash, but the expiry of its next lease would fail it. Such a job
+ * must not wait in a prefetch buffer. The workers of a group whose own limit is one delivery prefetch nothing anyway.
  */
 export function isFragile(
   rules: AttemptRules,

@@ -45,15 +45,15 @@ export class LeasedMessages {
   liveCount = 0
   deadCount = 0
   bytes = 0
-  /** A message was withheld, because its last attempt must run alone. */
+  /** True if a message was withheld, because its last attempt must run alone. */
   lastWaits = false
-  /** A job that must not wait in a prefetch buffer was leased or withheld. */
+  /** True if a job that must not wait in a prefetch buffer was leased or withheld. */
   avoidsPrefetch = false
-  /** The search reached its work limit without a message, so another request may find one. */
+  /** True if the search reached its work limit without a message, so another request may find one. */
   hasMore = false
   /** When the request's first lease expires, in milliseconds since the epoch. */
   expiresAt = Infinity
-  /** A job with less time left until its deadline counts as overdue. */
+  /** The time before its deadline from which a job counts as overdue. */
   marginMs = 0
   readonly #parts: ResponsePart[] = []
   /** The record batches that are counted in `bytes`. */
@@ -65,7 +65,7 @@ export class LeasedMessages {
   #skipped = 0
   #hasDeadlines = false
   #hasUncut = false
-  /** The limits of the range that was examined last. */
+  /** The range that was examined last, and its delivery limits. */
   #examined: MessageRange | undefined
   #limits: readonly LimitedRange[] | undefined
 
@@ -100,7 +100,10 @@ export class LeasedMessages {
     return fragile?.length === 0 ? undefined : fragile
   }
 
-  /** Also acknowledges the offsets in the range that no longer have a message. */
+  /**
+   * Proposes the lease of a range, and adds it to the response. It also acknowledges the offsets that no longer have a
+   * message.
+   */
   lease(range: MessageRange, { earlier, now, skipped, keys }: Delivery): void {
     const { consumerId, requestId, attempt, leaseMs, deliveriesMax } = this.#request
     const { from, to, batches, count } = range
@@ -247,17 +250,20 @@ export class LeasedMessages {
     this.#skipped += skipped
   }
 
-  /** The operation must be committed before the response is sent. */
+  /** Proposes an operation that must be committed before the response is sent. */
   propose(operation: CursorOperation & Offsets): void {
     this.#plan(operation, operation)
   }
 
-  /** Read it right after `propose`. */
+  /** The promise of the newest proposal. Read it right after `propose`. */
   get lastProposal(): Promise<unknown> {
     return this.#planned.at(-1)!.decided
   }
 
-  /** @throws BrokerError if one of the proposals may not have been committed */
+  /**
+   * Waits until the proposals so far are committed.
+   * @throws BrokerError if one of the proposals may not have been committed
+   */
   async committed(): Promise<void> {
     const planned = this.#planned.splice(0)
     const outcomes = await Promise.allSettled(planned.map(({ decided }) => decided))
@@ -272,8 +278,8 @@ export class LeasedMessages {
   }
 
   /**
-   * Counts the messages as read, so call it once. Sorts by offset, which read managers need for decoding: an earlier message can become available during the request,
-   * for example when its backoff ends.
+   * Builds the response, and counts its messages as read, so call it once. It sorts them by offset, which read managers
+   * need for decoding: an earlier message can become available during the request, for example when its backoff ends.
    */
   toResponse(): LeaseResponse {
     this.#leader.replica.wasRead(this.count)

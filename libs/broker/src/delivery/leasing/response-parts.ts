@@ -6,7 +6,7 @@ export interface ResponsePart {
   readonly part: LeasedPart
   readonly batches: readonly Uint8Array[]
   readonly canExpire: boolean
-  /** Its only batch is a stored one, which must still be cut down to its messages. They are first deliveries. */
+  /** True if its only batch is a stored one, which must still be cut down to its messages. They are first deliveries. */
   readonly isUncut?: boolean
 }
 

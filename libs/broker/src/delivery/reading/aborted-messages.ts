@@ -4,18 +4,19 @@ import type { HeldBatch } from '../../replica/page-cache.js'
 import type { PartitionReplica } from '../../replica/partition-replica.js'
 
 export interface VisibleBatch extends HeldBatch {
-  /** Set if this empty batch replaces an aborted one: the work of skipping that, in bytes. */
+  /** The work of skipping the aborted batch that this empty one replaces, in bytes. Other batches do not have it. */
   readonly abortedBytes?: number
   /** Set if all of its messages were deleted individually. */
   readonly isErased?: true
 }
 
-/** Skipping a smaller batch costs as much as skipping one of this size. */
+/** The least work, in bytes, that a read counts for skipping an aborted batch, because each batch has a fixed cost. */
 const ABORTED_BYTES_MIN = 4096
 
 /**
- * Replaces aborted batches with empty ones, which leaves gaps in the offsets as compaction does. The batches must have left
- * the cache without an `await` since, because their ranges are removed once the cache no longer has them.
+ * Replaces aborted batches with empty ones, which leaves gaps in the offsets as compaction does. Call it without an
+ * `await` after taking the batches from the cache, because the partition forgets an aborted range once the cache no
+ * longer has its batches.
  */
 export function withoutAborted(
   batches: readonly HeldBatch[],

@@ -13,11 +13,14 @@ import type { MessageRange } from './gaps.js'
 interface Run extends Deadline {
   readonly from: number
   to: number
-  /** Half of the time that they had when they were stored. */
+  /**
+   * The largest margin by which these messages may expire early: half of the time that they had left when they were
+   * stored.
+   */
   readonly marginMsMax: number
 }
 
-/** Searching a batch up to this size again costs less than caching that it has no deadlines. */
+/** The largest batch that is searched again on every call, which costs less than caching that it has no deadlines. */
 const SEARCHED_BYTES_MAX = 2048
 const NONE: readonly Run[] = []
 const known = new WeakMap<Uint8Array, readonly Run[]>()

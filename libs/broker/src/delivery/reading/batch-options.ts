@@ -11,13 +11,16 @@ import type { MessageRange } from './gaps.js'
 /** One option of a batch's messages, by offset. It is `undefined` if none of them has the option. */
 type ByOffset = ReadonlyMap<number, number | undefined> | undefined
 
-/** Searching a batch up to this size again costs less than caching the result. */
+/** The largest batch that is searched again on every call, which costs less than caching the result. */
 const SEARCHED_BYTES_MAX = 2048
 
 export const prioritiesIn = cached((batch) => findHeaders(batch, PRIORITY_HEADER, Number))
 export const deliveryLimitsIn = cached(findDeliveryLimits)
 
-/** Returns a function that takes ascending offsets of the range's messages, or `undefined` if no batch has the option. */
+/**
+ * Returns a function that looks up an option of the range's messages, or `undefined` if no batch has the option. Call the
+ * function with ascending offsets.
+ */
 export function optionsOf(
   { batches }: MessageRange,
   read: (batch: Uint8Array) => ByOffset,
@@ -31,7 +34,7 @@ export function optionsOf(
   }
 }
 
-/** Like `retryOptionsOf`, it ignores the header of a dead letter. */
+/** Returns the messages' own delivery limits. Like `retryOptionsOf`, it ignores the header of a dead letter. */
 function findDeliveryLimits(batch: Uint8Array): ByOffset {
   const limits = findHeaders(batch, RETRY_HEADER, parseDeliveryLimit)
   if (limits === undefined) return undefined

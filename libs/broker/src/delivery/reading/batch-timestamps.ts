@@ -14,12 +14,12 @@ interface Timestamps {
 }
 
 /**
- * A batch's jobs are acknowledged in many requests. No cache limit counts this memory, and a number for each message
- * would be as large as a batch of small messages.
+ * Caches each batch's timestamps, because its jobs are acknowledged in many requests. They are kept as runs, because no
+ * cache limit counts this memory, and a number for each message would be as large as a batch of small messages.
  */
 const known = new WeakMap<Uint8Array, Timestamps>()
 
-/** Returns `undefined` if the batch has no message at this offset, which is relative to the batch. */
+/** Returns the timestamp of the message at an offset relative to its batch, or `undefined` if there is no such message. */
 export function timestampIn(batch: Uint8Array, offsetDelta: number): number | undefined {
   let timestamps = known.get(batch)
   if (timestamps === undefined) known.set(batch, (timestamps = timestampsOf(batch)))

@@ -12,11 +12,14 @@ import type { VisibleBatch } from './aborted-messages.js'
 interface Rewritten {
   /** The partition's erased offsets at the time. Metadata is immutable, so a change replaces the array. */
   readonly version: unknown
-  /** Weak, because the caches' limits do not count these bytes. */
+  /** The batch without its erased messages. The reference is weak, because the caches' limits do not count these bytes. */
   readonly batch: WeakRef<VisibleBatch>
 }
 
-/** By stored bytes. A large batch would otherwise be encoded again for every message that is read from it. */
+/**
+ * Caches the rewritten batches by their stored bytes. A large batch would otherwise be encoded again for every message
+ * that is read from it.
+ */
 const rewritten = new WeakMap<Uint8Array, Rewritten>()
 
 /** Removes individually deleted dead letters, which leaves gaps in the offsets as compaction does. */
@@ -38,7 +41,7 @@ export function withoutErased(
   })
 }
 
-/** Decodes only the messages that are left. */
+/** Returns a batch without its erased messages. It decodes only the messages that are left. */
 function withGaps(
   { baseOffset, lastOffset, bytes: stored }: VisibleBatch,
   erased: ErasedOffsets,

@@ -18,11 +18,11 @@ import {
 
 export type MessageReader = Pick<PartitionReader, 'peek' | 'load' | 'scattered' | 'visiblePartOf'>
 
-/** A read ends once it has skipped messages of this size. Skipping a small message costs as much as `messageBytesMin`. */
+/** The total size of the messages that one read may skip. Each message counts as at least `messageBytesMin`. */
 const SKIPPED = { bytesMax: 8 * 1024 * 1024, messageBytesMin: 2048 } as const
 /** The limits of the stored ranges that a read examines. They start at the requested number of messages, and double. */
 const STORED = { messagesMax: 1024, bytesMax: 1024 * 1024 } as const
-/** A batch's offset count is a 32-bit integer. */
+/** The most offsets that one empty batch covers, because a batch's offset count is a 32-bit integer. */
 const EMPTY_BATCH_OFFSETS_MAX = 2 ** 30
 
 /** Reads a partition as a consumer with a filter sees it: the other messages are gaps, and never leave the broker. */
@@ -36,8 +36,9 @@ export class FilteredReader implements MessageReader {
   }
 
   /**
-   * The bounds count only matches, and a range that has all requested messages ends with the last one. With `isWhole`, the
-   * batches are the stored ones, so the caller must ignore the messages in the range's gaps.
+   * Reads the filter's matches from memory. The bounds count only matches, and a range that has all requested messages
+   * ends with the last one. With `isWhole`, the batches are the stored ones, so the caller must ignore the messages in
+   * the range's gaps.
    */
   peek(replica: PartitionReplica, from: number, bounds: BoundsTo): Found {
     const selection = new Selection(this.#matcher, from, bounds)
@@ -133,7 +134,7 @@ class Selection {
     this.isComplete = this.#skippedBytes >= SKIPPED.bytesMax
   }
 
-  /** Returns false if the next message does not fit. */
+  /** Adds the next message to the selection. Returns false if it does not fit. */
   #take(sizeBytes: number): boolean {
     const { messagesMax, bytesMax } = this.#bounds
     const fits = this.#count === 0 || this.#bytes + sizeBytes <= bytesMax
@@ -169,7 +170,7 @@ class Selection {
     return hasMismatch
   }
 
-  /** Adds empty batches, because a read manager checks that a response has a batch for every offset. */
+  /** Adds empty batches up to an offset, because a read manager checks that a response has a batch for every offset. */
   #coverTo(to: number): void {
     while (this.#bounds.isWhole !== true && this.#coveredTo < to) {
       const offsetCount = Math.min(to - this.#coveredTo, EMPTY_BATCH_OFFSETS_MAX)

@@ -4,7 +4,10 @@ import { isAbortedGap, offsetsIn, readBatchHeader } from '@sluice/domain'
 export interface Gap {
   readonly from: number
   readonly to: number
-  /** Compaction or a discard has `removed` messages that another replica or a backup may still have. */
+  /**
+   * Why the messages are missing. `removed` means compaction or a discard, so another replica or a backup may still have
+   * them.
+   */
   readonly cause: 'removed' | 'aborted' | 'filtered'
 }
 
@@ -13,20 +16,20 @@ export interface MessageRange {
   readonly from: number
   readonly to: number
   readonly batches: readonly Uint8Array[]
-  /** Less than `to - from` if the range has gaps. */
+  /** The number of messages, which is less than `to - from` if the range has gaps. */
   readonly count: number
-  /** Set by a filtered read, whose batches do not show why a message is missing. */
+  /** The range's gaps. Only a filtered read sets them, because its batches do not show why a message is missing. */
   readonly gaps?: readonly Gap[]
-  /** Set if the only batch is a stored one that a response must cut: the size of the messages. */
+  /** The size of the messages. It is set if the only batch is a stored one that the response must still cut down to them. */
   readonly uncutBytes?: number
-  /** A filtered read has reached a limit of its work without finding a message. */
+  /** True if a filtered read has reached a limit of its work without finding a message. */
   readonly isLongGap?: boolean
 }
 
-/** After skipping this many ranges without a message, a request returns, and the read manager repeats it. */
+/** How many ranges without a message one request skips. It then returns, and the read manager repeats it. */
 export const GAPS_PER_REQUEST = 8
 
-/** In offset order. */
+/** Returns the gaps of a range, in offset order. */
 export function gapsIn({ from, to, batches, count, gaps: known }: MessageRange): readonly Gap[] {
   if (known !== undefined) return known
   if (count === to - from) return []

@@ -21,7 +21,7 @@ import type { HeldBatch, PartitionPages } from '../../replica/page-cache.js'
 import type { PartitionReplica } from '../../replica/partition-replica.js'
 
 const ONE = { bytesMax: 1, messagesMax: 1 }
-/** A longer key is cut off in a job's status. */
+/** The length at which a job's status cuts off its key. */
 const KEY_BYTES_MAX = 1024
 
 export interface KeyedMessage extends JobMessage {
@@ -39,7 +39,7 @@ export class JobMessages {
   #batch: HeldBatch | undefined
   #positions: RecordPositions | undefined
   #mayHaveReceiptIds: boolean | undefined
-  /** The partition's cache when the batch was read, unless the batch was committed by then. */
+  /** The partition's page cache at the time when an uncommitted batch was read. It is `undefined` for a committed batch. */
   #uncommittedIn: PartitionPages | undefined
 
   /** @param matcher hides the messages that a consumer's filter rejects, because they are not its jobs */
@@ -70,14 +70,17 @@ export class JobMessages {
     return this.#reader.storedBatchesAt(replica, offset, ONE, ([batch]) => this.#hold(batch!))
   }
 
-  /** Call `seek` first. Returns `undefined` if there is no such message, or its transaction is not committed. */
+  /**
+   * Returns a message's timestamp, or `undefined` if there is no such message, or its transaction is not committed. Call
+   * `seek` first.
+   */
   timestampAt(offset: number): number | undefined {
     if (this.#batch === undefined || this.#isHidden(this.#batch, offset)) return undefined
     if (this.#mayBeRemoved() || isUncommitted(this.#replica, this.#batch)) return undefined
     return timestampIn(this.#batch.bytes, offset - this.#batch.baseOffset)
   }
 
-  /** Call `seek` first. */
+  /** True if the consumer's filter rejects the message. Call `seek` first. */
   isFilteredOut(offset: number): boolean {
     return this.#batch !== undefined && this.#matcher?.mismatchAt(this.#batch.bytes, offset) !== undefined
   }
@@ -109,12 +112,12 @@ export class JobMessages {
     return timestamp === undefined ? undefined : { timestamp, keyHash: undefined, key: undefined }
   }
 
-  /** Call `seek` first. Returns false if the message is no longer stored. */
+  /** True if a filter rejects the message, and false if the message is no longer stored. Call `seek` first. */
   isRejected(offset: number, matcher = this.#matcher): boolean {
     return this.#batch !== undefined && matcher?.mismatchAt(this.#batch.bytes, offset) !== undefined
   }
 
-  /** Like the next method, it needs an offset at which `timestampAt` has found a message. */
+  /** True if the message has this key. Like `recordAt`, it needs an offset at which `timestampAt` has found a message. */
   hasKey(offset: number, key: Uint8Array): boolean {
     return this.#keyAt(offset)?.equals(key) === true
   }
@@ -127,7 +130,10 @@ export class JobMessages {
     return erasedOf(this.#replica.info).has(offset) || this.#matcher?.mismatchAt(bytes, offset) !== undefined
   }
 
-  /** The removal of aborted batches replaces the cache, and then forgets their ranges. */
+  /**
+   * True if the held batch may have been aborted and removed since it was read. The removal of aborted batches replaces
+   * the cache, and then forgets their ranges.
+   */
   #mayBeRemoved(): boolean {
     return this.#uncommittedIn !== undefined && this.#uncommittedIn !== this.#replica.pages
   }

@@ -9,7 +9,7 @@ interface KeyRun {
   readonly to: number
 }
 
-/** Indexed by offset relative to `first`. */
+/** The key hashes of a batch's messages, indexed by offset relative to `first`. */
 interface BatchKeys {
   readonly first: number
   readonly keys: readonly (number | undefined)[]
@@ -26,6 +26,7 @@ export function keysOf(batch: Uint8Array): BatchKeys {
   return hashed
 }
 
+/** Looks up the key hashes of a range's messages, and finds the runs that key order leases or blocks together. */
 export class KeyRuns {
   readonly #from: number
   readonly #to: number
@@ -113,7 +114,7 @@ export class KeyRuns {
     return batch?.keys[offset - batch.first]
   }
 
-  /** Passes a gap of a filtered read. */
+  /** Returns the next offset, skipping any gap of a filtered read. */
   #nextAfter(offset: number): number {
     return this.#gapAt(offset + 1)?.to ?? offset + 1
   }

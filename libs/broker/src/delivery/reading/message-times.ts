@@ -6,12 +6,12 @@ interface BatchTimes {
   readonly appendTimes: readonly number[]
   /** Each message's timestamp, corrected for the clock offset that its producer reported. */
   readonly times: readonly number[]
-  /** In bytes. */
+  /** The size of each message's key and value, in bytes. */
   readonly sizes: readonly number[]
   readonly offsets: readonly number[]
 }
 
-/** Cached, because every timestamp-ordered consume request scans the newest batches. */
+/** Caches each batch's times, because every timestamp-ordered consume request scans the newest batches. */
 const known = new WeakMap<Uint8Array, BatchTimes>()
 
 export function timesOfBatch(batch: Uint8Array): BatchTimes {

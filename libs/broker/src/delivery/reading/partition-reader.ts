@@ -31,14 +31,14 @@ export interface ScatteredStore {
 
 /** The storage for messages that are no longer in memory. */
 interface MessageStore {
-  /** Without it, prioritised jobs are read in pages. */
+  /** Reads single jobs of many batches. Without it, prioritised jobs are read in pages. */
   readonly scattered?: ScatteredStore
   /** Returns consecutive intact batches up to `bytesMax`, but at least one, starting with the batch that contains `offset`. */
   readBatches(raftGroupId: number, offset: number, bytesMax: number): Promise<readonly Uint8Array[]>
   /** Returns the offset of the first message with a timestamp at or after `ms`, or `undefined` if there is none. */
   offsetAtTime(raftGroupId: number, ms: number): Promise<number | undefined>
   timestampsAt?(raftGroupId: number, offsets: readonly number[]): Promise<ReadonlyMap<number, number | null>>
-  /** Without it, every partition may have been compacted. */
+  /** True if compaction has run on the partition. A store without this method counts every partition as compacted. */
   wasCompacted?(raftGroupId: number): Promise<boolean>
 }
 
@@ -48,18 +48,21 @@ interface IsolatedBounds extends ReadBounds {
 }
 
 export interface BoundsTo extends IsolatedBounds {
-  /** Exclusive. */
+  /** The offset before which the read ends. */
   readonly end?: number
   /** Returns whole batches, even if few of their messages are requested. */
   readonly isWhole?: boolean
   /** Returns an empty range after loading many pages without finding a message. */
   readonly mayEndInGap?: boolean
-  /** Includes its proposed batches. The caller must not reveal their messages before a later log entry is committed. */
+  /**
+   * The leader's projection, whose proposed batches the read includes. The caller must not reveal their messages before a
+   * later log entry is committed.
+   */
   readonly withProposed?: LeaderProjection
 }
 
 export interface Found {
-  /** `undefined` if the first message is not in memory. */
+  /** The messages that are in memory, or `undefined` if the first message is not. */
   readonly range: MessageRange | undefined
   /** The first requested offset that must be loaded from storage, if any. */
   readonly missing: number | undefined
@@ -71,16 +74,16 @@ export interface Found {
  */
 const SLICE_BELOW = { small: 0.1, large: 0.5 } as const
 const LARGE_MESSAGE_BYTES = 1000
-/** A batch up to this size is cheaper to send whole than to re-encode, even for one message. */
+/** The largest batch that is always sent whole, which is cheaper than re-encoding it even for one message. */
 const WHOLE_BYTES_MAX = 8 * 1024
-/** A batch above this size is always cut down to the requested messages, and to the byte limit of the read. */
+/** The size above which a batch is always cut down to the requested messages, and to the byte limit of the read. */
 const LARGE_BATCH_BYTES = 2 * 1024 * 1024
 const PART_BYTES = 2 * 1024 * 1024
-/** After loading this many pages, a read returns fewer messages than requested. */
+/** How many pages one read loads. It then returns fewer messages than requested. */
 export const PAGES_PER_READ = 16
-/** A read ends once it has skipped aborted batches of this size. */
+/** The total size of the aborted batches that one read may skip. */
 const ABORTED_BYTES_PER_READ = 8 * 1024 * 1024
-/** It also ends after this many batches whose messages were all deleted individually. */
+/** How many batches one read may skip whose messages were all deleted individually. */
 const ERASED_BATCHES_PER_READ = 1024
 
 /**
@@ -223,7 +226,10 @@ export class PartitionReader {
     return from < to && replica.logStart > from ? undefined : { from, to, batches, count }
   }
 
-  /** Looks up flushed messages by their ascending offsets. A compacted one has null, and an omitted one must be read. */
+  /**
+   * Looks up the timestamps of flushed messages by their ascending offsets. A compacted message has null, and the caller
+   * must read a message that the result omits.
+   */
   async timestampsAt(
     { info }: PartitionReplica,
     offsets: readonly number[],
@@ -239,7 +245,10 @@ export class PartitionReader {
     )
   }
 
-  /** Searches the database first, then the batches that are not flushed to it yet. */
+  /**
+   * Returns the offset of the first message at or after a time, or else the end of the partition. It searches the
+   * database first, and then the batches that are not flushed yet.
+   */
   async offsetAtTime(replica: PartitionReplica, ms: number): Promise<number> {
     // Memory is checked before the query, because a flush could move the batch to the database in between.
     let held = replica.recent.atTime(ms, replica.logStart)
@@ -282,7 +291,10 @@ export class PartitionReader {
     }
   }
 
-  /** @param loadedAt the offset of the previous load. The read-ahead ends if that page did not stay in the cache. */
+  /**
+   * Loads the pages after an offset in the background.
+   * @param loadedAt the offset of the previous load. The read-ahead ends if that page did not stay in the cache.
+   */
   #readAhead(replica: PartitionReplica, offset: number, readBytes: number, loadedAt = -1): void {
     const next = replica.pages.nextPageAt(offset, readBytes)
     if (next === undefined || next <= loadedAt || next >= replica.nextOffset) return
@@ -348,13 +360,19 @@ async function readLogged(
   return found.length === 0 ? undefined : found
 }
 
-/** After a log truncation, the caller reads from the database instead: only flushed entries are truncated. */
+/**
+ * Returns no batches if the Raft log was truncated, so that the caller reads from the database: only flushed entries are
+ * truncated.
+ */
 function onFreed(error: unknown): readonly StoredBatch[] {
   if (error instanceof WalRangeError) return []
   throw error
 }
 
-/** @param batches consecutive batches, the first of which contains `from` */
+/**
+ * Returns the messages within the bounds, and cuts down the batches that are worth re-encoding.
+ * @param batches consecutive batches, the first of which contains `from`
+ */
 function rangeOf(
   batches: readonly VisibleBatch[],
   from: number,

@@ -5,8 +5,8 @@ import { addGap, type Gap, gapsIn } from './gaps.js'
 import type { PartitionReader } from './partition-reader.js'
 
 /**
- * The search of one seek ends at either limit, and the rest counts as one gap. A job there that has a message is replayed
- * all the same, and its new outcome replaces the kept one.
+ * The limits of one seek's search for gaps. The offsets that it has not searched count as one gap. A job there that has a
+ * message is still replayed, and its new outcome replaces the kept one.
  */
 export const REPLAY_GAPS_MAX = 20_000
 export const REPLAY_SEARCH_BYTES_MAX = 64 * 1024 * 1024
@@ -32,7 +32,10 @@ export function findReplayGaps(
   return from < to ? search(leader, reader, [from, to]) : undefined
 }
 
-/** Adds what retention has deleted from the start of the partition by now, and omits the gaps without an outcome. */
+/**
+ * Returns the ranges whose outcomes a seek must keep: the gaps that were found, and what retention has deleted by now. It
+ * omits the ranges without an outcome.
+ */
 export function gapsToKeep(
   { outcomeLog, logStart }: ConsumerLeases,
   offset: number,

@@ -23,8 +23,8 @@ export interface SluiceOptions {
   readonly timeoutMs?: number | undefined
   /**
    * How long a starting application waits for its cluster, in milliseconds, or `Infinity`. Only workers, `subscribe()`,
-   * `createTopic()` and `schedule()` wait longer than `timeoutMs`. Default: `timeoutMs` if you set it, and otherwise ten
-   * seconds, because the address may be wrong.
+   * `createTopic()`, `queue.create()` and `schedule()` wait longer than `timeoutMs`. Default: `timeoutMs` if you set it, and
+   * otherwise ten seconds, because the address may be wrong.
    */
   readonly startupTimeoutMs?: number | undefined
   /** The maximum number of messages in one produce request, 1 to 10,000. Default 1000. */

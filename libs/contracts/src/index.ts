@@ -25,7 +25,7 @@ export {
   formatListCursor,
   type JobCursor,
 } from './api/shared/job-cursor.js'
-export type { JobListRequest, ListedJobView } from './api/list-jobs.js'
+export { isFinishOrder, type JobListRequest, type ListedJobView } from './api/list-jobs.js'
 export type { AgeSelection } from './api/shared/job-age.js'
 export type { JobGroup, JobIdRequest, JobView } from './api/shared/job.js'
 export type { WatchJobsRequest } from './api/watch-jobs.js'

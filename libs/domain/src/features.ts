@@ -204,6 +204,8 @@ export const FEATURE_LEVELS = {
   pauseSources: 11,
   /** Topics and queues record which settings requests have passed, and a request can apply only the others. */
   ifMissing: 11,
+  /** Lists can begin at the earliest finished job or follow the order of delivery, and counts can select priorities. */
+  listOrders: 11,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

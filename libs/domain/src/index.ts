@@ -8,7 +8,7 @@ export {
   searchesContent,
   SearchMatcher,
 } from './job-search.js'
-export { compareRanks, type FinishRank, rankTimeOf } from './finish-order.js'
+export { compareRanks, type FinishRank, rankBefore, rankBeforeTime, rankTimeOf } from './finish-order.js'
 export { TextMatcher } from './text-matcher.js'
 export { filtersCover, filtersOverlap, type OptionalFilter } from './filter-relations.js'
 export {

@@ -1,9 +1,9 @@
 import type { RankedJobs, RankJobsRequest } from '@sluice/contracts'
-import { compareRanks, type FinishRank } from '@sluice/domain'
+import { compareRanks, type FinishRank, rankBeforeTime } from '@sluice/domain'
 import type { Task } from '@sluice/foundation'
 import { type ConsumerLeases, type FinalState, isFailed, leasesIn } from '@sluice/partition'
 import type { PartitionLeader } from '../replica/partition-replica.js'
-import { OutcomeReads } from './outcome-reads.js'
+import { type OutcomePage, OutcomeReads } from './outcome-reads.js'
 
 /** Per request. A read from the database has up to 1 MiB. */
 const WORK = { examinedMax: 50_000, loadsMax: 16 } as const
@@ -11,6 +11,8 @@ const WORK = { examinedMax: 50_000, loadsMax: 16 } as const
 export const RANKS_MAX = 10_000
 /** Small neighbouring ranges share a read. */
 const JOINED_OFFSETS_MAX = 256
+/** The most outcomes that a search for the end of the discarded jobs reads. */
+const SWEPT_MAX = 256
 
 /** Offsets that a ranking has yet to read. */
 interface Unread {
@@ -18,39 +20,55 @@ interface Unread {
   readonly state: FinalState | 'leases'
   from: number
   readonly to: number
-  /** No job in this range or a later one has finished after this time. */
+  /** No job in this range or a later one is ranked before this time. */
+  readonly firstAt: number
+}
+
+/** The finish times that a ranking includes, with both ends, and its direction. */
+interface Period {
+  readonly oldestAt: number
   readonly newestAt: number
+  readonly isReversed: boolean
 }
 
 /**
  * Sorts a consumer's finished jobs by finish time, over several requests if necessary. Outcomes are stored by offset, so it
- * reads the offset range of each segment, newest first. A rank is settled once no unread segment can have a later one.
+ * reads the offset range of each segment, from the newest or from the oldest. A rank is settled once no unread segment can precede it.
  */
 export class FinishRanking {
   /** The work of all requests so far, as a multiple of the limit. */
   work = 0
   readonly #leader: PartitionLeader
-  readonly #unread: Unread[]
+  readonly #period: Period
+  #unread: Unread[]
   #before: FinishRank
-  /** Latest first. */
+  /** In the order of the list. */
   #ranks: FinishRank[] = []
-  /** Earlier ranks were dropped for lack of room. */
+  /** The ranks after this one were dropped for lack of room. */
   #floor: FinishRank | undefined
 
-  constructor(leader: PartitionLeader, { consumerId, states, before }: RankJobsRequest) {
+  constructor(
+    leader: PartitionLeader,
+    { consumerId, states, before, isReversed = false, cutoffAt = Infinity }: RankJobsRequest,
+  ) {
     this.#leader = leader
     this.#before = before
     const leases = leader.replica.consumers.leases(consumerId)
-    this.#unread = states.flatMap((state) => rangesOf(leases, state, before[0]))
+    // While the append time is ahead, the cutoff cannot be compared with the times of segments.
+    const newestAt = leader.replica.appendLead === undefined ? cutoffAt : Infinity
+    this.#period = isReversed
+      ? { oldestAt: before[0], newestAt, isReversed }
+      : { oldestAt: 0, newestAt: Math.min(before[0], newestAt), isReversed }
+    this.#unread = states.flatMap((state) => rangesOf(leases, state, this.#period))
     if (states.includes('failed') && leases.counts.parked + leases.unmovedCount > 0)
-      this.#unread.push(everything('leases'))
-    this.#unread.sort((a, b) => b.newestAt - a.newestAt)
+      this.#unread.push(everything('leases', this.#period))
+    this.#unread.sort((a, b) => this.#compare([a.firstAt, 0], [b.firstAt, 0]))
   }
 
   canContinueAt(before: FinishRank): boolean {
     return (
-      compareRanks(this.#before, before) <= 0 &&
-      (this.#floor === undefined || compareRanks(before, this.#floor) < 0)
+      this.#compare(this.#before, before) <= 0 &&
+      (this.#floor === undefined || this.#compare(before, this.#floor) < 0)
     )
   }
 
@@ -67,38 +85,58 @@ export class FinishRanking {
       !this.#isSettled(this.#ranks[limit - 1] ?? this.#floor)
     ) {
       const range = this.#unread[0]!
-      range.from =
-        range.state === 'leases'
-          ? this.#readLeases(consumerId, range.from, countMax)
-          : await this.#readOutcomes(outcomes, { ...range, states: [range.state], countMax }, task)
-      if (range.from >= range.to) this.#unread.shift()
+      if (range.state === 'leases') range.from = this.#readLeases(consumerId, range.from, countMax)
+      else {
+        const page = await this.#readOutcomes(outcomes, { ...range, states: [range.state], countMax }, task)
+        range.from = page.next
+        if (page.outcomes.length === 0 && page.next >= range.to)
+          await this.#sweep(outcomes, range.state, task)
+      }
+      this.#unread = this.#unread.filter(({ from, to }) => from < to)
       if (task.isDue()) await task.yield()
     }
     const ranks = this.#ranks.slice(0, limit).filter((rank) => this.#isSettled(rank))
     if (ranks.length === limit) return { ranks, next: ranks.at(-1) }
     if (this.#isSettled(this.#floor)) return { ranks, next: this.#floor }
     const [unread] = this.#unread
-    return { ranks, next: unread && [unread.newestAt + 1, 0] }
+    return { ranks, next: unread && rankBeforeTime(unread.firstAt, this.#period.isReversed) }
   }
 
   #isSettled(rank: FinishRank | undefined): boolean {
-    return rank !== undefined && rank[0] > (this.#unread[0]?.newestAt ?? -1)
+    const [unread] = this.#unread
+    return (
+      rank !== undefined && (unread === undefined || this.#compare([rank[0], 0], [unread.firstAt, 0]) < 0)
+    )
   }
 
-  /** Like the next method, it returns the offset at which to continue. */
+  #compare(a: FinishRank, b: FinishRank): number {
+    return compareRanks(a, b, this.#period.isReversed)
+  }
+
+  /** Skips the lowest ranges with one read, if they have few outcomes. A segment still covers the jobs that were discarded. */
+  async #sweep(reads: OutcomeReads, state: FinalState, task: Task): Promise<void> {
+    const ranges = this.#unread.filter((range) => range.state === state && range.from < range.to)
+    if (ranges.length < 2) return
+    const from = Math.min(...ranges.map((range) => range.from))
+    const to = Math.max(...ranges.map((range) => range.to))
+    const { next } = await this.#readOutcomes(reads, { from, to, states: [state], countMax: SWEPT_MAX }, task)
+    for (const range of ranges) range.from = Math.max(range.from, next)
+  }
+
   async #readOutcomes(
     reads: OutcomeReads,
     query: Parameters<OutcomeReads['page']>[0],
     task: Task,
-  ): Promise<number> {
+  ): Promise<OutcomePage> {
     const { loadCount } = reads
     const { outcomes, next } = await reads.page(query)
     if (task.isDue(outcomes.length)) await task.yield()
     this.work += (outcomes.length + 1) / WORK.examinedMax + (reads.loadCount - loadCount) / WORK.loadsMax
     this.#add(outcomes.map(({ at, offset }) => [at, offset]))
-    return next
+    return { outcomes, next }
   }
 
+  /** Returns the offset at which to continue. */
   #readLeases(consumerId: number, from: number, countMax: number): number {
     const ranks: FinishRank[] = []
     let count = 0
@@ -120,31 +158,39 @@ export class FinishRanking {
 
   #add(ranks: readonly FinishRank[]): void {
     this.#ranks = [...this.#ranks, ...ranks]
-      .filter((rank) => compareRanks(this.#before, rank) < 0 && compareRanks(rank, this.#floor ?? rank) <= 0)
-      .sort(compareRanks)
+      .filter((rank) => rank[0] <= this.#period.newestAt)
+      .filter(
+        (rank) => this.#compare(this.#before, rank) < 0 && this.#compare(rank, this.#floor ?? rank) <= 0,
+      )
+      .sort((a, b) => this.#compare(a, b))
+      // A sweep can read an outcome for the second time.
+      .filter((rank, i, sorted) => i === 0 || this.#compare(sorted[i - 1]!, rank) < 0)
     if (this.#ranks.splice(RANKS_MAX).length > 0) this.#floor = this.#ranks.at(-1)
   }
 }
 
-function everything(state: Unread['state']): Unread {
-  return { state, from: 0, to: Infinity, newestAt: Number.MAX_SAFE_INTEGER - 1 }
+function everything(state: Unread['state'], { isReversed }: Period): Unread {
+  return { state, from: 0, to: Infinity, firstAt: isReversed ? 0 : Number.MAX_SAFE_INTEGER - 1 }
 }
 
-/** Returns disjoint ranges with every outcome up to a time. Feature level 6 has no segments. */
-function rangesOf({ outcomeLog }: ConsumerLeases, state: FinalState, until: number): Unread[] {
-  if (outcomeLog === undefined) return [everything(state)]
-  const segments = outcomeLog.summary.segments[state].filter(({ oldestAt }) => oldestAt <= until)
+/** Returns disjoint ranges with every outcome of a period. Feature level 6 has no segments. */
+function rangesOf({ outcomeLog }: ConsumerLeases, state: FinalState, period: Period): Unread[] {
+  if (outcomeLog === undefined) return [everything(state, period)]
+  const segments = outcomeLog.summary.segments[state].filter(
+    ({ oldestAt, newestAt }) => oldestAt <= period.newestAt && newestAt >= period.oldestAt,
+  )
+  const firstOf = period.isReversed ? Math.min : Math.max
   const edges = [...new Set(segments.flatMap(({ from, to }) => [from, to]))].sort((a, b) => a - b)
   const ranges: Unread[] = []
   for (const [i, to] of edges.slice(1).entries()) {
     const from = edges[i]!
     const covering = segments.filter((segment) => segment.from <= from && to <= segment.to)
     if (covering.length === 0) continue
-    const newestAt = Math.max(...covering.map((segment) => segment.newestAt))
+    const firstAt = firstOf(...covering.map(({ oldestAt, newestAt }) => firstOf(oldestAt, newestAt)))
     const last = ranges.at(-1)
-    if (last !== undefined && (last.newestAt === newestAt || to - last.from <= JOINED_OFFSETS_MAX))
-      ranges[ranges.length - 1] = { ...last, to, newestAt: Math.max(last.newestAt, newestAt) }
-    else ranges.push({ state, from, to, newestAt })
+    if (last !== undefined && (last.firstAt === firstAt || to - last.from <= JOINED_OFFSETS_MAX))
+      ranges[ranges.length - 1] = { ...last, to, firstAt: firstOf(last.firstAt, firstAt) }
+    else ranges.push({ state, from, to, firstAt })
   }
   return ranges
 }

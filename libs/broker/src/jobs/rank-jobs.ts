@@ -29,7 +29,13 @@ export async function rankJobs(
   if (task.isDue()) await task.yield()
   const rankings = byLeader.get(leader) ?? (new Map() as Rankings)
   byLeader.set(leader, rankings)
-  const key = [request.listId, request.consumerId, ...request.states].join()
+  const key = [
+    request.listId,
+    request.consumerId,
+    request.isReversed,
+    request.cutoffAt,
+    ...request.states,
+  ].join()
   const kept = take(rankings, key)
   const ranking = kept?.canContinueAt(request.before) === true ? kept : new FinishRanking(leader, request)
   const page = await ranking.page(request, task)
@@ -38,7 +44,12 @@ export async function rankJobs(
   const expiry = systemClock.setTimeout(() => rankings.delete(key), KEPT.idleMs).unref()
   rankings.set(key, { ranking, usedAt: systemClock.monotonic(), expiry })
   if (rankings.size > KEPT.countMax) take(rankings, keyToEvict(rankings))
-  if (rankings.has(key) || page.next === undefined || compareRanks(request.before, page.next) < 0) return page
+  if (
+    rankings.has(key) ||
+    page.next === undefined ||
+    compareRanks(request.before, page.next, request.isReversed) < 0
+  )
+    return page
   throw new BrokerError(
     'OVERLOADED',
     `${leader.replica.info.name} has reached its limit of ${KEPT.countMax} concurrent lists by finish time; retry later`,

@@ -41,6 +41,10 @@ export class CancelledDelays {
     return this.#keys.size
   }
 
+  get keys(): Iterable<ScheduledKey> {
+    return this.#keys.values()
+  }
+
   get needsUpkeep(): boolean {
     return this.#unlogged.size > 0 || (this.count > 0 && this.#parts.clock.monotonic() >= this.#expireAt)
   }

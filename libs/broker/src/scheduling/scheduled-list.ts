@@ -41,6 +41,8 @@ async function readCounted(
   const { state, groupCancellations } = decision
   const { waitingCount, cancelled } = log.index
   const counts = { waitingCount, cancelledCount: cancelled.count }
+  if (query.kind === 'waiting' && query.rewinds === true)
+    return { ...counts, messages: [], rewoundTo: rewind(decision, cancelled.keys, query) }
   if (query.kind === 'named' || query.includesUnsent !== true || !log.isUnsent(state.round))
     return { ...counts, ...(await readPart(decision, parts, query)) }
   // The index keeps the messages of its newest round, but only the round has their names.
@@ -98,6 +100,27 @@ async function readCancelled(
     .sort((a, b) => compare(scheduledKeyOf(a), scheduledKeyOf(b)))
     .slice(0, countMax)
   return { ...countFieldOf(count), messages: records, ...(next && records.length < countMax && { next }) }
+}
+
+/** The index can only be read forwards, so a list that runs backwards first asks where its page begins. */
+function rewind(
+  { state, groupCancellations }: View,
+  recordKeys: Iterable<ScheduledKey>,
+  { from, countMax, lineage }: WaitingQuery,
+): ScheduledKey | undefined {
+  const nearest: ScheduledKey[] = []
+  let first: ScheduledKey | undefined
+  const keepNearest = (): void => {
+    first = nearest.sort((a, b) => compare(b, a)).splice(countMax + 1).length > 0 ? nearest.at(-1) : first
+  }
+  const add = (key: ScheduledKey): void => {
+    if (compare(key, from) >= 0 || (first !== undefined && compare(key, first) < 0)) return
+    if (nearest.push(key) > 2 * countMax + 2) keepNearest()
+  }
+  for (const key of recordKeys) add(key)
+  groupCancellations.forEachWaiting(state, lineage, ({ rank }) => add(rank))
+  keepNearest()
+  return nearest.length > countMax ? nearest[countMax - 1] : undefined
 }
 
 function countFieldOf(count: number): Pick<Listed, 'groupCancelledCount'> {

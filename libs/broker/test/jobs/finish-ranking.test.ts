@@ -15,11 +15,12 @@ afterEach(async () => {
 })
 
 test.each([
-  [7, RANKS_MAX + 2000],
-  [6, 300],
+  [7, RANKS_MAX + 2000, false],
+  [11, RANKS_MAX + 2000, true],
+  [6, 300, false],
 ])(
-  'at feature level %i, %i scattered finishes are ranked with bounded requests, also across a restart',
-  async (level, count) => {
+  'at feature level %i, %i scattered finishes are ranked with bounded requests, also across a restart (reversed: %s)',
+  async (level, count, isReversed) => {
     const queue = new JobQueue(partition)
     const limits = { ...LIMITS, featureLevel: () => level }
     await queue.restart(limits)
@@ -36,17 +37,24 @@ test.each([
     await queue.store()
 
     const workDivisor = level > 6 ? 25 : 500
-    const request = { consumerId: 1, states: ['cancelled'], listId: 1, limit: 700, workDivisor } as const
+    const request = {
+      consumerId: 1,
+      states: ['cancelled'],
+      listId: 1,
+      limit: 700,
+      workDivisor,
+      isReversed,
+    } as const
     const pages: (readonly FinishRank[])[] = []
-    let before: FinishRank = [Number.MAX_SAFE_INTEGER, 0]
+    let before: FinishRank = [isReversed ? 0 : Number.MAX_SAFE_INTEGER, 0]
     while (pages.length < 100) {
       const { ranks, next } = await partition.jobs().rank({ ...request, before })
       if (pages.push(ranks) === 2) await queue.restart(limits)
       if (next === undefined) break
-      if (compareRanks(before, next) < 0) before = next
+      if (compareRanks(before, next, isReversed) < 0) before = next
     }
     expect(pages[0]).toEqual([])
-    expect(pages.flat()).toEqual(expected.sort(compareRanks))
+    expect(pages.flat()).toEqual(expected.sort((a, b) => compareRanks(a, b, isReversed)))
   },
 )
 

@@ -46,7 +46,7 @@ const checkOptions = checker(
     ...SELECTION_CHECKS,
     group: ofType('string'),
     key: ofType('string'),
-    order: oneOf('partition', 'oldest', 'newest', 'finished'),
+    order: oneOf('partition', 'oldest', 'newest', 'finished', 'earliest-finished'),
     data: oneOf(true, false),
     skip: integer(0, SKIPPED_MAX),
     signal: abortSignal,
@@ -156,7 +156,7 @@ async function* listTopic(
     }).filter((entry): entry is [string, string] => typeof entry[1] === 'string')
     const page = await requests
       .list(Object.fromEntries(query), { ...requestOptions(), signal })
-      .catch(explainOldCluster)
+      .catch((cause: unknown) => explainOldCluster(cause, order))
     shared.cutoffAt ??= page.cutoff_at
     for (const job of page.jobs) {
       signal?.throwIfAborted()
@@ -177,11 +177,16 @@ async function* listTopic(
  * Rethrows an error, as `UNSUPPORTED_VERSION` if the cluster has rejected an option of the list. The client has checked
  * the options, so only an older cluster rejects them in these ways.
  */
-function explainOldCluster(cause: unknown): never {
+function explainOldCluster(cause: unknown, order: JobQuery['order']): never {
   const isInvalid = cause instanceof SluiceError && cause.code === 'INVALID_REQUEST'
   if (!isInvalid || !/^(unknown field|state |order must be)/.test(cause.message)) throw cause
-  const earlier = cause.message.startsWith('unknown field "search"') ? '0.8.0' : '0.7.0'
-  const version = /^unknown field "(states|older_than_ms|skip|data)"/.test(cause.message) ? '0.9.0' : earlier
-  const text = `The cluster is too old for these options of jobs(): ${cause.message}. Upgrade it to Sluice ${version}.`
+  const text = `The cluster is too old for these options of jobs(): ${cause.message}. Upgrade it to Sluice ${versionFor(cause.message, order)}.`
   throw new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause })
+}
+
+/** Returns the first version that accepts what an older cluster has rejected with this message. */
+function versionFor(message: string, order: JobQuery['order']): string {
+  if (order === 'earliest-finished') return '0.10.0'
+  if (/^unknown field "(states|older_than_ms|skip|data)"/.test(message)) return '0.9.0'
+  return message.startsWith('unknown field "search"') ? '0.8.0' : '0.7.0'
 }

@@ -41,9 +41,9 @@ export interface JobListOptions extends JobOptions {
   readonly olderThanMs?: number
   /**
    * `oldest` and `newest` order by publish time. `finished` lists finished jobs, the latest first, and then those without a
-   * finish time. Delayed jobs are ordered by due time. Default: by topic, partition and offset.
+   * finish time. `earliest-finished` is its reverse. Delayed jobs are ordered by due time. Default: by topic, partition and offset.
    */
-  readonly order?: 'partition' | 'oldest' | 'newest' | 'finished' | undefined
+  readonly order?: 'partition' | 'oldest' | 'newest' | 'finished' | 'earliest-finished' | undefined
   /** Gives each job its `data`, or else a `dataError`. Default: false. */
   readonly data?: boolean | undefined
   /** The number of jobs to omit at the start of the list, at most 10,000. They do not count towards `limit`. Default: 0. */

@@ -6,7 +6,7 @@ type JobList = AsyncGenerator<JobStatus, void, undefined>
 /** Jobs are listed by section, and by time within a section. */
 type Rank = readonly [section: number, time: number]
 
-/** Merges the lists of several topics in the order that the cluster gives to each. Of equal jobs, the earlier list's goes first. */
+/** Merges the lists of several topics in the order that the cluster gives to each. Of equal jobs, the earlier list's goes first, except in a reversed order. */
 export async function* mergeJobs(
   lists: readonly JobList[],
   {
@@ -23,6 +23,7 @@ export async function* mergeJobs(
   // In a selection by age, the first topic is read before the others, because its response fixes the cutoff for all.
   const leading = olderThanMs === undefined ? [] : [await headOf(lists[0]!)]
   const heads = [...leading, ...(await allEnded(lists.slice(leading.length).map(headOf)))].flat()
+  if (order === 'earliest-finished') heads.reverse()
   for (let left = limit; heads.length > 0;) {
     signal?.throwIfAborted()
     const first = heads.reduce((best, head) => (precedes(head.rank, best.rank) ? head : best))
@@ -37,6 +38,10 @@ function precedes([section, time]: Rank, [otherSection, otherTime]: Rank): boole
 }
 
 function rankOf(job: JobStatus, order: JobListOptions['order']): Rank {
+  if (order === 'earliest-finished') {
+    const [section, time] = rankOf(job, 'finished')
+    return [-section, -time]
+  }
   const { state, deliverAt = 0, publishedAt, startedAt, finishedAt } = job
   if (state === 'delayed') return [0, deliverAt]
   // The start time stands in for the finish time of a failed job that has none, because it blocks its key.

@@ -17,13 +17,13 @@ import {
   jobOperation,
 } from './shared/job.js'
 import { ageFields, type AgeSelection, CutoffAt, selectableStates, toAgeSelection } from './shared/job-age.js'
-import { checkCursor, LIST_CURSOR, type JobCursor } from './shared/job-cursor.js'
+import { checkCursor, type FinishCursor, LIST_CURSOR, type JobCursor } from './shared/job-cursor.js'
 import { FILTER_TEXT } from './shared/message-filter.js'
 import { NextPage } from './shared/scheduled.js'
 import { topicParams } from './shared/topic.js'
 
 const STATES = ['delayed', 'waiting', 'active', 'retrying', 'completed', 'failed', 'cancelled'] as const
-const ORDERS = ['partition', 'oldest', 'newest', 'finished'] as const
+const ORDERS = ['partition', 'oldest', 'newest', 'finished', 'earliest-finished'] as const
 const SKIPPED_MAX = 10_000
 
 type State = (typeof STATES)[number]
@@ -97,7 +97,7 @@ export const listJobs = defineOperation({
         order: withDefault(
           choice(ORDERS),
           'partition',
-          '`partition` orders by partition and offset. `oldest` and `newest` merge the partitions by `published_at`. `finished` lists only finished jobs, the latest `finished_at` first, and then those without a finish time as for `newest`. Delayed jobs are always ordered by due time, and `state=delayed` rejects `newest`. Except with `finished`, the jobs that were cancelled while delayed come last.',
+          '`partition` orders by partition and offset. `oldest` and `newest` merge the partitions by `published_at`. `finished` lists only finished jobs, the latest `finished_at` first, and then those without a finish time as for `newest`. `earliest-finished` is its reverse, and needs feature level 11. Delayed jobs are always ordered by due time, and `state=delayed` rejects `newest`. Except in these two orders by finish time, the jobs that were cancelled while delayed come last.',
         ),
         after: optional(LIST_CURSOR, 'The value of `next` in the previous page.'),
         skip: withDefault(
@@ -145,6 +145,10 @@ export const listJobs = defineOperation({
   example: { params: { topic: 'orders' }, query: { state: 'failed' } },
 })
 
+export function isFinishOrder(order: JobListRequest['order']): order is FinishCursor['kind'] {
+  return order === 'finished' || order === 'earliest-finished'
+}
+
 /** @throws BrokerError INVALID_REQUEST */
 function statesOf({
   state,
@@ -162,13 +166,14 @@ function statesOf({
   if (order === 'newest' && named.every((one) => one === 'delayed'))
     throw invalidField('order', 'cannot be "newest" for delayed jobs, which are listed by due time')
   const unfinished = named.find((one) => !['completed', 'failed', 'cancelled'].includes(one))
-  if (order === 'finished' && unfinished !== undefined)
-    throw invalidField('order', `cannot be "finished" for ${unfinished} jobs`)
+  if (isFinishOrder(order) && unfinished !== undefined)
+    throw invalidField('order', `cannot be "${order}" for ${unfinished} jobs`)
   return named
 }
 
 function cursorKindsOf({ states, order }: Pick<JobListRequest, 'states' | 'order'>): JobCursor['kind'][] {
   if (order === 'finished') return [order, 'newest']
+  if (order === 'earliest-finished') return ['oldest', order]
   return states.flatMap((state): JobCursor['kind'][] => {
     if (state === 'delayed') return [state]
     return state === 'cancelled' ? [order, state] : [order]

@@ -151,13 +151,18 @@ const rankJobsRequest = json.object({
   states: json.array(json.oneOf('completed', 'failed', 'cancelled')),
   /** The requests of one list share it, so that the leader can resume its work. */
   listId: json.natural,
+  /** The ranks begin after this one, which is later than they are unless `isReversed`. */
   before: finishRank,
+  /** Returns the earliest ranks first. It needs the feature `listOrders`. */
+  isReversed: json.optional(json.boolean),
+  /** Lets the leader omit the jobs that finished after this cluster time. */
+  cutoffAt: json.optional(json.natural),
   limit: json.positive,
   workDivisor: json.positive,
 })
 export type RankJobsRequest = json.Of<typeof rankJobsRequest>
 
-/** Every rank in [next, before), latest first. That range is empty while the leader has more to read. */
+/** Every rank after `before` and up to `next`, in order. That range is empty while the leader has more to read. */
 const rankedJobs = json.object({ ranks: json.array(finishRank), next: json.optional(finishRank) })
 export type RankedJobs = json.Of<typeof rankedJobs>
 
@@ -352,7 +357,7 @@ export const JOB_RPCS = {
   SCAN_JOBS: partitionRpc({ method: 350, retry: 'query', request: scanJobsRequest, response: jobPage }),
   /** `SCAN_JOBS` under a number that brokers before 0.7.0 reject, because they would ignore its newer fields. */
   SEARCH_JOBS: partitionRpc({ method: 470, retry: 'query', request: scanJobsRequest, response: jobPage }),
-  /** Returns the finish times and offsets of the jobs that finished last. */
+  /** Returns the finish times and offsets of the jobs that finished last, or first. */
   RANK_JOBS: partitionRpc({ method: 471, retry: 'query', request: rankJobsRequest, response: rankedJobs }),
   COUNT_JOBS: partitionRpc({ method: 351, retry: 'query', request: countJobsRequest, response: jobCounts }),
   /** Cancels the next unfinished jobs of a message key. It needs the feature `bulkCancel`. */

@@ -1,4 +1,4 @@
-import { MISSED_TICKS, SCHEDULE_STATES, type ScheduledMessage } from '@sluice/domain'
+import { MISSED_TICKS, SCHEDULE_STATES, type ScheduledKey, type ScheduledMessage } from '@sluice/domain'
 import { asBuffer } from '@sluice/foundation'
 import { jsonResponse, partitionRpc } from '../calls/define-rpc.js'
 import { type Codec, rest } from '../calls/field.js'
@@ -71,6 +71,8 @@ const query = json.union(
     isCancelled: json.optional(json.boolean),
     /** A group's consumer ids. The records then include the jobs that are cancelled for that group alone. */
     lineage: json.optional(json.array(json.natural)),
+    /** Asks for `rewoundTo` instead of the records themselves. It needs `isCancelled`, and the feature `listOrders`. */
+    rewinds: json.optional(json.boolean),
     /** Selects only the job at `from`. Brokers before 0.8.0 ignore it, and return the first message from there on. */
     lookup: json.optional(json.object({ job: movedJob, omitsValue: json.boolean })),
     includesUnsent,
@@ -95,6 +97,8 @@ export interface ScheduledPage {
   readonly groupCancelledCount?: number | undefined
   /** True if `includesUnsent` has added messages, some of which may already be in the topic. */
   readonly hasUnsent?: boolean | undefined
+  /** The key of the record that is `countMax` places before the query's `from`, if still others precede it. */
+  readonly rewoundTo?: ScheduledKey | undefined
   readonly messages: readonly (ScheduledMessage & { readonly sequence: number })[]
 }
 
@@ -119,6 +123,7 @@ const base64Page = jsonResponse(
     cancelledCount: json.optional(json.number),
     groupCancelledCount: json.optional(json.number),
     hasUnsent: json.optional(json.boolean),
+    rewoundTo: json.optional(json.pair(json.number, json.number)),
     messages: json.array(base64Message),
   }),
 )

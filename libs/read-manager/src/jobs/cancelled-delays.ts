@@ -1,4 +1,10 @@
-import { formatJobCursor, type JobCount, type JobListRequest, type JobView } from '@sluice/contracts'
+import {
+  formatJobCursor,
+  type JobCount,
+  type JobListRequest,
+  type JobView,
+  type ScheduledPage,
+} from '@sluice/contracts'
 import {
   CANCELLED_DELAYS_MAX,
   CANCELLED_FROM,
@@ -17,6 +23,19 @@ export const FIRST_CANCELLED: ScheduledKey = [CANCELLED_FROM, 0]
  * ranks to lower ones.
  */
 const SEQUENCE_END = 1e14
+/** The most records that a page reads backwards. One search can read them all, even if they have the largest size. */
+const REWOUND_MAX = 500
+
+const rankOf = ([dueAt, sequence]: ScheduledKey): FinishRank => [
+  CANCELLED_TO - dueAt,
+  SEQUENCE_END - sequence,
+]
+
+/** The records of cancelled jobs up to the key `end`, which is `undefined` if no others follow. */
+interface Records {
+  readonly found: ScheduledPage['messages']
+  readonly end: ScheduledKey | undefined
+}
 
 /**
  * A page of jobs with their ranks by finish time. `end` is the rank up to which it is complete, or `undefined` if no
@@ -27,7 +46,7 @@ export interface RankedViews {
   readonly end: FinishRank | undefined
 }
 
-/** Reads a group's jobs that were cancelled while delayed, latest first. */
+/** Reads a group's jobs that were cancelled while delayed. The schedule log has them latest first. */
 export class CancelledDelays {
   readonly #parts: DelayedJobsParts
   readonly #owners: readonly JobOwner[]
@@ -51,18 +70,17 @@ export class CancelledDelays {
   }
 
   /** Returns a page of the jobs after a rank, for a list by finish time. */
-  async rank(request: JobListRequest, [time, place]: FinishRank): Promise<RankedViews> {
-    const { found, next } = await this.#search(request, [CANCELLED_TO - time, SEQUENCE_END - place + 1])
-    const rankOf = (dueAt: number, sequence: number): FinishRank => [
-      CANCELLED_TO - dueAt,
-      SEQUENCE_END - sequence,
-    ]
+  async rank(request: JobListRequest, after: FinishRank, countMax: number): Promise<RankedViews> {
+    const key: ScheduledKey = [CANCELLED_TO - after[0], SEQUENCE_END - after[1]]
+    const { found, end } = await (request.order === 'earliest-finished'
+      ? this.#readBefore(request, key, Math.min(countMax, REWOUND_MAX))
+      : this.#readAfter(request, key))
     return {
       jobs: found.map((record) => ({
-        rank: rankOf(record.dueAt, record.sequence),
+        rank: rankOf([record.dueAt, record.sequence]),
         view: listedViewOf(this.#parts, request, record),
       })),
-      end: next && rankOf(next[0], next[1] - 1),
+      end: end && rankOf(end),
     }
   }
 
@@ -86,15 +104,40 @@ export class CancelledDelays {
     return { count: found.length, accuracy: next === undefined ? accuracy : 'at_least' }
   }
 
+  async #readAfter(request: JobListRequest, [dueAt, sequence]: ScheduledKey): Promise<Records> {
+    const { found, next } = await this.#search(request, [dueAt, sequence + 1])
+    return { found, end: next && [next[0], next[1] - 1] }
+  }
+
+  async #readBefore(request: JobListRequest, to: ScheduledKey, countMax: number): Promise<Records> {
+    const { jobKeys, partitions } = this.#parts
+    const log = await jobKeys.scheduleLog(request.topic)
+    if (log === undefined) return { found: [], end: undefined }
+    const lineage = lineageOfAll(this.#owners)
+    const query = { kind: 'waiting', from: to, countMax, isCancelled: true, rewinds: true, lineage } as const
+    const { rewoundTo } = await partitions.listScheduled(log.groupId, query, this.#parts)
+    const { found, next } = await this.#search(
+      { ...request, countMax: Infinity },
+      rewoundTo ?? FIRST_CANCELLED,
+      to,
+    )
+    // The search falls short only if thousands of jobs were cancelled meanwhile. The next request then rewinds again.
+    if (next !== undefined) return { found: [], end: to }
+    const isPastCutoff = rewoundTo !== undefined && rankOf(rewoundTo)[0] > (request.cutoffAt ?? Infinity)
+    return { found: found.toReversed(), end: isPastCutoff ? undefined : rewoundTo }
+  }
+
   async #search(
     wanted: Pick<JobListRequest, 'countMax' | 'key' | 'cutoffAt'>,
     from: ScheduledKey,
+    to?: ScheduledKey,
   ): ReturnType<typeof search> {
     const log = await this.#parts.jobKeys.scheduleLog(this.#owners[0]!.consumer.topic)
     if (log === undefined) return { found: [] }
     const dueAtMin = Math.max(CANCELLED_FROM, CANCELLED_TO - (wanted.cutoffAt ?? Infinity))
     return search(this.#parts, log, {
       from: from[0] < dueAtMin ? [dueAtMin, 0] : from,
+      to,
       isCancelled: true,
       wanted,
       filters: filtersOf(this.#owners),

@@ -137,6 +137,8 @@ export async function countUnmatched(
 
 interface Search {
   readonly from: ScheduledKey
+  /** The search ends before this key. */
+  readonly to?: ScheduledKey | undefined
   readonly isCancelled?: boolean
   readonly wanted?: JobSearch
   readonly filters: readonly OptionalFilter[] | undefined
@@ -154,7 +156,7 @@ interface Found extends Pick<ScheduledPage, 'hasUnsent'> {
 export async function search(
   parts: SearchParts,
   log: PartitionInfo,
-  { from, wanted = {}, filters, lineage, countMax, isCancelled }: Search,
+  { from, to = [Infinity, 0], wanted = {}, filters, lineage, countMax, isCancelled }: Search,
 ): Promise<Found> {
   const found = []
   let hasUnsent = false
@@ -176,7 +178,7 @@ export async function search(
       ...(isCancelled && { lineage }),
     } as const
     const page = await parts.partitions.listScheduled(log.groupId, query, parts)
-    const { messages } = page
+    const messages = page.messages.filter(({ dueAt, sequence }) => (dueAt - to[0] || sequence - to[1]) < 0)
     hasUnsent ||= page.hasUnsent === true
     for (const message of messages.filter(isJob)) {
       if (matcher !== undefined && !(await task.run(matcher.matchesDelayed(message)))) continue
@@ -184,8 +186,8 @@ export async function search(
       if (found.length === countMax) return { found, next: [message.dueAt, message.sequence] }
       found.push(message)
     }
-    const last = lastOfFullPage(messages, pageSize)
-    if (last === undefined) return { found, hasUnsent }
+    const last = lastOfFullPage(page.messages, pageSize)
+    if (last === undefined || messages.length < page.messages.length) return { found, hasUnsent }
     next = [last.dueAt, last.sequence + 1]
     pageSize = READ.messagesMax
   }

@@ -6,7 +6,7 @@ import {
   type RankedJobs,
   type RankJobsRequest,
 } from '@sluice/contracts'
-import { compareRanks, type FinishRank, rankTimeOf, searchesContent } from '@sluice/domain'
+import { compareRanks, rankBefore, rankTimeOf, searchesContent } from '@sluice/domain'
 import { systemRandom, type Task } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { CancelledDelays, RankedViews } from './cancelled-delays.js'
@@ -31,35 +31,35 @@ interface Candidate extends Place {
 /** The most ranks that one request fetches from all partitions together. */
 const RANKS_MAX = 50_000
 const READ_AT_ONCE = 1000
-const START: Place = { rank: [Number.MAX_SAFE_INTEGER, 0], partition: 0 }
 
-const comparePlaces = (a: Place, b: Place): number =>
-  compareRanks(a.rank, b.rank) || b.partition - a.partition
+type ComparePlaces = (a: Place, b: Place) => number
+
+/** Returns the cursor with which a new list begins. */
+export function firstFinishCursor(kind: FinishCursor['kind']): FinishCursor {
+  const time = kind === 'finished' ? Number.MAX_SAFE_INTEGER : 0
+  return { kind, listId: systemRandom().below(2 ** 31), rank: [time, 0], partition: 0 }
+}
 
 /**
- * Lists the jobs that have a finish time, latest first. It merges the leaders' ranks, each of which is a finish time
+ * Lists the jobs that have a finish time, in the order of the cursor. It merges the leaders' ranks, each of which is a finish time
  * and an offset, and then reads those jobs in order until the page is full. The cursor is a place in that order, so
  * jobs that finish later shift no page.
  */
 export async function listByFinishTime(
   request: JobListRequest,
+  cursor: FinishCursor,
   sources: readonly RankSource[],
   read: ReadPage,
   task: Task,
   cancelled?: Pick<CancelledDelays, 'rank'>,
 ): Promise<JobViewPage> {
-  const { after, countMax } = request
-  const cursor: FinishCursor =
-    after?.kind === 'finished' ? after : { kind: 'finished', listId: systemRandom().below(2 ** 31), ...START }
-  const isSearch = (request.key ?? request.cutoffAt) !== undefined || searchesContent(request)
-  const unstored = await cancelled?.rank(request, cursor.rank)
-  const { candidates, end } = await rank(
-    sources,
-    cursor,
-    isSearch ? SCANS_MAX * READ_AT_ONCE : countMax + 1,
-    unstored,
-    task,
-  )
+  const { countMax, cutoffAt } = request
+  // A leader before 0.10.0 also ranks the jobs that are too young, and in this order they come first.
+  const mayBeYoung = cutoffAt !== undefined && cursor.kind === 'finished'
+  const isSearch = request.key !== undefined || mayBeYoung || searchesContent(request)
+  const wanted = isSearch ? SCANS_MAX * READ_AT_ONCE : countMax + 1
+  const unstored = await cancelled?.rank(request, cursor.rank, wanted)
+  const { candidates, end } = await rank(sources, cursor, { wanted, cutoffAt }, unstored, task)
   const jobs: JobView[] = []
   let passed = 0
   let size = isSearch ? READ_AT_ONCE : countMax
@@ -85,16 +85,22 @@ export async function listByFinishTime(
 async function rank(
   sources: readonly RankSource[],
   cursor: FinishCursor,
-  wanted: number,
+  { wanted, cutoffAt }: { readonly wanted: number; readonly cutoffAt: number | undefined },
   unstored: RankedViews | undefined,
   task: Task,
 ): Promise<{ readonly candidates: readonly Candidate[]; readonly end: Place | undefined }> {
   const limit = Math.min(wanted, Math.ceil(RANKS_MAX / sources.length))
-  const query = { listId: cursor.listId, limit, workDivisor: Math.ceil(sources.length / SCANS_MAX) }
+  const isReversed = cursor.kind === 'earliest-finished'
+  const comparePartitions = (a: number, b: number): number => (isReversed ? a - b : b - a)
+  const comparePlaces: ComparePlaces = (a, b) =>
+    compareRanks(a.rank, b.rank, isReversed) || comparePartitions(a.partition, b.partition)
+  const workDivisor = Math.ceil(sources.length / SCANS_MAX)
+  const query = { listId: cursor.listId, limit, workDivisor, cutoffAt, ...(isReversed && { isReversed }) }
   const pages = await Promise.all(
     sources.map(async (source) => {
       const partition: number = source.partition.number
-      const before: FinishRank = [cursor.rank[0], cursor.rank[1] + Number(partition < cursor.partition)]
+      const before =
+        comparePartitions(cursor.partition, partition) < 0 ? rankBefore(cursor.rank, isReversed) : cursor.rank
       const { ranks, next } = await source.rank({ ...query, before })
       if (task.isDue(ranks.length)) await task.yield()
       return {
@@ -112,12 +118,12 @@ async function rank(
   const lists = pages.map(({ found }) =>
     found.filter((place) => end === undefined || comparePlaces(place, end) <= 0),
   )
-  const candidates = await task.run(merge(lists))
+  const candidates = await task.run(merge(lists, comparePlaces))
   return { candidates, end: end !== undefined && comparePlaces(end, cursor) < 0 ? cursor : end }
 }
 
 /** Merges the lists in pairs, so that no step sorts more than two. It drops duplicates, because a takeover copies outcomes. */
-function* merge(lists: Candidate[][]): Generator<number, readonly Candidate[]> {
+function* merge(lists: Candidate[][], comparePlaces: ComparePlaces): Generator<number, readonly Candidate[]> {
   do {
     const pair = lists.splice(0, 2).flat()
     yield pair.length

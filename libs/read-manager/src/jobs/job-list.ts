@@ -1,7 +1,8 @@
-import type { PartitionClient } from '@sluice/broker-client'
+import { confirmFeature, type PartitionClient } from '@sluice/broker-client'
 import {
   formatJobCursor,
   formatListCursor,
+  isFinishOrder,
   type JobCursor,
   type JobListRequest,
   type JobPage,
@@ -14,7 +15,7 @@ import type { PartitionInfo } from '@sluice/metadata'
 import type { ConsumerDirectory } from '../consumer-directory.js'
 import { CancelledDelays, FIRST_CANCELLED } from './cancelled-delays.js'
 import { type DelayedJobsParts, listDelayedJobs } from './delayed-jobs.js'
-import { listByFinishTime, type RankSource } from './finished-jobs.js'
+import { firstFinishCursor, listByFinishTime, type RankSource } from './finished-jobs.js'
 import { inheritedPage } from './inherited-page.js'
 import { withCutoff } from './job-age.js'
 import { checkJobFilter } from './job-filter.js'
@@ -54,6 +55,11 @@ export async function listJobs(
   parts: JobListParts,
   asked: JobListRequest,
 ): Promise<JobViewPage & { readonly cutoff_at?: number }> {
+  if (asked.order === 'earliest-finished')
+    await confirmFeature(parts.metadata, 'listOrders', {
+      subject: `The order "${asked.order}"`,
+      field: 'order',
+    })
   const request = await withCutoff(parts, asked)
   const { skipCount, countMax, cutoffAt } = request
   const { jobs, next } = await listSections(parts, {
@@ -94,7 +100,7 @@ async function sectionsOf(parts: JobListParts, request: JobListRequest): Promise
   const delayed: Section = { list: (rest) => listDelayedJobs(parts, rest, owners) }
   if (states.every((state) => state === 'delayed')) return [delayed]
   const stored = await storedSections(parts, request, owners)
-  if (order === 'finished') return stored
+  if (isFinishOrder(order)) return stored
   const cancelled: Section = {
     start: { kind: 'cancelled', from: FIRST_CANCELLED },
     list: (rest) => new CancelledDelays(parts, owners).list(rest),
@@ -108,14 +114,14 @@ async function sectionsOf(parts: JobListParts, request: JobListRequest): Promise
 
 async function storedSections(
   parts: JobListParts,
-  { topic, states: wanted, key, filter, dedupKey, text, search, cutoffAt, order }: JobListRequest,
+  { topic, states: wanted, key, filter, dedupKey, text, search, cutoffAt, order, after }: JobListRequest,
   owners: readonly JobOwner[],
 ): Promise<readonly Section[]> {
   const partitions = await parts.directory.freshPartitions(topic)
   const { consumer, predecessors } = owners[0]!
   const isWanted = (state: (typeof wanted)[number]): boolean => wanted.includes(state)
   const finalStates = FINAL_STATES.filter(isWanted)
-  const states = order === 'finished' ? finalStates : STORED_STATES.filter(isWanted)
+  const states = isFinishOrder(order) ? finalStates : STORED_STATES.filter(isWanted)
   const selection = { consumerId: consumer.id, states, key, filter, dedupKey, text, search, cutoffAt }
   const task = new Task('job list', { owner: topic })
   const read: ReadPage = ({ groupId }, range) =>
@@ -135,7 +141,7 @@ async function storedSections(
       `a topic with more than ${MERGED_PARTITIONS_MAX} partitions needs "order": "partition"`,
       { field: 'order' },
     )
-  if (order !== 'finished') return [mergedSection(order, partitions, read, task)]
+  if (!isFinishOrder(order)) return [mergedSection(order, partitions, read, task)]
   const consumerIds = new Set(
     owners.flatMap((one) => [one.consumer, ...one.predecessors]).map(({ id }) => id),
   )
@@ -147,15 +153,18 @@ async function storedSections(
     })),
   )
   const cancelled = isWanted('cancelled') ? new CancelledDelays(parts, owners) : undefined
-  return [
-    { list: (rest) => listByFinishTime(rest, sources, read, task, cancelled) },
-    mergedSection(
-      'newest',
-      partitions,
-      (partition, range) => read(partition, { ...range, isUnranked: true }),
-      task,
-    ),
-  ]
+  const start = firstFinishCursor(order)
+  const ranked: Section = {
+    start,
+    list: (rest) =>
+      listByFinishTime(rest, rest.after?.kind === order ? rest.after : start, sources, read, task, cancelled),
+  }
+  // A job without a finish time has no age. An older read manager may still have begun to list those.
+  if (cutoffAt !== undefined && after?.kind !== 'newest') return [ranked]
+  const readUnranked: ReadPage = (partition, range) => read(partition, { ...range, isUnranked: true })
+  return order === 'finished'
+    ? [ranked, mergedSection('newest', partitions, readUnranked, task)]
+    : [mergedSection('oldest', partitions, readUnranked, task, { prefersLast: true }), ranked]
 }
 
 function mergedSection(
@@ -163,10 +172,11 @@ function mergedSection(
   partitions: readonly PartitionInfo[],
   read: ReadPage,
   task: Task,
+  ties?: { readonly prefersLast: boolean },
 ): Section {
   return {
     start: { kind: order, offsets: [MERGE_STARTS[order]] },
-    list: (rest) => listByPublishTime({ ...rest, order }, partitions, read, task),
+    list: (rest) => listByPublishTime({ ...rest, order }, partitions, read, task, ties),
   }
 }
 

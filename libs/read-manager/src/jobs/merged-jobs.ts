@@ -17,13 +17,15 @@ interface Source {
 
 /**
  * Lists jobs by publish time, by merging a page from each partition, and refilling the page that runs out. A partition
- * that finds nothing within its limit on work holds up only the jobs beyond the time that it has reached.
+ * that finds nothing within its limit on work holds up only the jobs beyond the time that it has reached. Of equal times, the
+ * first partition's comes first, or the last one's with `prefersLast`.
  */
 export async function listByPublishTime(
   request: JobListRequest & { readonly order: 'oldest' | 'newest' },
   partitions: readonly PartitionInfo[],
   read: ReadPage,
   task: Task,
+  { prefersLast = false } = {},
 ): Promise<JobViewPage> {
   const { order, after, countMax } = request
   const isNewest = order === 'newest'
@@ -61,6 +63,7 @@ export async function listByPublishTime(
     if (task.isDue(Math.ceil(open.length / 16))) await task.yield()
     const filled = open.filter((source) => timeOf(source) !== undefined)
     if (filled.length === 0) break
+    if (prefersLast) filled.reverse()
     const first = filled.reduce((best, source) => (rankOf(source) < rankOf(best) ? source : best))
     if (first.reports.length > 0) jobs.push(storedJobView(request, first.partition, first.reports.shift()!))
     if (first.reports.length > 0 || first.next === undefined || jobs.length === countMax) continue

@@ -4,7 +4,7 @@ import { invalidField } from '../../request-fields.js'
 
 /** The last place that a list by finish time has passed. */
 export interface FinishCursor {
-  readonly kind: 'finished'
+  readonly kind: 'finished' | 'earliest-finished'
   readonly listId: number
   readonly rank: FinishRank
   readonly partition: number
@@ -28,7 +28,7 @@ interface ListProgress {
 const EXPECTED = 'the value of `next` in the previous response'
 
 const POSITION = '[0-9]{1,9}-[0-9]{1,15}|d[0-9]{1,15}-[0-9]{1,15}'
-const FINISHED = 'f[0-9]{1,10}-[0-9]{1,16}-[0-9]{1,15}-[0-9]{1,9}'
+const FINISHED = '[fe][0-9]{1,10}-[0-9]{1,16}-[0-9]{1,15}-[0-9]{1,9}'
 const CANCELLED = 'c[0-9]{1,15}-[0-9]{1,15}'
 const MERGED = '[no][0-9]{0,16}_(?:[0-9]{0,16}_){0,999}'
 const PROGRESS = '(?:s[0-9]{1,5})?(?:t[0-9]{1,15})?'
@@ -55,9 +55,10 @@ export function formatListCursor(position: string, { skipCount, cutoffAt }: List
 }
 
 function parseJobCursor(text: string): JobCursor {
-  if (text.startsWith('f')) {
+  if (/^[fe]/.test(text)) {
     const [listId, time, offset, partition] = text.slice(1).split('-').map(Number)
-    return { kind: 'finished', listId: listId!, rank: [time!, offset!], partition: partition! }
+    const kind = text.startsWith('f') ? 'finished' : 'earliest-finished'
+    return { kind, listId: listId!, rank: [time!, offset!], partition: partition! }
   }
   const [first, second] = text.replace(/^[cd]/, '').split('-').map(Number)
   if (text.startsWith('c')) return { kind: 'cancelled', from: [first!, second!] }
@@ -72,7 +73,8 @@ function parseJobCursor(text: string): JobCursor {
 
 export function formatJobCursor(cursor: JobCursor): string {
   if (cursor.kind === 'partition') return `${cursor.partition}-${cursor.offset}`
-  if (cursor.kind === 'finished') return `f${[cursor.listId, ...cursor.rank, cursor.partition].join('-')}`
+  if ('rank' in cursor)
+    return `${cursor.kind.charAt(0)}${[cursor.listId, ...cursor.rank, cursor.partition].join('-')}`
   if ('from' in cursor) return `${cursor.kind.charAt(0)}${cursor.from.join('-')}`
   return `${cursor.kind.charAt(0)}${cursor.offsets.join('_')}_`
 }

@@ -106,8 +106,8 @@ export function addJobCommands(program: Command, context: MessageContext): void 
     .addOption(
       new Option(
         '--order <order>',
-        'order by partition and offset (the default), by publish time, or by finish time with the latest first',
-      ).choices(['partition', 'oldest', 'newest', 'finished']),
+        'order by partition and offset (the default), by publish time, or by finish time with the latest or the earliest first',
+      ).choices(['partition', 'oldest', 'newest', 'finished', 'earliest-finished']),
     )
     .option(
       '--limit <number>',

@@ -130,6 +130,9 @@ export class LogNode {
 
   /**
    * Submits an entry. `done` is called once the entry is certain to be in the log, or certain never to be.
+   *
+   * A node whose leader crashes cannot know whether a forwarded entry was committed. After four seconds, it therefore
+   * proposes a command that withdraws the entry. Whichever of the two is committed first decides.
    * @returns a function to call if the client disconnects; it withdraws the entry unless it is already stored
    */
   put(body: Uint8Array, done: (outcome: PutOutcome) => void): () => void {
@@ -154,6 +157,8 @@ export class LogNode {
    * Simulates a crash of this node. First waits until all earlier PUT requests have an outcome and, if there is a
    * leader, until this node has all committed entries. A node that never recovers must still have every entry that was
    * acknowledged before its crash.
+   *
+   * It applies the log for at most two seconds.
    */
   crash(done: () => void): void {
     this.#isClosing = true

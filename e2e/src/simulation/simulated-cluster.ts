@@ -21,6 +21,7 @@ const STATELESS = {
 } as const
 
 export interface SimulatedClusterOptions {
+  /** The number of brokers. Default: 3. */
   readonly brokers?: number
   readonly writeManagers?: number
   readonly readManagers?: number

@@ -11,6 +11,7 @@ export let sluice: Sluice
 export let topic: string
 
 interface ClusterOptions extends SupervisedShape {
+  /** The options of `sluice`. It uses `SLUICE_ADMIN_KEY` in `env` as its access key. */
   readonly client?: SluiceOptions
 }
 

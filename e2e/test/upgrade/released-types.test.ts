@@ -8,7 +8,7 @@ import { inCheckout } from './scratch-checkout.js'
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 
 test('the exported types support every use of those of the last release', () => {
-  // "Compatibility checks" in docs/internals/versioning.md says how to repair each finding.
+  // The comment of `typeBreaks` says how to repair each finding.
   expect(typeBreaks(releasedContract().declarations, ROOT)).toEqual([])
 })
 

@@ -23,7 +23,12 @@ export interface BackgroundTask {
   readonly run: (signal: AbortSignal) => Promise<void> | void
 }
 
-/** Runs periodic tasks independently, so that one that fails or hangs does not delay the others. */
+/**
+ * Runs periodic tasks independently, so that one that fails or hangs does not delay the others.
+ *
+ * Each run of a frequent task covers all active partitions, but only the next 256 idle ones. Retention and compaction check
+ * every partition whose topic enables them. The rarer tasks run in different seconds, which also differ between brokers.
+ */
 export class BackgroundTasks {
   readonly #tasks: readonly BackgroundTask[]
   readonly #logger: Logger

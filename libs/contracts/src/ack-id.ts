@@ -35,7 +35,12 @@ export function ackIdSuffix(requestId: string): string {
   return Buffer.from(requestId, 'hex').toString('base64url')
 }
 
-/** Returns the end of the `ack_id` of a job with a deadline. */
+/**
+ * Returns the end of the `ack_id` of a job with a deadline.
+ *
+ * It has the deadline and the retry delay, which the read manager draws at delivery. The worker can therefore tell whether
+ * a retry would be in time, and no nack has to read a message.
+ */
 export function expiryPartOf({ deadline, retryDelayMs }: DeliveryExpiry): string {
   return `.${deadline}.${retryDelayMs}`
 }

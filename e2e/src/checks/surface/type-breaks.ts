@@ -24,6 +24,17 @@ interface ProbedFile {
  *
  * Each released export is renamed, and its name is imported from the checkout. A released type therefore refers to the
  * current version of other exports, so a change is reported once, at the type that changed.
+ *
+ * To repair a finding:
+ *
+ * - If a type rejects a value that it accepted, make the new member optional, or accept the old values again.
+ * - If a type has lost a member, or no longer provides what it did, restore the member. Put a new value of a returned union
+ *   in a new member.
+ * - If a function rejects arguments that it accepted, keep the released signature as an overload.
+ * - If a function can no longer be passed as a callback, add the new parameter in an overload, because callers such as
+ *   `map()` pass further arguments.
+ * - If a function has a wider or a narrower return type, keep the released type. A variable that was inferred from it must
+ *   still accept the same values.
  */
 export function typeBreaks(released: Declarations, root: string): TypeBreak[] {
   // This folder exists only in memory. It is inside the checkout, so that its files can resolve the dependencies.

@@ -9,7 +9,18 @@ export interface Value {
   readonly isProse?: true
 }
 
-/** The values of each public name. A name without any has an empty list, so that a new bound is noticed. */
+/**
+ * The values of each public name. A name without any has an empty list, so that a new bound is noticed.
+ *
+ * The values have these sources:
+ *
+ * - Fields and parameters of requests: the schemas in `docs/openapi.json`.
+ * - Settings: what each program passes to `EnvReader`, and the documented default.
+ * - CLI flags: the default, the choices, and the integers or durations that the flag's parser accepts.
+ * - Python's parameters: the defaults in the reference's signatures.
+ * - Every description: phrases such as "Default 5", "1 to 1000" and "up to 24 hours". For an option of a client library,
+ *   this is the only source.
+ */
 export type Values = Readonly<Record<string, readonly Value[]>>
 
 export type NamedValues = readonly [name: string, values: readonly Value[]]

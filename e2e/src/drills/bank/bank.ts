@@ -34,6 +34,9 @@ const PAUSE_MS = 4000
 /**
  * Sends transfers from an outbox into an inbox, half of them through a transactional Kafka processor. Meanwhile handlers
  * time out, and every part is killed or paused at random. Then it restores the database and the cluster.
+ *
+ * The parts are relays, workers, the processor, leaders, coordinators and the application's database. The backups are taken
+ * while the processor has no lag.
  */
 export async function runBank(cluster: LocalCluster, options: BankOptions): Promise<BankResult> {
   const closers = new Closers()

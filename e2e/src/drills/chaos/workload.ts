@@ -82,7 +82,12 @@ const WATCH_MS = 1000
 /** Clients that keep making progress for this multiple of the timeout without finishing are considered livelocked. */
 const FINISH_LIMITS_MAX = 5
 
-/** The clients of a run. They use both load balancers and both transports round robin, and record every outcome. */
+/**
+ * The clients of a run. They use both load balancers and both transports round robin, and record every outcome.
+ *
+ * The clients use HTTP, the WebSocket connection, streams and Kafka's protocol. They cover all acknowledgement modes, key
+ * and fair order, retention, dead letters, job results, cancellation and transactions.
+ */
 export class Workload {
   readonly #parts: WorkloadParts
   readonly #api: MixedTransports

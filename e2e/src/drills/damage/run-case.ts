@@ -35,6 +35,17 @@ export interface DamageVerdict {
   readonly details: readonly string[]
 }
 
+/**
+ * Damages one file in a copy of a stopped cluster, starts the copy, and checks what clients see.
+ *
+ * The cluster's Raft logs are truncated, so a replay cannot hide the damage. Brokers 2 and 3 are in maintenance, so broker
+ * 1 must lead every partition. Clients read messages, jobs, results, schedules and offsets, resend publishes, and try
+ * revoked access keys. Their results must equal those of an intact copy, and so must the SQL views after the replicas are
+ * verified.
+ *
+ * A case fails at a wrong result, a crash, or a wait of more than 30 seconds. Only a single broker may report the damage as
+ * unrepaired, in health and in its errors, which must then name it also after a restart.
+ */
 export async function runCase(
   workplace: Workplace,
   fixture: Fixture,

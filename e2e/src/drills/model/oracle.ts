@@ -29,6 +29,22 @@ interface Life {
   readonly isDeleted: boolean
 }
 
+/**
+ * Returns the violations in the history of one round. Together with the drill's other checks, it requires that:
+ *
+ * - every message was handled, dead-lettered, cancelled, or reported as skipped;
+ * - each attempt corresponds to one handler call, unless a crash or an outage cost a lease;
+ * - keys and partitions were handled in order, and a flooding key starved no other in a fair group with one worker;
+ * - a message was isolated only after a fault, and a crash dead-lettered no other message, unless `maxDeliveries` was 1 or
+ *   changed;
+ * - without faults, no eligible message waited for more than 1.5 seconds while a handler was free, except in partition and
+ *   timestamp order;
+ * - in rounds without faults, every job's status, result and progress agree with what its handlers did;
+ * - a second group received every retained message once;
+ * - the client library violated none of its invariants.
+ *
+ * A round with a seek during deliveries checks little more than that every message is accounted for.
+ */
 export function checkRound(history: History, terms: Terms): readonly Violation[] {
   const lives = Array.from(history.due.values(), (message) => lifeOf(message, history))
   const violations = [

@@ -22,7 +22,13 @@ const GROUPS = ['billing', 'mail']
 /** Passes in any jump in time, but not within an episode. */
 const DEFAULT_RETENTION_MS = 10 * 60_000
 
-/** The concurrent combination test: two services use a random subset of the methods of `queue()` and `job()` at once. */
+/**
+ * The concurrent combination test: two services use a random subset of the methods of `queue()` and `job()` at once.
+ *
+ * Their workers, publishers, redrives and a crash run meanwhile. Each seed also enables a random subset of the retentions
+ * and of the cluster's default retention. Between episodes, hours can pass, a topic can join the queue or be deleted, and a
+ * backup can be restored.
+ */
 export const queues: Scenario = async (world, context) => {
   const { random } = world
   const share = pick(random, [0.4, 0.6, 0.8])

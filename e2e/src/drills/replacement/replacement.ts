@@ -42,7 +42,13 @@ const LOST = 1
 const SURVIVOR = 2
 const NEW = 4
 
-/** Kills one of three machines, and replaces it as the manual describes, while a client publishes. */
+/**
+ * Kills one of three machines, and replaces it as the manual describes, while a client publishes.
+ *
+ * The drill prints the time until fault tolerance returns, and fails if a publish fails, a message is lost, or a partition
+ * has an election that no plan explains. `--simulated` runs it in virtual time, and `--mebibytes` adds data and prints the
+ * peak copy rate.
+ */
 export async function replaceMachine(
   machines: Machines,
   settings: ReplacementSettings,

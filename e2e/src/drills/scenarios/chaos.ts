@@ -36,7 +36,12 @@ const SETTINGS = {
   SLUICE_CONSUME_TIMEOUT_MS: [2000, 10_000],
 }
 
-/** The chaos run, with settings, clients and a feature level that the seed draws. */
+/**
+ * The chaos run, with settings, clients and a feature level that the seed draws.
+ *
+ * Every fifth seed starts at the feature level of a release, in round-robin order, and the others start at most three
+ * levels below the highest. A fault may then raise the level.
+ */
 export const chaos: Scenario = (world, context) =>
   runChaos(world, context, chaosMix(world, context), ALL_FAULT_KINDS)
 

@@ -48,7 +48,21 @@ const FAVOURED = new Set([
 ])
 const COMMANDS_PER_EPISODE = 2
 
-/** The combination test: each seed uses a random subset of all options and commands (swarm testing). */
+/**
+ * The combination test: each seed uses a random subset of all options and commands (swarm testing).
+ *
+ * Two topics use the same group names and keys. The operator undoes some commands, replaces groups, issues commands during
+ * online backups, and restores them. Services crash between commands. A seed can also enable these:
+ *
+ * - Kafka producers. KafkaJS writes batches to the same topics, with or without idempotence, and commits or aborts
+ *   transactions.
+ * - The inbox. Workers of the client library apply jobs to a real database. They can throw, and can crash before or after
+ *   the commit.
+ * - The previous feature level. The cluster starts at that level, and the operator may raise it. All services run the
+ *   current build.
+ *
+ * Only even seeds use a job's own options and `max_stalls`.
+ */
 export const swarm: Scenario = async (world, context) => {
   const { random } = world
   const share = pick(random, [0.25, 0.5, 0.75])

@@ -19,6 +19,12 @@ export type Generation = (typeof GENERATIONS)[number]
 
 type PackageName = Generation | 'recipes' | 'endpoints' | 'bullmq' | 'bullmq-5'
 
+/**
+ * Installs the packages of the drivers in `e2e/drivers` into `node_modules/.cache` on first use. To change a
+ * version, run `npm install --package-lock-only` in the package's folder. `e2e/drivers/recipes` has the packages that the
+ * manual's recipes import, `e2e/drivers/endpoints` those that the tests of `sluice forward` run, and `e2e/drivers/bullmq`
+ * those of the applications in a `BullmqProject`. `e2e/drivers/bullmq-5` has the version that cannot be switched.
+ */
 export async function installDrivers(): Promise<void> {
   await Promise.all(GENERATIONS.map(install))
 }

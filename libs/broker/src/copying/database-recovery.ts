@@ -35,7 +35,7 @@ export interface DatabaseRecoveryParts {
 }
 
 const RETRY_MS = 500
-/** An outvoted replica then reopens with its own state, because its sources may be waiting for a copy too. */
+/** After this many failed copies, or a restart, an outvoted replica reopens with its own state, because its sources may be waiting for a copy too. */
 const OUTVOTED_ATTEMPTS_MAX = 20
 
 /**

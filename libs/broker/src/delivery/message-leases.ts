@@ -138,7 +138,14 @@ export class MessageLeases {
     })
   }
 
-  /** Nacks jobs that have a deadline, and keeps the stack for their dead letters. No backoff outlasts a deadline. */
+  /**
+   * Nacks jobs that have a deadline, and keeps the stack for their dead letters. No backoff outlasts a deadline.
+   *
+   * Only such a job's nack stores its stack, and only while the group's leases are below `STACKS_UNTIL_BYTES`. `expire`
+   * moves the error to `lastError`. If the retry would certainly be too late, the backoff is shortened so that it ends just
+   * after the deadline. If that has passed, `expire` is proposed right after the nack, which is then confirmed like any
+   * other final nack.
+   */
   async nackExpiring(
     request: NackExpiringRequest,
   ): Promise<Unsettled & { readonly late: readonly number[] }> {

@@ -35,6 +35,8 @@ interface Parts {
  * Finds this broker's broken links. A link is broken if one end cannot connect to the other, although both are running.
  * Both ends then give up their leaderships, so that every broker and manager can reach the leaders. A peer that no
  * broker reaches is down, and impairs no other broker.
+ *
+ * A peer counts as running if a third broker reaches it.
  */
 export class LinkWatch {
   readonly #parts: Parts

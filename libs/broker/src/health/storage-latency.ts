@@ -27,7 +27,13 @@ interface Parts extends StorageLatencyParts {
   readonly peerIds: () => readonly number[]
 }
 
-/** Impairs this broker while its disk or its database is much slower than those of a majority (ADR 46). */
+/**
+ * Impairs this broker while its disk or its database is much slower than those of a majority (ADR 46).
+ *
+ * A second is slow if the latency is at least 20 ms (database: 200 ms), and three times that of a majority. After about
+ * four slow seconds, the broker transfers its leaderships. It recovers after 30 fast seconds, and each relapse within ten
+ * minutes doubles that time, up to eight minutes.
+ */
 export class StorageLatency {
   readonly #parts: Parts
   readonly #verdicts = {

@@ -85,7 +85,12 @@ export function nextMoveStep(group: GroupView, partition: PartitionInfo): MoveSt
   return { kind: 'change', to: { voters: wanted, context } }
 }
 
-/** Changes the members of the Raft groups that this broker leads to match the metadata, one step at a time. */
+/**
+ * Changes the members of the Raft groups that this broker leads to match the metadata, one step at a time.
+ *
+ * A partition's leader checks a new move every 20 to 64 ms, and a broker gives a free snapshot slot to the oldest waiting
+ * offer.
+ */
 export class ReplicaMover {
   readonly #parts: MoverParts
   /** When each new move started, by Raft group id. All times are on the monotonic clock. */

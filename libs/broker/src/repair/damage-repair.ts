@@ -61,6 +61,9 @@ export interface DamageRepairParts {
  * Repairs this broker's database. It first salvages the tables in which any statement has met a damaged page, which turns
  * unreadable rows into missing ones. It then copies the missing and damaged batches from other replicas, or from
  * the quarantined tables once they can be read again.
+ *
+ * A salvaged table counts as repaired only if it agrees with its indexes. A state table must also match its proofs, and a
+ * partition that had failed them is loaded again. Copied batches are read back.
  */
 export class DamageRepair {
   readonly findings: DamageFindings

@@ -17,7 +17,13 @@ interface Series {
   failure: string | undefined
 }
 
-/** Stops the repairs that do not help. A rare further attempt notices when an operator has removed the cause. */
+/**
+ * Stops the repairs that do not help. A rare further attempt notices when an operator has removed the cause.
+ *
+ * An attempt has not helped if the check after it fails, or if the damage is reported again within `RELAPSE_MS`. The repair
+ * stops after `ATTEMPTS_MAX` such attempts in a row, or after one that fills the database's disk. The broker makes one more
+ * attempt after a minute, and doubles that pause up to an hour. A restart resets the count.
+ */
 export class RepairAttempts implements AttemptLimit {
   readonly #clock: Pick<Clock, 'monotonic'>
   readonly #series = new Map<string, Series>()

@@ -12,6 +12,9 @@ const shared = processLocal(() => ({ owners: new Map<BatchOutline, BatchOutlines
 /**
  * The outlines of a partition's batches with prioritised jobs, with which its leader reads single records (ADR 83). An
  * outline may outlive its batch, because it then matches nothing that is read.
+ *
+ * The leader creates an outline while it files a batch. A job without an outline, or whose bytes do not match it, loads its
+ * whole batch, which renews the outline or starts a repair. Batches up to 8 KiB are read whole.
  */
 export class BatchOutlines {
   readonly #shared = shared()

@@ -18,7 +18,12 @@ export interface Verdict extends Vote {
   readonly unchecked: readonly Abstention[]
 }
 
-/** Takes one ballot from every replica. If all that vote agree, they match even without a majority. */
+/**
+ * Takes one ballot from every replica. If all that vote agree, they match even without a majority.
+ *
+ * A replica whose state was discarded, or is about to be, abstains and does not serve that state. An abstention counts
+ * towards the total of which a majority is needed. Without a majority, health blames no broker.
+ */
 export function vote(all: readonly Ballot[]): Verdict {
   const ballots = all.filter((ballot) => 'digests' in ballot)
   const support = (part: string, { digests }: (typeof ballots)[number]): number =>

@@ -162,6 +162,7 @@ export class Consumer {
   /** Frees the concurrency slot and the partitions of a batch whose user code has returned. */
   finish(batch: Batch): void {
     if (areInvariantsChecked())
+      // A lease would otherwise be extended forever.
       invariant(
         batch.every(({ state }) => state !== 'running'),
         'a batch is settled before its handler is free',

@@ -86,7 +86,9 @@ export class Intake {
     const batch =
       held.prefetchedCount > 0 && this.#freeCount() > 0 ? held.start(performance.now()) : undefined
     if (batch !== undefined && areInvariantsChecked()) {
+      // A handler would otherwise run after `close()`.
       invariant(!lifecycle.isClosing, 'a closing consumer starts no handler')
+      // One message's crash would otherwise dead-letter another.
       invariant(!isolation.isBreached, 'no handler starts beside an isolated attempt')
     }
     return batch

@@ -75,7 +75,13 @@ const PROGRESS_MS = 100
 /** How long batches are sent one at a time after a pipelined batch has failed. */
 const PIPELINE_PAUSE_MS = 5000
 
-/** Sends the batches of one topic as produce requests, and retries them. It also registers the topic's producer. */
+/**
+ * Sends the batches of one topic as produce requests, and retries them. It also registers the topic's producer.
+ *
+ * It pipelines one full batch per topic, and only over the connection. After a failure, it sends one batch at a time for
+ * five seconds. If one partition delays a batch, it finds that partition by a retry with `partial_after_ms`, and keeps one
+ * batch in flight per partition until they are equally fast again.
+ */
 export class BatchSender {
   readonly #parts: BatchSenderParts
   readonly #implicit: ImplicitProducer

@@ -26,6 +26,12 @@ type Liveness = 'live' | 'silent' | 'gone'
  *
  * Node accepts one connection per turn of its event loop. In a burst, a liveness check therefore waits for seconds behind
  * the connections of the requests themselves, and retrying those would only lengthen the queue.
+ *
+ * While the address completes TCP handshakes, its requests therefore keep waiting in these cases:
+ *
+ * - The address has responded to another request during the check.
+ * - It is the only address, and the request's timeout has not passed.
+ * - Every address has already been silent for this request. It then waits up to 15 seconds at each.
  */
 export class AddressWatch {
   readonly #base: string

@@ -22,6 +22,14 @@ interface EndpointParts {
 /**
  * Sends requests to one load balancer. They use HTTP until a response offers a WebSocket connection, which is then
  * opened in the background. Whenever that connection is not available, they use HTTP again, so no request waits for it.
+ *
+ * - If no response offers the connection, or the client has `transport: 'http'`, it uses only HTTP.
+ * - If the handshake fails, for example at a proxy, or the load balancer asks for HTTP, it accepts the next offer after
+ *   `FALLBACK_MS`.
+ * - If the connection is lost, the requests in flight are retried, and it accepts the next offer after `RECONNECT_MS`.
+ * - If a request has waited about 1.5 seconds, and nothing arrives after a ping, it closes the connection about 1.5 seconds
+ *   later, and treats it as lost.
+ * - A request that exceeds the size limit, or that finds 1024 requests in flight, is sent over HTTP.
  */
 export class Endpoint {
   #address: ClusterAddress

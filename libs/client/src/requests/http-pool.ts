@@ -14,6 +14,13 @@ const REOPEN_MS = 1000
 /**
  * The HTTP connections to one address. HTTP/1.1 has no ping, so a dropped connection looks like a slow request. While the
  * pool has connections, it therefore keeps a canary open, which a gateway drops together with them.
+ *
+ * While a request is waiting, `GET /health/live` is sent over the canary every 1.5 seconds. If the canary stays silent for
+ * 1.5 seconds, every silent connection is closed, and its request is retried. The client fails over if a new connection
+ * gets no response either.
+ *
+ * The canary closes with the last idle connection. If a gateway drops a single connection and spares the canary, that
+ * request waits for its 30-second timeout.
  */
 export class HttpPool {
   readonly #base: string

@@ -9,6 +9,9 @@ const OBSERVED_MAX = 2 ** 52
  * The hybrid logical clock that orders the attempts of a consume request (ADR 3). It advances with the monotonic clock,
  * and jumps forward to any higher number that it observes. Load balancers exchange it with the read managers, so a
  * retry gets a higher number than the attempt before it, whatever the machines' wall clocks show.
+ *
+ * The clock starts at the cluster time, and the exchange takes place at each connect and in every health check. If a retry
+ * still has the lower number, it fails with a retriable error, and the clock advances past the higher one.
  */
 export class AttemptClock {
   readonly #clock: Pick<Clock, 'monotonic'>

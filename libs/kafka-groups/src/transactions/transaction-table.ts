@@ -67,6 +67,9 @@ const FENCED = rejected(
 /**
  * The transactional ids of one partition of the group log, for the duration of one leadership. As with `GroupTable`, the
  * caller must hold back every result until the records that were appended before it are committed.
+ *
+ * The first transaction of an epoch or a leadership skips one transaction number, and commits its record before `begin`,
+ * because a failover can lose a record whose `begin` was committed.
  */
 export class TransactionTable {
   readonly #stored: StoredTransactions
@@ -329,6 +332,11 @@ export class TransactionTable {
   /**
    * EndTxn does not name its transaction, so one that was delayed on an abandoned connection would end the next one
    * (KIP-890). After a failover, any connection from before this leadership may be an abandoned one.
+   *
+   * A connection counts as abandoned if the producer has added participants over a newer one. The rule for a failover
+   * applies until the producer adds another participant. Java's client and `@platformatic/kafka` retry on a new connection.
+   * KafkaJS never retries EndTxn, so that rule exempts producers that add participants with version 1, as KafkaJS does.
+   * Other clients that use this version are as exposed after a failover as they are with Kafka.
    */
   #isStale({ transactionalId, retriesEnd }: TransactionalIdRecord, { connectedAt }: EndRequest): boolean {
     const session = this.#sessions.get(transactionalId)

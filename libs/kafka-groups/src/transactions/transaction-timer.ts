@@ -4,6 +4,10 @@ const SAVES_PER_TIMEOUT = 10
 /**
  * Measures a transaction's age in monotonic time. The age is saved in the log regularly, and the next coordinator
  * continues from there, so neither a failover nor a wrong clock can restart the timeout or make it expire early.
+ *
+ * The intervals between saves grow from one second to a tenth of the timeout. Each failover delays the timeout by at most
+ * one interval plus the time without a coordinator. The retention of idle ids uses the wall clock across a failover
+ * instead.
  */
 export class TransactionTimer {
   readonly #createdAt: number

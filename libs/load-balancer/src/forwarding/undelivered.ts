@@ -8,7 +8,11 @@ const RETRY_MS = 100
 /** After this time, the messages are not requeued and still count as delivered. */
 const GIVE_UP_MS = 60_000
 
-/** Reports lost consume responses to any read manager, which requeues their messages. Retries for `GIVE_UP_MS`. */
+/**
+ * Reports lost consume responses to any read manager, which requeues their messages. Retries for `GIVE_UP_MS`.
+ *
+ * Each consume response has a receipt for this purpose.
+ */
 export class Undelivered {
   readonly #links: () => readonly RelayLink[]
   readonly #logger: Logger

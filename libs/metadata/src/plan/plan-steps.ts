@@ -93,6 +93,8 @@ export function duePlanStep(plan: BalancePlan, front: PlanFront, now: number): P
 /**
  * Sizes are only estimates, and a broker may be slow. The number of moves therefore also follows the rate at which they
  * complete, as in TCP's slow start, so that none waits for long behind the others and times out.
+ *
+ * A plan starts with four moves, and allows two more for each that has completed in the last three seconds.
  */
 function startable(
   plan: BalancePlan,

@@ -15,6 +15,9 @@ export function withFirstTicketBase(tables: ClusterTables, log: TopicInfo): Topi
 
 /**
  * Gives every schedule log a new ticket base, and returns the logs.
+ *
+ * That happens when the feature level is raised to 10, and at each restore or forced recovery. A log's list keeps the
+ * newest 1,000 bases, and is deleted with its topic.
  * @param cause differs between any two histories that share a cluster id and the logs' entries up to this point
  */
 export function renewTicketBases(tables: ClusterTables, cause: string): TopicInfo[] {

@@ -36,6 +36,9 @@ const STALLED_ERROR =
  * How a crash of the worker affects a message's last attempt.
  * - `required`: a lease expired and no nack has followed, so the message may have caused a crash. Its last attempt runs alone.
  * - `waived`: the last attempt is running beside other messages. It does not count if its lease expires.
+ *
+ * `required` is also the source of `previous_lease_expired`. A nack or a postponement clears it. A worker's release without
+ * a delay keeps it, because it undoes a delivery that may have reached no handler.
  */
 export type Isolation = 'required' | 'waived'
 

@@ -76,6 +76,17 @@ export type SalvagePlan =
 /**
  * Chooses each partition's best source: another replica, then this broker's memory or log, then new indexes. The
  * indexes come last, because a write may have missed a row through the damaged one.
+ *
+ * Without another replica's copy, the kind of loss decides:
+ *
+ * - `incomplete` rows are readable, but differ from their proof. They are rewritten if memory or the log has them.
+ *   Otherwise they are kept, and the indexes are rebuilt if that completes them.
+ * - `corrupt` rows are on an invalid page, or in a missing file. They are rewritten if memory or the log has them.
+ *   Otherwise the whole table is left as it is.
+ * - `truncated` rows were beyond the end of the file. They are rewritten if memory or the log has them. Otherwise the
+ *   readable rows move to new files.
+ * - After a `failed-read`, which may pass, the whole table is left as it is.
+ * - With `no-rows`, the table gets new files.
  */
 export function planSalvage(partitions: readonly DamagedPartition[]): SalvagePlan {
   const damaged = partitions.filter(({ isReplaceable }) => !isReplaceable)

@@ -19,7 +19,7 @@ interface FirstRestore {
 
 /**
  * Stores the snapshots of small partitions of which the database has no trace. Nothing has to be deleted for them, so
- * they share a transaction, like a flush. A restore of its own costs dozens of statements, even for an empty partition.
+ * they share a transaction, like a flush. A restore of its own costs about 90 statements, even for a single message.
  */
 export class FirstRestores {
   readonly #batcher: Batcher<FirstRestore, boolean>

@@ -48,7 +48,7 @@ export interface PassRequest extends Pick<
   readonly startedMs: number
   /**
    * The result of the subscription with which the request has just waited. If set, the pass reads only the partitions
-   * that reported messages, so it cannot prove that the topic is empty.
+   * that reported messages, so it cannot prove that the topic is empty. A full pass therefore follows when `wait_ms` expires.
    */
   readonly pushed: PushResult | undefined
 }

@@ -46,6 +46,19 @@ const REASONS = {
 
 /**
  * Returns a job's message as its handler receives it, from the schedule log, the topic or the dead-letter topic.
+ *
+ * It serialises the message with the code that serialises a delivery. Each place has its own check:
+ *
+ * - A job in its topic is read from the partition. The record must have the job's offset and timestamp, because a read
+ *   skips gaps.
+ * - A job that is delayed, or cancelled for one group, is read from the schedule log. If the message has just left its
+ *   position, the job is located again by its ticket.
+ * - A job that was cancelled while delayed is read from the record of its cancellation, which must be whole. That record
+ *   keeps 1 KiB each of the value and the key, and omits headers of more than 4 KiB.
+ * - A failed job whose message is deleted is read from its dead letter. The job's outcome must have the id's timestamp, and
+ *   the access key must be allowed to consume the dead-letter topic.
+ *
+ * If the job exists after the last stable offset, the request fails with `OVERLOADED`.
  * @throws BrokerError JOB_DATA_NOT_FOUND, OVERLOADED
  */
 export async function readJobData(

@@ -62,6 +62,9 @@ const CAUGHT_UP_MS = 500
  * 1. start offsets and erased messages, which a redrive changes after it has reopened a lease or republished a message;
  * 2. cursors, leases, schedule logs and Kafka's group log, which change after a message is stored or dead-lettered;
  * 3. end offsets.
+ *
+ * The first pass also copies most batches, and the second is followed by the metadata. The third copies the remaining
+ * batches, and the deduplication state at the end offsets.
  */
 export class ClusterCopy {
   readonly #parts: ClusterCopyParts

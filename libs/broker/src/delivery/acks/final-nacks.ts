@@ -8,6 +8,10 @@ import { confirmConsumer } from '../groups/consumer-state.js'
 /**
  * Resolves once the dead jobs among `messages` are `failed`. It waits up to `waitMs` for their dead letters, and then marks the
  * others as failed without one. A group whose dead letters are already late does not wait, so that its workers continue.
+ *
+ * After the wait, or after a move has failed, a `fail` operation marks the lease with `hasFailed`, and the move continues
+ * in the background. Marking every job at once would let a client see a failure before its dead letter. Rejecting the nack
+ * instead would block the workers while a dead-letter topic is unavailable.
  * @returns the messages that were failing or parked, which a repeated nack finds under another request id
  */
 export async function failJobs(

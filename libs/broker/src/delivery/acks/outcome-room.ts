@@ -10,6 +10,9 @@ const WAIT_MS_MAX = 1000
 
 /**
  * Waits while the database lags too far behind a consumer's outcomes. Returns `undefined` if it does not.
+ *
+ * As unflushed outcomes fill their memory, a leader thus delays and then rejects the leases and acks of the groups that
+ * have many (ADR 52).
  * @throws BrokerError OVERLOADED
  */
 export function awaitOutcomeRoom(

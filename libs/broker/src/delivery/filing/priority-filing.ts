@@ -33,7 +33,12 @@ interface CatchUp {
 /** The filings that are running, by consumer id. */
 const catchUps = new WeakMap<PartitionLeader, Map<number, CatchUp>>()
 
-/** Moves a consumer's cursor past the messages that may have a priority, and files them in its lease table (ADR 83). */
+/**
+ * Moves a consumer's cursor past the messages that may have a priority, and files them in its lease table (ADR 83).
+ *
+ * It runs before a lease request, and in the background. The lists of filed jobs have the state `blocked`, but count as
+ * ready.
+ */
 export class PriorityFiling {
   readonly #leader: PartitionLeader
   readonly #reader: MessageReader

@@ -23,6 +23,8 @@ const RPC_TIMEOUT_MS = 3000
 /**
  * Asks the coordinators about transactions that stay open at this broker's partitions and groups. A coordinator sends no
  * `end` if it lost the record of a `begin` in a failover or a restore. A participant never decides alone.
+ *
+ * A participant asks after five seconds, and an unknown transaction is aborted.
  */
 export class OverdueTransactions {
   readonly close = sharedInterval(ROUND_MS, () => this.#round())

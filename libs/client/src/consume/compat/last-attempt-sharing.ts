@@ -10,7 +10,12 @@ const UNSHARED_MS = 60_000
 
 type Consume<Response> = (fields: object, holding: object, options: RequestOptions) => Promise<Response>
 
-/** Asks the cluster to isolate only the last attempts of messages that may have crashed a process, unless it is too old for that. */
+/**
+ * Asks the cluster to isolate only the last attempts of messages that may have crashed a process, unless it is too old for
+ * that.
+ *
+ * A cluster before 0.5.0 isolates every last attempt.
+ */
 export class LastAttemptSharing<Response> {
   readonly #workerName: string | undefined
   readonly #send: Consume<Response>

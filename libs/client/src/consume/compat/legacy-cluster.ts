@@ -14,7 +14,12 @@ export type IsolationRule = (fields: MessageFields, deliveriesMax: number) => bo
 
 const DEFAULTS = { leaseMs: 30_000, deliveriesMax: 5 }
 
-/** Returns the settings to assume for a group whose cluster does not report them. */
+/**
+ * Returns the settings to assume for a group whose cluster does not report them.
+ *
+ * That is a cluster before 0.4.0. The consumer then also recognises a last attempt by its delivery count, releases no
+ * surplus, and does not grow its prefetch.
+ */
 export function assumedSettingsOf(options: ConsumerOptions): typeof DEFAULTS {
   // Both options may be strings of digits, so they are converted to numbers.
   const leaseMs: unknown = options.leaseMs

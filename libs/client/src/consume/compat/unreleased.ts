@@ -10,6 +10,8 @@ interface Holder {
 /**
  * Nacks messages on a cluster that is too old to release them. A message on its last delivery attempt
  * is kept for a handler instead, if possible, because a nack would dead-letter it before it was processed.
+ *
+ * That is a cluster below feature level 5. `Surplus` keeps its messages for a handler there too.
  */
 export function keepOrNack(deliveries: readonly Delivery[], { mayKeep, keep, nack }: Holder): void {
   const now = performance.now()

@@ -33,6 +33,9 @@ export interface FetchLoopParts {
  * idle ──▶ scheduled ──▶ fetching | long-polling ──▶ idle
  * ```
  * A starved consumer skips `scheduled`, and a scheduled fetch that is no longer wanted returns to `idle`.
+ *
+ * A `long-polling` request waits for up to 20 seconds, and a `fetching` one does not wait. Both states include the retries,
+ * which continue for as long as a group's cluster is unavailable. Each of two overlapping long polls has its own state.
  */
 type FetchState =
   | 'idle'
@@ -74,6 +77,9 @@ interface Slot {
  *   becomes `backlogged` or `probing`.
  * - If the response has `last_attempt_waits` and the request had `starts_at_once`, an isolated attempt is waiting, so
  *   the worker drains.
+ *
+ * A request has `starts_at_once` if nothing is prefetched, and a free handler waits for each message. In partition and time
+ * order, only an idle worker sets the field, so it drains for a withheld job. A loop with a fixed prefetch never sets it.
  */
 export class FetchLoop {
   /** The restrictions on this consumer's fetches. A `PooledTopic` installs itself here before the first fetch. */
@@ -190,10 +196,14 @@ export class FetchLoop {
     const other = this.#otherOf(slot)
     invariant(slot.state === 'idle' || slot.state === 'scheduled', 'a slot has one fetch in flight')
     invariant(lifecycle.isOpen, 'only an open consumer fetches')
+    // Later messages would otherwise start before the released ones. If a fetch was already in flight, its messages are
+    // released too.
     invariant(surplus?.isReleasing !== true, 'no fetch overtakes the release of a surplus')
     const wasIdle = isIdle(workload)
     const hasRoom = policy.promisesStarts && this.#hasRoomFor(countMax)
     const isAlone = isolation.beginFetch(workload, other.state !== 'idle' || this.#overlaps)
+    // A crash would otherwise dead-letter the attempt before it runs. A fetch that overlapped this one could start another
+    // message beside the attempt.
     invariant(wasIdle || !isAlone, 'only an idle consumer fetches an isolated attempt')
     invariant(
       other.state === 'idle' || !(isAlone || other.isAlone),

@@ -74,6 +74,11 @@ const DISPLACED_MS_MAX = 20
  * - No handler call has recently finished within 100 ms (`PrefetchWindow`). In partition order, and for a loop, this
  *   applies only after a surplus was released.
  * - In fair order, its handlers take longer than 2 ms (`FairPrefetch`).
+ *
+ * A consumer expects fragile jobs in these cases:
+ *
+ * - Its group has `maxStalls: 0`, or `maxDeliveries: 1` without `maxStalls`.
+ * - A response had `avoid_prefetch`. The first response without it that arrives at least five seconds later ends this.
  */
 export class FetchPolicy {
   readonly #capacity: Capacity

@@ -15,6 +15,13 @@ const MEAN_WAIT_MS_MAX = 12
  * Decides whether a consumer should keep two long polls in flight. It should if messages arrive so often that many
  * would find no long poll waiting at the leader (ADR 86). Overlapping begins after `RESPONSE_COUNT` quick responses
  * that are not full, and ends as soon as the waits of such a series add up to too much.
+ *
+ * - Both requests have `has_others`, so neither receives an isolated attempt. The worker fetches that after both have
+ *   ended.
+ * - Their responses can arrive in either order. A worker therefore keeps one request if it has a single handler, or an
+ *   order other than `any`.
+ * - It also keeps one with a rate limit, fragile jobs or several topics, whose rules count on a single fetch, and during a
+ *   backlog, which needs no push.
  */
 export class Overlap {
   #isWanted = false

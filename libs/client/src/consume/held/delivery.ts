@@ -14,6 +14,11 @@ import { type AttemptFields, expiriesLeft } from './expiries-left.js'
  * afterwards only while its nack waits in `PendingNacks`. A running delivery is `lost` when its lease has expired. One
  * that outlasts the timeout of `close()` is `nacked`, even if the worker lets its lease expire instead of sending a
  * nack.
+ *
+ * If the handler of a `lost` delivery succeeds, the worker reports the loss and marks the delivery as `nacked`, but sends
+ * nothing. If a delivery outlasts the timeout of `close()` and its `expiryCost` is a stall, the worker shortens its lease
+ * to one second, so the cluster charges it like a crash. A released delivery returns to `prefetched` only if it has not
+ * started, and the cluster is too old to release it.
  */
 type DeliveryState = 'prefetched' | 'running' | 'acked' | 'nacked' | 'released' | 'lost'
 
@@ -146,6 +151,7 @@ export class Delivery implements MessageDelivery {
         NEXT_STATES[this.#state].includes(state),
         `a delivery never moves from ${this.#state} to ${state}`,
       )
+      // A delivery is also settled only once, because a second request could undo or contradict the first.
       invariant(state !== 'prefetched' || !this.wasStarted, 'a delivery starts at most once')
     }
     this.#state = state
@@ -188,6 +194,9 @@ export class Delivery implements MessageDelivery {
   /**
    * What the expiry of this lease would cost the job. It is `stall-or-failure` only on a cluster of 0.9.0, which does
    * not report `stalls_left`.
+   *
+   * Without that field, the cost of an unmarked job is unknown if its response had `avoid_prefetch`. A stop then nacks the
+   * job, unless the attempt is its last.
    */
   get expiryCost(): 'attempt' | 'stall' | 'failure' | 'stall-or-failure' {
     if (this.isIsolated || expiriesLeft(this.#attempt, this) === 0) return 'failure'

@@ -23,6 +23,11 @@ export function isIdle({ held, isSettling }: Workload): boolean {
  * Runs a message that the cluster marks with `last_attempt` alone among all topics of a worker, because a crash would
  * dead-letter it. The worker first drains: it stops fetching until it holds nothing. If that times out, it resumes
  * fetching, defers such messages until the slow handlers have finished, and doubles the next timeout.
+ *
+ * 1. A response reports that such an attempt is waiting, and the worker drains. The drain has a timeout only with a
+ *    concurrency above 1, and the timeout grows up to ten minutes.
+ * 2. The attempt's topic fetches it. The other topics wait for that fetch for up to a second.
+ * 3. The attempt runs alone. No topic fetches until that consumer has settled all its messages.
  */
 export class Isolation {
   readonly #members: Workload[] = []

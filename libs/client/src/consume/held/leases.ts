@@ -105,6 +105,7 @@ export class Leases {
   }
 
   close(): void {
+    // A message would otherwise wait for its lease to expire, and lose an attempt.
     invariant(this.#held.size === 0, 'a closed consumer holds no lease')
     clearTimeout(this.#progressTimer)
     clearInterval(this.#timer)

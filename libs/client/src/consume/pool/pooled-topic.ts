@@ -177,6 +177,7 @@ export class PooledTopic implements FetchGate {
   batchStarted(topic: PooledTopic): void {
     if (topic === this) this.#awaitedSince = undefined
     if (this.#isExclusive) this.#state = PROBING
+    // A busy topic would otherwise starve an exclusive one.
     invariant(this.#state.kind !== 'dormant', 'no topic stays dormant after a batch has started')
   }
 

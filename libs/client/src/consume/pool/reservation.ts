@@ -3,6 +3,9 @@ import type { Intake } from '../intake.js'
 /**
  * Keeps a pool's free handlers for the one topic that has sent `starts_at_once`, until the messages of the response have
  * started. Otherwise another topic's job could take a handler, and its crash would fail jobs that have not run.
+ *
+ * In a pool with several handlers, only the topic that is next in order sends the field. A reservation lasts at most one
+ * second.
  */
 export class Reservation<Topic extends { readonly intake: Intake; readonly time: number }> {
   readonly #freeCount: () => number

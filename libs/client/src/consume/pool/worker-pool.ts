@@ -27,6 +27,8 @@ interface Polled {
  * Weights use stride scheduling: each started batch advances its topic's virtual time by `1 / weight`, and the topic
  * with the lowest time is next. While that topic's messages are being fetched, the pool holds free handlers for it for
  * up to a second, because network latency would otherwise decide the shares.
+ *
+ * When one consumer of the pool ends, the worker closes all the others.
  */
 export class WorkerPool {
   readonly #topics: PooledTopic[] = []
@@ -154,6 +156,7 @@ export class WorkerPool {
    */
   #recordStart(topic: PooledTopic, time: number): void {
     if (areInvariantsChecked())
+      // Without this limit, each topic would use the whole concurrency.
       invariant(
         this.#runningCount <= this.#concurrency.limit,
         "no handler starts beyond a pool's concurrency",

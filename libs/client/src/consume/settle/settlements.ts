@@ -87,6 +87,7 @@ export class Settlements {
   }
 
   ack(delivery: Delivery): void {
+    // A job would otherwise complete without its handler.
     invariant(delivery.state === 'acked', 'an ack is sent only for an acked delivery')
     this.#parts.hooks?.expectAck(delivery)
     // An inbox's ack includes the log epoch, because the cluster remembers an inbox's last ack.
@@ -102,6 +103,7 @@ export class Settlements {
   }
 
   release(delivery: Delivery, delayMs = 0): void {
+    // A job would otherwise be redelivered while it runs. The same holds for a stall and a nack.
     invariant(isReturned(delivery), 'a release is sent only for a nacked or released delivery')
     if (delivery.wasStarted) delivery.isRedelivered = true
     if (delayMs === 0) this.#enqueue('release', delivery, this.#sendRelease)

@@ -37,6 +37,7 @@ export type { RescheduleOptions } from './jobs/job-moves.js'
 export type {
   CancelJobsOptions,
   CancelOptions,
+  DiscardOptions,
   JobCounts,
   JobListOptions,
   JobOptions,

@@ -14,6 +14,7 @@ export { JOB_OPTION_NAMES, parseJobOptions } from './parsers/job-options.js'
 export { scheduledContentOf } from './scheduled-content.js'
 export type { CancelJobRequest } from './api/cancel-job.js'
 export type { CancelJobsRequest } from './api/cancel-jobs.js'
+export type { DiscardedState, DiscardJobRequest } from './api/discard-job.js'
 export type { DiscardJobsRequest } from './api/discard-jobs.js'
 export type { PromoteJobsRequest } from './api/promote-jobs.js'
 export type { RetryJobsRequest } from './api/retry-jobs.js'
@@ -198,7 +199,9 @@ export type {
   CancelKeyRequest,
   CancelledJobs,
   ChangedJob,
+  CompletedDiscard,
   CountJobsRequest,
+  DiscardCompletedRequest,
   JobCount,
   JobCounts,
   FindLettersRequest,

@@ -206,6 +206,8 @@ export const FEATURE_LEVELS = {
   ifMissing: 11,
   /** Lists can begin at the earliest finished job or follow the order of delivery, and counts can select priorities. */
   listOrders: 11,
+  /** Completed jobs can be discarded, also with their acks, and a bulk discard can follow the order of finish times. */
+  completedDiscards: 11,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

@@ -66,6 +66,7 @@ export {
   pageStartOf,
 } from './consumer/outcome-line.js'
 export { REVOKED_LEASES_MAX } from './consumer/revoked-leases.js'
+export { DISCARDED_RESULT_BYTES_MAX, DISCARDED_RESULT_MS } from './outcomes/discarded-results.js'
 export type { FailureMark, FailureMarks } from './outcomes/failure-marks.js'
 export type { OutcomeSummary } from './outcomes/outcome-log.js'
 export { bytesOf, type Segment } from './outcomes/outcome-segments.js'
@@ -84,7 +85,13 @@ export {
 } from './outcomes/outcome-window.js'
 export { isAllLeased, leasesIn, offsetsOfLease, SPANNING_LISTS_MAX } from './consumer/lease-search.js'
 export { PairTree } from './consumer/pair-tree.js'
-export { type JobMessage, type JobStatus, jobStatusOf, stateOfLease } from './consumer/job-status.js'
+export {
+  type JobMessage,
+  type JobStatus,
+  jobStatusOf,
+  statusOfOutcome,
+  stateOfLease,
+} from './consumer/job-status.js'
 export type {
   FinishedJob,
   KeyBacklog,

@@ -341,6 +341,7 @@ export class LeaderProjection {
     const removes = (operation: CursorOperation): boolean => {
       if (operation.consumerId !== consumerId) return false
       if (operation.kind === 'set') return operation.offset <= offset
+      if (operation.kind === 'discard-completed') return operation.offset === offset
       if (operation.kind === 'mark-failure')
         return operation.mark !== 'claimed' && operation.offset === offset
       return (
@@ -372,6 +373,8 @@ export class LeaderProjection {
       consumer.apply(operation, this.#logStart)
       // Only committed outcomes are stored.
       consumer.table?.takeOutcomeChanges()
+      if (operation.kind === 'acknowledge' && operation.discardsCompleted === true)
+        consumer.table?.takeDiscardedResults()
       if (operation.kind === 'redrive' || (operation.kind === 'set' && !operation.forwardOnly))
         for (const listener of this.#reopenListeners)
           listener(operation.consumerId, operation.offset, operation.kind)

@@ -9,6 +9,7 @@ import {
   pageStartOf,
 } from './consumer/outcome-line.js'
 import { CancelledOffsets as OffsetSet } from './outcomes/cancelled-offsets.js'
+import { FailureMarks } from './outcomes/failure-marks.js'
 import { OutcomePages } from './outcomes/outcome-pages.js'
 import { RebuiltSegments } from './outcomes/outcome-segments.js'
 import {
@@ -19,7 +20,6 @@ import {
   type OutcomeRemoval,
   storedSizeOf,
 } from './outcomes/outcome-window.js'
-import { lowestBitOf } from './outcomes/page-bits.js'
 import type { CursorRow } from './rows.js'
 
 /** A consumer's rows in the tables next to its cursor. Each is `undefined` if it may be incomplete. */
@@ -42,6 +42,7 @@ export class RebuiltCursor {
   readonly #unfinished = new OffsetSet()
   readonly #finished = new OffsetSet()
   readonly #cancelled = new OffsetSet()
+  readonly #marks = new FailureMarks()
   readonly #segments = byState(() => new RebuiltSegments())
   readonly #removals: OutcomeRemoval[] = []
   readonly #added: LoggedOutcome[] = []
@@ -58,9 +59,7 @@ export class RebuiltCursor {
     if (!this.#hasResidentOutcomes) this.#cancelled.load(pages)
     else for (const { text } of pages) for (const outcome of decodeOutcomes(text)) this.#noteEnded(outcome)
     for (const lease of leases) this.#addLease(lease)
-    for (const { from, marks } of pages)
-      for (let ended = (marks?.discarded ?? 0) | (marks?.dropped ?? 0); ended !== 0; ended &= ended - 1)
-        this.#finished.add(from + lowestBitOf(ended))
+    for (const { from, marks } of pages) if (marks !== undefined) this.#marks.addPage({ ...marks, from })
   }
 
   /** Adds stored outcomes. They can include expired ones, so one call must have all those of an offset. */
@@ -89,8 +88,9 @@ export class RebuiltCursor {
     // Any seek can leave expired outcomes after the cursor, but only within its page.
     const reached =
       mayHaveGaps || this.#rows.leases === undefined ? 0 : pageStartOf(Math.max(this.#finishedTo - 1, 0))
-    let cursor = Math.max(this.#logStart, this.#leasedTo, reached)
-    while (has(this.#finished, cursor) || has(this.#cancelled, cursor)) cursor++
+    let cursor = this.#marks.nextUnended(Math.max(this.#logStart, this.#leasedTo, reached))
+    while (has(this.#finished, cursor) || has(this.#cancelled, cursor))
+      cursor = this.#marks.nextUnended(cursor + 1)
     const consumerId = this.#consumerId
     return {
       row: { consumerId, cursor, grants: [], leases: this.#leases, ...this.#outcomeFields(cursor) },

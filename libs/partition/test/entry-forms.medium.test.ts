@@ -285,6 +285,27 @@ const LEASES_OF_LEVEL_10: typeof LEASES_OF_LEVEL_6 = [
     },
   ],
 ]
+const LEASES_OF_LEVEL_11: typeof LEASES_OF_LEVEL_6 = [
+  [
+    '74031600090000',
+    {
+      kind: 'acknowledge',
+      consumerId: 3,
+      messages: [],
+      finished: { at: 9, jobs: [] },
+      discardsCompleted: true,
+    },
+  ],
+  ['75030501', { kind: 'discard-completed', consumerId: 3, offset: 5, hasOutcome: true }],
+  [
+    '760301607d0120ffffffff0f0000',
+    {
+      kind: 'inherit-marks',
+      consumerId: 3,
+      pages: [{ from: 32, discarded: -1, dropped: 0, claimed: 0, runEnd: 96 }],
+    },
+  ],
+]
 const ALL_LEASES = [
   ...LEASES,
   ...LEASES_OF_LEVEL_5,
@@ -293,6 +314,7 @@ const ALL_LEASES = [
   ...LEASES_OF_LEVEL_8,
   ...LEASES_OF_LEVEL_9,
   ...LEASES_OF_LEVEL_10,
+  ...LEASES_OF_LEVEL_11,
 ]
 const ID = ids.requestId
 const WIDE_ID = `03000000${ID}`
@@ -399,6 +421,7 @@ const GOLDEN: readonly Golden[] = [
     LEASES_OF_LEVEL_8,
     LEASES_OF_LEVEL_9,
     LEASES_OF_LEVEL_10,
+    LEASES_OF_LEVEL_11,
   ].flatMap((samples, i) =>
     samples.map(([hex, operation]): Golden => ({
       kind: 10,
@@ -410,7 +433,7 @@ const GOLDEN: readonly Golden[] = [
   ),
   {
     kind: 10,
-    level: 10,
+    level: 11,
     hex: `0a${ALL_LEASES.map(([hex]) => hex).join('')}`,
     command: { kind: 'cursors', operations: ALL_LEASES.map(([, operation]) => operation) },
     encoded: () => joinLeases(ALL_LEASES.map(([, operation]) => encodeLease(operation))),

@@ -106,27 +106,33 @@ function amongLeases(
   return { offsets, next, passedCount }
 }
 
-/** Returns the offsets of [start, end) that have neither a lease nor a cancellation, so that their position decides their state. */
+/** Returns the offsets of [start, end) that have no lease, cancellation or mark, so that their position decides their state. */
 function unmarkedIn(
   leases: ConsumerLeases,
   [start, end]: readonly [number, number],
   query: CandidateQuery,
 ): Candidates {
-  const cancelled = leases.outcomeLog?.cancelled
+  const { cancelled, marks } = leases.outcomeLog ?? {}
   const last = Math.min(end, query.to)
   const from = endOfRun(
     Math.max(start, query.from),
     last,
     (range) =>
-      isAllLeased(leases, range) || cancelled?.countFrom(range.from, range.to) === range.to - range.from,
+      isAllLeased(leases, range) ||
+      (cancelled?.countFrom(range.from, range.to) ?? 0) + (marks?.countEnded(range.from, range.to) ?? 0) ===
+        range.to - range.from,
   )
   if (from >= last) return { offsets: [], next: query.to }
-  const window = { ...query, from, to: Math.min(from + query.countMax, last), countMax: EXCLUDED_MAX }
+  const unended: number[] = []
+  let next = marks?.nextUnended(from) ?? from
+  for (; next < last && unended.length < query.countMax; next = marks?.nextUnended(next + 1) ?? next + 1)
+    unended.push(next)
+  const window = { ...query, from, to: Math.min(next, last), countMax: EXCLUDED_MAX }
   const parts = [amongLeases(leases, { ...window, states: LEASED_STATES }), cancelledIn(leases, window)]
   const to = Math.min(...parts.map((part) => part?.next ?? window.to))
   const marked = new Set(parts.flatMap((part) => part?.offsets ?? []))
   return {
-    offsets: allIn(from, to, query).offsets.filter((offset) => !marked.has(offset)),
+    offsets: unended.filter((offset) => offset < to && !marked.has(offset)),
     next: to < last ? to : query.to,
     passedCount: marked.size,
   }

@@ -1,7 +1,7 @@
-import type { ChangedJob, JobStatusRequest } from '@sluice/contracts'
+import type { ChangedJob, JobReport, JobStatusRequest } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { type Clock, systemClock, type Task } from '@sluice/foundation'
-import { type ConsumerLeases, jobStatusOf } from '@sluice/partition'
+import { type ConsumerLeases, jobStatusOf, statusOfOutcome } from '@sluice/partition'
 import { confirmAll } from '../delivery/groups/consumer-state.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import type { JobMessages } from '../delivery/reading/job-messages.js'
@@ -99,6 +99,7 @@ export class JobPoll {
         const job = {
           ...reportOf(offset, statuses[i]!, message, this.#leader.replica.appendLead),
           ...(isRejected && { isRejected }),
+          ...(statuses[i]!.state === 'unknown' && this.#completionOf(this.#request.jobs[index]!)),
         }
         changed.push({ index, job })
         bytes += sizeOf(job)
@@ -107,6 +108,27 @@ export class JobPoll {
       if (changed.length > 0 && loadCount() >= loadsMax) break
     }
     return changed
+  }
+
+  /** Describes a job that has just been discarded with its ack. */
+  #completionOf({ offset, timestamp }: JobStatusRequest['jobs'][number]): Pick<JobReport, 'completion'> {
+    const { committed, appendTime, appendLead } = this.#leader.replica
+    const { outcome } = committed.discardedResults?.get(this.#consumerId, offset, appendTime) ?? {}
+    if (outcome === undefined || outcome.timestamp !== Math.max(timestamp ?? outcome.timestamp, 0)) return {}
+    const report = reportOf(offset, statusOfOutcome(outcome), undefined, appendLead)
+    const { attempts, result, resultError, progress } = report
+    const { startedAt, finishedAt } = report.clusterTimes ?? report
+    return {
+      completion: {
+        attempts,
+        timestamp: outcome.timestamp,
+        result,
+        resultError,
+        progress,
+        startedAt,
+        finishedAt,
+      },
+    }
   }
 
   /** Usually avoids reading the message of an unfinished job, which the client's previous request has identified. */

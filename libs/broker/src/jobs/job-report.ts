@@ -45,6 +45,6 @@ export function sizeOf(report: JobReport): number {
   const { key, result, resultError, progress, error, lastError, preview, name, dedupKey, receiptId } = report
   return [key, result, resultError, progress, error, lastError, preview, name, dedupKey, receiptId].reduce(
     (sum, text) => sum + (text?.length ?? 0),
-    200,
+    200 + (report.completion?.result?.length ?? 0),
   )
 }

@@ -267,7 +267,8 @@ export class JobTakeover {
     for (let at = 0; at < all.length; at += STEP.operationsMax) {
       const pages = all.slice(at, at + STEP.operationsMax)
       this.#propose({ kind: 'inherit-marks', consumerId, pages })
-      if (this.#own.outcomeLog?.marks?.pageAt(pages.at(-1)!.from) === undefined) throw notCopied(this.#leader)
+      if (this.#own.outcomeLog?.marks?.pageWith(pages.at(-1)!.from) === undefined)
+        throw notCopied(this.#leader)
     }
   }
 

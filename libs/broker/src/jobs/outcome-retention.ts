@@ -12,6 +12,8 @@ import { MarkRetention } from './mark-retention.js'
 export const CANCELLED_PAGES_MAX = 250_000
 /** Per consumer, state and round, so that a shortened retention does not delay a flush for long. */
 const EXPIRED_BYTES_MAX = 256 * 1024 * 1024
+/** The memory for the results of jobs that were discarded with their acks, in all of a broker's partitions. */
+export const DISCARDED_RESULTS_BYTES_MAX = 32 * 1024 * 1024
 /** How long health reports an early eviction. */
 const REPORTED_MS = 3_600_000
 const REPORTED_GROUPS_MAX = 100
@@ -50,6 +52,8 @@ type Eviction = Omit<NonNullable<BrokerStats['evictedResults']>[number], 'ageMs'
 export class OutcomeRetention {
   readonly #parts: OutcomeRetentionParts
   readonly #holders = new Set<PartitionReplica>()
+  /** The replicas that have results of discarded jobs in memory. */
+  readonly #discarders = new Set<PartitionReplica>()
   readonly #marks = new MarkRetention()
   /** The latest eviction by size, by consumer id. */
   readonly #evictions = new Map<number, Eviction>()
@@ -68,12 +72,16 @@ export class OutcomeRetention {
 
   /** @param changed the replicas that may have received their first outcome */
   async enforce(changed: Iterable<PartitionReplica>, signal?: AbortSignal): Promise<void> {
-    for (const replica of changed) if (replica.committed.jobConsumers.size > 0) this.#holders.add(replica)
+    for (const replica of changed) {
+      if (replica.committed.jobConsumers.size > 0) this.#holders.add(replica)
+      if (replica.committed.discardedResults !== undefined) this.#discarders.add(replica)
+    }
     for (const replica of this.#holders)
       if (replica.committed.jobConsumers.size === 0 || !this.#parts.isOpen(replica))
         this.#holders.delete(replica)
     for (const [consumerId, { at }] of this.#evictions)
       if (this.#parts.now() - at > REPORTED_MS) this.#evictions.delete(consumerId)
+    this.#freeDiscarded()
     if (this.#holders.size === 0) return
     this.#freeRecent()
     const shares = this.#shares()
@@ -86,6 +94,15 @@ export class OutcomeRetention {
         // A leader change or an overloaded partition must not delay the other partitions.
         if (!(error instanceof BrokerError)) throw error
       }
+  }
+
+  #freeDiscarded(): void {
+    const bytesOfReplica = ({ committed }: PartitionReplica): number => committed.discardedResults?.bytes ?? 0
+    const bytesMax = fairShare([...this.#discarders].map(bytesOfReplica), DISCARDED_RESULTS_BYTES_MAX)
+    for (const replica of this.#discarders) {
+      replica.committed.discardedResults?.free(replica.clock.now(), bytesMax)
+      if (bytesOfReplica(replica) === 0 || !this.#parts.isOpen(replica)) this.#discarders.delete(replica)
+    }
   }
 
   /** The other half of the memory is for unflushed outcomes. */

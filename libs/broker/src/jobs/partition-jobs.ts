@@ -3,7 +3,9 @@ import type {
   CancelledJobs,
   CancelRangeRequest,
   ChangedJob,
+  CompletedDiscard,
   CountJobsRequest,
+  DiscardCompletedRequest,
   JobCounts,
   JobPage,
   JobReport,
@@ -35,6 +37,7 @@ import { awaitOutcomeRoom } from '../delivery/acks/outcome-room.js'
 import type { PartitionReader } from '../delivery/reading/partition-reader.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { checkRemovable, pagesAround } from '../replica/removable-outcomes.js'
+import { discardCompleted } from './completed-discard.js'
 import { cancellationOf, cancelRange } from './job-cancellation.js'
 import { countFilteredJobs, countJobs } from './job-counts.js'
 import { JobMessages, type KeyedMessage } from '../delivery/reading/job-messages.js'
@@ -140,6 +143,10 @@ export class PartitionJobs {
     )
     if (decided === undefined) await confirmConsumer(this.#leader, consumerId)
     return { job: await this.#report(job, message), isRetried: decided !== undefined }
+  }
+
+  discardCompleted(request: DiscardCompletedRequest): Promise<readonly CompletedDiscard[]> {
+    return discardCompleted(this.#leader, this.#messages, request, this.#task('job discard'))
   }
 
   async list(request: ScanJobsRequest): Promise<JobPage> {

@@ -23,6 +23,11 @@ export function tallyRetry<Outcome>(
   return decided
 }
 
+/** Returns whether an attempt of a page's request has changed a job. */
+export function isTallied(leader: PartitionLeader, tallyId: number, offset: number): boolean {
+  return byLeader.get(leader)?.get(tallyId)?.offsets.has(offset) === true
+}
+
 /** Counts the committed retries of a page, by all attempts of its request. @throws BrokerError NOT_LEADER */
 export async function readTally(leader: PartitionLeader, tallyId: number): Promise<RetryTally> {
   const count = byLeader.get(leader)?.get(tallyId)?.offsets.size ?? 0

@@ -55,6 +55,8 @@ export class Leader<Replica extends LedReplica> {
   readonly #proposals: PartitionProposals = new PartitionProposals(this)
   readonly #waiters = new EndWaiters()
   readonly #doubted: DoubtedLeases
+  /** The cluster time at which the term began, in milliseconds since the epoch. */
+  readonly startedAt: number
   #jobWatchers: JobWatchers | undefined
   #holds: KeyHolds | undefined
   #outlines: BatchOutlines | undefined
@@ -63,6 +65,7 @@ export class Leader<Replica extends LedReplica> {
 
   constructor(replica: Replica, state: PartitionState, limits: ReplicaLimits) {
     this.replica = replica
+    this.startedAt = limits.clock.now()
     this.#limits = limits
     this.#projection = new LeaderProjection(state)
     this.#doubted = new DoubtedLeases(this, limits.clock)

@@ -310,6 +310,7 @@ export class PartitionReplica implements StateMachine {
     | 'leasingConsumers'
     | 'jobConsumers'
     | 'recentOutcomes'
+    | 'discardedResults'
     | 'transactions'
   > {
     return this.#state

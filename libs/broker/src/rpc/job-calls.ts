@@ -39,6 +39,7 @@ export const JOB_HANDLERS = handlers({
     withJobs(parts, call, (jobs) =>
       jobs.retry(call.request, termsOf(parts, call.raftGroupId, call.request.consumerId)),
     ),
+  DISCARD_COMPLETED: (parts, call) => withJobs(parts, call, (jobs) => jobs.discardCompleted(call.request)),
   END_BACKOFFS(parts, { raftGroupId, request }) {
     const leader = leaderOf(parts, raftGroupId)
     return readingState(parts, leader.replica, () => endBackoffs(leader, request))

@@ -2,6 +2,11 @@
 export interface AckOptions<Result = unknown> {
   /** The job's result for `job.result()`, as JSON of up to 64 KiB. Requires a group. */
   readonly result?: Result
+  /**
+   * Discards the job as it completes, so that it is `unknown` at once. Its result is not stored, but `job.result()` still
+   * receives it for up to a minute. Requires a group, and feature level 11.
+   */
+  readonly discard?: boolean | undefined
 }
 
 /** The options of `message.nack()`. */

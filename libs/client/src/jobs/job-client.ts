@@ -7,7 +7,16 @@ import { guardMethods } from '../database/transaction-guard.js'
 import type { ClusterRequests, RequestOptions } from '../requests/cluster-requests.js'
 import { type StandardSchema, validate, type Validated } from '../standard-schema.js'
 import { checkCancelArgument, rejectUnknownOptions, warnOnce } from '../unknown-options.js'
-import { abortSignal, checker, hintsFor, number, ofType, oneOf, TIMER_MS_MAX } from '../value-checks.js'
+import {
+  abortSignal,
+  checker,
+  hintsFor,
+  mustBe,
+  number,
+  ofType,
+  oneOf,
+  TIMER_MS_MAX,
+} from '../value-checks.js'
 import {
   cancelJobs,
   checkCancelOptions,
@@ -33,7 +42,7 @@ import { promoteJobs } from './bulk-promotion.js'
 import { allEnded } from './bulk-steps.js'
 import { type JobData, jobDataOf } from './job-data.js'
 import type { Job } from './job.js'
-import type { CancelOptions, JobCounts, JobOptions, JobQuery } from './job-options.js'
+import type { CancelOptions, DiscardOptions, JobCounts, JobOptions, JobQuery } from './job-options.js'
 import { cancelJob, discardJob, moveJob, retryJob } from './job-commands.js'
 import { checkListOptions, listJobs } from './job-list.js'
 import { checkPromoteOptions, dueFieldsOf } from './job-moves.js'
@@ -59,6 +68,11 @@ const checkCountOptions = checker(
   rejectUnknownOptions,
 )
 const checkJobCancelOptions = checker('job.cancel()', { forAllGroups: oneOf(true, false) }, {})
+const checkJobDiscardOptions = checker(
+  'job.discard()',
+  { states: mustBe('an array of job states', Array.isArray) },
+  hintsFor({ '"states"': ['state'] }),
+)
 const checkResultOptions = checker(
   'job.result()',
   { timeoutMs: number(0, TIMER_MS_MAX), signal: abortSignal, onProgress: ofType('function') },
@@ -139,8 +153,10 @@ export class JobClient {
         return { ...decode(job), retried }
       },
       discard: async (given?: unknown) => {
-        checkNoOptions('job.discard()', given)
-        const { job, discarded } = await discardJob(requests, currentId, this.#options())
+        checkNoGroup('job.discard()', given)
+        const chosen: DiscardOptions = typeof given === 'object' && given !== null ? given : {}
+        checkJobDiscardOptions(chosen)
+        const { job, discarded } = await discardJob(requests, currentId, chosen, this.#options())
         return { ...decode(job), discarded }
       },
       promote: async (given?: unknown) => {

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { RequestOptions } from '../requests/cluster-requests.js'
 import { isCode } from '../sluice-error.js'
-import type { CancelOptions } from './job-options.js'
+import type { CancelOptions, DiscardOptions } from './job-options.js'
 import { isKeyId, isOutboxId } from './job-reference.js'
 import type { JobRequests } from './job-requests.js'
 import { type JobFields, statusOf, unknownJobError } from './job-status.js'
@@ -40,11 +40,12 @@ export async function retryJob(
 export async function discardJob(
   requests: JobRequests,
   id: string,
+  chosen: DiscardOptions,
   options: RequestOptions,
 ): ReturnType<JobRequests['discard']> {
-  if (!isKeyId(id)) return requests.discard(id, options)
+  if (!isKeyId(id)) return requests.discard(id, chosen, options)
   const job = await requests.status(id, options)
-  return isIdentified(job) ? requests.discard(job.job_id, options) : { job, discarded: false }
+  return isIdentified(job) ? requests.discard(job.job_id, chosen, options) : { job, discarded: false }
 }
 
 /**

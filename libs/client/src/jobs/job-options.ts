@@ -12,6 +12,12 @@ export interface CancelOptions {
   readonly forAllGroups?: boolean | undefined
 }
 
+/** The options of `job.discard()`. */
+export interface DiscardOptions {
+  /** The states in which the job is discarded. `completed` needs feature level 11. Default: only `failed`. */
+  readonly states?: readonly ('completed' | 'failed')[] | undefined
+}
+
 /** The options of `jobs()` for one state, or for all. */
 export interface JobListOptions extends JobOptions {
   /** The state to list. `active` includes `cancelling`. Default: all states, with the delayed jobs first. */

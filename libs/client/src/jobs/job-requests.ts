@@ -3,7 +3,7 @@ import { segmentOf } from '../requests/path-segment.js'
 import type { Reply } from '../requests/request.js'
 import { isCode, SluiceError } from '../sluice-error.js'
 import type { DataFields } from './job-data.js'
-import type { CancelOptions, JobCounts } from './job-options.js'
+import type { CancelOptions, DiscardOptions, JobCounts } from './job-options.js'
 import type { JobFields } from './job-status.js'
 
 /** The maximum number of jobs in one `watch` request. */
@@ -93,12 +93,22 @@ export class JobRequests {
     return (await supported(sent)) as { job: JobFields; retried: boolean }
   }
 
-  /** Discards a failed job. As in `retry`, the request is not resent once it may have taken effect. */
+  /**
+   * Discards a job. As in `retry`, the request is not resent once it may have taken effect. `states` is sent only if it
+   * differs from the default, because an older cluster rejects the field.
+   */
   async discard(
     id: string,
+    { states }: DiscardOptions,
     options: RequestOptions,
   ): Promise<{ readonly job: JobFields; readonly discarded: boolean }> {
-    const sent = this.#requests.request('POST', this.#path(id, 'discard'), { group: this.group }, options)
+    const body = { group: this.group, ...(Array.isArray(states) && states.join() !== 'failed' && { states }) }
+    const sent = this.#requests
+      .request('POST', this.#path(id, 'discard'), body, options)
+      .catch((cause: unknown) => {
+        const isRejected = cause instanceof SluiceError && cause.message.startsWith('unknown field "states"')
+        throw isRejected ? discardUnsupported('Discarding a completed job', cause) : cause
+      })
     return (await recent('Discarding a job', sent, '0.8.0')) as { job: JobFields; discarded: boolean }
   }
 
@@ -192,6 +202,11 @@ export class JobRequests {
 
 export function jobsUnsupported(cause: unknown): SluiceError {
   const text = 'Job status, results and progress need Sluice 0.5.0 and feature level 6. Upgrade the cluster.'
+  return new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause })
+}
+
+export function discardUnsupported(subject: string, cause: unknown): SluiceError {
+  const text = `${subject} needs Sluice 0.10.0 and feature level 11. Upgrade the cluster.`
   return new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause })
 }
 

@@ -144,6 +144,8 @@ export interface JobFields extends Pick<JobStatus, 'topic' | 'group' | 'state' |
   readonly job_id: string
   readonly receipt_id?: string
   readonly data?: DataFields
+  /** The job is `unknown` because its ack has just discarded it, and the other fields describe the completed job. */
+  readonly was_completed?: boolean
   readonly version: string
 }
 

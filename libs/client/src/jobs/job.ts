@@ -1,6 +1,6 @@
 import type { JobData } from './job-data.js'
 import type { RescheduleOptions } from './job-moves.js'
-import type { CancelOptions } from './job-options.js'
+import type { CancelOptions, DiscardOptions } from './job-options.js'
 import type { JobStatus } from './job-status.js'
 import type { ResultOptions } from './result-wait.js'
 
@@ -49,6 +49,9 @@ export interface Job<Result = unknown, Data extends JobData = JobData> {
    * @returns the resulting status, in which `discarded` is false if the job was in another state
    */
   discard(): Promise<JobStatus<Result> & { readonly discarded: boolean }>
+  /** With `states`, it can also remove a completed job with its result. */
+  // oxlint-disable-next-line typescript/unified-signatures -- a callback's argument must not be checked as options
+  discard(options?: DiscardOptions): Promise<JobStatus<Result> & { readonly discarded: boolean }>
   /**
    * Makes a delayed job due now, for every group. Its id stays valid. Like `cancel`, it waits for an outbox relay.
    * @throws SluiceError JOB_NOT_DELAYED

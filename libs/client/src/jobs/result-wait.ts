@@ -54,7 +54,7 @@ export class ResultWait implements WatchedJob {
 
   onResponse(job: JobFields | undefined): void {
     try {
-      if (job !== undefined) this.#update(job)
+      if (job !== undefined) this.#update(job.was_completed === true ? { ...job, state: 'completed' } : job)
     } catch (error) {
       this.#fail(error)
       return

@@ -38,6 +38,7 @@ export type TestMessageOptions = { readonly [Name in Settable]?: Message[Name] |
 export interface Settlement {
   readonly kind: 'ack' | 'nack' | 'release'
   readonly result?: unknown
+  readonly discard?: boolean
   readonly error?: unknown
   readonly delayMs?: number
 }
@@ -137,6 +138,7 @@ class RecordedDelivery implements MessageDelivery {
   readonly progressValues: unknown[] = []
   rejectedCall: MessageDelivery['rejectedCall']
   settlement: Settlement | undefined
+  discards = false
   #result: unknown
 
   constructor({ topic, group, signal, isLastAttempt, deliveryCount, maxDeliveries }: TestMessageOptions) {
@@ -159,7 +161,11 @@ class RecordedDelivery implements MessageDelivery {
   }
 
   ack(): void {
-    this.settlement ??= { kind: 'ack', ...(this.#result !== undefined && { result: this.#result }) }
+    this.settlement ??= {
+      kind: 'ack',
+      ...(this.#result !== undefined && { result: this.#result }),
+      ...(this.discards && { discard: true }),
+    }
   }
 
   ackAndWait(): Promise<boolean> {

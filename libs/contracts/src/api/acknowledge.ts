@@ -30,6 +30,11 @@ const mayWait = optional(
   "Allows a delay of up to 20 ms, so that the ack can share a disk write with the partition's next message. Set it only if the worker continues without waiting for the response.",
 )
 
+const discard = optional(
+  BOOLEAN,
+  'Discards the jobs that this ack completes, so that they are `unknown` at once. Their results are not stored, but a request that waits for such a job receives its result for up to a minute. It needs feature level 11.',
+)
+
 const resultFields = {
   results: optional(
     BY_ACK_ID,
@@ -62,6 +67,7 @@ export const acknowledge = defineOperation({
           ack_ids: ackIdsField,
           log_epoch: logEpoch,
           may_wait: mayWait,
+          discard,
           ...resultFields,
         },
       },

@@ -20,6 +20,8 @@ export interface SettleMessagesRequest extends ConsumerRequest {
   readonly results?: AckedResults
   /** Only in an ack. */
   readonly mayWait?: true
+  /** Only in an ack. */
+  readonly discards?: true
 }
 
 const ACK_ID_LIST = list({ schema: { type: 'string' }, parse: parseAckId }, CONSUMED_MESSAGES_MAX)
@@ -35,6 +37,7 @@ const MESSAGES_FIELDS: ReadonlySet<string> = new Set([
   'ack_ids',
   'log_epoch',
   'may_wait',
+  'discard',
   'results',
   'result_errors',
 ])
@@ -63,5 +66,6 @@ export function parseAckMessages(body: unknown): SettleMessagesRequest {
     ...(logEpoch !== undefined && { logEpoch }),
     ...(results !== undefined && { results }),
     ...(fields.boolean('may_wait') && { mayWait: true }),
+    ...(fields.boolean('discard') && { discards: true }),
   }
 }

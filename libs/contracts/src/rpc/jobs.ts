@@ -86,6 +86,10 @@ const jobReport = json.object({
   isRejected: json.optional(json.boolean),
   /** The job is `unknown`, although its message is stored and matches the consumer's filter. */
   isSkipped: json.optional(json.boolean),
+  /** The job is `unknown` because the consumer has discarded it. Since version 0.10.0. */
+  isDiscarded: json.optional(json.boolean),
+  /** Only from JOB_STATUS: the job has recently completed, and was discarded with its ack. */
+  completion: json.optional(json.object({ attempts: json.natural, ...reportedFields })),
   /** The job has failed, but its dead letter may not be stored yet. */
   isUnmoved: json.optional(json.boolean),
   /** Only with `findsOriginals`: an operator has skipped the message, and the leader now ignores its keys. */
@@ -261,6 +265,22 @@ const findLettersRequest = json.object({
 })
 export type FindLettersRequest = json.Of<typeof findLettersRequest>
 
+const discardCompletedRequest = json.object({
+  consumerId: json.natural,
+  /** In ascending order. A job that has finished after the cluster time `finishedBy` has run again, and stays. */
+  jobs: json.array(json.object({ ...JOB, finishedBy: json.optional(json.natural) })),
+  /** The id under which the leader counts the discarded jobs, and the cluster time at which the caller has drawn it. */
+  tally: json.optional(json.object({ id: json.natural, at: json.natural })),
+})
+export type DiscardCompletedRequest = json.Of<typeof discardCompletedRequest>
+
+/**
+ * A job is `done` if this request has discarded it, or an earlier one with the same tally. It is `unknown` if the consumer has
+ * no record of it, so that a predecessor may have one.
+ */
+const completedDiscard = json.oneOf('done', 'unchanged', 'unknown')
+export type CompletedDiscard = json.Of<typeof completedDiscard>
+
 /** `count` covers only the leader's `term`. */
 const retryTally = json.object({ count: json.natural, term: json.natural })
 export type RetryTally = json.Of<typeof retryTally>
@@ -352,6 +372,13 @@ export const JOB_RPCS = {
   }),
   /** Counts the jobs that were retried with a `tallyId`. */
   RETRY_TALLY: partitionRpc({ method: 601, retry: 'query', request: json.natural, response: retryTally }),
+  /** Discards those of the jobs that have completed. It needs the feature `completedDiscards`. */
+  DISCARD_COMPLETED: partitionRpc({
+    method: 660,
+    retry: 'idempotent',
+    request: discardCompletedRequest,
+    response: json.array(completedDiscard),
+  }),
   LIST_JOBS: partitionRpc({ method: 194, retry: 'query', request: listJobsRequest, response: jobPage }),
   /** `LIST_JOBS` with more options, which an older broker would ignore. */
   SCAN_JOBS: partitionRpc({ method: 350, retry: 'query', request: scanJobsRequest, response: jobPage }),

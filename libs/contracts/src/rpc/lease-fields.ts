@@ -343,6 +343,8 @@ const wireSettlement = variants({
   /** Like `extendProgress`, it needs the feature `jobs`. */
   acknowledgeResults: merged(noDuration, noError, struct({ logEpochs: list(natural, 1), results })),
   extendProgress: merged(struct({ forMs: u32 }), noError, struct({ progress })),
+  /** Needs the feature `completedDiscards`. */
+  acknowledgeDiscard: merged(noDuration, noError, struct({ logEpochs: list(natural, 1), results })),
 })
 
 type WireSettlement = Decoded<typeof wireSettlement>
@@ -354,6 +356,8 @@ export type Settlement =
       readonly logEpoch?: number
       readonly results?: Decoded<typeof results>
       readonly mayWait?: true
+      /** Discards the jobs that complete. */
+      readonly discardsCompleted?: true
     }
   | { readonly kind: 'extend'; readonly forMs: number; readonly progress?: Decoded<typeof progress> }
   | Exclude<WireSettlement, { kind: `acknowledge${string}` | `extend${string}` }>
@@ -363,21 +367,26 @@ export const settlement = wireSettlement.map<Settlement>(fromWire, toWire)
 function fromWire(wire: WireSettlement): Settlement {
   if (wire.kind === 'acknowledgeEpoch') return { kind: 'acknowledge', logEpoch: wire.logEpoch }
   if (wire.kind === 'extendProgress') return { ...wire, kind: 'extend' }
-  if (wire.kind !== 'acknowledgeResults') return wire
+  if (wire.kind !== 'acknowledgeResults' && wire.kind !== 'acknowledgeDiscard') return wire
   const [logEpoch] = wire.logEpochs
-  return { kind: 'acknowledge', results: wire.results, ...(logEpoch !== undefined && { logEpoch }) }
+  const ack = {
+    kind: 'acknowledge',
+    results: wire.results,
+    ...(logEpoch !== undefined && { logEpoch }),
+  } as const
+  return wire.kind === 'acknowledgeDiscard' ? { ...ack, discardsCompleted: true } : ack
 }
 
 function toWire(value: Settlement): WireSettlement {
   if (value.kind === 'extend' && value.progress !== undefined)
     return { kind: 'extendProgress', forMs: value.forMs, progress: value.progress }
   if (value.kind !== 'acknowledge') return value
-  const { logEpoch } = value
-  if (value.results === undefined)
+  const { logEpoch, discardsCompleted } = value
+  if (value.results === undefined && discardsCompleted === undefined)
     return logEpoch === undefined ? value : { kind: 'acknowledgeEpoch', logEpoch }
   return {
-    kind: 'acknowledgeResults',
+    kind: discardsCompleted === true ? 'acknowledgeDiscard' : 'acknowledgeResults',
     logEpochs: logEpoch === undefined ? [] : [logEpoch],
-    results: value.results,
+    results: value.results ?? [],
   }
 }

@@ -219,6 +219,8 @@ export class Consumer {
         return this.#outcome(true)
       case 'mark-failure':
         return this.#outcome(table.markFailure(operation, Math.max(cursor, logStart)))
+      case 'discard-completed':
+        return this.#outcome(table.discardCompleted(operation, Math.max(cursor, logStart)))
       case 'inherit-marks':
         table.outcomeLog?.inheritMarks(operation.pages)
         return this.#outcome(true)

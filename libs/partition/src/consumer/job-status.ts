@@ -28,6 +28,8 @@ export interface JobStatus {
   readonly finishedAt?: number
   /** The job has failed, but its dead letter may not be stored yet. */
   readonly isUnmoved?: boolean | undefined
+  /** The job is `unknown` because it was discarded. */
+  readonly isDiscarded?: boolean | undefined
 }
 
 export interface JobMessage {
@@ -39,6 +41,7 @@ export interface JobMessage {
 }
 
 const UNKNOWN: JobStatus = { state: 'unknown', attempts: 0 }
+const DISCARDED: JobStatus = { ...UNKNOWN, isDiscarded: true }
 
 /**
  * Derives a job's status from its outcome, or else from its lease, or else from its position relative to the cursor.
@@ -53,14 +56,19 @@ export function jobStatusOf(
 ): JobStatus {
   const { offset } = job
   const timestamp = (outcome ?? message)?.timestamp
-  if (timestamp === undefined || timestamp !== Math.max(job.timestamp ?? timestamp, 0)) return UNKNOWN
+  if (timestamp === undefined) return unknownAt(leases, offset)
+  if (timestamp !== Math.max(job.timestamp ?? timestamp, 0)) return UNKNOWN
   if (outcome !== undefined) return statusOfOutcome(outcome)
-  if (offset < leases.logStart) return UNKNOWN
+  if (offset < leases.logStart) return unknownAt(leases, offset)
   const lease = leases.find(offset, message!.keyHash)
   if (lease !== undefined) return { ...statusOfLease(lease, leases.now), timestamp }
   if (leases.isCancelled(offset)) return { state: 'cancelled', attempts: 0, timestamp }
   if (offset >= leases.cursor) return { state: 'waiting', attempts: 0, timestamp }
-  return leases.isKnown(offset) ? { state: 'completed', attempts: 0, timestamp } : UNKNOWN
+  return leases.isKnown(offset) ? { state: 'completed', attempts: 0, timestamp } : unknownAt(leases, offset)
+}
+
+function unknownAt(leases: ConsumerLeases, offset: number): JobStatus {
+  return leases.hasMark(offset, 'discarded') ? DISCARDED : UNKNOWN
 }
 
 export function stateOfLease(lease: Lease, now: number): JobStatus['state'] {
@@ -103,7 +111,7 @@ function statusOfLease(lease: Lease, now: number): JobStatus {
   return state === 'retrying' && !isExpired(lease.until, now) ? { ...status, retryAt: lease.until } : status
 }
 
-function statusOfOutcome(outcome: JobOutcome): JobStatus {
+export function statusOfOutcome(outcome: JobOutcome): JobStatus {
   const { state, attempts, timestamp, text, worker, progress, startedAt, at } = outcome
   const common = {
     attempts,

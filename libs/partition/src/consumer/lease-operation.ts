@@ -27,6 +27,8 @@ export type LoggedSettlement =
       readonly kind: 'acknowledge'
       readonly logEpoch?: number
       readonly finished?: { readonly at: number; readonly jobs: readonly FinishedJob[] }
+      /** The jobs that complete are discarded, and store no outcome. It needs `finished`, and the feature `completedDiscards`. */
+      readonly discardsCompleted?: true
     }
   /** Makes the leases expire at `until`. With `progress`, it shortens no lease. */
   | {
@@ -181,6 +183,8 @@ export type LeaseOperation = { readonly consumerId: number } & (
   | { readonly kind: 'drop-outcome'; readonly offset: number }
   /** Sets a mark on a failed job. If the job still has a lease, only the mark `claimed` takes effect. */
   | { readonly kind: 'mark-failure'; readonly offset: number; readonly mark: FailureMark }
+  /** Discards a completed job. After an ordinary ack, it has no outcome to remove. */
+  | { readonly kind: 'discard-completed'; readonly offset: number; readonly hasOutcome: boolean }
   /** Adds the marks of the group that this one takes over. */
   | { readonly kind: 'inherit-marks'; readonly pages: readonly MarkPage[] }
   /** Forgets the marks of the offsets below `before`. */

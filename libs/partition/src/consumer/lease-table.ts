@@ -1,5 +1,6 @@
 import { invariant } from '@sluice/foundation'
 import { JobOutcomes } from '../compat/job-outcomes.js'
+import type { DiscardedResult } from '../outcomes/discarded-results.js'
 import type { FailureMark } from '../outcomes/failure-marks.js'
 import { OutcomeLog } from '../outcomes/outcome-log.js'
 import type { OffsetRange, OutcomeChange } from '../outcomes/outcome-window.js'
@@ -7,7 +8,7 @@ import type { TrackedOutcomes } from '../outcomes/tracked-outcomes.js'
 import type { CursorRow } from '../rows.js'
 import type { SetOperation } from './cursor-operation.js'
 import { acknowledged, cancelled, isDecided, isFailure } from './job-endings.js'
-import type { LeasedMessages, LeaseOperation, LoggedSettlement } from './lease-operation.js'
+import type { FinishedJob, LeasedMessages, LeaseOperation, LoggedSettlement } from './lease-operation.js'
 import { LeaseRanges, MULTI_KEYED_MAX } from './lease-ranges.js'
 import { maySettle, ready, settled } from './lease-transitions.js'
 import { countOf, isExpired, type LastAck, type Lease, type LeaseRange, NO_HISTORY } from './lease.js'
@@ -29,6 +30,7 @@ interface Unsettled {
   readonly finished: LeasedMessages[]
 }
 
+type DiscardOperation = Extract<LeaseOperation, { readonly kind: 'discard-completed' }>
 export type CancelOperation = Extract<LeaseOperation, { readonly kind: 'cancel' }>
 
 /**
@@ -44,6 +46,7 @@ export class LeaseTable extends LeaseRanges {
   /** The consumer's job outcomes, or `undefined` until it starts to keep them. At feature level 6, a seek resets them. */
   outcomes: TrackedOutcomes | undefined
   #outcomeChanges: OutcomeChange[] | undefined
+  #discardedResults: DiscardedResult[] | undefined
 
   /** Copies `source` in constant time. */
   constructor(source?: LeaseTable) {
@@ -68,6 +71,13 @@ export class LeaseTable extends LeaseRanges {
     const changes = this.#outcomeChanges
     this.#outcomeChanges = undefined
     return changes
+  }
+
+  /** Returns the results of the jobs that were discarded with their acks since the last call. Call it after each such ack. */
+  takeDiscardedResults(): readonly DiscardedResult[] {
+    const results = this.#discardedResults ?? []
+    this.#discardedResults = undefined
+    return results
   }
 
   /**
@@ -264,6 +274,18 @@ export class LeaseTable extends LeaseRanges {
     return true
   }
 
+  /** Discards a job that the leader has found completed. Returns false, without a change, if it is visibly in another state. */
+  discardCompleted({ offset, hasOutcome }: DiscardOperation, cursor: number): boolean {
+    const log = this.outcomeLog
+    if (log === undefined || offset >= Math.max(cursor, log.summary.keptTo)) return false
+    if (this.index.within(offset, offset + 1).length > 0 || log.cancelled.next(offset) === offset)
+      return false
+    // `discard` removes any outcome before `keptTo`.
+    if (hasOutcome && offset >= log.summary.keptTo) log.remove(offset)
+    log.discard(offset, offset + 1)
+    return true
+  }
+
   /** Cancels a message that the cursor has passed, unless it is finished. */
   cancel({ offset, key, at, timestamp }: CancelOperation): void {
     const lease = this.take(offset, key)
@@ -335,6 +357,10 @@ export class LeaseTable extends LeaseRanges {
           return
         }
         if (jobs === undefined && !isFailure(range)) return
+        if (settlement.discardsCompleted === true && !isFailure(range)) {
+          this.#discardAcked(range, jobs!, finished!.at)
+          return
+        }
         for (let offset = range.from; offset < range.to; offset++) {
           const job = jobs?.get(offset)
           if (job !== undefined) this.outcomes!.add(acknowledged(range, job, finished!.at))
@@ -352,6 +378,16 @@ export class LeaseTable extends LeaseRanges {
         const progress = texts.get(offset)
         if (progress !== undefined) this.add({ ...this.take(offset, undefined)!, progress })
       }
+    }
+  }
+
+  #discardAcked(range: LeaseRange, jobs: ReadonlyMap<number, FinishedJob>, at: number): void {
+    const { from, to, requestId } = range
+    this.outcomeLog?.discard(from, to)
+    for (let offset = from; offset < to; offset++) {
+      const job = jobs.get(offset)
+      if (job !== undefined)
+        (this.#discardedResults ??= []).push({ requestId, outcome: acknowledged(range, job, at) })
     }
   }
 

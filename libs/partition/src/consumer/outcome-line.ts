@@ -26,12 +26,17 @@ export interface OutcomePage {
 
 /** The failure marks of one page, as one bitmap for each mark. Bit n stands for the page's offset `from + n`. */
 export interface MarkBits {
-  /** A discard has ended the job's failure, so its dead letter must be removed. */
+  /** The job was discarded after it had failed or completed, so any dead letter of it must be removed. */
   readonly discarded: number
   /** The failure has ended because its dead letter was gone. If that reappears, the failure is restored. */
   readonly dropped: number
   /** A redrive has begun to republish the job's dead letter, so the job can no longer be discarded. */
   readonly claimed: number
+  /**
+   * Set for a _run_ of pages whose jobs are all discarded, and have no other mark. It is the offset after the last of them,
+   * and only the first is stored. It needs the feature `completedDiscards`.
+   */
+  readonly runEnd?: number
 }
 
 export const pageStartOf = (offset: number): number => offset - (offset % PAGE_OFFSETS)

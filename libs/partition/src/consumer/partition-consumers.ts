@@ -1,4 +1,5 @@
 import { checkDerived } from '@sluice/foundation'
+import { DiscardedResults } from '../outcomes/discarded-results.js'
 import { PartitionOutcomes } from '../outcomes/partition-outcomes.js'
 import type { CaptureBounds } from '../capture-bounds.js'
 import type { CursorRow, RowCounts } from '../rows.js'
@@ -22,6 +23,8 @@ export class PartitionConsumers {
   hasLeaseRows = false
   /** The consumers' newest outcomes, or `undefined` until an `OutcomeLog` changes. */
   recentOutcomes: PartitionOutcomes | undefined
+  /** `undefined` until an ack discards a job. */
+  discardedResults: DiscardedResults | undefined
   #withJobs: Map<number, Consumer> | undefined
   /** The consumers that have changed since the last `drain`. */
   readonly #moved = new Map<number, Consumer>()
@@ -49,6 +52,13 @@ export class PartitionConsumers {
     const outcome = consumer.apply(operation, logStart)
     if (outcome.changed) this.#noteChange(consumer)
     if (consumer.table !== undefined) this.#takeOutcomes(operation, consumer.table)
+    if (operation.kind === 'acknowledge' && operation.discardsCompleted === true)
+      (this.discardedResults ??= new DiscardedResults()).add(
+        consumerId,
+        consumer.table!.takeDiscardedResults(),
+      )
+    else if (operation.kind === 'set' && !operation.forwardOnly && outcome.changed)
+      this.discardedResults?.forget(consumerId, operation.offset)
     if (operation.kind === 'forget') this.all.delete(consumerId)
     return outcome
   }

@@ -191,6 +191,17 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
   ],
   acknowledge: [
     {
+      opcode: 116,
+      feature: 'completedDiscards',
+      isPrefix: true,
+      write: ({ discardsCompleted }) => (discardsCompleted === true ? [] : undefined),
+      read(reader, consumerId) {
+        const ack = reader.operation(reader.u8(), consumerId)
+        if (ack.kind !== 'acknowledge') return reader.reject('discards jobs without an ack')
+        return Object.assign(ack, { discardsCompleted: true } as const)
+      },
+    },
+    {
       opcode: 22,
       feature: 'jobs',
       write({ logEpoch, finished, messages }) {
@@ -616,7 +627,39 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
       }),
     },
   ],
+  'discard-completed': [
+    {
+      opcode: 117,
+      feature: 'completedDiscards',
+      write: ({ offset, hasOutcome }) => [offset, Number(hasOutcome)],
+      read: (reader, consumerId) => ({
+        kind: 'discard-completed',
+        consumerId,
+        offset: reader.number(),
+        hasOutcome: reader.number() > 0,
+      }),
+    },
+  ],
   'inherit-marks': [
+    {
+      opcode: 118,
+      feature: 'completedDiscards',
+      isPrefix: true,
+      write: ({ pages }) =>
+        pages.some(({ runEnd }) => runEnd !== undefined)
+          ? [pages.length, ...pages.map(({ runEnd = 0 }) => runEnd)]
+          : undefined,
+      read(reader, consumerId) {
+        const runEnds = reader.list(() => reader.number())
+        const marks = reader.operation(reader.u8(), consumerId)
+        if (marks.kind !== 'inherit-marks' || marks.pages.length !== runEnds.length)
+          return reader.reject('has runs without their pages')
+        const pages = marks.pages.map((page, i) =>
+          runEnds[i] === 0 ? page : { ...page, runEnd: runEnds[i]! },
+        )
+        return { ...marks, pages }
+      },
+    },
     {
       opcode: 125,
       feature: 'recordedDiscards',

@@ -3,7 +3,7 @@ import { checkDerived, invariant } from '@sluice/foundation'
 import type { LeaseRange } from '../consumer/lease.js'
 import type { JobOutcome, OutcomePage } from '../consumer/outcome-line.js'
 import type { CancelledOffsets } from './cancelled-offsets.js'
-import type { FailureMark, FailureMarks, MarkPage } from './failure-marks.js'
+import { endOf, type FailureMark, type FailureMarks, type MarkPage } from './failure-marks.js'
 import { OutcomePages } from './outcome-pages.js'
 import { cutAt, type Segment, withOutcome } from './outcome-segments.js'
 import {
@@ -97,7 +97,9 @@ export class OutcomeLog implements TrackedOutcomes {
     return this.#cancelled
   }
 
-  get marks(): Omit<FailureMarks, 'add' | 'addPage' | 'delete' | 'takeChanges' | 'touchAll'> | undefined {
+  get marks():
+    | Omit<FailureMarks, 'add' | 'addPage' | 'discard' | 'delete' | 'takeChanges' | 'touchAll'>
+    | undefined {
     return this.#pages.marks
   }
 
@@ -260,6 +262,16 @@ export class OutcomeLog implements TrackedOutcomes {
     })
   }
 
+  /**
+   * Makes the completed jobs of [from, to) `unknown`. They must have no outcome, unless a seek has kept one. A claim stays,
+   * because its redrive may still publish the copy.
+   */
+  discard(from: number, to: number): void {
+    for (let offset = from; offset < Math.min(to, this.#summary.keptTo); offset++)
+      if (this.marks?.hasEnded(offset) !== true) this.remove(offset)
+    this.#pages.changeMarks(from, to, (marks) => marks.discard(from, to))
+  }
+
   /** Makes an `unknown` job failed, unless it was discarded. */
   restoreFailure(outcome: JobOutcome): void {
     if (this.marks?.has(outcome.offset, 'discarded') === true) return
@@ -268,8 +280,7 @@ export class OutcomeLog implements TrackedOutcomes {
   }
 
   inheritMarks(pages: readonly MarkPage[]): void {
-    for (const page of pages)
-      this.#pages.changeMarks(page.from, page.from + 1, (marks) => marks.addPage(page))
+    for (const page of pages) this.#pages.changeMarks(page.from, endOf(page), (marks) => marks.addPage(page))
   }
 
   forgetMarks(before: number): void {

@@ -1,4 +1,4 @@
-import type { OutcomePage } from '../consumer/outcome-line.js'
+import { type OutcomePage, PAGE_OFFSETS } from '../consumer/outcome-line.js'
 import { CancelledOffsets } from './cancelled-offsets.js'
 import { FailureMarks } from './failure-marks.js'
 
@@ -40,7 +40,7 @@ export class OutcomePages {
 
   /**
    * Applies a change to the failure marks.
-   * @param change must change only the pages that overlap [from, to)
+   * @param change must change only the marks of the pages that overlap [from, to)
    */
   changeMarks(from: number, to: number, change: (marks: FailureMarks) => void): void {
     const marks = (this.#marks ??= new FailureMarks())
@@ -79,8 +79,8 @@ export class OutcomePages {
     const bits = this.#cancelled.bitsAt(from)
     const page = this.#marks?.pageAt(from)
     if (page === undefined) return { from, text: bits === 0 ? '' : String(bits) }
-    const { discarded, dropped, claimed } = page
-    return { from, text: String(bits), marks: { discarded, dropped, claimed } }
+    const { from: _, ...marks } = page
+    return { from, text: String(bits), marks }
   }
 
   #change(from: number, to: number, change: () => void): void {
@@ -89,7 +89,10 @@ export class OutcomePages {
     this.#sharedCount += this.#countShared(from, to)
   }
 
+  /** Includes the neighbouring pages, because a change can join them with a run, or split them from one. */
   #countShared(from: number, to: number): number {
-    return this.#marks?.pages(from, to).filter((page) => this.#cancelled.bitsAt(page.from) !== 0).length ?? 0
+    if (this.#marks === undefined || this.#cancelled.pageCount === 0) return 0
+    const pages = this.#marks.pages(Math.max(from - PAGE_OFFSETS, 0), to + PAGE_OFFSETS)
+    return pages.filter((page) => this.#cancelled.bitsAt(page.from) !== 0).length
   }
 }

@@ -99,6 +99,7 @@ export interface Tables {
     discarded: Generated<number>
     dropped: Generated<number>
     claimed: Generated<number>
+    run_end: Generated<number>
   }
   metadata_state: {
     single: boolean

@@ -24,7 +24,7 @@ export async function writeOutcomes(
       bytes += ROW_BYTES + pages[at]!.text.length
     const some = pages.slice(start, at)
     await sql`
-      WITH page (group_id, consumer_id, first_offset, outcomes, discarded, dropped, claimed) AS (
+      WITH page (group_id, consumer_id, first_offset, outcomes, discarded, dropped, claimed, run_end) AS (
         SELECT * FROM unnest(
           ${int4Array(some.map((page) => page.groupId))}::integer[],
           ${int8Array(some.map((page) => page.consumerId))}::bigint[],
@@ -32,7 +32,8 @@ export async function writeOutcomes(
           ${textArray(some.map((page) => page.text))}::text[],
           ${int4Array(some.map((page) => page.marks?.discarded ?? 0))}::integer[],
           ${int4Array(some.map((page) => page.marks?.dropped ?? 0))}::integer[],
-          ${int4Array(some.map((page) => page.marks?.claimed ?? 0))}::integer[]
+          ${int4Array(some.map((page) => page.marks?.claimed ?? 0))}::integer[],
+          ${int8Array(some.map((page) => page.marks?.runEnd ?? 0))}::bigint[]
         )
       ), emptied AS (
         DELETE FROM job_outcomes AS stored USING page
@@ -40,10 +41,10 @@ export async function writeOutcomes(
           AND (stored.group_id, stored.consumer_id, stored.first_offset) = (page.group_id, page.consumer_id, page.first_offset)
         RETURNING ${sameRow('job_outcomes', ['group_id', 'consumer_id', 'first_offset'], 'page')}
       )
-      INSERT INTO job_outcomes AS stored (group_id, consumer_id, first_offset, outcomes, discarded, dropped, claimed)
+      INSERT INTO job_outcomes AS stored (group_id, consumer_id, first_offset, outcomes, discarded, dropped, claimed, run_end)
       SELECT * FROM page WHERE outcomes <> ''
       ON CONFLICT (group_id, consumer_id, first_offset) DO UPDATE SET outcomes = excluded.outcomes,
-        discarded = excluded.discarded, dropped = excluded.dropped, claimed = excluded.claimed
+        discarded = excluded.discarded, dropped = excluded.dropped, claimed = excluded.claimed, run_end = excluded.run_end
       WHERE ${sameRow('job_outcomes', ['group_id', 'consumer_id', 'first_offset'], 'excluded')}`.execute(
       transaction,
     )
@@ -57,16 +58,18 @@ export async function readOutcomes(
   tally: Tally,
 ): Promise<(groupId: number, consumerId: number) => readonly OutcomePage[]> {
   const query = sql<Selectable<Tables['job_outcomes']> & { hash: number }>`
-    SELECT group_id, consumer_id, first_offset, outcomes, discarded, dropped, claimed, row_hash(r) AS hash FROM job_outcomes AS r
+    SELECT group_id, consumer_id, first_offset, outcomes, discarded, dropped, claimed, run_end, row_hash(r) AS hash
+    FROM job_outcomes AS r
     WHERE group_id = ANY(${int4Array(groupIds)}::integer[]) ORDER BY group_id, consumer_id, first_offset`
   const pages = new Map<string, OutcomePage[]>()
   await forEachRow(transaction, query, (row) => {
     tally.add('job_outcomes', row.group_id, row.hash)
     const key = `${row.group_id}/${row.consumer_id}`
     if (!pages.has(key)) pages.set(key, [])
-    const { first_offset: from, outcomes: text, discarded, dropped, claimed } = row
+    const { first_offset: from, outcomes: text, discarded, dropped, claimed, run_end: runEnd } = row
     const hasMarks = (discarded | dropped | claimed) !== 0
-    pages.get(key)!.push(hasMarks ? { from, text, marks: { discarded, dropped, claimed } } : { from, text })
+    const marks = { discarded, dropped, claimed, ...(runEnd > 0 && { runEnd }) }
+    pages.get(key)!.push(hasMarks ? { from, text, marks } : { from, text })
   })
   return (groupId, consumerId) => pages.get(`${groupId}/${consumerId}`) ?? []
 }

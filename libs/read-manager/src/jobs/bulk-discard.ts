@@ -48,7 +48,9 @@ async function discardEach(
       run,
       some,
       (request, job) =>
-        parts.commands.discard(request, checkScope, scopeOf(job)).then(({ discarded }) => discarded, skip),
+        parts.commands
+          .discard({ ...request, states: ['failed'] }, checkScope, scopeOf(job))
+          .then(({ discarded }) => discarded, skip),
       Boolean,
     )
   if (owners.length > 1) return withLookups(jobs)

@@ -1,6 +1,7 @@
 import { confirmFeature, type PartitionClient } from '@sluice/broker-client'
 import type {
   CancelJobRequest,
+  DiscardJobRequest,
   JobIdRequest,
   JobReport,
   JobView,
@@ -10,6 +11,7 @@ import type {
 import { afterChange, BrokerError, requireFeature } from '@sluice/domain'
 import { Batcher, messageOf } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
+import { discardCompleted } from './completed-jobs.js'
 import { jobBatcher, RESPONSE_STEPS } from './job-batcher.js'
 import {
   applyCancellations,
@@ -34,11 +36,18 @@ interface JobCommandsParts extends FailedJobParts, DelayedJobsParts {
   readonly partitions: FailedJobParts['partitions'] &
     Pick<
       PartitionClient,
-      'cancelJob' | 'retryJob' | 'jobStatus' | 'countLeftJobs' | 'listScheduled' | 'kafkaReaders'
+      | 'cancelJob'
+      | 'retryJob'
+      | 'discardCompleted'
+      | 'jobStatus'
+      | 'countLeftJobs'
+      | 'listScheduled'
+      | 'kafkaReaders'
     >
 }
 
 const STATUSES_AT_ONCE = 500
+const DISCARDS_AT_ONCE = 100
 
 /** @throws BrokerError FORBIDDEN */
 export type CheckScope = (verb: 'publish' | 'consume' | 'admin', topic: string) => void
@@ -58,6 +67,21 @@ export function checkFailureScopes(owners: readonly JobOwner[], checkScope: Chec
   for (const { consumer, isReplaced } of owners)
     if (!isReplaced) checkScope('admin', consumer.leases!.deadLetterTopic)
   checkScope('publish', owners[0]!.consumer.topic)
+}
+
+/** Checks the scopes and the feature level for discarding jobs in these states. @throws BrokerError FORBIDDEN, UNSUPPORTED_VERSION */
+export async function checkDiscard(
+  { metadata }: Pick<JobCommandsParts, 'metadata'>,
+  owners: readonly JobOwner[],
+  states: DiscardJobRequest['states'],
+  checkScope: CheckScope,
+): Promise<void> {
+  if (states.includes('failed')) checkFailureScopes(owners, checkScope)
+  if (states.includes('completed'))
+    await confirmFeature(metadata, 'completedDiscards', {
+      subject: 'Discarding a completed job',
+      field: 'states',
+    })
 }
 
 /** Cancels, retries and discards jobs. A command needs the scopes of any other route that has the same effect. */
@@ -85,6 +109,17 @@ export class JobCommands {
       )
     },
     RESPONSE_STEPS,
+  )
+  readonly #completedDiscards = jobBatcher<readonly [JobOwner, StoredJob], undefined>(
+    'job discard',
+    DISCARDS_AT_ONCE,
+    async (all) => {
+      const [[owner, { partition }]] = all
+      await discardCompleted(this.#parts, owner, partition.groupId, {
+        jobs: all.map(([, job]) => job.position),
+      })
+      return []
+    },
   )
 
   constructor(parts: JobCommandsParts) {
@@ -219,17 +254,17 @@ export class JobCommands {
   }
 
   /**
-   * Discards a failed job, and removes its dead letter.
+   * Discards a job in one of the request's states, and removes the dead letter of a failed one.
    * @throws BrokerError OVERLOADED if the job's dead letter is late, GROUP_MISMATCH if it is another group's
    */
   async discard(
-    request: JobIdRequest,
+    request: DiscardJobRequest,
     checkScope: CheckScope,
     scope: FailureScope = {},
   ): Promise<{ readonly discarded: boolean; readonly job: JobView }> {
     const { jobDirectory, metadata, failedJobs } = this.#parts
     const owners = await jobDirectory.owners(request)
-    checkFailureScopes(owners, checkScope)
+    await checkDiscard(this.#parts, owners, request.states, checkScope)
     requireFeature(metadata.state.settings.featureLevel, 'storedFailures', 'Discarding a job')
     const job = applyCancellations(owners, await this.#locate(owners, request))
     if (job.kind !== 'stored') return { discarded: false, job: unstoredJobView(request, job) }
@@ -237,8 +272,14 @@ export class JobCommands {
     const statusOf = async (): ReturnType<typeof inheritedStatus> =>
       this.#orInherited(await this.#statusIn(owner.consumer, job), owner, job)
     const { report, predecessor } = await statusOf()
-    if (report.state !== 'failed')
+    if (!request.states.some((state) => state === report.state))
       return { discarded: false, job: storedJobView(request, job.partition, report) }
+    if (report.state === 'completed') {
+      await this.#completedDiscards.call(`${job.partition.groupId}/${owner.consumer.id}`, [owner, job])
+      // The status decides, because the leader may have received the request twice.
+      const { report: after } = await afterChange(statusOf())
+      return { discarded: after.state === 'unknown', job: storedJobView(request, job.partition, after) }
+    }
     if (report.isUnmoved === true)
       throw new BrokerError(
         'OVERLOADED',

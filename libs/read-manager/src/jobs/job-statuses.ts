@@ -9,7 +9,7 @@ import { inheritedStatus } from './inherited-status.js'
 import type { LocatedJob, StoredJob } from './job-directory.js'
 import { findOwners, type JobOwner, type JobOwnerParts } from './job-owners.js'
 import type { JobPolls, PolledJob } from './job-polls.js'
-import { storedJobView, unstoredJobView } from './job-view.js'
+import { awaitedJobView, storedJobView, unstoredJobView } from './job-view.js'
 
 interface JobStatusesParts extends DelayedJobsParts {
   readonly partitions: DelayedJobsParts['partitions'] & JobOwnerParts['partitions']
@@ -19,6 +19,7 @@ interface JobStatusesParts extends DelayedJobsParts {
 }
 
 type Changes = ResponseOf<'watchJobs'>['changes']
+type Watch = WatchJobsRequest & { readonly viewOf: typeof storedJobView }
 type WatchedJob = StoredJob & { readonly version?: string | undefined }
 type Report = ReturnType<JobPolls['changes']>[number]
 /** Returns how long a request may still wait, in milliseconds. */
@@ -51,9 +52,13 @@ export class JobStatuses {
    */
   async status({ id, version, waitMs, ...group }: GetJobRequest, caller: Caller): Promise<JobView> {
     const leftMs = this.#countDown(waitMs, caller)
+    const viewOf = waitMs > 0 ? awaitedJobView : storedJobView
     let job: JobView | undefined
     for (;;) {
-      const [change] = await this.#watch({ ...group, jobs: [{ id, version: job?.version }], waitMs }, leftMs)
+      const [change] = await this.#watch(
+        { ...group, jobs: [{ id, version: job?.version }], waitMs, viewOf },
+        leftMs,
+      )
       job = change?.job ?? job
       if (job === undefined)
         throw new BrokerError('TIMEOUT', 'the leader did not report the job in time; retry the request')
@@ -63,7 +68,7 @@ export class JobStatuses {
   }
 
   watch(request: WatchJobsRequest, caller: Caller): Promise<Changes> {
-    return this.#watch(request, this.#countDown(request.waitMs, caller))
+    return this.#watch({ ...request, viewOf: awaitedJobView }, this.#countDown(request.waitMs, caller))
   }
 
   #countDown(waitMs: number, caller: Caller): TimeLeft {
@@ -72,7 +77,7 @@ export class JobStatuses {
     return () => (caller.gone || longPoll.isStopped ? 0 : deadline - clock.monotonic())
   }
 
-  async #watch(request: WatchJobsRequest, leftMs: TimeLeft): Promise<Changes> {
+  async #watch(request: Watch, leftMs: TimeLeft): Promise<Changes> {
     const { jobDirectory, polls } = this.#parts
     const { topic, group, jobs } = request
     // A request with a version does not wait for a missing group. The version shows that the group has existed, so it was
@@ -136,7 +141,7 @@ export class JobStatuses {
    * @throws the error of a partition, unless another one has reported a change
    */
   async #storedChanges(
-    { topic, group, jobs }: WatchJobsRequest,
+    { topic, group, jobs, viewOf }: Watch,
     owners: readonly JobOwner[],
     located: readonly LocatedJob[],
     waitMs: number,
@@ -153,7 +158,7 @@ export class JobStatuses {
       try {
         const report = await change
         if (report !== undefined)
-          changes.push({ index, job: storedJobView({ topic, group, id }, partition, report) })
+          changes.push({ index, job: viewOf({ topic, group, id }, partition, report) })
       } catch (error) {
         errors.push(error)
       }

@@ -50,6 +50,13 @@ export function storedJobView(
   return view as JobView
 }
 
+/** Like `storedJobView`, for a client that waits for the job. It includes the result of a job that its ack has just discarded. */
+export function awaitedJobView(...[request, partition, report]: Parameters<typeof storedJobView>): JobView {
+  if (report.completion === undefined) return storedJobView(request, partition, report)
+  const completed = { ...report, ...report.completion, clusterTimes: undefined }
+  return { ...storedJobView(request, partition, completed), was_completed: true }
+}
+
 function addReportedFields(view: Record<string, unknown>, report: JobReport): void {
   for (const { key, field, type } of FIELDS) {
     const value = report[key]

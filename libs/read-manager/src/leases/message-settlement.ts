@@ -80,6 +80,15 @@ export class MessageSettlement {
     const { logEpoch, results } = request
     if (results !== undefined) await this.#checkLevel('An ack with results', 'jobs', 'ack')
     const isRemembered = logEpoch !== undefined && hasFeature(this.#featureLevel, 'lastAck')
+    if (request.discards === true) {
+      await this.#checkLevel('An ack with discard', 'completedDiscards', 'ack')
+      const settlement = {
+        kind: 'acknowledge',
+        discardsCompleted: true,
+        ...(isRemembered && { logEpoch }),
+      } as const
+      return this.#settle(consumer, request, () => settlement)
+    }
     const plain = request.mayWait ? DEFERRABLE_ACK : ACK
     return this.#settle(consumer, request, () => (isRemembered ? { kind: 'acknowledge', logEpoch } : plain))
   }

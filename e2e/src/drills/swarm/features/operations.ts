@@ -78,7 +78,7 @@ export const USAGES: Readonly<Partial<Record<OperationId, Usage | string>>> = {
     omits: { worker: 'It is only a label.' },
   },
   acknowledge: {
-    sets: ['ack_ids', 'results', 'result_errors', 'may_wait', 'partition', 'offset', 'log_epoch'],
+    sets: ['ack_ids', 'results', 'result_errors', 'may_wait', 'discard', 'partition', 'offset', 'log_epoch'],
   },
   nack: { options: ['nack'], sets: ['ack_ids', 'dead_letter'] },
   release: { options: ['release'], sets: ['ack_ids'] },
@@ -98,7 +98,7 @@ export const USAGES: Readonly<Partial<Record<OperationId, Usage | string>>> = {
   promoteJob: { sets: ['group'] },
   rescheduleJob: { sets: ['group', 'delay_ms', 'deliver_at'] },
   retryJob: { sets: ['group'] },
-  discardJob: { sets: ['group'] },
+  discardJob: { sets: ['group', 'states'] },
   cancelJobs: {
     options: ['cancelJobs'],
     sets: [...BULK_FIELDS, 'for_all_groups'],

@@ -5,6 +5,7 @@ import type { PartitionReader } from '../reading/partition-reader.js'
 import type { PartitionLeader } from '../../replica/partition-replica.js'
 import { JobMessages } from '../reading/job-messages.js'
 import { evictExcess } from '../compat/resident-eviction.js'
+import { withoutRanges } from './leased-ranges.js'
 import { awaitOutcomeRoom } from './outcome-room.js'
 import { type SettleOperation, settleUnlessRejected } from './rejected-jobs.js'
 
@@ -59,7 +60,7 @@ export function acknowledge(
   const leases = leader.proposedLeases(consumerId)
   const stored = resultsToStore(leases, ack, rules)
   // Every dead job is in `stored`.
-  if (stored === undefined || stored.size === 0)
+  if (stored === undefined || (stored.size === 0 && ack.discardsCompleted !== true))
     return leader.updateConsumer(
       operation,
       ack.mayWait === true && mayDefer(leader, consumerId, leases, rules),
@@ -75,7 +76,7 @@ export function acknowledge(
         if (loading !== undefined) await loading
       } catch (error) {
         // The move of a dead letter is retried. Without its outcome, every earlier job would become `unknown` too.
-        if (results !== undefined || [...stored.values()].some(({ isDead }) => isDead)) throw error
+        if ((results?.length ?? 0) > 0 || [...stored.values()].some(({ isDead }) => isDead)) throw error
         // Other acks must continue while the database is down. The remaining jobs become `unknown`.
         break
       }
@@ -83,7 +84,12 @@ export function acknowledge(
       if (timestamp !== undefined) jobs.push({ offset, timestamp, isError, text })
     }
     leader.openOutcomeLog(consumerId)
-    const decided = propose(leader, ack, { ...operation, finished: { at: leader.replica.appendTime, jobs } })
+    const finished = { at: leader.replica.appendTime, jobs }
+    if (ack.discardsCompleted === true) {
+      const outcome = await propose(leader, ack, { ...operation, finished, discardsCompleted: true })
+      return withoutOwnAcks(leader, consumerId, outcome)
+    }
+    const decided = propose(leader, ack, { ...operation, finished })
     evictExcess(leader, consumerId)
     return decided
   }
@@ -96,6 +102,25 @@ function propose(
   operation: SettleOperation,
 ): Promise<ConsumerOutcome> {
   return discards === true ? leader.updateConsumer(operation) : settleUnlessRejected(leader, operation)
+}
+
+/**
+ * Removes from `finished` the jobs that an earlier attempt of the same ack has discarded. Their status is `unknown`, so their
+ * worker could not find out otherwise that it has completed them.
+ */
+function withoutOwnAcks(
+  { replica }: PartitionLeader,
+  consumerId: number,
+  outcome: ConsumerOutcome,
+): ConsumerOutcome {
+  const { finished = [] } = outcome
+  const { committed, appendTime } = replica
+  const own: LeasedRange[] = []
+  for (const { requestId, from, to } of finished)
+    for (let offset = from; offset < to; offset++)
+      if (committed.discardedResults?.get(consumerId, offset, appendTime)?.requestId === requestId)
+        own.push({ requestId, from: offset, to: offset + 1 })
+  return own.length === 0 ? outcome : { ...outcome, finished: withoutRanges(finished, own) }
 }
 
 /** Returns true if nothing waits for a consumer's acks. Whatever starts to wait later reads or appends, which ends the delay. */
@@ -118,13 +143,13 @@ function mayDefer(
 
 function resultsToStore(
   leases: ConsumerLeases,
-  { messages, results }: Ack,
+  { messages, results, discardsCompleted }: Ack,
   { terms, isCompacted = false, needsOutcome }: AckRules,
 ): ReadonlyMap<number, Result> | undefined {
   // An outcome that a seek has kept must be replaced if its job runs after all.
   const inferredFrom = isCompacted ? (leases.outcomeLog?.summary.keptTo ?? 0) : leases.knownFrom
   const uncertain =
-    leases.hasDead || needsOutcome !== undefined
+    leases.hasDead || needsOutcome !== undefined || discardsCompleted === true
       ? messages
       : messages.filter(({ from }) => from < inferredFrom)
   if (uncertain.length === 0 && results === undefined) return undefined
@@ -136,7 +161,12 @@ function resultsToStore(
       if (!isFailure(lease) && lease.deliveries > (lease.deliveriesMax ?? terms?.deliveriesMax ?? Infinity))
         continue
       for (let offset = Math.max(from, lease.from); offset < Math.min(to, lease.to); offset++)
-        if (needsOutcome?.(offset) === true || isFailure(lease) || offset < inferredFrom)
+        if (
+          needsOutcome?.(offset) === true ||
+          isFailure(lease) ||
+          offset < inferredFrom ||
+          discardsCompleted === true
+        )
           stored.set(offset, isFailure(lease) ? FAILURE : NO_RESULT)
     }
   for (const result of results ?? [])

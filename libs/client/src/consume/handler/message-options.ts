@@ -2,7 +2,7 @@ import { hasTransaction } from '../../database/transaction-guard.js'
 import { parseRetryAfter } from '../../retry-after.js'
 import { shown } from '../../shown.js'
 import { warnOnce } from '../../unknown-options.js'
-import { checker, hintsFor, number } from '../../value-checks.js'
+import { checker, hintsFor, number, oneOf } from '../../value-checks.js'
 import type { ExtendOptions, NackOptions, ReleaseOptions } from '../message.js'
 
 const DAY_MS = 86_400_000
@@ -56,6 +56,12 @@ export function releaseDelayOf(options: ReleaseOptions): number {
 export function leaseMsOf(options: ExtendOptions): number {
   checkExtend(options)
   return Math.ceil(options.leaseMs ?? 0)
+}
+
+/** Validates the option `discard` of an ack. @throws TypeError */
+export function isDiscard(value: unknown): boolean {
+  if (value !== undefined && value !== null) oneOf(true, false)(value, 'discard')
+  return value === true
 }
 
 /** @throws TypeError if the options of a message's method include a database transaction */

@@ -2,7 +2,7 @@ import { inspect } from 'node:util'
 import { SluiceError } from '../../sluice-error.js'
 import { markRejectedCall } from './failure.js'
 import type { ExtendOptions, Message, MessageHeader, NackOptions, ReleaseOptions } from '../message.js'
-import { checkNoTransaction, leaseMsOf, nackDelayOf, releaseDelayOf } from './message-options.js'
+import { checkNoTransaction, isDiscard, leaseMsOf, nackDelayOf, releaseDelayOf } from './message-options.js'
 
 /** A message in a response of the API. */
 export interface MessageFields {
@@ -55,6 +55,8 @@ export interface MessageDelivery {
   readonly isRunning: boolean
   /** The method that most recently threw because its options were invalid. */
   rejectedCall: 'ack' | 'nack' | 'release' | 'extend' | undefined
+  /** Whether the ack discards the job. */
+  discards: boolean
   setResult(value: unknown): void
   progress(value: unknown): void
   ack(): void
@@ -228,7 +230,12 @@ export class ReceivedMessage implements Message {
 
   #prepareAck(method: string, options: unknown): void {
     this.#checked('ack', () => checkNoTransaction(`message.${method}()`, options))
-    if (typeof options !== 'object' || options === null || !('result' in options)) return
+    if (typeof options !== 'object' || options === null) return
+    if ('discard' in options && this.#checked('ack', () => isDiscard(options.discard))) {
+      this.#requireJob(`message.${method}({ discard })`)
+      this.#delivery.discards = true
+    }
+    if (!('result' in options)) return
     this.#requireJob(`message.${method}({ result })`)
     this.#delivery.setResult(options.result)
   }

@@ -93,6 +93,10 @@ export class Delivery implements MessageDelivery {
   followsFailure = false
   /** The job's result, which is sent with the ack. */
   result: JobValue | undefined
+  /** Whether the ack discards the job. */
+  discards = false
+  /** Set if the cluster could not discard the job, and has received a plain ack instead. */
+  isKept: true | undefined
   /** The handler's return value. */
   returned: unknown
   /** The first error that the handler threw or nacked the message with, or that aborted its signal. */
@@ -247,7 +251,9 @@ export class Delivery implements MessageDelivery {
   }
 
   requestSucceeded(): void {
-    this.#resolveAck?.(this.hasTakenEffect === true && this.result?.problem === undefined)
+    this.#resolveAck?.(
+      this.hasTakenEffect === true && this.result?.problem === undefined && this.isKept !== true,
+    )
   }
 
   requestFailed(): void {

@@ -94,10 +94,10 @@ export class JobReports {
     return undefined
   }
 
-  /** Acknowledges deliveries that have results. */
+  /** Acknowledges deliveries that have results, or that are all discarded. */
   ack(
     deliveries: readonly Delivery[],
-    fields: object,
+    fields: { readonly log_epoch?: number | undefined; readonly discard?: true },
     onLost: (error: unknown, part: readonly Delivery[]) => void,
   ): Promise<void> {
     const { registration, signal } = this.#parts
@@ -108,9 +108,9 @@ export class JobReports {
         { fields, values },
         { deadline: performance.now() + registration.timeoutMs, signal },
       )
-    for (const delivery of deliveries) this.#reportResult(delivery)
+    for (const delivery of deliveries) if (delivery.isKept !== true) this.#reportResult(delivery)
     return sendValues(deliveries, {
-      bytesOf: ({ result }) => result!.bytes,
+      bytesOf: ({ result }) => result?.bytes ?? 0,
       send: (part) => post(part, resultFields(part)),
       onRejected: (delivery, problem) => {
         delivery.result = unstorable(problem)
@@ -118,7 +118,14 @@ export class JobReports {
         return post([delivery], resultFields([delivery])).catch((error: unknown) => onLost(error, [delivery]))
       },
       onError: async (error, part) => {
-        if (isUnsupported(error)) {
+        if (fields.discard === true && isUnsupported(error)) {
+          // The jobs are acknowledged all the same, because they would otherwise run again.
+          for (const delivery of part) {
+            delivery.isKept = true
+            this.#report(notDiscarded(delivery, error), delivery)
+          }
+          await this.ack(part, { log_epoch: fields.log_epoch }, onLost)
+        } else if (isUnsupported(error)) {
           for (const delivery of part)
             if (delivery.result !== NO_RESULT) this.#report(jobsUnsupported(error), delivery)
           await post(part, '').catch((second: unknown) => onLost(second, part))
@@ -218,9 +225,15 @@ export class JobReports {
   }
 }
 
+function notDiscarded({ message }: Delivery, cause: unknown): SluiceError {
+  const text = `Job ${message.jobId} completes, but is not discarded: that needs Sluice 0.10.0 and feature level 11. Upgrade the cluster.`
+  return new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause })
+}
+
 function resultFields(deliveries: readonly Delivery[]): string {
-  const results = `,"results":${jsonByAckId(deliveries, ({ result }) => result!.json)}`
-  const failed = deliveries.filter(({ result }) => result!.problem !== undefined)
+  if (deliveries.every(({ result }) => result === undefined)) return ''
+  const results = `,"results":${jsonByAckId(deliveries, ({ result }) => result?.json)}`
+  const failed = deliveries.filter(({ result }) => result?.problem !== undefined)
   if (failed.length === 0) return results
   return `${results},"result_errors":${jsonByAckId(failed, ({ result }) => JSON.stringify(result!.problem))}`
 }

@@ -93,7 +93,11 @@ export class Settlements {
     // An inbox's ack includes the log epoch, because the cluster remembers an inbox's last ack.
     const logEpoch = delivery.isAckDeferred ? delivery.logEpoch : undefined
     if (hasProgress(delivery)) delivery.result ??= NO_RESULT
-    if (delivery.result !== undefined)
+    if (delivery.discards)
+      this.#enqueue(`discard ${logEpoch}`, delivery, (all) =>
+        this.#parts.jobs.ack(all, { log_epoch: logEpoch, discard: true }, this.#lose),
+      )
+    else if (delivery.result !== undefined)
       this.#enqueue(logEpoch === undefined ? 'result' : `result ${logEpoch}`, delivery, (all) =>
         this.#parts.jobs.ack(all, { log_epoch: logEpoch }, this.#lose),
       )

@@ -8,6 +8,7 @@ const REJECTIONS = new Map([
   ...['log_epoch', 'results', 'progress', 'cancel_schedule_id', 'dedup_until', 'dedup_group', 'ticket'].map(
     (field) => [field, 'unknown field'] as const,
   ),
+  ['discard', 'unknown field'],
   ['expires_in_ms', 'unknown field'],
   ['expires_at', 'unknown field'],
   ['dedup_key', 'dedup_key cannot be combined with a delay'],

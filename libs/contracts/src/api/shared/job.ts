@@ -3,7 +3,7 @@ import Type, { type TOptional } from 'typebox'
 import { required, withDefault } from '../../definition/fields.js'
 import type { ResponseBody } from '../../definition/operation.js'
 import { validated } from '../../definition/request.js'
-import { Count, Strict, Text } from '../../definition/response.js'
+import { Count, Flag, Strict, Text } from '../../definition/response.js'
 import { integer, NAME, nonEmptyString, STRING } from '../../definition/value-types.js'
 import { JOB_FIELDS, type JobField, type JobFieldType } from '../../job-fields.js'
 import { type JobId, parseJobId } from '../../job-id.js'
@@ -102,6 +102,11 @@ export const Job = Strict(
     ),
     attempts: Count('Number of attempts, including a running one. It is 0 after an ack without `results`.'),
     ...optionalFields,
+    was_completed: Type.Optional(
+      Flag(
+        'Only when waiting for a job: present and true if it is `unknown` because its ack has just discarded it. The other fields then describe the completed job.',
+      ),
+    ),
     other_groups: OtherGroups,
     version: Text('An opaque token that changes with the status.'),
   },

@@ -1,0 +1,80 @@
+import type { CompletedDiscard, DiscardCompletedRequest } from '@sluice/contracts'
+import { requireFeature } from '@sluice/domain'
+import type { Task } from '@sluice/foundation'
+import type { JobStatus } from '@sluice/partition'
+import { awaitOutcomeRoom } from '../delivery/acks/outcome-room.js'
+import { confirmConsumer } from '../delivery/groups/consumer-state.js'
+import type { JobMessages } from '../delivery/reading/job-messages.js'
+import { toClusterTime } from '../replica/append-clock.js'
+import type { PartitionLeader } from '../replica/partition-replica.js'
+import { checkRemovable, pagesAround } from '../replica/removable-outcomes.js'
+import { OutcomeReads } from './outcome-reads.js'
+import { isTallied, tallyRetry } from './retry-tallies.js'
+
+type Job = DiscardCompletedRequest['jobs'][number]
+
+/**
+ * Discards those of a request's jobs that have completed. Each job is judged and proposed in one turn of the event loop, so
+ * no seek or redrive comes between the two.
+ * @throws BrokerError UNSUPPORTED_VERSION, OVERLOADED; any error of the database
+ */
+export async function discardCompleted(
+  leader: PartitionLeader,
+  messages: JobMessages,
+  request: DiscardCompletedRequest,
+  task: Task,
+): Promise<readonly CompletedDiscard[]> {
+  const { consumerId, jobs, tally } = request
+  requireFeature(leader.replica.featureLevel, 'completedDiscards', 'Discarding a completed job')
+  await checkRemovable(leader.replica, consumerId, pagesAround(jobs))
+  await awaitOutcomeRoom(leader, consumerId, 'acknowledge')
+  await confirmConsumer(leader, consumerId)
+  const outcomes = new OutcomeReads(leader, consumerId)
+  outcomes.expect(jobs.map(({ offset }) => offset))
+  const proposals: Promise<unknown>[] = []
+  const results: CompletedDiscard[] = []
+  for (const job of jobs) {
+    if (task.isDue()) await task.yield()
+    const { offset } = job
+    const message = await messages.read(offset)
+    const result = await outcomes.withStatus(job, message, (statusOf, _, outcome): CompletedDiscard => {
+      if (leader.proposedLeases(consumerId).hasMark(offset, 'discarded'))
+        return isOwn(leader, request, offset) ? 'done' : 'unchanged'
+      const status = statusOf(job)
+      if (status.state === 'unknown') return 'unknown'
+      // A seek that is not committed yet also counts as a removal.
+      if (!isDiscardable(leader, job, status) || leader.projection.removesOutcome(consumerId, offset))
+        return 'unchanged'
+      const hasOutcome = outcome !== undefined
+      leader.openOutcomeLog(consumerId)
+      const decided = leader.updateConsumer({ kind: 'discard-completed', consumerId, offset, hasOutcome })
+      // A failure is reported below.
+      decided.catch(() => undefined)
+      proposals.push(tallyRetry(leader, { tallyId: tally?.id, offset }, decided))
+      return 'done'
+    })
+    results.push(result)
+  }
+  await Promise.all([...proposals, confirmConsumer(leader, consumerId)])
+  return results
+}
+
+function isDiscardable(
+  { replica }: PartitionLeader,
+  { finishedBy = Infinity }: Job,
+  status: JobStatus,
+): boolean {
+  const { state, finishedAt } = status
+  return (
+    state === 'completed' &&
+    (finishedAt === undefined || toClusterTime(finishedAt, replica.appendLead) <= finishedBy)
+  )
+}
+
+/**
+ * Returns whether an earlier attempt of the request has discarded a job. A failover loses the tally, and any discard then
+ * counts.
+ */
+function isOwn(leader: PartitionLeader, { tally }: DiscardCompletedRequest, offset: number): boolean {
+  return tally !== undefined && (isTallied(leader, tally.id, offset) || tally.at < leader.startedAt)
+}

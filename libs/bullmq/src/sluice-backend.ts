@@ -60,7 +60,7 @@ export function backendFactoryOf(sluice: Sluice): BackendFactory {
       onClose() {
         if (--entry.userCount > 0) return
         open.delete(topic)
-        entry.queue.verifier.close()
+        entry.queue.close()
       },
     })
     return Object.assign(backend, { [IS_SLUICE]: true })

@@ -110,6 +110,7 @@ export class Sluice {
       request: { data: 2 },
       outbox: { pool: 0, throws: true },
       subscribe: { throws: true },
+      declareTopicPurpose: { throws: true },
       work: { data: 0, pool: 'database', throws: true },
       workBatch: { data: 0, pool: 'database', throws: true },
       job: { data: 0, throws: true },
@@ -421,6 +422,16 @@ export class Sluice {
    */
   createTopic(name: string, options: TopicOptions | TopicChange = {}): Promise<boolean> {
     return this.#admin.createTopic(name, options)
+  }
+
+  /**
+   * Declares the `purpose` that a topic records if this client creates it, whether explicitly or by publishing, scheduling or
+   * consuming. A library recognises its own topics by it. Topics record it from feature level 11 on.
+   * @param purpose 1 to 32 lowercase letters, digits or hyphens
+   * @returns a function that withdraws the declaration
+   */
+  declareTopicPurpose(name: string, purpose: string): () => void {
+    return this.#requests.purposes.declare(name, purpose)
   }
 
   /**

@@ -202,12 +202,14 @@ export const FEATURE_LEVELS = {
   longestRetention: 11,
   /** A pause that a new group has inherited records its sources, and ends with them. */
   pauseSources: 11,
-  /** Topics and queues record which settings requests have passed, and a request can apply only the others. */
+  /** A request can create a queue without changing an existing group, or apply only a topic's settings that were never set. */
   ifMissing: 11,
   /** Lists can begin at the earliest finished job or follow the order of delivery, and counts can select priorities. */
   listOrders: 11,
   /** Completed jobs can be discarded, also with their acks, and a bulk discard can follow the order of finish times. */
   completedDiscards: 11,
+  /** A topic records the purpose that the request which created it has named. */
+  topicPurpose: 11,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

@@ -73,7 +73,7 @@ export {
 } from './entities/feature-level.js'
 export { firstVersionOf, versionSupports } from './entities/level-versions.js'
 export { changesBrokers, isLeaving } from './entities/entities.js'
-export { ungivenKeysOf, unsetKeysOf, unsetPartOfGroup } from './entities/unset-settings.js'
+export { unsetKeysOf } from './entities/unset-settings.js'
 export { topicLineageOf } from './state/topic-lineage.js'
 export { changedSettings, settingsOf } from './entities/consumer-settings.js'
 export type { ErasedOffsets } from './entities/erased-offsets.js'

@@ -1,4 +1,4 @@
-import { beforeEach, expect, test } from '@jest/globals'
+import { beforeEach, describe, expect, test } from '@jest/globals'
 import { DEFAULT_SETTINGS, MetadataState, parseMetadataCommand } from '../src/index.js'
 
 const WANTED = { retentionMs: 9, retentionMessages: null, dedupWindowMs: 9 }
@@ -54,21 +54,82 @@ test.each([{ retentionMs: null }, { retentionBytes: 100 }])(
   },
 )
 
-test('a topic and a group of level 10 have no record, so ifMissing leaves them', () => {
-  queue({ change: {} }, { newTerms: TERMS })
+test('ifMissing adds a period for finished messages beside a removed limit, but not beside one that is set', () => {
+  raise()
+  const fillPeriod = (topic: string, settings: object): unknown => {
+    apply('create-topic', { topic, partitions: 1, settings })
+    apply('alter-topic', { topic, settings: { retentionAckedMs: 9 }, ifMissing: true })
+    return state.topic(topic)!.settings
+  }
+  expect(fillPeriod('removed', { retentionMs: null })).toEqual({ retentionAckedMs: 9 })
+  expect(fillPeriod('set', { retentionMs: 50 })).toEqual({ retentionMs: 50 })
+  expect(fillPeriod('off', { retentionAckedMs: null })).toEqual({})
+})
+
+test('a topic of level 10 has no record, so ifMissing leaves it', () => {
+  create()
   raise()
   expect(state.settings.featureLevel).toBe(11)
   expect(fill()).toEqual({})
-  queue({ change: { deliveriesMax: 1, retentionAckedMs: 9 }, ifMissing: true })
-  expect(state.consumerOfGroup('mail', 'g')!.leases).toEqual(TERMS)
 })
 
-test('ifMissing changes no other group than the one for which the request was authorised', () => {
-  raise()
-  queue({ change: {}, ifMissing: true }, { newTerms: TERMS })
-  const { id } = state.consumerOfGroup('mail', 'g')!
-  const request = { change: { retentionAckedMs: 9 }, ifMissing: true }
-  expect(queue(request, { knownId: id + 1 })).toEqual({ isStale: true })
-  queue(request, { knownId: id })
-  expect(state.topic('mail')!.settings).toEqual({ retentionAckedMs: 9 })
+test.each([
+  { change: {}, periodMs: 50 },
+  { change: { retentionAckedMs: 9 }, periodMs: 50 },
+  { change: { retentionAckedMs: 90 }, periodMs: 90 },
+])(
+  'a group that ifMissing creates with $change keeps the period of a deleted one',
+  ({ change, periodMs }) => {
+    raise()
+    queue({ change: { retentionAckedMs: 50 } }, { newTerms: { ...TERMS, retentionAckedMs: 50 } })
+    apply('deregister', { actor: 'consumer', id: state.consumerOfGroup('mail', 'g')!.id, topic: 'mail' })
+    const leases = { ...TERMS, ...change }
+    const prepared = apply('register-consumer', {
+      topic: 'mail',
+      start: 'earliest',
+      ack: 'each',
+      leases,
+      isEphemeral: true,
+    })
+    queue({ change, ifMissing: true }, { preparedId: (prepared as { consumerId: number }).consumerId })
+    expect(state.consumerOfGroup('mail', 'g')!.leases!.retentionAckedMs).toBe(periodMs)
+    expect(state.topic('mail')!.settings).toEqual({ retentionAckedMs: periodMs })
+  },
+)
+
+describe.each([
+  ['create-topic', { topic: 'mail', partitions: 1 }],
+  ['register-producer', { topic: 'mail' }],
+  ['create-schedule-log', { topic: 'mail', createsTopic: true }],
+  [
+    'create-queue',
+    {
+      groupName: 'g',
+      topics: [{ topic: 'mail', newTerms: TERMS }],
+      start: 'earliest',
+      change: { deadLetterRetentionMs: 9 },
+    },
+  ],
+])('%s', (kind, fields) => {
+  const purposes = (): unknown =>
+    state.topics().flatMap(({ name, purpose }) => (purpose === undefined ? [] : [[name, purpose]]))
+
+  test('records the purpose in the topic that it creates, and in no other', () => {
+    raise()
+    apply(kind, { ...fields, topicPurpose: 'bullmq' })
+    apply('alter-topic', { topic: 'mail', settings: WANTED })
+    expect(purposes()).toEqual([['mail', 'bullmq']])
+  })
+
+  test('records no purpose in an existing topic', () => {
+    raise()
+    create()
+    apply(kind, { ...fields, topicPurpose: 'bullmq' })
+    expect(purposes()).toEqual([])
+  })
+
+  test('ignores the purpose at level 10, as version 0.9.0 does', () => {
+    apply(kind, { ...fields, topicPurpose: 'bullmq' })
+    expect(state.topic('mail')).not.toHaveProperty('purpose')
+  })
 })

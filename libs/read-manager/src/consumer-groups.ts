@@ -23,7 +23,6 @@ import {
   dependentPredecessor,
   groupRetentionWarnings,
   isReplaced,
-  ungivenKeysOf,
 } from '@sluice/metadata'
 import type { ConsumerOffsets, PartitionPosition, ResolvedStart } from './consumer-offsets.js'
 import { GroupNotFound } from './group-not-found.js'
@@ -104,16 +103,15 @@ export class ConsumerGroups {
     const [consumer, startWarnings] = known === undefined ? await this.#start(registration) : [known, []]
     checkJoin(consumer, registration)
     const [changed] = changedSettings(consumer, this.#completed(consumer, settings))
-    if (changed !== undefined && !hasFeature(this.#metadata.state.settings.featureLevel, 'consumerChanges'))
-      throw mismatch(
-        consumer,
-        changed,
-        `Use the group's value, or raise the cluster to feature level ${FEATURE_LEVELS.consumerChanges} to change it.`,
-      )
-    // A setting that equals its default is recorded too, so that `if_missing` leaves it.
-    const { order: _order, filter: _filter, ...named } = settings
-    if (changed !== undefined || ungivenKeysOf(consumer, named).length > 0)
+    if (changed !== undefined) {
+      if (!hasFeature(this.#metadata.state.settings.featureLevel, 'consumerChanges'))
+        throw mismatch(
+          consumer,
+          changed,
+          `Use the group's value, or raise the cluster to feature level ${FEATURE_LEVELS.consumerChanges} to change it.`,
+        )
       await this.#change(consumer, settings, by)
+    }
     await this.#noteHost(consumer, registration.host)
     this.#activity.seen('consumer', consumer.id)
     const { warnings: takeoverWarnings = [], ...report } =

@@ -1,20 +1,8 @@
 import { type ActivityReporter, type MetadataFollower, topicNotFound } from '@sluice/broker-client'
 import { type CreateQueueRequest, newLeaseTerms, type QueueRequest } from '@sluice/contracts'
-import {
-  BrokerError,
-  type ConsumerId,
-  type GroupSettingsChange,
-  requireFeature,
-  type TopicName,
-} from '@sluice/domain'
+import { BrokerError, type ConsumerId, requireFeature, type TopicName } from '@sluice/domain'
 import { type Clock, delay } from '@sluice/foundation'
-import {
-  type ConsumerInfo,
-  isReplaced,
-  type MetadataCommand,
-  replacedQueueText,
-  unsetPartOfGroup,
-} from '@sluice/metadata'
+import { type ConsumerInfo, isReplaced, type MetadataCommand, replacedQueueText } from '@sluice/metadata'
 import {
   checkJoin,
   type ConsumerGroups,
@@ -44,19 +32,11 @@ interface Creation extends CreateQueueRequest {
   readonly by: string
 }
 
-interface Current {
-  readonly exists: boolean
-  readonly group: ConsumerInfo | undefined
-  /** The settings that the request would apply in this topic. */
-  readonly settings: GroupSettingsChange
-}
-
 /** The plan for one of a queue's topics. */
 interface Member {
   readonly registration: GroupRegistration
   readonly lacks: 'topic' | 'group' | 'nothing'
   readonly predecessor?: ConsumerInfo
-  readonly knownId?: ConsumerId
   preparedId?: ConsumerId
 }
 
@@ -75,7 +55,7 @@ export class Queues {
   /** @param authorize throws if the caller may not do this in a topic, given its current state */
   async create(
     creation: Creation,
-    authorize: (topic: TopicName, current: Current) => void,
+    authorize: (topic: TopicName, current: { exists: boolean; group: ConsumerInfo | undefined }) => void,
   ): Promise<{ readonly groups: readonly ConsumerInfo[]; readonly warnings: Warnings }> {
     const { metadata, activity } = this.#parts
     const { topics, groupName, start, ifMissing } = creation
@@ -83,12 +63,11 @@ export class Queues {
       await this.#refreshAtLevel()
       const { state } = metadata
       if (ifMissing) requireFeature(state.settings.featureLevel, 'ifMissing', 'if_missing')
-      for (const topic of topics) {
-        const [known, group] = [state.topic(topic), state.consumerOfGroup(topic, groupName)]
-        const settings =
-          ifMissing && known && group ? unsetPartOfGroup(group, known, creation.settings) : creation.settings
-        authorize(topic, { exists: known !== undefined, group, settings })
-      }
+      for (const topic of topics)
+        authorize(topic, {
+          exists: state.topic(topic) !== undefined,
+          group: state.consumerOfGroup(topic, groupName),
+        })
       const members = topics.map((topic) => this.#plan(creation, topic))
       const warnings = await this.#share(creation, members)
       if (warnings === undefined) continue
@@ -164,7 +143,7 @@ export class Queues {
     const known = metadata.state.consumerOfGroup(topic, groupName)
     if (known !== undefined) {
       checkJoin(known, registration)
-      return { registration, lacks: 'nothing', knownId: known.id }
+      return { registration, lacks: 'nothing' }
     }
     newLeaseTerms(topic, settings)
     if (start?.kind === 'group')
@@ -237,7 +216,7 @@ export class Queues {
   }
 
   #commandOf(
-    { groupName, start, settings, host, by, ifMissing }: Creation,
+    { groupName, start, settings, host, by, ifMissing, topicPurpose }: Creation,
     members: readonly Member[],
   ): MetadataCommand {
     const { metadata, clock } = this.#parts
@@ -247,9 +226,8 @@ export class Queues {
       at: clock.now(),
       by,
       groupName,
-      topics: members.map(({ registration: { topic }, lacks, knownId, preparedId }) => ({
+      topics: members.map(({ registration: { topic }, lacks, preparedId }) => ({
         topic,
-        ...(ifMissing && knownId !== undefined && { knownId }),
         ...(preparedId !== undefined && { preparedId }),
         ...(lacks === 'topic' && {
           newTerms: newLeaseTerms(topic, settings, metadata.state.settings.defaultRetry),
@@ -261,6 +239,7 @@ export class Queues {
       ...(filter !== undefined && { filter }),
       ...(host !== undefined && { host }),
       ...(ifMissing && { ifMissing }),
+      ...(topicPurpose !== undefined && { topicPurpose }),
     }
   }
 

@@ -211,13 +211,11 @@ function addQueueRoutes(app: FastifyInstance, { queues, groups }: RouteParts): v
   serve(app, API.createQueue, async (request, http) => {
     const caller = keyHolderOf(http)
     const creation = { ...request, host: clientHostOf(http.headers), by: askerOf(http) }
-    const { groups: created, warnings } = await queues.create(
-      creation,
-      (topic, { exists, group, settings }) => {
-        checkGroupChange(group ?? { topic }, settings, caller)
-        if (!exists) checkScope('admin', topic, caller)
-      },
-    )
+    const { groups: created, warnings } = await queues.create(creation, (topic, { exists, group }) => {
+      const isUnchanged = request.ifMissing && group !== undefined
+      checkGroupChange(group ?? { topic }, isUnchanged ? {} : request.settings, caller)
+      if (!exists) checkScope('admin', topic, caller)
+    })
     return {
       group: request.groupName,
       topics: created.map((consumer) => consumerView(consumer, groups)),

@@ -156,6 +156,7 @@ function addTopicRoutes(app: FastifyInstance, { administration, cluster }: Route
       topic: topic.name,
       ...view,
       topic_lineage: topicLineageOf(state, topic.name),
+      ...(topic.givenKeys !== undefined && { purpose: topic.purpose ?? null }),
       unset_settings: topicSettings()
         .filter(({ key }) => unsetKeysOf(topic).includes(key))
         .map(({ field }) => field),

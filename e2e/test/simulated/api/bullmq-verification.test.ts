@@ -56,9 +56,9 @@ async function applicationWith(...scopes: string[]): Promise<ReturnType<typeof a
   return application(() => connect({ key: key as string }))
 }
 
-function settings(): Promise<object[]> {
+function settings(suffixes = SUFFIXES): Promise<object[]> {
   return Promise.all(
-    SUFFIXES.map(async (suffix) => {
+    suffixes.map(async (suffix) => {
       const fields = Object.entries(await sluice.request('GET', `/topics/mail${suffix}`))
       return Object.fromEntries(fields.filter(([name]) => /^(retention_|dedup_|partitions_max)/.test(name)))
     }),
@@ -112,6 +112,8 @@ describe('with a key that lacks admin', () => {
       await setDefaultLimit()
       const queue = (await applicationWith('publish:mail*', 'consume:mail*')).queue()
       await expect(queue.add('send', 'lost')).rejects.toMatchObject({ code: 'FORBIDDEN', outcome: 'no' })
+      // A process of version 0.9.0 removes the limit only if it creates the group.
+      await expect(groupSettings()).rejects.toMatchObject({ code: 'GROUP_NOT_FOUND' })
       await application().queue().waitUntilReady()
       await queue.add('send', 'kept')
       expect((await settings())[0]).not.toHaveProperty('retention_ms')
@@ -137,6 +139,77 @@ describe('with a key that lacks admin', () => {
         await expect(one.queue().add('send', 'lost')).rejects.toMatchObject({ code: 'FORBIDDEN' })
       await application().queue().add('send', 'kept')
       expect(await settings()).toEqual(COMPLETE)
+    },
+  )
+
+  test('a queue gets its period after an operator has removed the default limit', async () => {
+    await start()
+    recordWarnings()
+    await setDefaultLimit()
+    const queue = (await applicationWith('publish:mail*', 'consume:mail*')).queue()
+    await queue.waitUntilReady()
+    await sluice.alterTopic('mail', { retentionMs: null })
+    await queue.add('send', 'kept')
+    await application().queue().waitUntilReady()
+    expect(await settings()).toEqual(COMPLETE)
+  })
+
+  test('a topic that a publish has created is repaired after a restore', async () => {
+    await start({ env: { SLUICE_READ_MANAGER_COUNT: '1' } })
+    await setDefaultLimit()
+    const client = connect()
+    client.declareTopicPurpose('mail', 'bullmq')
+    await client.publish('mail', 'job')
+    const backups = new SimulatedBackups(currentWorld(), cluster.simulated, '/simulated/half')
+    await backups.restore(await backups.take())
+    await application().queue().waitUntilReady()
+    expect(await settings()).toEqual(COMPLETE)
+  })
+
+  test.each([11, 10])(
+    'at level %i, a native queue accepts jobs from a key that may only publish',
+    async (featureLevel) => {
+      await start({ featureLevel })
+      const warnings = recordWarnings()
+      await setDefaultLimit()
+      await sluice.queue('mail').create()
+      await (await applicationWith('publish:mail*')).queue().add('send', 'first')
+      expect(await sluice.listOffsets('mail')).toMatchObject([{ end: 1 }])
+      expect(warnings()).toContainEqual(
+        expect.stringMatching(/^SLUICE_BULLMQ_DEFAULT_RETENTION: .* in mail\.$/),
+      )
+    },
+  )
+
+  test('a producer adds no group to a native topic, and a worker adds one with the native defaults', async () => {
+    await start()
+    recordWarnings()
+    await sluice.queue('mail', { group: 'audit' }).create()
+    const app = await applicationWith('publish:mail*', 'consume:mail*')
+    await app.queue().add('send', 'first')
+    await expect(groupSettings()).rejects.toMatchObject({ code: 'GROUP_NOT_FOUND' })
+    app.worker()
+    await eventually(() => expect(app.ran).toEqual(['first']))
+    const { settings: native } = await sluice.request('GET', '/topics/mail/groups/audit')
+    expect(await groupSettings()).toMatchObject({
+      deliveries_max: (native as { deliveries_max: number }).deliveries_max,
+    })
+    expect(await settings([''])).toEqual([{}])
+  })
+
+  test.each(['native program', 'backend'])(
+    "a worker keeps the period of a deleted group in a %s's queue",
+    async (creator) => {
+      await start()
+      recordWarnings()
+      if (creator === 'backend') await application().queue().waitUntilReady()
+      await sluice.queue('mail').create({ retentionAckedMs: 30 * DAY })
+      await (await applicationWith('publish:mail*', 'consume:mail*')).worker().waitUntilReady()
+      await deleteGroup()
+      await delay(NOTICE_MS)
+      await sluice.queue('mail', { group: 'audit' }).create({ retentionAckedMs: 60_000 })
+      expect(await groupSettings()).toMatchObject({ retention_acked_ms: 30 * DAY })
+      expect((await settings(['']))[0]).toMatchObject({ retention_acked_ms: 30 * DAY })
     },
   )
 
@@ -210,24 +283,55 @@ test.each([11, 10])(
 )
 
 test.each([11, 10])(
-  'at level %i, a default limit deletes no job after a native worker has created the main topic again',
+  'at level %i, a main topic that a native worker has created again keeps its limit, with a warning',
   async (featureLevel) => {
     await start({ featureLevel })
-    recordWarnings()
+    const warnings = recordWarnings()
     const first = application().queue()
     await first.waitUntilReady()
     await first.close()
     await Promise.all([wipe(['']), setDefaultLimit()])
     await sluice.createTopic('mail')
     await sluice.request('POST', '/consumer/register', { topic_name: 'mail', group: 'workers', ack: 'each' })
-    const isAdded = await application()
-      .queue()
-      .add('send', 'first')
-      .then(Boolean, () => false)
-    const hasLimit = 'retention_ms' in (await settings())[0]!
-    expect({ isAdded, hasLimit }).toEqual({ isAdded: featureLevel === 11, hasLimit: featureLevel === 10 })
+    await application().queue().add('send', 'first')
+    expect((await settings())[0]).toEqual({ retention_ms: 60_000 })
+    expect(warnings()).toEqual([expect.stringMatching(/^SLUICE_BULLMQ_DEFAULT_RETENTION: /)])
   },
 )
+
+test.each([
+  { request: 'publish', send: (client: Sluice) => client.publish('mail', 'job') },
+  { request: 'schedule', send: (client: Sluice) => client.schedule('mail', 'daily', { cron: '@daily' }) },
+  { request: 'rate limit', send: (client: Sluice) => client.queue('mail').create({ rateLimit: 1 }) },
+  {
+    request: 'worker',
+    send: (client: Sluice) => client.work('mail', { signal: AbortSignal.timeout(500) }, () => undefined),
+  },
+])("a later process repairs a topic that the backend's $request has created", async ({ send }) => {
+  await start()
+  await setDefaultLimit()
+  const client = connect()
+  const [closed, open] = [application(() => client).queue(), application(() => client).queue()]
+  await Promise.all([closed.waitUntilReady(), open.waitUntilReady()])
+  await closed.close()
+  await wipe([''])
+  await send(client)
+  await open.close()
+  expect((await settings())[0]).toEqual({ retention_ms: 60_000 })
+  await application().queue().waitUntilReady()
+  expect(await settings()).toEqual(COMPLETE)
+  await wipe([''])
+  await send(client).catch(() => send(client))
+  expect(await sluice.request('GET', '/topics/mail')).toMatchObject({ purpose: null })
+})
+
+test('an invalid purpose is rejected, and creates no topic', async () => {
+  await start()
+  expect(() => sluice.declareTopicPurpose('mail', 'Bull MQ')).toThrow(/lowercase letters/)
+  const creation = sluice.request('POST', '/topics', { topic_name: 'mail', topic_purpose: 'Bull MQ' })
+  await expect(creation).rejects.toMatchObject({ code: 'INVALID_REQUEST' })
+  await expect(sluice.describeTopic('mail')).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' })
+})
 
 test('a native queue keeps its settings when a key without admin creates its events topic again', async () => {
   await start()

@@ -362,7 +362,7 @@ test('below level 10, the retentions are those of the topics, and the client pau
   await sluice.work(topics, { group: 'billing', signal: stop.signal }, () => stop.abort())
 })
 
-test('ifMissing applies the settings only where they were never set, and shortens no retention', async () => {
+test('ifMissing applies the settings only where the group is new, and shortens no retention', async () => {
   await start()
   await sluice.queue('known').create({ maxDeliveries: 7, retentionAckedMs: 2 * HOUR })
   await sluice.createTopic('bare', { retentionAckedMs: 3 * HOUR })

@@ -122,9 +122,6 @@ describe('create()', () => {
     for (const options of [{ retentionAckedMs: 1 }, { deadLetterRetentionMs: 1 }])
       await expect(consumer.queue(topics).create(options)).rejects.toMatchObject(forbidden)
     await consumer.queue(topics).create({ retentionAckedMs: 1, ifMissing: true })
-    const unset = consumer.queue(topics, { group: 'unset' })
-    await unset.create({ ifMissing: true })
-    await expect(unset.create({ retentionAckedMs: 1, ifMissing: true })).rejects.toMatchObject(forbidden)
     const newGroup = consumer.queue(topics, { group: 'new' }).create({ retentionAckedMs: 1, ifMissing: true })
     await expect(newGroup).rejects.toMatchObject(forbidden)
     const change = { topic: high, retention_acked_ms: 1 }

@@ -1,58 +1,79 @@
 import type { Sluice, TopicChange } from '@sluice/client'
 import { ignoring } from '../errors.js'
 
-/** The response of `GET /topics/{topic}`. Version 0.9.0 has neither `topic_lineage` nor `unset_settings`. */
+/** The response of `GET /topics/{topic}`. Version 0.9.0 has none of `topic_lineage`, `purpose` and `unset_settings`. */
 type Description = Readonly<Record<string, unknown>> & {
   readonly created_at: string
+  readonly partitions: readonly string[]
+  readonly retention_acked_ms?: number
   readonly topic_lineage?: string
+  /** Absent if the topic was created below feature level 11. */
+  readonly purpose?: string | null
   readonly unset_settings?: readonly string[]
 }
 
+const PURPOSE = 'bullmq'
 /** The limits that delete unfinished messages. */
 const LIMIT_FIELDS = ['retention_ms', 'retention_bytes', 'retention_messages']
 const NO_LIMITS = { retentionMs: null, retentionBytes: null, retentionMessages: null }
 
-/** One of a queue's topics, with the settings that the backend wants it to have, and what it had at the last `inspect()`. */
+/**
+ * One of a queue's topics, with the settings that the backend wants it to have, and what it had at the last `inspect()`.
+ * Until `close()`, every request of the client that creates the topic records the purpose `bullmq` in it.
+ */
 export class ManagedTopic {
   readonly name: string
+  readonly close: () => void
   readonly #sluice: Sluice
   readonly #settings: TopicChange
   /** A topic is `hidden` if the access key has no scope for it. */
   #found: Description | 'missing' | 'hidden' = 'missing'
-  /** The description of the topic that `createBare()` has created, as JSON. */
+  /** The topic's creation time at the first `inspect()`, or an empty string if it was missing. */
+  #firstCreatedAt: string | undefined
+  /** The description of the topic that `createBare()` has created below feature level 11, as JSON. */
   #bare: string | undefined
 
   constructor(sluice: Sluice, name: string, settings: TopicChange) {
     this.name = name
     this.#sluice = sluice
     this.#settings = { ...NO_LIMITS, ...settings }
+    this.close = sluice.declareTopicPurpose(name, PURPOSE)
   }
 
   get isMissing(): boolean {
     return this.#found === 'missing'
   }
 
-  get createdAt(): string | undefined {
-    return typeof this.#found === 'string' ? undefined : this.#found.created_at
+  /** Whether the broker has recorded that the backend created the topic. */
+  get isRecorded(): boolean {
+    return this.#description?.purpose === PURPOSE
   }
 
   /** Changes when the topic is created again or restored. */
   get lineage(): string | undefined {
-    const found = this.#found
-    return typeof found === 'string' ? undefined : (found.topic_lineage ?? found.created_at)
+    return this.#description?.topic_lineage ?? this.#description?.created_at
   }
 
-  /** Whether the topic lacks a setting of the backend's, for which no request has set another value. */
+  /** The period for finished messages that is in effect, or 0. */
+  get periodMs(): number {
+    return this.#description?.retention_acked_ms ?? 0
+  }
+
+  /** Whether the backend has created the topic, and it lacks a setting of the backend's that was never set. */
   get isIncomplete(): boolean {
-    return Object.entries(this.#repairs).some(([field, value]) =>
-      value === null ? this.defaultLimits.includes(field) : this.#isUnset(field),
-    )
+    const lacks = ([field, value]: [string, unknown]): boolean =>
+      value === null ? this.defaultLimits.includes(field) : this.#isUnset(field)
+    return this.#isOwn && (Object.entries(this.#repairs).some(lacks) || this.#lacksMaximum)
   }
 
   /** The fields of the limits that the topic has copied from the cluster's default retention. */
   get defaultLimits(): string[] {
-    const found = this.#found
-    return LIMIT_FIELDS.filter((field) => typeof found !== 'string' && field in found && this.#isUnset(field))
+    return LIMIT_FIELDS.filter((field) => this.#description?.[field] !== undefined && this.#isUnset(field))
+  }
+
+  /** Whether the backend has created the topic, and a default limit can delete what it stores there. */
+  get isUnsafe(): boolean {
+    return this.#isOwn && this.defaultLimits.length > 0
   }
 
   async inspect(): Promise<void> {
@@ -61,43 +82,65 @@ export class ManagedTopic {
       (await found
         .catch(ignoring('TOPIC_NOT_FOUND'))
         .then((description) => description ?? ('missing' as const), ignoring('FORBIDDEN'))) ?? 'hidden'
+    this.#firstCreatedAt ??= this.isMissing ? '' : this.#description?.created_at
   }
 
-  /** Returns false if the topic exists. @throws SluiceError FORBIDDEN */
-  create(): Promise<boolean> {
-    return this.#sluice.createTopic(this.name, { partitions: 1, partitionsMax: 1, ...this.#settings })
-  }
-
-  /** Applies the settings that were never set. @throws SluiceError FORBIDDEN, UNSUPPORTED_VERSION */
-  async repair(): Promise<void> {
-    const found = this.#found
-    if (typeof found === 'string' || found.unset_settings === undefined) return
-    if (!this.isIncomplete && ('partitions_max' in found || 'growth' in found)) return
-    const body = { ...this.#repairs, partitions_max: 1, if_missing: true }
-    await this.#sluice.request('PATCH', `/topics/${this.name}`, body)
+  /** Creates the topic unless it exists. @throws SluiceError FORBIDDEN */
+  async create(): Promise<void> {
+    await this.#sluice.createTopic(this.name, { partitions: 1, partitionsMax: 1, ...this.#settings })
+    await this.inspect()
   }
 
   /** Creates the topic without its settings, as a publish would. That needs only the scope `publish`. */
   async createBare(): Promise<void> {
     const id = await this.#sluice.createProducer(this.name)
     await this.inspect()
-    this.#bare = JSON.stringify(this.#found)
+    if (this.#description?.purpose === undefined) this.#bare = JSON.stringify(this.#found)
     await this.#sluice.request('POST', '/producer/deregister', { producer_id: id, topic_name: this.name })
   }
 
-  /** The settings by their fields in the HTTP API. On an existing topic, `retentionAckedMs` is left to the group. */
+  /** Applies the settings that were never set, if the topic is recorded as the backend's. @throws SluiceError FORBIDDEN */
+  async repair(): Promise<void> {
+    if (!this.isRecorded || !this.isIncomplete) return
+    await this.#sluice.request('PATCH', `/topics/${this.name}`, {
+      ...this.#repairs,
+      partitions_max: 1,
+      if_missing: true,
+    })
+    await this.inspect()
+  }
+
+  get #description(): Description | undefined {
+    return typeof this.#found === 'string' ? undefined : this.#found
+  }
+
+  /** The settings by their fields in the HTTP API. */
   get #repairs(): Record<string, unknown> {
-    const { retentionAckedMs: _, compacted, ...settings } = this.#settings
+    const { compacted, ...settings } = this.#settings
     const fields = Object.entries({ ...settings, ...(compacted === true && { retentionByKey: true }) })
     return Object.fromEntries(
       fields.map(([key, value]) => [key.replace(/[A-Z]/g, '_$&').toLowerCase(), value]),
     )
   }
 
+  /** Below feature level 11 there is no record, so only a topic that this process has seen appear counts as the backend's. */
+  get #isOwn(): boolean {
+    const found = this.#description
+    return (
+      found !== undefined &&
+      (found.purpose === undefined ? found.created_at > this.#firstCreatedAt! : this.isRecorded)
+    )
+  }
+
+  /** Whether the topic has one partition, and nothing that limits or directs its growth. */
+  get #lacksMaximum(): boolean {
+    const found = this.#description
+    return found?.partitions.length === 1 && !('partitions_max' in found || 'growth' in found)
+  }
+
   #isUnset(field: string): boolean {
-    const found = this.#found
-    if (typeof found === 'string') return false
-    // Version 0.9.0 does not tell, so only the process that has created a bare topic knows, until the topic changes.
-    return found.unset_settings?.includes(field) ?? JSON.stringify(found) === this.#bare
+    // Below feature level 11, only the process that has created a bare topic knows all that it lacks, until the topic changes.
+    const isBare = this.#bare !== undefined && JSON.stringify(this.#found) === this.#bare
+    return isBare || this.#description?.unset_settings?.includes(field) === true
   }
 }

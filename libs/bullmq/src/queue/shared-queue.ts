@@ -94,6 +94,11 @@ export class SharedQueue {
     return raised
   }
 
+  close(): void {
+    this.verifier.close()
+    this.setup.close()
+  }
+
   /** Verifies the queue, and drops what this process knows about the parts that have been replaced. */
   async #verify(): Promise<void> {
     const parts = await this.setup.verify()

@@ -299,6 +299,8 @@ export async function registerProducer(
   topic: string,
   options: RequestOptions,
 ): Promise<number> {
-  const response = await requests.post('producer/register', { topic_name: topic }, options)
+  const response = await requests.purposes.naming([topic], { topic_name: topic }, (fields) =>
+    requests.post('producer/register', fields, options),
+  )
   return Number(response['producer_id'])
 }

@@ -29,12 +29,11 @@ export class ImplicitProducer {
   }
 
   async #register(options: RequestOptions): Promise<number> {
-    const body = { fields: { topic_name: this.#topic }, newer: { original_id: this.#originalId } }
-    const { response, isEphemeral } = await registerEphemeral(
-      this.#requests,
-      'producer/register',
-      body,
-      options,
+    const [requests, topic, newer] = [this.#requests, this.#topic, { original_id: this.#originalId }]
+    const { response, isEphemeral } = await requests.purposes.naming(
+      [topic],
+      { topic_name: topic },
+      (fields) => registerEphemeral(requests, 'producer/register', { fields, newer }, options),
     )
     this.#id = Number(response['producer_id'])
     if (!isEphemeral || this.#originalId === undefined) this.#originalId = this.#id

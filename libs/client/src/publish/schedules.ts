@@ -101,7 +101,9 @@ export async function setSchedule(
       overlap,
       group,
     }
-    return requests.send('PUT', path, body, requests.startup.forSetup(deadline)).catch((error: unknown) => {
+    const send = (fields: object): Promise<Reply> =>
+      requests.send('PUT', path, fields, requests.startup.forSetup(deadline))
+    return requests.purposes.naming([target.topic], body, send).catch((error: unknown) => {
       const fallback = fallbackFor(error, [tick])
       if (fallback === undefined) throw asUnsupportedVersion(error)
       return put(fallback[0]!, deadline)

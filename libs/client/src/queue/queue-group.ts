@@ -25,7 +25,7 @@ export class QueueGroup {
   }
 
   async create(options: QueueOptions): Promise<void> {
-    const { requests, closed } = this.#parts
+    const { requests, closed, topics } = this.#parts
     const from = options.from ?? undefined
     const body = {
       ...groupFields(options),
@@ -38,7 +38,9 @@ export class QueueGroup {
     }
     const send = (): Promise<Reply> => {
       const setup = requests.startup.forSetup(this.#options().deadline)
-      return requests.post('queue/create', body, { ...setup, isPaced: true, signal: closed })
+      return requests.purposes.naming(topics, body, (fields) =>
+        requests.post('queue/create', fields, { ...setup, isPaced: true, signal: closed }),
+      )
     }
     const response = await registerSuccessor(send).catch(
       body.if_missing === undefined ? unlessUnsupported : explainIfMissing,

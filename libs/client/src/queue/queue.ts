@@ -18,7 +18,7 @@ export interface QueueOptions extends GroupOptions, Pick<ConsumerOptions, 'from'
   readonly retentionAckedMs?: number | undefined
   /** Deletes a failed job and its dead letter this long after the failure, in milliseconds. From feature level 10 on, it applies only to this group, even if others share its dead-letter topic. */
   readonly deadLetterRetentionMs?: number | undefined
-  /** Applies only the settings that were never set, and replaces no longer period of a topic. An existing group's `order` and `filter` must still match. It needs feature level 11. */
+  /** Applies the settings only in the topics that lack the group. The new group shortens no period of its topic, and takes over one that a deleted group has left. An existing group's `order` and `filter` must still match. It needs feature level 11. */
   readonly ifMissing?: boolean | undefined
 }
 

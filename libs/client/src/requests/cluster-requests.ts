@@ -13,6 +13,7 @@ import { type Attempt, jsonBody, type Reply, type RequestBody } from './request.
 import { RequestPacer } from './request-pacer.js'
 import { inDoubt } from './response.js'
 import { type StartupOptions, StartupWait } from './startup-wait.js'
+import { TopicPurposes } from './topic-purposes.js'
 import type { ClusterAddress } from './cluster-address.js'
 
 export interface RequestOptions {
@@ -61,6 +62,7 @@ const DETOUR_CODES = new Set(['NO_QUORUM', 'TIMEOUT', 'NOT_READY'])
 
 export class ClusterRequests {
   readonly startup: StartupWait
+  readonly purposes = new TopicPurposes()
   readonly #endpoints: readonly Endpoint[]
   readonly #onRetry: ((error: SluiceError) => void) | undefined
   readonly #keys: KeyCache | undefined

@@ -1,5 +1,6 @@
 import { isCode } from '../sluice-error.js'
 import type { RequestOptions, ClusterRequests } from './cluster-requests.js'
+import type { Reply } from './request.js'
 import { emitWarnings } from './response-warnings.js'
 
 /**
@@ -7,11 +8,12 @@ import { emitWarnings } from './response-warnings.js'
  */
 export async function createTopic(
   requests: ClusterRequests,
-  fields: object,
+  fields: { readonly topic_name: string },
   options: RequestOptions,
 ): Promise<boolean> {
   try {
-    emitWarnings(await requests.post('topics', fields, options))
+    const post = (body: object): Promise<Reply> => requests.post('topics', body, options)
+    emitWarnings(await requests.purposes.naming([fields.topic_name], fields, post))
     return true
   } catch (error) {
     if (isCode(error, 'TOPIC_EXISTS')) return false

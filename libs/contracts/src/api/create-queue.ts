@@ -8,9 +8,11 @@ import { type RegisterConsumerRequest, START, START_WARNINGS } from './register-
 import { groupSettingFields, settingsChangeOf } from './shared/consumer-settings.js'
 import { groupInTopic, GroupName } from './shared/group.js'
 import { EXAMPLE_QUEUE, queueFields, queueOf, type QueueRequest } from './shared/queue.js'
+import { type PurposeRequest, TOPIC_PURPOSE } from './shared/topic.js'
 import { RETENTION_KEPT_LONGER, Warnings } from './shared/warnings.js'
 
 export type CreateQueueRequest = QueueRequest &
+  PurposeRequest &
   Pick<RegisterConsumerRequest, 'start' | 'settings'> & { readonly ifMissing: boolean }
 
 export const createQueue = defineOperation({
@@ -35,15 +37,16 @@ export const createQueue = defineOperation({
         if_missing: withDefault(
           BOOLEAN,
           false,
-          "Applies only the settings that were never set, and replaces no longer period of a topic. An existing group's `order` and `filter` must still match. It needs feature level 11.",
+          "Applies the settings only in the topics that lack the group. The new group shortens no period of its topic, and takes over one that a deleted group has left. An existing group's `order` and `filter` must still match. It needs feature level 11.",
         ),
+        topic_purpose: TOPIC_PURPOSE,
       },
     },
     (values): CreateQueueRequest => {
-      const { start, group } = values
+      const { start, group, if_missing: ifMissing, topic_purpose: topicPurpose } = values
       if (start?.kind === 'group' && start.groupName === group)
         throw invalidField('start', `must name another group than ${group}`)
-      return { ...queueOf(values), start, settings: settingsChangeOf(values), ifMissing: values.if_missing }
+      return { ...queueOf(values), start, settings: settingsChangeOf(values), ifMissing, topicPurpose }
     },
   ),
   response: Success({

@@ -9,9 +9,15 @@ import {
   type TopicChangeRequest,
   topicSettingFields,
 } from './shared/topic-settings.js'
-import { topicNameField, type TopicRequest, TopicResponse } from './shared/topic.js'
+import {
+  type PurposeRequest,
+  TOPIC_PURPOSE,
+  topicNameField,
+  type TopicRequest,
+  TopicResponse,
+} from './shared/topic.js'
 
-export interface CreateTopicRequest extends TopicRequest {
+export interface CreateTopicRequest extends TopicRequest, PurposeRequest {
   readonly partitions: number
   readonly replicationFactor: number | undefined
   readonly change: TopicChangeRequest
@@ -37,6 +43,7 @@ export const createTopic = defineOperation({
           'Number of replicas of each partition. The default is `replication_factor` in `GET /settings`.',
         ),
         ...topicSettingFields,
+        topic_purpose: TOPIC_PURPOSE,
       },
     },
     (values): CreateTopicRequest => ({
@@ -44,6 +51,7 @@ export const createTopic = defineOperation({
       partitions: values.partitions,
       replicationFactor: values.replication_factor,
       change: topicChangeOf(values),
+      topicPurpose: values.topic_purpose,
     }),
   ),
   response: TopicResponse,

@@ -17,6 +17,12 @@ export const getTopic = defineOperation({
     topic: TopicName,
     ...topicDetails,
     topic_lineage: TopicLineage,
+    purpose: Type.Optional(
+      Type.Union([Type.String(), Type.Null()], {
+        description:
+          'The `topic_purpose` of the request that created the topic, or null if it had none. Absent if the topic was created below feature level 11.',
+      }),
+    ),
     unset_settings: List(
       Type.String(),
       'The settings that were never set, which `if_missing` can change. One that has a value took it from `default_retention`.',

@@ -5,9 +5,9 @@ import { validated } from '../definition/request.js'
 import { Positive, Success, TopicName } from '../definition/response.js'
 import { id } from '../definition/value-types.js'
 import { ephemeralField } from './shared/health.js'
-import { topicNameField, type TopicRequest } from './shared/topic.js'
+import { type PurposeRequest, TOPIC_PURPOSE, topicNameField, type TopicRequest } from './shared/topic.js'
 
-export interface RegisterProducerRequest extends TopicRequest {
+export interface RegisterProducerRequest extends TopicRequest, PurposeRequest {
   readonly isEphemeral: boolean
   readonly originalId: ProducerId | undefined
 }
@@ -30,12 +30,14 @@ export const registerProducer = defineOperation({
           id(toProducerId),
           'The first id of a producer that registers again. Each `message_id` is then deduplicated as if that producer had sent it.',
         ),
+        topic_purpose: TOPIC_PURPOSE,
       },
     },
-    ({ topic_name, ephemeral, original_id }): RegisterProducerRequest => ({
+    ({ topic_name, ephemeral, original_id, topic_purpose }): RegisterProducerRequest => ({
       ...topic_name,
       isEphemeral: ephemeral,
       originalId: original_id,
+      topicPurpose: topic_purpose,
     }),
   ),
   response: Success({ producer_id: Positive('The id to send with publish requests.'), topic: TopicName }),

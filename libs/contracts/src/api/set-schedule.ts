@@ -21,8 +21,9 @@ import { type MessageInput, parseMessage } from '../parsers/produce-request.js'
 import { invalidField } from '../request-fields.js'
 import { messageFields } from './shared/publishing.js'
 import { nextRun, type ScheduledIdRequest, scheduledParams } from './shared/scheduled.js'
+import { type PurposeRequest, TOPIC_PURPOSE } from './shared/topic.js'
 
-export interface SetScheduleRequest extends ScheduledIdRequest {
+export interface SetScheduleRequest extends ScheduledIdRequest, PurposeRequest {
   readonly recurrence: Recurrence
   readonly message: MessageInput
 }
@@ -122,9 +123,10 @@ export const setSchedule = defineOperation({
         key,
         key_base64,
         headers,
+        topic_purpose: TOPIC_PURPOSE,
       },
     },
-    ({ topic, schedule_id, missed, overlap, group, ...timing }, input): SetScheduleRequest => {
+    ({ topic, schedule_id, missed, overlap, group, topic_purpose, ...timing }, input): SetScheduleRequest => {
       if (overlap === 'allow' && group !== undefined) throw invalidField('group', 'needs overlap "skip"')
       if (overlap === 'skip' && missed === 'all')
         throw invalidField(
@@ -133,6 +135,7 @@ export const setSchedule = defineOperation({
         )
       const dedupGroup = overlap === 'skip' ? (group ?? UNNAMED_GROUP) : undefined
       return {
+        topicPurpose: topic_purpose,
         topic,
         scheduleId: schedule_id,
         recurrence: recurrenceOf(timing, missed),

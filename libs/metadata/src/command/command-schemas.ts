@@ -69,6 +69,8 @@ const move = { groupId: positive, moveId: positive }
 const drop = { groupId: positive, brokerId }
 /** The client's IP address. Every broker ignores it without the feature `clientHosts`, so it needs no level. */
 const host = optional(text)
+/** Recorded in a topic that the command creates. Every broker ignores it without the feature `topicPurpose`, so it needs no level. */
+const topicPurpose = optional(text)
 
 /** Brokers replay stored commands, so a schema must keep accepting all that it has accepted, with the same result. */
 export const COMMAND_SCHEMAS = {
@@ -119,7 +121,7 @@ export const COMMAND_SCHEMAS = {
 
   'create-topic': command(
     1,
-    { topic, partitions: positive, replicationFactor: optional(positive), ...topicChange },
+    { topic, partitions: positive, replicationFactor: optional(positive), ...topicChange, topicPurpose },
     topicChangeLevel,
   ),
   /** With `ifMissing`, it applies only those of `settings` and `growthMax` that were never set. */
@@ -148,7 +150,7 @@ export const COMMAND_SCHEMAS = {
   /** Follows a seek in a closing partition, and invalidates the removals that were decided before it. */
   'note-closing-seek': command(LEVELS.closingSeeks, { topic }),
   /** With `createsTopic`, it also creates a missing topic. Idempotent. */
-  'create-schedule-log': command(LEVELS.sources, { topic, createsTopic: isTrue }),
+  'create-schedule-log': command(LEVELS.sources, { topic, createsTopic: isTrue, topicPurpose }),
   /** Creates the internal topic of Kafka's consumer groups. Idempotent. */
   'create-group-log': command(LEVELS.kafka, {}),
   /** Hides one message from all consumers, and forgets the erased offsets before `logStart`. Idempotent. */
@@ -170,7 +172,7 @@ export const COMMAND_SCHEMAS = {
 
   'register-producer': command(
     1,
-    { topic, host, isEphemeral: trueOrAbsent, originalId: optional(positive) },
+    { topic, host, isEphemeral: trueOrAbsent, originalId: optional(positive), topicPurpose },
     ({ isEphemeral, originalId }) => ifSet(isEphemeral ?? originalId, LEVELS.clientExpiry),
   ),
   'register-consumer': command(
@@ -223,8 +225,6 @@ export const COMMAND_SCHEMAS = {
           preparedId: optional(positive),
           /** The group's settings in a topic that the command may create. */
           newTerms: optional(leaseTerms),
-          /** With `ifMissing`: the existing group, against whose settings the proposer has checked the caller's scopes. */
-          knownId: optional(positive),
         }),
       ),
       start: consumerStart,
@@ -233,7 +233,8 @@ export const COMMAND_SCHEMAS = {
       order: optional(text),
       filter: optional(filter),
       host,
-      /** Applies to an existing group only the settings that were never set, and replaces no period of a topic. */
+      topicPurpose,
+      /** Applies `change` only to the groups that the command creates, and replaces no period of a topic. */
       ifMissing: trueOrAbsent,
     },
     ({ ifMissing }) => (ifMissing === true ? LEVELS.ifMissing : 0),

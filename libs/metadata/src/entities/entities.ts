@@ -159,6 +159,8 @@ export interface TopicInfo {
   readonly defaultRetentionKeys?: readonly RetentionKey[]
   /** The settings that requests have passed. Absent if the topic was created below feature level 11. */
   readonly givenKeys?: readonly string[]
+  /** What the request that created the topic has named as its purpose. It never changes, and only clients act on it. */
+  readonly purpose?: string
   /** The topic's own values of the settings that groups extend. `null` means that it has none. */
   readonly ownRetention?: { readonly [Key in SharedRetentionKey]?: number | null }
   /** The retentions in which the period of the topic's lone group applies instead of the topic's own. */
@@ -213,8 +215,6 @@ export interface ConsumerInfo {
    * feature level 11.
    */
   readonly askedRetention?: { readonly [Key in keyof GroupPeriods]?: number | null }
-  /** The settings that requests have passed. Only a group that `create-queue` has created at feature level 11 or later has it. */
-  readonly givenKeys?: readonly string[]
   /** The topics whose own, shorter period has replaced the group's, until a request passes the group's again. */
   readonly overruledIn?: readonly TopicName[]
   /**

@@ -1,66 +1,50 @@
-// A request with `if_missing` applies only the settings that were never set. A value cannot show that, because a request
-// can pass the default, so topics and groups record the keys that requests have passed.
+// A change of a topic with `if_missing` applies only the settings that were never set. A value cannot show that, because a
+// request can pass the default, so a topic records the keys that requests have passed.
 import { type TopicSettings, topicSettings, type TopicSettingsChange } from '@sluice/domain'
-import type { ConsumerChange } from './consumer-settings.js'
-import type { ConsumerInfo, TopicInfo } from './entities.js'
+import type { TopicInfo } from './entities.js'
 import { defaultKeysOf } from './own-retention.js'
 import { RETENTION_FIELDS } from './topic-settings.js'
 
-/** Adds the keys of a change to the record of a topic or a group. Returns the same object if it has no record, or has them all. */
-export function withGivenKeys<Owner extends TopicInfo | ConsumerInfo>(owner: Owner, change: object): Owner {
-  const added = ungivenKeysOf(owner, change)
-  return added.length === 0 ? owner : { ...owner, givenKeys: [...owner.givenKeys!, ...added].sort() }
-}
+type Key = keyof TopicSettings
 
-/** Returns the keys of a change that no request has passed before. Without a record, every key counts as passed. */
-export function ungivenKeysOf({ givenKeys }: TopicInfo | ConsumerInfo, change: object): string[] {
-  return Object.entries(change)
+/** Adds the keys of a change to a topic's record. Returns the same object if it has no record, or has them all. */
+export function withGivenKeys(topic: TopicInfo, change: object): TopicInfo {
+  const { givenKeys } = topic
+  const added = Object.entries(change)
     .filter(([key, value]) => value !== undefined && givenKeys?.includes(key) === false)
     .map(([key]) => key)
+  return added.length === 0 ? topic : { ...topic, givenKeys: [...givenKeys!, ...added].sort() }
 }
 
-/** Returns the settings that were never set. One that has a value took it from the cluster's default retention. */
-export function unsetKeysOf(topic: TopicInfo): (keyof TopicSettings)[] {
-  const isUnset = (key: keyof TopicSettings): boolean =>
-    isRetention(key)
-      ? defaultKeysOf(topic).some((one) => one === key) || acceptsRetention(topic)
-      : topic.givenKeys?.includes(key) === false
+/** Returns the settings that a change with `if_missing` can set or remove. One that has a value is the cluster's default. */
+export function unsetKeysOf(topic: TopicInfo): Key[] {
   return topicSettings()
     .map(({ key }) => key)
-    .filter(isUnset)
+    .filter((key) => isDefault(topic, key) || acceptsValue(topic, key))
 }
 
 /** Returns the part of a change that overrides no given setting. A null remains only where it removes a cluster's default. */
 export function unsetPartOfTopic(topic: TopicInfo, change: TopicSettingsChange): TopicSettingsChange {
-  const unset: readonly string[] = unsetKeysOf(topic)
   const applies = ([key, value]: [string, unknown]): boolean =>
-    unset.includes(key) &&
-    (value === null ? key in topic.settings : !isRetention(key) || acceptsRetention(topic))
+    isDefault(topic, key as Key) || (value !== null && acceptsValue(topic, key as Key))
   return Object.fromEntries(Object.entries(change).filter(applies))
 }
 
 /**
- * Returns the part of a change that overrides no given setting in an existing group. It leaves out the dead-letter topic and
- * its period, which other groups can share.
+ * Each retention deletes independently, so a further one would delete what the topic's own or a group's period keeps. A
+ * removed limit says nothing about finished messages, so it excludes only the other limits.
  */
-export function unsetPartOfGroup(
-  group: ConsumerInfo,
-  topic: TopicInfo,
-  change: ConsumerChange,
-): ConsumerChange {
-  const applies = (key: string): boolean =>
-    key === 'retentionAckedMs' ? hasNoOwnRetention(topic) : !key.startsWith('deadLetter')
-  const keys = ungivenKeysOf(group, change).filter(applies)
-  return Object.fromEntries(Object.entries(change).filter(([key]) => keys.includes(key)))
+function acceptsValue(topic: TopicInfo, key: Key): boolean {
+  const { givenKeys, settings, ownRetention } = topic
+  if (givenKeys === undefined || givenKeys.includes(key)) return false
+  if (!isRetention(key)) return true
+  const given = RETENTION_FIELDS.filter((field) => givenKeys.includes(field))
+  const excluding = key === 'retentionAckedMs' ? given.filter((field) => field in settings) : given
+  return excluding.length === 0 && ownRetention === undefined
 }
 
-/** Each limit deletes independently, so a further one would delete what the topic's own limit or a group's period keeps. */
-function acceptsRetention(topic: TopicInfo): boolean {
-  return hasNoOwnRetention(topic) && topic.ownRetention === undefined
-}
-
-function hasNoOwnRetention({ hasDefaultRetention, givenKeys }: TopicInfo): boolean {
-  return hasDefaultRetention === true || givenKeys?.some(isRetention) === false
+function isDefault(topic: TopicInfo, key: Key): boolean {
+  return defaultKeysOf(topic).some((one) => one === key)
 }
 
 function isRetention(key: string): boolean {

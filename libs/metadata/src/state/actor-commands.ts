@@ -4,7 +4,6 @@ import type { AuditEvent } from '../entities/audit-trail.js'
 import { changedSettings, type ConsumerChange, withConsumerChange } from '../entities/consumer-settings.js'
 import type { ConsumerInfo, HealthCheck, TopicInfo } from '../entities/entities.js'
 import { withoutDefaultRetention } from '../entities/own-retention.js'
-import { withGivenKeys } from '../entities/unset-settings.js'
 import { type InheritedPause, inheritedPauseOf } from './inherited-pauses.js'
 import { type Change, merged, type MetadataOutcome, rejected, topicNotFound } from './outcome.js'
 import type { ChangedConsumer } from './retention/retention-rules.js'
@@ -30,7 +29,7 @@ export function registerProducer(
   const { originalId, isEphemeral } = command
   const known = tables.topics.get(command.topic)
   const topic =
-    known ?? tables.newTopic(command.topic as TopicName, 1, tables.settings.replicationFactor, command.at)
+    known ?? tables.newTopic(command.topic as TopicName, 1, tables.settings.replicationFactor, command)
   if (topic === undefined) return noBrokerTakesReplicas(tables)
   const producer = {
     id: tables.nextIds.producer++ as ProducerId,
@@ -202,13 +201,8 @@ export function changeConsumer(
   const settings = changedSettings(consumer, change).map(
     ({ field, from, to }) => `${field} from ${from} to ${to}`,
   )
-  const recorded = withGivenKeys(consumer, change)
-  if (settings.length === 0) {
-    if (recorded === consumer) return {}
-    tables.consumers.put(recorded)
-    return { consumers: [recorded] }
-  }
-  const changed = withConsumerChange(recorded, change)
+  if (settings.length === 0) return {}
+  const changed = withConsumerChange(consumer, change)
   tables.consumers.put(changed)
   const reason = `group ${consumer.groupName ?? id} of topic ${topic}: ${settings.join(', ')}`
   const event = tables.recordOfGroup(command, 'consumer-changed', id, reason)

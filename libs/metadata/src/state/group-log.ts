@@ -12,7 +12,7 @@ export function createGroupLog(
   { at }: CommandOf<'create-group-log'>,
 ): MetadataOutcome {
   if (tables.topics.has(GROUP_LOG)) return { result: {}, changes: {} }
-  const log = tables.newTopic(GROUP_LOG, GROUP_LOG_PARTITION_COUNT, tables.settings.replicationFactor, at)
+  const log = tables.newTopic(GROUP_LOG, GROUP_LOG_PARTITION_COUNT, tables.settings.replicationFactor, { at })
   if (log === undefined) return noBrokerTakesReplicas(tables)
   return { result: {}, changes: { topics: [log], partitions: [...log.partitions] } }
 }

@@ -1,8 +1,8 @@
-import { hasFeature, type TopicName, withFirstDelay } from '@sluice/domain'
+import { type TopicName, withFirstDelay } from '@sluice/domain'
 import type { CommandOf } from '../command/command.js'
-import type { ConsumerChange } from '../entities/consumer-settings.js'
-import type { ConsumerInfo, TopicInfo } from '../entities/entities.js'
-import { unsetPartOfGroup, withGivenKeys } from '../entities/unset-settings.js'
+import type { ConsumerInfo, GroupPeriods, TopicInfo } from '../entities/entities.js'
+import { neededMsIn } from '../entities/group-periods.js'
+import { ownPeriodMsOf } from '../entities/own-retention.js'
 import {
   assignName,
   changeConsumer,
@@ -12,6 +12,7 @@ import {
 } from './actor-commands.js'
 import { type InheritedPause, inheritedPauseOf } from './inherited-pauses.js'
 import { type Change, merged, type MetadataOutcome, rejected, topicNotFound } from './outcome.js'
+import { sharersOf } from './retention/effective-retention.js'
 import { retentionRulesOf } from './retention/rules-at-level.js'
 import type { ClusterTables } from './tables.js'
 import { mayTakeOver } from './takeover-commands.js'
@@ -71,51 +72,37 @@ export function createQueue(tables: ClusterTables, command: Creation): MetadataO
   const names = topics.map(({ topic }) => topic)
   const pause = inheritedPauseOf(tables, groupName, names)
   const ifMissing = command.ifMissing === true
-  const changes = names.map((topic): ConsumerChange => {
-    const known = ifMissing ? consumers.ofGroup(topic, groupName) : undefined
-    return known ? unsetPartOfGroup(known, tables.topics.get(topic)!, command.change) : command.change
-  })
-  const created = names.filter((topic) => consumers.ofGroup(topic, groupName) === undefined)
+  const requested = names.filter((topic) => !ifMissing || consumers.ofGroup(topic, groupName) === undefined)
+  const leftPeriodsMs = requested.map((topic) => (ifMissing ? leftPeriodMsOf(tables, topic) : 0))
   const steps = [
     ...Array.from(missing, ([name, partitionCount]) => addTopic(tables, command, name, partitionCount)),
-    ...topics.flatMap((member, i) => join(tables, { ...command, change: changes[i]! }, member, pause)),
-    ...created.map((topic) => recordGivenKeys(tables, consumers.ofGroup(topic, groupName)!, command)),
+    ...topics.flatMap((member) => join(tables, command, member, pause)),
   ]
-  const retain = (requested: readonly string[], periods: ConsumerChange): Change => {
-    const groups = requested.map((topic) => consumers.ofGroup(topic, groupName)!)
-    return retentionRulesOf(tables).groupsRequested(tables, groups, periods, { keepsOwn: ifMissing })
-  }
-  const retained = [retain(ifMissing ? created : names, command.change)]
-  const { retentionAckedMs } = command.change
-  const filled = names.filter(
-    (_, i) => changes[i] !== command.change && changes[i]!.retentionAckedMs !== undefined,
-  )
-  if (ifMissing && retentionAckedMs !== undefined) retained.push(retain(filled, { retentionAckedMs }))
+  const groups = requested.map((topic) => consumers.ofGroup(topic, groupName)!)
+  const retain = (some: readonly ConsumerInfo[], periods: GroupPeriods): Change =>
+    retentionRulesOf(tables).groupsRequested(tables, some, periods, { keepsOwn: ifMissing })
+  const retained = [retain(groups, command.change)]
+  for (const [i, retentionAckedMs] of leftPeriodsMs.entries())
+    if (retentionAckedMs > (command.change.retentionAckedMs ?? 0))
+      retained.push(retain([groups[i]!], { retentionAckedMs }))
   return { result: {}, changes: merged([...steps, ...retained]) }
 }
 
-/** Starts a new group's record. A successor has none, because it inherits settings from its predecessor. */
-function recordGivenKeys(
-  tables: ClusterTables,
-  group: ConsumerInfo,
-  { change, ifMissing }: Creation,
-): Change {
-  if (!hasFeature(tables.settings.featureLevel, 'ifMissing') || group.start === 'group') return {}
-  // An ordinary request without a period has chosen to keep finished jobs, so `ifMissing` must not start to delete them.
-  const givenKeys = ifMissing === true ? [] : ['retentionAckedMs']
-  const recorded = withGivenKeys<ConsumerInfo>({ ...group, givenKeys }, change)
-  tables.consumers.put(recorded)
-  return { consumers: [recorded] }
+/** Returns the period for finished jobs that has outlived a deleted group, or 0. Any other group's period would end it. */
+function leftPeriodMsOf({ topics, consumers }: ClusterTables, name: string): number {
+  const [topic, key] = [topics.get(name), 'retentionAckedMs' as const]
+  const periodMs = topic?.settings[key] ?? 0
+  if (topic === undefined || periodMs <= (ownPeriodMsOf(topic, key) ?? 0)) return 0
+  return sharersOf(consumers, name, key).some((one) => neededMsIn(one, name, key) > 0) ? 0 : periodMs
 }
 
 /** Returns false if the topic or its group has changed in a way that the proposer has not checked or prepared. */
 function isCurrent(
   { topics, consumers }: ClusterTables,
   { groupName, order, filter }: Creation,
-  { topic, preparedId, newTerms, knownId }: Member,
+  { topic, preparedId, newTerms }: Member,
 ): boolean {
   const known = consumers.ofGroup(topic, groupName)
-  if (knownId !== undefined && knownId !== known?.id) return false
   if (known === undefined)
     return topics.has(topic)
       ? preparedId !== undefined && consumers.get(preparedId)?.topic === topic
@@ -131,7 +118,8 @@ function addTopic(tables: ClusterTables, command: Creation, name: string, partit
   const isSource = command.topics.some(({ topic }) => topic === name)
   const hasRetention = !isSource || command.change.retentionAckedMs !== undefined
   const change = hasRetention ? { settings: { retentionMs: null } } : {}
-  const topic = tables.newTopic(name as TopicName, partitionCount, replicationFactor, command.at, change)!
+  const origin = isSource ? command : { at: command.at }
+  const topic = tables.newTopic(name as TopicName, partitionCount, replicationFactor, origin, change)!
   const event = tables.topicCreated(command, topic, `queue ${command.groupName} needs it`)
   return { topics: [topic], partitions: [...topic.partitions], auditEvents: [event] }
 }
@@ -147,6 +135,7 @@ function join(
   const known = tables.consumers.ofGroup(topic, groupName)
   const name = (id: number): Change => assignName(tables, { id, topic, groupName }, pause).changes
   const named = preparedId === undefined ? [] : [name(preparedId)]
+  if (known !== undefined && command.ifMissing === true) return named
   if (known !== undefined)
     return [...named, changeConsumer(tables, command, known, withFirstDelay(change, known.leases!.retry))]
   if (preparedId !== undefined) return named

@@ -122,7 +122,7 @@ export class ClusterTables {
     name: TopicName,
     partitionCount: number,
     replicationFactor: number,
-    at: number,
+    { at, topicPurpose: purpose }: { readonly at: number; readonly topicPurpose?: string | undefined },
     change: TopicChange = {},
   ): TopicInfo | undefined {
     if (this.placeable().length === 0) return undefined
@@ -137,6 +137,7 @@ export class ClusterTables {
       settings,
       ...(Object.keys(settings).length > 0 && { hasDefaultRetention: true }),
       ...(hasFeature(this.settings.featureLevel, 'ifMissing') && { givenKeys: [] }),
+      ...(hasFeature(this.settings.featureLevel, 'topicPurpose') && purpose !== undefined && { purpose }),
       trimmed: false,
       createdAt: at,
       partitions,

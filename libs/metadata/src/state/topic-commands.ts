@@ -27,7 +27,7 @@ export function createTopic(tables: ClusterTables, command: CommandOf<'create-to
     command.topic as TopicName,
     command.partitions,
     replicationFactor,
-    command.at,
+    command,
     command,
   )
   if (topic === undefined) return noBrokerTakesReplicas(tables)
@@ -258,8 +258,8 @@ export function createScheduleLog(
   const known = tables.topics.get(command.topic)
   if (known === undefined && !command.createsTopic) return topicNotFound(command.topic)
   const topic =
-    known ?? tables.newTopic(command.topic as TopicName, 1, tables.settings.replicationFactor, command.at)
-  const created = topic && tables.newTopic(name, 1, topic.replicationFactor, command.at)
+    known ?? tables.newTopic(command.topic as TopicName, 1, tables.settings.replicationFactor, command)
+  const created = topic && tables.newTopic(name, 1, topic.replicationFactor, { at: command.at })
   if (topic === undefined || created === undefined) return noBrokerTakesReplicas(tables)
   const log = withFirstTicketBase(tables, created)
   const topics = known === undefined ? [topic, log] : [log]

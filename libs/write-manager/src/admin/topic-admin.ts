@@ -46,7 +46,7 @@ export class Administration {
    * @throws BrokerError TOPIC_EXISTS, NOT_ENOUGH_BROKERS, PARTITION_LIMIT
    */
   async createTopic(request: CreateTopicRequest, by: string): Promise<TopicInfo> {
-    const { topic, topicField, partitions, replicationFactor, change } = request
+    const { topic, topicField, partitions, replicationFactor, change, topicPurpose } = request
     if (partitions > this.#topicPartitionsMax)
       throw new BrokerError(
         'PARTITION_LIMIT',
@@ -59,10 +59,11 @@ export class Administration {
     const at = this.#clock.now()
     const retriable = hasFeature(this.#metadata.state.settings.featureLevel, 'detailedAudit')
     const replicas = replicationFactor === undefined ? {} : { replicationFactor }
+    const purpose = topicPurpose === undefined ? {} : { topicPurpose }
     try {
       await spelt(topicField, () =>
         this.#metadata.propose(
-          { kind: 'create-topic', at, topic, partitions, ...replicas, ...change, by },
+          { kind: 'create-topic', at, topic, partitions, ...replicas, ...change, ...purpose, by },
           { timeoutMs: METADATA_TIMEOUT_MS, retriable },
         ),
       )
@@ -300,7 +301,7 @@ export class Administration {
 
   /** Registers a producer, and creates its topic if it does not exist. */
   async registerProducer(request: RegisterProducerRequest, by: string, host?: string): Promise<ProducerId> {
-    const { topic, isEphemeral, originalId } = request
+    const { topic, isEphemeral, originalId, topicPurpose } = request
     const result = await spelt(request.topicField, () =>
       this.#metadata.propose(
         {
@@ -311,6 +312,7 @@ export class Administration {
           ...(host !== undefined && { host }),
           ...(isEphemeral && { isEphemeral }),
           ...(originalId !== undefined && { originalId }),
+          ...(topicPurpose !== undefined && { topicPurpose }),
         },
         // At worst, a retry leaves an unused producer id.
         { timeoutMs: METADATA_TIMEOUT_MS, retriable: true },

@@ -57,7 +57,7 @@ const PAGE_BYTES_MAX = 1024 * 1024
 export function addScheduleRoutes(app: FastifyInstance, parts: ScheduleRouteParts): void {
   const { metadata } = parts.cluster
 
-  serve(app, API.setSchedule, async ({ topic, scheduleId, recurrence, message }, http) => {
+  serve(app, API.setSchedule, async ({ topic, scheduleId, recurrence, message, topicPurpose }, http) => {
     await awaitClockVote(parts.clock, metadata)
     const dueAt = checkRecurrence(recurrence, laterTime(parts.clock))
     // The local metadata may still show a topic that has since been deleted, or its previous size limit.
@@ -79,7 +79,10 @@ export function addScheduleRoutes(app: FastifyInstance, parts: ScheduleRoutePart
     )
     const tooLarge = sizeRejection({ messages: [message], single: true }, bytesMax)
     if (tooLarge !== undefined) throw tooLarge
-    const log = await parts.scheduleLogs.open(topic, askerOf(http))
+    const log = await parts.scheduleLogs.open(topic, {
+      by: askerOf(http),
+      ...(topicPurpose !== undefined && { topicPurpose }),
+    })
     const info = metadata.state.topic(topic)
     if (info === undefined) throw topicNotFound(topic, 'topic')
     const tick = scheduledMessageOf(message, info, {

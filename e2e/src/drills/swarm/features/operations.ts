@@ -38,6 +38,7 @@ const BULK_FIELDS = [
   'dry_run',
   'after',
 ]
+const PURPOSE = { topic_purpose: 'It is only a label.' }
 const NO_JOBS = 'It changes no job.'
 const KAFKA =
   'It concerns Kafka groups or open transactions, which have no jobs. The scenario `transactions` covers them.'
@@ -49,7 +50,7 @@ const IDLE =
 
 /** How the test uses each operation whose method is not GET, or why it does not. */
 export const USAGES: Readonly<Partial<Record<OperationId, Usage | string>>> = {
-  createTopic: { options: ['topic'] },
+  createTopic: { options: ['topic'], omits: PURPOSE },
   alterTopic: {
     options: ['topic'],
     omits: { if_missing: 'It only drops settings from a change. The tests of the BullMQ backend cover it.' },
@@ -58,14 +59,18 @@ export const USAGES: Readonly<Partial<Record<OperationId, Usage | string>>> = {
   addPartition: {},
   publish: PUBLISH,
   produce: { ...PUBLISH, omits: { ...ENCODINGS, after: 'The test has one publish in flight.' } },
-  registerProducer: { omits: { ephemeral: NO_JOBS, original_id: NO_JOBS } },
+  registerProducer: { omits: { ephemeral: NO_JOBS, original_id: NO_JOBS, ...PURPOSE } },
   deregisterProducer: {},
   deleteSource: {},
   cancelScheduled: {},
   setSchedule: {
     options: ['schedule'],
     sets: ['cron', 'message', 'headers'],
-    omits: { ...ENCODINGS, tombstone: 'A tick is a delayed message, and those are drawn with `tombstone`.' },
+    omits: {
+      ...ENCODINGS,
+      ...PURPOSE,
+      tombstone: 'A tick is a delayed message, and those are drawn with `tombstone`.',
+    },
   },
   runSchedule: {},
   pauseSchedule: {},

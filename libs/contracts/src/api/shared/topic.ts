@@ -7,10 +7,10 @@ import {
   topicSettings,
 } from '@sluice/domain'
 import Type from 'typebox'
-import { type Field, required } from '../../definition/fields.js'
+import { type Field, optional, required } from '../../definition/fields.js'
 import { validated } from '../../definition/request.js'
 import { DateTime, List, Marker, Positive, Success, Text, TopicName } from '../../definition/response.js'
-import { NAME } from '../../definition/value-types.js'
+import { matching, NAME } from '../../definition/value-types.js'
 import { TOPIC_SPELLINGS } from '../../request-fields.js'
 import { RETENTION_KEPT_LONGER, Warnings } from './warnings.js'
 
@@ -31,6 +31,16 @@ export function topicNameField(spellings: readonly string[] = TOPIC_SPELLINGS): 
     },
   }
 }
+
+/** The part of every request that can create a topic with a purpose. */
+export interface PurposeRequest {
+  readonly topicPurpose: string | undefined
+}
+
+export const TOPIC_PURPOSE = optional(
+  matching(/^[a-z0-9-]{1,32}$/, '1 to 32 lowercase letters, digits or hyphens'),
+  'A label, such as `bullmq`, that a topic keeps as its `purpose` if this request creates it at feature level 11 or later.',
+)
 
 export const topicParams = { topic: required(NAME, 'Name of the topic.') }
 

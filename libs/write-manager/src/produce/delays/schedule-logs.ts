@@ -3,6 +3,12 @@ import { BrokerError, withOutcome } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 
+interface Creator {
+  /** The author, for the audit trail. */
+  readonly by: string
+  readonly topicPurpose?: string
+}
+
 /** Finds a topic's schedule log, and creates it on first use. */
 export class ScheduleLogs {
   readonly #metadata: Pick<MetadataFollower, 'state' | 'propose'>
@@ -18,10 +24,10 @@ export class ScheduleLogs {
   }
 
   /**
-   * @param creator who creates the topic if it does not exist, for the audit trail. Without one, the topic must exist.
+   * @param creator who creates the topic if it does not exist, and for what purpose. Without one, the topic must exist.
    * @throws BrokerError TOPIC_NOT_FOUND, NOT_ENOUGH_BROKERS; its outcome is `no`, because no message was stored
    */
-  async open(topic: string, creator?: string): Promise<PartitionInfo> {
+  async open(topic: string, creator?: Creator): Promise<PartitionInfo> {
     const known = this.#metadata.state.scheduleLog(topic)
     if (known !== undefined) return known
     const key = JSON.stringify([topic, creator])
@@ -31,18 +37,16 @@ export class ScheduleLogs {
     return creating
   }
 
-  async #create(topic: string, creator: string | undefined): Promise<PartitionInfo> {
+  async #create(topic: string, creator: Creator | undefined): Promise<PartitionInfo> {
     const command = {
       kind: 'create-schedule-log',
       at: this.#clock.now(),
       topic,
       createsTopic: creator !== undefined,
+      ...creator,
     } as const
     try {
-      await this.#metadata.propose(creator === undefined ? command : { ...command, by: creator }, {
-        timeoutMs: this.#timeoutMs,
-        retriable: true,
-      })
+      await this.#metadata.propose(command, { timeoutMs: this.#timeoutMs, retriable: true })
     } catch (error) {
       throw withOutcome(error, 'no')
     }

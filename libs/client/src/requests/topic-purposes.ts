@@ -1,0 +1,36 @@
+import { SluiceError } from '../sluice-error.js'
+
+const PURPOSE = /^[a-z0-9-]{1,32}$/
+
+/** The purposes that a client names in the requests that can create a topic. */
+export class TopicPurposes {
+  /** The declarations for each topic. The latest one applies. */
+  readonly #declared = new Map<string, readonly { readonly purpose: string }[]>()
+
+  /** Returns a function that withdraws the declaration. @throws TypeError */
+  declare(topic: string, purpose: string): () => void {
+    if (typeof purpose !== 'string' || !PURPOSE.test(purpose))
+      throw new TypeError("A topic's purpose must have 1 to 32 lowercase letters, digits or hyphens.")
+    const declaration = { purpose }
+    this.#declared.set(topic, [...(this.#declared.get(topic) ?? []), declaration])
+    return () => {
+      const others = this.#declared.get(topic)?.filter((one) => one !== declaration) ?? []
+      if (others.length === 0) this.#declared.delete(topic)
+      else this.#declared.set(topic, others)
+    }
+  }
+
+  /** Sends a request with the purpose that all of its topics have. A cluster of version 0.9.0 rejects the field, and gets it without. */
+  naming<Response>(
+    topics: readonly string[],
+    fields: object,
+    send: (fields: object) => Promise<Response>,
+  ): Promise<Response> {
+    const [purpose, ...others] = new Set(topics.map((topic) => this.#declared.get(topic)?.at(-1)?.purpose))
+    if (purpose === undefined || others.length > 0) return send(fields)
+    return send({ ...fields, topic_purpose: purpose }).catch((error: unknown) => {
+      if (!(error instanceof SluiceError) || error.response['field'] !== 'topic_purpose') throw error
+      return send(fields)
+    })
+  }
+}

@@ -128,6 +128,17 @@ export default {
         'no-restricted-properties': ['error', mathRandom],
       },
     },
+    {
+      // The preload loads the backend before BullMQ, and in processes that have no BullMQ.
+      files: ['libs/bullmq/src/**/*.ts'],
+      rules: {
+        'no-restricted-imports': [
+          'error',
+          { patterns: [{ group: ['bullmq', 'bullmq/**'], allowTypeImports: true }] },
+        ],
+        'typescript/no-import-type-side-effects': 'error',
+      },
+    },
     { files: ['libs/foundation/src/random.ts'], rules: { 'no-restricted-properties': 'off' } },
     {
       files: ['libs/raft/src/core/**/*.ts', 'libs/{partition,metadata,kafka-groups}/src/**/*.ts'],

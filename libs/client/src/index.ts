@@ -43,6 +43,7 @@ export type {
   JobOptions,
   JobQuery,
   KeyJobsOptions,
+  PrioritySelector,
 } from './jobs/job-options.js'
 export type {
   BulkCancelOptions,

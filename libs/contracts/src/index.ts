@@ -21,12 +21,13 @@ export type { RetryJobsRequest } from './api/retry-jobs.js'
 export { type BulkCursor, formatBulkCursor, type JobRange } from './api/shared/bulk-cursor.js'
 export type { BulkJobsRequest } from './api/shared/bulk-jobs.js'
 export {
+  type DeliveryCursor,
   type FinishCursor,
   formatJobCursor,
   formatListCursor,
   type JobCursor,
 } from './api/shared/job-cursor.js'
-export { isFinishOrder, type JobListRequest, type ListedJobView } from './api/list-jobs.js'
+export { isDeliveryOrder, isFinishOrder, type JobListRequest, type ListedJobView } from './api/list-jobs.js'
 export type { AgeSelection } from './api/shared/job-age.js'
 export type { JobGroup, JobIdRequest, JobView } from './api/shared/job.js'
 export type { WatchJobsRequest } from './api/watch-jobs.js'
@@ -216,7 +217,9 @@ export type {
   RetryJobRequest,
   RetryTally,
   RankedJobs,
+  RankedWaitingJobs,
   RankJobsRequest,
+  RankWaitingJobsRequest,
   ScanJobsRequest,
   LeftJobs,
   LeftJobsRequest,

@@ -8,6 +8,13 @@ export {
   searchesContent,
   SearchMatcher,
 } from './job-search.js'
+export {
+  ALL_PRIORITIES,
+  compareUrgency,
+  type DeliveryRank,
+  followsPriorities,
+  type PriorityRange,
+} from './delivery-order.js'
 export { compareRanks, type FinishRank, rankBefore, rankBeforeTime, rankTimeOf } from './finish-order.js'
 export { TextMatcher } from './text-matcher.js'
 export { filtersCover, filtersOverlap, type OptionalFilter } from './filter-relations.js'

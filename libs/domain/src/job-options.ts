@@ -1,3 +1,4 @@
+import { ALL_PRIORITIES } from './delivery-order.js'
 import { asBuffer } from '@sluice/foundation'
 import { ORIGIN_HEADER } from './dead-letter-origin.js'
 import type { Feature } from './features.js'
@@ -29,7 +30,7 @@ interface Definition extends Required<
 /** Headers and the schedule log store the keys, and idempotency keys depend on their order, so only append rows. */
 const TABLE = {
   priority: {
-    type: { kind: 'count', min: -(2 ** 31), max: 2 ** 31 - 1 },
+    type: { kind: 'count', ...ALL_PRIORITIES },
     feature: 'jobOptions',
     field: 'priority',
     request:

@@ -83,6 +83,7 @@ export {
   type OutcomeWindow,
   storedSizeOf,
 } from './outcomes/outcome-window.js'
+export { DeliverySearch } from './consumer/delivery-search.js'
 export { isAllLeased, leasesIn, offsetsOfLease, SPANNING_LISTS_MAX } from './consumer/lease-search.js'
 export { PairTree } from './consumer/pair-tree.js'
 export {
@@ -110,7 +111,7 @@ export {
   NO_HISTORY,
   NO_REQUEST,
 } from './consumer/lease.js'
-export { fairKeyOf, followsPriorities, leaseKeyOf, placementOf } from './consumer/fair-keys.js'
+export { fairKeyOf, leaseKeyOf, placementOf } from './consumer/fair-keys.js'
 export { KeyRotation, ROTATING_KEYS_MAX, type Turn } from './consumer/key-rotation.js'
 export { largestBacklogs } from './consumer/key-backlogs.js'
 export { NewestOfKeys } from './newest-of-keys.js'

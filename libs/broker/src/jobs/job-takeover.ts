@@ -1,11 +1,10 @@
 import type { TakeoverProgress, TakeoverRequest } from '@sluice/contracts'
-import { BrokerError, type FilterMatcher, requireFeature } from '@sluice/domain'
+import { BrokerError, type FilterMatcher, followsPriorities, requireFeature } from '@sluice/domain'
 import { Task } from '@sluice/foundation'
 import {
   CONSUMER_LEASE_BYTES_MAX,
   type ConsumerLeases,
   type CursorOperation,
-  followsPriorities,
   leaseKeyOf,
   unfinishedJobs,
 } from '@sluice/partition'

@@ -14,7 +14,9 @@ import type {
   LeftJobs,
   LeftJobsRequest,
   RankedJobs,
+  RankedWaitingJobs,
   RankJobsRequest,
+  RankWaitingJobsRequest,
   RetriedJob,
   RetryJobRequest,
   ScanJobsRequest,
@@ -38,6 +40,7 @@ import type { PartitionReader } from '../delivery/reading/partition-reader.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { checkRemovable, pagesAround } from '../replica/removable-outcomes.js'
 import { discardCompleted } from './completed-discard.js'
+import { type DeliveryParts, rankWaitingJobs } from './delivery-ranks.js'
 import { cancellationOf, cancelRange } from './job-cancellation.js'
 import { countFilteredJobs, countJobs } from './job-counts.js'
 import { JobMessages, type KeyedMessage } from '../delivery/reading/job-messages.js'
@@ -156,6 +159,10 @@ export class PartitionJobs {
 
   rank(request: RankJobsRequest): Promise<RankedJobs> {
     return rankJobs(this.#leader, request, this.#query('job ranking'))
+  }
+
+  rankWaiting(request: RankWaitingJobsRequest, delivery: DeliveryParts): Promise<RankedWaitingJobs> {
+    return rankWaitingJobs(this.#leader, delivery, request, this.#query('job ranking'))
   }
 
   countLeft(request: LeftJobsRequest): Promise<LeftJobs> {

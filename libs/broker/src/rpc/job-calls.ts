@@ -1,7 +1,9 @@
 import type { FindLettersRequest, FoundLetter } from '@sluice/contracts'
 import type { RpcCaller } from '@sluice/rpc'
+import { mayFileAhead, PriorityFiling } from '../delivery/filing/priority-filing.js'
 import { confirmAll } from '../delivery/groups/consumer-state.js'
 import { endBackoffs } from '../jobs/backoff-promotion.js'
+import type { DeliveryParts } from '../jobs/delivery-ranks.js'
 import { JobTakeover } from '../jobs/job-takeover.js'
 import { findOriginals } from '../jobs/original-jobs.js'
 import { PartitionJobs } from '../jobs/partition-jobs.js'
@@ -49,6 +51,8 @@ export const JOB_HANDLERS = handlers({
   SCAN_JOBS: (parts, call, caller) => withJobs(parts, call, (jobs) => jobs.list(call.request), caller),
   SEARCH_JOBS: (parts, call, caller) => withJobs(parts, call, (jobs) => jobs.list(call.request), caller),
   RANK_JOBS: (parts, call, caller) => withJobs(parts, call, (jobs) => jobs.rank(call.request), caller),
+  RANK_WAITING_JOBS: (parts, call, caller) =>
+    withJobs(parts, call, (jobs) => jobs.rankWaiting(call.request, deliveryOf(parts, call)), caller),
   COUNT_JOBS: (parts, call, caller) => withJobs(parts, call, (jobs) => jobs.count(call.request), caller),
   COUNT_LEFT_JOBS: (parts, call, caller) =>
     withJobs(parts, call, (jobs) => jobs.countLeft(call.request), caller),
@@ -75,6 +79,19 @@ export const JOB_HANDLERS = handlers({
   FIND_LETTERS: (parts, { raftGroupId, request }) => lettersOf(parts, raftGroupId, request),
   RETRY_TALLY: (parts, { raftGroupId, request }) => readTally(leaderOf(parts, raftGroupId), request),
 })
+
+function deliveryOf(
+  parts: CallParts,
+  {
+    raftGroupId,
+    request: { consumerId },
+  }: { readonly raftGroupId: number; readonly request: { readonly consumerId: number } },
+): DeliveryParts {
+  const filing = mayFileAhead(parts.metadata.state, consumerId)
+    ? new PriorityFiling(leaderOf(parts, raftGroupId), parts.fetches, consumerId)
+    : undefined
+  return { terms: termsOf(parts, raftGroupId, consumerId), filing }
+}
 
 function lettersOf(
   parts: CallParts,

@@ -8,6 +8,7 @@ import type { JobQuery } from './job-options.js'
 import type { JobRequests } from './job-requests.js'
 import { type JobStatus, statusOf } from './job-status.js'
 import { mergeJobs } from './merged-jobs.js'
+import { checkPrioritySelector, formatPrioritySelector } from './priority-selector.js'
 
 /** What the lists of a queue's topics share. */
 interface SharedProgress {
@@ -20,7 +21,7 @@ const PAGE_JOBS = 100
 const SKIPPED_MAX = 10_000
 /** The most ids of delayed jobs that one iteration remembers, to list each job once. They take about 100 MB. */
 const SEEN_MAX = 1_000_000
-const CRITERIA = ['filter', 'dedupKey', 'text', 'search', 'olderThanMs'] as const
+const CRITERIA = ['filter', 'dedupKey', 'text', 'search', 'olderThanMs', 'priority'] as const
 
 export const checkAge = integer(0, 10 ** 15 - 1)
 const checkState = oneOf('delayed', 'waiting', 'active', 'retrying', 'completed', 'failed', 'cancelled')
@@ -33,6 +34,7 @@ const SELECTION_CHECKS = {
     for (const state of states) checkState(state, name)
   },
   olderThanMs: checkAge,
+  priority: checkPrioritySelector,
   filter: messageFilter,
   dedupKey: ofType('string'),
   text: ofType('string'),
@@ -46,7 +48,15 @@ const checkOptions = checker(
     ...SELECTION_CHECKS,
     group: ofType('string'),
     key: ofType('string'),
-    order: oneOf('partition', 'oldest', 'newest', 'finished', 'earliest-finished'),
+    order: oneOf(
+      'partition',
+      'oldest',
+      'newest',
+      'finished',
+      'earliest-finished',
+      'delivery',
+      'reverse-delivery',
+    ),
     data: oneOf(true, false),
     skip: integer(0, SKIPPED_MAX),
     signal: abortSignal,
@@ -70,6 +80,8 @@ export function checkListOptions(options: JobQuery): void {
   // These options reject `null`. Elsewhere it counts as absent, which would select every job here.
   for (const [name, check] of Object.entries(SELECTION_CHECKS))
     if ((options as Record<string, unknown>)[name] === null) check(null, name)
+  if (options.priority !== undefined && !isDeliveryOrder(options.order))
+    throw new TypeError('The option "priority" of jobs() needs the order "delivery" or "reverse-delivery".')
   // A criterion without a value is an error. `key` is exempt in a list with a `state`, which has accepted that since 0.6.0.
   const criteria = options.state === undefined ? ([...CRITERIA, 'key'] as const) : CRITERIA
   for (const name of criteria) {
@@ -77,6 +89,10 @@ export function checkListOptions(options: JobQuery): void {
     if (name in options && (value === undefined || value === null))
       throw new TypeError(`The option "${name}" of jobs() has no value. Omit it to match every job.`)
   }
+}
+
+function isDeliveryOrder(order: JobQuery['order']): boolean {
+  return order === 'delivery' || order === 'reverse-delivery'
 }
 
 export async function* listJobs(
@@ -121,6 +137,7 @@ async function* listTopic(
     text,
     search,
     olderThanMs,
+    priority,
     order,
     data,
     skip,
@@ -139,6 +156,7 @@ async function* listTopic(
     text,
     search,
     older_than_ms: olderThanMs?.toString(),
+    priority: priority === undefined ? undefined : formatPrioritySelector(priority),
     order,
     skip: skip === 0 ? undefined : skip?.toString(),
   }
@@ -186,7 +204,7 @@ function explainOldCluster(cause: unknown, order: JobQuery['order']): never {
 
 /** Returns the first version that accepts what an older cluster has rejected with this message. */
 function versionFor(message: string, order: JobQuery['order']): string {
-  if (order === 'earliest-finished') return '0.10.0'
+  if (order === 'earliest-finished' || isDeliveryOrder(order)) return '0.10.0'
   if (/^unknown field "(states|older_than_ms|skip|data)"/.test(message)) return '0.9.0'
   return message.startsWith('unknown field "search"') ? '0.8.0' : '0.7.0'
 }

@@ -18,6 +18,9 @@ export interface DiscardOptions {
   readonly states?: readonly ('completed' | 'failed')[] | undefined
 }
 
+/** One priority, or a range that includes both of its ends. A missing end is open. */
+export type PrioritySelector = number | { readonly min?: number; readonly max?: number }
+
 /** The options of `jobs()` for one state, or for all. */
 export interface JobListOptions extends JobOptions {
   /** The state to list. `active` includes `cancelling`. Default: all states, with the delayed jobs first. */
@@ -45,11 +48,22 @@ export interface JobListOptions extends JobOptions {
    * finished job, and otherwise from `publishedAt`. A job without that time, such as a delayed one, is not selected. It needs feature level 10.
    */
   readonly olderThanMs?: number
+  /** Selects the jobs with this priority, or in this range. It needs the order `delivery` or `reverse-delivery`. */
+  readonly priority?: PrioritySelector
   /**
    * `oldest` and `newest` order by publish time. `finished` lists finished jobs, the latest first, and then those without a
-   * finish time. `earliest-finished` is its reverse. Delayed jobs are ordered by due time. Default: by topic, partition and offset.
+   * finish time. `earliest-finished` is its reverse. `delivery` lists the waiting jobs in the order in which they would run, with the
+   * retrying ones if `state` names them, and `reverse-delivery` is its reverse. Delayed jobs are ordered by due time. Default: by topic, partition and offset.
    */
-  readonly order?: 'partition' | 'oldest' | 'newest' | 'finished' | 'earliest-finished' | undefined
+  readonly order?:
+    | 'partition'
+    | 'oldest'
+    | 'newest'
+    | 'finished'
+    | 'earliest-finished'
+    | 'delivery'
+    | 'reverse-delivery'
+    | undefined
   /** Gives each job its `data`, or else a `dataError`. Default: false. */
   readonly data?: boolean | undefined
   /** The number of jobs to omit at the start of the list, at most 10,000. They do not count towards `limit`. Default: 0. */

@@ -3,8 +3,15 @@ import type { JobListOptions } from './job-options.js'
 import type { JobStatus } from './job-status.js'
 
 type JobList = AsyncGenerator<JobStatus, void, undefined>
-/** Jobs are listed by section, and by time within a section. */
-type Rank = readonly [section: number, time: number]
+type Order = JobListOptions['order']
+/** Jobs are listed by the first number in which their ranks differ. In most orders, those are a section and a time. */
+type Rank = readonly number[]
+
+/** The order of which each of these is the reverse. */
+const REVERSED: Partial<Record<NonNullable<Order>, Order>> = {
+  'earliest-finished': 'finished',
+  'reverse-delivery': 'delivery',
+}
 
 /** Merges the lists of several topics in the order that the cluster gives to each. Of equal jobs, the earlier list's goes first, except in a reversed order. */
 export async function* mergeJobs(
@@ -16,14 +23,16 @@ export async function* mergeJobs(
     signal,
   }: Pick<JobListOptions, 'order' | 'olderThanMs' | 'limit' | 'signal'>,
 ): JobList {
+  const forward = order && REVERSED[order]
+  const sign = forward === undefined ? 1 : -1
   const headOf = async (list: JobList): Promise<{ list: JobList; job: JobStatus; rank: Rank }[]> => {
     const { done, value: job } = await list.next()
-    return done === true ? [] : [{ list, job, rank: rankOf(job, order) }]
+    return done === true ? [] : [{ list, job, rank: rankOf(job, forward ?? order).map((one) => sign * one) }]
   }
   // In a selection by age, the first topic is read before the others, because its response fixes the cutoff for all.
   const leading = olderThanMs === undefined ? [] : [await headOf(lists[0]!)]
   const heads = [...leading, ...(await allEnded(lists.slice(leading.length).map(headOf)))].flat()
-  if (order === 'earliest-finished') heads.reverse()
+  if (forward !== undefined) heads.reverse()
   for (let left = limit; heads.length > 0;) {
     signal?.throwIfAborted()
     const first = heads.reduce((best, head) => (precedes(head.rank, best.rank) ? head : best))
@@ -33,16 +42,14 @@ export async function* mergeJobs(
   }
 }
 
-function precedes([section, time]: Rank, [otherSection, otherTime]: Rank): boolean {
-  return section === otherSection ? time < otherTime : section < otherSection
+function precedes(rank: Rank, other: Rank): boolean {
+  const place = rank.findIndex((one, i) => one !== other[i])
+  return place >= 0 && rank[place]! < other[place]!
 }
 
-function rankOf(job: JobStatus, order: JobListOptions['order']): Rank {
-  if (order === 'earliest-finished') {
-    const [section, time] = rankOf(job, 'finished')
-    return [-section, -time]
-  }
-  const { state, deliverAt = 0, publishedAt, startedAt, finishedAt } = job
+function rankOf(job: JobStatus, order: Order): Rank {
+  const { state, deliverAt = 0, retryAt = 0, priority = 0, publishedAt, startedAt, finishedAt } = job
+  if (order === 'delivery') return [retryAt, -priority, publishedAt ?? 0]
   if (state === 'delayed') return [0, deliverAt]
   // The start time stands in for the finish time of a failed job that has none, because it blocks its key.
   const endedAt = finishedAt ?? (state === 'failed' ? startedAt : undefined)

@@ -1,4 +1,4 @@
-import type { JobSearch } from '@sluice/domain'
+import type { JobSearch, PriorityRange } from '@sluice/domain'
 import Type from 'typebox'
 import { optional, withDefault } from '../definition/fields.js'
 import { defineOperation, type ResponseBody } from '../definition/operation.js'
@@ -17,13 +17,28 @@ import {
   jobOperation,
 } from './shared/job.js'
 import { ageFields, type AgeSelection, CutoffAt, selectableStates, toAgeSelection } from './shared/job-age.js'
-import { checkCursor, type FinishCursor, LIST_CURSOR, type JobCursor } from './shared/job-cursor.js'
+import {
+  checkCursor,
+  type DeliveryCursor,
+  type FinishCursor,
+  LIST_CURSOR,
+  type JobCursor,
+} from './shared/job-cursor.js'
 import { FILTER_TEXT } from './shared/message-filter.js'
+import { PRIORITY_RANGE } from './shared/priority-range.js'
 import { NextPage } from './shared/scheduled.js'
 import { topicParams } from './shared/topic.js'
 
 const STATES = ['delayed', 'waiting', 'active', 'retrying', 'completed', 'failed', 'cancelled'] as const
-const ORDERS = ['partition', 'oldest', 'newest', 'finished', 'earliest-finished'] as const
+const ORDERS = [
+  'partition',
+  'oldest',
+  'newest',
+  'finished',
+  'earliest-finished',
+  'delivery',
+  'reverse-delivery',
+] as const
 const SKIPPED_MAX = 10_000
 
 type State = (typeof STATES)[number]
@@ -52,6 +67,7 @@ export type ListedJobView = ResponseBody<typeof ListedJob>
 export interface JobListRequest extends JobGroup, JobSearch, AgeSelection {
   readonly states: readonly State[]
   readonly order: (typeof ORDERS)[number]
+  readonly priority?: PriorityRange | undefined
   readonly after: JobCursor | undefined
   readonly skipCount: number
   readonly countMax: number
@@ -93,11 +109,15 @@ export const listJobs = defineOperation({
           JOB_TEXT,
           'Like `text`, but also returns the jobs whose `name`, `dedup_key`, `error` or `last_error` contains this string. It covers the first 200 characters of an error, and needs feature level 9.',
         ),
+        priority: optional(
+          PRIORITY_RANGE,
+          'Returns only the jobs with this priority, or in a range such as `-10..-1`. It needs the order `delivery` or `reverse-delivery`, and a group with `order: any`.',
+        ),
         ...ageFields,
         order: withDefault(
           choice(ORDERS),
           'partition',
-          '`partition` orders by partition and offset. `oldest` and `newest` merge the partitions by `published_at`. `finished` lists only finished jobs, the latest `finished_at` first, and then those without a finish time as for `newest`. `earliest-finished` is its reverse, and needs feature level 11. Delayed jobs are always ordered by due time, and `state=delayed` rejects `newest`. Except in these two orders by finish time, the jobs that were cancelled while delayed come last.',
+          '`partition` orders by partition and offset. `oldest` and `newest` merge the partitions by `published_at`. `finished` lists only finished jobs, the latest `finished_at` first, and then those without a finish time as for `newest`. `earliest-finished` is its reverse. `delivery` lists the waiting jobs in the order in which they would run, with the retrying ones if `states` names them, and `reverse-delivery` is its reverse. These three need feature level 11. Delayed jobs are always ordered by due time, and `state=delayed` rejects `newest`. Except in the orders by finish time, the jobs that were cancelled while delayed come last.',
         ),
         after: optional(LIST_CURSOR, 'The value of `next` in the previous page.'),
         skip: withDefault(
@@ -115,7 +135,9 @@ export const listJobs = defineOperation({
       input: ({ query }) => query ?? {},
     },
     (values): JobListRequest => {
-      const { topic, group, key, filter, dedup_key: dedupKey, text, search, order, after } = values
+      const { topic, group, key, filter, dedup_key: dedupKey, text, search, priority, order, after } = values
+      if (priority !== undefined && !isDeliveryOrder(order))
+        throw invalidField('priority', 'needs the order "delivery" or "reverse-delivery"')
       const age = toAgeSelection(values, after)
       const states = selectableStates(statesOf(values), age)
       checkCursor(after?.position, ...cursorKindsOf({ states, order }))
@@ -130,6 +152,7 @@ export const listJobs = defineOperation({
         search,
         ...age,
         order,
+        priority,
         after: after?.position,
         skipCount: after?.skipCount ?? values.skip,
         countMax: values.limit,
@@ -149,6 +172,10 @@ export function isFinishOrder(order: JobListRequest['order']): order is FinishCu
   return order === 'finished' || order === 'earliest-finished'
 }
 
+export function isDeliveryOrder(order: JobListRequest['order']): order is DeliveryCursor['kind'] {
+  return order === 'delivery' || order === 'reverse-delivery'
+}
+
 /** @throws BrokerError INVALID_REQUEST */
 function statesOf({
   state,
@@ -162,7 +189,10 @@ function statesOf({
   if (state !== undefined && states !== undefined)
     throw invalidField('states', 'cannot be combined with state')
   const named = state === undefined ? states : [state]
-  if (named === undefined) return STATES
+  if (named === undefined) return isDeliveryOrder(order) ? ['waiting'] : STATES
+  const other = named.find((one) => one !== 'waiting' && one !== 'retrying')
+  if (isDeliveryOrder(order) && other !== undefined)
+    throw invalidField('order', `cannot be "${order}" for ${other} jobs`)
   if (order === 'newest' && named.every((one) => one === 'delayed'))
     throw invalidField('order', 'cannot be "newest" for delayed jobs, which are listed by due time')
   const unfinished = named.find((one) => !['completed', 'failed', 'cancelled'].includes(one))

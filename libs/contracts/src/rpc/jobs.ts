@@ -170,6 +170,24 @@ export type RankJobsRequest = json.Of<typeof rankJobsRequest>
 const rankedJobs = json.object({ ranks: json.array(finishRank), next: json.optional(finishRank) })
 export type RankedJobs = json.Of<typeof rankedJobs>
 
+const deliveryRank = json.object({ dueAt: json.natural, priority: json.number, offset: json.number })
+const priorityRange = json.object({ min: json.number, max: json.number })
+
+const rankWaitingJobsRequest = json.object({
+  consumerId: json.natural,
+  states: json.array(json.oneOf('waiting', 'retrying')),
+  priority: json.optional(priorityRange),
+  /** The cluster time of the list's first request. A backoff that ends later keeps its rank, so that no job changes its place. */
+  startedAt: json.natural,
+  after: json.optional(deliveryRank),
+  isReversed: json.boolean,
+  limit: json.positive,
+})
+export type RankWaitingJobsRequest = json.Of<typeof rankWaitingJobsRequest>
+
+const rankedWaitingJobs = json.object({ ranks: json.array(deliveryRank), hasMore: json.boolean })
+export type RankedWaitingJobs = json.Of<typeof rankedWaitingJobs>
+
 const jobCount = json.object({ count: json.natural, accuracy: json.oneOf('exact', 'at_least', 'estimate') })
 export type JobCount = json.Of<typeof jobCount>
 
@@ -386,6 +404,13 @@ export const JOB_RPCS = {
   SEARCH_JOBS: partitionRpc({ method: 470, retry: 'query', request: scanJobsRequest, response: jobPage }),
   /** Returns the finish times and offsets of the jobs that finished last, or first. */
   RANK_JOBS: partitionRpc({ method: 471, retry: 'query', request: rankJobsRequest, response: rankedJobs }),
+  /** Returns the ranks of the jobs that run next, or last. It needs the feature `listOrders`. */
+  RANK_WAITING_JOBS: partitionRpc({
+    method: 472,
+    retry: 'query',
+    request: rankWaitingJobsRequest,
+    response: rankedWaitingJobs,
+  }),
   COUNT_JOBS: partitionRpc({ method: 351, retry: 'query', request: countJobsRequest, response: jobCounts }),
   /** Cancels the next unfinished jobs of a message key. It needs the feature `bulkCancel`. */
   CANCEL_KEY_JOBS: partitionRpc({

@@ -2,7 +2,7 @@
  * A lease's `key` is a 32-bit hash if the messages of that key are delivered one at a time. A fair key is a larger number,
  * and its messages do not wait for each other. Log entries and stored leases therefore need no record of a consumer's order.
  */
-import type { LeaseTerms } from '@sluice/domain'
+import { followsPriorities, type LeaseTerms } from '@sluice/domain'
 
 const FAIR_KEY_MIN = 2 ** 32
 /** The fair key that all messages without a key share. */
@@ -34,11 +34,4 @@ export function placementOf(
   if (followsPriorities(terms)) return priority === undefined ? {} : { priority }
   const key = leaseKeyOf(terms, keyHash)
   return key === undefined ? {} : { key }
-}
-
-export function followsPriorities({
-  order = 'any',
-  windowMs,
-}: Pick<LeaseTerms, 'order' | 'windowMs'>): boolean {
-  return order === 'any' && windowMs === undefined
 }

@@ -99,14 +99,16 @@ export class PairTree<Value> {
   /**
    * Yields the values whose summaries are wanted, in order, and skips each node whose summary is not. It first summarises
    * the nodes that have changed since the last search.
+   * @param compare replaces the order of each node's items
    */
   search<Summary>(
     summaries: Summaries<Value, Summary>,
     isWanted: (summary: Summary) => boolean,
+    compare?: (a: Summary, b: Summary) => number,
   ): Generator<Value, undefined> {
     // With a new token, later changes copy the nodes, so a cached summary never becomes stale.
     this.#owner = {}
-    return search(this.#root, this.#height, summaries, isWanted)
+    return search(this.#root, this.#height, summaries, isWanted, compare)
   }
 
   set(major: number, minor: number, value: Value): void {
@@ -261,10 +263,17 @@ function* search<Value, Summary>(
   height: number,
   summaries: Summaries<Value, Summary>,
   isWanted: (summary: Summary) => boolean,
+  compare: ((a: Summary, b: Summary) => number) | undefined,
 ): Generator<Value, undefined> {
-  for (const item of node.items) {
-    if (!isWanted(summaryOf(item, height, summaries))) continue
-    if (height > 0) yield* search(item as TreeNode, height - 1, summaries, isWanted)
+  const sorted =
+    compare &&
+    node.items
+      .map((item) => ({ item, summary: summaryOf(item, height, summaries) }))
+      .sort((a, b) => compare(a.summary, b.summary))
+  for (let i = 0; i < node.items.length; i++) {
+    const item = sorted === undefined ? node.items[i] : sorted[i]!.item
+    if (!isWanted(sorted === undefined ? summaryOf(item, height, summaries) : sorted[i]!.summary)) continue
+    if (height > 0) yield* search(item as TreeNode, height - 1, summaries, isWanted, compare)
     else yield item as Value
   }
 }

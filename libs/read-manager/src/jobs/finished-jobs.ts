@@ -11,7 +11,7 @@ import { systemRandom, type Task } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { CancelledDelays, RankedViews } from './cancelled-delays.js'
 import { type JobViewPage, storedJobView } from './job-view.js'
-import { type ReadPage, SCANS_MAX } from './partition-scan.js'
+import { RANKS_MAX, READ_AT_ONCE, readOffsets, type ReadPage, SCANS_MAX } from './partition-scan.js'
 
 /** One consumer's finished jobs in one partition. */
 export interface RankSource {
@@ -27,10 +27,6 @@ interface Candidate extends Place {
   /** The job's status. It is absent until the job has been read, and `null` if the job is not listed at this place. */
   view?: JobView | null
 }
-
-/** The most ranks that one request fetches from all partitions together. */
-const RANKS_MAX = 50_000
-const READ_AT_ONCE = 1000
 
 type ComparePlaces = (a: Place, b: Place) => number
 
@@ -65,8 +61,7 @@ export async function listByFinishTime(
   let size = isSearch ? READ_AT_ONCE : countMax
   for (let round = 1; round <= SCANS_MAX && passed < candidates.length && jobs.length < countMax; round++) {
     if (task.isDue(size)) await task.yield()
-    // If no job has been passed by the last round, it asks for only the first, so that the cursor advances. A leader reads
-    // in offset order and may stop early, but it always reads one job.
+    // If no job has been passed by the last round, it asks for only the first, so that the cursor advances.
     if (round === SCANS_MAX && passed === 0) size = 1
     const batch = candidates.filter(({ view }) => view === undefined).slice(0, size)
     await readReports(request, batch, read, task)
@@ -144,20 +139,15 @@ async function readReports(
   for (const candidate of batch) partitions.get(candidate.source!)!.push(candidate)
   await Promise.all(
     Array.from(partitions, async ([partition, own]) => {
-      const offsets = [...new Set(own.map((one) => one.rank[1]))].sort((a, b) => a - b)
-      const range = { offsets, from: offsets[0]!, limit: offsets.length, workDivisor: partitions.size }
-      const { jobs, next = Infinity } = await read(partition, range)
-      if (task.isDue(jobs.length)) await task.yield()
-      const reports = new Map(jobs.map((job) => [job.offset, job]))
+      const offsets = own.map((one) => one.rank[1])
+      const reportAt = await readOffsets(read, partition, { offsets, workDivisor: partitions.size }, task)
       for (const candidate of own) {
         const [time, offset] = candidate.rank
-        const report = reports.get(offset)
+        const report = reportAt(offset)
         // A job that has finished again since it was ranked is left out, because it now has another place.
-        if (offset < next)
+        if (report !== undefined)
           candidate.view =
-            report !== undefined && rankTimeOf(report) === time
-              ? storedJobView(request, partition, report)
-              : null
+            report !== null && rankTimeOf(report) === time ? storedJobView(request, partition, report) : null
       }
     }),
   )

@@ -4,12 +4,13 @@ import {
   fieldsOf,
   type FilterJson,
   filterOf,
+  followsPriorities,
   hasDeadLetterName,
   type JobSearch,
   LEASE_ERROR_MAX,
   requireFeature,
 } from '@sluice/domain'
-import type { MetadataState } from '@sluice/metadata'
+import type { ConsumerInfo, MetadataState } from '@sluice/metadata'
 
 const NAMES: ReadonlySet<string> = new Set(Object.values(DEAD_LETTER_HEADERS))
 
@@ -40,6 +41,17 @@ export function checkJobFilter(
         `must have fewer than ${LEASE_ERROR_MAX} characters; use a shorter {"prefix": ...}`,
       )
   }
+}
+
+/** @throws BrokerError GROUP_MISMATCH if a group ignores priorities, so that its leaders have no index of them */
+export function checkFollowsPriorities(consumers: readonly ConsumerInfo[], field: string): void {
+  const other = consumers.find(({ leases }) => !followsPriorities(leases!))
+  if (other !== undefined)
+    throw new BrokerError(
+      'GROUP_MISMATCH',
+      `group ${other.groupName!} ignores priorities, so its jobs cannot be selected by them; that needs "order": "any"`,
+      { field },
+    )
 }
 
 function invalid(header: string, problem: string): BrokerError {

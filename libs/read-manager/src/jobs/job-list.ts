@@ -2,6 +2,8 @@ import { confirmFeature, type PartitionClient } from '@sluice/broker-client'
 import {
   formatJobCursor,
   formatListCursor,
+  type DeliveryCursor,
+  isDeliveryOrder,
   isFinishOrder,
   type JobCursor,
   type JobListRequest,
@@ -18,19 +20,27 @@ import { type DelayedJobsParts, listDelayedJobs } from './delayed-jobs.js'
 import { firstFinishCursor, listByFinishTime, type RankSource } from './finished-jobs.js'
 import { inheritedPage } from './inherited-page.js'
 import { withCutoff } from './job-age.js'
-import { checkJobFilter } from './job-filter.js'
+import { checkFollowsPriorities, checkJobFilter } from './job-filter.js'
 import type { JobOwner } from './job-owners.js'
 import { type JobViewPage, storedJobView } from './job-view.js'
 import { listByPublishTime, MERGE_STARTS } from './merged-jobs.js'
 import { needsSearch, type ReadPage, scanJobs, SCANS_MAX } from './partition-scan.js'
 import { walkPartitions } from './partition-walk.js'
+import { listByDelivery, type WaitingSource } from './waiting-jobs.js'
 
 export interface JobListParts extends DelayedJobsParts {
   readonly clock: Clock
   readonly directory: ConsumerDirectory
   readonly partitions: Pick<
     PartitionClient,
-    'listJobs' | 'scanJobs' | 'searchJobs' | 'rankJobs' | 'jobStatus' | 'countLeftJobs' | 'listScheduled'
+    | 'listJobs'
+    | 'scanJobs'
+    | 'searchJobs'
+    | 'rankJobs'
+    | 'rankWaitingJobs'
+    | 'jobStatus'
+    | 'countLeftJobs'
+    | 'listScheduled'
   >
 }
 
@@ -55,7 +65,7 @@ export async function listJobs(
   parts: JobListParts,
   asked: JobListRequest,
 ): Promise<JobViewPage & { readonly cutoff_at?: number }> {
-  if (asked.order === 'earliest-finished')
+  if (asked.order === 'earliest-finished' || isDeliveryOrder(asked.order))
     await confirmFeature(parts.metadata, 'listOrders', {
       subject: `The order "${asked.order}"`,
       field: 'order',
@@ -97,9 +107,10 @@ async function sectionsOf(parts: JobListParts, request: JobListRequest): Promise
   const { states, order } = request
   const owners = await parts.jobDirectory.owners(request)
   checkJobFilter(parts.metadata.state, request, { includesFailed: states.includes('failed') })
+  if (isDeliveryOrder(order)) return [await deliverySection(parts, { ...request, order }, owners)]
   const delayed: Section = { list: (rest) => listDelayedJobs(parts, rest, owners) }
   if (states.every((state) => state === 'delayed')) return [delayed]
-  const stored = await storedSections(parts, request, owners)
+  const stored = await storedSections(parts, { ...request, order }, owners)
   if (isFinishOrder(order)) return stored
   const cancelled: Section = {
     start: { kind: 'cancelled', from: FIRST_CANCELLED },
@@ -114,7 +125,18 @@ async function sectionsOf(parts: JobListParts, request: JobListRequest): Promise
 
 async function storedSections(
   parts: JobListParts,
-  { topic, states: wanted, key, filter, dedupKey, text, search, cutoffAt, order, after }: JobListRequest,
+  {
+    topic,
+    states: wanted,
+    key,
+    filter,
+    dedupKey,
+    text,
+    search,
+    cutoffAt,
+    order,
+    after,
+  }: JobListRequest & { readonly order: Exclude<JobListRequest['order'], DeliveryCursor['kind']> },
   owners: readonly JobOwner[],
 ): Promise<readonly Section[]> {
   const partitions = await parts.directory.freshPartitions(topic)
@@ -135,12 +157,7 @@ async function storedSections(
         list: (rest) => byPartition(rest, partitions, read, task),
       },
     ]
-  if (partitions.length > MERGED_PARTITIONS_MAX)
-    throw new BrokerError(
-      'INVALID_REQUEST',
-      `a topic with more than ${MERGED_PARTITIONS_MAX} partitions needs "order": "partition"`,
-      { field: 'order' },
-    )
+  checkMergeable(partitions.length)
   if (!isFinishOrder(order)) return [mergedSection(order, partitions, read, task)]
   const consumerIds = new Set(
     owners.flatMap((one) => [one.consumer, ...one.predecessors]).map(({ id }) => id),
@@ -165,6 +182,43 @@ async function storedSections(
   return order === 'finished'
     ? [ranked, mergedSection('newest', partitions, readUnranked, task)]
     : [mergedSection('oldest', partitions, readUnranked, task, { prefersLast: true }), ranked]
+}
+
+/** Only the running groups have a part in it, because the jobs that a replaced group has left behind never run. */
+async function deliverySection(
+  parts: JobListParts,
+  request: JobListRequest & { readonly order: DeliveryCursor['kind'] },
+  owners: readonly JobOwner[],
+): Promise<Section> {
+  const { topic, key, filter, dedupKey, text, search, cutoffAt, priority, order, after } = request
+  const consumers = owners.flatMap(({ consumer, isReplaced }) => (isReplaced ? [] : consumer))
+  if (priority !== undefined) checkFollowsPriorities(consumers, 'priority')
+  const partitions = await parts.directory.freshPartitions(topic)
+  checkMergeable(partitions.length * consumers.length)
+  const cursor = after?.kind === order ? after : { kind: order, startedAt: Math.ceil(parts.clock.now()) }
+  const states = (['waiting', 'retrying'] as const).filter((state) => request.states.includes(state))
+  const selection = { states, key, filter, dedupKey, text, search, cutoffAt }
+  const query = { states, priority, startedAt: cursor.startedAt, isReversed: order === 'reverse-delivery' }
+  const sources = partitions.flatMap((partition) =>
+    consumers.map(({ id: consumerId, leases }): WaitingSource => ({
+      partition,
+      isFiltered: leases!.filter !== undefined,
+      read: ({ groupId }, range) => scanJobs(parts, groupId, { ...selection, ...range, consumerId }),
+      rank: (page) =>
+        parts.partitions.rankWaitingJobs(partition.groupId, { ...query, ...page, consumerId }, parts),
+    })),
+  )
+  return { list: (rest) => listByDelivery(rest, cursor, sources, new Task('job list', { owner: topic })) }
+}
+
+/** @throws BrokerError INVALID_REQUEST */
+function checkMergeable(partitionCount: number): void {
+  if (partitionCount > MERGED_PARTITIONS_MAX)
+    throw new BrokerError(
+      'INVALID_REQUEST',
+      `a topic with more than ${MERGED_PARTITIONS_MAX} partitions needs "order": "partition"`,
+      { field: 'order' },
+    )
 }
 
 function mergedSection(

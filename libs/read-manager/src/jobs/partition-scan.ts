@@ -1,10 +1,15 @@
 import type { PartitionClient } from '@sluice/broker-client'
-import type { JobPage, ScanJobsRequest } from '@sluice/contracts'
+import type { JobPage, JobReport, ScanJobsRequest } from '@sluice/contracts'
 import { type GroupId, searchesContent } from '@sluice/domain'
+import type { Task } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 
 /** A page of a list takes about this many times a leader's limit on work, however many partitions it reads. */
 export const SCANS_MAX = 4
+/** The most ranks that one request fetches from all partitions together. */
+export const RANKS_MAX = 50_000
+/** How many ranked jobs a search reads in one round. */
+export const READ_AT_ONCE = 1000
 
 /** Reads a part of a list from one partition. */
 export type ReadPage = (
@@ -24,6 +29,24 @@ export function needsSearch(request: ScanJobsRequest): boolean {
     (request.offsets ?? request.cutoffAt) !== undefined ||
     request.isUnranked === true
   )
+}
+
+/**
+ * Reads some jobs of a partition. The leader reads in offset order and may stop early, but it always reads one job.
+ * @returns a lookup of the reports. It gives `null` for a job that is not listed, and `undefined` for one that was not read.
+ */
+export async function readOffsets(
+  read: ReadPage,
+  partition: PartitionInfo,
+  { offsets: given, workDivisor }: { readonly offsets: readonly number[]; readonly workDivisor: number },
+  task: Task,
+): Promise<(offset: number) => JobReport | null | undefined> {
+  const offsets = [...new Set(given)].sort((a, b) => a - b)
+  const range = { offsets, from: offsets[0]!, limit: offsets.length, workDivisor }
+  const { jobs, next = Infinity } = await read(partition, range)
+  if (task.isDue(jobs.length)) await task.yield()
+  const reports = new Map(jobs.map((job) => [job.offset, job]))
+  return (offset) => (offset < next ? (reports.get(offset) ?? null) : undefined)
 }
 
 /** @throws BrokerError UNSUPPORTED_VERSION if the partition's leader cannot apply the request */

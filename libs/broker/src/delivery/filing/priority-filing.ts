@@ -1,6 +1,7 @@
+import { followsPriorities } from '@sluice/domain'
 import { systemClock, Task } from '@sluice/foundation'
 import { erasedOf, isReplaced, type MetadataState } from '@sluice/metadata'
-import { type ConsumerLeases, followsPriorities } from '@sluice/partition'
+import { type ConsumerLeases } from '@sluice/partition'
 import { SMALL_BATCH_BYTES } from '../../replica/batch-outlines.js'
 import type { PartitionLeader, PartitionReplica } from '../../replica/partition-replica.js'
 import { optionsOf, prioritiesIn } from '../reading/batch-options.js'
@@ -51,6 +52,11 @@ export class PriorityFiling {
     this.#filters = parts.filters
     this.#reader = (parts.filters.of(leader, consumerId) ?? parts).reader
     this.#consumerId = consumerId
+  }
+
+  /** True if the priority lists have no room for the consumer's further jobs. */
+  get isFull(): boolean {
+    return isIndexFull(this.#leader.replica, this.#leader.proposedLeases(this.#consumerId))
   }
 
   /** True if a message before the offset `end` needs filing, and there is room for it. */
@@ -176,15 +182,18 @@ export function fileAhead(leader: PartitionLeader, parts: FilingParts, state: Me
     return
   }
   leader.dropOutlines(firstUnfinished(leader.replica))
-  for (const id of state.consumersOf(leader.replica.info.topic)) {
-    const { groupName, leases } = state.consumer(id)!
-    // A group gets its name once it is at its start position.
-    if (
-      groupName !== undefined &&
-      leases !== undefined &&
-      followsPriorities(leases) &&
-      !isReplaced(state, id)
-    )
-      new PriorityFiling(leader, parts, id).file()
-  }
+  for (const id of state.consumersOf(leader.replica.info.topic))
+    if (mayFileAhead(state, id)) new PriorityFiling(leader, parts, id).file()
+}
+
+/** True if a consumer's jobs may be filed without a lease request. */
+export function mayFileAhead(state: MetadataState, consumerId: number): boolean {
+  const { groupName, leases } = state.consumer(consumerId) ?? {}
+  // A group gets its name once it is at its start position.
+  return (
+    groupName !== undefined &&
+    leases !== undefined &&
+    followsPriorities(leases) &&
+    !isReplaced(state, consumerId)
+  )
 }

@@ -1,4 +1,4 @@
-import type { FinishRank, ScheduledKey } from '@sluice/domain'
+import { ALL_PRIORITIES, type DeliveryRank, type FinishRank, type ScheduledKey } from '@sluice/domain'
 import { converted, matching } from '../../definition/value-types.js'
 import { invalidField } from '../../request-fields.js'
 
@@ -10,9 +10,20 @@ export interface FinishCursor {
   readonly partition: number
 }
 
+/** The place that a list in the order of delivery has reached. */
+export interface DeliveryCursor {
+  readonly kind: 'delivery' | 'reverse-delivery'
+  /** The cluster time of the first request. */
+  readonly startedAt: number
+  readonly urgency: Omit<DeliveryRank, 'offset'>
+  /** The last offset that the list has passed with that urgency in each partition, if there is one. */
+  readonly offsets: readonly (number | undefined)[]
+}
+
 /** The position at which a list of jobs, or an operation on the jobs of a key, continues. */
 export type JobCursor =
   | FinishCursor
+  | DeliveryCursor
   | { readonly kind: 'partition'; readonly partition: number; readonly offset: number }
   | { readonly kind: 'delayed'; readonly from: ScheduledKey }
   | { readonly kind: 'cancelled'; readonly from: ScheduledKey }
@@ -30,7 +41,7 @@ const EXPECTED = 'the value of `next` in the previous response'
 const POSITION = '[0-9]{1,9}-[0-9]{1,15}|d[0-9]{1,15}-[0-9]{1,15}'
 const FINISHED = '[fe][0-9]{1,10}-[0-9]{1,16}-[0-9]{1,15}-[0-9]{1,9}'
 const CANCELLED = 'c[0-9]{1,15}-[0-9]{1,15}'
-const MERGED = '[no][0-9]{0,16}_(?:[0-9]{0,16}_){0,999}'
+const MERGED = '(?:[no]|[wr](?:[0-9]{1,15}-){3})[0-9]{0,16}_(?:[0-9]{0,16}_){0,999}'
 const PROGRESS = '(?:s[0-9]{1,5})?(?:t[0-9]{1,15})?'
 
 export const LIST_CURSOR = converted(
@@ -60,15 +71,27 @@ function parseJobCursor(text: string): JobCursor {
     const kind = text.startsWith('f') ? 'finished' : 'earliest-finished'
     return { kind, listId: listId!, rank: [time!, offset!], partition: partition! }
   }
+  if (/^[wr]/.test(text)) {
+    const [startedAt, dueAt, level, offsets] = text.slice(1).split('-')
+    return {
+      kind: text.startsWith('w') ? 'delivery' : 'reverse-delivery',
+      startedAt: Number(startedAt),
+      urgency: { dueAt: Number(dueAt), priority: Number(level) + ALL_PRIORITIES.min },
+      offsets: parseOffsets(offsets!),
+    }
+  }
   const [first, second] = text.replace(/^[cd]/, '').split('-').map(Number)
   if (text.startsWith('c')) return { kind: 'cancelled', from: [first!, second!] }
   if (text.startsWith('d')) return { kind: 'delayed', from: [first!, second!] }
   if (second !== undefined) return { kind: 'partition', partition: first!, offset: second }
-  const offsets = text
-    .slice(1, -1)
+  return { kind: text.startsWith('n') ? 'newest' : 'oldest', offsets: parseOffsets(text.slice(1)) }
+}
+
+function parseOffsets(text: string): readonly (number | undefined)[] {
+  return text
+    .slice(0, -1)
     .split('_')
     .map((digits) => (digits === '' ? undefined : Math.min(Number(digits), Number.MAX_SAFE_INTEGER)))
-  return { kind: text.startsWith('n') ? 'newest' : 'oldest', offsets }
 }
 
 export function formatJobCursor(cursor: JobCursor): string {
@@ -76,6 +99,12 @@ export function formatJobCursor(cursor: JobCursor): string {
   if ('rank' in cursor)
     return `${cursor.kind.charAt(0)}${[cursor.listId, ...cursor.rank, cursor.partition].join('-')}`
   if ('from' in cursor) return `${cursor.kind.charAt(0)}${cursor.from.join('-')}`
+  if ('urgency' in cursor) {
+    const { kind, startedAt, urgency, offsets } = cursor
+    // The priority is shifted, because a minus sign would look like a separator.
+    const numbers = [startedAt, urgency.dueAt, urgency.priority - ALL_PRIORITIES.min, offsets.join('_')]
+    return `${kind === 'delivery' ? 'w' : 'r'}${numbers.join('-')}_`
+  }
   return `${cursor.kind.charAt(0)}${cursor.offsets.join('_')}_`
 }
 

@@ -1,0 +1,149 @@
+import {
+  type DeliveryCursor,
+  formatJobCursor,
+  type JobListRequest,
+  type JobReport,
+  type JobView,
+  type RankedWaitingJobs,
+} from '@sluice/contracts'
+import { compareUrgency, type DeliveryRank, searchesContent } from '@sluice/domain'
+import { invariant, type Task } from '@sluice/foundation'
+import type { PartitionInfo } from '@sluice/metadata'
+import { type JobViewPage, storedJobView } from './job-view.js'
+import { RANKS_MAX, READ_AT_ONCE, readOffsets, type ReadPage, SCANS_MAX } from './partition-scan.js'
+
+/** One consumer's waiting jobs in one partition. */
+export interface WaitingSource {
+  readonly partition: PartitionInfo
+  readonly isFiltered: boolean
+  readonly read: ReadPage
+  rank(query: {
+    readonly after: DeliveryRank | undefined
+    readonly limit: number
+  }): Promise<RankedWaitingJobs>
+}
+
+interface Candidate extends DeliveryRank {
+  /** It is absent until the job has been read, and `null` if the job is not listed. */
+  report?: JobReport | null | undefined
+}
+
+/** The jobs that a source has ranked, and the page has not passed yet. */
+interface Queue {
+  readonly source: WaitingSource
+  /** The next job is the last. */
+  readonly candidates: Candidate[]
+  readonly hasMore: boolean
+  passed: DeliveryRank | undefined
+}
+
+/**
+ * Lists waiting and retrying jobs in the order of their delivery, or in its reverse. It merges the leaders' ranks by urgency,
+ * and reads the jobs, whose publish times decide between partitions. The cursor is an urgency and each source's offset
+ * within it, so it does not depend on a leader.
+ */
+export async function listByDelivery(
+  request: JobListRequest,
+  cursor: Pick<DeliveryCursor, 'kind' | 'startedAt'> & Partial<DeliveryCursor>,
+  sources: readonly WaitingSource[],
+  task: Task,
+): Promise<JobViewPage> {
+  const { countMax } = request
+  const sign = cursor.kind === 'delivery' ? 1 : -1
+  const isSearch =
+    (request.key ?? request.cutoffAt) !== undefined ||
+    searchesContent(request) ||
+    sources.some(({ isFiltered }) => isFiltered)
+  const limit = Math.min(
+    isSearch ? SCANS_MAX * READ_AT_ONCE : countMax,
+    Math.ceil(RANKS_MAX / sources.length),
+  )
+  const queues = await Promise.all(
+    sources.map(async (source, i): Promise<Queue> => {
+      const offset = cursor.offsets?.[i] ?? (sign === 1 ? -1 : Number.MAX_SAFE_INTEGER)
+      const after = cursor.urgency && { ...cursor.urgency, offset }
+      const { ranks, hasMore } = await source.rank({ after, limit })
+      if (task.isDue(ranks.length)) await task.yield()
+      return {
+        source,
+        candidates: ranks.toReversed(),
+        hasMore,
+        passed: cursor.offsets?.[i] === undefined ? undefined : after,
+      }
+    }),
+  )
+  const jobs: JobView[] = []
+  let last: DeliveryRank | undefined
+  let size = isSearch ? READ_AT_ONCE : countMax
+  for (let round = 0; jobs.length < countMax;) {
+    if (task.isDue(Math.ceil(queues.length / 16))) await task.yield()
+    const queue = nextQueue(queues, sign)
+    if (queue === undefined) break
+    const { report } = queue.candidates.at(-1)!
+    if (report === undefined) {
+      if (++round > SCANS_MAX) break
+      // If no job has been passed by the last round, it reads only each queue's next one, so that the cursor advances.
+      const isStuck = round === SCANS_MAX && last === undefined
+      const batch = await readNext(queues, isStuck ? 0 : size, sign, task)
+      // A leader that stops early may not have reached the most urgent jobs, so the next round asks for fewer.
+      const readCount = batch.filter((candidate) => candidate.report !== undefined).length
+      if (readCount < batch.length) size = Math.ceil(readCount / 2)
+      continue
+    }
+    last = queue.passed = queue.candidates.pop()!
+    if (report !== null) jobs.push(storedJobView(request, queue.source.partition, report))
+    // The queue's next job is unknown, and may precede all others.
+    if (queue.candidates.length === 0 && queue.hasMore) break
+  }
+  if (queues.every(({ candidates, hasMore }) => candidates.length === 0 && !hasMore)) return { jobs }
+  invariant(last !== undefined, 'a page passes at least one job')
+  const urgency = { dueAt: last.dueAt, priority: last.priority }
+  const offsets = queues.map(({ passed }) =>
+    passed && compareUrgency(passed, urgency) === 0 ? passed.offset : undefined,
+  )
+  return { jobs, next: formatJobCursor({ ...cursor, urgency, offsets }) }
+}
+
+/** Returns the queue with the next job. Among equally urgent jobs, one without a report comes first, because its time is unknown. */
+function nextQueue(queues: readonly Queue[], sign: 1 | -1): Queue | undefined {
+  const timeOf = ({ report }: Candidate): number => (report ? sign * report.timestamp! : -Number.MAX_VALUE)
+  let best: Queue | undefined
+  for (const queue of sign === 1 ? queues : queues.toReversed()) {
+    const [own, other] = [queue.candidates.at(-1), best?.candidates.at(-1)]
+    if (own === undefined) continue
+    if (other === undefined || (sign * compareUrgency(own, other) || timeOf(own) - timeOf(other)) < 0)
+      best = queue
+  }
+  return best
+}
+
+/** Reads the next unread job of every queue, and about `count` of the most urgent ones. Returns the jobs that it has asked for. */
+async function readNext(
+  queues: readonly Queue[],
+  count: number,
+  sign: 1 | -1,
+  task: Task,
+): Promise<readonly Candidate[]> {
+  const open = queues.filter(({ candidates }) => candidates.length > 0)
+  const unread = open.flatMap((queue) => {
+    const next = queue.candidates
+      .filter(({ report }) => report === undefined)
+      .slice(-Math.max(count, 1))
+      .reverse()
+    return next.map((candidate, place) => ({ queue, candidate, place }))
+  })
+  if (task.isDue(unread.length)) await task.yield()
+  unread.sort((a, b) => sign * compareUrgency(a.candidate, b.candidate) || a.place - b.place)
+  // The jobs of one urgency can be spread unevenly over several queues.
+  const wanted = unread.filter(({ place }, i) => place === 0 || i < (open.length > 1 ? 2 * count : count))
+  const batches = new Map(wanted.map(({ queue }) => [queue.source, [] as Candidate[]]))
+  for (const { queue, candidate } of wanted) batches.get(queue.source)!.push(candidate)
+  await Promise.all(
+    Array.from(batches, async ([{ read, partition }, batch]) => {
+      const offsets = batch.map(({ offset }) => offset)
+      const reportAt = await readOffsets(read, partition, { offsets, workDivisor: batches.size }, task)
+      for (const candidate of batch) candidate.report = reportAt(candidate.offset)
+    }),
+  )
+  return wanted.map(({ candidate }) => candidate)
+}

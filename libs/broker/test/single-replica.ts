@@ -197,6 +197,7 @@ export class SingleReplica {
           readSpans: (...spans) => this.stores.batches.readSpans(...spans),
           readSmallBatches: (...offsets) => this.stores.batches.readSmallBatches(...offsets),
         },
+        sparseBatches: (...range) => this.stores.batches.sparseBatches(...range),
         offsetAtTime: (groupId, ms) => this.stores.partitions.offsetAtTime(groupId, ms),
       }),
       (consumerId) => this.deregistered.has(consumerId),

@@ -71,6 +71,8 @@ export type { FailureMark, FailureMarks } from './outcomes/failure-marks.js'
 export type { OutcomeSummary } from './outcomes/outcome-log.js'
 export { bytesOf, type Segment } from './outcomes/outcome-segments.js'
 export {
+  byState,
+  type OutcomeChange,
   FINAL_STATES,
   type FinalState,
   finalStateOf,
@@ -84,6 +86,10 @@ export {
   storedSizeOf,
 } from './outcomes/outcome-window.js'
 export { DeliverySearch } from './consumer/delivery-search.js'
+export { JobCensus, type OutcomeIndexes } from './counts/job-census.js'
+export { MessageGaps } from './counts/message-gaps.js'
+export { INDEXED_PARTS_MAX, OutcomeIndex } from './counts/outcome-index.js'
+export { Tallies } from './counts/tallies.js'
 export { isAllLeased, leasesIn, offsetsOfLease, SPANNING_LISTS_MAX } from './consumer/lease-search.js'
 export { PairTree } from './consumer/pair-tree.js'
 export {

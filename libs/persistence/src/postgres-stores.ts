@@ -13,6 +13,7 @@ import { compactedBytes, retainedBytes, startByContent } from './batches/partiti
 import { gapInSearch } from './batches/search-gaps.js'
 import { BatchSlices } from './batches/slice-cleanup.js'
 import { type OnRepaired, repairSliceList } from './batches/slice-repair.js'
+import { readSparseBatches } from './batches/sparse-batches.js'
 import { searchTimestamps } from './batches/timestamp-search.js'
 import { type Database, ensureDatabase, openDatabase } from './connection/database.js'
 import { isUnused } from './connection/unused-database.js'
@@ -126,6 +127,7 @@ function batchStore(db: Database, reader: BatchReader, onRepaired: OnRepaired): 
       return row && { baseOffset: row.base_offset, lastOffset: row.last_offset, endBytes: row.end_bytes }
     },
     readArrivals: (groupId, page) => readArrivals(db, groupId, page),
+    sparseBatches: (groupId, range) => readSparseBatches(reader.db, groupId, range),
     timestampsAt: (groupId, offsets) => messageTimestamps(reader.db, groupId, offsets),
     joinedPartsFrom: (groupId, offset) => joinedPartsFrom(db, groupId, offset),
     startByContent: (groupId, limits) => startByContent(db, groupId, limits),

@@ -9,6 +9,7 @@ import type { StoredPart } from './batches/joined-batches.js'
 import type { LeftoverBatches } from './batches/leftover-batches.js'
 import type { SearchedRange } from './batches/search-gaps.js'
 import type { BatchSlices, SliceOptions } from './batches/slice-cleanup.js'
+import type { SparsePage } from './batches/sparse-batches.js'
 import type { SearchStep, TimestampSearch } from './batches/timestamp-search.js'
 import type { DatabaseOptions } from './connection/database.js'
 import type { DatabaseDamage } from './damage/database-damage.js'
@@ -59,6 +60,7 @@ export interface BatchStore extends Pick<BatchReader, 'read' | 'readSpans' | 're
   extent(groupId: number): Promise<PartitionExtent | undefined>
   batchAt(groupId: number, offset: number): Promise<BatchExtent | undefined>
   readArrivals(groupId: number, page: ArrivalsPage): Promise<readonly BatchArrival[]>
+  sparseBatches(groupId: number, range: { readonly from: number; readonly to: number }): Promise<SparsePage>
   /** See `messageTimestamps`. */
   timestampsAt(groupId: number, offsets: readonly number[]): Promise<ReadonlyMap<number, number | null>>
   joinedPartsFrom(groupId: number, offset: number): Promise<readonly StoredPart[]>

@@ -18,6 +18,7 @@ export function openDelivery({ reads, clock, wasDeregistered, termsOf, metadata 
     scattered: reads.batches,
     offsetAtTime: (raftGroupId, ms) => reads.offsetAtTime(raftGroupId, ms, clock.now()),
     timestampsAt: (raftGroupId, offsets) => reads.batches.timestampsAt(raftGroupId, offsets),
+    sparseBatches: (raftGroupId, range) => reads.batches.sparseBatches(raftGroupId, range),
     wasCompacted: async (raftGroupId) => (await reads.batches.extent(raftGroupId))?.isCompacted === true,
   })
   return new ConsumerFetches(reader, wasDeregistered, termsOf, metadata)

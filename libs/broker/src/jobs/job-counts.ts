@@ -1,93 +1,67 @@
 import type { CountJobsRequest, JobCount, JobCounts } from '@sluice/contracts'
-import type { Task } from '@sluice/foundation'
-import { erasedOf } from '@sluice/metadata'
-import type { FinalState } from '@sluice/partition'
-import { confirmConsumer } from '../delivery/groups/consumer-state.js'
+import { endedWithin, runAtOnce, systemClock, type Task } from '@sluice/foundation'
+import { FINAL_STATES, type FinalState, JobCensus } from '@sluice/partition'
 import { COUNTED_MATCHES_MAX } from '../delivery/filters/filtered-backlog.js'
+import { confirmConsumer } from '../delivery/groups/consumer-state.js'
 import type { JobMessages } from '../delivery/reading/job-messages.js'
+import type { PartitionReader } from '../delivery/reading/partition-reader.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
-import { inferredFrom } from './job-candidates.js'
+import { residentIndexes } from './compat/resident-indexes.js'
+import { CountIndexing } from './count-indexing.js'
 import { JobScan } from './job-scan.js'
-import { OutcomeReads } from './outcome-reads.js'
 
-/** Counting the stored outcomes of a state ends at either limit. */
-const COUNTED = { outcomesMax: 1000, pagesMax: 5 } as const
+/** How long a count waits for the leader's index. It is inexact after that, and the indexing continues. */
+export const INDEXING_WAIT_MS = 1000
 
-/** Counts a consumer's jobs from its cursor and leases, and from a bounded number of stored outcomes. */
-export async function countJobs(
-  leader: PartitionLeader,
-  { consumerId, isSparse }: CountJobsRequest,
-  task: Task,
-): Promise<JobCounts> {
+interface CountParts {
+  readonly leader: PartitionLeader
+  readonly reader: PartitionReader
+  readonly task: Task
+}
+
+/**
+ * Counts a consumer's jobs from its cursor, leases and marks, and from the leader's `CountIndex`.
+ * @throws BrokerError NOT_LEADER, STORAGE_FAILED; any error of the database
+ */
+export async function countJobs(parts: CountParts, { consumerId }: CountJobsRequest): Promise<JobCounts> {
+  const { leader, reader, task } = parts
   await confirmConsumer(leader, consumerId)
-  if (task.isDue()) await task.yield()
-  const leases = leader.replica.consumers.leases(consumerId)
-  const { nextOffset, stableOffset, committed, info } = leader.replica
-  const hasGaps = (from: number, to: number): boolean =>
-    from < to &&
-    (to > stableOffset ||
-      committed.transactions?.hasAborted(from, to) === true ||
-      erasedOf(info).count(from, to) > 0)
-  const { cursor, logStart, firstReached, cancelledAheadCount, cancellingAheadCount, outcomeLog } = leases
-  const { ready, leased, blocked, parked, untried, 'backing-off': backingOff } = leases.counts
-  const unfinished = ready + leased + blocked + backingOff
-  const active = leases.countActive()
-  const { unmovedCount } = leases
-  const waiting = Math.max(untried + nextOffset - cursor - cancelledAheadCount, 0)
-  const cancelledFrom = inferredFrom(leases, 'cancelled')
-  const cancelledInferred = (outcomeLog?.cancelled.countFrom(logStart) ?? 0) - cancellingAheadCount
-  // From here to the cursor, every job that is in no other state has completed.
-  const ackedFrom = Math.min(Math.max(leases.knownFrom, logStart), cursor)
-  const hasUncounted = inferredFrom(leases, 'completed') < ackedFrom
-  const cancelledAcked = outcomeLog && outcomeLog.cancelled.countFrom(ackedFrom) - cancelledAheadCount
-  const endedCount = outcomeLog?.marks?.countEnded(ackedFrom, cursor) ?? 0
-
-  const outcomes = new OutcomeReads(leader, consumerId, task)
-  const keptTo = outcomeLog?.summary.keptTo ?? 0
-  const completed = await storedOffsets(outcomes, task, 'completed', keptTo > cursor ? keptTo : ackedFrom)
-  const failed = await storedOffsets(outcomes, task, 'failed', Infinity)
-  const cancelled = await storedOffsets(outcomes, task, 'cancelled', cancelledFrom)
-  const countAcked = ({ offsets }: Stored): number =>
-    offsets.filter((one) => ackedFrom <= one && one < cursor).length
-  const others =
-    unfinished -
-    cancellingAheadCount +
-    parked +
-    endedCount +
-    countAcked(failed) +
-    (cancelledAcked ?? countAcked(cancelled))
-  // After an incomplete count, any job may have failed or been cancelled.
-  const ackedTo = Math.min(cursor, failed.next, cancelledAcked === undefined ? cancelled.next : cursor)
-  const acked = Math.max(ackedTo - ackedFrom - others, 0)
-  const isAckedComplete = ackedFrom === cursor || (firstReached >= ackedFrom && ackedTo === cursor)
-  const isAckedEstimated = acked > 0 && (isSparse || hasGaps(ackedFrom, cursor))
-  // A seek may have kept the outcomes of jobs that have not been replayed yet.
-  const mayBeReplayed = keptTo > firstReached && completed.offsets.length > 0
-  const isWaitingExact = waiting === 0 || (!isSparse && !hasGaps(cursor, nextOffset))
-  return {
-    waiting: { count: waiting, accuracy: isWaitingExact ? 'exact' : 'estimate' },
-    active: { count: active, accuracy: 'exact' },
-    retrying: { count: Math.max(unfinished - untried - active - unmovedCount, 0), accuracy: 'exact' },
-    completed: {
-      ...countOf(
-        { ...completed, isComplete: completed.isComplete && isAckedComplete && !hasUncounted },
-        acked,
-      ),
-      ...((isAckedEstimated || mayBeReplayed) && { accuracy: 'estimate' }),
-    },
-    failed: countOf(failed, parked + unmovedCount),
-    cancelled: countOf(cancelled, cancelledInferred),
+  const deadlineMs = systemClock.monotonic() + INDEXING_WAIT_MS
+  for (let isPrepared = false; ;) {
+    if (task.isDue()) await task.yield()
+    const indexing = new CountIndexing(leader, reader, leader.countIndex)
+    const census = censusOf(leader, consumerId)
+    const hasLog = leader.replica.consumers.leases(consumerId).outcomeLog !== undefined
+    const pending =
+      indexing.findGaps() ??
+      (hasLog ? indexing.indexOutcomes(consumerId, (state) => census.neededTo(state)) : undefined)
+    // A failure is reported to the requests that are still waiting, and the next one starts again.
+    const failures: unknown[] = []
+    const ending = pending?.catch((error: unknown) => failures.push(error))
+    const leftMs = deadlineMs - systemClock.monotonic()
+    if (ending !== undefined && leftMs > 0) {
+      isPrepared = false
+      await endedWithin([ending], Math.ceil(leftMs))
+      if (failures.length > 0) throw failures[0]
+    } else if (!isPrepared) {
+      await task.run(expire(leader, consumerId))
+      await task.run(censusOf(leader, consumerId).prepare())
+      isPrepared = true
+    } else {
+      runAtOnce(expire(leader, consumerId))
+      return countsOf(leader, consumerId, { census, hasAllGaps: indexing.hasAllGaps })
+    }
   }
 }
 
 /** With a filter, the offsets do not show how many jobs are waiting or completed, so a bounded scan counts those. */
 export async function countFilteredJobs(
-  leader: PartitionLeader,
+  parts: CountParts,
   messages: JobMessages,
   request: CountJobsRequest,
-  task: Task,
 ): Promise<JobCounts> {
-  const counts = await countJobs(leader, request, task)
+  const { leader, task } = parts
+  const counts = await countJobs(parts, request)
   const { nextOffset, stableOffset } = leader.replica
   const scan = async (state: 'waiting' | 'completed', end: number): Promise<JobCount> => {
     let count = 0
@@ -103,39 +77,43 @@ export async function countFilteredJobs(
   }
 }
 
-interface Stored {
-  readonly offsets: readonly number[]
-  /** The offset at which counting stopped. */
-  readonly next: number
-  readonly isComplete: boolean
+function censusOf({ replica, countIndex }: PartitionLeader, consumerId: number): JobCensus {
+  const leases = replica.consumers.leases(consumerId)
+  const { outcomes } = countIndex.use(consumerId)
+  countIndex.tallies.gaps.add(0, replica.logStart)
+  return new JobCensus(leases, countIndex.tallies, leases.outcomeLog ? outcomes : residentIndexes(leases))
 }
 
-function countOf({ offsets, isComplete }: Stored, inferredCount: number): JobCount {
-  return { count: offsets.length + inferredCount, accuracy: isComplete ? 'exact' : 'at_least' }
+/** Removes the expired outcomes from a consumer's indexes. */
+function* expire(leader: PartitionLeader, consumerId: number): Generator<number, void> {
+  const { outcomes } = leader.countIndex.use(consumerId)
+  const keptFrom = (state: FinalState): number =>
+    leader.replica.consumers.leases(consumerId).outcomeLog?.summary.keptFrom[state] ?? 0
+  for (const state of FINAL_STATES) yield* outcomes[state].expire(() => keptFrom(state))
 }
 
-async function storedOffsets(
-  outcomes: OutcomeReads,
-  task: Task,
-  state: FinalState,
-  to: number,
-): Promise<Stored> {
-  const offsets: number[] = []
-  let from = 0
-  for (
-    let pages = 0;
-    from < to && pages < COUNTED.pagesMax && offsets.length < COUNTED.outcomesMax;
-    pages++
-  ) {
-    if (task.isDue()) await task.yield()
-    const page = await outcomes.page({
-      from,
-      to,
-      states: [state],
-      countMax: COUNTED.outcomesMax - offsets.length,
-    })
-    offsets.push(...page.outcomes.map(({ offset }) => offset))
-    from = page.next
+function countsOf(
+  { replica }: PartitionLeader,
+  consumerId: number,
+  { census, hasAllGaps }: { readonly census: JobCensus; readonly hasAllGaps: boolean },
+): JobCounts {
+  const { nextOffset, stableOffset, committed } = replica
+  const { cursor, logStart, outcomeLog } = replica.consumers.leases(consumerId)
+  const { waiting, active, retrying, due, completed, failed, cancelled } = census.count(nextOffset)
+  // Only their batches tell which offsets of a range are aborted, and an open transaction may still be.
+  const hasAborted = (from: number, to: number): boolean =>
+    from < to && committed.transactions?.hasAborted(from, to) === true
+  const checked = ({ count, accuracy }: JobCount, mayBeTooHigh = false): JobCount =>
+    count < 0 || (count > 0 && (mayBeTooHigh || !hasAllGaps))
+      ? { count: Math.max(count, 0), accuracy: 'estimate' }
+      : { count, accuracy }
+  const firstCancelled = outcomeLog?.cancelled.next(logStart) ?? Infinity
+  return {
+    waiting: checked(waiting, stableOffset < nextOffset || hasAborted(cursor, nextOffset)),
+    active: checked({ count: active, accuracy: 'exact' }),
+    retrying: { ...checked({ count: retrying, accuracy: 'exact' }), due },
+    completed: checked(completed, stableOffset < cursor || hasAborted(census.ackedFrom, cursor)),
+    failed: checked(failed),
+    cancelled: checked(cancelled, hasAborted(firstCancelled, nextOffset)),
   }
-  return { offsets, next: from, isComplete: from >= to }
 }

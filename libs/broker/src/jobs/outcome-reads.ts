@@ -66,14 +66,19 @@ export class OutcomeReads {
   readonly #leader: PartitionLeader
   readonly #consumerId: number
   readonly #task: Task | undefined
+  readonly #isBrief: boolean
   #loaded: Loaded | undefined
   #expected: readonly number[] = []
   #gapMax: number = SHARED_READ.gapMin
   #hasReadTooMuch = false
   #outcomeBytes = OUTCOME_BYTES
 
-  /** @param task makes the reads wait for those of the partition's other tasks, or share them */
-  constructor(leader: PartitionLeader, consumerId: number, task?: Task) {
+  /**
+   * @param task makes the reads wait for those of the partition's other tasks, or share them
+   * @param options with `isBrief`, a stored outcome has only its offset, final state and sequence number
+   */
+  constructor(leader: PartitionLeader, consumerId: number, task?: Task, { isBrief = false } = {}) {
+    this.#isBrief = isBrief
     this.#task = task
     this.#leader = leader
     this.#consumerId = consumerId
@@ -213,7 +218,8 @@ export class OutcomeReads {
         },
       )
     this.loadCount++
-    const query = { ...range, groupId: info.groupId, consumerId: this.#consumerId, bytesMax }
+    const [consumerId, isBrief] = [this.#consumerId, this.#isBrief]
+    const query = { ...range, groupId: info.groupId, consumerId, bytesMax, isBrief }
     const { appliedIndex, position, outcomes, to } = await (this.#task === undefined
       ? outcomeMemory.store.read(query)
       : sharedRead(this.#leader, query, this.#task))

@@ -63,6 +63,7 @@ interface Caller {
 export class PartitionJobs {
   readonly #leader: PartitionLeader
   readonly #messages: JobMessages
+  readonly #reader: PartitionReader
   readonly #isFiltered: boolean
   readonly #clock: Clock
   readonly #caller: Caller | undefined
@@ -77,6 +78,7 @@ export class PartitionJobs {
     requireFeature(leader.replica.featureLevel, 'jobs', 'The status of a job')
     this.#leader = leader
     this.#messages = new JobMessages(leader.replica, parts.reader, matcher)
+    this.#reader = parts.reader
     this.#isFiltered = matcher !== undefined
     this.#clock = parts.clock
     this.#caller = caller
@@ -170,10 +172,8 @@ export class PartitionJobs {
   }
 
   count(request: CountJobsRequest): Promise<JobCounts> {
-    const task = this.#query('job count')
-    return this.#isFiltered
-      ? countFilteredJobs(this.#leader, this.#messages, request, task)
-      : countJobs(this.#leader, request, task)
+    const parts = { leader: this.#leader, reader: this.#reader, task: this.#query('job count') }
+    return this.#isFiltered ? countFilteredJobs(parts, this.#messages, request) : countJobs(parts, request)
   }
 
   #task(name: string, signal?: AbortSignal): Task {

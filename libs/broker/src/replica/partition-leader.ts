@@ -16,6 +16,7 @@ import {
 } from '@sluice/partition'
 import type { Entry, ReadOutcome } from '@sluice/raft'
 import { BatchOutlines } from './batch-outlines.js'
+import { CountIndex } from './count-index.js'
 import { DoubtedLeases } from './doubted-leases.js'
 import { EndWaiters } from './end-waiters.js'
 import { JobWatchers } from './job-watchers.js'
@@ -51,6 +52,7 @@ export class Leader<Replica extends LedReplica> {
   readonly replica: Replica
   readonly appends: PartitionAppends
   readonly #limits: ReplicaLimits
+  readonly #state: PartitionState
   readonly #projection: LeaderProjection
   readonly #proposals: PartitionProposals = new PartitionProposals(this)
   readonly #waiters = new EndWaiters()
@@ -60,6 +62,7 @@ export class Leader<Replica extends LedReplica> {
   #jobWatchers: JobWatchers | undefined
   #holds: KeyHolds | undefined
   #outlines: BatchOutlines | undefined
+  #countIndex: CountIndex | undefined
   #filteredCounts: Map<number, number> | undefined
   #isCurrent = true
 
@@ -67,6 +70,7 @@ export class Leader<Replica extends LedReplica> {
     this.replica = replica
     this.startedAt = limits.clock.now()
     this.#limits = limits
+    this.#state = state
     this.#projection = new LeaderProjection(state)
     this.#doubted = new DoubtedLeases(this, limits.clock)
     this.appends = new PartitionAppends(this, this.#proposals, limits)
@@ -100,6 +104,11 @@ export class Leader<Replica extends LedReplica> {
   /** Frees the outlines of the batches that end before an offset. */
   dropOutlines(before = Infinity): void {
     this.#outlines?.removeBefore(before)
+  }
+
+  get countIndex(): CountIndex {
+    this.checkCurrent()
+    return (this.#countIndex ??= new CountIndex(this.#state, () => (this.#countIndex = undefined)))
   }
 
   get jobWatchers(): JobWatchers {
@@ -298,7 +307,13 @@ export class Leader<Replica extends LedReplica> {
   /** @param hasAdvanced whether the entries have moved the end offset or the LSO */
   appliedAll(hasAdvanced: boolean): void {
     this.#projection.appliedTo(this.replica.appliedIndex)
+    this.#countIndex?.follow()
     if (hasAdvanced) this.#waiters.advanced(this.replica.stableOffset)
+  }
+
+  /** Records that a flush has stored the replacements of batches. */
+  replaced(batches: Parameters<CountIndex['replaced']>[0]): void {
+    this.#countIndex?.replaced(batches)
   }
 
   /** @param successor the new leader, or 0 if none is known */
@@ -306,6 +321,7 @@ export class Leader<Replica extends LedReplica> {
     this.#isCurrent = false
     this.#proposals.leadershipLost(successor)
     this.dropOutlines()
+    this.#countIndex?.close()
     this.#jobWatchers?.wake(0, Infinity)
     this.#waiters.reject(this.replica.notLeader())
   }

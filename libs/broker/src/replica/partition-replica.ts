@@ -439,7 +439,8 @@ export class PartitionReplica implements StateMachine {
   }
 
   /** Evicts batches that compaction has replaced. A cached value could otherwise outlive the tombstone that deletes it. */
-  #evictReplaced(compacted: readonly { readonly lastOffset: number }[]): void {
+  #evictReplaced(compacted: readonly AppliedBatch[]): void {
+    this.#leader?.replaced(compacted)
     for (const { lastOffset } of compacted) this.#recent.evictBefore(lastOffset + 1)
     this.#pages.close()
     this.#pages = new PartitionPages(this.#limits.pages)

@@ -54,6 +54,7 @@ export class MemoryPartitions {
     this.#state = state
     const reader = new PartitionReader({
       readBatches: (...range) => this.#stores.batches.read(...range),
+      sparseBatches: (...range) => this.#stores.batches.sparseBatches(...range),
       offsetAtTime: (groupId, ms) => this.#stores.partitions.offsetAtTime(groupId, ms),
     })
     // Redrives, discards and seeks use no other parts. Dead letters are not indexed.

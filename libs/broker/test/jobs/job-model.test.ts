@@ -6,7 +6,7 @@ import { SeededRandom } from '@sluice/foundation'
 import { PartitionState } from '@sluice/partition'
 import { decodePartitionState, encodePartitionState } from '../../src/copying/partition-snapshot.js'
 import { SingleReplica } from '../single-replica.js'
-import { ACK, DELIVERIES_MAX, type Held, JobQueue, LEASE_MS } from './job-queue.js'
+import { ACK, countsOf, DELIVERIES_MAX, type Held, JobQueue, LEASE_MS } from './job-queue.js'
 
 interface Job {
   state: JobReport['state']
@@ -93,7 +93,9 @@ class Model {
 
   async check(): Promise<void> {
     partition.checkConsistency()
-    for (const { offset, state, result, attempts, stalls = 0, worker } of await this.#queue.statuses()) {
+    const statuses = await this.#queue.statuses()
+    expect(await this.#queue.counts()).toEqual(countsOf(statuses))
+    for (const { offset, state, result, attempts, stalls = 0, worker } of statuses) {
       const job = this.jobs[offset]!
       if (state === 'unknown' && job.mayBeUnknown === true && job.ending === undefined)
         this.jobs[offset] = { state, attempts: 0 }
@@ -378,14 +380,17 @@ const RUNS: readonly Run[] = [
   { order: 'any', seed: 5, hasOptions: true, stallsMax: 0 },
 ]
 
-test.each(RUNS)('with %j, every status matches the model, and no finished job is delivered', async (run) => {
-  const model = new Model(run)
-  const stepCount = run.hasOptions === true && run.order !== 'any' ? 150 : 300
-  for (let step = 0; step < stepCount; step++) {
-    await model.step()
+test.each(RUNS)(
+  'with %j, every status and count matches the model, and no finished job is delivered',
+  async (run) => {
+    const model = new Model(run)
+    const stepCount = run.hasOptions === true && run.order !== 'any' ? 150 : 300
+    for (let step = 0; step < stepCount; step++) {
+      await model.step()
+      await model.check()
+    }
+    await model.drain()
     await model.check()
-  }
-  await model.drain()
-  await model.check()
-  expect(model.jobs.filter(isOpen)).toEqual([])
-})
+    expect(model.jobs.filter(isOpen)).toEqual([])
+  },
+)

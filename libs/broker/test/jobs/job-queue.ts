@@ -1,4 +1,5 @@
 import type {
+  JobCounts,
   JobReport,
   LeasedRange,
   LeaseRequest,
@@ -39,6 +40,10 @@ export class JobQueue {
     this.#partition = partition
     this.#order = order
     this.consumerId = consumerId
+  }
+
+  get firstUnfinished(): number {
+    return this.#partition.replica.leader().projection.firstUnfinished(this.consumerId)
   }
 
   /** Publishes a message for each letter, which is its key. A dash stands for no key. */
@@ -93,6 +98,10 @@ export class JobQueue {
     const jobs = Array.from({ length: this.#partition.replica.nextOffset }, (_, offset) => this.job(offset))
     const changed = await this.#partition.jobs().status({ consumerId: this.consumerId, jobs, waitMs: 0 })
     return changed.map(({ job }) => job)
+  }
+
+  counts(): Promise<JobCounts> {
+    return this.#partition.jobs().count({ consumerId: this.consumerId, isSparse: true })
   }
 
   async states(): Promise<string> {
@@ -198,6 +207,21 @@ export class JobQueue {
       hasOthers: false,
       worker: 'mill',
     }
+  }
+}
+
+/** Returns the counts that agree exactly with the statuses of all jobs. */
+export function countsOf(statuses: readonly JobReport[]): JobCounts {
+  const countOf = (...states: JobReport['state'][]) =>
+    ({ count: statuses.filter(({ state }) => states.includes(state)).length, accuracy: 'exact' }) as const
+  const due = statuses.filter(({ state, retryAt }) => state === 'retrying' && retryAt === undefined).length
+  return {
+    waiting: countOf('waiting'),
+    active: countOf('active', 'cancelling'),
+    retrying: { ...countOf('retrying'), due },
+    completed: countOf('completed'),
+    failed: countOf('failed'),
+    cancelled: countOf('cancelled'),
   }
 }
 

@@ -82,9 +82,7 @@ test.each([
         const jobs = statuses.filter((job) => job.state.replace('cancelling', 'active') === state)
         const all = jobs.map(({ offset }) => offset)
         expect([state, all.length > 0]).toEqual([state, true])
-        // After the deletion, a worker still holds a job that is `unknown`.
-        if (logStart === 0 || (state !== 'active' && state !== 'completed'))
-          exact[state] = { count: all.length, accuracy: 'exact' }
+        exact[state] = { count: all.length, accuracy: 'exact' }
         expect(await offsetsOf(state)).toEqual(all)
         expect(await offsetsOf(state, { isReversed: true })).toEqual(all.toReversed())
         expect(await offsetsOf(state, { key: 'a' })).toEqual(
@@ -96,28 +94,28 @@ test.each([
   },
 )
 
-test('results outlast their messages in the list, and a count of too many is a lower bound', async () => {
+test('results outlast their messages in the list and in the count', async () => {
   const queue = new JobQueue(partition)
   await queue.publish('-'.repeat(1200))
   await queue.complete(await queue.lease(1200), '1')
   expect((await counts()).completed).toEqual({ count: 1200, accuracy: 'exact' })
   await partition.replica.leader().trim(1200)
   await queue.store()
-  expect((await counts()).completed).toEqual({ count: 1000, accuracy: 'at_least' })
+  expect((await counts()).completed).toEqual({ count: 1200, accuracy: 'exact' })
   expect((await pageOf('completed', { isReversed: true })).jobs).toMatchObject(
     [1199, 1198, 1197].map((offset) => ({ offset, result: '1' })),
   )
 })
 
-test('failures that are too many to count are not counted as completed', async () => {
+test('many failures are not counted as completed', async () => {
   const queue = new JobQueue(partition)
   await queue.publish('-'.repeat(1103))
   await queue.settle(ACK, await queue.lease(3))
   await queue.settle({ kind: 'reject', error: 'broken', stack: '' }, await queue.lease(1100))
   for (let i = 0; i < 11; i++) await queue.settle(ACK, await queue.leaseDead())
   expect(await counts()).toMatchObject({
-    failed: { count: 1000, accuracy: 'at_least' },
-    completed: { count: 3, accuracy: 'at_least' },
+    failed: { count: 1100, accuracy: 'exact' },
+    completed: { count: 3, accuracy: 'exact' },
   })
 })
 

@@ -263,7 +263,10 @@ function totalOf(all: readonly JobCounts[]): JobCounts {
     const accuracy = ['estimate', 'at_least'].find((one) => parts.some((part) => part.accuracy === one))
     return [state, { count, accuracy: accuracy ?? 'exact' }]
   })
-  return Object.fromEntries(entries) as JobCounts
+  const total = Object.fromEntries(entries) as JobCounts
+  const due = all.flatMap(({ retrying }) => retrying.due ?? [])
+  if (due.length < all.length) return total
+  return { ...total, retrying: { ...total.retrying, due: due.reduce((sum, count) => sum + count, 0) } }
 }
 
 function checkNoOptions(method: string, given: unknown): void {

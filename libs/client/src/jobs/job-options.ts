@@ -95,12 +95,17 @@ export interface CancelJobsOptions extends KeyJobsOptions {
 }
 
 /**
- * The number of jobs in each state. It is `at_least` if there are too many to count, or some are from before a seek, a discard or a
- * group's replacement. It is an `estimate` if offsets may lack a message, or while delayed jobs keep becoming due.
+ * The number of jobs in each state. It is `exact` unless the group has a filter or has replaced another, the topic has open or
+ * aborted transactions, delayed jobs keep becoming due, or a new leader is still indexing its jobs.
  */
 export type JobCounts = Readonly<
   Record<
     NonNullable<JobListOptions['state']>,
     { readonly count: number; readonly accuracy: 'exact' | 'at_least' | 'estimate' }
   >
->
+> & {
+  readonly retrying: {
+    /** The number of these jobs whose backoff has ended. A cluster that has brokers before 0.10.0 can omit it. */
+    readonly due?: number | undefined
+  }
+}

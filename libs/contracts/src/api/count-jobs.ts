@@ -5,16 +5,15 @@ import { BareSuccess, Count, Strict } from '../definition/response.js'
 import { type JobGroup, jobGroupField, jobOperation } from './shared/job.js'
 import { topicParams } from './shared/topic.js'
 
-const StateCount = Strict(
-  {
-    count: Count('Number of jobs in the state.'),
-    accuracy: Type.Enum(['exact', 'at_least', 'estimate'], {
-      description:
-        '`at_least` if there are too many stored outcomes to count, or too many messages to compare with a filter. `estimate` if the count is derived from offsets that may have no message, as with compaction or `retention_acked_ms`, and for delayed jobs while they keep becoming due. Finished jobs are also counted inexactly until a replaced group is deleted.',
-    }),
-  },
-  { title: 'JobCount' },
-)
+const countFields = {
+  count: Count('Number of jobs in the state.'),
+  accuracy: Type.Enum(['exact', 'at_least', 'estimate'], {
+    description:
+      '`exact` unless the group has a filter or has replaced another, the topic has open or aborted transactions, delayed jobs keep becoming due, or a new leader is still indexing its jobs. `at_least` is a lower bound, and an `estimate` can be too high or too low.',
+  }),
+}
+
+const StateCount = Strict(countFields, { title: 'JobCount' })
 
 export const countJobs = defineOperation({
   ...jobOperation,
@@ -31,7 +30,17 @@ export const countJobs = defineOperation({
     delayed: StateCount,
     waiting: StateCount,
     active: StateCount,
-    retrying: StateCount,
+    retrying: Strict(
+      {
+        ...countFields,
+        due: Type.Optional(
+          Count(
+            'Number of these jobs whose backoff has ended, so that they wait for a worker. Absent while a broker before 0.10.0 leads a partition.',
+          ),
+        ),
+      },
+      { title: 'RetryingJobCount' },
+    ),
     completed: StateCount,
     failed: StateCount,
     cancelled: StateCount,

@@ -188,17 +188,19 @@ export type RankWaitingJobsRequest = json.Of<typeof rankWaitingJobsRequest>
 const rankedWaitingJobs = json.object({ ranks: json.array(deliveryRank), hasMore: json.boolean })
 export type RankedWaitingJobs = json.Of<typeof rankedWaitingJobs>
 
-const jobCount = json.object({ count: json.natural, accuracy: json.oneOf('exact', 'at_least', 'estimate') })
+const countFields = { count: json.natural, accuracy: json.oneOf('exact', 'at_least', 'estimate') }
+const jobCount = json.object(countFields)
 export type JobCount = json.Of<typeof jobCount>
 
-/** `isSparse` tells that compaction or retention may have removed messages between others. */
+/** `isSparse` tells a broker before 0.10.0 that compaction or retention may have removed messages between others. */
 const countJobsRequest = json.object({ consumerId: json.natural, isSparse: json.boolean })
 export type CountJobsRequest = json.Of<typeof countJobsRequest>
 
 const jobCounts = json.object({
   waiting: jobCount,
   active: jobCount,
-  retrying: jobCount,
+  /** `due` counts those whose backoff has ended. A broker before 0.10.0 omits it. */
+  retrying: json.object({ ...countFields, due: json.optional(json.natural) }),
   completed: jobCount,
   failed: jobCount,
   cancelled: jobCount,

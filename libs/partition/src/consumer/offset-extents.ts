@@ -11,7 +11,7 @@ export interface Extent {
   readonly kinds: number
 }
 
-export type Searchable<Value> = Pick<PairTree<Value>, 'search'>
+export type Searchable<Value> = Pick<PairTree<Value>, 'search' | 'summarise'>
 
 /**
  * Searches and counts in trees whose values each stand for some offsets. It skips the values outside a range, or of

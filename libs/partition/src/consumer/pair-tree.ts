@@ -9,11 +9,14 @@ interface TreeNode {
   readonly items: unknown[]
 }
 
-/** Defines a summary of values, and caches those of nodes. Neither function may depend on anything that can change. */
+/** Defines a summary of values, and caches those of nodes. If a summary depends on anything else, the cache must omit stale ones. */
 export interface Summaries<Value, Summary> {
   readonly of: (value: Value) => Summary
   readonly join: (a: Summary, b: Summary) => Summary
-  readonly byNode: WeakMap<object, Summary>
+  readonly byNode: {
+    get(node: object): Summary | undefined
+    set(node: object, summary: Summary): unknown
+  }
 }
 
 /**
@@ -109,6 +112,12 @@ export class PairTree<Value> {
     // With a new token, later changes copy the nodes, so a cached summary never becomes stale.
     this.#owner = {}
     return search(this.#root, this.#height, summaries, isWanted, compare)
+  }
+
+  /** Summarises the nodes that `search` would, in the steps of a task. The tree may change between them. */
+  *summarise<Summary>(summaries: Summaries<Value, Summary>): Generator<number, void> {
+    this.#owner = {}
+    yield* summarise(this.#root, this.#height, summaries)
   }
 
   set(major: number, minor: number, value: Value): void {
@@ -275,6 +284,19 @@ function* search<Value, Summary>(
     if (!isWanted(sorted === undefined ? summaryOf(item, height, summaries) : sorted[i]!.summary)) continue
     if (height > 0) yield* search(item as TreeNode, height - 1, summaries, isWanted, compare)
     else yield item as Value
+  }
+}
+
+function* summarise<Value, Summary>(
+  node: TreeNode,
+  height: number,
+  summaries: Summaries<Value, Summary>,
+): Generator<number, void> {
+  for (const child of height > 0 ? (node.items as TreeNode[]) : []) {
+    if (summaries.byNode.get(child) !== undefined) continue
+    yield* summarise(child, height - 1, summaries)
+    yield child.items.length
+    summaryOf(child, height, summaries)
   }
 }
 

@@ -1,4 +1,4 @@
-import { OffsetExtents } from '../consumer/offset-extents.js'
+import { OffsetExtents, type Searchable } from '../consumer/offset-extents.js'
 import { type OutcomePage, PAGE_OFFSETS, pageStartOf } from '../consumer/outcome-line.js'
 import { PairTree } from '../consumer/pair-tree.js'
 import { bitCountOf, bitsWithin, lowestBitOf } from './page-bits.js'
@@ -37,6 +37,10 @@ export class CancelledOffsets {
 
   get pageCount(): number {
     return this.#pageCount
+  }
+
+  get byOffset(): Searchable<Page> {
+    return this.#pages
   }
 
   /** Returns the first offset at or after `from`, or infinity. */

@@ -1,4 +1,4 @@
-import { OffsetExtents } from '../consumer/offset-extents.js'
+import { OffsetExtents, type Searchable } from '../consumer/offset-extents.js'
 import { type MarkBits, PAGE_OFFSETS, pageStartOf } from '../consumer/outcome-line.js'
 import { PairTree } from '../consumer/pair-tree.js'
 import { bitCountOf, bitsWithin, lowestBitOf } from './page-bits.js'
@@ -42,6 +42,10 @@ export class FailureMarks {
   /** The number of stored pages. A run counts as one. */
   get pageCount(): number {
     return this.#pages.size
+  }
+
+  get byOffset(): Searchable<MarkPage> {
+    return this.#pages
   }
 
   /** The lowest marked offset, or infinity. */
@@ -235,7 +239,7 @@ function bitOf(offset: number): number {
   return 1 << (offset % PAGE_OFFSETS)
 }
 
-function endedOf({ discarded, dropped }: MarkBits): number {
+export function endedOf({ discarded, dropped }: MarkBits): number {
   return discarded | dropped
 }
 

@@ -93,7 +93,7 @@ export class OutcomeLog implements TrackedOutcomes {
     return this.#pages.count
   }
 
-  get cancelled(): Pick<CancelledOffsets, 'next' | 'pageCount' | 'endOfPages' | 'countFrom'> {
+  get cancelled(): Pick<CancelledOffsets, 'next' | 'pageCount' | 'endOfPages' | 'countFrom' | 'byOffset'> {
     return this.#cancelled
   }
 

@@ -72,6 +72,15 @@ export class RecentOutcomes {
     return this.#changes[0]?.sequence
   }
 
+  get newest(): OutcomeChange | undefined {
+    return this.#changes.at(-1)
+  }
+
+  /** Returns the changes that follow an earlier `newest`, which may have been freed since. */
+  after(change: OutcomeChange | undefined): readonly OutcomeChange[] {
+    return this.#changes.slice(change === undefined ? 0 : this.#changes.lastIndexOf(change) + 1)
+  }
+
   /**
    * Returns the newest outcome of an offset, or `removed`. With `undefined`, the outcome in the database applies,
    * unless `hides` is true for it.

@@ -26,6 +26,19 @@ const READ_ROWS_MAX = 500
 /** The status of a few jobs does not wait for the scheduler. */
 const UNSLICED_ROWS_MAX = 12
 
+/**
+ * Selects a row's lines with only their offsets, final state and sequence numbers. A large result has a row of its own, so
+ * its text is not even read. `json` cannot parse every escape, so those of the rare line with a `lastError` are replaced.
+ */
+const BRIEF_LINES = sql`CASE WHEN first_offset = last_offset
+  THEN E'\\n[' || first_offset || ',0,0,"' || state || '",0,"","","",' || last_sequence || ']'
+  ELSE (
+    SELECT string_agg(E'\\n' || split_part(line, ',', 1) || ',0,0,"' || state || '",0,"","","",' ||
+      CASE WHEN right(line, 2) = '"]' THEN replace(line, '\\u', '\\n')::json ->> 8
+        ELSE reverse(split_part(reverse(right(line, 50)), ',', 2)) END || ']', '')
+    FROM unnest(string_to_array(substr(outcomes, 2), E'\\n')) AS line
+  ) END`
+
 /** A consumer's offsets [from, to) in one partition. */
 export interface OutcomeRange {
   readonly groupId: number
@@ -38,6 +51,8 @@ interface OutcomeQuery extends OutcomeRange {
   readonly states: readonly FinalState[]
   /** A read can exceed it by the size of a few outcomes. */
   readonly bytesMax: number
+  /** Returns only each outcome's offset, final state and sequence number. Only the number of rows limits such a read. */
+  readonly isBrief?: boolean
   /** Replaces the window in the consumer's cursor, which is then not read. */
   readonly window?: OutcomeWindow
 }
@@ -86,7 +101,8 @@ export class OutcomeStore {
 
   /** @throws damage if the part differs from its proofs */
   async read(query: OutcomeQuery): Promise<StoredOutcomes> {
-    const { groupId, consumerId, from, to, states, bytesMax } = query
+    const { groupId, consumerId, from, to, states, isBrief = false } = query
+    const bytesMax = isBrief ? Number.MAX_SAFE_INTEGER : query.bytesMax
     const cursors =
       query.window === undefined
         ? sql`consumer_cursors AS cursors ON cursors.group_id = state.group_id AND consumer_id = ${consumerId}`
@@ -96,9 +112,9 @@ export class OutcomeStore {
       WITH part AS (
         SELECT first_offset, CASE WHEN first_offset <= ${from}
           OR (row_number() OVER earlier < ${READ_ROWS_MAX} AND sum(octet_length(outcomes)) OVER earlier <= ${bytesMax})
-          THEN outcomes END AS outcomes
+          THEN ${isBrief ? BRIEF_LINES : sql`outcomes`} END AS outcomes
         FROM unnest(${textArray(states)}::text[]) AS wanted, LATERAL (
-          SELECT first_offset, outcomes FROM outcome_chunks
+          SELECT first_offset, last_offset, last_sequence, state, outcomes FROM outcome_chunks
           WHERE group_id = ${groupId} AND consumer_id = ${consumerId} AND state = wanted
             AND first_offset >= ${pageStartOf(from)} AND first_offset < ${Math.min(to, OFFSETS_END)} AND last_offset >= ${from}
           ORDER BY first_offset LIMIT ${READ_ROWS_MAX}

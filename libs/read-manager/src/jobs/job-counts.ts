@@ -1,5 +1,5 @@
 import type { PartitionClient } from '@sluice/broker-client'
-import type { JobCount, JobCounts, JobGroup } from '@sluice/contracts'
+import type { JobCount, JobCounts, JobGroup, ResponseOf } from '@sluice/contracts'
 import type { ConsumerInfo } from '@sluice/metadata'
 import { type JobListParts, listJobs } from './job-list.js'
 import { countLeftBehind, type LeftBehindParts } from './left-behind.js'
@@ -21,7 +21,7 @@ const LISTED_MAX = 1000
 export async function countJobs(
   parts: JobCountsParts,
   group: JobGroup,
-): Promise<JobCounts & { readonly delayed: JobCount }> {
+): Promise<Omit<ResponseOf<'countJobs'>, 'status'>> {
   const owners = await parts.jobDirectory.owners(group)
   const running = owners.flatMap(({ consumer, isReplaced }) => (isReplaced ? [] : consumer))
   const predecessors = new Map(owners.flatMap((owner) => owner.predecessors).map((one) => [one.id, one]))
@@ -55,13 +55,13 @@ export async function countJobs(
   // predecessor has any.
   const copied = (state: 'failed' | 'cancelled'): JobCount =>
     mayInherit(state) ? { ...sum(state), accuracy: 'at_least' } : sum(state)
-  const summed: JobCounts = {
+  const summed = {
     waiting: withLeft('waiting', sum('waiting')),
     active: sum('active'),
-    retrying: sum('retrying'),
+    retrying: { ...sum('retrying'), ...dueOf(own) },
     // A sum over several groups is an estimate, because after a seek a job can have completed in two of them.
     completed: mayInherit('completed')
-      ? { ...sum('completed', [...own, ...earlier]), accuracy: 'estimate' }
+      ? { ...sum('completed', [...own, ...earlier]), accuracy: 'estimate' as const }
       : sum('completed'),
     failed: withLeft('failed', copied('failed')),
     // A sum over several successors is an estimate, because each has a copy of every earlier cancellation.
@@ -93,6 +93,12 @@ export async function countJobs(
     listed('cancelled'),
   ])
   return { delayed, ...summed, completed, failed, cancelled }
+}
+
+/** Returns no sum unless every leader has counted. */
+function dueOf(counts: readonly JobCounts[]): { readonly due?: number } {
+  const parts = counts.flatMap(({ retrying }) => retrying.due ?? [])
+  return parts.length < counts.length ? {} : { due: parts.reduce((total, due) => total + due, 0) }
 }
 
 function totalOf(counts: readonly JobCount[]): JobCount {

@@ -10,7 +10,7 @@ import {
 } from '@sluice/domain'
 import { invariant, Task } from '@sluice/foundation'
 import type { LeaderProjection, StoredBatch } from '@sluice/partition'
-import type { BatchSpans } from '@sluice/persistence'
+import type { BatchSpans, Stores } from '@sluice/persistence'
 import { WalRangeError } from '@sluice/raft'
 import { type VisibleBatch, withoutAborted } from './aborted-messages.js'
 import { withoutErased } from './erased-messages.js'
@@ -29,6 +29,8 @@ export interface ScatteredStore {
   ): Promise<readonly Uint8Array[]>
 }
 
+type SparseBatches = Stores['batches']['sparseBatches']
+
 /** The storage for messages that are no longer in memory. */
 interface MessageStore {
   /** Reads single jobs of many batches. Without it, prioritised jobs are read in pages. */
@@ -40,6 +42,8 @@ interface MessageStore {
   timestampsAt?(raftGroupId: number, offsets: readonly number[]): Promise<ReadonlyMap<number, number | null>>
   /** True if compaction has run on the partition. A store without this method counts every partition as compacted. */
   wasCompacted?(raftGroupId: number): Promise<boolean>
+  /** Without it, jobs cannot be counted. */
+  readonly sparseBatches?: SparseBatches
 }
 
 interface IsolatedBounds extends ReadBounds {
@@ -243,6 +247,15 @@ export class PartitionReader {
       (info.erased ?? info.erasedRuns) !== undefined ||
       ((await this.#store.wasCompacted?.(info.groupId)) ?? true)
     )
+  }
+
+  /** Finds the flushed batches that lack messages, in the first part of a range. */
+  sparseBatches(
+    { info }: PartitionReplica,
+    range: { readonly from: number; readonly to: number },
+  ): ReturnType<SparseBatches> {
+    invariant(this.#store.sparseBatches !== undefined, 'the store can list its sparse batches')
+    return this.#store.sparseBatches(info.groupId, range)
   }
 
   /**

@@ -2,6 +2,7 @@ import { baseOffsetOfBatch, FIRST_ENTRY_TIME_AT, readSpans } from '@sluice/domai
 import { BATCHES_MAX, checkReadArguments } from '../../batches/batch-reader.js'
 import { storedPartsFrom } from '../../batches/joined-batches.js'
 import { SearchCheck } from '../../batches/search-gaps.js'
+import { SPARSE_PAGE } from '../../batches/sparse-batches.js'
 import type { Stores } from '../../stores.js'
 import { batchAt, batchesOf, overlapping, sizeOf } from './batch-lists.js'
 import type { MemoryTables, PartitionRows } from './memory-tables.js'
@@ -82,6 +83,16 @@ export function memoryBatches(transact: Transact): Stores['batches'] {
           arrivedAt: batch.runs?.readDoubleLE(FIRST_ENTRY_TIME_AT) ?? batch.maxTimestamp,
         })),
       ),
+
+    sparseBatches: (groupId, { from, to }) =>
+      transact(({ tables }) => {
+        const page = overlapping(batchesOf(tables, groupId), { from, to, countMax: SPARSE_PAGE.batchesMax })
+        if ((page[0]?.baseOffset ?? Infinity) > from) return { batches: [], to: from }
+        const batches = page.flatMap(({ baseOffset, lastOffset, offsetDeltas }) =>
+          offsetDeltas ? { baseOffset, lastOffset, offsetDeltas: [...offsetDeltas] } : [],
+        )
+        return { batches, to: page.at(-1)!.lastOffset + 1 }
+      }),
 
     timestampsAt: (groupId, offsets) =>
       transact(({ tables }) => {

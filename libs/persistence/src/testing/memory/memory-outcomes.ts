@@ -15,10 +15,12 @@ import { checkProofs, reseal } from './memory-proofs.js'
 import { readable } from './pg-errors.js'
 import type { Transact, Transaction } from './transaction.js'
 
+const BLANK = { at: 0, timestamp: 0, attempts: 0, text: '', worker: '', progress: '', startedAt: 0 }
+
 /** See `OutcomeStore`. Each outcome has its own row, so reads can end at other offsets than on PostgreSQL. */
 export function memoryOutcomes(transact: Transact): Stores['outcomes'] {
   return {
-    read: ({ groupId, consumerId, from, to, states, bytesMax, window: given }) =>
+    read: ({ groupId, consumerId, from, to, states, bytesMax, isBrief, window: given }) =>
       transact(({ tables }) => {
         const rows =
           given === undefined ? readable(tables.partitions.get(groupId)) : tables.partitions.get(groupId)
@@ -33,9 +35,12 @@ export function memoryOutcomes(transact: Transact): Stores['outcomes'] {
         for (const one of within(tables.outcomes.get(groupId)?.get(consumerId), from, to)) {
           if (window === undefined || !isInWindow(one, window) || !states.includes(finalStateOf(one)))
             continue
-          bytes += encodeOutcomes([one]).length
+          const { offset, sequence } = one
+          const copy =
+            isBrief === true ? { ...BLANK, offset, state: finalStateOf(one), sequence } : { ...one }
+          bytes += encodeOutcomes([copy]).length
           if (bytes > bytesMax && one.offset > from) return { ...head, to: one.offset }
-          outcomes.push({ ...one })
+          outcomes.push(copy)
         }
         return { ...head, to }
       }),

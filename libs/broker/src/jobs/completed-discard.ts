@@ -1,5 +1,5 @@
 import type { CompletedDiscard, DiscardCompletedRequest } from '@sluice/contracts'
-import { requireFeature } from '@sluice/domain'
+import { dedupKeyOf, requireFeature } from '@sluice/domain'
 import type { Task } from '@sluice/foundation'
 import type { JobStatus } from '@sluice/partition'
 import { awaitOutcomeRoom } from '../delivery/acks/outcome-room.js'
@@ -37,44 +37,39 @@ export async function discardCompleted(
     if (task.isDue()) await task.yield()
     const { offset } = job
     const message = await messages.read(offset)
-    const result = await outcomes.withStatus(job, message, (statusOf, _, outcome): CompletedDiscard => {
-      if (leader.proposedLeases(consumerId).hasMark(offset, 'discarded'))
-        return isOwn(leader, request, offset) ? 'done' : 'unchanged'
-      const status = statusOf(job)
-      if (status.state === 'unknown') return 'unknown'
-      // A seek that is not committed yet also counts as a removal.
-      if (!isDiscardable(leader, job, status) || leader.projection.removesOutcome(consumerId, offset))
-        return 'unchanged'
-      const hasOutcome = outcome !== undefined
-      leader.openOutcomeLog(consumerId)
-      const decided = leader.updateConsumer({ kind: 'discard-completed', consumerId, offset, hasOutcome })
-      // A failure is reported below.
-      decided.catch(() => undefined)
-      proposals.push(tallyRetry(leader, { tallyId: tally?.id, offset }, decided))
-      return 'done'
-    })
-    results.push(result)
+    const names = message && { receiptId: message.receiptId, dedupKey: dedupKeyOf(messages.recordAt(offset)) }
+    const result = await outcomes.withStatus(
+      job,
+      message,
+      (statusOf, _, outcome): CompletedDiscard['result'] => {
+        if (tally !== undefined && isTallied(leader, tally.id, offset)) return 'done'
+        // A failover has lost the tally of an earlier attempt, so any recorded discard counts.
+        if (leader.proposedLeases(consumerId).hasMark(offset, 'discarded'))
+          return tally !== undefined && tally.at < leader.startedAt ? 'done' : 'unchanged'
+        const status = statusOf(job)
+        if (status.state === 'unknown') return 'unknown'
+        // A seek that is not committed yet also counts as a removal.
+        if (!isDiscardable(leader, job, status) || leader.projection.removesOutcome(consumerId, offset))
+          return 'unchanged'
+        const hasOutcome = outcome !== undefined
+        leader.openOutcomeLog(consumerId)
+        const decided = leader.updateConsumer({ kind: 'discard-completed', consumerId, offset, hasOutcome })
+        // A failure is reported below.
+        decided.catch(() => undefined)
+        proposals.push(tallyRetry(leader, { tallyId: tally?.id, offset }, decided))
+        return 'done'
+      },
+    )
+    results.push({ result, ...names })
   }
   await Promise.all([...proposals, confirmConsumer(leader, consumerId)])
   return results
 }
 
-function isDiscardable(
-  { replica }: PartitionLeader,
-  { finishedBy = Infinity }: Job,
-  status: JobStatus,
-): boolean {
-  const { state, finishedAt } = status
-  return (
-    state === 'completed' &&
-    (finishedAt === undefined || toClusterTime(finishedAt, replica.appendLead) <= finishedBy)
-  )
-}
-
-/**
- * Returns whether an earlier attempt of the request has discarded a job. A failover loses the tally, and any discard then
- * counts.
- */
-function isOwn(leader: PartitionLeader, { tally }: DiscardCompletedRequest, offset: number): boolean {
-  return tally !== undefined && (isTallied(leader, tally.id, offset) || tally.at < leader.startedAt)
+/** Returns whether a job has completed, and has not run again since the caller listed it. */
+function isDiscardable({ replica }: PartitionLeader, listed: Job, { state, finishedAt }: JobStatus): boolean {
+  if (state !== 'completed') return false
+  if (listed.finishedAt === undefined) return true
+  if (finishedAt === undefined) return listed.finishedAt === 0
+  return toClusterTime(finishedAt, replica.appendLead) <= listed.finishedAt
 }

@@ -1,7 +1,7 @@
 import { hasOnlyEmptyPrefixes, messageFilter } from '../consume/message-filter.js'
 import type { RequestOptions } from '../requests/cluster-requests.js'
 import type { Reply } from '../requests/request.js'
-import { SluiceError } from '../sluice-error.js'
+import { isCode, SluiceError } from '../sluice-error.js'
 import { rejectUnknownOptions } from '../unknown-options.js'
 import { abortSignal, checker, hintsFor, integer, mustBe, ofType, oneOf } from '../value-checks.js'
 import type {
@@ -17,9 +17,13 @@ import type {
 import { runSteps } from './bulk-steps.js'
 import { sendSelection } from './compat/all-with-filter.js'
 import { checkAge } from './job-list.js'
-import type { JobRequests } from './job-requests.js'
+import { discardUnsupported, type JobRequests } from './job-requests.js'
+import type { JobFields } from './job-status.js'
+
+type DiscardedJob = NonNullable<DiscardedJobs['jobs']>[number]
 
 const boolean = oneOf(true, false)
+const checkKeep = integer(0, 10 ** 15 - 1)
 const CRITERIA = {
   key: ofType('string'),
   filter: messageFilter,
@@ -47,7 +51,12 @@ const HINTS = hintsFor({
   '"olderThanMs"': ['olderThan', 'age', 'grace'],
 })
 export const checkRetryOptions = checker('retryJobs()', CHECKS, HINTS, rejectUnknownOptions)
-export const checkDiscardOptions = checker('discardJobs()', CHECKS, HINTS, rejectUnknownOptions)
+export const checkDiscardOptions = checker(
+  'discardJobs()',
+  { ...CHECKS, keep: checkKeep, order: oneOf('earliest-finished'), returnJobs: boolean },
+  HINTS,
+  rejectUnknownOptions,
+)
 export const checkPromoteJobsOptions = checker('promoteJobs()', CHECKS, HINTS, rejectUnknownOptions)
 export const checkCancelOptions = checker(
   'cancelJobs()',
@@ -112,18 +121,28 @@ export function discardJobs(
   options: BulkDiscardOptions,
   limits: () => RequestOptions,
 ): Promise<DiscardedJobs> {
-  const fields = fieldsOf(options)
+  const { keep, order, returnJobs } = options
+  const fields = { ...fieldsOf(options), keep, order, return_jobs: returnJobs === true || undefined }
+  const jobs: DiscardedJob[] = []
+  const listed = returnJobs === true && { jobs }
   return runSteps<DiscardedJobs>(topics, options, {
-    start: { discarded: 0, skipped: 0 },
+    start: { discarded: 0, skipped: 0, ...listed },
     send: (topic, step) =>
       sendSelection({ ...fields, ...step }, (body) =>
         topic.discardMany(body, { ...limits(), signal: options.signal }),
-      ).catch(explainOldCluster),
+      ).catch((cause: unknown) => explainOldDiscard(cause, options)),
     isChange: (reply) => countOf(reply, 'discarded') > 0,
-    add: ({ discarded, skipped }, reply) => ({
-      discarded: discarded + countOf(reply, 'discarded'),
-      skipped: skipped + countOf(reply, 'skipped'),
-    }),
+    add({ discarded, skipped }, reply, { topic, group }) {
+      for (const job of (reply['jobs'] ?? []) as readonly JobFields[]) {
+        const { job_id: id, receipt_id: receiptId = id, dedup_key: dedupKey } = job
+        jobs.push({ id, receiptId, topic, group, ...(dedupKey !== undefined && { dedupKey }) })
+      }
+      return {
+        discarded: discarded + countOf(reply, 'discarded'),
+        skipped: skipped + countOf(reply, 'skipped'),
+        ...listed,
+      }
+    },
   })
 }
 
@@ -132,18 +151,19 @@ export function discardJobs(
  * is an error, because ignoring it would select more jobs.
  * @throws TypeError
  */
-export function checkSelection(options: JobSelection & { readonly states?: unknown }): void {
+export function checkSelection(
+  options: JobSelection & { readonly states?: unknown; readonly keep?: unknown },
+): void {
   const given = Object.entries(CRITERIA).filter(([name]) => name in options)
   for (const [name, check] of given) check(options[name as keyof typeof CRITERIA], name)
   if ('states' in options) CHECKS.states(options.states, 'states')
   if ((options.limit as unknown) === null) CHECKS.limit(null, 'limit')
   const isOpen = options.filter !== undefined && hasOnlyEmptyPrefixes(options.filter)
   const isNarrowed = given.length > (isOpen ? 1 : 0)
-  if ('olderThanMs' in options) {
-    checkAge(options.olderThanMs, 'olderThanMs')
-    // `olderThanMs` alone is a valid selection, with or without `all`.
-    if (!isNarrowed) return
-  }
+  if ('olderThanMs' in options) checkAge(options.olderThanMs, 'olderThanMs')
+  if ('keep' in options) checkKeep(options.keep, 'keep')
+  // `olderThanMs` or `keep` alone is a valid selection, with or without `all`.
+  if (('olderThanMs' in options || 'keep' in options) && !isNarrowed) return
   if (isOpen && !isNarrowed && options.all !== true)
     throw new TypeError(
       'An empty prefix matches every value. Pass all: true with this filter, or a longer prefix.',
@@ -169,6 +189,23 @@ export function fieldsOf(
     states,
     dry_run: dryRun || undefined,
   }
+}
+
+/** Explains the rejection of a newer option by a cluster before 0.10.0, which allows only `failed` in `states`. */
+function explainOldDiscard(cause: unknown, { states }: BulkDiscardOptions): never {
+  if (!isCode(cause, 'INVALID_REQUEST')) return explainOldCluster(cause)
+  const { message, response } = cause as SluiceError
+  if (/^unknown field "(keep|order|return_jobs)"/.test(message))
+    throw discardUnsupported('A bulk discard with keep, order or returnJobs', cause)
+  const areKnown = states?.every((state) => ['completed', 'failed'].includes(state)) === true
+  if (
+    areKnown &&
+    states.includes('completed') &&
+    new Set(states).size === states.length &&
+    String(response['field']).startsWith('states')
+  )
+    throw discardUnsupported('Discarding completed jobs', cause)
+  return explainOldCluster(cause)
 }
 
 function explainOldCluster(cause: unknown): never {

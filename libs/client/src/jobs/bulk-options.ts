@@ -1,4 +1,5 @@
 import type { JobListOptions, JobOptions } from './job-options.js'
+import type { JobStatus } from './job-status.js'
 
 /** Selects jobs, with `all` or else with criteria that a job must all match. */
 export interface JobSelection extends Pick<
@@ -45,7 +46,19 @@ export interface BulkCancelOptions extends BulkJobsOptions<
 export type BulkRetryOptions = BulkJobsOptions<'retrying' | 'failed', RetriedJobs>
 
 /** The options of `discardJobs()`. */
-export type BulkDiscardOptions = Omit<BulkJobsOptions<'failed', DiscardedJobs>, 'group'>
+export interface BulkDiscardOptions extends Omit<
+  BulkJobsOptions<'completed' | 'failed', DiscardedJobs>,
+  'group'
+> {
+  /** The states in which a job is discarded. `completed` needs feature level 11, like the next three options. Default: only `failed`. */
+  readonly states?: readonly ('completed' | 'failed')[]
+  /** Spares this many of the matching jobs in each topic: those that have finished last, whatever their age. It needs no `all`. */
+  readonly keep?: number
+  /** Makes a `limit` select each topic's jobs that have finished first. */
+  readonly order?: 'earliest-finished' | undefined
+  /** Lists the discarded jobs in the result. */
+  readonly returnJobs?: boolean | undefined
+}
 
 /** The options of `promoteJobs()`. `states`, `dryRun`, `onProgress` and `cursor` need feature level 10. */
 export type BulkPromoteOptions = Omit<BulkJobsOptions<'delayed' | 'retrying', PromotedJobs>, 'group'>
@@ -78,6 +91,8 @@ export interface DiscardedJobs {
   readonly discarded: number
   /** Number of jobs that are still failed, for example because their dead letter has not been stored yet. */
   readonly skipped: number
+  /** Only with `returnJobs`: the discarded jobs, the earliest finished first. Each has its `dedupKey` if its message is stored. */
+  readonly jobs?: readonly Pick<JobStatus, 'id' | 'receiptId' | 'topic' | 'group' | 'dedupKey'>[]
 }
 
 /** The result of `promoteJobs()`. */

@@ -7,7 +7,7 @@ import type { JobRequests } from './job-requests.js'
 export interface Steps<Counts> {
   readonly start: Counts
   readonly send: (topic: JobRequests, step: Step) => Promise<Reply>
-  readonly add: (sums: Counts, reply: Reply) => Counts
+  readonly add: (sums: Counts, reply: Reply, topic: JobRequests) => Counts
   /** Tells whether a topic's first request may have changed a job. */
   readonly isChange: (reply: Reply) => boolean
 }
@@ -60,7 +60,8 @@ export async function runSteps<Counts>(
           ? running[index]!.after !== undefined || isChange(result.value)
           : result.reason instanceof SluiceError && result.reason.outcome === 'unknown',
       )
-      sums = replies.filter((reply) => reply !== undefined).reduce(add, sums)
+      for (const [index, reply] of replies.entries())
+        if (reply !== undefined) sums = add(sums, reply, byName.get(running[index]!.name)!)
       rest = advanced(rest, replies)
       for (const result of results) if (result.status === 'rejected') throw result.reason
       await onProgress?.({ ...sums, cursor: cursorOf(topics, rest) })

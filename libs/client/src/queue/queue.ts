@@ -56,7 +56,7 @@ export interface Queue {
   cancelJobs(options: Omit<BulkCancelOptions, 'group'>): Promise<CancelledJobs>
   /** Retries the selected retrying and failed jobs once. */
   retryJobs(options: Omit<BulkRetryOptions, 'group'>): Promise<RetriedJobs>
-  /** Removes the selected failed jobs, with their dead letters. */
+  /** Removes the selected failed jobs with their dead letters, or completed jobs with their results. */
   discardJobs(options: BulkDiscardOptions): Promise<DiscardedJobs>
   /** Ends the backoff of the selected retrying jobs, and makes the selected delayed jobs due, for every group. */
   promoteJobs(options: BulkPromoteOptions): Promise<PromotedJobs>

@@ -287,18 +287,26 @@ export type FindLettersRequest = json.Of<typeof findLettersRequest>
 
 const discardCompletedRequest = json.object({
   consumerId: json.natural,
-  /** In ascending order. A job that has finished after the cluster time `finishedBy` has run again, and stays. */
-  jobs: json.array(json.object({ ...JOB, finishedBy: json.optional(json.natural) })),
+  /**
+   * In ascending order. `finishedAt` is the job's finish time in a list, or 0 if it had none. If the job has run again since, it
+   * stays.
+   */
+  jobs: json.array(json.object({ ...JOB, finishedAt: json.optional(json.natural) })),
   /** The id under which the leader counts the discarded jobs, and the cluster time at which the caller has drawn it. */
   tally: json.optional(json.object({ id: json.natural, at: json.natural })),
 })
 export type DiscardCompletedRequest = json.Of<typeof discardCompletedRequest>
 
-/**
- * A job is `done` if this request has discarded it, or an earlier one with the same tally. It is `unknown` if the consumer has
- * no record of it, so that a predecessor may have one.
- */
-const completedDiscard = json.oneOf('done', 'unchanged', 'unknown')
+const completedDiscard = json.object({
+  /**
+   * A job is `done` if this request has discarded it, or any request with the same tally. It is `unknown` if the consumer has no
+   * record of it, so that a predecessor may have one.
+   */
+  result: json.oneOf('done', 'unchanged', 'unknown'),
+  /** Like `dedupKey`, it is known only while the message is stored. */
+  receiptId: json.optional(json.string),
+  dedupKey: json.optional(json.string),
+})
 export type CompletedDiscard = json.Of<typeof completedDiscard>
 
 /** `count` covers only the leader's `term`. */

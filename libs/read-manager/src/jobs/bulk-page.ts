@@ -1,6 +1,6 @@
 import type { PartitionClient } from '@sluice/broker-client'
 import type { BulkJobsRequest, JobIdRequest, JobPage, JobReport, ScanJobsRequest } from '@sluice/contracts'
-import type { JobSearch } from '@sluice/domain'
+import type { GroupId, JobSearch } from '@sluice/domain'
 import { BulkWalk, type BulkWalkParts } from './bulk-walk.js'
 import { isUnbounded, UnboundedWalk } from './compat/unbounded-walk.js'
 import type { FailedJobs } from './failed-jobs.js'
@@ -80,11 +80,20 @@ export async function bulkPage(
     from,
     delayedBefore,
   }
-  const { jobs, next = to } = await (owners.length === 1 &&
-  !(includesInherited && owners[0]!.predecessors.length > 0)
-    ? scanJobs(parts, groupId, { ...query, consumerId: owners[0]!.consumer.id })
-    : inheritedPage(parts, groupId, owners, query))
+  const { jobs, next = to } = await scanOwned({ parts, owners }, groupId, query, includesInherited)
   return { jobs: jobs.filter(({ offset }) => offset < to), next: Math.min(next, to) }
+}
+
+/** Lists the owners' jobs in one partition. See `PageSelection` for `includesInherited`. */
+export function scanOwned(
+  { parts, owners }: Pick<BulkRun, 'parts' | 'owners'>,
+  raftGroupId: GroupId,
+  query: Omit<ScanJobsRequest, 'consumerId'>,
+  includesInherited: boolean,
+): Promise<JobPage> {
+  return owners.length === 1 && !(includesInherited && owners[0]!.predecessors.length > 0)
+    ? scanJobs(parts, raftGroupId, { ...query, consumerId: owners[0]!.consumer.id })
+    : inheritedPage(parts, raftGroupId, owners, query)
 }
 
 export function searchOf({ key, filter, dedupKey, text, search }: JobSearch): JobSearch {
@@ -97,8 +106,8 @@ export async function commandEach<Result>(
   jobs: readonly JobReport[],
   command: (request: JobIdRequest, job: JobReport) => Promise<Result>,
   isChange: (result: Result, job: JobReport) => boolean,
+  partition = walk.partition.number,
 ): Promise<Result[]> {
-  const partition = walk.partition.number
   const run = (job: JobReport): Promise<Result> =>
     walk.track(
       command(

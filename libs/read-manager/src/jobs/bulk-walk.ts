@@ -38,7 +38,8 @@ const ENDS_AT_ONCE = 64
  * The first request fixes what the operation covers: the end of the schedule log, and a range of offsets in each
  * partition. The walk visits the delayed jobs first (`delayed`). It then adds the offsets that were appended meanwhile,
  * and visits the ranges in order (`range`). Where a resent request could change other jobs than its first attempt did,
- * one request only describes the next jobs in the cursor (`page`), and the following request changes them.
+ * one request only describes the next jobs in the cursor (`page`), and the following request changes them. A discard in the
+ * order of finish times follows a list instead (`ranked`), and the ranges only bound its jobs.
  */
 export class BulkWalk {
   /**
@@ -48,6 +49,7 @@ export class BulkWalk {
   readonly isBounded: boolean = true
   delayed: BulkCursor['delayed']
   page: BulkCursor['page']
+  ranked: BulkCursor['ranked']
   /** How many more jobs the operation may select, if it has a limit. A job counts once a cursor names it. */
   left: number | undefined
   /** Called before each step, when the cursor and the counts agree. */
@@ -94,6 +96,12 @@ export class BulkWalk {
 
   get partition(): PartitionInfo {
     return this.partitions.get(this.range!.partition)!
+  }
+
+  /** For each partition, in the order of a merged list: the offset at which the operation ends. */
+  get ends(): ReadonlyMap<PartitionInfo, number> {
+    const ends = new Map(this.ranges.map(({ partition, to }) => [partition, to]))
+    return new Map(Array.from(this.partitions, ([number, partition]) => [partition, ends.get(number) ?? 0]))
   }
 
   get cutoffAt(): number | undefined {
@@ -160,6 +168,11 @@ export class BulkWalk {
     else this.ranges.shift()
   }
 
+  /** Ends an operation that does not visit its ranges. */
+  end(): void {
+    this.ranges = []
+  }
+
   /**
    * Ends the visit of the delayed jobs. It adds the offsets that were appended meanwhile, because delayed jobs may have
    * become due and been published there before the walk reached them.
@@ -175,7 +188,7 @@ export class BulkWalk {
   }
 
   protected cursor(): string {
-    const { delayed, page, left, cutoffAt, ranges } = this
+    const { delayed, page, left, cutoffAt, ranked, ranges } = this
     return formatBulkCursor({
       kind: 'bulk',
       selection: this.#selection,
@@ -183,12 +196,13 @@ export class BulkWalk {
       page,
       left,
       cutoffAt,
+      ranked,
       ranges,
     })
   }
 
   get #hasReachedLimit(): boolean {
-    return this.left === 0 && this.page === undefined && this.delayed?.keys === undefined
+    return this.left === 0 && (this.page ?? this.ranked?.page ?? this.delayed?.keys) === undefined
   }
 
   get #selectsStored(): boolean {
@@ -212,6 +226,7 @@ export class BulkWalk {
     if (!fitsLimit(after, this.request.limit)) throw foreignCursor()
     this.left = after.left
     this.delayed = after.delayed
+    this.ranked = after.ranked
     // The ranges of missing partitions are dropped, because a closing partition may have been removed since the previous
     // request.
     this.ranges = after.ranges.filter(({ partition }) => this.partitions.has(partition))

@@ -1,9 +1,9 @@
 import type { PartitionClient } from '@sluice/broker-client'
-import type { DiscardCompletedRequest } from '@sluice/contracts'
+import type { CompletedDiscard, DiscardCompletedRequest } from '@sluice/contracts'
 import type { GroupId } from '@sluice/domain'
 import type { JobOwner } from './job-owners.js'
 
-export interface CompletedJobParts {
+interface CompletedJobParts {
   readonly partitions: Pick<PartitionClient, 'discardCompleted'>
   readonly timeoutMs: number
 }
@@ -11,7 +11,7 @@ export interface CompletedJobParts {
 type Job = DiscardCompletedRequest['jobs'][number]
 
 /**
- * Discards completed jobs of one owner in one partition, and returns those that it has discarded. A job that the owner does not
+ * Discards completed jobs of one owner in one partition, and returns the result for each. A job that the owner does not
  * know is discarded in the newest predecessor that does, which is where its status comes from.
  */
 export async function discardCompleted<Named extends Job>(
@@ -19,19 +19,19 @@ export async function discardCompleted<Named extends Job>(
   { consumer, predecessors }: JobOwner,
   raftGroupId: GroupId,
   { jobs, tally }: { readonly jobs: readonly Named[] } & Pick<DiscardCompletedRequest, 'tally'>,
-): Promise<readonly Named[]> {
-  const discarded: Named[] = []
+): Promise<ReadonlyMap<Named, CompletedDiscard>> {
+  const all = new Map<Named, CompletedDiscard>()
   let left = jobs.toSorted((a, b) => a.offset - b.offset)
   for (const { id: consumerId } of [consumer, ...predecessors]) {
     if (left.length === 0) break
-    const named = left.map(({ offset, timestamp, finishedBy }) => ({ offset, timestamp, finishedBy }))
+    const named = left.map(({ offset, timestamp, finishedAt }) => ({ offset, timestamp, finishedAt }))
     const results = await parts.partitions.discardCompleted(
       raftGroupId,
       { consumerId, jobs: named, tally },
       parts,
     )
-    discarded.push(...left.filter((_, i) => results[i] === 'done'))
-    left = left.filter((_, i) => results[i] === 'unknown')
+    for (const [i, job] of left.entries()) all.set(job, results[i]!)
+    left = left.filter((_, i) => results[i]!.result === 'unknown')
   }
-  return discarded
+  return all
 }

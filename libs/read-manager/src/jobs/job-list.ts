@@ -44,6 +44,14 @@ export interface JobListParts extends DelayedJobsParts {
   >
 }
 
+/** A list for the read manager's own use. */
+export interface SectionsRequest extends JobListRequest {
+  /** Omits the jobs' strings. */
+  readonly isBrief?: boolean
+  /** With `cutoffAt`: a job without a finish time has the age of its message. */
+  readonly agesUnranked?: boolean
+}
+
 /** A list consists of sections, each with its own kind of cursor. */
 interface Section {
   /** The cursor at which the section begins. The first section needs none. */
@@ -57,7 +65,7 @@ const STORED_STATES = ['waiting', 'active', 'retrying', ...FINAL_STATES] as cons
 /** A page ends after this many requests to leaders, even if it is not full. */
 const CALLS_MAX = 128
 /** The most partitions that a merged list supports. Its cursor has an offset for each, and must fit into a URL. */
-const MERGED_PARTITIONS_MAX = 1000
+export const MERGED_PARTITIONS_MAX = 1000
 /** The most jobs that one request skips and returns together. */
 const PASSED_MAX = 1000
 
@@ -85,7 +93,8 @@ export async function listJobs(
   }
 }
 
-async function listSections(parts: JobListParts, request: JobListRequest): Promise<JobViewPage> {
+/** Returns a page of a list whose cutoff is fixed, and that skips no job. */
+export async function listSections(parts: JobListParts, request: SectionsRequest): Promise<JobViewPage> {
   const all = await sectionsOf(parts, request)
   const current = all.findIndex(({ start }) => start?.kind === request.after?.kind)
   const jobs: JobView[] = []
@@ -103,7 +112,7 @@ async function listSections(parts: JobListParts, request: JobListRequest): Promi
  * Returns the sections of a list, in order. The delayed jobs come first, because one that becomes due meanwhile is then
  * found in its partition.
  */
-async function sectionsOf(parts: JobListParts, request: JobListRequest): Promise<readonly Section[]> {
+async function sectionsOf(parts: JobListParts, request: SectionsRequest): Promise<readonly Section[]> {
   const { states, order } = request
   const owners = await parts.jobDirectory.owners(request)
   checkJobFilter(parts.metadata.state, request, { includesFailed: states.includes('failed') })
@@ -125,26 +134,27 @@ async function sectionsOf(parts: JobListParts, request: JobListRequest): Promise
 
 async function storedSections(
   parts: JobListParts,
-  {
-    topic,
-    states: wanted,
+  request: SectionsRequest & { readonly order: Exclude<JobListRequest['order'], DeliveryCursor['kind']> },
+  owners: readonly JobOwner[],
+): Promise<readonly Section[]> {
+  const { topic, states: wanted, key, filter, dedupKey, text, search, cutoffAt, order, after } = request
+  const { isBrief, agesUnranked } = request
+  const partitions = await parts.directory.freshPartitions(topic)
+  const { consumer, predecessors } = owners[0]!
+  const isWanted = (state: (typeof wanted)[number]): boolean => wanted.includes(state)
+  const finalStates = FINAL_STATES.filter(isWanted)
+  const states = isFinishOrder(order) ? finalStates : STORED_STATES.filter(isWanted)
+  const selection = {
+    consumerId: consumer.id,
+    states,
     key,
     filter,
     dedupKey,
     text,
     search,
     cutoffAt,
-    order,
-    after,
-  }: JobListRequest & { readonly order: Exclude<JobListRequest['order'], DeliveryCursor['kind']> },
-  owners: readonly JobOwner[],
-): Promise<readonly Section[]> {
-  const partitions = await parts.directory.freshPartitions(topic)
-  const { consumer, predecessors } = owners[0]!
-  const isWanted = (state: (typeof wanted)[number]): boolean => wanted.includes(state)
-  const finalStates = FINAL_STATES.filter(isWanted)
-  const states = isFinishOrder(order) ? finalStates : STORED_STATES.filter(isWanted)
-  const selection = { consumerId: consumer.id, states, key, filter, dedupKey, text, search, cutoffAt }
+    isBrief,
+  }
   const task = new Task('job list', { owner: topic })
   const read: ReadPage = ({ groupId }, range) =>
     owners.length === 1 && predecessors.length === 0
@@ -177,8 +187,9 @@ async function storedSections(
       listByFinishTime(rest, rest.after?.kind === order ? rest.after : start, sources, read, task, cancelled),
   }
   // A job without a finish time has no age. An older read manager may still have begun to list those.
-  if (cutoffAt !== undefined && after?.kind !== 'newest') return [ranked]
-  const readUnranked: ReadPage = (partition, range) => read(partition, { ...range, isUnranked: true })
+  if (cutoffAt !== undefined && after?.kind !== 'newest' && agesUnranked !== true) return [ranked]
+  const readUnranked: ReadPage = (partition, range) =>
+    read(partition, { ...range, isUnranked: true, isAgeFromPublish: agesUnranked })
   return order === 'finished'
     ? [ranked, mergedSection('newest', partitions, readUnranked, task)]
     : [mergedSection('oldest', partitions, readUnranked, task, { prefersLast: true }), ranked]

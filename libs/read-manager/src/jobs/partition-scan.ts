@@ -14,7 +14,10 @@ export const READ_AT_ONCE = 1000
 /** Reads a part of a list from one partition. */
 export type ReadPage = (
   partition: PartitionInfo,
-  range: Pick<ScanJobsRequest, 'from' | 'limit' | 'isReversed' | 'offsets' | 'isUnranked' | 'workDivisor'>,
+  range: Pick<
+    ScanJobsRequest,
+    'from' | 'limit' | 'isReversed' | 'offsets' | 'isUnranked' | 'isAgeFromPublish' | 'workDivisor'
+  >,
 ) => Promise<JobPage>
 
 interface Parts {

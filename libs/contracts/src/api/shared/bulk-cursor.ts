@@ -1,7 +1,7 @@
 import type { ScheduledKey } from '@sluice/domain'
 import type { ValueType } from '../../definition/value-types.js'
-import { invalidField } from '../../request-fields.js'
 import { type JobCursor, KEY_CURSOR } from './job-cursor.js'
+import { formatRankedCursor, invalidCursor, parseRankedCursor, type RankedCursor } from './ranked-cursor.js'
 
 /** The offsets [from, to) of a partition. */
 export interface JobRange {
@@ -53,6 +53,8 @@ export interface BulkCursor {
   /** The remainder of the operation's limit, after the jobs that this cursor names. */
   readonly left?: number | undefined
   readonly cutoffAt?: number | undefined
+  /** With it, the ranges only bound the jobs, and are not visited. It needs the feature `completedDiscards`. */
+  readonly ranked?: RankedCursor | undefined
   readonly ranges: readonly JobRange[]
 }
 
@@ -62,6 +64,7 @@ const NAMES_MAX = 1000
 const LIMIT_PREFIX = 'l'
 const BOUNDS_PREFIX = 'j'
 const CUTOFF_PREFIX = 't'
+const RANKED_PREFIX = 'r'
 /** A tally has the form of two ranges of this partition, which no topic has. Version 0.7.0 therefore ignores it. */
 const NO_PARTITION = 0
 
@@ -75,7 +78,8 @@ export const BULK_CURSOR: ValueType<BulkCursor | JobCursor> = {
 }
 
 /** The selection comes last, so that a truncated cursor is rejected. */
-export function formatBulkCursor({ selection, delayed, page, left, cutoffAt, ranges }: BulkCursor): string {
+export function formatBulkCursor(cursor: BulkCursor): string {
+  const { selection, delayed, page, left, cutoffAt, ranked, ranges } = cursor
   const { tally } = page ?? {}
   const delayedTally = delayed?.tally ? [delayed.tally.id, delayed.tally.count] : []
   const parts = [
@@ -95,12 +99,17 @@ export function formatBulkCursor({ selection, delayed, page, left, cutoffAt, ran
     parts.push(LIMIT_PREFIX + [left, ...names].join('-'))
   }
   if (cutoffAt !== undefined) parts.push(`${CUTOFF_PREFIX}${cutoffAt}`)
+  if (ranked !== undefined) parts.push(RANKED_PREFIX + formatRankedCursor(ranked))
   return `b${[...parts, selection].join('_')}`
 }
 
 function parseBulkCursor(text: string): BulkCursor {
   const [delayed, page, ...ranges] = text.slice(1).split('_')
   const [selection] = numbersOf(ranges.pop() ?? '', 1)
+  const ranked =
+    ranges.at(-1)?.startsWith(RANKED_PREFIX) === true
+      ? parseRankedCursor(ranges.pop()!.slice(RANKED_PREFIX.length))
+      : undefined
   const [cutoffAt] =
     ranges.at(-1)?.startsWith(CUTOFF_PREFIX) === true
       ? numbersOf(ranges.pop()!.slice(CUTOFF_PREFIX.length), 1)
@@ -120,6 +129,7 @@ function parseBulkCursor(text: string): BulkCursor {
         : { to: pageEnd!, attemptAt, tally, offsets: left === undefined ? undefined : offsetsOf(names) },
     left,
     cutoffAt,
+    ...(ranked && { ranked }),
     ranges: ranges.map((range) => {
       const [partition, from, to, delayedBefore] = numbersOf(range, 4)
       return {
@@ -185,8 +195,4 @@ function numbersOf(text: string, count: number): readonly number[] {
   if (numbers.length !== count || !numbers.every((digits) => /^[0-9]{1,15}$/.test(digits)))
     throw invalidCursor()
   return numbers.map(Number)
-}
-
-function invalidCursor(): Error {
-  return invalidField('after', 'must be the value of `next` in the previous response')
 }

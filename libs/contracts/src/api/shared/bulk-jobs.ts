@@ -30,7 +30,7 @@ export interface BulkJobsRequest<State extends string = string> extends JobGroup
 }
 
 /** A cursor's numbers have at most 15 digits. */
-const LIMIT_MAX = 10 ** 15 - 1
+export const LIMIT_MAX = 10 ** 15 - 1
 
 export const bulkJobsFields = {
   group: jobGroupField,
@@ -84,6 +84,8 @@ export function bulkInput(query: unknown, body: unknown): unknown {
     'cutoff_at',
     'states',
     'limit',
+    'keep',
+    'order',
   ])
     if ((Object(input) as Record<string, unknown>)[name] === null)
       throw invalidField(name, 'must not be null; give it a value, or omit it')
@@ -95,6 +97,7 @@ export function toBulkRequest<State extends string>(
   values: ValuesOf<typeof bulkJobsFields> & {
     readonly topic: TopicName
     readonly states: readonly State[] | undefined
+    readonly keep?: number | undefined
   },
   allStates: readonly State[],
 ): BulkJobsRequest<State> {
@@ -115,7 +118,7 @@ export function toBulkRequest<State extends string>(
   const isOpen = filter !== undefined && hasOnlyEmptyPrefixes(filter)
   const isNarrowed = key !== undefined || searchesContent(isOpen ? { ...search, filter: undefined } : search)
   const age = toAgeSelection(values, after && (after.kind === 'bulk' ? after : {}))
-  const hasSelection = all || isNarrowed || age.olderThanMs !== undefined
+  const hasSelection = all || isNarrowed || (age.olderThanMs ?? values.keep) !== undefined
   if (isOpen && !hasSelection)
     throw invalidField(
       'filter',

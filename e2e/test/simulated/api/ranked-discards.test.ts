@@ -1,0 +1,179 @@
+import { expect, test } from '@jest/globals'
+import type { BulkDiscardOptions } from '@sluice/client'
+import { delay } from '@sluice/foundation'
+import { eventually } from '@sluice/foundation/testing'
+import { cluster, sluice, topic, useCluster } from '../fixture.js'
+import { joinGroup, type Leased } from './group-member.js'
+import { countOf, listed } from './queries.js'
+
+const WAIT_MS = 120_000
+const states = ['completed'] as const
+
+useCluster({ client: { timeoutMs: WAIT_MS }, topics: { prefix: 'ranked', partitions: 3 } })
+
+const discard = (options: BulkDiscardOptions) => sluice.queue(topic).discardJobs(options)
+const send = (body: object) => sluice.request('POST', `/topics/${topic}/discard-jobs`, { states, ...body })
+const idsOf = (jobs: readonly { readonly id: string }[] = []) => jobs.map(({ id }) => id)
+const earliest = async () => idsOf(await listed(topic, { order: 'earliest-finished' }))
+
+type Ending = 'stored' | 'acked' | 'failed'
+
+/** Publishes jobs to all partitions, and finishes them in batches that share a finish time, the last published first. */
+async function finish(count: number, endingOf: (batch: number) => Ending, batchSize = 7) {
+  const member = await joinGroup(sluice, topic, { deliveries_max: 1, lease_ms: 600_000 })
+  await sluice.publishAll(
+    topic,
+    Array.from({ length: count }, (_, i) => ({
+      value: String(i),
+      key: `key-${i % 10}`,
+      dedupKey: `job-${i}`,
+    })),
+  )
+  const jobs: Leased[] = []
+  while (jobs.length < count) jobs.push(...(await member.take()))
+  jobs.sort((a, b) => Number(b.message) - Number(a.message))
+  for (let batch = 0; batch * batchSize < count; batch++) {
+    const some = jobs.slice(batch * batchSize, (batch + 1) * batchSize)
+    const ending = endingOf(batch)
+    await member.settle(
+      ending === 'failed' ? 'nack' : 'ack',
+      some,
+      ending === 'stored' ? { results: {} } : {},
+    )
+  }
+  await eventually(async () => expect(await earliest()).toHaveLength(count), WAIT_MS)
+  return member
+}
+
+const MIXES: readonly [string, (batch: number) => Ending][] = [
+  ['have results', () => 'stored'],
+  ['have ordinary acks', () => 'acked'],
+  [
+    'have results, ordinary acks and failures',
+    (batch) => (['stored', 'acked', 'failed'] as const)[batch % 3]!,
+  ],
+]
+
+test.each(MIXES)(
+  'of jobs that %s, a limit takes the earliest, and keep spares the latest',
+  async (_, endingOf) => {
+    await finish(100, endingOf)
+    const all = await earliest()
+    const both = { states: ['completed', 'failed'], returnJobs: true } as const
+
+    const counted = await discard({ ...both, keep: 40, dryRun: true })
+    const first = await discard({ ...both, all: true, order: 'earliest-finished', limit: 10 })
+    const limited = await discard({ ...both, keep: 85, order: 'earliest-finished', limit: 10 })
+    const rest = await discard({ ...both, keep: 12 })
+
+    expect(idsOf(counted.jobs)).toEqual(all.slice(0, 60))
+    expect([first, limited, rest].map(({ jobs }) => idsOf(jobs))).toEqual([
+      all.slice(0, 10),
+      all.slice(10, 15),
+      all.slice(15, 88),
+    ])
+    expect([rest.discarded, rest.jobs![0]!.dedupKey]).toEqual([73, expect.stringMatching(/^job-/)])
+    expect(await earliest()).toEqual(all.slice(88))
+    expect(await discard({ ...both, keep: 12 })).toEqual({ discarded: 0, skipped: 0, jobs: [] })
+  },
+)
+
+test('without states, keep discards only failed jobs', async () => {
+  await finish(28, (batch) => (batch % 2 === 0 ? 'failed' : 'stored'))
+  expect(await discard({ keep: 4 })).toEqual({ discarded: 10, skipped: 0 })
+  expect([await countOf('failed'), await countOf('completed')]).toEqual([4, 14])
+})
+
+test('keep counts only the jobs that match the search', async () => {
+  await finish(100, () => 'stored')
+  expect((await discard({ states, key: 'key-3', keep: 2 })).discarded).toBe(8)
+  expect(await listed(topic, { key: 'key-3' })).toHaveLength(2)
+})
+
+test('age counts from the finish time, or from the publish time after an ordinary ack', async () => {
+  const member = await joinGroup(sluice, topic, { lease_ms: 600_000 })
+  const ack = async (value: string, more = {}, pauseMs = 0) => {
+    await sluice.publish(topic, value)
+    const jobs = await member.take()
+    await delay(pauseMs)
+    await member.settle('ack', jobs, more)
+    return jobs[0]!.job_id
+  }
+  const old = [await ack('old'), await ack('old result', { results: {} })]
+  await ack('late result', { results: {} }, 10_000)
+  await ack('young')
+
+  expect(idsOf((await discard({ states, olderThanMs: 5000, returnJobs: true })).jobs)).toEqual(old)
+  expect(await countOf('completed')).toBe(2)
+})
+
+test.each(MIXES.slice(0, 2))(
+  'concurrent calls for jobs that %s discard each once, and none of the newest',
+  async (_, endingOf) => {
+    await finish(2200, endingOf, 500)
+    const all = await earliest()
+
+    const results = await Promise.all([1, 2, 3].map(() => discard({ states, keep: 1050, returnJobs: true })))
+
+    expect(results.flatMap(({ jobs }) => idsOf(jobs)).sort()).toEqual(all.slice(0, 1150).sort())
+    expect(await earliest()).toEqual(all.slice(1150))
+  },
+)
+
+test('a resent request reports the same jobs and discards no others, also after a failover', async () => {
+  await finish(28, (batch) => (batch % 2 === 0 ? 'failed' : 'stored'))
+  const body = { states: ['completed', 'failed'], all: true, limit: 10, return_jobs: true }
+  const { next: after } = await send(body)
+
+  const first = await send({ ...body, after })
+  const second = await send({ ...body, after })
+  cluster.losePower()
+  await cluster.up()
+  await earliest()
+
+  expect([second, await send({ ...body, after })]).toEqual([first, first])
+  expect([first['discarded'], (await earliest()).length]).toEqual([10, 18])
+})
+
+test.each([['waits'], ['has completed again'], ['has been acknowledged without a result']])(
+  'a page does not discard a job that was replayed since, and %s',
+  async (state) => {
+    const member = await finish(6, () => 'stored')
+    const { next: after } = await send({ all: true })
+    await sluice.request('POST', '/consumer/seek', { topic, consumer_id: member.consumer_id, to: 'earliest' })
+    for (let count = state === 'waits' ? 6 : 0; count < 6;) {
+      const jobs = await member.take()
+      count += jobs.length
+      await member.settle('ack', jobs, state === 'has completed again' ? { results: {} } : {})
+    }
+
+    expect(await send({ all: true, after })).toMatchObject({ discarded: 0 })
+    expect(await countOf(state === 'waits' ? 'waiting' : 'completed')).toBe(6)
+  },
+)
+
+test('a group discards the completed jobs of the group that it has replaced', async () => {
+  await finish(21, (batch) => (batch === 0 ? 'acked' : 'stored'))
+  const queue = sluice.queue(topic, { group: 'successor' })
+  await queue.create({ from: { group: 'workers' } })
+  const all = await earliest()
+
+  expect(await sluice.job(all[0]!, { group: 'successor' }).discard({ states })).toMatchObject({
+    discarded: true,
+  })
+  expect((await queue.discardJobs({ states, keep: 5 })).discarded).toBe(15)
+  expect(idsOf(await listed(topic, { group: 'successor', order: 'earliest-finished' }))).toEqual(
+    all.slice(16),
+  )
+})
+
+test.each([
+  [{ keep: -1 }],
+  [{ keep: null }],
+  [{ all: true, order: 'finished' }],
+  [{ all: true, states: ['cancelled'] }],
+  [{}],
+])('a request with %j is rejected', async (body) => {
+  await finish(1, () => 'acked')
+  await expect(send(body)).rejects.toMatchObject({ code: 'INVALID_REQUEST' })
+})

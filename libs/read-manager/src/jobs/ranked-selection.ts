@@ -1,0 +1,109 @@
+import {
+  type DiscardJobsRequest,
+  type JobCursor,
+  type JobView,
+  LIST_CURSOR,
+  parseJobId,
+  RANKED_JOBS_MAX,
+  type RankedCursor,
+  type RankedJob,
+} from '@sluice/contracts'
+import { rankTimeOf } from '@sluice/domain'
+import { invariant } from '@sluice/foundation'
+import { type BulkRun, searchOf } from './bulk-page.js'
+import { firstFinishCursor } from './finished-jobs.js'
+import { type JobListParts, listSections, type SectionsRequest } from './job-list.js'
+
+export type RankedRun = BulkRun<DiscardJobsRequest> & { readonly parts: JobListParts }
+
+export interface Listed {
+  readonly job: RankedJob
+  readonly view: JobView
+}
+
+/**
+ * Reads the next of the newest jobs, which are spared. The earliest of them is the boundary of the selection. Every job from
+ * there on stays, so the operation keeps at least that many, whatever finishes or is discarded meanwhile.
+ * @returns `undefined` if no job is left to select
+ */
+export async function spareNewest(run: RankedRun, cursor: RankedCursor): Promise<RankedCursor | undefined> {
+  const countMax = Math.min(cursor.spareCount, RANKED_JOBS_MAX)
+  const { listed, next } = await listPage(run, {
+    order: 'finished',
+    after: cursor.list,
+    countMax,
+    isBrief: true,
+  })
+  if (next === undefined) return undefined
+  let { boundary } = cursor
+  for (const { job } of listed) if (boundary === undefined || isEarlier(job, boundary)) boundary = job
+  const spareCount = cursor.spareCount - listed.length
+  return { spareCount, boundary, list: spareCount > 0 ? next : undefined }
+}
+
+/**
+ * Lists the next jobs that are earlier than any boundary, and that existed when the operation began.
+ * @returns them, and where the list continues, unless it has ended
+ */
+export async function selectEarliest(
+  run: RankedRun,
+  { boundary, list }: RankedCursor,
+  { isBrief }: { readonly isBrief: boolean },
+): Promise<{ readonly listed: readonly Listed[]; readonly next: JobCursor | undefined }> {
+  const { cutoffAt, left = Infinity, ends } = run.walk
+  const countMax = Math.min(left, RANKED_JOBS_MAX)
+  const order = 'earliest-finished'
+  const page = await listPage(run, { order, after: list, countMax, cutoffAt, agesUnranked: true, isBrief })
+  const endsByNumber = new Map(Array.from(ends, ([{ number }, end]) => [number, end]))
+  const isSelected = ({ job }: Listed): boolean =>
+    job.offset < (endsByNumber.get(job.partition) ?? 0) &&
+    (boundary === undefined || isEarlier(job, boundary))
+  const listed = page.listed.filter(isSelected)
+  // All later jobs are spared too, or have finished after the operation began. Publish times need not ascend, so a job without a
+  // finish time tells nothing about the next ones.
+  if (page.listed.some((one) => one.job.finishedAt > 0 && !isSelected(one)))
+    return { listed, next: undefined }
+  if (page.next?.kind !== 'oldest') return { listed, next: page.next }
+  // On a busy queue, the list would otherwise follow the new jobs forever.
+  const positions = page.next.offsets
+  const offsets = [...ends.values()].map((end, i) => {
+    const offset = i < positions.length ? positions[i] : 0
+    return offset !== undefined && offset < end ? offset : undefined
+  })
+  const hasMore = offsets.some((offset) => offset !== undefined)
+  return { listed, next: hasMore ? { kind: 'oldest', offsets } : firstFinishCursor(order) }
+}
+
+async function listPage(
+  { parts, request }: RankedRun,
+  query: Pick<SectionsRequest, 'order' | 'after' | 'countMax' | 'cutoffAt' | 'agesUnranked' | 'isBrief'>,
+): Promise<{ readonly listed: readonly Listed[]; readonly next: JobCursor | undefined }> {
+  const { topic, group, states, key } = request
+  const selection = { topic, group, states, ...searchOf(request), key, skipCount: 0, includesData: false }
+  const { jobs, next } = await listSections(parts, { ...selection, ...query })
+  return {
+    listed: jobs.map((view) => ({ job: rankedJobOf(view), view })),
+    next: next === undefined ? undefined : LIST_CURSOR.parse(next, 'after').position,
+  }
+}
+
+function rankedJobOf({ job_id, topic, state, started_at, finished_at }: JobView): RankedJob {
+  const id = parseJobId(job_id, topic)
+  invariant(id.kind === 'stored', 'a completed or failed job in a list has the id of its position')
+  const finishedAt = rankTimeOf({ state, startedAt: started_at, finishedAt: finished_at }) ?? 0
+  return {
+    partition: id.partition,
+    offset: id.offset,
+    timestamp: id.timestamp,
+    finishedAt: Math.ceil(finishedAt),
+  }
+}
+
+/** Compares two jobs as the lists by finish time do. Those without a finish time are the earliest, by their publish times. */
+function isEarlier(a: RankedJob, b: RankedJob): boolean {
+  const difference =
+    a.finishedAt === 0 && b.finishedAt === 0
+      ? a.timestamp - b.timestamp || b.partition - a.partition || a.offset - b.offset
+      : a.finishedAt - b.finishedAt || a.offset - b.offset || a.partition - b.partition
+  return difference < 0
+}

@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { Command } from 'commander'
 import { bankCommand } from './bank/command.js'
+import { bullmqCommand } from './bullmq/command.js'
 import { chaosCommand } from './chaos/command.js'
 import { clusterChangeCommand } from './cluster-change.js'
 import { damageCommand } from './damage/command.js'
@@ -38,6 +39,7 @@ for (const command of [
   simulateCommand,
   modelCommand,
   bankCommand,
+  bullmqCommand,
   damageCommand,
   gapsCommand,
   scaleCommand,

@@ -396,7 +396,7 @@ describe('the database', () => {
     await Promise.all(range(0, 6).map(() => pool.query(DATABASE_SCHEMA)))
     await begin('LOCK sluice.inbox, sluice.outbox, sluice.outbox_backlog, sluice.settings')
     await pool.query(DATABASE_SCHEMA)
-    expect(await column('SELECT sluice.schema_version()')).toEqual([6])
+    expect(await column('SELECT sluice.schema_version()')).toEqual([7])
   })
 
   test('is upgraded after a dump has ended, while workers and relays of 0.4.0 keep running', async () => {

@@ -24,6 +24,7 @@ import type { Placement } from './placement/open-placement.js'
 import type { Schedulers } from './scheduling/schedulers.js'
 import type { BackgroundTask } from './background-tasks.js'
 import { truncateLogs } from './retention/log-truncation.js'
+import type { KeyEviction } from './retention/key-eviction.js'
 import { KEY_EXPIRY_ROUND_MS } from './retention/key-expiry.js'
 import { TICKET_RETENTION_ROUND_MS } from './jobs/ticket-retention.js'
 import type { Upkeep } from './open-upkeep.js'
@@ -56,6 +57,7 @@ export interface BackgroundWorkParts extends Pick<
   readonly verification: Verification
   readonly health: Pick<Health, 'fitness' | 'tasks'>
   readonly joining: readonly BackgroundTask[]
+  readonly keyEviction: Pick<KeyEviction, 'enforce'>
   readonly ackedRetention: AckedRetention
   readonly expiredRetention: ExpiredRetention
   readonly failures: Pick<StoredFailures, 'check' | 'isIdle'>
@@ -243,7 +245,11 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       isIdle,
       run: sweeping((some, signal) => upkeep.outcomeRetention.enforce(some, signal)),
     },
-    { name: 'expiry of dedup keys', everyMs: KEY_EXPIRY_ROUND_MS, run: upkeep.expireKeys },
+    {
+      name: 'expiry of dedup keys',
+      everyMs: KEY_EXPIRY_ROUND_MS,
+      run: () => upkeep.expireKeys().then(() => parts.keyEviction.enforce()),
+    },
     { name: 'retention of tickets', everyMs: TICKET_RETENTION_ROUND_MS, run: upkeep.expireTickets },
     {
       name: 'topic compaction and batch joining',

@@ -50,6 +50,7 @@ import { DeadLetterIndex } from './dead-letters/dead-letter-index.js'
 import { ManagerVersions } from './metadata/manager-versions.js'
 import { AckedRetention } from './retention/acked-retention.js'
 import { ExpiredRetention } from './retention/expired-retention.js'
+import { KeyEviction } from './retention/key-eviction.js'
 
 /**
  * Wires together the components that exist only while the broker is a cluster member, and starts and stops them in
@@ -89,6 +90,7 @@ export class ClusterMember {
       ...parts,
       rulesOf: (name) => replicaRulesOf(source.state, name),
       metadata: () => source.state,
+      keyEvictor: (): KeyEviction => keyEviction,
       dedupWindowMsOf: (name, ignoresJumpBack) => {
         const topic = source.state.topic(name)
         return topic && expiryAgeMs(parts.clock, dedupWindowMsOf(topic.settings), ignoresJumpBack)
@@ -176,6 +178,7 @@ export class ClusterMember {
       source,
     })
     const { schedulers, client } = this.#scheduling
+    const keyEviction = new KeyEviction({ replicas, client, logger: parts.logger })
     this.verification = openVerification({
       ...parts,
       replicas: partitions.replicas,
@@ -227,6 +230,7 @@ export class ClusterMember {
         health: this.health,
         joining: joiningTasks({ ...parts, peers, replicas, metadata }),
         ackedRetention,
+        keyEviction,
         expiredRetention: new ExpiredRetention({ ...retentionParts, client }),
         failures,
         schedulers,
@@ -255,6 +259,7 @@ export class ClusterMember {
       replicas,
       fetches,
       failures,
+      keyEviction,
       schedulers,
       clock: parts.time.clusterClock,
       metadata: metadata.replica,

@@ -45,7 +45,7 @@ export function dueRecord(
     ...(receiptId === undefined ? [] : [receiptHeader(receiptId)]),
   ]
   const record = { timestamp, key, value: details.isTombstone ? null : value, headers }
-  const hold = group === undefined ? undefined : { group, consumerId: idOf(group) }
+  const hold = group === undefined ? undefined : { group, consumerId: idOf(group), isKept: details.isKeyKept }
   if (dedupKey !== undefined && details.isKeyFreed !== true) {
     const keyHash = dedupKeyHash(dedupKey)
     const tickets = [delayedTicket(sequence!, dueAt, details.ticketBase), details.ticket ?? []].flat()

@@ -202,6 +202,8 @@ export const FEATURE_LEVELS = {
   longestRetention: 11,
   /** A pause that a new group has inherited records its sources, and ends with them. */
   pauseSources: 11,
+  /** A dedup key can last until its job is removed, and a broker can ask other leaders to evict held keys. */
+  keptKeys: 11,
   /** A request can create a queue without changing an existing group, or apply only a topic's settings that were never set. */
   ifMissing: 11,
   /** Lists can begin at the earliest finished job or follow the order of delivery, and counts can select priorities. */

@@ -120,7 +120,16 @@ export {
   withKeylessTickets,
 } from './keyless-tickets.js'
 export { type FreedKeys, freedKeysOf, withFreedKeys } from './freed-keys.js'
-export { DEFAULT_GROUP, type KeyHold, UNNAMED_GROUP } from './key-hold.js'
+export {
+  DEDUP_UNTILS,
+  type DedupUntil,
+  DEFAULT_GROUP,
+  type KeyHold,
+  outlastsJob,
+  UNNAMED_GROUP,
+  untilOf,
+  type WantedKey,
+} from './key-hold.js'
 export { mayHaveReceiptIds, RECEIPT_HEADER, receiptHeader, receiptIdOf, ticketJobId } from './receipt-id.js'
 export { dueRecord } from './due-record.js'
 export { DURABILITIES, type Durability } from './durability.js'

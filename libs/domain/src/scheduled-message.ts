@@ -53,6 +53,8 @@ export interface ScheduledDetails extends Expiry {
   readonly cancelledFor?: CancelledFor | undefined
   /** The group that must finish the message before its dedup key is free, or before its schedule ticks again. */
   readonly dedupGroup?: string | undefined
+  /** The dedup key lasts until the job is removed. It needs the feature `keptKeys`. */
+  readonly isKeyKept?: true | undefined
   /** Set if the message is the next occurrence of a recurring schedule. */
   readonly recurrence?: Recurrence | undefined
   readonly progress?: ScheduleProgress | undefined

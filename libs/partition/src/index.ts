@@ -81,6 +81,7 @@ export {
   type OffsetRange,
   removedRanges,
   type OutcomeDelta,
+  type OutcomeIdentity,
   type OutcomeRemoval,
   type OutcomeWindow,
   storedSizeOf,

@@ -131,7 +131,7 @@ function recordingClient(
     },
     resolveKeys: (raftGroupId, ids) => lookUp('fenced', 'fence', raftGroupId, ids),
     findIdempotencyKeys: (raftGroupId, ids) => lookUp('missing', 'find', raftGroupId, ids),
-    findDedupKeys: (raftGroupId, hashes) =>
+    findDedupKeys: (raftGroupId, { hashes }) =>
       lookUp('missing', 'find-dedup-keys', raftGroupId, Buffer.from(hashes).toString('hex').match(/.{32}/g)!),
     addTickets: (raftGroupId, tickets) => {
       record(raftGroupId, `add-tickets ${tickets.map(({ hash }) => hash).join(' ')}`)

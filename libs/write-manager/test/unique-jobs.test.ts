@@ -115,7 +115,7 @@ test('a full table rejects new keys, and evicts only free ones', async () => {
     await partition().produce(encodeSourceBatch(records, { id: 's', position, token: 't' }, 1))
   }
   const { replica } = partition()
-  expect(() => replica.leader().holds.checkRoom(1)).toThrow('A.1 has reached its limit of 200000')
+  await expect(replica.leader().holds.checkRoom(1)).rejects.toThrow('A.1 has reached its limit of 200000')
   await partition().trim(1)
   await eventually(async () => expect(await produce(UNIQUE)).toMatchObject({ offset: KEYS_MAX }), 30_000)
   expect(await produce({ ...UNIQUE, dedup_key: 'held' })).toMatchObject({ offset: 1, duplicate: true })

@@ -6,6 +6,7 @@ import type { Logger } from 'pino'
 import { evictResident, RESIDENT_OUTCOME_BYTES_MAX } from '../delivery/compat/resident-eviction.js'
 import { dropAbandoned } from '../delivery/leasing/lease-cleanup.js'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
+import { fairShare } from './fair-share.js'
 import { MarkRetention } from './mark-retention.js'
 
 /** Pages of 32 offsets that have a cancelled job, per consumer and partition. They take about 20 MB. */
@@ -225,17 +226,4 @@ function forgetCancelled(leader: PartitionLeader, consumerId: number): void {
     cursor,
   )
   if (cancelled.next(0) < before) propose(leader, { kind: 'forget-cancelled', consumerId, before })
-}
-
-/** Returns the size to which the largest holders must shrink, so that a busy group cannot evict a quiet one's outcomes. */
-function fairShare(sizes: readonly number[], bytesMax: number): number {
-  if (sizes.reduce((sum, size) => sum + size, 0) <= bytesMax) return Infinity
-  let leftBytes = bytesMax
-  let leftCount = sizes.length
-  for (const size of sizes.toSorted((a, b) => a - b)) {
-    if (size * leftCount > leftBytes) break
-    leftBytes -= size
-    leftCount--
-  }
-  return leftBytes / leftCount
 }

@@ -18,11 +18,20 @@ interface KeyHolder {
   readonly consumers: Pick<CommittedConsumers, 'unread'>
 }
 
+/** Evicts held keys, for a partition's leader that is about to add `count` of them. */
+export interface KeyEvictor {
+  /** Starts an eviction in the background, if one is due. */
+  start(raftGroupId: number, count: number): void
+  /** Resolves with false if it could not make room. */
+  makeRoom(raftGroupId: number, count: number, limit: 'partition' | 'broker'): Promise<boolean>
+}
+
 export interface DedupKeyPolicyParts {
   /** Returns the topic's deduplication window, or `undefined` while this broker does not know the topic or the time. */
   readonly windowMsOf: (topic: string, ignoresJumpBack?: boolean) => number | undefined
   readonly metadata: () => MetadataState
   readonly replicas: () => Iterable<KeyHolder>
+  readonly evictor?: () => KeyEvictor
   readonly warn?: (message: string) => void
 }
 
@@ -48,6 +57,10 @@ export class DedupKeyPolicy {
 
   get metadata(): MetadataState {
     return this.#parts.metadata()
+  }
+
+  get evictor(): KeyEvictor | undefined {
+    return this.#parts.evictor?.()
   }
 
   warnOfMissingGroup({ name }: PartitionInfo, group: string): void {

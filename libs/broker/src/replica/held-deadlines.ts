@@ -1,15 +1,16 @@
 import { BrokerError, type Deadline, timelinessOf, timeOfDeadline } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
-import { type ConsumerLeases, type HeldKey, isExpired } from '@sluice/partition'
+import { type ConsumerLeases, type HeldKey, isExpired, type LeaderProjection } from '@sluice/partition'
 import { toClusterTime } from './append-clock.js'
 import type { LedReplica } from './led-replica.js'
 
-/** A key is `unread` if its state depends on a message that the leader has not read, and `undecided` if on an unconfirmed time. */
+/** A key is `unread` if its state depends on a message, an outcome or a commit that the leader lacks, and `undecided` if on an unconfirmed time. */
 export type KeyState = 'held' | 'free' | 'unread' | 'undecided'
 
 export interface HoldingLeader {
   readonly replica: LedReplica
+  readonly projection: Pick<LeaderProjection, 'cursorIndex'>
   proposedLeases(consumerId: number): ConsumerLeases
 }
 

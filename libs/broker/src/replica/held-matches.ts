@@ -2,7 +2,7 @@ import { BrokerError, type FilterJson, FilterMatcher } from '@sluice/domain'
 import type { MetadataState } from '@sluice/metadata'
 import type { HeldKey } from '@sluice/partition'
 
-/** The leader must read a unique job's message before it can tell whether the job's key is free. */
+/** The leader must read a unique job's message or outcome before it can tell whether the job's key is free. */
 export class UnreadHolder extends BrokerError {
   readonly row: HeldKey
 

@@ -17,7 +17,7 @@ export function keyedJobsOf(
     const row = replica.heldKeys.get(hash)
     if (row === undefined) continue
     const { offset, at, appendedAt } = row
-    const state = holds.stateOf(row)
+    const state = holds.stateOf(row, 'window')
     if (state === 'unread') throw new UnreadHolder(replica.info.name, row)
     jobs.push({ hash, offset, at, appendedAt, isHeld: state !== 'free' })
   }

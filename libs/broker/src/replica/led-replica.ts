@@ -6,6 +6,7 @@ import type { EssentialWrite } from '../disk-budget.js'
 import type { AppendLead } from './append-clock.js'
 import type { CommittedConsumers } from './committed-consumers.js'
 import type { MissingKeys } from './missing-keys.js'
+import type { PartitionPages } from './page-cache.js'
 
 /** What a leader and its parts use of their `PartitionReplica`, which documents the members. */
 export interface LedReplica {
@@ -25,7 +26,8 @@ export interface LedReplica {
   readonly shortage: string | undefined
   readonly dedupKeys: DedupKeys
   readonly heldKeys: HeldKeys
-  readonly committed: Pick<PartitionState, 'lost'>
+  readonly committed: Pick<PartitionState, 'lost' | 'recentOutcomes'>
+  readonly pages: PartitionPages
   readonly missingKeys: MissingKeys | undefined
   readonly consumers: CommittedConsumers
   compactedIndex: number

@@ -2,7 +2,7 @@ import { nextSharedTick, phaseOf } from '@sluice/foundation'
 import { DuplicateBudget, RecentBudget } from '@sluice/partition'
 import { Histogram, LATENCY_BOUNDS } from '@sluice/service'
 import type { MemberParts } from '../member-parts.js'
-import { DedupKeyPolicy, type DedupKeyPolicyParts } from './dedup-key-policy.js'
+import { DedupKeyPolicy, type DedupKeyPolicyParts, type KeyEvictor } from './dedup-key-policy.js'
 import { EarlyResponses } from './early-responses.js'
 import { LeaderCounts } from './leader-counts.js'
 import { OutcomeMemory } from './outcome-memory.js'
@@ -22,6 +22,7 @@ interface Needs extends Pick<
 > {
   readonly dedupWindowMsOf: DedupKeyPolicyParts['windowMsOf']
   readonly metadata: DedupKeyPolicyParts['metadata']
+  readonly keyEvictor: () => KeyEvictor
   readonly rulesOf: ReplicaLimits['rulesOf']
 }
 
@@ -51,6 +52,7 @@ export function openPartitions(needs: Needs): Partitions {
         warn: (message) => logger.warn(message),
         windowMsOf: needs.dedupWindowMsOf,
         metadata: needs.metadata,
+        evictor: needs.keyEvictor,
         replicas: () => replicas.values(),
       }),
       pages: new PageCache({ bytesMax: config.readCacheBytesMax }),

@@ -24,7 +24,9 @@ import {
   stampProducerId,
   toLogAppendTime,
   toOffset,
+  untilOf,
   verifyAndFindHeader,
+  type WantedKey,
 } from '@sluice/domain'
 import { invariant, systemRandom } from '@sluice/foundation'
 import {
@@ -41,7 +43,6 @@ import {
   markPrioritised,
   SOURCES_MAX,
   type StrictSequence,
-  unpackIds,
 } from '@sluice/partition'
 import type { EssentialWrite } from '../disk-budget.js'
 import { toClusterTime } from './append-clock.js'
@@ -129,11 +130,19 @@ export class PartitionAppends {
     if (repeated !== undefined) {
       if (await this.#awaitOriginals(repeated.index)) return this.produce(batch, acks, strict, inPlace, write)
       // A deposed leader would not know that a key has become free.
-      if (this.#replica.heldKeys.size > 0) await this.#leader.barrier()
+      if (this.#replica.heldKeys.size > 0) {
+        await this.#leader.holds.keep(keptAmong(entries, repeated.known))
+        await this.#leader.barrier()
+      }
       return { repeated: repeated.known }
     }
     const isKeyed = entries.some(({ keyHash }) => keyHash !== undefined)
-    if (isKeyed) this.#checkRoom(entries, plan.baseOffset - this.#replica.nextOffset, source)
+    const heldCount = isKeyed
+      ? entries.filter(({ hold }) => hold !== undefined && hold.isMoved !== true).length
+      : 0
+    const evicting = heldCount > 0 ? this.#leader.holds.checkRoom(heldCount, isRelease(source)) : undefined
+    if (evicting !== undefined) return evicting.then(() => this.produce(batch, acks, strict, inPlace, write))
+    if (isKeyed) this.#checkWindowRoom(entries, plan.baseOffset - this.#replica.nextOffset)
     if (hasPriority) this.#checkPriorityLevel()
     const { principal, alias } = this.#ownershipOf(strict)
     const command =
@@ -156,6 +165,7 @@ export class PartitionAppends {
     const { index, decided } = this.#proposals.propose(command, { mayWait: isEarly })
     const identity = alias === undefined ? header : { ...header, producerId: alias }
     projection.appended(index, identity, plan.baseOffset, entries, principal)
+    if (heldCount > 0) this.#leader.holds.proposed(index, heldCount)
     if (hasPriority) projection.prioritised(plan.baseOffset)
     if (source !== undefined) {
       projection.sourceChanged(index, source.id, { ...source, baseOffset: plan.baseOffset })
@@ -199,14 +209,25 @@ export class PartitionAppends {
     return known.map((one) => one?.known ?? { kind: 'fenced' })
   }
 
-  /** Looks up the messages that were stored with these dedup key hashes. @throws BrokerError NOT_LEADER */
-  findDedupKeys(keyHashes: Uint8Array): Promise<readonly KeyLookup[]> {
-    return this.#find(() => {
+  /**
+   * Looks up the messages that were stored with these dedup key hashes.
+   * @param keysOf returns the same keys as strings, which only a partition with held keys needs
+   * @throws BrokerError NOT_LEADER
+   */
+  async findDedupKeys(
+    keyHashes: Uint8Array,
+    keysOf: () => readonly WantedKey[],
+  ): Promise<readonly KeyLookup[]> {
+    let keys: readonly WantedKey[] | undefined
+    const lookups = await this.#find(() => {
       const expiredAt = this.#limits.dedupKeyPolicy.windowStart(this.#replica.info, this.#replica.dedupTime)
       const found = this.#leader.projection.dedupKeyOutcomes(keyHashes, expiredAt)
       if (this.#replica.heldKeys.size === 0) return found
-      return unpackIds(keyHashes).map((hash, i) => found[i] ?? this.#holderOf(hash))
+      return (keys ??= keysOf()).map((key, i) => found[i] ?? this.#holderOf(key))
     })
+    const kept = keys?.filter(({ until }, i) => until === 'removed' && lookups[i]!.kind === 'stored')
+    if (kept !== undefined) await this.#leader.holds.keep(kept.map(({ hash }) => hash))
+    return lookups
   }
 
   /** Like `findDedupKeys`, for idempotency keys. */
@@ -361,10 +382,13 @@ export class PartitionAppends {
       if (hold?.isMoved === true) continue
       let found = source === undefined ? this.#keyOutcome(projection, id) : undefined
       // Only the held key has the due time of a delayed message.
-      if (found !== undefined && hold?.dueAt !== undefined) found = this.#holderOf(keyHash!) ?? found
+      if (found !== undefined && hold?.dueAt !== undefined)
+        found = this.#holderOf({ hash: keyHash!, until: 'window' }) ?? found
       if (found === undefined && keyHash !== undefined) {
         expiredAt ??= this.#limits.dedupKeyPolicy.windowStart(this.#replica.info, this.#replica.dedupTime)
-        found = projection.dedupKeyOutcome(keyHash, expiredAt) ?? this.#holderOf(keyHash, hold)
+        found =
+          projection.dedupKeyOutcome(keyHash, expiredAt) ??
+          this.#holderOf({ hash: keyHash, until: untilOf(hold) }, hold)
       }
       if (found === undefined) continue
       repeated ??= new Map()
@@ -382,18 +406,12 @@ export class PartitionAppends {
     return known
   }
 
-  #holderOf(hash: string, next?: DedupEntry['hold']): Known {
-    const known = this.#replica.heldKeys.size === 0 ? undefined : this.#leader.holds.holderOf(hash, next)
+  #holderOf(key: WantedKey, next?: DedupEntry['hold']): Known {
+    const known = this.#replica.heldKeys.size === 0 ? undefined : this.#leader.holds.holderOf(key, next)
     return known && { known, index: 0 }
   }
 
-  #checkRoom(
-    entries: readonly DedupEntry[],
-    uncommittedCount: number,
-    source: SourcePosition | undefined,
-  ): void {
-    const heldCount = entries.filter(({ hold }) => hold !== undefined && hold.isMoved !== true).length
-    if (heldCount > 0) this.#leader.holds.checkRoom(uncommittedCount + heldCount, isRelease(source))
+  #checkWindowRoom(entries: readonly DedupEntry[], uncommittedCount: number): void {
     if (entries.some(({ keyHash, hold }) => keyHash !== undefined && hold === undefined))
       this.#limits.dedupKeyPolicy.checkRoom(
         this.#replica,
@@ -426,4 +444,14 @@ export class PartitionAppends {
 
 function isRelease(source: SourcePosition | undefined): boolean {
   return source?.id.startsWith(SCHEDULER_SOURCE) === true
+}
+
+/** Returns the key hashes of the duplicates that were published with `dedupUntil: 'removed'`. */
+function keptAmong(
+  entries: readonly DedupEntry[],
+  duplicates: ReadonlyMap<number, KeyOutcome>,
+): readonly string[] {
+  return entries.flatMap(({ keyHash, hold }, i) =>
+    hold?.isKept === true && duplicates.has(i) ? keyHash! : [],
+  )
 }

@@ -35,6 +35,7 @@ import type { DamageRepair } from '../repair/damage-repair.js'
 import { stateDamaged } from '../repair/state-repair.js'
 import type { Vouching } from '../repair/vouching.js'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
+import type { KeyEviction } from '../retention/key-eviction.js'
 import type { Schedulers } from '../scheduling/schedulers.js'
 import type { StateCalls } from '../verification/state-comparison.js'
 import type { SqlCalls } from './sql-calls.js'
@@ -49,6 +50,7 @@ export interface CallParts {
     StoredFailures,
     'lettersOf' | 'resolve' | 'outcomeRule' | 'aroundSeek' | 'prepareTakeover'
   >
+  readonly keyEviction: Pick<KeyEviction, 'of'>
   readonly subscriptions: Subscriptions
   readonly deadBacklogs: DeadBacklogs
   readonly schedulers: Schedulers

@@ -6,12 +6,14 @@ import {
   type KeyOutcome,
   readDedupEntries,
   topicOfScheduleLog,
+  untilOf,
+  type WantedKey,
 } from '@sluice/domain'
 import { processLocal, TurnBudget } from '@sluice/foundation'
 import { unpackIds } from '@sluice/partition'
-import { withHeldMessages } from '../delivery/filters/held-messages.js'
 import { storedAppendTime } from '../delivery/reading/stored-append-time.js'
 import { checkHeirs } from '../delivery/groups/inherited-cancellations.js'
+import { withHeldJobs } from '../jobs/held-job-reads.js'
 import { keyedJobsOf } from '../replica/keyed-jobs.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { checkNotLate } from '../dead-letters/late-letters.js'
@@ -41,19 +43,22 @@ export const PARTITION_HANDLERS = handlers({
 
   async FIND_DEDUP_KEYS(parts, { raftGroupId, request }) {
     const leader = leaderOf(parts, raftGroupId)
-    const hashes = (): readonly string[] => unpackIds(request)
+    const keys = (): readonly WantedKey[] =>
+      unpackIds(request.hashes).map((hash, i) => ({ hash, until: request.untils?.[i] ?? 'finished' }))
     const find = async (): Promise<readonly KeyLookup[]> => {
       if (hasDelayedKeys(leader))
-        await reading(() => parts.schedulers.of(leader.replica).awaitPublished(hashes()))
-      return withHeldMessages(leader, parts.fetches.reader, hashes, () =>
-        leader.appends.findDedupKeys(request),
+        await reading(() => parts.schedulers.of(leader.replica).awaitPublished(unpackIds(request.hashes)))
+      return withHeldJobs(leader, parts.fetches.reader, keys, () =>
+        leader.appends.findDedupKeys(request.hashes, keys),
       )
     }
     const found = await find()
-    const isStale =
-      found.some(({ kind }) => kind === 'stored') && (await freeLateDelays(parts, leader, hashes))
+    const isStale = found.some(({ kind }) => kind === 'stored') && (await freeLateDelays(parts, leader, keys))
     return confirmOutcomes(leader, isStale ? await find() : found)
   },
+
+  EVICT_HELD_KEYS: (parts, { raftGroupId, request }) =>
+    reading(() => parts.keyEviction.of(leaderOf(parts, raftGroupId)).run(request)),
 
   async FIND_KEYED_JOBS(parts, { raftGroupId, request }, caller) {
     const leader = leaderOf(parts, raftGroupId)
@@ -66,10 +71,10 @@ export const PARTITION_HANDLERS = handlers({
           .of(leader.replica)
           .delayed.findHeld(() => keyedJobsOf(leader, request), caller.signal),
       )
-    return withHeldMessages(
+    return withHeldJobs(
       leader,
       parts.fetches.reader,
-      () => request,
+      () => request.map((hash) => ({ hash, until: 'window' })),
       () => keyedJobsOf(leader, request),
     )
   },
@@ -112,11 +117,9 @@ function hasDelayedKeys({ replica: { heldKeys, info } }: PartitionLeader): boole
 async function freeLateDelays(
   parts: CallParts,
   leader: PartitionLeader,
-  hashes: () => readonly string[],
+  keys: () => readonly WantedKey[],
 ): Promise<boolean> {
-  return (
-    hasDelayedKeys(leader) && reading(() => parts.schedulers.of(leader.replica).lateDelays.free(hashes()))
-  )
+  return hasDelayedKeys(leader) && reading(() => parts.schedulers.of(leader.replica).lateDelays.free(keys()))
 }
 
 async function produce(
@@ -130,15 +133,18 @@ async function produce(
   if (cancellations !== undefined) await parts.fetches.takeovers.confirm(leader)
   // The request's memory is never reused, and the Raft group id before the batch has been decoded.
   const inPlace = true
-  const hashes = (): readonly string[] => readDedupEntries(batch).flatMap(({ keyHash }) => keyHash ?? [])
+  const keys = (): readonly WantedKey[] =>
+    readDedupEntries(batch).flatMap(({ keyHash: hash, hold }) =>
+      hash === undefined ? [] : { hash, until: untilOf(hold) },
+    )
   const append = (): Promise<RpcResponse<'PRODUCE'>> =>
     topicOfScheduleLog(leader.replica.info.topic) === undefined
-      ? withHeldMessages(leader, parts.fetches.reader, hashes, () => {
+      ? withHeldJobs(leader, parts.fetches.reader, keys, () => {
           if (cancellations !== undefined)
             checkHeirs(parts.metadata.state, leader.replica.info, cancellations)
           return leader.appends.produce(batch, acks, undefined, inPlace)
         })
-      : schedule(parts, leader, batch, acks, hashes)
+      : schedule(parts, leader, batch, acks, keys)
   const result = await (acks === 'quorum' ? leader.replica.inSync.guard(append) : append())
   if ('repeated' in result || !result.duplicate) return result
   const logAppendTime = await storedAppendTime(parts.fetches.reader, leader.replica, result.baseOffset)
@@ -150,7 +156,7 @@ async function schedule(
   leader: PartitionLeader,
   batch: Uint8Array,
   acks: Durability,
-  hashes: () => readonly string[],
+  keys: () => readonly WantedKey[],
 ): Promise<RpcResponse<'PRODUCE'>> {
   const scheduler = parts.schedulers.of(leader.replica)
   const write = await scheduler.admit(batch)
@@ -158,7 +164,7 @@ async function schedule(
     leader.appends.produce(batch, acks, undefined, false, write)
   let result = await append()
   // Another write manager may have stored a late job since the lookup.
-  if ('repeated' in result && (await freeLateDelays(parts, leader, hashes))) result = await append()
+  if ('repeated' in result && (await freeLateDelays(parts, leader, keys))) result = await append()
   scheduler.wake()
   return result
 }

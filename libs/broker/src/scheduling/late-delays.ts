@@ -1,10 +1,12 @@
 import {
   expiresAtOf,
   hasFeature,
+  outlastsJob,
   scheduledName,
   type ScheduleEntry,
   timelinessOf,
   topicOfScheduleLog,
+  type WantedKey,
 } from '@sluice/domain'
 import { awaitedGroups } from '@sluice/metadata'
 import type { HeldKey, IndexedMessage } from '@sluice/partition'
@@ -25,7 +27,7 @@ export class LateDelays {
   readonly #parts: SchedulingParts
   readonly #runDecision: RunDecision
   /** The deadlines of the keys that have had a duplicate, or infinity. Further duplicates need not read the index. */
-  readonly #deadlines = new WeakMap<HeldKey, number>()
+  readonly #deadlines = new WeakMap<HeldKey, { readonly at: number; readonly isKept: true | undefined }>()
 
   constructor(replica: PartitionReplica, parts: SchedulingParts, runDecision: RunDecision) {
     this.#replica = replica
@@ -37,41 +39,50 @@ export class LateDelays {
    * Frees those of the keys whose jobs are late. Returns true if any key is free now, or is being published.
    * @throws BrokerError NOT_LEADER, OVERLOADED
    */
-  async free(hashes: readonly string[]): Promise<boolean> {
+  async free(keys: readonly WantedKey[]): Promise<boolean> {
     if (!hasFeature(this.#replica.featureLevel, 'lateDelayedKeys')) return false
-    const suspects = [...new Set(hashes)].filter((hash) => this.#mayBeLate(hash))
+    const suspects = [...new Map(keys.map((key) => [key.hash, key])).values()].filter((key) =>
+      this.#mayBeLate(key),
+    )
     let isStale = false
     while (suspects.length > 0)
       if (await this.#runDecision((decision) => this.#freePage(decision, suspects))) isStale = true
     return isStale
   }
 
-  #mayBeLate(hash: string): boolean {
+  #mayBeLate({ hash, until }: WantedKey): boolean {
     const row = this.#replica.heldKeys.get(hash)
-    if (row === undefined || row.isCancelled === true) return false
-    const deadlineAt = this.#deadlines.get(row)
-    return deadlineAt === undefined || timelinessOf(deadlineAt, row.at, this.#parts.clock) !== 'in-time'
+    if (row === undefined || row.isCancelled === true || until === 'removed') return false
+    const deadline = this.#deadlines.get(row)
+    if (deadline === undefined) return true
+    return (
+      !outlastsJob(until, deadline.isKept) &&
+      timelinessOf(deadline.at, row.at, this.#parts.clock) !== 'in-time'
+    )
   }
 
-  /** Takes a page from `hashes`, and returns like `free`. */
-  async #freePage(decision: ScheduleDecision, hashes: string[]): Promise<boolean> {
+  /** Takes a page from `keys`, and returns like `free`. */
+  async #freePage(decision: ScheduleDecision, keys: WantedKey[]): Promise<boolean> {
     const { messages, clock } = this.#parts
     const { heldKeys, info } = this.#replica
-    const nameOf = (hash: string): string => scheduledName('keyed', hash)
-    const named = await messages.named(decision.state, hashes.slice(0, PAGE_KEYS_MAX).map(nameOf))
+    const nameOf = ({ hash }: WantedKey): string => scheduledName('keyed', hash)
+    const named = await messages.named(decision.state, keys.slice(0, PAGE_KEYS_MAX).map(nameOf))
     const publishing = new Set(decision.state.round?.keys.map(([, sequence]) => sequence))
     const entries: ScheduleEntry[] = []
     const freed: string[] = []
     let hasLeft = false
-    for (const hash of hashes.splice(0, named.size)) {
-      const message = named.get(nameOf(hash))
+    for (const key of keys.splice(0, named.size)) {
+      const { hash, until } = key
+      const message = named.get(nameOf(key))
       const row = heldKeys.get(hash)
       if (message === undefined || row?.offset !== message.sequence || publishing.has(message.sequence)) {
         hasLeft = true
         continue
       }
       const deadlineAt = this.#deadlineOf(message)
-      this.#deadlines.set(row, deadlineAt)
+      const isKept = message.details.isKeyKept
+      this.#deadlines.set(row, { at: deadlineAt, isKept })
+      if (outlastsJob(until, isKept)) continue
       const timeliness = timelinessOf(deadlineAt, message.dueAt, clock)
       if (timeliness === 'in-time' || !this.#expiresInGroup(message)) continue
       if (timeliness === 'undecided') throw undecidedHolder(info.name)

@@ -17,6 +17,7 @@ import { PartitionReader } from '../delivery/reading/partition-reader.js'
 import { openPartitions, type Partitions } from '../replica/open-partitions.js'
 import { type PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import { replicaRulesOf } from '../replica/replica-rules.js'
+import { KeyEviction } from '../retention/key-eviction.js'
 import { StoredFailures } from '../dead-letters/stored-failures.js'
 
 const NODE = 1 as NodeId
@@ -133,17 +134,24 @@ export class MemoryPartition {
   /** @param voters the members of the partition's Raft group; by default, only this replica */
   constructor(host: RaftHost, info: PartitionInfo, state: MetadataState, stores: Stores, voters = [NODE]) {
     const clock: Clock = { now: () => Date.now() + this.aheadMs, monotonic: () => systemClock.monotonic() }
+    const logger = pino({ level: 'warn' }, { write: (line) => void this.warnings.push(line) })
     const { replicas, limits, flusher } = openPartitions({
       brokerId: info.replicas[0]!,
       config: CONFIG,
       stores,
       clock,
-      logger: pino({ level: 'warn' }, { write: (line) => void this.warnings.push(line) }),
+      logger,
+      keyEvictor: (): KeyEviction => eviction,
       metadata: () => state,
       rulesOf: (topic) => replicaRulesOf(state, topic),
       dedupWindowMsOf: (topic) => dedupWindowMsOf(state.topic(topic)!.settings),
       featureLevel: () => state.settings.featureLevel,
       diskShortage: () => undefined,
+    })
+    const eviction = new KeyEviction({
+      replicas: { get: (groupId) => replicas.get(groupId), all: () => replicas.values() },
+      client: { evictHeldKeys: () => Promise.reject(this.replica.notLeader()) },
+      logger,
     })
     const snapshots = new DatabaseSnapshots(stores, () => false)
     this.replica = new PartitionReplica({ info, snapshot: undefined, limits, owner: flusher, snapshots })

@@ -27,7 +27,7 @@ const CALLS: Readonly<Record<string, (leader: PartitionLeader) => unknown>> = {
   onAdvance: (leader) => leader.onAdvance(() => undefined),
   produce: ({ appends }) => appends.produce(batchOf(['b'])),
   resolveKeys: ({ appends }) => appends.resolveKeys([requestId(1)]),
-  findDedupKeys: ({ appends }) => appends.findDedupKeys(new Uint8Array(16)),
+  findDedupKeys: ({ appends }) => appends.findDedupKeys(new Uint8Array(16), () => []),
   findIdempotencyKeys: ({ appends }) => appends.findIdempotencyKeys([requestId(1)]),
   advanceSource: ({ appends }) => appends.advanceSource(SOURCE),
   removeSource: ({ appends }) => appends.removeSource(SOURCE.id),

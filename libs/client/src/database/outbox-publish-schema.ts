@@ -63,8 +63,8 @@ BEGIN
       THEN 'schedule_id must have 1 to 200 bytes without control characters, and must not be . or ..'
     WHEN kind <> 'unique' THEN problem
     WHEN dedup_length NOT BETWEEN 1 AND 200 THEN 'dedup_key must have 1 to 200 characters (UTF-16 code units)'
-    WHEN dedup_until NOT IN ('window', 'finished') THEN 'dedup_until must be window or finished'
-    WHEN dedup_group IS NOT NULL AND dedup_until IS DISTINCT FROM 'finished' THEN 'dedup_group needs dedup_until finished'
+    WHEN dedup_until NOT IN ('window', 'finished', 'removed') THEN 'dedup_until must be window, finished or removed'
+    WHEN dedup_group IS NOT NULL AND coalesce(dedup_until, 'window') = 'window' THEN 'dedup_group needs dedup_until finished or removed'
     WHEN dedup_group COLLATE "C" !~ '^[A-Za-z0-9._-]{1,200}$' OR dedup_group IN ('.', '..')
       THEN format('dedup_group must be 1 to 200 letters, digits, dots, underscores or hyphens, not %L', left(dedup_group, 60))
     ELSE problem

@@ -6,7 +6,7 @@ import { OUTBOX_SCHEMA } from './outbox-schema.js'
 import type { SqlSession } from './sql-session.js'
 
 /** Raise it in every release that changes the script, which does nothing in a database that has this version. */
-const VERSION = 6
+const VERSION = 7
 /** The key of the advisory lock that serialises the script: "sluice" in ASCII. */
 const LOCK_KEY = 0x736c_7569_6365
 const DEFINITIONS = `${OUTBOX_SCHEMA}\n${EXPIRY_SCHEMA}\n${OPTIONS_SCHEMA}\n${TRY_SCHEMA}\n${INBOX_SCHEMA}`

@@ -7,7 +7,12 @@ import type { EncodedMessage, PublishResult } from './outgoing-message.js'
 import { produceBody, publishedOf } from './produce-body.js'
 import type { PublishOptions } from './publish-options.js'
 import { emitPublishWarnings } from './publish-warnings.js'
-import { asUnsupportedVersion, fallbackFor, unsupportedOption } from './unsupported-options.js'
+import {
+  asUnsupportedVersion,
+  fallbackFor,
+  rejectsKeptKey,
+  unsupportedOption,
+} from './unsupported-options.js'
 
 export interface BatchSenderParts {
   readonly topic: string
@@ -163,7 +168,8 @@ export class BatchSender {
         this.#acceptsUniqueKey = false
         return outcome === 'no' ? this.#send(batch) : batch.map(() => ({ error }))
       }
-      const isPerMessage = PER_MESSAGE_CODES.has(code) || unsupportedOption(error) !== undefined
+      const isPerMessage =
+        PER_MESSAGE_CODES.has(code) || unsupportedOption(error) !== undefined || rejectsKeptKey(error)
       if (batch.length > 1 && outcome === 'no' && isPerMessage) {
         const middle = batch.length >> 1
         return [...(await this.#send(batch.slice(0, middle))), ...(await this.#send(batch.slice(middle)))]

@@ -141,7 +141,7 @@ function fieldsOf(options: DelayOptions, commonHeaders: PublishOptions['headers'
     message_id: id,
     dedup_key: dedupKey,
     // Older clusters reject the field, so the default is omitted.
-    dedup_until: options.dedupUntil === 'finished' ? 'finished' : undefined,
+    dedup_until: options.dedupUntil === 'window' ? undefined : (options.dedupUntil ?? undefined),
     dedup_group: options.dedupGroup ?? undefined,
     // Both are rounded up, so that the message is never early.
     delay_ms: delayMs === undefined ? undefined : Math.ceil(delayMs),

@@ -36,9 +36,10 @@ export interface PublishOptions extends PerJobOptions {
   /**
    * How long `dedupKey` rejects duplicates once the message is in the topic. `window` (default): for `dedupWindowMs`.
    * `finished`: until the job has completed, failed or been cancelled in `dedupGroup`, or is waiting past its deadline.
+   * `removed` (feature level 11): until the job is cancelled, discarded or `unknown`.
    */
-  readonly dedupUntil?: 'window' | 'finished' | undefined
-  /** The group for `dedupUntil: 'finished'`. Default `workers` if the topic has it, and otherwise all of its groups. */
+  readonly dedupUntil?: 'window' | 'finished' | 'removed' | undefined
+  /** The group for `dedupUntil: 'finished'` or `'removed'`. Default `workers` if the topic has it, and otherwise all of its groups. */
   readonly dedupGroup?: string | undefined
   /**
    * The job is dead-lettered instead of started once this many milliseconds have passed since it was published, or since
@@ -216,11 +217,12 @@ function checkDedup({
     throw invalidMessage(
       'dedupKey cannot be combined with scheduleId: a dedup key keeps the waiting message, and scheduleId replaces it',
     )
-  if (isGiven(dedupUntil) && dedupUntil !== 'window' && dedupUntil !== 'finished')
-    throw invalid('dedupUntil', "'window' or 'finished'", dedupUntil)
+  const isUnique = dedupUntil === 'finished' || dedupUntil === 'removed'
+  if (isGiven(dedupUntil) && dedupUntil !== 'window' && !isUnique)
+    throw invalid('dedupUntil', "'window', 'finished' or 'removed'", dedupUntil)
   if (!isGiven(dedupGroup)) return
   if (typeof dedupGroup !== 'string') throw invalid('dedupGroup', 'a string', dedupGroup)
-  if (dedupUntil !== 'finished') throw invalidMessage("dedupGroup needs dedupUntil: 'finished'")
+  if (!isUnique) throw invalidMessage("dedupGroup needs dedupUntil: 'finished' or 'removed'")
 }
 
 function checkDelay({

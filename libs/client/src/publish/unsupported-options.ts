@@ -14,15 +14,24 @@ export function unsupportedOption(error: unknown): JobOption | undefined {
   return JOB_OPTIONS.find(({ field }) => field === rejected)
 }
 
-/** Converts the error of a cluster that does not know a job option to UNSUPPORTED_VERSION. */
+/** Returns true if a cluster has rejected `dedupUntil: 'removed'` because of its version or its feature level. */
+export function rejectsKeptKey(error: unknown): boolean {
+  if (!(error instanceof SluiceError) || withoutIndex(String(error.response['field'])) !== 'dedup_until')
+    return false
+  // Older clusters report an invalid value, and newer ones a missing feature. Both quote the value.
+  return error.message.includes('"removed"')
+}
+
+/** Converts the error of a cluster that does not know a job option or `dedupUntil: 'removed'` to UNSUPPORTED_VERSION. */
 export function asUnsupportedVersion(error: unknown): unknown {
   const option = unsupportedOption(error)
-  if (option === undefined) return error
+  if (option === undefined && !rejectsKeptKey(error)) return error
+  const subject = option === undefined ? "dedupUntil: 'removed'" : `a job's own ${option.name}`
   const { code, outcome, response } = error as SluiceError
   if (code === 'UNSUPPORTED_VERSION') return error
   return new SluiceError(
     'UNSUPPORTED_VERSION',
-    `The cluster does not support a job's own ${option.name}. Upgrade it, and raise its feature level.`,
+    `The cluster does not support ${subject}. Upgrade it, and raise its feature level.`,
     { retriable: false, outcome, response, cause: error },
   )
 }

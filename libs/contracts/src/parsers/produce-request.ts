@@ -1,5 +1,6 @@
 import {
   BrokerError,
+  DEDUP_UNTILS,
   DURABILITIES,
   type Durability,
   type Expiry,
@@ -45,6 +46,8 @@ export interface MessageInput {
   readonly dedupKey: string | undefined
   /** Set if the dedup key lasts until this group has finished the message, instead of for the window. */
   readonly dedupGroup?: string | undefined
+  /** Set with `dedupGroup` if the dedup key lasts until the job is removed. */
+  readonly isKeyKept?: true | undefined
   /** Identifies this publish of the dedup key in a job id. */
   readonly ticket?: string | undefined
   /** Set if the message waits in the topic's schedule log until it is due. */
@@ -97,7 +100,7 @@ export const SOURCE = object({
     'A random value that is the same only in retries of this request. By default, the content of the messages is compared.',
   ),
 })
-export const DEDUP_UNTIL = choice(['window', 'finished'])
+export const DEDUP_UNTIL = choice(DEDUP_UNTILS)
 export const ACKS = choice(DURABILITIES)
 
 const MESSAGE_FIELDS = [
@@ -280,6 +283,7 @@ function parseValue(value: string | Uint8Array): MessageInput {
     messageId: undefined,
     dedupKey: undefined,
     dedupGroup: undefined,
+    isKeyKept: undefined,
     ticket: undefined,
     delay: undefined,
     expiry: undefined,
@@ -327,6 +331,7 @@ export function parseMessage(fields: RequestFields, topic: string, path: string)
     messageId: parseMessageId(fields.value('message_id'), `${path}message_id`),
     dedupKey: parseMessageId(fields.value('dedup_key'), `${path}dedup_key`),
     dedupGroup: parseDedupGroup(fields, path),
+    isKeyKept: fields.value('dedup_until') === 'removed' || undefined,
     ticket: parseTicket(fields, path),
     delay: parseDelay(fields, path),
     expiry: parseExpiry(fields, path),
@@ -339,9 +344,10 @@ function parseDedupGroup(fields: RequestFields, path: string): string | undefine
   const group = fields.value('dedup_group')
   if (until !== undefined && fields.value('dedup_key') === undefined)
     throw invalidField(`${path}dedup_until`, 'needs dedup_key')
-  if (until !== undefined && DEDUP_UNTIL.parse(until, `${path}dedup_until`) === 'finished')
+  if (until !== undefined && DEDUP_UNTIL.parse(until, `${path}dedup_until`) !== 'window')
     return group === undefined ? UNNAMED_GROUP : NAME.parse(group, `${path}dedup_group`)
-  if (group !== undefined) throw invalidField(`${path}dedup_group`, 'needs dedup_until "finished"')
+  if (group !== undefined)
+    throw invalidField(`${path}dedup_group`, 'needs dedup_until "finished" or "removed"')
   return undefined
 }
 

@@ -1,4 +1,4 @@
-import type { Durability, KeyLookup, KeyOutcome } from '@sluice/domain'
+import { DEDUP_UNTILS, type Durability, type KeyLookup, type KeyOutcome } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
 import { brokerRpc, emptyJson, partitionRpc } from '../calls/define-rpc.js'
 import {
@@ -157,13 +157,24 @@ export const PARTITION_RPCS = {
     request: list(hexId),
     response: list(keyOutcome),
   }),
-  /** Looks up the hashes of deduplication keys. */
+  /** Looks up the hashes of deduplication keys. Their `untils` need the feature `keptKeys`, and default to `finished`. */
   FIND_DEDUP_KEYS: partitionRpc({
     method: 50,
     retry: 'query',
     isCommonPath: true,
-    request: packedIds,
+    request: struct({ hashes: packedIds, untils: trailing(list(oneOf(...DEDUP_UNTILS))) }),
     response: list(keyLookup),
+  }),
+  /**
+   * Evicts held keys until at most `sizeMax` are left, and returns their number. It takes free keys first, and then those
+   * of completed and of failed jobs, as far as `upTo` allows. It needs the feature `keptKeys`.
+   */
+  EVICT_HELD_KEYS: partitionRpc({
+    method: 690,
+    retry: 'idempotent',
+    isCommonPath: true,
+    request: struct({ sizeMax: natural, upTo: oneOf('free', 'completed', 'failed') }),
+    response: natural,
   }),
   /** Looks up idempotency keys without fencing them. */
   FIND_IDEMPOTENCY_KEYS: partitionRpc({

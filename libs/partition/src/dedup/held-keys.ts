@@ -25,6 +25,8 @@ export interface HeldKey {
   readonly consumerId?: number | undefined
   /** The hash of the message's own key, under which its group may have filed it. */
   readonly key?: number | undefined
+  /** The row stays until the job is removed, and not only until it has finished. Absent for a delayed message. */
+  readonly isKept?: true | undefined
   /** Set once a delayed message is cancelled. */
   readonly isCancelled?: true | undefined
 }
@@ -32,14 +34,16 @@ export interface HeldKey {
 export type HeldKeysChange =
   /** A key stays if a later message has taken it. */
   | { readonly removed: readonly (readonly [hash: string, offset: number])[] }
+  /** Sets `isKept`, unless a later message has taken the key. It needs the feature `keptKeys`. */
+  | { readonly kept: readonly (readonly [hash: string, offset: number])[] }
   /** Records the id of a group in the keys that were stored before it existed. */
   | { readonly group: string; readonly consumerId: number }
   /** Adds the tickets of duplicates. */
   | { readonly tickets: readonly JobTicket[] }
 
 /**
- * The dedup keys of a partition that do not expire with the deduplication window, oldest first. Finishing a job changes
- * nothing here: the leader looks at the group's leases whenever it needs to know.
+ * The dedup keys of a partition that do not expire with the deduplication window, oldest first. Finishing or removing a
+ * job changes nothing here: the leader looks at the group's leases whenever it needs to know.
  */
 export class HeldKeys {
   /** They are stored and copied together with the keys. */
@@ -50,9 +54,11 @@ export class HeldKeys {
   #searchedAt: number | undefined
   /** No key from this offset on belongs to a job with a deadline. It is not stored, so it begins after the loaded keys. */
   #deadlinesEnd: number
+  #keptCount = 0
 
   constructor(rows: readonly (HeldKey | JobTicket)[] = []) {
     this.#rows = new Map(rows.filter((row) => !('ticketOf' in row)).map((row) => [row.hash, row]))
+    for (const { isKept } of this.#rows.values()) if (isKept === true) this.#keptCount++
     this.#deadlinesEnd = rows.reduce((end, { offset }) => Math.max(end, offset + 1), 0)
     this.tickets = new JobTickets(
       rows.filter((row) => 'ticketOf' in row),
@@ -62,6 +68,11 @@ export class HeldKeys {
 
   get size(): number {
     return this.#rows.size
+  }
+
+  /** The number of keys with `isKept`. */
+  get keptCount(): number {
+    return this.#keptCount
   }
 
   get(hash: string): HeldKey | undefined {
@@ -94,7 +105,7 @@ export class HeldKeys {
       const key = group === undefined ? undefined : (keys ??= keyHashes(batch.bytes))[first]
       if (group !== undefined && (hasDeadlines ??= mayHaveDeadlines(batch.bytes)))
         this.#deadlinesEnd = offset + 1
-      this.#rows.delete(hash)
+      this.#remove(hash)
       this.#set({
         hash,
         offset,
@@ -103,6 +114,7 @@ export class HeldKeys {
         group,
         consumerId,
         key,
+        isKept: group === undefined ? undefined : hold.isKept,
       })
     }
   }
@@ -133,6 +145,13 @@ export class HeldKeys {
     if ('removed' in change) {
       for (const [hash, offset] of change.removed)
         if (this.#rows.get(hash)?.offset === offset) this.#remove(hash)
+      return
+    }
+    if ('kept' in change) {
+      for (const [hash, offset] of change.kept) {
+        const row = this.#rows.get(hash)
+        if (row?.offset === offset) this.#set({ ...row, isKept: true })
+      }
       return
     }
     for (const row of this.#rows.values())
@@ -173,19 +192,25 @@ export class HeldKeys {
   checkConsistency(): void {
     this.tickets.checkConsistency()
     let previous = 0
-    for (const { hash, offset } of this.#rows.values()) {
+    let keptCount = 0
+    for (const { hash, offset, group, isKept } of this.#rows.values()) {
+      invariant(isKept !== true || group !== undefined, 'only the key of a job is kept')
+      if (isKept === true) keptCount++
       invariant(offset >= previous, 'held keys are in offset order')
       invariant(this.tickets.get(hash) === undefined, 'a held key and a ticket never share a hash')
       previous = offset
     }
+    invariant(keptCount === this.#keptCount, 'the kept keys are counted')
   }
 
   #set(row: HeldKey): void {
+    if (row.isKept === true && this.#rows.get(row.hash)?.isKept !== true) this.#keptCount++
     this.#rows.set(row.hash, row)
     this.#noteChange(row.hash)
   }
 
   #remove(hash: string): void {
+    if (this.#rows.get(hash)?.isKept === true) this.#keptCount--
     if (this.#rows.delete(hash)) this.#noteChange(hash)
   }
 

@@ -50,11 +50,17 @@ export function byState<Value>(valueOf: (state: FinalState) => Value): Record<Fi
   return { completed: valueOf('completed'), failed: valueOf('failed'), cancelled: valueOf('cancelled') }
 }
 
-export function isInWindow(outcome: LoggedOutcome, { keptFrom, next }: OutcomeWindow): boolean {
+/** The part of an outcome that tells whether it has expired or been removed. */
+export type OutcomeIdentity = Pick<LoggedOutcome, 'offset' | 'state' | 'sequence'>
+
+export function isInWindow(outcome: OutcomeIdentity, { keptFrom, next }: OutcomeWindow): boolean {
   return keptFrom[finalStateOf(outcome)] <= outcome.sequence && outcome.sequence < next
 }
 
-export function isRemovedBy(outcome: JobOutcome, { from, to, states, gaps }: OutcomeRemoval): boolean {
+export function isRemovedBy(
+  outcome: Pick<JobOutcome, 'offset' | 'state'>,
+  { from, to, states, gaps }: OutcomeRemoval,
+): boolean {
   const { offset } = outcome
   if (offset < from || offset >= to || !states.includes(finalStateOf(outcome))) return false
   return gaps === undefined || !contains(gaps, offset)

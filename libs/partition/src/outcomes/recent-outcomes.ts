@@ -9,6 +9,7 @@ import {
   isRemovedBy,
   type OutcomeChange,
   type OutcomeDelta,
+  type OutcomeIdentity,
   type OutcomeRemoval,
   type OutcomeWindow,
 } from './outcome-window.js'
@@ -92,7 +93,7 @@ export class RecentOutcomes {
   }
 
   /** Returns true if a change here has removed or replaced an outcome from the database. */
-  hides(stored: LoggedOutcome): boolean {
+  hides(stored: OutcomeIdentity): boolean {
     return this.at(stored.offset) !== undefined || this.#isCutOff(stored)
   }
 
@@ -149,7 +150,7 @@ export class RecentOutcomes {
     this.#drainedCount -= count
   }
 
-  #isCutOff(outcome: LoggedOutcome): boolean {
+  #isCutOff(outcome: OutcomeIdentity): boolean {
     for (const cut of this.#cuts)
       if (outcome.sequence < cut.sequence && isRemovedBy(outcome, cut)) return true
     return false

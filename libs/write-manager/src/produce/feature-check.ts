@@ -13,6 +13,12 @@ interface FeatureUse {
 /** The fields of a produce request that need a feature level, in the order in which they are reported. */
 export const REQUEST_FEATURES: readonly FeatureUse[] = [
   { field: 'clock_offset_ms', feature: 'appendTimes', isUsed: (_, body) => body.clockOffsetMs !== undefined },
+  {
+    field: 'dedup_until',
+    feature: 'keptKeys',
+    subject: 'dedup_until "removed"',
+    isUsed: ({ isKeyKept }) => isKeyKept === true,
+  },
   { field: 'dedup_until', feature: 'heldKeys', isUsed: ({ dedupGroup }) => dedupGroup !== undefined },
   {
     field: 'dedup_key',

@@ -250,15 +250,15 @@ export function storedRecordOf(message: MessageInput, context: PublishContext): 
 }
 
 export function keyIdentityOf(
-  { dedupKey, dedupGroup: group, delay }: MessageInput,
+  { dedupKey, dedupGroup: group, isKeyKept: isKept, delay }: MessageInput,
   { topic, cluster, now, jumpMs }: PublishContext,
 ): { readonly keyHash: string; readonly hold?: KeyHold } | undefined {
   if (dedupKey === undefined) return undefined
   const keyHash = dedupKeyHash(dedupKey)
   if (delay !== undefined)
-    return { keyHash, hold: { dueAt: dueTimeOf(delay, delayStartOf(delay, { now, jumpMs })) } }
+    return { keyHash, hold: { dueAt: dueTimeOf(delay, delayStartOf(delay, { now, jumpMs })), isKept } }
   if (group === undefined) return { keyHash }
-  return { keyHash, hold: { group, consumerId: cluster.consumerOfGroup(topic.name, group)?.id } }
+  return { keyHash, hold: { group, consumerId: cluster.consumerOfGroup(topic.name, group)?.id, isKept } }
 }
 
 function isPinned({ partition, key }: MessageInput): boolean {

@@ -1,6 +1,6 @@
 import { createHash, hash } from 'node:crypto'
 import { type MessageInput, type ProduceRequest, readRequestFacts } from '@sluice/contracts'
-import type { ProducerId, RecordData } from '@sluice/domain'
+import { type DedupUntil, type ProducerId, type RecordData, untilOf } from '@sluice/domain'
 import { randomId, sizeOfParts } from '@sluice/foundation'
 import type { FastifyRequest } from 'fastify'
 
@@ -51,6 +51,10 @@ export function hasOwnEntry({ messageId, dedupKey }: MessageInput): boolean {
 
 export function hasDedupKey({ messages }: ProduceRequest): boolean {
   return messages.some(({ dedupKey }) => dedupKey !== undefined)
+}
+
+export function dedupUntilOf({ dedupGroup, isKeyKept }: MessageInput): DedupUntil {
+  return untilOf({ group: dedupGroup, isKept: isKeyKept })
 }
 
 /** The key is scoped to the producer, not to the request. */

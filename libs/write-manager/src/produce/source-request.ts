@@ -49,7 +49,10 @@ interface Tickets {
 }
 
 /** The first message of a request with a dedup key. */
-type Firsts = ReadonlyMap<string, { readonly partition: PartitionInfo; readonly record: SourceRecord }>
+type Firsts = ReadonlyMap<
+  string,
+  Pick<PlacedPart, 'partition' | 'indexes'> & { readonly record: SourceRecord }
+>
 
 /**
  * Stores a request that has a source position, as one batch for each partition. The division depends only on the request,
@@ -82,7 +85,7 @@ function divide(context: PublishContext): { readonly parts: readonly SourcePart[
   const { request, topic, now } = context
   const source = request.source!
   const contents = new Map<PartitionInfo, { records: SourceRecord[]; indexes: number[] }>()
-  const firsts = new Map<string, { partition: PartitionInfo; record: SourceRecord; message: MessageInput }>()
+  const firsts = new Map<string, { partition: PartitionInfo; indexes: [number]; record: SourceRecord }>()
   const keylessTickets = hasFeature(context.cluster.settings.featureLevel, 'keylessTickets')
     ? request.tickets
     : undefined
@@ -101,8 +104,11 @@ function divide(context: PublishContext): { readonly parts: readonly SourcePart[
           topic.partitions[source.position % topic.keyPartitions]!)
         : context.scheduleLog!
     const first = keyed && firsts.get(keyed.keyHash)
-    if (keyed !== undefined && (first === undefined || supersedes(message, first.message, context)))
-      firsts.set(keyed.keyHash, { partition, record, message })
+    if (
+      keyed !== undefined &&
+      (first === undefined || supersedes(message, request.messages[first.indexes[0]]!, context))
+    )
+      firsts.set(keyed.keyHash, { partition, indexes: [index], record })
     const content = contents.get(partition) ?? { records: [], indexes: [] }
     contents.set(partition, content)
     content.records.push(record)

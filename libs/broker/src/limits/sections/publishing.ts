@@ -12,6 +12,8 @@ import {
 import { DEDUP_KEYS_PER_BROKER_MAX, TICKETS_PER_BROKER_MAX } from '../../replica/dedup-key-policy.js'
 import { HELD_KEYS_PER_BROKER_MAX } from '../../replica/key-holds.js'
 import { REQUEST_QUEUE } from '../../scheduling/index-lock.js'
+import type { PartitionReplica } from '../../replica/partition-replica.js'
+import { KEPT_SHARE } from '../../retention/key-eviction.js'
 import type { Limit } from '../limit.js'
 import { sum } from './sum.js'
 
@@ -23,7 +25,17 @@ const DEDUP_KEYS = {
 const HELD_KEYS = {
   removedBy:
     'Publishing the delayed message once it is due, or `dedup_window_ms` after the key became free. Above half the limit, free keys are evicted sooner.',
-  atLimit: 'Batches that contain such a key fail with `OVERLOADED`, and due messages wait to be published.',
+}
+
+function atHeldLimit(max: number): string {
+  return `With \`dedup_until: removed\`, the oldest completed jobs and then the oldest failed jobs lose their keys, down to ${(max * KEPT_SHARE).toLocaleString('en-US')} keys. If no key can be evicted, batches that contain such a key fail with \`OVERLOADED\`, and due messages wait to be published.`
+}
+
+/** Omits the keys that only finished jobs keep, because they normally fill the table. It counts jobs of the fastest group. */
+function countHeldKeys({ heldKeys: { size, keptCount }, consumers }: PartitionReplica): number {
+  if (keptCount === 0) return size
+  const backlogs = Array.from(consumers.leasingIds(), (id) => consumers.countUnread(id))
+  return size - keptCount + Math.min(keptCount, ...backlogs)
 }
 
 export const PUBLISHING: readonly Limit[] = [
@@ -73,16 +85,18 @@ export const PUBLISHING: readonly Limit[] = [
     what: 'Dedup keys of delayed messages per topic, and of unique jobs per partition',
     max: HELD_KEYS_PER_PARTITION_MAX,
     ...HELD_KEYS,
-    meter: { name: 'held_keys_per_partition', kind: 'partition', read: ({ heldKeys }) => heldKeys.size },
+    atLimit: atHeldLimit(HELD_KEYS_PER_PARTITION_MAX),
+    meter: { name: 'held_keys_per_partition', kind: 'partition', read: countHeldKeys },
   },
   {
     what: 'Dedup keys of delayed messages and unique jobs per broker',
     max: HELD_KEYS_PER_BROKER_MAX,
     ...HELD_KEYS,
+    atLimit: atHeldLimit(HELD_KEYS_PER_BROKER_MAX),
     meter: {
       name: 'held_keys_per_broker',
       kind: 'broker',
-      read: ({ replicas }) => sum(Array.from(replicas.values(), ({ heldKeys }) => heldKeys.size)),
+      read: ({ replicas }) => sum(Array.from(replicas.values(), countHeldKeys)),
     },
   },
   {

@@ -60,11 +60,11 @@ export const messageFields = {
   ),
   dedup_until: optional(
     DEDUP_UNTIL,
-    'How long `dedup_key` rejects duplicates once the message is in the topic. `window` (default): for `dedup_window_ms`. `finished`: until `dedup_group` has finished the message, or its job is waiting past its deadline.',
+    'How long `dedup_key` rejects duplicates once the message is in the topic. `window` (default): for `dedup_window_ms`. `finished`: until `dedup_group` has finished the message, or its job is waiting past its deadline. `removed` (feature level 11): until its job is cancelled, discarded or `unknown`.',
   ),
   dedup_group: optional(
     NAME,
-    'The consumer group for `dedup_until: finished`. The default is `workers` if the topic has that group, and otherwise all of its groups.',
+    'The consumer group for `dedup_until: finished` or `removed`. The default is `workers` if the topic has that group, and otherwise all of its groups.',
   ),
   ticket: optional(
     TICKET,

@@ -2,7 +2,7 @@ import { BrokerError } from '@sluice/domain'
 import type { PartWrite, PlacedPart, PublishContext, StoredPart } from '../part.js'
 import { isPlacedById } from '../request-identity.js'
 import { timestampRejection } from '../request-validator.js'
-import { findStored, type Lookups } from './key-lookup.js'
+import { findOriginals, findStored, type Lookups } from './key-lookup.js'
 
 /**
  * Returns where an earlier attempt stored a request whose timestamps are now outside the bounds. No idempotency key is
@@ -21,7 +21,7 @@ export async function findAged(
   if (request.source !== undefined) throw uncertain()
   if (!isPlacedById(request, identity)) throw identity.isRetry ? uncertain() : rejection
   const parts = place()
-  const found = await findByEitherKey(parts, lookups).catch((cause: unknown) => {
+  const found = await findByEitherKey(context, parts, lookups).catch((cause: unknown) => {
     throw uncertain(cause)
   })
   if (found.size === parts.length)
@@ -33,10 +33,11 @@ export async function findAged(
 }
 
 async function findByEitherKey(
+  context: PublishContext,
   parts: readonly PlacedPart[],
   lookups: Lookups,
 ): Promise<Map<PlacedPart, StoredPart>> {
   const keyed = parts.filter(({ identity }) => identity.keyHash !== undefined)
-  const byDedupKey = await findStored(keyed, 'dedup key', lookups)
-  return new Map([...byDedupKey, ...(await findStored(parts, 'idempotency key', lookups))])
+  const byDedupKey = await findOriginals(context, keyed, lookups)
+  return new Map([...byDedupKey, ...(await findStored(parts, lookups))])
 }

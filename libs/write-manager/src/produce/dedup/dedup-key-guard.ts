@@ -11,11 +11,11 @@ import {
   type StoredPart,
   type StorePart,
 } from '../part.js'
-import type { Lookups } from './key-lookup.js'
+import { dedupQueryOf, type Lookups } from './key-lookup.js'
 import { supersedes } from './late-jobs.js'
 
-/** The partition of the first message with each dedup key, by the key's hash. */
-type Homes = ReadonlyMap<string, Pick<PlacedPart, 'partition'>>
+/** The first message with each dedup key, by the key's hash. It is the first of the `indexes`. */
+type Homes = ReadonlyMap<string, Pick<PlacedPart, 'partition' | 'indexes'>>
 
 /** Each dedup key is looked up in each partition. Larger searches run in steps, so that other requests can run too. */
 const LOOKUPS_AT_ONCE = 64_000
@@ -119,21 +119,23 @@ export class DedupKeyGuard {
 
   /** Searches the schedule log, and the partitions other than each message's own. Returns the stored positions by key hash. */
   async #findElsewhere(
-    { topic, identity, scheduleLog, jumpMs }: PublishContext,
+    context: PublishContext,
     firstOfKey: Homes,
   ): Promise<Map<string, Promise<StoredPart>>> {
+    const { request, topic, identity, scheduleLog, jumpMs } = context
     const { client, timeoutMs } = this.#lookups
     const found = new Map<string, Promise<StoredPart>>()
     const hashes = [...firstOfKey.keys()]
     const homes = Array.from(firstOfKey.values(), ({ partition }) =>
       partition === scheduleLog ? undefined : partition,
     )
+    const messages = Array.from(firstOfKey.values(), ({ indexes }) => request.messages[indexes[0]!]!)
     // Encoding the hashes once is much cheaper than omitting each partition's own.
-    const packed = Buffer.from(hashes.join(''), 'hex')
+    const query = dedupQueryOf(context, hashes, messages)
     const search = async (partition: PartitionInfo): Promise<void> => {
       // While a jump is in doubt, a key can be undecided. That must fail only this request, and not a shared batch.
       if (jumpMs === 0 && homes.every((home) => home === partition)) return
-      const outcomes = await client.findDedupKeys(partition.groupId, packed, { timeoutMs })
+      const outcomes = await client.findDedupKeys(partition.groupId, query, { timeoutMs })
       outcomes.forEach((outcome, i) => {
         if (outcome.kind === 'stored' && homes[i] !== partition)
           found.set(hashes[i]!, Promise.resolve(storedEarlier(partition, outcome)))

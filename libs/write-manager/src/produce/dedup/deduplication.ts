@@ -76,7 +76,7 @@ async function withOwnAttempts(
     if (outcome.status === 'rejected' || part.identity.keyHash === undefined) continue
     if (outcome.value.earlierAt !== undefined) holders.set(part, outcome.value)
   }
-  const found = await findStored([...holders.keys()], 'idempotency key', lookups).catch((cause: unknown) => {
+  const found = await findStored([...holders.keys()], lookups).catch((cause: unknown) => {
     if (!(cause instanceof BrokerError)) throw cause
     const text = `could not look up the request's earlier attempts; retry it: ${cause.message}`
     throw new BrokerError('TIMEOUT', text, { outcome: 'unknown', cause })

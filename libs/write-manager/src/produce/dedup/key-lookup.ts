@@ -1,8 +1,10 @@
 import type { PartitionClient } from '@sluice/broker-client'
-import { type GroupId, type KeyLookup, type KeyOutcome, withOutcome } from '@sluice/domain'
+import type { MessageInput, RpcRequest } from '@sluice/contracts'
+import { type GroupId, hasFeature, type KeyLookup, type KeyOutcome, withOutcome } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
-import { type PlacedPart, storedEarlier, type StoredPart } from '../part.js'
+import { type PlacedPart, type PublishContext, storedEarlier, type StoredPart } from '../part.js'
+import { dedupUntilOf } from '../request-identity.js'
 
 export interface Lookups {
   readonly client: Pick<
@@ -33,17 +35,45 @@ export function fenceEarlierAttempts(parts: readonly PlacedPart[], { client, tim
   return lookUp(parts, ({ earlier }) => earlier, query)
 }
 
-/** Looks for parts in their own and their `earlier` partitions, without fencing. */
-export async function findStored(
+/** Looks for the idempotency keys of parts in their own and their `earlier` partitions, without fencing. */
+export function findStored(
   parts: readonly PlacedPart[],
-  by: 'idempotency key' | 'dedup key',
   { client, timeoutMs }: Lookups,
 ): Promise<ReadonlyMap<PlacedPart, StoredPart>> {
-  const query: Query = (raftGroupId, some) => {
-    if (by === 'idempotency key') return client.findIdempotencyKeys(raftGroupId, idsOf(some), { timeoutMs })
-    const hashes = Buffer.from(some.map(({ identity }) => identity.keyHash).join(''), 'hex')
-    return client.findDedupKeys(raftGroupId, hashes, { timeoutMs })
+  return findBy(parts, (raftGroupId, some) =>
+    client.findIdempotencyKeys(raftGroupId, idsOf(some), { timeoutMs }),
+  )
+}
+
+/** Like `findStored`, for their dedup keys. */
+export function findOriginals(
+  context: PublishContext,
+  parts: readonly PlacedPart[],
+  { client, timeoutMs }: Lookups,
+): Promise<ReadonlyMap<PlacedPart, StoredPart>> {
+  return findBy(parts, (raftGroupId, some) => {
+    const hashes = some.map(({ identity }) => identity.keyHash!)
+    const messages = some.map(({ indexes }) => context.request.messages[indexes[0]!]!)
+    return client.findDedupKeys(raftGroupId, dedupQueryOf(context, hashes, messages), { timeoutMs })
+  })
+}
+
+/** @param messages the message of each hash */
+export function dedupQueryOf(
+  { cluster }: PublishContext,
+  hashes: readonly string[],
+  messages: readonly MessageInput[],
+): RpcRequest<'FIND_DEDUP_KEYS'>['request'] {
+  return {
+    hashes: Buffer.from(hashes.join(''), 'hex'),
+    untils: hasFeature(cluster.settings.featureLevel, 'keptKeys') ? messages.map(dedupUntilOf) : undefined,
   }
+}
+
+async function findBy(
+  parts: readonly PlacedPart[],
+  query: Query,
+): Promise<ReadonlyMap<PlacedPart, StoredPart>> {
   const find = lookUp(parts, ({ partition, earlier }) => [partition, ...earlier], query)
   const found = await Promise.all(parts.map(find))
   return new Map(found.flatMap((stored, i) => (stored === undefined ? [] : [[parts[i]!, stored]])))

@@ -51,7 +51,7 @@ export function scheduledMessageOf(
     keyHash,
   }: Pick<ScheduledMessage, 'dueAt' | 'name'> & { readonly keyHash: string | undefined },
 ): ScheduledMessage {
-  const { value, headers, timestamp, dedupKey, dedupGroup, ticket, options } = message
+  const { value, headers, timestamp, dedupKey, dedupGroup, isKeyKept, ticket, options } = message
   const key = message.key === undefined ? null : bytesOf(message.key)
   const partition = permanentPartition(topic, message.partition, key, keyHash)?.number
   const isTombstone = value === null || undefined
@@ -67,6 +67,7 @@ export function scheduledMessageOf(
       isTombstone,
       dedupKey,
       dedupGroup,
+      isKeyKept,
       ticket,
       ...message.expiry,
       options,

@@ -446,6 +446,23 @@ test('a cluster that cannot count jobs or order them by finish time still cancel
   expect(await titlesOf(page)).toEqual(['gone'])
 })
 
+test('waiting jobs are listed in the order of their delivery, or by age if the cluster cannot do that', async () => {
+  await createQueue('urgent')
+  for (const [dedupKey, priority] of [
+    ['low', -1],
+    ['plain', 0],
+    ['high', 5],
+  ] as const)
+    await sluice.publish('urgent', 'v', { dedupKey, priority })
+  const page = await open('jobs/urgent/workers/waiting')
+  expect(await titlesOf(page)).toEqual(['high', 'plain', 'low'])
+  await page.route(/order=delivery/, (route) =>
+    route.fulfill({ status: 400, json: { code: 'UNSUPPORTED_VERSION' } }),
+  )
+  await page.reload()
+  expect(await titlesOf(page)).toEqual(['low', 'plain', 'high'])
+})
+
 test('the page of all schedules pauses, resumes and runs one, and shows that its last run failed', async () => {
   const consumer = await createQueue('reports')
   await sluice.schedule(

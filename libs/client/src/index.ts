@@ -43,6 +43,8 @@ export type {
   JobOptions,
   JobQuery,
   KeyJobsOptions,
+  PriorityCountOptions,
+  PriorityCounts,
   PrioritySelector,
 } from './jobs/job-options.js'
 export type {

@@ -32,7 +32,13 @@ import { guardMethods } from './database/transaction-guard.js'
 import type { BulkCancelOptions, BulkRetryOptions, CancelledJobs, RetriedJobs } from './jobs/bulk-options.js'
 import { rejectExtraOptions } from './extra-options.js'
 import type { Job } from './jobs/job.js'
-import type { JobCounts, JobOptions, JobQuery } from './jobs/job-options.js'
+import type {
+  JobCounts,
+  JobOptions,
+  JobQuery,
+  PriorityCountOptions,
+  PriorityCounts,
+} from './jobs/job-options.js'
 import { JobClient } from './jobs/job-client.js'
 import type { JobReference } from './jobs/job-reference.js'
 import type { JobStatus } from './jobs/job-status.js'
@@ -371,7 +377,10 @@ export class Sluice {
     return this.#jobs.list(topic, options)
   }
 
+  /** Shorthand for `queue(topic, { group }).countJobs({ priorities })`. */
+  countJobs(topic: string | WeightedTopics, options: PriorityCountOptions): Promise<PriorityCounts>
   /** Shorthand for `queue(topic, { group }).countJobs()`. */
+  countJobs(topic: string | WeightedTopics, options?: JobOptions): Promise<JobCounts>
   countJobs(topic: string | WeightedTopics, options: JobOptions = {}): Promise<JobCounts> {
     return this.#jobs.count(topic, options)
   }

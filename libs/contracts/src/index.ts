@@ -204,6 +204,7 @@ export type {
   ChangedJob,
   CompletedDiscard,
   CountJobsRequest,
+  CountPrioritiesRequest,
   DiscardCompletedRequest,
   JobCount,
   JobCounts,

@@ -91,6 +91,7 @@ export { JobCensus, type OutcomeIndexes } from './counts/job-census.js'
 export { MessageGaps } from './counts/message-gaps.js'
 export { INDEXED_PARTS_MAX, OutcomeIndex } from './counts/outcome-index.js'
 export { Tallies } from './counts/tallies.js'
+export { countByPriority } from './counts/priority-counts.js'
 export { isAllLeased, leasesIn, offsetsOfLease, SPANNING_LISTS_MAX } from './consumer/lease-search.js'
 export { PairTree } from './consumer/pair-tree.js'
 export {

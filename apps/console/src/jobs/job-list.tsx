@@ -18,6 +18,8 @@ import type { ListedState } from './job-tabs.js'
 /** The polling interval of the lists for which brokers may have to search messages. */
 const SEARCH_EVERY_MS = 10_000
 const FINISHED: readonly ListedState[] = ['completed', 'failed', 'cancelled']
+/** An order fails in these ways below its feature level, on an older read manager, and at the limit of prioritised jobs. */
+const ORDER_FAILURES = ['UNSUPPORTED_VERSION', 'INVALID_REQUEST', 'JOB_LIMIT']
 
 interface JobListParts extends JobPlace {
   /** Absent in a list of all states. */
@@ -135,9 +137,8 @@ export function JobList({ onChange, ...parts }: JobListParts) {
 }
 
 function useJobs({ topic, group, state, search }: Omit<JobListParts, 'onChange'>, after: string | undefined) {
-  // During an upgrade, a broker may be unable to order jobs by finish time.
-  const [finishedOrder, setFinishedOrder] = useState('finished')
-  const order = state === undefined ? 'newest' : FINISHED.includes(state) ? finishedOrder : 'oldest'
+  const [isPlain, setPlain] = useState(false)
+  const order = orderOf(state, isPlain)
   const everyMs = state === 'active' || state === 'retrying' ? 2000 : SEARCH_EVERY_MS
   const response = useResponse(
     at('topics', topic, 'jobs') + query({ group, state, ...(search && listFieldsOf(search)), order, after }),
@@ -146,9 +147,16 @@ function useJobs({ topic, group, state, search }: Omit<JobListParts, 'onChange'>
     getPage,
   )
   useEffect(() => {
-    if (response.failure?.code === 'UNSUPPORTED_VERSION' && after === undefined) setFinishedOrder('newest')
+    if (ORDER_FAILURES.includes(response.failure?.code ?? '') && after === undefined) setPlain(true)
   }, [response.failure])
   return response
+}
+
+/** @param isPlain whether the list must be ordered by publish time, which every cluster can do */
+function orderOf(state: ListedState | undefined, isPlain: boolean): string {
+  if (state === undefined) return 'newest'
+  if (FINISHED.includes(state)) return isPlain ? 'newest' : 'finished'
+  return state === 'waiting' && !isPlain ? 'delivery' : 'oldest'
 }
 
 async function getPage(path: string) {

@@ -5,7 +5,7 @@ import { ALL_STATES, type JobPlace, jobsLink } from './job-place.js'
 import type { JobSearch } from './job-search.js'
 
 export type JobCounts = ResponseOf<'countJobs'>
-export type ListedState = Exclude<keyof JobCounts, 'status'>
+export type ListedState = Exclude<keyof JobCounts, 'status' | 'priorities'>
 
 const TITLES: Readonly<Record<ListedState, string>> = {
   delayed: 'Delayed',

@@ -3,9 +3,10 @@ import type { JobQuery, WeightedTopics } from '@sluice/client'
 import type { ResponseOf } from '@sluice/contracts'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
+import { sluice as runSluice } from '../command.js'
 import { cluster, sluice, useClusterPerTest } from '../fixture.js'
 import { joinGroup } from './group-member.js'
-import { previewsOf } from './queries.js'
+import { listed, previewsOf } from './queries.js'
 
 const HOUR_MS = 3_600_000
 const WAIT_MS = 120_000
@@ -73,36 +74,52 @@ async function fillQueue(): Promise<void> {
 test('jobs are listed in the order in which a worker then runs them', async () => {
   await start()
   await fillQueue()
-  const listed = await list('mail', { state: BOTH })
-  expect(await list('mail', { state: BOTH, order: 'reverse-delivery' })).toEqual(listed.toReversed())
+  const all = await list('mail', { state: BOTH })
+  expect(await list('mail', { state: BOTH, order: 'reverse-delivery' })).toEqual(all.toReversed())
   const waiting = new Set(await list('mail', { state: 'waiting', order: 'oldest' }))
-  expect(await list('mail')).toEqual(listed.filter((value) => waiting.has(value)))
-  expect(await list('mail', { state: 'retrying' })).toEqual(listed.filter((value) => !waiting.has(value)))
-  expect(await list('mail', { text: 'mixed-1' })).toEqual(
-    listed.filter((value) => value!.includes('mixed-1')),
-  )
+  expect(await list('mail')).toEqual(all.filter((value) => waiting.has(value)))
+  expect(await list('mail', { state: 'retrying' })).toEqual(all.filter((value) => !waiting.has(value)))
+  expect(await list('mail', { text: 'mixed-1' })).toEqual(all.filter((value) => value!.includes('mixed-1')))
   for (const priority of [0, 77, { max: -1 }, { min: -2, max: 3 }]) {
     const { min = -Infinity, max } =
       typeof priority === 'number' ? { min: priority, max: priority } : priority
-    const expected = listed.filter((value) => min <= priorityOf(value) && priorityOf(value) <= max)
+    const expected = all.filter((value) => min <= priorityOf(value) && priorityOf(value) <= max)
     expect(await list('mail', { state: BOTH, priority })).toEqual(expected)
     expect(await list('mail', { state: BOTH, priority, order: 'reverse-delivery' })).toEqual(
       expected.reverse(),
     )
   }
   await sluice.queue('mail').resume()
-  expect(await run(730)).toEqual(listed)
+  expect(await run(730)).toEqual(all)
+})
+
+test('a count by priority has the listed jobs that could start now', async () => {
+  await start()
+  await fillQueue()
+  const all = await listed('mail', { state: BOTH, order: 'delivery' })
+  const ready = all.filter(({ retryAt }) => retryAt === undefined).map(({ priority = 0 }) => priority)
+  expect(ready).toHaveLength(724)
+  const priorities = [{}, { max: -1 }, { min: -2, max: 3 }, ...Array.from({ length: 300 }, (_, i) => 290 - i)]
+  const expected = priorities.map((one) => {
+    const { min = -Infinity, max = Infinity } = typeof one === 'number' ? { min: one, max: one } : one
+    return { count: ready.filter((priority) => min <= priority && priority <= max).length, accuracy: 'exact' }
+  })
+  const counts = await sluice.queue('mail').countJobs()
+  expect(counts).not.toHaveProperty('priorities')
+  expect(await sluice.queue('mail').countJobs({ priorities })).toEqual({ ...counts, priorities: expected })
+  await delay(60_000)
+  expect((await sluice.countJobs('mail', { priorities: [{}] })).priorities).toMatchObject([{ count: 730 }])
 })
 
 test('pages continue through a failover, and while backoffs end', async () => {
   await start()
   await fillQueue()
-  const listed = await list('mail', { state: BOTH })
+  const all = await list('mail', { state: BOTH })
   const disturb = async (count: number): Promise<void> => {
     if (count === 2) cluster.kill(await cluster.leaderOf('mail.1'))
     if (count === 3) await delay(60_000)
   }
-  expect(await paged('order=delivery&limit=97', disturb)).toEqual(listed)
+  expect(await paged('order=delivery&limit=97', disturb)).toEqual(all)
 })
 
 test('a queue that has never had a worker merges its partitions by priority and then by age', async () => {
@@ -133,6 +150,8 @@ test('the topics of a queue are merged by priority and then by age', async () =>
   }
   expect((await list(topics)).join('')).toBe('250134')
   expect((await list(topics, { order: 'reverse-delivery' })).join('')).toBe('431052')
+  const { priorities } = await sluice.countJobs(topics, { priorities: [5, { max: 0 }] })
+  expect(priorities.map(({ count }) => count)).toEqual([2, 4])
 })
 
 test("a group's filter leaves out the other messages", async () => {
@@ -142,6 +161,41 @@ test("a group's filter leaves out the other messages", async () => {
   await publish('plain', 5000, () => 0)
   await joinGroup(sluice, 'mail', { filter: { key: ['job-1', 'job-4', 'plain-4999'] } })
   expect(await list('mail')).toEqual(['job-4 4', 'job-1 1', 'plain-4999 0'])
+  expect((await sluice.countJobs('mail', { priorities: [0, { min: 1 }] })).priorities).toEqual([
+    { count: 1, accuracy: 'exact' },
+    { count: 2, accuracy: 'exact' },
+  ])
+})
+
+test('the jobs that a narrower successor has left behind come last, and have no priority', async () => {
+  await start()
+  await sluice.createTopic('mail', { partitions: 1 })
+  await joinGroup(sluice, 'mail')
+  await publish('job', 4, (i) => i)
+  await joinGroup(sluice, 'mail', {
+    group: 'new',
+    start: { group: 'workers' },
+    filter: { key: ['job-0', 'job-2'] },
+  })
+  const expected = ['job-2 2', 'job-0 0', 'job-1 1', 'job-3 3']
+  expect(await paged('order=delivery&limit=1')).toEqual(expected)
+  expect(await paged('order=reverse-delivery&limit=1')).toEqual(expected.toReversed())
+  expect(await list('mail', { priority: {} })).toEqual(expected.slice(0, 2))
+  expect((await sluice.countJobs('mail', { priorities: [{}] })).priorities).toMatchObject([{ count: 2 }])
+})
+
+test('the command line lists and counts by priority', async () => {
+  await start()
+  await sluice.createTopic('mail', { partitions: 1 })
+  await joinGroup(sluice, 'mail')
+  await publish('job', 4, (i) => i - 2)
+  const job = async (line: string) => (await runSluice(['job', ...line.split(' ')], cluster)).output
+  expect((await job('list mail --order delivery --priority -2..0')).match(/job-. -?\d/g)).toEqual([
+    'job-2 0',
+    'job-1 -1',
+    'job-0 -2',
+  ])
+  expect(await job('count mail --priorities -2..0,1')).toMatch(/priority -2\.\.0 +3\n.*priority 1 +1\n/)
 })
 
 test('in key order, jobs are listed by age, a backoff keeps its place, and priorities cannot be selected', async () => {
@@ -154,9 +208,12 @@ test('in key order, jobs are listed by age, a backoff keeps its place, and prior
   await worker.settle('nack', [first!], { delay_ms: HOUR_MS })
   expect(await list('mail', { state: BOTH })).toEqual(['a0', 'a2', 'b3', 'a4'])
   await expect(list('mail', { priority: 2 })).rejects.toMatchObject({ code: 'GROUP_MISMATCH' })
+  await expect(sluice.countJobs('mail', { priorities: [2] })).rejects.toMatchObject({
+    code: 'GROUP_MISMATCH',
+  })
 })
 
-test('invalid selections are rejected, and so is every delivery order at feature level 10', async () => {
+test('invalid selections are rejected, and so are the delivery orders and priorities at feature level 10', async () => {
   await start({ featureLevel: 10 })
   await sluice.queue('mail').create()
   for (const query of [
@@ -173,6 +230,10 @@ test('invalid selections are rejected, and so is every delivery order at feature
   for (const priority of [0.5, { min: 2, max: 1 }, { from: 1 }, { min: undefined }, null, undefined])
     await expect(list('mail', { priority } as JobQuery)).rejects.toThrow(/priority.* (must|has)/)
   await expect(list('mail', { priority: 1, order: 'oldest' })).rejects.toThrow('needs the order')
+  await expect(sluice.countJobs('mail', { priorities: [1, 0.5] })).rejects.toThrow('priorities[1] must')
+  await expect(sluice.countJobs('mail', { priorities: [1] })).rejects.toMatchObject({
+    code: 'UNSUPPORTED_VERSION',
+  })
   for (const order of ['delivery', 'reverse-delivery'] as const)
     await expect(list('mail', { order })).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
 })

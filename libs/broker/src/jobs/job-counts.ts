@@ -13,7 +13,7 @@ import { JobScan } from './job-scan.js'
 /** How long a count waits for the leader's index. It is inexact after that, and the indexing continues. */
 export const INDEXING_WAIT_MS = 1000
 
-interface CountParts {
+export interface CountParts {
   readonly leader: PartitionLeader
   readonly reader: PartitionReader
   readonly task: Task
@@ -60,15 +60,10 @@ export async function countFilteredJobs(
   messages: JobMessages,
   request: CountJobsRequest,
 ): Promise<JobCounts> {
-  const { leader, task } = parts
   const counts = await countJobs(parts, request)
-  const { nextOffset, stableOffset } = leader.replica
-  const scan = async (state: 'waiting' | 'completed', end: number): Promise<JobCount> => {
-    let count = 0
-    const jobs = new JobScan(leader, messages, { consumerId: request.consumerId, states: [state] }, task)
-    const next = await jobs.forEach(0, stableOffset, () => ++count <= COUNTED_MATCHES_MAX)
-    return { count, accuracy: next >= end ? 'exact' : 'at_least' }
-  }
+  const { nextOffset, stableOffset } = parts.leader.replica
+  const scan = (state: 'waiting' | 'completed', to: number): Promise<JobCount> =>
+    countMatches(parts, messages, { consumerId: request.consumerId, state, from: 0, to })
   // The messages of an open transaction are waiting too.
   return {
     ...counts,
@@ -77,7 +72,28 @@ export async function countFilteredJobs(
   }
 }
 
-function censusOf({ replica, countIndex }: PartitionLeader, consumerId: number): JobCensus {
+/** Counts the jobs of one state in an offset range, by comparing a limited number of messages with the consumer's filter. */
+export async function countMatches(
+  { leader, task }: CountParts,
+  messages: JobMessages,
+  {
+    consumerId,
+    state,
+    from,
+    to,
+  }: { consumerId: number; state: 'waiting' | 'completed'; from: number; to: number },
+): Promise<JobCount> {
+  let count = 0
+  const jobs = new JobScan(leader, messages, { consumerId, states: [state] }, task)
+  const next = await jobs.forEach(
+    from,
+    Math.min(to, leader.replica.stableOffset),
+    () => ++count <= COUNTED_MATCHES_MAX,
+  )
+  return { count, accuracy: next >= to ? 'exact' : 'at_least' }
+}
+
+export function censusOf({ replica, countIndex }: PartitionLeader, consumerId: number): JobCensus {
   const leases = replica.consumers.leases(consumerId)
   const { outcomes } = countIndex.use(consumerId)
   countIndex.tallies.gaps.add(0, replica.logStart)

@@ -6,6 +6,8 @@ import type {
   CompletedDiscard,
   CountJobsRequest,
   DiscardCompletedRequest,
+  CountPrioritiesRequest,
+  JobCount,
   JobCounts,
   JobPage,
   JobReport,
@@ -49,6 +51,7 @@ import { OutcomeReads } from './outcome-reads.js'
 import { reportOf } from './job-report.js'
 import { JobScan } from './job-scan.js'
 import { countLeftJobs } from './left-jobs.js'
+import { countPriorities } from './priority-counts.js'
 import { rankJobs } from './rank-jobs.js'
 import { tallyRetry } from './retry-tallies.js'
 
@@ -174,6 +177,11 @@ export class PartitionJobs {
   count(request: CountJobsRequest): Promise<JobCounts> {
     const parts = { leader: this.#leader, reader: this.#reader, task: this.#query('job count') }
     return this.#isFiltered ? countFilteredJobs(parts, this.#messages, request) : countJobs(parts, request)
+  }
+
+  countPriorities(request: CountPrioritiesRequest, delivery: DeliveryParts): Promise<readonly JobCount[]> {
+    const parts = { leader: this.#leader, reader: this.#reader, task: this.#query('job count'), ...delivery }
+    return countPriorities(parts, request, this.#isFiltered ? this.#messages : undefined)
   }
 
   #task(name: string, signal?: AbortSignal): Task {

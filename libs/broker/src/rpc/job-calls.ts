@@ -54,6 +54,8 @@ export const JOB_HANDLERS = handlers({
   RANK_WAITING_JOBS: (parts, call, caller) =>
     withJobs(parts, call, (jobs) => jobs.rankWaiting(call.request, deliveryOf(parts, call)), caller),
   COUNT_JOBS: (parts, call, caller) => withJobs(parts, call, (jobs) => jobs.count(call.request), caller),
+  COUNT_PRIORITIES: (parts, call, caller) =>
+    withJobs(parts, call, (jobs) => jobs.countPriorities(call.request, deliveryOf(parts, call)), caller),
   COUNT_LEFT_JOBS: (parts, call, caller) =>
     withJobs(parts, call, (jobs) => jobs.countLeft(call.request), caller),
   CANCEL_KEY_JOBS: (parts, call) => withJobs(parts, call, (jobs) => jobs.cancelKey(call.request)),

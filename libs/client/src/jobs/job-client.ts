@@ -42,7 +42,15 @@ import { promoteJobs } from './bulk-promotion.js'
 import { allEnded } from './bulk-steps.js'
 import { type JobData, jobDataOf } from './job-data.js'
 import type { Job } from './job.js'
-import type { CancelOptions, DiscardOptions, JobCounts, JobOptions, JobQuery } from './job-options.js'
+import type {
+  CancelOptions,
+  DiscardOptions,
+  JobCounts,
+  JobOptions,
+  JobQuery,
+  PriorityCountOptions,
+  PriorityCounts,
+} from './job-options.js'
 import { cancelJob, discardJob, moveJob, retryJob } from './job-commands.js'
 import { checkListOptions, listJobs } from './job-list.js'
 import { checkPromoteOptions, dueFieldsOf } from './job-moves.js'
@@ -50,6 +58,7 @@ import { isKeyId, locateJob } from './job-reference.js'
 import { JobRequests } from './job-requests.js'
 import { type JobFields, type JobStatus, statusOf } from './job-status.js'
 import { JobWatcher } from './job-watcher.js'
+import { checkPrioritySelectors } from './priority-selector.js'
 import { type ResultOptions, ResultWait } from './result-wait.js'
 
 type Topics = string | WeightedTopics
@@ -60,10 +69,13 @@ interface TypedTopic {
   readonly decode: (data: JobData) => Validated<unknown>
 }
 
+/** The most priorities that one request counts. */
+const COUNTED_PRIORITIES_MAX = 200
+
 const checkJobOptions = checker('job()', { group: ofType('string') }, {})
 const checkCountOptions = checker(
   'countJobs()',
-  { group: ofType('string') },
+  { group: ofType('string'), priorities: checkPrioritySelectors },
   { key: 'List the jobs of a key with jobs().' },
   rejectUnknownOptions,
 )
@@ -178,11 +190,19 @@ export class JobClient {
     yield* listJobs(this.#requestsOf(target, options), options, this.#options)
   }
 
-  async count(target: Topics, options: JobOptions): Promise<JobCounts> {
+  async count(target: Topics, options: Partial<PriorityCountOptions>): Promise<JobCounts | PriorityCounts> {
     checkCountOptions(options)
-    return totalOf(
-      await allEnded(this.#requestsOf(target, options).map((topic) => topic.count(this.#options()))),
-    )
+    const topics = this.#requestsOf(target, options)
+    const left = [...(options.priorities ?? [])]
+    const priorities: JobCounts['waiting'][] = []
+    for (;;) {
+      const selectors = left.splice(0, COUNTED_PRIORITIES_MAX)
+      const all = await allEnded(topics.map((topic) => topic.count(selectors, this.#options())))
+      priorities.push(...selectors.map((_, i) => sumOf(all.map((counts) => counts.priorities[i]!))))
+      if (left.length > 0) continue
+      const total = totalOf(all.map(({ priorities: _, ...counts }) => counts))
+      return Array.isArray(options.priorities) ? { ...total, priorities } : total
+    }
   }
 
   async cancelMany(target: Topics, options: BulkCancelOptions): Promise<CancelledJobs> {
@@ -257,16 +277,19 @@ function warnOfOwnResult(id: string, group: string): void {
 /** Adds up the counts of several topics. A sum is only as accurate as its least accurate part. */
 function totalOf(all: readonly JobCounts[]): JobCounts {
   const states = Object.keys(all[0]!) as (keyof JobCounts)[]
-  const entries = states.map((state) => {
-    const parts = all.map((counts) => counts[state])
-    const count = parts.reduce((sum, part) => sum + part.count, 0)
-    const accuracy = ['estimate', 'at_least'].find((one) => parts.some((part) => part.accuracy === one))
-    return [state, { count, accuracy: accuracy ?? 'exact' }]
-  })
+  const entries = states.map((state) => [state, sumOf(all.map((counts) => counts[state]))])
   const total = Object.fromEntries(entries) as JobCounts
   const due = all.flatMap(({ retrying }) => retrying.due ?? [])
   if (due.length < all.length) return total
   return { ...total, retrying: { ...total.retrying, due: due.reduce((sum, count) => sum + count, 0) } }
+}
+
+function sumOf(parts: readonly JobCounts['waiting'][]): JobCounts['waiting'] {
+  const count = parts.reduce((sum, part) => sum + part.count, 0)
+  const accuracy = (['estimate', 'at_least'] as const).find((one) =>
+    parts.some((part) => part.accuracy === one),
+  )
+  return { count, accuracy: accuracy ?? 'exact' }
 }
 
 function checkNoOptions(method: string, given: unknown): void {

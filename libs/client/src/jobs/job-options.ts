@@ -80,6 +80,18 @@ export interface JobQuery extends Omit<JobListOptions, 'state'> {
   readonly state?: JobListOptions['state'] | readonly NonNullable<JobListOptions['state']>[]
 }
 
+/** The options of `countJobs()` for priorities. */
+export interface PriorityCountOptions extends JobOptions {
+  /** The priorities, or ranges of them, to count. It needs feature level 11, and a group with the order `any`. */
+  readonly priorities: readonly PrioritySelector[]
+}
+
+/** The number of jobs in each state, and with each of the requested priorities. */
+export type PriorityCounts = JobCounts & {
+  /** For each entry of the option: the jobs that could start now, because they are waiting, or their backoff has ended. */
+  readonly priorities: readonly JobCounts['waiting'][]
+}
+
 /** The options of `retryJobs()` for a key. */
 export interface KeyJobsOptions extends JobOptions {
   /** The message key of the jobs. */

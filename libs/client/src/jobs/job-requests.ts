@@ -3,8 +3,15 @@ import { segmentOf } from '../requests/path-segment.js'
 import type { Reply } from '../requests/request.js'
 import { isCode, SluiceError } from '../sluice-error.js'
 import type { DataFields } from './job-data.js'
-import type { CancelOptions, DiscardOptions, JobCounts } from './job-options.js'
+import type {
+  CancelOptions,
+  DiscardOptions,
+  JobCounts,
+  PriorityCounts,
+  PrioritySelector,
+} from './job-options.js'
 import type { JobFields } from './job-status.js'
+import { formatPrioritySelector } from './priority-selector.js'
 
 /** The maximum number of jobs in one `watch` request. */
 export const WATCHED_JOBS_MAX = 100
@@ -126,11 +133,35 @@ export class JobRequests {
     return (await this.#get(this.#path(), query, options)) as unknown as JobPage
   }
 
-  async count(options: RequestOptions): Promise<JobCounts> {
-    const path = `${this.#topicPath('job-counts')}?group=${encodeURIComponent(this.group)}`
-    const reply = await recent('Counting jobs', this.#requests.request('GET', path, undefined, options))
-    const { delayed, waiting, active, retrying, completed, failed, cancelled } = reply as unknown as JobCounts
-    return { delayed, waiting, active, retrying, completed, failed, cancelled }
+  async count(selectors: readonly PrioritySelector[], options: RequestOptions): Promise<PriorityCounts> {
+    const ranges = selectors.map(formatPrioritySelector).join()
+    const query = `group=${encodeURIComponent(this.group)}${ranges && `&priorities=${ranges}`}`
+    const sent = this.#requests.request(
+      'GET',
+      `${this.#topicPath('job-counts')}?${query}`,
+      undefined,
+      options,
+    )
+    const reply = await recent('Counting jobs', sent).catch((cause: unknown) => {
+      if (
+        !isCode(cause, 'INVALID_REQUEST') ||
+        !(cause as Error).message.startsWith('unknown field "priorities"')
+      )
+        throw cause
+      const text = 'Counting jobs by priority needs Sluice 0.10.0. Upgrade the cluster.'
+      throw new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause })
+    })
+    const {
+      delayed,
+      waiting,
+      active,
+      retrying,
+      completed,
+      failed,
+      cancelled,
+      priorities = [],
+    } = reply as unknown as JobCounts & Partial<PriorityCounts>
+    return { delayed, waiting, active, retrying, completed, failed, cancelled, priorities }
   }
 
   cancelMany(fields: object, options: RequestOptions): Promise<Reply> {

@@ -18,6 +18,11 @@ export function checkPrioritySelector(value: unknown, name: string): void {
   if (min > max) throw new RangeError(`${name} has a "min" of ${min}, which exceeds its "max" of ${max}.`)
 }
 
+export function checkPrioritySelectors(value: unknown, name: string): void {
+  if (!Array.isArray(value)) throw new TypeError(`${name} must be an array, such as [0, { max: -1 }].`)
+  for (const [i, selector] of value.entries()) checkPrioritySelector(selector, `${name}[${i}]`)
+}
+
 /** Returns the selector as a query parameter has it. */
 export function formatPrioritySelector(selector: PrioritySelector): string {
   if (typeof selector === 'number') return String(selector)

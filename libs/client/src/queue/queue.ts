@@ -9,7 +9,7 @@ import type {
   PromotedJobs,
   RetriedJobs,
 } from '../jobs/bulk-options.js'
-import type { JobCounts, JobQuery } from '../jobs/job-options.js'
+import type { JobCounts, JobQuery, PriorityCountOptions, PriorityCounts } from '../jobs/job-options.js'
 import type { JobStatus } from '../jobs/job-status.js'
 
 /** The options of `queue.create()`. A setting that you omit keeps its value. */
@@ -48,6 +48,8 @@ export interface Queue {
   resume(): Promise<void>
   /** Returns whether the group is paused in all of the queue's topics. */
   isPaused(): Promise<boolean>
+  /** Also returns the number of jobs that could start now with each of the given priorities. */
+  countJobs(options: Omit<PriorityCountOptions, 'group'>): Promise<PriorityCounts>
   /** Returns the number of jobs in each state. */
   countJobs(): Promise<JobCounts>
   /** Returns an async iterator over the jobs that match all given options. */

@@ -1,8 +1,11 @@
+import type { PriorityRange } from '@sluice/domain'
 import Type from 'typebox'
+import { optional } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
-import { BareSuccess, Count, Strict } from '../definition/response.js'
+import { BareSuccess, Count, List, Strict } from '../definition/response.js'
 import { type JobGroup, jobGroupField, jobOperation } from './shared/job.js'
+import { PRIORITY_RANGES } from './shared/priority-range.js'
 import { topicParams } from './shared/topic.js'
 
 const countFields = {
@@ -23,8 +26,26 @@ export const countJobs = defineOperation({
   summary: 'Count jobs',
   description: "Returns the number of a group's jobs in each state. `active` includes `cancelling`.",
   request: validated(
-    { params: topicParams, query: { group: jobGroupField }, input: ({ query }) => query ?? {} },
-    ({ topic, group }): JobGroup => ({ topic, group }),
+    {
+      params: topicParams,
+      query: {
+        group: jobGroupField,
+        priorities: optional(
+          PRIORITY_RANGES,
+          'Up to 200 priorities or ranges to count, such as `0,-10..-1`. It needs feature level 11, and a group with `order: any`.',
+        ),
+      },
+      input: ({ query }) => query ?? {},
+    },
+    ({
+      topic,
+      group,
+      priorities,
+    }): JobGroup & { readonly priorities: readonly PriorityRange[] | undefined } => ({
+      topic,
+      group,
+      priorities,
+    }),
   ),
   response: BareSuccess({
     delayed: StateCount,
@@ -44,6 +65,12 @@ export const countJobs = defineOperation({
     completed: StateCount,
     failed: StateCount,
     cancelled: StateCount,
+    priorities: Type.Optional(
+      List(
+        StateCount,
+        'For each entry of `priorities`: the jobs that could start now, because they are waiting, or their backoff has ended.',
+      ),
+    ),
   }),
   example: { params: { topic: 'orders' } },
 })

@@ -203,7 +203,8 @@ function statesOf({
 
 function cursorKindsOf({ states, order }: Pick<JobListRequest, 'states' | 'order'>): JobCursor['kind'][] {
   if (order === 'finished') return [order, 'newest']
-  if (order === 'earliest-finished') return ['oldest', order]
+  if (order === 'earliest-finished' || order === 'delivery') return [order, 'oldest']
+  if (order === 'reverse-delivery') return [order, 'newest']
   return states.flatMap((state): JobCursor['kind'][] => {
     if (state === 'delayed') return [state]
     return state === 'cancelled' ? [order, state] : [order]

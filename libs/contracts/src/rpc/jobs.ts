@@ -179,7 +179,7 @@ const rankWaitingJobsRequest = json.object({
   priority: json.optional(priorityRange),
   /** The cluster time of the list's first request. A backoff that ends later keeps its rank, so that no job changes its place. */
   startedAt: json.natural,
-  after: json.optional(deliveryRank),
+  after: deliveryRank,
   isReversed: json.boolean,
   limit: json.positive,
 })
@@ -206,6 +206,9 @@ const jobCounts = json.object({
   cancelled: jobCount,
 })
 export type JobCounts = json.Of<typeof jobCounts>
+
+const countPrioritiesRequest = json.object({ consumerId: json.natural, ranges: json.array(priorityRange) })
+export type CountPrioritiesRequest = json.Of<typeof countPrioritiesRequest>
 
 const cancelKeyRequest = json.object({ consumerId: json.natural, key: json.string, from: json.natural })
 export type CancelKeyRequest = json.Of<typeof cancelKeyRequest>
@@ -422,6 +425,13 @@ export const JOB_RPCS = {
     response: rankedWaitingJobs,
   }),
   COUNT_JOBS: partitionRpc({ method: 351, retry: 'query', request: countJobsRequest, response: jobCounts }),
+  /** Counts the jobs that could start now, for each range of priorities. It needs the feature `listOrders`. */
+  COUNT_PRIORITIES: partitionRpc({
+    method: 473,
+    retry: 'query',
+    request: countPrioritiesRequest,
+    response: json.array(jobCount),
+  }),
   /** Cancels the next unfinished jobs of a message key. It needs the feature `bulkCancel`. */
   CANCEL_KEY_JOBS: partitionRpc({
     method: 352,

@@ -1,43 +1,15 @@
 import { ALL_PRIORITIES, type DeliveryRank, type PriorityRange } from '@sluice/domain'
+import { type Backlog, BACKLOGS, hasFarExpiry, untriedBacklog } from './backlog.js'
 import type { ConsumerLeases } from './consumer-leases.js'
-import { stateOfLease } from './job-status.js'
-import { countOf, isExpired, type Lease } from './lease.js'
-import type { Summaries } from './pair-tree.js'
+import { isExpired, type Lease } from './lease.js'
 
 /** A range of new messages up to this length is examined offset by offset, and a longer one is halved. */
 const EXAMINED_TOGETHER_MAX = 64
 
-/** Summarises the jobs of some leases that are waiting or retrying, or will be once their leases expire. */
-export interface Backlog extends PriorityRange {
-  readonly from: number
-  readonly to: number
-  readonly count: number
-  readonly hasWaiting: boolean
-  /** The time from which one of the jobs is retrying, or infinity. */
-  readonly retryingFrom: number
-  /** The first and the last time at which a lease or a backoff ends. It is 0 for a job that has neither. */
-  readonly firstUntil: number
-  readonly lastUntil: number
-}
-
-const NO_BACKLOG: Backlog = {
-  from: Infinity,
-  to: -Infinity,
-  min: Infinity,
-  max: -Infinity,
-  count: 0,
-  hasWaiting: false,
-  retryingFrom: Infinity,
-  firstUntil: Infinity,
-  lastUntil: -Infinity,
-}
-
-export const BACKLOGS: Summaries<Lease, Backlog> = { of: backlogOf, join: joined, byNode: new WeakMap() }
-
 export interface DeliveryQuery {
   readonly states: readonly ('waiting' | 'retrying')[]
   readonly priority?: PriorityRange | undefined
-  readonly after?: DeliveryRank | undefined
+  readonly after: DeliveryRank
   readonly isReversed: boolean
   readonly limit: number
   /** The offset at which the new messages end. None of them may have a priority. */
@@ -70,7 +42,7 @@ export class DeliverySearch {
     this.#query = query
     this.#priority = query.priority ?? ALL_PRIORITIES
     this.#sign = query.isReversed ? -1 : 1
-    this.#after = query.after === undefined ? [-Infinity, 0, 0] : this.#keyOf(query.after)
+    this.#after = this.#keyOf(query.after)
     this.#now = leases.now
     this.#logStart = leases.logStart
     this.#leases = leases.byOffset.search(
@@ -102,7 +74,7 @@ export class DeliverySearch {
 
   /** Adds the messages that the cursor has not reached, except the cancelled ones. */
   #addNew(leases: ConsumerLeases, from: number, to: number): void {
-    if (from >= to || compareKeys(this.#firstKeyIn(untried(from, to)), this.#last) >= 0) return
+    if (from >= to || compareKeys(this.#firstKeyIn(untriedBacklog(from, to)), this.#last) >= 0) return
     const cancelledCount = leases.outcomeLog?.cancelled.countFrom(from, to) ?? 0
     if (cancelledCount === to - from) return
     if (cancelledCount === 0) this.#addRange({ dueAt: 0, priority: 0 }, { from, to })
@@ -148,11 +120,10 @@ export class DeliverySearch {
     const { states, isReversed } = this.#query
     const { from, to, firstUntil, lastUntil } = backlog
     const [min, max] = [Math.max(backlog.min, this.#priority.min), Math.min(backlog.max, this.#priority.max)]
-    // An expiry that is too far ahead counts as past, so the last one can be due before the first.
-    const hasFarExpiry = lastUntil > this.#now && isExpired(lastUntil, this.#now)
-    const hasRetrying = states.includes('retrying') && (backlog.retryingFrom <= this.#now || hasFarExpiry)
+    const isFar = hasFarExpiry(backlog, this.#now)
+    const hasRetrying = states.includes('retrying') && (backlog.retryingFrom <= this.#now || isFar)
     if (min > max || !(hasRetrying || (backlog.hasWaiting && states.includes('waiting')))) return NO_KEY
-    const firstDueAt = hasRetrying && !hasFarExpiry ? this.#query.dueAtOf(firstUntil) : 0
+    const firstDueAt = hasRetrying && !isFar ? this.#query.dueAtOf(firstUntil) : 0
     const first = this.#keyOf({ dueAt: firstDueAt, priority: max, offset: from })
     const lastDueAt = hasRetrying ? this.#query.dueAtOf(lastUntil) : 0
     const last = this.#keyOf({ dueAt: lastDueAt, priority: min, offset: to - 1 })
@@ -185,39 +156,4 @@ function firstAfter(after: Key, low: Key, high: Key): Key | undefined {
   if (isWithin(0) && isWithin(1) && after[2] < high[2]) return [after[0], after[1], next(2)]
   if (isWithin(0) && after[1] < high[1]) return [after[0], next(1), low[2]]
   return after[0] < high[0] ? [next(0), low[1], low[2]] : undefined
-}
-
-function untried(from: number, to: number, { min, max }: PriorityRange = { min: 0, max: 0 }): Backlog {
-  const count = to - from
-  return { from, to, min, max, count, hasWaiting: true, retryingFrom: Infinity, firstUntil: 0, lastUntil: 0 }
-}
-
-/** A job that has missed its deadline is `waiting` too, but is left out because it never runs. */
-function backlogOf(lease: Lease): Backlog {
-  if (lease.state === 'blocked') {
-    const { from, offsets, priorities = [0] } = lease
-    const range = { min: Math.min(...priorities), max: Math.max(...priorities) }
-    return { ...untried(from, offsets.at(-1)! + 1, range), count: countOf(lease) }
-  }
-  const { from, to, until, priority = 0 } = lease
-  const state = lease.hasExpired === true ? undefined : stateOfLease(lease, until)
-  if (state !== 'waiting' && state !== 'retrying') return NO_BACKLOG
-  const backlog = untried(from, to, { min: priority, max: priority })
-  if (state === 'waiting') return backlog
-  const retryingFrom = lease.state === 'leased' ? until : 0
-  return { ...backlog, hasWaiting: false, retryingFrom, firstUntil: until, lastUntil: until }
-}
-
-function joined(a: Backlog, b: Backlog): Backlog {
-  return {
-    from: Math.min(a.from, b.from),
-    to: Math.max(a.to, b.to),
-    min: Math.min(a.min, b.min),
-    max: Math.max(a.max, b.max),
-    count: a.count + b.count,
-    hasWaiting: a.hasWaiting || b.hasWaiting,
-    retryingFrom: Math.min(a.retryingFrom, b.retryingFrom),
-    firstUntil: Math.min(a.firstUntil, b.firstUntil),
-    lastUntil: Math.max(a.lastUntil, b.lastUntil),
-  }
 }

@@ -105,7 +105,7 @@ export class JobCensus {
     )
     return {
       waiting: {
-        count: waiting + this.#countMessages(ahead) - this.#countIn(this.#cancelled, ahead),
+        count: waiting + this.countNew(nextOffset),
         accuracy: outcomeLog !== undefined || this.#isCovered('cancelled') ? 'exact' : 'estimate',
       },
       active,
@@ -115,6 +115,13 @@ export class JobCensus {
       failed: countOf('failed', failed - (replayed?.failed ?? 0)),
       cancelled: countOf('cancelled', expired, !isMixed),
     }
+  }
+
+  /** Counts the waiting jobs between the cursor and the offset `end`. */
+  countNew(end: number): number {
+    const { cursor } = this.#leases
+    const range: OffsetRange = [cursor, Math.max(end, cursor)]
+    return this.#countMessages(range) - this.#countIn(this.#cancelled, range)
   }
 
   #isCovered(state: FinalState): boolean {

@@ -10,18 +10,19 @@ interface Parts {
   readonly timeoutMs: number
 }
 
-/** Lists one partition's jobs by the rules of `ownerAmong` and `inheritedStatus`. */
+/** Lists one partition's jobs by the rules of `ownerAmong` and `inheritedStatus`. It has only the jobs of the `listed` owners. */
 export async function inheritedPage(
   parts: Parts,
   raftGroupId: GroupId,
   owners: readonly JobOwner[],
   request: Omit<ScanJobsRequest, 'consumerId'>,
+  listed = owners,
 ): Promise<JobPage> {
   const earlier = request.states.some(canBeInherited)
     ? owners.flatMap(({ predecessors }) => predecessors)
     : []
   const consumerIds = [
-    ...new Set([...owners.map(({ consumer }) => consumer), ...earlier].map(({ id }) => id)),
+    ...new Set([...listed.map(({ consumer }) => consumer), ...earlier].map(({ id }) => id)),
   ]
   const isReversed = request.isReversed === true
   const compare = (a: number, b: number): number => (isReversed ? b - a : a - b)

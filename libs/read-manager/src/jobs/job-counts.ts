@@ -101,7 +101,7 @@ function dueOf(counts: readonly JobCounts[]): { readonly due?: number } {
   return parts.length < counts.length ? {} : { due: parts.reduce((total, due) => total + due, 0) }
 }
 
-function totalOf(counts: readonly JobCount[]): JobCount {
+export function totalOf(counts: readonly JobCount[]): JobCount {
   return {
     count: counts.reduce((total, { count }) => total + count, 0),
     accuracy: INEXACT.find((accuracy) => counts.some((one) => one.accuracy === accuracy)) ?? 'exact',

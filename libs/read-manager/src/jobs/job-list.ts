@@ -26,7 +26,7 @@ import { type JobViewPage, storedJobView } from './job-view.js'
 import { listByPublishTime, MERGE_STARTS } from './merged-jobs.js'
 import { needsSearch, type ReadPage, scanJobs, SCANS_MAX } from './partition-scan.js'
 import { walkPartitions } from './partition-walk.js'
-import { listByDelivery, type WaitingSource } from './waiting-jobs.js'
+import { firstDeliveryCursor, listByDelivery, type WaitingSource } from './waiting-jobs.js'
 
 export interface JobListParts extends DelayedJobsParts {
   readonly clock: Clock
@@ -116,7 +116,7 @@ async function sectionsOf(parts: JobListParts, request: SectionsRequest): Promis
   const { states, order } = request
   const owners = await parts.jobDirectory.owners(request)
   checkJobFilter(parts.metadata.state, request, { includesFailed: states.includes('failed') })
-  if (isDeliveryOrder(order)) return [await deliverySection(parts, { ...request, order }, owners)]
+  if (isDeliveryOrder(order)) return deliverySections(parts, { ...request, order }, owners)
   const delayed: Section = { list: (rest) => listDelayedJobs(parts, rest, owners) }
   if (states.every((state) => state === 'delayed')) return [delayed]
   const stored = await storedSections(parts, { ...request, order }, owners)
@@ -195,18 +195,18 @@ async function storedSections(
     : [mergedSection('oldest', partitions, readUnranked, task, { prefersLast: true }), ranked]
 }
 
-/** Only the running groups have a part in it, because the jobs that a replaced group has left behind never run. */
-async function deliverySection(
+/** The jobs that a replaced group has left behind never run, so they follow all others, and have no priority. */
+async function deliverySections(
   parts: JobListParts,
   request: JobListRequest & { readonly order: DeliveryCursor['kind'] },
   owners: readonly JobOwner[],
-): Promise<Section> {
+): Promise<readonly Section[]> {
   const { topic, key, filter, dedupKey, text, search, cutoffAt, priority, order, after } = request
   const consumers = owners.flatMap(({ consumer, isReplaced }) => (isReplaced ? [] : consumer))
   if (priority !== undefined) checkFollowsPriorities(consumers, 'priority')
   const partitions = await parts.directory.freshPartitions(topic)
   checkMergeable(partitions.length * consumers.length)
-  const cursor = after?.kind === order ? after : { kind: order, startedAt: Math.ceil(parts.clock.now()) }
+  const cursor = after?.kind === order ? after : firstDeliveryCursor(order, parts.clock.now())
   const states = (['waiting', 'retrying'] as const).filter((state) => request.states.includes(state))
   const selection = { states, key, filter, dedupKey, text, search, cutoffAt }
   const query = { states, priority, startedAt: cursor.startedAt, isReversed: order === 'reverse-delivery' }
@@ -219,7 +219,16 @@ async function deliverySection(
         parts.partitions.rankWaitingJobs(partition.groupId, { ...query, ...page, consumerId }, parts),
     })),
   )
-  return { list: (rest) => listByDelivery(rest, cursor, sources, new Task('job list', { owner: topic })) }
+  const task = new Task('job list', { owner: topic })
+  const ranked: Section = { start: cursor, list: (rest) => listByDelivery(rest, cursor, sources, task) }
+  const replaced = owners.filter(({ isReplaced }) => isReplaced && priority === undefined)
+  const readLeft: ReadPage = ({ groupId }, range) =>
+    inheritedPage(parts, groupId, owners, { ...selection, ...range }, replaced)
+  // A cursor can be in that section although its group has been deleted since.
+  if (replaced.length === 0 && (after === undefined || after.kind === order)) return [ranked]
+  return order === 'delivery'
+    ? [ranked, mergedSection('oldest', partitions, readLeft, task)]
+    : [mergedSection('newest', partitions, readLeft, task, { prefersLast: true }), ranked]
 }
 
 /** @throws BrokerError INVALID_REQUEST */

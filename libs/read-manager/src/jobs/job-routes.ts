@@ -24,6 +24,7 @@ import { listJobs } from './job-list.js'
 import type { JobPolls } from './job-polls.js'
 import { JobStatuses } from './job-statuses.js'
 import { withData } from './listed-data.js'
+import { countPriorities } from './priority-counts.js'
 
 interface JobRouteParts extends Pick<ManagerParts, 'cluster' | 'clock'> {
   readonly directory: ConsumerDirectory
@@ -52,7 +53,11 @@ export function addJobRoutes(app: FastifyInstance, { cluster, ...shared }: JobRo
     if (!request.includesData) return page
     return { ...page, jobs: await withData(listParts, request, page.jobs, scopeCheckOf(http)) }
   })
-  serve(app, API.countJobs, (request, _http, reply) => countJobs(partsFor(reply), request))
+  serve(app, API.countJobs, async ({ priorities: ranges, ...group }, _http, reply) => {
+    const countParts = partsFor(reply)
+    const priorities = ranges && (await countPriorities(countParts, group, ranges))
+    return { ...(await countJobs(countParts, group)), ...(priorities && { priorities }) }
+  })
   serve(app, API.cancelJobs, (request, http) => cancelJobs(bulkParts, request, scopeCheckOf(http)))
   serve(app, API.retryJobs, (request, http) => retryJobs(bulkParts, request, scopeCheckOf(http)))
   serve(app, API.discardJobs, (request, http) => discardJobs(bulkParts, request, scopeCheckOf(http)))

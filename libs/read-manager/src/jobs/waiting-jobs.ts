@@ -6,21 +6,21 @@ import {
   type JobView,
   type RankedWaitingJobs,
 } from '@sluice/contracts'
-import { compareUrgency, type DeliveryRank, searchesContent } from '@sluice/domain'
+import { ALL_PRIORITIES, compareUrgency, type DeliveryRank, searchesContent } from '@sluice/domain'
 import { invariant, type Task } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import { type JobViewPage, storedJobView } from './job-view.js'
 import { RANKS_MAX, READ_AT_ONCE, readOffsets, type ReadPage, SCANS_MAX } from './partition-scan.js'
+
+/** A cursor's times have at most 15 digits. */
+const DUE_AT_MAX = 10 ** 15 - 1
 
 /** One consumer's waiting jobs in one partition. */
 export interface WaitingSource {
   readonly partition: PartitionInfo
   readonly isFiltered: boolean
   readonly read: ReadPage
-  rank(query: {
-    readonly after: DeliveryRank | undefined
-    readonly limit: number
-  }): Promise<RankedWaitingJobs>
+  rank(query: { readonly after: DeliveryRank; readonly limit: number }): Promise<RankedWaitingJobs>
 }
 
 interface Candidate extends DeliveryRank {
@@ -37,6 +37,15 @@ interface Queue {
   passed: DeliveryRank | undefined
 }
 
+/** Returns the cursor with which a new list begins at this cluster time. */
+export function firstDeliveryCursor(kind: DeliveryCursor['kind'], now: number): DeliveryCursor {
+  const urgency =
+    kind === 'delivery'
+      ? { dueAt: 0, priority: ALL_PRIORITIES.max }
+      : { dueAt: DUE_AT_MAX, priority: ALL_PRIORITIES.min }
+  return { kind, startedAt: Math.ceil(now), urgency, offsets: [] }
+}
+
 /**
  * Lists waiting and retrying jobs in the order of their delivery, or in its reverse. It merges the leaders' ranks by urgency,
  * and reads the jobs, whose publish times decide between partitions. The cursor is an urgency and each source's offset
@@ -44,7 +53,7 @@ interface Queue {
  */
 export async function listByDelivery(
   request: JobListRequest,
-  cursor: Pick<DeliveryCursor, 'kind' | 'startedAt'> & Partial<DeliveryCursor>,
+  cursor: DeliveryCursor,
   sources: readonly WaitingSource[],
   task: Task,
 ): Promise<JobViewPage> {
@@ -60,15 +69,15 @@ export async function listByDelivery(
   )
   const queues = await Promise.all(
     sources.map(async (source, i): Promise<Queue> => {
-      const offset = cursor.offsets?.[i] ?? (sign === 1 ? -1 : Number.MAX_SAFE_INTEGER)
-      const after = cursor.urgency && { ...cursor.urgency, offset }
+      const offset = cursor.offsets[i] ?? (sign === 1 ? -1 : Number.MAX_SAFE_INTEGER)
+      const after = { ...cursor.urgency, offset }
       const { ranks, hasMore } = await source.rank({ after, limit })
       if (task.isDue(ranks.length)) await task.yield()
       return {
         source,
         candidates: ranks.toReversed(),
         hasMore,
-        passed: cursor.offsets?.[i] === undefined ? undefined : after,
+        passed: cursor.offsets[i] === undefined ? undefined : after,
       }
     }),
   )

@@ -7,7 +7,15 @@ import { parseDuration, parseWhole } from '../quantity.js'
 import { printRows, remoteCommand, type RemoteFlags } from '../remote-command.js'
 import { addBulkCommands } from './bulk-jobs.js'
 import { showData } from './job-data.js'
-import { countJobs, LISTED_STATES, type ListFlags, listJobs, listKeys } from './job-lists.js'
+import {
+  type CountFlags,
+  countJobs,
+  LISTED_STATES,
+  type ListFlags,
+  listJobs,
+  listKeys,
+  parsePriorities,
+} from './job-lists.js'
 import { EXIT, exitCodeOf, fail, outcomeOf, outcomeText } from './job-outcome.js'
 import { jobJson, otherGroupsText, statusRows } from './job-text.js'
 import { withSearch } from './search-options.js'
@@ -92,8 +100,12 @@ export function addJobCommands(program: Command, context: MessageContext): void 
 
   addBulkCommands(add, context)
 
-  remoteCommand<ListFlags, [string]>(
-    add('count', 'count the jobs in each state'),
+  remoteCommand<CountFlags, [string]>(
+    add('count', 'count the jobs in each state').option(
+      '--priorities <ranges>',
+      'also count the jobs that could start now with each of these priorities or ranges, such as 0,-10..-1',
+      (text) => text.split(',').map(parsePriorities),
+    ),
     context,
     (sluice, flags, topic) => countJobs(sluice, topic, flags, context),
   )
@@ -106,8 +118,21 @@ export function addJobCommands(program: Command, context: MessageContext): void 
     .addOption(
       new Option(
         '--order <order>',
-        'order by partition and offset (the default), by publish time, or by finish time with the latest or the earliest first',
-      ).choices(['partition', 'oldest', 'newest', 'finished', 'earliest-finished']),
+        'order by partition and offset (the default), by publish time, by finish time with the latest or the earliest first, or the waiting jobs as they would run',
+      ).choices([
+        'partition',
+        'oldest',
+        'newest',
+        'finished',
+        'earliest-finished',
+        'delivery',
+        'reverse-delivery',
+      ]),
+    )
+    .option(
+      '--priority <range>',
+      'only the jobs with this priority, or in a range such as -10..-1; it needs --order delivery or reverse-delivery',
+      parsePriorities,
     )
     .option(
       '--limit <number>',

@@ -1,5 +1,7 @@
-import type { JobListOptions, JobStatus, Sluice } from '@sluice/client'
+import type { JobCounts, JobListOptions, JobStatus, Sluice } from '@sluice/client'
 import type { ResponseOf } from '@sluice/contracts'
+import { ALL_PRIORITIES, type PriorityRange } from '@sluice/domain'
+import { InvalidArgumentError } from 'commander'
 import { shortened } from '../../../terminal/text-table.js'
 import { printRows, type RemoteContext, type RemoteFlags } from '../remote-command.js'
 import { jobJson, listRows } from './job-text.js'
@@ -15,12 +17,27 @@ export const LISTED_STATES = [
   'cancelled',
 ] as const
 const DEFAULT_STATES = ['active', 'retrying', 'failed'] as const
+/** The orders that select their own states. */
+const SELECTING_ORDERS = ['finished', 'earliest-finished', 'delivery', 'reverse-delivery']
 
 export interface ListFlags extends RemoteFlags, SearchFlags {
   readonly group: string
   readonly limit: number
   readonly state?: JobListOptions['state']
   readonly order?: JobListOptions['order']
+  readonly priority?: PriorityRange
+}
+
+export interface CountFlags extends RemoteFlags {
+  readonly group: string
+  readonly priorities?: readonly PriorityRange[]
+}
+
+export function parsePriorities(text: string): PriorityRange {
+  const [, first, last = first] = /^(-?[0-9]+)(?:\.\.(-?[0-9]+))?$/.exec(text) ?? []
+  const [min, max] = [Number(first), Number(last)]
+  if (ALL_PRIORITIES.min <= min && min <= max && max <= ALL_PRIORITIES.max) return { min, max }
+  throw new InvalidArgumentError('It must be a signed 32-bit integer, or an ascending range such as -10..-1.')
 }
 
 export async function listJobs(
@@ -29,9 +46,11 @@ export async function listJobs(
   flags: ListFlags,
   context: RemoteContext,
 ): Promise<void> {
-  const { group, limit, json, filter, dedupKey, text, search, olderThan, order } = flags
-  const criteria = criteriaOf(flags)
-  const isSearch = (filter ?? dedupKey ?? text ?? search ?? olderThan) !== undefined || order === 'finished'
+  const { group, limit, json, filter, dedupKey, text, search, olderThan, order, priority } = flags
+  const criteria = { ...criteriaOf(flags), ...(priority && { priority }) }
+  const isSearch =
+    (filter ?? dedupKey ?? text ?? search ?? olderThan) !== undefined ||
+    (order !== undefined && SELECTING_ORDERS.includes(order))
   const states = flags.state === undefined && !isSearch ? DEFAULT_STATES : [flags.state]
   // A job that changes its state between two requests is listed once, with the later state.
   const found = new Map<string, JobStatus>()
@@ -57,15 +76,17 @@ export async function listJobs(
 export async function countJobs(
   sluice: Sluice,
   topic: string,
-  flags: ListFlags,
+  flags: CountFlags,
   context: RemoteContext,
 ): Promise<void> {
-  const counts = await sluice.countJobs(topic, { group: flags.group })
+  const { group, priorities } = flags
+  const byPriority = priorities && (await sluice.countJobs(topic, { group, priorities }))
+  const counts = byPriority ?? (await sluice.countJobs(topic, { group }))
   const prefixes = { exact: '', at_least: 'at least ', estimate: 'about ' }
-  const rows = LISTED_STATES.map((state) => [
-    state,
-    `${prefixes[counts[state].accuracy]}${counts[state].count}`,
-  ])
+  const textOf = ({ accuracy, count }: JobCounts['waiting']): string => `${prefixes[accuracy]}${count}`
+  const rows = LISTED_STATES.map((state): string[] => [state, textOf(counts[state])])
+  for (const [i, { min, max }] of priorities?.entries() ?? [])
+    rows.push([`ready, priority ${min === max ? min : `${min}..${max}`}`, textOf(byPriority!.priorities[i]!)])
   printRows(context, flags, { rows: [['state', 'jobs'], ...rows], response: counts })
 }
 

@@ -24,6 +24,7 @@ import {
   receiptTicketOf,
   type ScheduledKey,
   type ScheduledMessage,
+  scheduleIdOf,
   searchesContent,
   SearchMatcher,
   ticketOf,
@@ -304,21 +305,25 @@ export async function countDelayedJobs(
     const accuracy = hasUnsent === true ? 'estimate' : 'exact'
     return { count: found.length, accuracy: next === undefined ? accuracy : 'at_least' }
   }
-  const query = {
-    kind: 'recurring',
-    after: '',
-    countMax: READ.messagesMax,
-    lineage,
-    includesUnsent: true,
-  } as const
-  const {
-    waitingCount,
-    groupCancelledCount = 0,
-    hasUnsent = false,
-    messages,
-  } = await parts.partitions.listScheduled(log.groupId, query, parts)
-  return {
-    count: Math.max(waitingCount - groupCancelledCount - messages.length, 0),
-    accuracy: !hasUnsent && lastOfFullPage(messages, query.countMax) === undefined ? 'exact' : 'estimate',
+  // The log's count includes the next tick of each schedule, which is not a job yet.
+  let [tickCount, after] = [0, '']
+  for (let pageCount = 1; ; pageCount++) {
+    const query = {
+      kind: 'recurring',
+      after,
+      countMax: READ.messagesMax,
+      lineage,
+      includesUnsent: true,
+    } as const
+    const page = await parts.partitions.listScheduled(log.groupId, query, parts)
+    const { waitingCount, groupCancelledCount = 0, hasUnsent = false, messages } = page
+    const last = lastOfFullPage(messages, query.countMax)
+    tickCount += messages.length
+    if (last === undefined || pageCount === READ.pagesMax)
+      return {
+        count: Math.max(waitingCount - groupCancelledCount - tickCount, 0),
+        accuracy: !hasUnsent && last === undefined ? 'exact' : 'estimate',
+      }
+    after = scheduleIdOf(last.name!)
   }
 }

@@ -1,7 +1,7 @@
 import { BrokerError } from '@sluice/domain'
 import { Task } from '@sluice/foundation'
 import { erasedOf } from '@sluice/metadata'
-import { type FinalState, INDEXED_PARTS_MAX } from '@sluice/partition'
+import { type FinalState, INDEXED_PARTS_MAX, type JobCensus } from '@sluice/partition'
 import type { PartitionReader } from '../delivery/reading/partition-reader.js'
 import type { CountIndex, IndexedConsumer } from '../replica/count-index.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
@@ -18,10 +18,10 @@ export class CountIndexing {
   readonly #reader: PartitionReader
   readonly #index: CountIndex
 
-  constructor(leader: PartitionLeader, reader: PartitionReader, index: CountIndex) {
+  constructor(leader: PartitionLeader, reader: PartitionReader) {
     this.#leader = leader
     this.#reader = reader
-    this.#index = index
+    this.#index = leader.countIndex
   }
 
   /** True if the index has every gap from the log start on. */
@@ -45,9 +45,10 @@ export class CountIndexing {
    * Returns the task that extends a consumer's indexes, or `undefined` if there is nothing that it could add.
    * @throws BrokerError NOT_LEADER, STORAGE_FAILED; any error of the database
    */
-  indexOutcomes(consumerId: number, neededTo: (state: FinalState) => number): Promise<void> | undefined {
+  indexOutcomes(consumerId: number, census: JobCensus): Promise<void> | undefined {
+    if (this.#leader.replica.consumers.leases(consumerId).outcomeLog === undefined) return undefined
     const consumer = this.#index.use(consumerId)
-    const ends = INDEXED_STATES.map((state) => [state, neededTo(state)] as const)
+    const ends = INDEXED_STATES.map((state) => [state, census.neededTo(state)] as const)
     if (!ends.some(([state, end]) => canExtend(consumer, state, end))) return undefined
     const build = async (): Promise<void> => {
       for (const [state, end] of ends) await this.#extend(consumerId, consumer, state, end)

@@ -1,6 +1,6 @@
 import type { CountJobsRequest, JobCount, JobCounts } from '@sluice/contracts'
 import { endedWithin, runAtOnce, systemClock, type Task } from '@sluice/foundation'
-import { FINAL_STATES, type FinalState, JobCensus } from '@sluice/partition'
+import { FINAL_STATES, type FinalState, JobCensus, type OutcomeIndexes } from '@sluice/partition'
 import { COUNTED_MATCHES_MAX } from '../delivery/filters/filtered-backlog.js'
 import { confirmConsumer } from '../delivery/groups/consumer-state.js'
 import type { JobMessages } from '../delivery/reading/job-messages.js'
@@ -11,7 +11,7 @@ import { CountIndexing } from './count-indexing.js'
 import { JobScan } from './job-scan.js'
 
 /** How long a count waits for the leader's index. It is inexact after that, and the indexing continues. */
-export const INDEXING_WAIT_MS = 1000
+const INDEXING_WAIT_MS = 1000
 
 export interface CountParts {
   readonly leader: PartitionLeader
@@ -27,29 +27,25 @@ export async function countJobs(parts: CountParts, { consumerId }: CountJobsRequ
   const { leader, reader, task } = parts
   await confirmConsumer(leader, consumerId)
   const deadlineMs = systemClock.monotonic() + INDEXING_WAIT_MS
+  // Every wait can make more indexing necessary, so the count follows a check in the same turn of the event loop.
   for (let isPrepared = false; ;) {
     if (task.isDue()) await task.yield()
-    const indexing = new CountIndexing(leader, reader, leader.countIndex)
+    const indexing = new CountIndexing(leader, reader)
     const census = censusOf(leader, consumerId)
-    const hasLog = leader.replica.consumers.leases(consumerId).outcomeLog !== undefined
-    const pending =
-      indexing.findGaps() ??
-      (hasLog ? indexing.indexOutcomes(consumerId, (state) => census.neededTo(state)) : undefined)
-    // A failure is reported to the requests that are still waiting, and the next one starts again.
+    const running = indexing.findGaps() ?? indexing.indexOutcomes(consumerId, census)
+    // A failure is reported to the requests that are still waiting, and the next request starts again.
     const failures: unknown[] = []
-    const ending = pending?.catch((error: unknown) => failures.push(error))
-    const leftMs = deadlineMs - systemClock.monotonic()
+    const ending = running?.catch((error: unknown) => failures.push(error))
+    const leftMs = Math.ceil(deadlineMs - systemClock.monotonic())
     if (ending !== undefined && leftMs > 0) {
-      isPrepared = false
-      await endedWithin([ending], Math.ceil(leftMs))
+      await endedWithin([ending], leftMs)
       if (failures.length > 0) throw failures[0]
-    } else if (!isPrepared) {
+      isPrepared = false
+    } else if (isPrepared) return countsOf(leader, consumerId, indexing.hasAllGaps)
+    else {
       await task.run(expire(leader, consumerId))
       await task.run(censusOf(leader, consumerId).prepare())
       isPrepared = true
-    } else {
-      runAtOnce(expire(leader, consumerId))
-      return countsOf(leader, consumerId, { census, hasAllGaps: indexing.hasAllGaps })
     }
   }
 }
@@ -93,11 +89,14 @@ export async function countMatches(
   return { count, accuracy: next >= to ? 'exact' : 'at_least' }
 }
 
-export function censusOf({ replica, countIndex }: PartitionLeader, consumerId: number): JobCensus {
-  const leases = replica.consumers.leases(consumerId)
+export function censusOf(
+  { replica, countIndex }: PartitionLeader,
+  consumerId: number,
+  indexes?: OutcomeIndexes,
+): JobCensus {
   const { outcomes } = countIndex.use(consumerId)
   countIndex.tallies.gaps.add(0, replica.logStart)
-  return new JobCensus(leases, countIndex.tallies, leases.outcomeLog ? outcomes : residentIndexes(leases))
+  return new JobCensus(replica.consumers.leases(consumerId), countIndex.tallies, indexes ?? outcomes)
 }
 
 /** Removes the expired outcomes from a consumer's indexes. */
@@ -108,13 +107,12 @@ function* expire(leader: PartitionLeader, consumerId: number): Generator<number,
   for (const state of FINAL_STATES) yield* outcomes[state].expire(() => keptFrom(state))
 }
 
-function countsOf(
-  { replica }: PartitionLeader,
-  consumerId: number,
-  { census, hasAllGaps }: { readonly census: JobCensus; readonly hasAllGaps: boolean },
-): JobCounts {
-  const { nextOffset, stableOffset, committed } = replica
-  const { cursor, logStart, outcomeLog } = replica.consumers.leases(consumerId)
+function countsOf(leader: PartitionLeader, consumerId: number, hasAllGaps: boolean): JobCounts {
+  const { nextOffset, stableOffset, committed, consumers } = leader.replica
+  const leases = consumers.leases(consumerId)
+  const { cursor, logStart, outcomeLog } = leases
+  runAtOnce(expire(leader, consumerId))
+  const census = censusOf(leader, consumerId, outcomeLog === undefined ? residentIndexes(leases) : undefined)
   const { waiting, active, retrying, due, completed, failed, cancelled } = census.count(nextOffset)
   // Only their batches tell which offsets of a range are aborted, and an open transaction may still be.
   const hasAborted = (from: number, to: number): boolean =>

@@ -3,6 +3,7 @@ import {
   byState,
   FINAL_STATES,
   MessageGaps,
+  type OffsetSpan,
   type OutcomeChange,
   OutcomeIndex,
   type OutcomeIndexes,
@@ -80,11 +81,11 @@ export class CountIndex {
     }
   }
 
-  /** Records that a flush has stored the replacements of batches. */
-  replaced(batches: readonly { readonly baseOffset: number; readonly lastOffset: number }[]): void {
+  /** Records that the database has new batches for these offsets. */
+  replaced(spans: readonly OffsetSpan[]): void {
     const { unread } = this
     if (unread === undefined) return
-    for (const { baseOffset: from, lastOffset } of batches) unread.push({ from, to: lastOffset + 1 })
+    for (const { from, to } of spans) unread.push({ from, to })
     if (unread.length <= UNREAD_RANGES_MAX) return
     const joined = unread.reduce((a, b) => ({ from: Math.min(a.from, b.from), to: Math.max(a.to, b.to) }))
     unread.splice(0, Infinity, joined)

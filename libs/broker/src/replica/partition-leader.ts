@@ -11,6 +11,7 @@ import {
   encodeTransactionStep,
   encodeTrim,
   LeaderProjection,
+  type OffsetSpan,
   type PartitionState,
   type TransactionStep,
 } from '@sluice/partition'
@@ -109,6 +110,11 @@ export class Leader<Replica extends LedReplica> {
   get countIndex(): CountIndex {
     this.checkCurrent()
     return (this.#countIndex ??= new CountIndex(this.#state, () => (this.#countIndex = undefined)))
+  }
+
+  /** Records that the database has new batches for these offsets, which may lack messages. */
+  replaced(spans: readonly OffsetSpan[]): void {
+    this.#countIndex?.replaced(spans)
   }
 
   get jobWatchers(): JobWatchers {
@@ -309,11 +315,6 @@ export class Leader<Replica extends LedReplica> {
     this.#projection.appliedTo(this.replica.appliedIndex)
     this.#countIndex?.follow()
     if (hasAdvanced) this.#waiters.advanced(this.replica.stableOffset)
-  }
-
-  /** Records that a flush has stored the replacements of batches. */
-  replaced(batches: Parameters<CountIndex['replaced']>[0]): void {
-    this.#countIndex?.replaced(batches)
   }
 
   /** @param successor the new leader, or 0 if none is known */

@@ -440,7 +440,9 @@ export class PartitionReplica implements StateMachine {
 
   /** Evicts batches that compaction has replaced. A cached value could otherwise outlive the tombstone that deletes it. */
   #evictReplaced(compacted: readonly AppliedBatch[]): void {
-    this.#leader?.replaced(compacted)
+    this.#leader?.replaced(
+      compacted.map(({ baseOffset, lastOffset }) => ({ from: baseOffset, to: lastOffset + 1 })),
+    )
     for (const { lastOffset } of compacted) this.#recent.evictBefore(lastOffset + 1)
     this.#pages.close()
     this.#pages = new PartitionPages(this.#limits.pages)

@@ -40,6 +40,7 @@ export async function skipLost(
     found = await rangeCheck.check(replica, from, { ...THOROUGH, skipsLost: true })
   }
   const skipped = await skippedIn(stores, { groupId, from: found.from, to: found.to })
+  if (replica.isLeading) replica.leader().replaced(skipped)
   if (skipped.length > 0 && !isRescued)
     await (isScheduleLog ? schedulers.rescue(replica) : replica.leader().holds.freeLost(skipped))
   return found

@@ -107,8 +107,8 @@ export interface CancelJobsOptions extends KeyJobsOptions {
 }
 
 /**
- * The number of jobs in each state. It is `exact` unless the group has a filter or has replaced another, the topic has open or
- * aborted transactions, delayed jobs keep becoming due, or a new leader is still indexing its jobs.
+ * The number of jobs in each state. It can be `at_least` or an `estimate` with a filter, a replaced group, open or aborted
+ * transactions, or delayed jobs that keep becoming due. It can also be while a leader indexes its jobs, or beyond a limit.
  */
 export type JobCounts = Readonly<
   Record<

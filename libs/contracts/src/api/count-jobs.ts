@@ -12,7 +12,7 @@ const countFields = {
   count: Count('Number of jobs in the state.'),
   accuracy: Type.Enum(['exact', 'at_least', 'estimate'], {
     description:
-      '`exact` unless the group has a filter or has replaced another, the topic has open or aborted transactions, delayed jobs keep becoming due, or a new leader is still indexing its jobs. `at_least` is a lower bound, and an `estimate` can be too high or too low.',
+      '`at_least` is a lower bound, and an `estimate` can be too high or too low. A count can be inexact with a filter, a replaced group, open or aborted transactions, or delayed jobs that keep becoming due. It can also be while a leader indexes its jobs, or beyond a limit.',
   }),
 }
 

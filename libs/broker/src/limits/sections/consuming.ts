@@ -2,6 +2,7 @@ import { ERASED_RUNS_MAX, erasedOf } from '@sluice/metadata'
 import {
   CONSUMER_LEASE_BYTES_MAX,
   GROUP_MEMBERS_MAX,
+  INDEXED_PARTS_MAX,
   LEASED_MESSAGES_MAX,
   PARTITION_LEASE_BYTES_MAX,
   PRIORITY_SPANS_MAX,
@@ -20,6 +21,7 @@ import { REPLAY_GAPS_MAX, REPLAY_SEARCH_BYTES_MAX } from '../../delivery/reading
 import { MARK_KEPT_MS, MARKED_PAGES_MAX } from '../../jobs/mark-retention.js'
 import { CANCELLED_PAGES_MAX } from '../../jobs/outcome-retention.js'
 import { CANCELLABLE_SPAN, CANCELLED_AHEAD_MAX } from '../../jobs/job-cancellation.js'
+import { COUNT_INDEX_IDLE_MS } from '../../replica/count-index.js'
 import { WATCHED_JOBS_MAX } from '../../replica/job-watchers.js'
 import type { PartitionReplica } from '../../replica/partition-replica.js'
 import { INDEXED_LETTERS_MAX } from '../../dead-letters/dead-letter-index.js'
@@ -139,6 +141,12 @@ export const CONSUMING: readonly Limit[] = [
     max: MARKED_PAGES_MAX,
     removedBy: `Retention of their messages, after ${MARK_KEPT_MS / 60_000} minutes, or a seek that replays them`,
     atLimit: 'The oldest are forgotten, and earlier jobs without a result become `unknown`.',
+  },
+  {
+    what: "Blocks of 32 offsets in a leader's index for job counts: with outcomes, per group and final state, or with deleted messages",
+    max: INDEXED_PARTS_MAX,
+    removedBy: `Retention, or ${COUNT_INDEX_IDLE_MS / 60_000} to ${(2 * COUNT_INDEX_IDLE_MS) / 60_000} minutes without a count`,
+    atLimit: 'Counts are lower bounds or estimates.',
   },
   {
     what: 'Cancelled jobs that a group has not reached, per partition',

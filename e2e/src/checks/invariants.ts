@@ -214,7 +214,7 @@ export const SUITES: readonly Suite[] = [
       },
       {
         checks: ['list-differs', 'count-differs'],
-        invariant: '`jobs()`, `countJobs()` and `status()` agree.',
+        invariant: '`jobs()`, `countJobs()` and `status()` agree, and the counts are exact.',
       },
     ],
   },

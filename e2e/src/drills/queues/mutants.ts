@@ -15,6 +15,32 @@ export const QUEUE_MUTANTS: readonly SwarmMutant[] = [
     caughtBy: ['false-discard', 'job-rerun'],
   },
   {
+    id: 'counts-miss-changes',
+    bug: "A leader's index of outcomes does not follow their changes after a count has built it.",
+    changes: [
+      {
+        file: 'libs/broker/dist/replica/partition-leader.js',
+        find: 'this.#countIndex?.follow();',
+        replace: '',
+      },
+    ],
+    features: [],
+    caughtBy: ['count-differs'],
+  },
+  {
+    id: 'counts-deleted-messages',
+    bug: 'Counts include the jobs whose messages retention has deleted around a failed one.',
+    changes: [
+      {
+        file: 'libs/partition/dist/counts/message-gaps.js',
+        find: 'addBatch(from, to, offsetDeltas) {',
+        replace: 'addBatch(from, to, offsetDeltas) { return;',
+      },
+    ],
+    features: ['retentionAckedMs', 'jumpInTime'],
+    caughtBy: ['count-differs'],
+  },
+  {
     id: 'deletes-other-groups-failures',
     bug: "A group's dead-letter retention also deletes the failed jobs of a group that keeps them longer.",
     changes: [

@@ -5,6 +5,7 @@ import {
   type JobStatus,
   SluiceError,
 } from '@sluice/client'
+import { settledCounts } from '../settled-counts.js'
 import { listJobs } from './commands.js'
 import type { Job, Service, Track } from './history.js'
 import type { QueueRun } from './run.js'
@@ -23,12 +24,15 @@ export interface Observation {
   readonly counts: JobCounts
   /** The results of `jobs()` before and after everything else was read. */
   readonly lists: readonly [JobList, JobList]
+  /** Every listed job, also without a message, or `undefined` if the two lists differ. */
+  readonly stableJobs: readonly JobStatus[] | undefined
 }
 
 export async function observe(run: QueueRun, service: Service): Promise<Observation> {
   const queue = run.queueOf(service, run.client)
   const startedAt = Date.now()
-  const listed = byName(await listJobs(run, service, run.client))
+  const before = await listJobs(run, service, run.client)
+  const listed = byName(before)
   const states = await Promise.all(
     [...service.tracks.values()].map(async (track) => {
       const listedState = listed.get(track.job.name)?.state ?? 'unknown'
@@ -40,9 +44,18 @@ export async function observe(run: QueueRun, service: Service): Promise<Observat
       return [track, state] as const
     }),
   )
-  const [counts, isPaused] = [await queue.countJobs(), await queue.isPaused()]
-  const after = byName(await listJobs(run, service, run.client))
-  return { service, startedAt, isPaused, states: new Map(states), counts, lists: [listed, after] }
+  const [counts, isPaused] = [await settledCounts(() => queue.countJobs()), await queue.isPaused()]
+  const after = await listJobs(run, service, run.client)
+  const stableJobs = textOf(before) === textOf(after) ? after : undefined
+  return {
+    service,
+    startedAt,
+    isPaused,
+    states: new Map(states),
+    counts,
+    lists: [listed, byName(after)],
+    stableJobs,
+  }
 }
 
 /** Returns the value that a job's id finds, if any. */
@@ -53,6 +66,10 @@ export async function valueOf(run: QueueRun, service: Service, job: Job): Promis
     if (error instanceof SluiceError && error.code === 'JOB_DATA_NOT_FOUND') return undefined
     throw error
   }
+}
+
+function textOf(list: readonly JobStatus[]): string {
+  return list.map(({ id, state }) => `${id} ${state}`).join()
 }
 
 function byName(list: readonly JobStatus[]): JobList {

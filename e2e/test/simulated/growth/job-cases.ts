@@ -55,7 +55,16 @@ const reads: readonly JobCase[] = [
   },
   read('getDelayedMessage', 'delayed', ({ job_id }) => ({ job_id }), '"message":"sample"'),
   read('listScheduled', 'delayed', () => ({ limit: PAGE }), 'delayed-0'),
-  read('countJobs', 'active', () => ({}), `"active":{"count":${SAMPLE_COUNT},`),
+  {
+    name: 'countJobs',
+    operation: 'countJobs',
+    run: async ({ topic }) => {
+      const counts = await sluice.countJobs(topic)
+      return Number(
+        counts.active.count === SAMPLE_COUNT && STATES.every((state) => counts[state].accuracy === 'exact'),
+      )
+    },
+  },
 ]
 
 const lists: readonly JobCase[] = [

@@ -66,10 +66,9 @@ const reads: readonly StallCase[] = [
       'changes',
     ),
   ]),
-  ...each<Fixture>(
-    { waiting: backlog, failed: STORED.failed, expired: STORED.expired, delayed: STORED.delayed },
-    (name, data) => [http(`countJobs: ${name}`, data, { group }, `${stateOf(name)}.count`, { isScan: true })],
-  ),
+  ...each<Fixture>(STORED, (name, data) => [
+    http(`countJobs: ${name}`, data, { group }, `${stateOf(name)}.count`, { isScan: true }),
+  ]),
   http('countJobs: many partitions', wide, { group }, 'waiting.count', ALL),
   http('listJobs: oldest of many partitions', wide, { group, order: 'oldest' }, 'jobs'),
   http('listJobs: newest of many partitions', wide, { group, order: 'newest' }, 'jobs'),

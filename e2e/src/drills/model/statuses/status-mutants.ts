@@ -95,7 +95,13 @@ export const STATUS_MUTANTS: readonly (Omit<Mutant, 'faults'> & { readonly seed:
     id: 'counts-failures-as-completed',
     seed: 3,
     bug: 'The number of completed jobs includes the failed ones.',
-    changes: [{ file: 'libs/broker/dist/jobs/job-counts.js', find: 'countAcked(failed)', replace: '0' }],
+    changes: [
+      {
+        file: 'libs/partition/dist/counts/job-census.js',
+        find: '[completed, failed, this.#cancelled]',
+        replace: '[completed, this.#cancelled]',
+      },
+    ],
     caughtBy: ['job-count'],
   },
   {

@@ -1,5 +1,6 @@
 import { JobError, type JobStatus, type Sluice } from '@sluice/client'
 import { isFinal } from '../../../workload/history.js'
+import { settledCounts } from '../../settled-counts.js'
 import type { Violation } from '../history.js'
 import { type JobRecord, type Life, lifeOf, type Reading } from './job-record.js'
 
@@ -61,10 +62,12 @@ export class StatusReader {
     const states = jobs.map(
       (job) => lifeOf(job).readings.findLast(({ source }) => source === 'status')!.state,
     )
-    for (const [state, { count, accuracy }] of Object.entries(await admin.countJobs(topic))) {
+    for (const [state, { count, accuracy }] of Object.entries(
+      await settledCounts(() => admin.countJobs(topic)),
+    )) {
       const expected = states.filter((one) => one === state).length
-      if (accuracy === 'exact' ? count !== expected : accuracy === 'at_least' && count > expected)
-        this.violations.push({ check: 'job-count', detail: `${expected} jobs are ${state}, not ${count}` })
+      const detail = `${expected} jobs are ${state}, but the count is ${count} (${accuracy})`
+      if (accuracy !== 'exact' || count !== expected) this.violations.push({ check: 'job-count', detail })
     }
   }
 

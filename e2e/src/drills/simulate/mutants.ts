@@ -45,6 +45,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   'believes-incomplete-state': 3,
   'rewrite-drops-pending-offsets': 1,
   'deletes-other-groups-failures': 3,
+  'counts-deleted-messages': 3,
   'forgets-own-limit': 2,
   'stall-uses-attempt': 2,
   'forgets-withheld-job': 2,

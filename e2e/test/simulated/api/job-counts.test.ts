@@ -1,5 +1,4 @@
 import { expect, test } from '@jest/globals'
-import type { JobCounts } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { FEATURES } from '@sluice/metadata'
 import { cluster, sluice, useClusterPerTest } from '../fixture.js'
@@ -20,12 +19,12 @@ const publish = (topic: string, count: number) =>
     Array.from({ length: count }, () => ({ value: 'job' })),
   )
 
-async function expectExact(expected: Partial<Record<keyof JobCounts, number>>): Promise<void> {
-  for (const [state, counted] of Object.entries(await sluice.countJobs('mails')))
-    expect([state, counted]).toMatchObject([
-      state,
-      { count: expected[state as keyof JobCounts] ?? 0, accuracy: 'exact' },
-    ])
+/** Returns the counts that are not exactly 0. An inexact one is a text. */
+async function counts(): Promise<Record<string, number | string>> {
+  const all = Object.entries(await sluice.countJobs('mails')).map(
+    ([state, { count, accuracy }]) => [state, accuracy === 'exact' ? count : `${accuracy} ${count}`] as const,
+  )
+  return Object.fromEntries(all.filter(([, count]) => count !== 0))
 }
 
 test.each([10, FEATURES.max])(
@@ -45,17 +44,17 @@ test.each([10, FEATURES.max])(
       await member.settle('ack', partOf(4), { results })
     }
     await publish('mails', 7)
-    await expectExact({ waiting: 7, completed: 1000, failed: 1500 })
+    expect(await counts()).toEqual({ waiting: 7, completed: 1000, failed: 1500 })
 
     // A result outlasts its message, and an ordinary ack does not.
     await delay(DELETION_MS)
-    await expectExact({ waiting: 7, completed: 500, failed: 1500 })
+    expect(await counts()).toEqual({ waiting: 7, completed: 500, failed: 1500 })
     cluster.kill(await cluster.leaderOf('mails.1'))
-    await expectExact({ waiting: 7, completed: 500, failed: 1500 })
+    expect(await counts()).toEqual({ waiting: 7, completed: 500, failed: 1500 })
 
     await sluice.queue('mails').create({ resultRetentionMs: SHORT_MS })
     await delay(DELETION_MS)
-    await expectExact({ waiting: 7, failed: 1500 })
+    expect(await counts()).toEqual({ waiting: 7, failed: 1500 })
   },
 )
 
@@ -82,5 +81,5 @@ test('the next ticks of over a thousand schedules are not counted as delayed job
   await Promise.all(
     Array.from({ length: 1005 }, (_, i) => sluice.schedule('mails', `s${i}`, { cron: '@yearly' }, 'tick')),
   )
-  await expectExact({ delayed: 1 })
+  expect(await counts()).toEqual({ delayed: 1 })
 })

@@ -435,7 +435,8 @@ export class Sluice {
 
   /**
    * Declares the `purpose` that a topic records if this client creates it, whether explicitly or by publishing, scheduling or
-   * consuming. A library recognises its own topics by it. Topics record it from feature level 11 on.
+   * consuming. A library recognises its own topics by it. Topics record it from feature level 11 on. A queue
+   * with several topics records a purpose only if they all have the same one.
    * @param purpose 1 to 32 lowercase letters, digits or hyphens
    * @returns a function that withdraws the declaration
    */

@@ -87,14 +87,60 @@ describe('with a key that lacks admin', () => {
     await eventually(() => expect(app.ran).toEqual(['first']))
     await application().queue().waitUntilReady()
     expect(await settings()).toEqual(COMPLETE)
-    expect(await groupSettings()).toMatchObject({ deliveries_max: 1 })
     expect(app.errors).toEqual([])
   })
+
+  test.each([11, 10])(
+    'at level %i, a worker and a reader leave the creation to a key with admin',
+    async (featureLevel) => {
+      await start({ featureLevel })
+      recordWarnings()
+      await setDefaultLimit()
+      const app = await applicationWith('publish:mail*', 'consume:mail*')
+      app.worker()
+      await app.queue().waitUntilReady()
+      await delay(NOTICE_MS)
+      await expect(sluice.describeTopic('mail')).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' })
+      expect(app.errors.length).toBeLessThan(20)
+      await application().queue().add('send', 'first')
+      await delay(NOTICE_MS)
+      expect(app.ran).toEqual(['first'])
+      expect((await settings())[0]).toEqual(COMPLETE[0])
+    },
+  )
+
+  test('a producer creates no group, so a key with admin gives it its period', async () => {
+    await start()
+    recordWarnings()
+    await (await applicationWith('publish:mail*', 'consume:mail*')).queue().add('send', 'first')
+    await expect(groupSettings()).rejects.toMatchObject({ code: 'GROUP_NOT_FOUND' })
+    await sluice.queue('mail', { group: 'audit' }).create({ retentionAckedMs: 60_000 })
+    await application().queue().waitUntilReady()
+    expect(await groupSettings()).toMatchObject({ deliveries_max: 1, retention_acked_ms: DAY })
+    expect(await settings()).toEqual(COMPLETE)
+  })
+
+  test.each([{}, { retention_ms: 60 * DAY }])(
+    'a repair keeps a default period, beside the limits %j',
+    async (limits) => {
+      await start()
+      recordWarnings()
+      await sluice.request('PATCH', '/settings', {
+        default_retention: { retention_acked_ms: 30 * DAY, ...limits },
+      })
+      const app = await applicationWith('publish:mail*', 'consume:mail*')
+      await Promise.allSettled([app.queue().add('send', 'first')])
+      await app.worker().waitUntilReady()
+      await application().worker().waitUntilReady()
+      await delay(NOTICE_MS)
+      expect((await settings())[0]).toEqual({ ...COMPLETE[0], retention_acked_ms: 30 * DAY })
+    },
+  )
 
   test('a repair leaves what a request has set, also if that is no limit or a default', async () => {
     await start()
     recordWarnings()
-    await (await applicationWith('publish:mail*', 'consume:mail*')).queue().waitUntilReady()
+    await (await applicationWith('publish:mail*', 'consume:mail*')).queue().add('send', 'first')
     await sluice.alterTopic('mail', { retentionMs: 30 * DAY, dedupWindowMs: null })
     await sluice.alterTopic('mail.bullmq-events', { retentionMs: null })
     await sluice.queue('mail').create({ maxDeliveries: 5 })
@@ -147,7 +193,7 @@ describe('with a key that lacks admin', () => {
     recordWarnings()
     await setDefaultLimit()
     const queue = (await applicationWith('publish:mail*', 'consume:mail*')).queue()
-    await queue.waitUntilReady()
+    await expect(queue.add('send', 'lost')).rejects.toMatchObject({ code: 'FORBIDDEN' })
     await sluice.alterTopic('mail', { retentionMs: null })
     await queue.add('send', 'kept')
     await application().queue().waitUntilReady()
@@ -366,7 +412,9 @@ test.each(['running worker', 'new process'])(
 test('a repair keeps the period of a deleted group that a key without admin has replaced', async () => {
   await start()
   recordWarnings()
-  await (await applicationWith('publish:mail*', 'consume:mail*')).worker().waitUntilReady()
+  const app = await applicationWith('publish:mail*', 'consume:mail*')
+  await app.queue().add('send', 'first')
+  await app.worker().waitUntilReady()
   await sluice.queue('mail').create({ retentionAckedMs: 30 * DAY })
   await deleteGroup()
   await delay(NOTICE_MS)

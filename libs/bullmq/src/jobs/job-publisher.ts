@@ -1,5 +1,5 @@
 import { type Delayed, type DelayOptions, type Published, SluiceError } from '@sluice/client'
-import { isMissing } from '../errors.js'
+import { codeOf, isMissing } from '../errors.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 
 type Receipt = Published | Delayed
@@ -42,13 +42,20 @@ export class JobPublisher {
     this.#storedSequence = Math.max(this.#storedSequence, sequence)
     // The first publish registers a producer, which creates a missing topic.
     if (this.#hasRewound(receipt) || isFirst) {
-      const recheck: Promise<void> = verifier.recheck().then(() => {
+      const recheck: Promise<void> = verifier.verify().finally(() => {
         if (this.#recheck === recheck) this.#recheck = undefined
       })
       this.#recheck = recheck
     }
     if (this.#recheck === undefined) return receipt
-    await this.#recheck
+    await this.#recheck.catch((cause: unknown) => {
+      const text = `Cannot verify that queue ${topic} keeps the job: ${(cause as Error).message}`
+      throw new SluiceError(codeOf(cause) ?? 'MANAGER_UNAVAILABLE', text, {
+        retriable: true,
+        outcome: 'unknown',
+        cause,
+      })
+    })
     const { hazard } = this.#queue.setup
     if (hazard === undefined) return receipt
     throw new SluiceError(hazard.code, hazard.message, { retriable: false, outcome: 'unknown' })
@@ -77,9 +84,9 @@ export class JobPublisher {
 
   /** Repairs the queue, waits until no publish is in flight, and then resumes the failed jobs in call order. */
   async #recover(): Promise<void> {
-    const { sluice, verifier } = this.#queue
-    const [recovered] = await Promise.allSettled([verifier.recover(), sluice.flush()])
-    const failure: unknown = recovered.status === 'rejected' ? recovered.reason : this.#queue.setup.hazard
+    const queue = this.#queue
+    const [recovered] = await Promise.allSettled([queue.recoverForJob(), queue.sluice.flush()])
+    const failure: unknown = recovered.status === 'rejected' ? recovered.reason : queue.setup.hazard
     const retries = this.#retries.sort((a, b) => a.sequence - b.sequence)
     this.#retries = []
     this.#recovery = undefined

@@ -59,6 +59,11 @@ export class ManagedTopic {
     return this.#description?.retention_acked_ms ?? 0
   }
 
+  /** Whether the backend has created the topic, and no request, group or default has given it a period for finished messages. */
+  get acceptsPeriod(): boolean {
+    return this.isRecorded && this.periodMs === 0 && this.#isUnset('retention_acked_ms')
+  }
+
   /** Whether the backend has created the topic, and it lacks a setting of the backend's that was never set. */
   get isIncomplete(): boolean {
     const lacks = ([field, value]: [string, unknown]): boolean =>
@@ -99,11 +104,16 @@ export class ManagedTopic {
     await this.#sluice.request('POST', '/producer/deregister', { producer_id: id, topic_name: this.name })
   }
 
-  /** Applies the settings that were never set, if the topic is recorded as the backend's. @throws SluiceError FORBIDDEN */
-  async repair(): Promise<void> {
-    if (!this.isRecorded || !this.isIncomplete) return
+  /**
+   * Applies the settings that were never set, if the topic is recorded as the backend's.
+   * @param periodMs a period for finished messages, as a further setting
+   * @throws SluiceError FORBIDDEN
+   */
+  async repair(periodMs?: number): Promise<void> {
+    if (!this.isRecorded || (!this.isIncomplete && periodMs === undefined)) return
     await this.#sluice.request('PATCH', `/topics/${this.name}`, {
       ...this.#repairs,
+      retention_acked_ms: periodMs,
       partitions_max: 1,
       if_missing: true,
     })

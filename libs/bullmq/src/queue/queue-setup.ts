@@ -26,10 +26,15 @@ const REJECTED_MS = 60_000
  * Compares a queue's topics and group with what the backend needs, and creates what is missing. It changes an existing topic
  * only if the broker has recorded that the backend created it, and the broker then applies only the settings that were never
  * set. It never changes an existing group.
+ *
+ * A key without `admin` creates the main topic only for a job, and the group only for a worker. Anything earlier would keep
+ * a key with `admin` from creating them with their settings, which below feature level 11 nothing can repair.
  */
 export class QueueSetup {
   /** The workers in this process. Only while there is one, a group that has been deleted is created again. */
   readonly workers = new Set<object>()
+  /** The number of calls that are waiting for the main topic in order to add a job. */
+  addingCount = 0
   readonly #sluice: Sluice
   readonly #native: Queue
   readonly #main: ManagedTopic
@@ -44,11 +49,14 @@ export class QueueSetup {
   readonly #warned = new Set<string>()
 
   constructor(sluice: Sluice, native: Queue, sides: SideTopics) {
-    const settings = { retentionAckedMs: DAY_MS, dedupWindowMs: DAY_MS }
     this.#sluice = sluice
     this.#native = native
-    this.#main = new ManagedTopic(sluice, native.topics[0]!, settings)
+    this.#main = new ManagedTopic(sluice, native.topics[0]!, { dedupWindowMs: DAY_MS })
     this.#sides = sides
+  }
+
+  get lacksTopic(): boolean {
+    return this.#main.isMissing
   }
 
   /** The error for a new job, if a default limit of the cluster could delete the job while it waits. */
@@ -73,7 +81,8 @@ export class QueueSetup {
     const isFutile = rejected?.situation === this.#situation && performance.now() < rejected.at + REJECTED_MS
     const isFlawed = (topic: ManagedTopic): boolean =>
       topic.isMissing || (topic.isRecorded && topic.isIncomplete)
-    if (!isFutile && (this.#lacksGroup || this.#topics.some(isFlawed))) await this.#repair()
+    const needsRepair = this.#lacksGroup || this.#main.acceptsPeriod || this.#topics.some(isFlawed)
+    if (needsRepair && !isFutile) await this.#repair()
     if (this.#group !== 'missing') this.#openedLineage = this.#main.lineage
     this.#warn()
     return (Object.entries(this.#identities) as [QueuePart, string | undefined][]).flatMap(
@@ -108,16 +117,13 @@ export class QueueSetup {
     return this.#main.lineage !== this.#openedLineage
   }
 
-  /** Only a worker creates the group under a default limit, because version 0.9.0 removes that limit only if it finds no group. */
   get #lacksGroup(): boolean {
-    const main = this.#main
-    if (this.#group !== 'missing' || main.isMissing) return false
-    return this.workers.size > 0 || (this.#isOpening && !(main.isRecorded && main.isUnsafe))
+    return this.#group === 'missing' && !this.lacksTopic && (this.workers.size > 0 || this.#isOpening)
   }
 
   /** Changes whenever a rejected repair could have another result. */
   get #situation(): string {
-    return JSON.stringify([this.#identities, this.#lacksGroup])
+    return JSON.stringify([this.#identities, this.#lacksGroup, this.lacksTopic && this.addingCount > 0])
   }
 
   #hazardOf(topic: ManagedTopic, what: string, when: string): SluiceError | undefined {
@@ -156,13 +162,15 @@ export class QueueSetup {
       if (!topic.isMissing) return
       await topic.create().catch((error: unknown) => {
         tolerate(error)
-        return topic.createBare().catch(tolerate)
+        return topic !== this.#main || this.addingCount > 0 ? topic.createBare().catch(tolerate) : undefined
       })
     }
     const { notes, events, logs } = this.#sides
     await Promise.all([this.#main, notes, events].map(create))
-    await this.#main.repair().catch(tolerate)
     if (this.#lacksGroup) await this.#createGroup().catch(tolerate)
+    await this.#main.inspect()
+    // The topic gets the period that a worker without `admin` could not give its group.
+    await this.#main.repair(this.#main.acceptsPeriod ? DAY_MS : undefined).catch(tolerate)
     // Jobs run without the logs topic, as at the partition limit: its first row creates it, and a missing one reads as empty.
     if (logs.isMissing) await logs.create().catch((error: unknown) => void rejections.push(error))
     await Promise.all([notes, events, logs].map((topic) => topic.repair().catch(tolerate)))
@@ -171,12 +179,11 @@ export class QueueSetup {
   }
 
   /**
-   * A recorded topic has its own period. In any other, the group that opens it brings the day, which needs `admin`. Without
-   * that scope, only a worker creates the group, and with the native defaults. Version 0.9.0 did both.
+   * Creates the group with its period for completed jobs, which needs `admin`. Without that scope, a worker creates it with the
+   * native defaults. A group that replaces a deleted one gets that one's period from the broker.
    */
   async #createGroup(): Promise<void> {
-    const { isRecorded, periodMs } = this.#main
-    const period = !isRecorded && this.#isOpening && { retentionAckedMs: Math.max(periodMs, DAY_MS) }
+    const period = this.#isOpening && { retentionAckedMs: Math.max(this.#main.periodMs, DAY_MS) }
     await this.#createGroupWith({ ...GROUP_DEFAULTS, ...period }).catch((error: unknown) => {
       if (codeOf(error) !== 'FORBIDDEN' || this.workers.size === 0) throw error
       return this.#createGroupWith({})

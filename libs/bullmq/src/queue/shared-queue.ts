@@ -64,9 +64,16 @@ export class SharedQueue {
   /** Like `ready()`, but rejects if a default limit could delete a new job, or a job's new data. */
   async readyFor(kind: 'hazard' | 'dataHazard'): Promise<void> {
     await this.ready()
-    if (this.setup[kind] !== undefined) await this.verifier.recheck()
+    if (kind === 'hazard' && this.setup.lacksTopic) await this.recoverForJob()
+    else if (this.setup[kind] !== undefined) await this.verifier.recheck()
     const error = this.setup[kind]
     if (error !== undefined) throw error
+  }
+
+  /** Verifies the queue for a new job, which may create the main topic even without its settings. */
+  async recoverForJob(): Promise<void> {
+    this.setup.addingCount++
+    await this.verifier.recover().finally(() => this.setup.addingCount--)
   }
 
   async refresh(): Promise<void> {

@@ -14,7 +14,7 @@ const BACKOFF_MS = { first: 100, max: 2000 }
  */
 export class Verifier {
   /** Resolves after a verification that began after the call. */
-  readonly #verify = nextRunOf(() => this.#run())
+  readonly verify = nextRunOf(() => this.#run())
   readonly #check: () => Promise<void>
   readonly #isWatched: () => boolean
   /** What `ready()` waits for. It is undefined if the queue is not known to exist. */
@@ -49,13 +49,13 @@ export class Verifier {
 
   /** Verifies a queue that is believed to exist. It waits only briefly, and leaves a failure to the next verification. */
   recheck(): Promise<void> {
-    return new Wakeup().wait(ROUTINE_WAIT_MS, this.#verify())
+    return new Wakeup().wait(ROUTINE_WAIT_MS, this.verify())
   }
 
   /** Verifies a queue that may lack a part. Other calls wait for that, and fail with it. */
   recover(): Promise<void> {
     this.#recoveringCount++
-    const verified = this.#verify().finally(() => this.#recoveringCount--)
+    const verified = this.verify().finally(() => this.#recoveringCount--)
     this.#verified = verified
     verified.catch(() => (this.#verified = undefined))
     return verified

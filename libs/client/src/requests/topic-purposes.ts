@@ -9,6 +9,8 @@ export class TopicPurposes {
 
   /** Returns a function that withdraws the declaration. @throws TypeError */
   declare(topic: string, purpose: string): () => void {
+    if (typeof topic !== 'string' || topic === '')
+      throw new TypeError('declareTopicPurpose() needs the name of a topic.')
     if (typeof purpose !== 'string' || !PURPOSE.test(purpose))
       throw new TypeError("A topic's purpose must have 1 to 32 lowercase letters, digits or hyphens.")
     const declaration = { purpose }

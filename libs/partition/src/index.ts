@@ -66,7 +66,7 @@ export {
   pageStartOf,
 } from './consumer/outcome-line.js'
 export { REVOKED_LEASES_MAX } from './consumer/revoked-leases.js'
-export { DISCARDED_RESULT_BYTES_MAX, DISCARDED_RESULT_MS } from './outcomes/discarded-results.js'
+export { DISCARDED_RESULT_MS } from './outcomes/discarded-results.js'
 export type { FailureMark, FailureMarks } from './outcomes/failure-marks.js'
 export type { OutcomeSummary } from './outcomes/outcome-log.js'
 export { bytesOf, type Segment } from './outcomes/outcome-segments.js'

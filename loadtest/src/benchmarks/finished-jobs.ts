@@ -13,6 +13,9 @@ const POLL_MS = 200
 const INDEXING_MS_MAX = 120_000
 /** Of this many consecutive jobs, the first fails, the second is acknowledged without a result, and the others return one. */
 const PERIOD = 20
+const DISCARDED_COUNT = 100
+const KEPT_COUNT = 1000
+const TRIMMED_COUNT = 10
 
 interface Setup {
   readonly queue: Queue
@@ -22,12 +25,33 @@ interface Setup {
 /** A call whose median latency is reported. `run` returns false if the response is wrong. */
 interface Case {
   readonly name: string
-  run(setup: Setup): Promise<boolean>
+  run(setup: Setup, round: number): Promise<boolean>
 }
 
 /** The cases run in this order, so those that remove jobs come last. */
 const CASES: readonly Case[] = [
   { name: 'count', run: async ({ queue, jobs }) => isExact(await queue.countJobs(), jobs) },
+  {
+    name: `discard the earliest ${DISCARDED_COUNT}`,
+    run: async ({ queue }) => {
+      const options = {
+        all: true,
+        order: 'earliest-finished',
+        limit: DISCARDED_COUNT,
+        returnJobs: true,
+      } as const
+      return (await queue.discardJobs({ states: ['completed'], ...options })).jobs?.length === DISCARDED_COUNT
+    },
+  },
+  {
+    // The first round discards most of the queue, and shows as the maximum.
+    name: `discard ${TRIMMED_COUNT} beyond the newest ${KEPT_COUNT} or more`,
+    run: async ({ queue }, round) => {
+      const keep = KEPT_COUNT + (ROUNDS - 1 - round) * TRIMMED_COUNT
+      const { discarded } = await queue.discardJobs({ states: ['completed'], keep })
+      return round === 0 || discarded === TRIMMED_COUNT
+    },
+  },
 ]
 
 export async function run({ jobs }: { readonly jobs: number }, context: RunContext): Promise<boolean> {
@@ -53,7 +77,7 @@ export async function run({ jobs }: { readonly jobs: number }, context: RunConte
     const latencies: number[] = []
     for (let round = 0; round < ROUNDS; round++) {
       const roundStartedMs = performance.now()
-      if (!(await one.run(setup))) isCorrect = false
+      if (!(await one.run(setup, round))) isCorrect = false
       latencies.push(msSince(roundStartedMs))
     }
     print(

@@ -7,6 +7,9 @@ import type { CountIndex, IndexedConsumer } from '../replica/count-index.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { OutcomeReads } from './outcome-reads.js'
 
+/** How long a request waits for the leader's index. A count is inexact after that, and the indexing continues. */
+export const INDEXING_WAIT_MS = 1000
+
 /** Failures come first, because the count of completed jobs needs them too. */
 const INDEXED_STATES = ['failed', 'cancelled', 'completed'] as const
 /** The outcomes that one step adds to an index. */

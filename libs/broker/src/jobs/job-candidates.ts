@@ -7,11 +7,13 @@ import {
   type JobStatus,
   leasesIn,
   offsetsOfLease,
+  type OutcomeIndex,
   SPANNING_LISTS_MAX,
   stateOfLease,
 } from '@sluice/partition'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import type { OutcomeReads } from './outcome-reads.js'
+import { rankedOffsets } from './ranked-offsets.js'
 
 /** Per call: the leases that are in another state than their search has assumed, because that ignores the clock. */
 const PASSED_MAX = 20_000
@@ -50,18 +52,21 @@ export function inferredFrom({ outcomeLog, knownFrom, logStart }: ConsumerLeases
 
 /** Finds the offsets whose jobs may be in one of the states, without reading a message. */
 export async function candidatesOf(
-  { replica }: PartitionLeader,
+  leader: PartitionLeader,
   outcomes: OutcomeReads,
   query: CandidateQuery,
 ): Promise<Candidates> {
+  const { replica } = leader
   const { consumerId, states, from, to, countMax } = query
   if (query.offsets !== undefined)
     return { offsets: query.offsets.filter((offset) => from <= offset && offset < to), next: to }
   const leases = replica.consumers.leases(consumerId)
   const parts = [amongLeases(leases, query) ?? allIn(from, replica.nextOffset, query)]
   if (states.includes('waiting')) parts.push(unmarkedIn(leases, [leases.cursor, replica.nextOffset], query))
-  if (states.includes('completed'))
-    parts.push(unmarkedIn(leases, [inferredFrom(leases, 'completed'), leases.cursor], query))
+  if (states.includes('completed')) {
+    const ranked = query.isUnranked === true ? rankedOffsets(leader, consumerId) : []
+    parts.push(unmarkedIn(leases, [inferredFrom(leases, 'completed'), leases.cursor], query, ranked))
+  }
   if (states.includes('cancelled')) parts.push(cancelledIn(leases, query))
   const stored = FINAL_STATES.filter((state) => states.includes(state) && query.isUnranked !== true)
     .map((state) => ({ from, to: Math.min(to, inferredFrom(leases, state)), states: [state], countMax }))
@@ -106,21 +111,27 @@ function amongLeases(
   return { offsets, next, passedCount }
 }
 
-/** Returns the offsets of [start, end) that have no lease, cancellation or mark, so that their position decides their state. */
+/**
+ * Returns the offsets of [start, end) that have no lease, cancellation or mark, so that their position decides their state.
+ * @param excluded further offsets to leave out
+ */
 function unmarkedIn(
   leases: ConsumerLeases,
   [start, end]: readonly [number, number],
   query: CandidateQuery,
+  excluded: readonly OutcomeIndex[] = [],
 ): Candidates {
   const { cancelled, marks } = leases.outcomeLog ?? {}
   const last = Math.min(end, query.to)
+  const countLeftOut = (from: number, to: number): number =>
+    excluded.reduce(
+      (sum, index) => sum + index.countIn(from, to),
+      (cancelled?.countFrom(from, to) ?? 0) + (marks?.countEnded(from, to) ?? 0),
+    )
   const from = endOfRun(
     Math.max(start, query.from),
     last,
-    (range) =>
-      isAllLeased(leases, range) ||
-      (cancelled?.countFrom(range.from, range.to) ?? 0) + (marks?.countEnded(range.from, range.to) ?? 0) ===
-        range.to - range.from,
+    (range) => isAllLeased(leases, range) || countLeftOut(range.from, range.to) === range.to - range.from,
   )
   if (from >= last) return { offsets: [], next: query.to }
   const unended: number[] = []
@@ -131,6 +142,8 @@ function unmarkedIn(
   const parts = [amongLeases(leases, { ...window, states: LEASED_STATES }), cancelledIn(leases, window)]
   const to = Math.min(...parts.map((part) => part?.next ?? window.to))
   const marked = new Set(parts.flatMap((part) => part?.offsets ?? []))
+  for (const index of excluded)
+    for (const offset of unended) if (offset < to && index.has(offset)) marked.add(offset)
   return {
     offsets: unended.filter((offset) => offset < to && !marked.has(offset)),
     next: to < last ? to : query.to,

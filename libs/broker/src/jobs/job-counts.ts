@@ -7,11 +7,8 @@ import type { JobMessages } from '../delivery/reading/job-messages.js'
 import type { PartitionReader } from '../delivery/reading/partition-reader.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { residentIndexes } from './compat/resident-indexes.js'
-import { CountIndexing } from './count-indexing.js'
+import { CountIndexing, INDEXING_WAIT_MS } from './count-indexing.js'
 import { JobScan } from './job-scan.js'
-
-/** How long a count waits for the leader's index. It is inexact after that, and the indexing continues. */
-const INDEXING_WAIT_MS = 1000
 
 export interface CountParts {
   readonly leader: PartitionLeader

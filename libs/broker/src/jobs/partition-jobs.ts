@@ -53,6 +53,7 @@ import { JobScan } from './job-scan.js'
 import { countLeftJobs } from './left-jobs.js'
 import { countPriorities } from './priority-counts.js'
 import { rankJobs } from './rank-jobs.js'
+import { indexRanked } from './ranked-offsets.js'
 import { tallyRetry } from './retry-tallies.js'
 
 type RetryTerms = Pick<LeaseTerms, 'order' | 'keyRateLimit'> & Partial<Pick<LeaseTerms, 'deliveriesMax'>>
@@ -159,6 +160,8 @@ export class PartitionJobs {
 
   async list(request: ScanJobsRequest): Promise<JobPage> {
     await confirmAll(this.#leader)
+    if (request.isUnranked === true && request.states.includes('completed'))
+      await indexRanked(this.#leader, this.#reader, request.consumerId)
     return new JobScan(this.#leader, this.#messages, request, this.#query('job list')).page(request)
   }
 

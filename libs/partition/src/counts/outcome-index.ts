@@ -1,6 +1,6 @@
 import type { OutcomeSequence } from '@sluice/domain'
 import { binarySearch } from '@sluice/foundation'
-import type { Searchable } from '../consumer/offset-extents.js'
+import { OffsetExtents, type Searchable } from '../consumer/offset-extents.js'
 import { type LoggedOutcome, PAGE_OFFSETS, pageStartOf } from '../consumer/outcome-line.js'
 import { PairTree, type Summaries } from '../consumer/pair-tree.js'
 import type { Segment } from '../outcomes/outcome-segments.js'
@@ -31,8 +31,15 @@ const OLDEST: Summaries<Part, number> = {
   byNode: new WeakMap(),
 }
 
+const EXTENTS = new OffsetExtents<Part>(({ from, bits }) => ({
+  from,
+  to: from + PAGE_OFFSETS,
+  count: bitCountOf(bits),
+  kinds: 0,
+}))
+
 /**
- * The offsets of one consumer's outcomes in one final state, which a leader keeps for counts (ADR 88). It has exactly the
+ * The offsets of one consumer's outcomes in one final state, which a leader keeps for counts and lists (ADR 88). It has exactly the
  * outcomes before `coveredTo`, provided that it gets every change of the `OutcomeLog`, and `expire` has run.
  */
 export class OutcomeIndex {
@@ -66,6 +73,12 @@ export class OutcomeIndex {
   has(offset: number): boolean {
     const from = pageStartOf(offset)
     return this.#parts.collect(from, from + 1).some(({ bits }) => (bits & (1 << (offset - from))) !== 0)
+  }
+
+  countIn(from: number, to: number): number {
+    return EXTENTS.count(this.#parts, { from, to }, (part) =>
+      bitCountOf(part.bits & bitsWithin(part.from, from, to)),
+    )
   }
 
   /**

@@ -3,7 +3,7 @@ import type { JobOutcome } from '../consumer/outcome-line.js'
 /** How long the result of a job that was discarded with its ack stays readable. */
 export const DISCARDED_RESULT_MS = 60_000
 /** The most memory for those results in one partition. */
-export const DISCARDED_RESULT_BYTES_MAX = 16 * 1024 * 1024
+const DISCARDED_RESULT_BYTES_MAX = 16 * 1024 * 1024
 
 /** The memory of a result apart from its strings. */
 const RESULT_BYTES = 256

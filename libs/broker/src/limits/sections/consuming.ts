@@ -9,6 +9,7 @@ import {
   REMEMBERED_DELIVERIES_MAX,
   ROTATING_KEYS_MAX,
   REVOKED_LEASES_MAX,
+  DISCARDED_RESULT_MS,
 } from '@sluice/partition'
 import {
   countPrioritised,
@@ -19,7 +20,7 @@ import { PRIORITY_READ_AHEAD_BYTES_MAX } from '../../delivery/choosing/job-windo
 import { OUTLINE_BYTES_MAX } from '../../replica/batch-outlines.js'
 import { REPLAY_GAPS_MAX, REPLAY_SEARCH_BYTES_MAX } from '../../delivery/reading/replay-gaps.js'
 import { MARK_KEPT_MS, MARKED_PAGES_MAX } from '../../jobs/mark-retention.js'
-import { CANCELLED_PAGES_MAX } from '../../jobs/outcome-retention.js'
+import { CANCELLED_PAGES_MAX, DISCARDED_RESULTS_BYTES_MAX } from '../../jobs/outcome-retention.js'
 import { CANCELLABLE_SPAN, CANCELLED_AHEAD_MAX } from '../../jobs/job-cancellation.js'
 import { COUNT_INDEX_IDLE_MS } from '../../replica/count-index.js'
 import { WATCHED_JOBS_MAX } from '../../replica/job-watchers.js'
@@ -137,7 +138,7 @@ export const CONSUMING: readonly Limit[] = [
     atLimit: 'The oldest are forgotten, and a seek to them needs `clear_cancellations`.',
   },
   {
-    what: 'Blocks of 32 offsets with a discarded job or a deleted dead letter, per group and partition',
+    what: 'Blocks of 32 offsets with a discarded job or a deleted dead letter, per group and partition. Consecutive blocks of only discarded jobs can count as one.',
     max: MARKED_PAGES_MAX,
     removedBy: `Retention of their messages, after ${MARK_KEPT_MS / 60_000} minutes, or a seek that replays them`,
     atLimit: 'The oldest are forgotten, and earlier jobs without a result become `unknown`.',
@@ -147,6 +148,12 @@ export const CONSUMING: readonly Limit[] = [
     max: INDEXED_PARTS_MAX,
     removedBy: `Retention, or ${COUNT_INDEX_IDLE_MS / 60_000} to ${(2 * COUNT_INDEX_IDLE_MS) / 60_000} minutes without a count`,
     atLimit: 'Counts are lower bounds or estimates.',
+  },
+  {
+    what: 'MiB for the results of jobs that were discarded with their acks, per broker. One partition can use half.',
+    max: DISCARDED_RESULTS_BYTES_MAX / 2 ** 20,
+    removedBy: `Age, after ${DISCARDED_RESULT_MS / 1000} seconds`,
+    atLimit: 'The oldest are dropped, and a later `job.result()` fails with `JOB_UNKNOWN`.',
   },
   {
     what: 'Cancelled jobs that a group has not reached, per partition',

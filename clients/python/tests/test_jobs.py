@@ -53,6 +53,25 @@ def test_only_a_failed_job_is_discarded(sluice, topic, workers):
         failed.result(LIMIT)
     assert [job.discard() for job in (failed, failed, completed)] == [True, False, False]
     assert (failed.status().state, completed.status().state) == ("unknown", "completed")
+    assert (completed.discard(states=["completed"]), completed.status().state) == (True, "unknown")
+
+
+def test_a_job_that_its_ack_discards_is_unknown_but_has_its_result(sluice, topic, workers):
+    job = sluice.job(sluice.publish(topic, "question"))
+    workers.start(lambda message: message.ack(result=42, discard=True))
+    assert (job.result(LIMIT), job.status().state) == (42, "unknown")
+    assert (job.result(LIMIT), asyncio.run(job.result_async(LIMIT))) == (42, 42)
+
+
+def test_an_older_cluster_receives_a_plain_ack_instead_of_a_discard(
+    proxy, proxied, topic, proxied_workers, caplog
+):
+    rejections = [failure("UNSUPPORTED_VERSION")]
+    proxy.rules["/ack"] = lambda request: rejections.pop() if rejections else request.forward()
+    job = proxied.job(proxied.publish(topic, "question"))
+    proxied_workers.start(lambda message: message.ack(result=42, discard=True))
+    assert (job.result(LIMIT), job.status().state) == (42, "completed")
+    assert "are not discarded" in caplog.text
 
 
 @pytest.mark.parametrize(("method", "end"), [("data", "/data?group=workers"), ("discard", "/discard")])

@@ -30,6 +30,8 @@ export function useBulkActions({ state, deadLetterTopic, ...parts }: BulkParts):
   if (may('cancelJobs', topic)) allowed.Cancel.push('delayed', 'waiting', 'active', 'retrying')
   if (may('discardJobs', topic) && may('discard', deadLetterTopic) && may('produce', topic))
     allowed.Discard.push('failed')
+  // A list of all states offers to discard only its failed jobs.
+  if (may('discardJobs', topic) && state === 'completed') allowed.Discard.push('completed')
   const listed = (one: BulkVerb) => allowed[one].filter((other) => other === (state ?? other))
   return {
     buttons: (['Retry', 'Cancel', 'Discard'] as const)

@@ -51,13 +51,13 @@ export function BulkDialog({
   const isWholeKey = failure?.code === 'UNSUPPORTED_VERSION' && search?.by === 'key' && verb !== 'Discard'
   const wholeKey = { group, key: search?.text, ...(verb === 'Cancel' && { delayed: isForAll }) }
   const total = counted.changed + counted.cancelling
-  // More jobs can fail while the dialog is open.
+  // More jobs can finish while the dialog is open.
   const confirmed = verb === 'Discard' ? { ...fields, limit: total } : fields
   const { done, run, stop } = useBulkRun(verb, path, isWholeKey ? wholeKey : confirmed)
   const question = (
     <>
       <p>
-        {verb} the {verb === 'Discard' && 'failed '}jobs of <strong>{group}</strong> in{' '}
+        {verb} the {verb === 'Discard' && `${states.join(' and ')} `}jobs of <strong>{group}</strong> in{' '}
         <strong>{topic}</strong>
         {search && (
           <>
@@ -65,7 +65,9 @@ export function BulkDialog({
             {SEARCH_CONDITIONS[search.by]} <strong class="search-text">{search.text}</strong>
           </>
         )}
-        ?{verb === 'Discard' && ' Their dead letters are deleted.'}
+        ?
+        {verb === 'Discard' &&
+          ` Their ${states.includes('failed') ? 'dead letters' : 'results'} are deleted.`}
         {verb !== 'Retry' && ' This cannot be undone.'}
       </p>
       <fieldset class="toolbar" aria-label="Which jobs" disabled={done !== undefined}>

@@ -64,11 +64,16 @@ const DISCARD: JobAction = {
   verb: 'Discard',
   isDangerous: true,
   done: 'Discarded',
-  effects: { failed: 'Its dead letter is deleted, and it can no longer be retried.' },
-  isOffered: (may, { topic }, deadLetterTopic) =>
-    may('discardJob', topic) && may('discard', deadLetterTopic) && may('produce', topic),
+  effects: {
+    completed: 'Its status and its result are deleted.',
+    failed: 'Its dead letter is deleted, and it can no longer be retried.',
+  },
+  isOffered: (may, { topic, state }, deadLetterTopic) =>
+    may('discardJob', topic) &&
+    (state === 'completed' || (may('discard', deadLetterTopic) && may('produce', topic))),
   run: async (asked) => {
-    const { job, discarded } = await post<ResponseOf<'discardJob'>>(asked, 'discard')
+    const fields = asked.state === 'completed' ? { states: ['completed'] } : {}
+    const { job, discarded } = await post<ResponseOf<'discardJob'>>(asked, 'discard', fields)
     if (discarded) return { text: 'Discarded the job.' }
     throw new ApiFailure('NOT_APPLIED', `The job was not discarded. Its state is ${job.state}.`)
   },

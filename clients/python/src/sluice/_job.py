@@ -8,7 +8,7 @@ import math
 import re
 import threading
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import datetime
 from typing import Any, Literal
@@ -150,7 +150,7 @@ class Job:
         wait = _ResultWait(self.id, timeout, self._requests.timeout, on_progress)
         while True:
             try:
-                status = wait.record(self._get(wait.job["job_id"], wait.job.get("version"), wait.deadline))
+                status = wait.record(self._await(wait.job["job_id"], wait.job.get("version"), wait.deadline))
             except SluiceError as error:
                 if not wait.may_retry(error):
                     raise
@@ -216,12 +216,26 @@ class Job:
         # After a lost response, the job may have run and failed again.
         return bool(self._post(self._permanent_id(), "retry", {}, is_repeatable=False)["retried"])
 
-    def discard(self) -> bool:
-        """Deletes a failed job and its dead letter. Returns false if it is in another state."""
+    def discard(self, *, states: Sequence[Literal["completed", "failed"]] = ("failed",)) -> bool:
+        """
+        Deletes a failed job and its dead letter. Returns false if it is in another state.
+
+        With `states`, it can also delete a completed job and its result, from feature level 11.
+        """
+        if isinstance(states, str):
+            raise TypeError(f"states must be a list of job states, not {states!r}")
         job_id = self._permanent_id()
-        with _new_route("Discarding a job"):
-            # After a lost response, a repeated request would return false.
-            return bool(self._post(job_id, "discard", {}, is_repeatable=False)["discarded"])
+        # An older cluster rejects the field, so its default is not sent.
+        fields = {} if list(states) == ["failed"] else {"states": list(states)}
+        try:
+            with _new_route("Discarding a job"):
+                # After a lost response, a repeated request would return false.
+                return bool(self._post(job_id, "discard", fields, is_repeatable=False)["discarded"])
+        except SluiceError as error:
+            if 'unknown field "states"' not in str(error):
+                raise
+            text = "Discarding a completed job needs Sluice 0.10.0. Upgrade the cluster."
+            raise SluiceError("UNSUPPORTED_VERSION", text) from error
 
     def promote(self) -> JobStatus:
         """Makes a delayed job due now, for every group. It keeps its id. Raises JOB_NOT_DELAYED."""
@@ -255,7 +269,7 @@ class Job:
             await asyncio.sleep(min(_CROWDED_POLL_SECONDS, wait.deadline - monotonic()))
             version = None
         threads = requests.read_threads if version is None else requests.long_poll_threads
-        get = functools.partial(self._get, wait.job["job_id"], version, wait.deadline)
+        get = functools.partial(self._await, wait.job["job_id"], version, wait.deadline)
         return await threads.run(get, requests.timeout)
 
     def _read_data(self, interrupt: Interrupt | None = None) -> JobData:
@@ -290,6 +304,17 @@ class Job:
                 if error.code not in ("JOB_UNKNOWN", "TOPIC_NOT_FOUND") or monotonic() >= deadline:
                     raise
             time.sleep(_POLL_SECONDS)
+
+    def _await(
+        self, job_id: str, version: str | None, deadline: float, interrupt: Interrupt | None = None
+    ) -> Mapping[str, Any]:
+        """Like `_get`, but a job that its ack has just discarded is `completed`."""
+        job = self._get(job_id, version, deadline, interrupt)
+        if job["state"] == "unknown" and version is None:
+            # Only a request that may wait receives the result of such a job.
+            path = f"{self._path(job_id)}?{urlencode({'group': self.group, 'wait_ms': 1})}"
+            job = self._requests.send("GET", path, interrupt=interrupt)["job"]
+        return {**job, "state": "completed"} if job.get("was_completed") else job
 
     def _get(
         self,

@@ -10,7 +10,7 @@ from ._content import Content
 from ._delivery import Delivery
 from ._encoding import Encoding
 from ._errors import SluiceError
-from ._settlement import ACK, Result, Settlement, nack_for
+from ._settlement import ACK, DISCARD, Result, Settlement, nack_for
 from ._time import DAY, Duration, from_epoch_ms, to_ms, to_seconds
 
 _PROGRESS_BYTES_MAX = 1024
@@ -125,10 +125,17 @@ class Message(Content):
         with self._owner.lock:
             return self._delivery.watch()
 
-    def ack(self, *, result: object = _NO_RESULT) -> None:
-        """Finishes the message before the handler returns, which lets the next one with its key start."""
+    def ack(self, *, result: object = _NO_RESULT, discard: bool = False) -> None:
+        """
+        Finishes the message before the handler returns, which lets the next one with its key start.
+
+        With `discard`, the job is `unknown` at once, but `Job.result` still works for up to a minute.
+        """
+        if not isinstance(discard, bool):
+            raise TypeError(f"discard must be True or False, not {discard!r}")
         encoded = None if result is _NO_RESULT else Result.of(result, self._owner.encoding)
-        self._owner.settlements.add(self._delivery, ACK, encoded, None if encoded is None else result)
+        settlement = DISCARD if discard else ACK
+        self._owner.settlements.add(self._delivery, settlement, encoded, None if encoded is None else result)
 
     def nack(self, error: BaseException | str | None = None, *, delay: Duration | None = None) -> None:
         """Fails the attempt. `delay` replaces the group's retry delay."""

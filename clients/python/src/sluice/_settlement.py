@@ -24,6 +24,7 @@ class Settlement(NamedTuple):
     lease_ms: int | None = None
     #: Not sent. With `max_stalls`, such a nack becomes a stall.
     is_crash: bool = False
+    discard: bool | None = None
 
     @property
     def is_bare_nack(self) -> bool:
@@ -36,6 +37,7 @@ class Settlement(NamedTuple):
 
 
 ACK = Settlement("ack")
+DISCARD = Settlement("ack", discard=True)
 RELEASE = Settlement("release")
 #: Shortens the lease to its minimum, because only an expiry uses a stall.
 STALL = Settlement("extend", lease_ms=1000)

@@ -2,6 +2,7 @@ import { expect, test } from '@jest/globals'
 import type { BulkDiscardOptions } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
+import { sluice as command } from '../command.js'
 import { cluster, sluice, topic, useCluster } from '../fixture.js'
 import { joinGroup, type Leased } from './group-member.js'
 import { countOf, listed } from './queries.js'
@@ -165,6 +166,18 @@ test('a group discards the completed jobs of the group that it has replaced', as
   expect(idsOf(await listed(topic, { group: 'successor', order: 'earliest-finished' }))).toEqual(
     all.slice(16),
   )
+})
+
+test('the CLI discards completed jobs by id, and beyond the newest after a confirmation', async () => {
+  await finish(6, () => 'stored', 1)
+  const [first, second, third] = await earliest()
+  const job = (name: string, ...flags: string[]) =>
+    command(['job', name, topic, ...flags, '--state', 'completed'], cluster)
+
+  expect((await job('discard', first!)).output).toContain(`Discarded job ${first}.`)
+  expect((await job('discard-all', '--keep', '2')).output).toMatch(/Would discard 3 completed jobs.*--yes/)
+  const flags = ['--keep', '2', '--order', 'earliest-finished', '--limit', '2', '--print-ids', '--yes']
+  expect((await job('discard-all', ...flags)).output).toContain(`${second}\n${third}\nDiscarded 2 jobs.`)
 })
 
 test.each([

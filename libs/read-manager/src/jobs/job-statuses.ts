@@ -52,7 +52,7 @@ export class JobStatuses {
    */
   async status({ id, version, waitMs, ...group }: GetJobRequest, caller: Caller): Promise<JobView> {
     const leftMs = this.#countDown(waitMs, caller)
-    const viewOf = waitMs > 0 ? awaitedJobView : storedJobView
+    const viewOf = waitMs > 0 || version !== undefined ? awaitedJobView : storedJobView
     let job: JobView | undefined
     for (;;) {
       const [change] = await this.#watch(

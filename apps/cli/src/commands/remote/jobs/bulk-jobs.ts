@@ -18,12 +18,14 @@ import { criteriaOf, SEARCH_FLAGS, type SearchFlags, withSearch } from './search
 
 const CANCELLED_STATES = ['delayed', 'waiting', 'active', 'retrying'] as const
 const RETRIED_STATES = ['retrying', 'failed'] as const
+export const DISCARDED_STATES = ['completed', 'failed'] as const
 const PROGRESS_GAP_MS = 2000
 
 interface BulkFlags<State> extends RemoteFlags, SearchFlags {
   readonly group: string
   readonly all?: true
   readonly limit?: number
+  readonly keep?: number
   readonly state?: readonly State[]
   readonly dryRun?: true
   readonly yes?: true
@@ -36,6 +38,13 @@ interface CancelFlags extends BulkFlags<(typeof CANCELLED_STATES)[number]> {
 }
 
 type RetryFlags = BulkFlags<(typeof RETRIED_STATES)[number]>
+
+export type DiscardedState = (typeof DISCARDED_STATES)[number]
+
+interface DiscardFlags extends BulkFlags<DiscardedState> {
+  readonly order?: 'earliest-finished'
+  readonly printIds?: true
+}
 
 interface Operation<State, Counts> {
   readonly run: (options: BulkJobsOptions<State, Counts>) => Promise<Counts>
@@ -69,20 +78,32 @@ export function addBulkCommands(
     retryJobs(sluice, topic, flags, context),
   )
   const discard = withSelection(
-    add('discard-all', 'remove all failed jobs and their dead letters, or those that match a search'),
-    ['failed'],
+    add('discard-all', 'remove all failed or completed jobs, or those that match a search'),
+    DISCARDED_STATES,
+    'select the jobs in these states (default: failed)',
   )
-  remoteCommand<BulkFlags<'failed'>, [string]>(discard, context, (sluice, flags, topic) =>
+    .option('--keep <number>', 'spare this many of the matching jobs, which have finished last', parseWhole)
+    .addOption(
+      new Option('--order <order>', 'make --limit select the jobs that have finished first').choices([
+        'earliest-finished',
+      ]),
+    )
+    .option('--print-ids', 'also print the ids of the discarded jobs')
+  remoteCommand<DiscardFlags, [string]>(discard, context, (sluice, flags, topic) =>
     discardJobs(sluice, topic, flags, context),
   )
 }
 
-function withSelection(command: Command, states: readonly string[]): Command {
+function withSelection(
+  command: Command,
+  states: readonly string[],
+  stateText = 'select only the jobs in these states',
+): Command {
   // The library accepts it with a filter that has only empty prefixes.
   const searchFlags = SEARCH_FLAGS.filter((name) => name !== 'filter')
   command.addOption(new Option('--all', "select all of the group's jobs").conflicts(searchFlags))
   return withSearch(command)
-    .addOption(new Option('--state <states...>', 'select only the jobs in these states').choices(states))
+    .addOption(new Option('--state <states...>', stateText).choices(states))
     .option('--limit <number>', 'maximum number of jobs to change (default: no limit)', parseWhole)
     .option('--dry-run', 'only count the jobs')
     .option(
@@ -150,16 +171,23 @@ async function retryJobs(
 async function discardJobs(
   sluice: Sluice,
   topic: string,
-  flags: BulkFlags<'failed'>,
+  flags: DiscardFlags,
   context: MessageContext,
 ): Promise<void> {
-  const { text, counts } = await perform<'failed', DiscardedJobs>(flags, context, {
-    run: ({ group, ...options }) => sluice.queue(topic, { group }).discardJobs(options),
+  const { keep, order, printIds: returnJobs, state: states = ['failed'] } = flags
+  const ranking = { order, returnJobs, ...(keep !== undefined && { keep }) }
+  const { text, counts } = await perform<DiscardedState, DiscardedJobs>(flags, context, {
+    run: ({ group, ...options }) => sluice.queue(topic, { group }).discardJobs({ ...options, ...ranking }),
     planText: ({ discarded }) =>
-      `Would discard ${jobsText(discarded, 'failed job')} of group ${flags.group} in ${topic}.`,
+      `Would discard ${jobsText(discarded, `${states.join(' or ')} job`)} of group ${flags.group} in ${topic}.`,
     doneText: ({ discarded }) => `Discarded ${jobsText(discarded)}.`,
   })
-  printRows(context, flags, { rows: [[text]], response: counts })
+  const { jobs, ...numbers } = counts
+  const ids = jobs?.map(({ id }) => id)
+  printRows(context, flags, {
+    rows: [...(ids ?? []), text].map((line) => [line]),
+    response: { ...numbers, job_ids: ids },
+  })
   if (counts.skipped === 0 || flags.dryRun) return
   context.notes.failure(
     `skipped ${jobsText(counts.skipped, 'failed job')}; only --all selects a job whose message was deleted, and a dead letter can be late or belong to another group`,
@@ -173,9 +201,9 @@ async function perform<State, Counts>(
   context: MessageContext,
   { run, planText, doneText }: Operation<State, Counts>,
 ): Promise<{ readonly text: string; readonly counts: Counts }> {
-  const { group, all, filter, text, search, olderThan, limit, state: states, dryRun, yes } = flags
+  const { group, all, filter, text, search, olderThan, keep, limit, state: states, dryRun, yes } = flags
   const criteria = criteriaOf(flags)
-  if (all === undefined && Object.keys(criteria).length === 0)
+  if ((all ?? keep) === undefined && Object.keys(criteria).length === 0)
     throw new Error(
       'select the jobs with --all, --key, --filter, --dedup-key, --text, --search or --older-than',
     )
@@ -183,7 +211,7 @@ async function perform<State, Counts>(
   const show = progressPrinter(context)
   let { cursor } = flags
   if (
-    (all ?? filter ?? text ?? search ?? olderThan) !== undefined &&
+    (all ?? filter ?? text ?? search ?? olderThan ?? keep) !== undefined &&
     (dryRun ?? yes ?? cursor) === undefined
   ) {
     const plan = await run({

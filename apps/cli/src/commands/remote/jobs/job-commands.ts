@@ -5,7 +5,7 @@ import type { MessageContext } from '../message-context.js'
 import { parseTime } from '../position.js'
 import { parseDuration, parseWhole } from '../quantity.js'
 import { printRows, remoteCommand, type RemoteFlags } from '../remote-command.js'
-import { addBulkCommands } from './bulk-jobs.js'
+import { addBulkCommands, DISCARDED_STATES, type DiscardedState } from './bulk-jobs.js'
 import { showData } from './job-data.js'
 import {
   type CountFlags,
@@ -25,6 +25,7 @@ interface JobFlags extends RemoteFlags {
   readonly dedupKey?: string
   readonly timeout?: number
   readonly forAllGroups?: boolean
+  readonly state?: readonly DiscardedState[]
   readonly delay?: number
   readonly deliverAt?: number
 }
@@ -81,7 +82,15 @@ export function addJobCommands(program: Command, context: MessageContext): void 
 
   oneJobCommand(add('retry', 'end the backoff of a retrying job, or redrive a failed job'), context, retryJob)
 
-  oneJobCommand(add('discard', 'remove a failed job and its dead letter'), context, discardJob)
+  const discard = add(
+    'discard',
+    'remove a failed job and its dead letter, or a completed job and its result',
+  ).addOption(
+    new Option('--state <states...>', 'discard the job in these states (default: failed)').choices(
+      DISCARDED_STATES,
+    ),
+  )
+  oneJobCommand(discard, context, discardJob)
 
   oneJobCommand(add('promote', 'run a delayed job now'), context, (call) =>
     reportMove(call, call.job.promote(), ({ id }) => [[`Job ${id} is due now.`]]),
@@ -221,7 +230,7 @@ async function retryJob(call: JobCall): Promise<void> {
 }
 
 async function discardJob(call: JobCall): Promise<void> {
-  const status = await call.job.discard()
+  const status = await call.job.discard({ states: call.flags.state })
   reportChange(call, 'discard', status, status.discarded && `Discarded job ${status.id}.`)
 }
 

@@ -5,13 +5,14 @@ import { delay, median } from '@sluice/foundation'
 import { reportGoal } from '../goal.js'
 import { print } from '../output.js'
 import type { RunContext } from '../runner.js'
+import { discardWithAcks } from './discarded-acks.js'
 
 const TOPIC = 'finished'
 const LATENCY_MS_MAX = 200
 const ROUNDS = 9
 const POLL_MS = 200
 const INDEXING_MS_MAX = 120_000
-/** Of this many consecutive jobs, the first fails, the second is acknowledged without a result, and the others return one. */
+/** The length of a pattern of jobs: the first fails, the second is acknowledged without a result, and the others return one. */
 const PERIOD = 20
 const DISCARDED_COUNT = 100
 const KEPT_COUNT = 1000
@@ -54,7 +55,7 @@ const CASES: readonly Case[] = [
   },
 ]
 
-export async function run({ jobs }: { readonly jobs: number }, context: RunContext): Promise<boolean> {
+export async function run({ jobs, discarded }: { readonly jobs: number; readonly discarded?: number }, context: RunContext): Promise<boolean> {
   const { closers, signal } = context
   const cluster = await LocalCluster.start({ single: true })
   closers.add('the cluster', () => cluster.destroy())
@@ -86,7 +87,7 @@ export async function run({ jobs }: { readonly jobs: number }, context: RunConte
     reportGoal(median(latencies) < LATENCY_MS_MAX)
   }
   print(`The load average was ${loadavg()[0]!.toFixed(1)}. The goal is a median below ${LATENCY_MS_MAX} ms.`)
-  return isCorrect
+  return isCorrect && (discarded === undefined || discardWithAcks(discarded, context))
 }
 
 /** Runs every job, without counting them. */

@@ -19,7 +19,7 @@ export const SMOKE_RUNS: Readonly<Record<string, readonly SmokeRun[]>> = {
   ],
   'bulk-cancel': ['--jobs 50000 --every 2'],
   'bulk-promote': ['--jobs 10000'],
-  'finished-jobs': ['--jobs 2000'],
+  'finished-jobs': ['--jobs 3000 --discarded 800'],
   bullmq: ['--jobs 100 --rounds 1'],
   delays: ['--waiting 100 --released 5000'],
   disk: ['--megabytes 2 --message-bytes 100000'],

@@ -319,6 +319,19 @@ test('failed jobs are discarded singly, by a part of their error, and no more th
   expect(await titlesOf(page)).toEqual(['late'])
 })
 
+test('completed jobs are discarded singly, and all at once from their tab', async () => {
+  await sluice.publishAll('done', [{ value: 'a' }, { value: 'b' }, { value: 'c' }])
+  const worker = sluice.work('done', () => undefined)
+  await until(async () => (await sluice.countJobs('done')).completed.count === 3, 30_000)
+  await worker.close()
+  const page = await open('jobs/done/workers/completed')
+  await click(page.getByRole('article').first(), 'Discard job')
+  expect(await confirm(page, 'Discard job')).toBe('status: Discarded the job.')
+  await click(page, 'Discard all')
+  await page.getByRole('dialog').getByText('Found 2 jobs.').waitFor()
+  expect(await confirm(page, 'Discard all')).toBe('status: Discarded 2 jobs.')
+})
+
 test('a passed deadline is shown, and a retry says how many of the jobs have expired', async () => {
   const consumer = await createQueue('overdue')
   for (const value of [1, 2]) await sluice.publish('overdue', value, { expiresAt: new Date('2001-01-01') })

@@ -5,6 +5,7 @@ import { checkIsolation, NOTHING } from './checks/isolation.js'
 import { CLUSTER_COMMANDS } from './commands/cluster.js'
 import { CLI_COMMANDS } from './commands/command-line.js'
 import type { Action, Commands } from './commands/command.js'
+import { COMPLETED_JOB_COMMANDS } from './commands/completed-jobs.js'
 import { DEAD_LETTER_COMMANDS } from './commands/dead-letters.js'
 import { createGroup, freeName, GROUP_COMMANDS } from './commands/groups.js'
 import { SEARCH_COMMANDS } from './commands/job-search.js'
@@ -29,6 +30,7 @@ export const COMMANDS: Commands = {
   ...SEEK_COMMANDS,
   ...JOB_COMMANDS,
   ...SEARCHED_JOB_COMMANDS,
+  ...COMPLETED_JOB_COMMANDS,
   ...SEARCH_COMMANDS,
   ...DEAD_LETTER_COMMANDS,
   ...CLUSTER_COMMANDS,

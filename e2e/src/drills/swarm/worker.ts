@@ -1,5 +1,6 @@
 import { SluiceError } from '@sluice/client'
 import type { ResponseOf } from '@sluice/contracts'
+import { hasFeature } from '@sluice/domain'
 import { pick } from '../pick.js'
 import { jobFinding } from './checks/accounting.js'
 import { latestStartOf } from './checks/deadlines.js'
@@ -12,6 +13,7 @@ import {
   expectationOf,
   EXPECTATIONS,
   type Group,
+  jobIdOf,
   type Message,
   releaseLetter,
   type Topic,
@@ -29,6 +31,14 @@ export const HANDLERS: Readonly<Record<string, Handler>> = {
   returnResult: (swarm, lease) =>
     acknowledge(swarm, lease, { [pick(swarm.random, ['results', 'result_errors'])]: { [lease.ackId]: '1' } }),
   deferAck: (swarm, lease) => acknowledge(swarm, lease, { may_wait: true }),
+  async discardWithAck(swarm, lease) {
+    const { group, message, ackId } = lease
+    if (!hasFeature(swarm.featureLevel, 'completedDiscards')) return acknowledge(swarm, lease)
+    await acknowledge(swarm, lease, { discard: true, ...(swarm.chance(0.5) && { results: { [ackId]: '1' } }) })
+    if (expectationOf(group, message) !== 'completed') return
+    const { job } = await swarm.request('getJob', { topic: group.topic, group: group.name, job_id: jobIdOf(message.position!) })
+    if (job.state === 'completed') throw jobFinding('job-state', group, message, 'its ack has not discarded it')
+  },
   fail: (swarm, lease) => nack(swarm, lease, swarm.options('nack', lease.group.topic)),
   postpone: (swarm, lease) => settle(swarm, lease, 'release', swarm.options('release', lease.group.topic)),
   deadLetter: (swarm, lease) => nack(swarm, lease, { dead_letter: true }),

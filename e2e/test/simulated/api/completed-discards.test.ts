@@ -2,6 +2,9 @@ import { expect, test } from '@jest/globals'
 import type { AckOptions } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
+import { SimulatedBackups } from '../../../src/simulation/simulated-backups.js'
+import { currentWorld } from '../../../src/simulation/world/world.js'
+import { sluice as command } from '../command.js'
 import { cluster, sluice, topic, useCluster } from '../fixture.js'
 import { joinGroup } from './group-member.js'
 import { countOf, listed, peek, stateOf } from './queries.js'
@@ -106,4 +109,56 @@ test('an ack with discard leaves a job that has failed or was cancelled as it is
   })
 
   await becomes(() => Promise.all(ids.map((id) => stateOf(id))), ['failed', 'cancelled'])
+})
+
+test('the result of a job that its ack has discarded outlasts its leader and its message', async () => {
+  const { member, jobs, ids } = await lease(1)
+  await member.settle('ack', jobs, { discard: true, results: { [jobs[0]!.ack_id]: 7 } })
+  await sluice.alterTopic(topic, { retentionMs: 1000 })
+  await becomes(() => peek(topic), [])
+
+  for (const broker of cluster.simulated.brokers) {
+    broker.pause()
+    expect(await sluice.job(ids[0]!).result()).toBe(7)
+    broker.resume()
+  }
+  await expect(sluice.job(`${topic}.1:0:1`).result()).rejects.toMatchObject({ code: 'JOB_UNKNOWN' })
+})
+
+test('the dead letter of an earlier failure is removed, and does not make a discarded job failed', async () => {
+  const { member, jobs, ids } = await lease(2)
+  await member.settle('nack', jobs)
+  await becomes(() => peek(`${topic}.dead`), ['0', '1'])
+  await member.send('seek', { to: 'earliest' })
+  const replayed = await member.take()
+
+  await member.settle('ack', [replayed[0]!], { discard: true })
+  await member.settle('ack', [replayed[1]!])
+  await sluice.job(ids[1]!).discard(COMPLETED)
+
+  await becomes(() => peek(`${topic}.dead`), [])
+  expect(await Promise.all(ids.map((id) => stateOf(id)))).toEqual(['unknown', 'unknown'])
+})
+
+test('discarded jobs stay discarded on every replica, in a successor and after a restore, until a seek', async () => {
+  const { member, jobs, ids } = await lease(300)
+  await member.settle('ack', jobs.slice(0, 2))
+  await member.settle('ack', jobs.slice(2, 200), { discard: true })
+  await member.settle('ack', jobs.slice(200), { results: {} })
+  await sluice.queue(topic).discardJobs({ ...COMPLETED, limit: 1, all: true })
+  await sluice.job(ids[200]!).discard(COMPLETED)
+  await sluice.queue(topic, { group: 'successor' }).create({ from: { group: 'workers' } })
+  const completedIds = async () => (await listed(topic, { group: 'successor', state: 'completed' })).map(({ id }) => id)
+  const kept = [ids[1], ...ids.slice(201)]
+  expect(await completedIds()).toEqual(kept)
+
+  const addresses = cluster.simulated.brokers.map(({ url }) => new URL(url).host)
+  expect(await command(['verify', '--topic', topic, '--broker', ...addresses], cluster)).toMatchObject({ code: 0 })
+  const backups = new SimulatedBackups(currentWorld(), cluster.simulated)
+  await backups.restore(await backups.take())
+  expect(await completedIds()).toEqual(kept)
+
+  const successor = await joinGroup(sluice, topic, { group: 'successor' })
+  await successor.send('seek', { to: 'earliest' })
+  expect(await successor.take()).toHaveLength(300)
 })

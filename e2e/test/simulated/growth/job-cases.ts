@@ -109,6 +109,21 @@ const changes: readonly JobCase[] = [
   change('retryJob', 'retrying', byId, '"retried":true'),
   change('retryJob', 'failed', byId, '"retried":true'),
   change('discardJob', 'failed', byId, '"discarded":true'),
+  change('discardJob', 'completed', (job) => ({ ...byId(job), states: ['completed'] }), '"discarded":true'),
+  {
+    ...change('acknowledge', 'active', (job, queue) => ({ ...byAckId(job, queue), discard: true }), '"acknowledged":1'),
+    name: 'acknowledge: with a discard',
+  },
+  {
+    ...bulk('discardJobs', 'the earliest completed job beyond the newest', 'discarded', () => ({
+      states: ['completed'],
+      keep: 5,
+      order: 'earliest-finished',
+      limit: 1,
+    })),
+    // A ranking reads whole segments of up to 256 KiB of outcomes.
+    workMin: { taskSteps: 2000, indexEntries: 2000 },
+  },
   change('rescheduleJob', 'delayed', (job) => ({ ...byId(job), delay_ms: 9 * HOUR_MS }), '"state":"delayed"'),
   change('promoteJob', 'delayed', byId, '"job_id"'),
   change('cancelScheduled', 'delayed', ({ key }) => ({ schedule_id: key }), '"cancelled":true'),

@@ -90,6 +90,12 @@ export const SHAPES: readonly Shape[] = [
       await run(queue, count, 'ack', undefined, ownKey)
     },
   },
+  {
+    name: 'discarded jobs',
+    // No operation may read them, so they must not count as a state that one scans.
+    state: 'active',
+    fill: (queue, count) => run(queue, count, 'ack', () => ({ discard: true })),
+  },
   { name: 'failed jobs', state: 'failed', fill: (queue, count) => run(queue, count, 'nack', () => FAILURE) },
   {
     name: 'failed jobs that block their keys',

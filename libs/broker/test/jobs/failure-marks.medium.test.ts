@@ -67,6 +67,32 @@ test('PostgreSQL keeps the marks beside the cancellations of their page, until a
   expect([await stored(), partition.stale]).toEqual([[], []])
 })
 
+test('PostgreSQL keeps a run of discarded jobs in one row, which a seek shortens', async () => {
+  await partition.usePostgres()
+  await queue.publish('-'.repeat(10 * PAGE_OFFSETS))
+  await queue.settle({ ...ACK, discardsCompleted: true }, await queue.lease(10 * PAGE_OFFSETS))
+  const stored = async () => {
+    await queue.store()
+    await queue.restart()
+    const rows = partition.database.selectFrom('job_outcomes').select(['discarded', 'run_end'])
+    return [await rows.orderBy('first_offset').execute(), logOf().marks!.nextUnended(0)]
+  }
+  expect(await stored()).toEqual([[{ discarded: -1, run_end: 320 }], 320])
+  await queue.seek(97)
+  expect(await stored()).toEqual([[{ discarded: -1, run_end: 96 }, { discarded: 1, run_end: 0 }], 97])
+  expect(partition.stale).toEqual([])
+})
+
+test('of a concurrent discard of a completed job and a seek, the job is replayed', async () => {
+  await finish('cc')
+  for (const offset of [1, 0]) {
+    const calls = [() => queue.discardCompleted(offset), () => queue.seek(offset)]
+    await Promise.all((offset === 0 ? calls : calls.toReversed()).map((call) => call()))
+  }
+  await queue.settle(ACK, await queue.lease(2))
+  expect(await queue.states()).toBe('completed completed')
+})
+
 test('replicas that differ only in a mark have different hashes', async () => {
   await finish('f')
   await queue.resolve('discard', 0)

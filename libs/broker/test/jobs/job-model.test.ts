@@ -24,7 +24,7 @@ interface Job {
   mayHaveExpired?: boolean
   /** Its cancellation has reinstated a lease that a seek had ended. */
   isReinstated?: boolean
-  /** How its failure has ended. */
+  /** Why it is `unknown`, after it has failed or completed. */
   ending?: 'discarded' | 'dropped'
 }
 
@@ -34,9 +34,13 @@ interface Run {
   /** Some jobs have a priority or their own limit, and some requests start their jobs at once. */
   readonly hasOptions?: true
   readonly stallsMax?: number
+  /** Some completed jobs are discarded, by their ids or with their acks. */
+  readonly discards?: true
 }
 
 const PRIORITIES = [-(2 ** 31), -1, 0, 0, 1, 1, 2 ** 31 - 1]
+
+const DISCARDED: Job = { state: 'unknown', attempts: 0, ending: 'discarded' }
 
 const isOpen = ({ state }: Job): boolean => !['completed', 'failed', 'cancelled', 'unknown'].includes(state)
 
@@ -53,6 +57,7 @@ class Model {
   readonly #random: SeededRandom
   /** Separate, so that a seed takes the same steps without options. */
   readonly #optionRandom: SeededRandom | undefined
+  readonly #discardRandom: SeededRandom | undefined
   readonly #options: JobOptions[] = []
   readonly #order: LeaseOrder
   readonly #stallsMax: number | undefined
@@ -63,11 +68,12 @@ class Model {
   /** The leases that seeks have ended, and that have not expired. */
   #revoked: (Held & { readonly attempts: number })[] = []
 
-  constructor({ order, seed, hasOptions, stallsMax }: Run) {
+  constructor({ order, seed, hasOptions, stallsMax, discards }: Run) {
     this.#queue = new JobQueue(partition, order)
     this.#order = order
     this.#stallsMax = stallsMax
     this.#optionRandom = hasOptions && new SeededRandom(1000 + seed)
+    this.#discardRandom = discards && new SeededRandom(2000 + seed)
     this.#hasLists = order === 'key' || order === 'fair' || (order === 'any' && hasOptions === true)
     this.#random = new SeededRandom(seed)
   }
@@ -75,6 +81,7 @@ class Model {
   step(): Promise<void> {
     if (this.#order === 'any' && this.#optionRandom?.below(8) === 0)
       return partition.fileAhead(this.#queue.consumerId)
+    if (this.jobs.length > 0 && this.#discardRandom?.below(8) === 0) return this.#discard(this.#recentOffset())
     const roll = this.#below(100)
     if (roll < 8 || this.jobs.length === 0) return this.#publish()
     if (roll < 30) return this.#lease()
@@ -205,9 +212,15 @@ class Model {
     if (choice < 2) {
       if (choice === 1) job.result = JSON.stringify(`é\n${offset}`)
       const isReplayed = this.#isAhead(offset)
-      const acking = job.result === undefined ? queue.settle(ACK, held) : queue.complete(held, job.result)
-      assert.equal(await acking, !isReplayed)
-      if (!isReplayed) job.state = 'completed'
+      const discardsCompleted = this.#discardRandom?.below(3) === 0
+      const results = job.result === undefined ? undefined : [{ offset, isError: false, text: job.result }]
+      const ack = { ...ACK, ...(results && { results }), ...(discardsCompleted && { discardsCompleted }) }
+      assert.equal(await queue.settle(ack, held), !isReplayed)
+      if (!isReplayed && discardsCompleted) {
+        const { completion } = await queue.status(offset)
+        assert.deepEqual([completion?.attempts, completion?.result], [job.attempts, job.result])
+        this.jobs[offset] = { ...DISCARDED }
+      } else if (!isReplayed) job.state = 'completed'
       else if (job.isReinstated === true) this.#endCancelled(offset)
       else this.jobs[offset] = { state: 'waiting', attempts: 0 }
     } else if (choice === 2) {
@@ -225,6 +238,12 @@ class Model {
       else job.state = job.attempts === 0 ? 'waiting' : 'retrying'
       if (kind === 'reject') await this.#deadLetter(await queue.leaseDead())
     }
+  }
+
+  async #discard(offset: number): Promise<void> {
+    const isCompleted = this.jobs[offset]!.state === 'completed'
+    assert.equal(await this.#queue.discardCompleted(offset), isCompleted)
+    if (isCompleted) this.jobs[offset] = { ...DISCARDED }
   }
 
   async #cancel(offset: number): Promise<void> {
@@ -376,6 +395,7 @@ const RUNS: readonly Run[] = [
     ...SEEDS.map((seed) => ({ order, seed })),
     { order, seed: 3, hasOptions: true },
     { order, seed: 4, hasOptions: true, stallsMax: 1 },
+    { order, seed: 6, hasOptions: true, discards: true },
   ]),
   { order: 'any', seed: 5, hasOptions: true, stallsMax: 0 },
 ]

@@ -118,6 +118,11 @@ export class JobQueue {
     return this.#partition.jobs().cancel(this.job(offset))
   }
 
+  async discardCompleted(offset: number): Promise<boolean> {
+    const [discard] = await this.#partition.jobs().discardCompleted({ consumerId: this.consumerId, jobs: [this.job(offset)] })
+    return discard!.result === 'done'
+  }
+
   async retry(offset: number): Promise<boolean> {
     const request = { ...this.job(offset), redrives: true }
     return (await this.#partition.jobs().retry(request, { order: this.#order })).isRetried

@@ -4,6 +4,7 @@ import { ALL, ALONE, http, LARGE } from './http-case.js'
 import {
   active,
   backlog,
+  completed,
   type Data,
   deadLettersOf,
   delayed,
@@ -130,6 +131,7 @@ const changes: readonly StallCase[] = [
   http('cancelJob: active', active, byId, 'job.state=cancelling'),
   ...each({ retrying, failed, expired }, (name, data) => [http(`retryJob: ${name}`, data, byId, 'retried')]),
   ...each({ failed, expired }, (name, data) => [http(`discardJob: ${name}`, data, byId, 'discarded')]),
+  http('discardJob: completed', completed, (index, data) => ({ ...byId(index, data), states: ['completed'] }), 'discarded'),
   http(
     'rescheduleJob: delayed',
     movable,
@@ -179,6 +181,14 @@ const bulk: readonly StallCase[] = [
   ]),
   http('cancelJobs: by age', waiting, { group, older_than_ms: 0 }, 'cancelled', { ...ALL, ...ALONE }),
   http('discardJobs: by age', failed, { group, older_than_ms: 0 }, 'discarded', { ...ALL, ...ALONE }),
+  http('discardJobs: all completed', completed, { group, all: true, states: ['completed'], return_jobs: true }, 'discarded', { ...ALL, ...ALONE }),
+  http(
+    'discardJobs: completed beyond the newest',
+    completed,
+    (_index, one) => ({ group, states: ['completed'], keep: one.count - HALF.total(one) }),
+    'discarded',
+    { ...HALF, ...ALONE },
+  ),
   http('discardJobs: dry run', STORED.failed, { group, all: true, dry_run: true }, 'discarded', ALL),
   ...(
     [

@@ -211,6 +211,13 @@ const consuming: readonly StallCase[] = [
     'acknowledged',
     ALONE,
   ),
+  http(
+    'acknowledge: all jobs, with a discard',
+    active,
+    (_, { ackIds }) => ({ ack_ids: ackIds, results: resultsOf(ackIds), discard: true }),
+    'acknowledged',
+    ALONE,
+  ),
   http('acknowledge: by offset', manual, (offset) => ({ partition: 1, offset }), 'cursor'),
   http('nack: one job', active, (index, data) => ({ ...byAckId(index, data), ...ERROR }), 'returned'),
   http(

@@ -450,7 +450,11 @@ program
     'Finishes the jobs of a queue in a single process, and then measures the latency of calls about them. Exits with 1 if a response is wrong, and with 2 if a median is 200 ms or more.',
   )
   .option('--jobs <number>', 'number of finished jobs', parseWhole(3000), 100_000)
-  .option('--discarded <number>', 'also discard this many jobs with their acks, and exit with 2 unless memory and disk use stay level', parseWhole(8))
+  .option(
+    '--discarded <number>',
+    'also discard this many jobs with their acks, and exit with 2 unless memory and disk use stay level',
+    parseWhole(8),
+  )
   .action(runs(() => import('./benchmarks/finished-jobs.js')))
 
 program

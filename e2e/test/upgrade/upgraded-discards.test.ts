@@ -12,7 +12,11 @@ const closers = new Closers()
 afterAll(() => closers.closeAll())
 
 test('the completed jobs of 0.9.0 can be discarded from level 11, and every new option fails before', async () => {
-  const cluster = await MixedCluster.start(releasedBuild('0.9.0'), process.env['SLUICE_TEST_POSTGRES_URL'] ?? '', 1)
+  const cluster = await MixedCluster.start(
+    releasedBuild('0.9.0'),
+    process.env['SLUICE_TEST_POSTGRES_URL'] ?? '',
+    1,
+  )
   closers.add('cluster', () => cluster.destroy())
   const sluice = new Sluice(`http://127.0.0.1:${cluster.loadBalancer.plan.port}`, { timeoutMs: WAIT_MS })
   closers.add('client', () => sluice.close())
@@ -43,7 +47,10 @@ test('the completed jobs of 0.9.0 can be discarded from level 11, and every new 
     for (const call of calls) await expect(call()).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
     errors.length = acks.length = 0
     expect(await (await run('discards')).result()).toBe(7)
-    await eventually(() => expect([acks, errors]).toEqual([[false], expect.arrayContaining(['UNSUPPORTED_VERSION'])]), WAIT_MS)
+    await eventually(
+      () => expect([acks, errors]).toEqual([[false], expect.arrayContaining(['UNSUPPORTED_VERSION'])]),
+      WAIT_MS,
+    )
   }
   await expectUnsupported()
 

@@ -55,7 +55,10 @@ const CASES: readonly Case[] = [
   },
 ]
 
-export async function run({ jobs, discarded }: { readonly jobs: number; readonly discarded?: number }, context: RunContext): Promise<boolean> {
+export async function run(
+  { jobs, discarded }: { readonly jobs: number; readonly discarded?: number },
+  context: RunContext,
+): Promise<boolean> {
   const { closers, signal } = context
   const cluster = await LocalCluster.start({ single: true })
   closers.add('the cluster', () => cluster.destroy())

@@ -219,35 +219,65 @@ export const SWARM_MUTANTS: readonly SwarmMutant[] = [
   {
     id: 'ack-keeps-discarded-job',
     bug: 'An ack with `discard` sets no mark, so its job stays completed.',
-    changes: [{ file: 'libs/partition/dist/consumer/lease-table.js', find: 'this.outcomeLog?.discard(from, to);', replace: '' }],
+    changes: [
+      {
+        file: 'libs/partition/dist/consumer/lease-table.js',
+        find: 'this.outcomeLog?.discard(from, to);',
+        replace: '',
+      },
+    ],
     features: ['discardWithAck'],
     caughtBy: ['job-state'],
   },
   {
     id: 'discard-keeps-result',
     bug: 'Discarding a completed job leaves its outcome.',
-    changes: [{ file: 'libs/partition/dist/consumer/lease-table.js', find: 'if (hasOutcome &&', replace: 'if (false &&' }],
+    changes: [
+      {
+        file: 'libs/partition/dist/consumer/lease-table.js',
+        find: 'if (hasOutcome &&',
+        replace: 'if (false &&',
+      },
+    ],
     features: ['returnResult', 'discardCompletedJob'],
     caughtBy: ['job-state'],
   },
   {
     id: 'trim-ignores-keep',
     bug: 'A bulk discard also selects the newest jobs, which it must spare.',
-    changes: [{ file: 'libs/read-manager/dist/jobs/ranked-selection.js', find: 'isEarlier(job, boundary));', replace: 'true);' }],
+    changes: [
+      {
+        file: 'libs/read-manager/dist/jobs/ranked-selection.js',
+        find: 'isEarlier(job, boundary));',
+        replace: 'true);',
+      },
+    ],
     features: ['returnResult', 'trimCompletedJobs'],
     caughtBy: ['wrong-discard'],
   },
   {
     id: 'trim-ignores-age',
     bug: 'A bulk discard of completed jobs also selects young ones.',
-    changes: [{ file: 'libs/read-manager/dist/jobs/ranked-selection.js', find: 'countMax, cutoffAt, agesUnranked', replace: 'countMax, agesUnranked' }],
+    changes: [
+      {
+        file: 'libs/read-manager/dist/jobs/ranked-selection.js',
+        find: 'countMax, cutoffAt, agesUnranked',
+        replace: 'countMax, agesUnranked',
+      },
+    ],
     features: ['returnResult', 'trimCompletedJobs'],
     caughtBy: ['wrong-discard'],
   },
   {
     id: 'limit-takes-latest',
     bug: 'A bulk discard with a limit begins at the job that has finished last.',
-    changes: [{ file: 'libs/read-manager/dist/jobs/ranked-selection.js', find: "const order = 'earliest-finished';", replace: "const order = boundary === undefined ? 'finished' : 'earliest-finished';" }],
+    changes: [
+      {
+        file: 'libs/read-manager/dist/jobs/ranked-selection.js',
+        find: "const order = 'earliest-finished';",
+        replace: "const order = boundary === undefined ? 'finished' : 'earliest-finished';",
+      },
+    ],
     features: ['returnResult', 'trimCompletedJobs'],
     caughtBy: ['wrong-discard'],
   },

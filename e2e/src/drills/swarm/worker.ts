@@ -34,10 +34,18 @@ export const HANDLERS: Readonly<Record<string, Handler>> = {
   async discardWithAck(swarm, lease) {
     const { group, message, ackId } = lease
     if (!hasFeature(swarm.featureLevel, 'completedDiscards')) return acknowledge(swarm, lease)
-    await acknowledge(swarm, lease, { discard: true, ...(swarm.chance(0.5) && { results: { [ackId]: '1' } }) })
+    await acknowledge(swarm, lease, {
+      discard: true,
+      ...(swarm.chance(0.5) && { results: { [ackId]: '1' } }),
+    })
     if (expectationOf(group, message) !== 'completed') return
-    const { job } = await swarm.request('getJob', { topic: group.topic, group: group.name, job_id: jobIdOf(message.position!) })
-    if (job.state === 'completed') throw jobFinding('job-state', group, message, 'its ack has not discarded it')
+    const { job } = await swarm.request('getJob', {
+      topic: group.topic,
+      group: group.name,
+      job_id: jobIdOf(message.position!),
+    })
+    if (job.state === 'completed')
+      throw jobFinding('job-state', group, message, 'its ack has not discarded it')
   },
   fail: (swarm, lease) => nack(swarm, lease, swarm.options('nack', lease.group.topic)),
   postpone: (swarm, lease) => settle(swarm, lease, 'release', swarm.options('release', lease.group.topic)),

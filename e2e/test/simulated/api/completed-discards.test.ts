@@ -148,12 +148,15 @@ test('discarded jobs stay discarded on every replica, in a successor and after a
   await sluice.queue(topic).discardJobs({ ...COMPLETED, limit: 1, all: true })
   await sluice.job(ids[200]!).discard(COMPLETED)
   await sluice.queue(topic, { group: 'successor' }).create({ from: { group: 'workers' } })
-  const completedIds = async () => (await listed(topic, { group: 'successor', state: 'completed' })).map(({ id }) => id)
+  const completedIds = async () =>
+    (await listed(topic, { group: 'successor', state: 'completed' })).map(({ id }) => id)
   const kept = [ids[1], ...ids.slice(201)]
   expect(await completedIds()).toEqual(kept)
 
   const addresses = cluster.simulated.brokers.map(({ url }) => new URL(url).host)
-  expect(await command(['verify', '--topic', topic, '--broker', ...addresses], cluster)).toMatchObject({ code: 0 })
+  expect(await command(['verify', '--topic', topic, '--broker', ...addresses], cluster)).toMatchObject({
+    code: 0,
+  })
   const backups = new SimulatedBackups(currentWorld(), cluster.simulated)
   await backups.restore(await backups.take())
   expect(await completedIds()).toEqual(kept)

@@ -111,7 +111,12 @@ const changes: readonly JobCase[] = [
   change('discardJob', 'failed', byId, '"discarded":true'),
   change('discardJob', 'completed', (job) => ({ ...byId(job), states: ['completed'] }), '"discarded":true'),
   {
-    ...change('acknowledge', 'active', (job, queue) => ({ ...byAckId(job, queue), discard: true }), '"acknowledged":1'),
+    ...change(
+      'acknowledge',
+      'active',
+      (job, queue) => ({ ...byAckId(job, queue), discard: true }),
+      '"acknowledged":1',
+    ),
     name: 'acknowledge: with a discard',
   },
   {

@@ -79,7 +79,13 @@ test('PostgreSQL keeps a run of discarded jobs in one row, which a seek shortens
   }
   expect(await stored()).toEqual([[{ discarded: -1, run_end: 320 }], 320])
   await queue.seek(97)
-  expect(await stored()).toEqual([[{ discarded: -1, run_end: 96 }, { discarded: 1, run_end: 0 }], 97])
+  expect(await stored()).toEqual([
+    [
+      { discarded: -1, run_end: 96 },
+      { discarded: 1, run_end: 0 },
+    ],
+    97,
+  ])
   expect(partition.stale).toEqual([])
 })
 

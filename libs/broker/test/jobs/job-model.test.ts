@@ -81,7 +81,8 @@ class Model {
   step(): Promise<void> {
     if (this.#order === 'any' && this.#optionRandom?.below(8) === 0)
       return partition.fileAhead(this.#queue.consumerId)
-    if (this.jobs.length > 0 && this.#discardRandom?.below(8) === 0) return this.#discard(this.#recentOffset())
+    if (this.jobs.length > 0 && this.#discardRandom?.below(8) === 0)
+      return this.#discard(this.#recentOffset())
     const roll = this.#below(100)
     if (roll < 8 || this.jobs.length === 0) return this.#publish()
     if (roll < 30) return this.#lease()

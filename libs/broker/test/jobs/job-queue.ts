@@ -119,7 +119,9 @@ export class JobQueue {
   }
 
   async discardCompleted(offset: number): Promise<boolean> {
-    const [discard] = await this.#partition.jobs().discardCompleted({ consumerId: this.consumerId, jobs: [this.job(offset)] })
+    const [discard] = await this.#partition
+      .jobs()
+      .discardCompleted({ consumerId: this.consumerId, jobs: [this.job(offset)] })
     return discard!.result === 'done'
   }
 

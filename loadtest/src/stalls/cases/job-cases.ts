@@ -131,7 +131,12 @@ const changes: readonly StallCase[] = [
   http('cancelJob: active', active, byId, 'job.state=cancelling'),
   ...each({ retrying, failed, expired }, (name, data) => [http(`retryJob: ${name}`, data, byId, 'retried')]),
   ...each({ failed, expired }, (name, data) => [http(`discardJob: ${name}`, data, byId, 'discarded')]),
-  http('discardJob: completed', completed, (index, data) => ({ ...byId(index, data), states: ['completed'] }), 'discarded'),
+  http(
+    'discardJob: completed',
+    completed,
+    (index, data) => ({ ...byId(index, data), states: ['completed'] }),
+    'discarded',
+  ),
   http(
     'rescheduleJob: delayed',
     movable,
@@ -181,7 +186,13 @@ const bulk: readonly StallCase[] = [
   ]),
   http('cancelJobs: by age', waiting, { group, older_than_ms: 0 }, 'cancelled', { ...ALL, ...ALONE }),
   http('discardJobs: by age', failed, { group, older_than_ms: 0 }, 'discarded', { ...ALL, ...ALONE }),
-  http('discardJobs: all completed', completed, { group, all: true, states: ['completed'], return_jobs: true }, 'discarded', { ...ALL, ...ALONE }),
+  http(
+    'discardJobs: all completed',
+    completed,
+    { group, all: true, states: ['completed'], return_jobs: true },
+    'discarded',
+    { ...ALL, ...ALONE },
+  ),
   http(
     'discardJobs: completed beyond the newest',
     completed,

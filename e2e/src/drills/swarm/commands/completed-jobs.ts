@@ -26,7 +26,10 @@ export const COMPLETED_JOB_COMMANDS: Commands = {
     return {
       scope: NOTHING,
       async run() {
-        const { discarded, job } = await swarm.send('discardJob', fields, { topic: topic.name, message: message.name })
+        const { discarded, job } = await swarm.send('discardJob', fields, {
+          topic: topic.name,
+          message: message.name,
+        })
         if (job.state === 'completed' || (discarded && job.state !== 'unknown'))
           throw jobFinding('job-state', group, message, `it is ${job.state} after its discard`)
       },
@@ -44,7 +47,12 @@ export const COMPLETED_JOB_COMMANDS: Commands = {
     }
     const request = { ...address, ...trim, states, return_jobs: true }
     const list = async (): Promise<readonly JobView[] | undefined> => {
-      const { jobs, next } = await swarm.request('listJobs', { ...address, state: 'completed', order: 'finished', limit: 1000 })
+      const { jobs, next } = await swarm.request('listJobs', {
+        ...address,
+        state: 'completed',
+        order: 'finished',
+        limit: 1000,
+      })
       return next === undefined ? jobs : undefined
     }
     return {
@@ -52,7 +60,7 @@ export const COMPLETED_JOB_COMMANDS: Commands = {
       async run() {
         const before = await list()
         const responses = [await swarm.send('discardJobs', request, { topic: topic.name })]
-        for (let after; (after = responses.at(-1)!.next) !== undefined; )
+        for (let after; (after = responses.at(-1)!.next) !== undefined;)
           responses.push(await swarm.request('discardJobs', { ...request, after }))
         const ids = responses.flatMap(({ jobs }) => jobs!.map(({ job_id }) => job_id))
         const left = await list()

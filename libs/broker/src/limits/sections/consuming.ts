@@ -138,7 +138,7 @@ export const CONSUMING: readonly Limit[] = [
     atLimit: 'The oldest are forgotten, and a seek to them needs `clear_cancellations`.',
   },
   {
-    what: 'Blocks of 32 offsets with a discarded job or a deleted dead letter, per group and partition. Consecutive blocks of only discarded jobs can count as one.',
+    what: 'Blocks of 32 offsets with a discarded job or a deleted dead letter, per group and partition. A run of wholly discarded blocks counts as one.',
     max: MARKED_PAGES_MAX,
     removedBy: `Retention of their messages, after ${MARK_KEPT_MS / 60_000} minutes, or a seek that replays them`,
     atLimit: 'The oldest are forgotten, and earlier jobs without a result become `unknown`.',
@@ -150,8 +150,9 @@ export const CONSUMING: readonly Limit[] = [
     atLimit: 'Counts are lower bounds or estimates.',
   },
   {
-    what: 'MiB for the results of jobs that were discarded with their acks, per broker. One partition can use half.',
-    max: DISCARDED_RESULTS_BYTES_MAX / 2 ** 20,
+    what: 'Results of jobs that were discarded with their acks, per broker, and half as much per partition',
+    max: DISCARDED_RESULTS_BYTES_MAX,
+    unit: 'bytes',
     removedBy: `Age, after ${DISCARDED_RESULT_MS / 1000} seconds`,
     atLimit: 'The oldest are dropped, and a later `job.result()` fails with `JOB_UNKNOWN`.',
   },

@@ -1,8 +1,9 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import type { JobCounts } from '@sluice/contracts'
 import type { LeaseOrder } from '@sluice/domain'
-import { deferred, SeededRandom, systemClock } from '@sluice/foundation'
+import { deferred, runAtOnce, SeededRandom, systemClock } from '@sluice/foundation'
 import { erasedOf } from '@sluice/metadata'
+import { BatchCompactor } from '@sluice/partition'
 import { SparseDeletion } from '../../src/retention/sparse-deletion.js'
 import { SingleReplica } from '../single-replica.js'
 import { ACK, countsOf, type Held, JobQueue, LEASE_MS } from './job-queue.js'
@@ -192,6 +193,25 @@ test('a new leader indexes the outcomes and the gaps in PostgreSQL without readi
   expect(await queue.counts()).toMatchObject({ completed: { count: 100 }, failed: { count: 2 } })
   expect(outcomes).not.toHaveBeenCalled()
   await expectExact()
+})
+
+test('the gaps of large batches are read from PostgreSQL in several pages', async () => {
+  await partition.usePostgres()
+  for (let i = 0; i < 3; i++) await queue.publish('-'.repeat(24_000))
+  await partition.flushed()
+  expect((await exactCounts()).waiting.count).toBe(72_000)
+  const random = new SeededRandom(1)
+  const deleted = new Set(Array.from({ length: 9000 }, () => random.below(72_000)))
+  for (const bytes of await partition.stores.batches.read(partition.info.groupId, 0, 2 ** 30)) {
+    const compactor = new BatchCompactor({ offsetOf: () => undefined })
+    runAtOnce(compactor.add(bytes, { only: { has: (offset) => !deleted.has(offset) } }))
+    await partition.replica.leader().compact(compactor.finish()!)
+  }
+  await queue.restart()
+  await partition.flushed()
+  const pages = jest.spyOn(partition.stores.batches, 'sparseBatches')
+  expect((await exactCounts()).waiting).toEqual({ count: 72_000 - deleted.size, accuracy: 'exact' })
+  expect(pages.mock.calls.length).toBeGreaterThan(1)
 })
 
 test('erased messages are not counted', async () => {

@@ -14,8 +14,11 @@ export async function changeOutcomes(stores: Stores, random: Random): Promise<vo
   const state = new PartitionState()
   const apply = (operation: Parameters<typeof encodeLease>[0]): unknown =>
     state.apply(state.appliedIndex + 1, 1, encodeLease(operation))
-  const read = (from: number, to: number, states = FINAL_STATES.slice(random.below(3))) =>
-    stores.outcomes.read({ groupId, consumerId, from, to, states, bytesMax: 2 ** 30 })
+  const read = async (from: number, to: number, states = FINAL_STATES.slice(random.below(3))) => {
+    const query = { groupId, consumerId, from, to, states, bytesMax: 2 ** 30 }
+    await stores.outcomes.read({ ...query, isBrief: true })
+    return stores.outcomes.read(query)
+  }
   const cursor = (): number => state.cursorRow(consumerId)!.cursor
   const summary = () => state.consumer(consumerId)!.table!.outcomeLog!.summary
   apply({ kind: 'open-outcome-log', consumerId })

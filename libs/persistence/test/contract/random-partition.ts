@@ -192,6 +192,7 @@ export class RandomPartition {
       await batches.readSpans(groupId, [{ baseOffset: batch.baseOffset, starts: [0, 70], lengths: [61, 9] }])
     await batches.readSmallBatches(groupId, [from, from + 1, from + 5], 100 * (to - from))
     await batches.readArrivals(groupId, { from, to, count: 1 + random.below(8), bytesMax: random.below(400) })
+    await batches.sparseBatches(groupId, { from, to })
     await batches.joinedPartsFrom(groupId, from)
     await batches.timestampsAt(groupId, [from, from + 1, from + 5])
     await batches.startByContent(groupId, { messages: to - from, bytes: 1 + random.below(5000) })

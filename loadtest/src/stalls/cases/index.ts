@@ -32,5 +32,6 @@ export const EXEMPTIONS: Readonly<Record<string, string>> = {
   'log recovery': NEEDS_DAMAGE,
   'repair of damage': NEEDS_DAMAGE,
   'repair of shared losses': NEEDS_DAMAGE,
+  'broker/count-index': 'It only drops the unused indexes of one partition from a map.',
   'broker/bootstrap': 'It runs only before the cluster exists.',
 }

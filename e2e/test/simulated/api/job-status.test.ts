@@ -218,6 +218,24 @@ test('retry() ends a backoff, needs the scopes of a redrive for a failed job, an
   })
 })
 
+test('the scope consume suffices to discard completed jobs, but not failed ones', async () => {
+  const { key } = await sluice.request('POST', '/access-keys', { scopes: ['consume:trimmed'] })
+  const worker = sluice.work('trimmed', { results: true }, () => 1)
+  const job = sluice.job(await sluice.publish('trimmed', 'a'))
+  await sluice.job(await sluice.publish('trimmed', 'b')).result()
+  await job.result()
+  await worker.close()
+  const consumer = connect({ key: key as string })
+  const queue = consumer.queue('trimmed')
+
+  await expect(queue.discardJobs({ all: true, states: ['completed', 'failed'] })).rejects.toMatchObject({
+    code: 'FORBIDDEN',
+  })
+  expect(await consumer.job(job.id).discard({ states: ['completed'] })).toMatchObject({ discarded: true })
+  expect(await queue.discardJobs({ all: true, states: ['completed'] })).toMatchObject({ discarded: 1 })
+  await consumer.close()
+})
+
 test('result() waits for a dedup key to appear and become due, and cancelling a delayed job needs publish', async () => {
   const dedupKey = 'a/b?c:é'
   const result = outcomeOf(sluice.job({ topic: 'keyed', dedupKey }))

@@ -5,7 +5,6 @@ import type { JobStatus } from '@sluice/partition'
 import { awaitOutcomeRoom } from '../delivery/acks/outcome-room.js'
 import { confirmConsumer } from '../delivery/groups/consumer-state.js'
 import type { JobMessages } from '../delivery/reading/job-messages.js'
-import { toClusterTime } from '../replica/append-clock.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { checkRemovable, pagesAround } from '../replica/removable-outcomes.js'
 import { OutcomeReads } from './outcome-reads.js'
@@ -49,7 +48,7 @@ export async function discardCompleted(
         const status = statusOf(job)
         if (status.state === 'unknown') return 'unknown'
         // A seek that is not committed yet also counts as a removal.
-        if (!isDiscardable(leader, job, status) || leader.projection.removesOutcome(consumerId, offset))
+        if (!isDiscardable(job, status) || leader.projection.removesOutcome(consumerId, offset))
           return 'unchanged'
         const hasOutcome = outcome !== undefined
         leader.openOutcomeLog(consumerId)
@@ -67,9 +66,8 @@ export async function discardCompleted(
 }
 
 /** Returns whether a job has completed, and has not run again since the caller listed it. */
-function isDiscardable({ replica }: PartitionLeader, listed: Job, { state, finishedAt }: JobStatus): boolean {
+function isDiscardable(listed: Job, { state, finishedAt }: JobStatus): boolean {
   if (state !== 'completed') return false
   if (listed.finishedAt === undefined) return true
-  if (finishedAt === undefined) return listed.finishedAt === 0
-  return toClusterTime(finishedAt, replica.appendLead) <= listed.finishedAt
+  return finishedAt === undefined ? listed.finishedAt === 0 : finishedAt <= listed.finishedAt
 }

@@ -291,7 +291,7 @@ export type FindLettersRequest = json.Of<typeof findLettersRequest>
 const discardCompletedRequest = json.object({
   consumerId: json.natural,
   /**
-   * In ascending order. `finishedAt` is the job's finish time in a list, or 0 if it had none. If the job has run again since, it
+   * In ascending order. `finishedAt` is the job's finish time in a brief list, or 0 if it had none. If the job has run again since, it
    * stays.
    */
   jobs: json.array(json.object({ ...JOB, finishedAt: json.optional(json.natural) })),

@@ -138,7 +138,7 @@ async function discardIn(
   const moved = failed.filter(({ isUnmoved }) => isUnmoved !== true)
   const failures = await discardFailures(run, partition, moved, ({ offset }) => ({
     tallyId: tally.id,
-    attemptAtMax: byOffset.get(offset)!.finishedAt,
+    attemptAtMax: byOffset.get(offset)!.finishedAt || undefined,
   }))
   const positions = jobs.map(({ offset }) => ({ offset }))
   const found = await findOwners(parts, owners, partition.groupId, positions)

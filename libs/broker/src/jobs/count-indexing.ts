@@ -48,7 +48,7 @@ export class CountIndexing {
    * Returns the task that extends a consumer's indexes, or `undefined` if there is nothing that it could add.
    * @throws BrokerError NOT_LEADER, STORAGE_FAILED; any error of the database
    */
-  indexOutcomes(consumerId: number, census: JobCensus): Promise<void> | undefined {
+  indexOutcomes(consumerId: number, census: Pick<JobCensus, 'neededTo'>): Promise<void> | undefined {
     if (this.#leader.replica.consumers.leases(consumerId).outcomeLog === undefined) return undefined
     const consumer = this.#index.use(consumerId)
     const ends = INDEXED_STATES.map((state) => [state, census.neededTo(state)] as const)

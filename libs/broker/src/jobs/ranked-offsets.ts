@@ -13,9 +13,10 @@ export async function indexRanked(
   reader: PartitionReader,
   consumerId: number,
 ): Promise<void> {
-  if (leader.replica.consumers.leases(consumerId).outcomeLog === undefined) return
   const indexing = new CountIndexing(leader, reader, leader.countIndex)
-  const pending = indexing.indexOutcomes(consumerId, (state) => (state === 'cancelled' ? 0 : Infinity))
+  const pending = indexing.indexOutcomes(consumerId, {
+    neededTo: (state) => (state === 'cancelled' ? 0 : Infinity),
+  })
   if (pending !== undefined) await endedWithin([pending.catch(() => undefined)], INDEXING_WAIT_MS)
 }
 

@@ -1,9 +1,15 @@
 import { EXPIRED_AT_ONCE, marginMsAfter, planExpiry } from '../leasing/job-expiry.js'
 import type { PassParts, Step } from './lease-step.js'
 
-/** The messages that a request's first expiry examines. The number grows while most of them are overdue. */
+/**
+ * How many messages a lease request examines for its first `expire` operation. The number grows for the next ones while
+ * most of the messages are past their deadlines.
+ */
 const EXAMINED_MIN = 32
-/** How often one request yields. It then returns, and the read manager repeats it. */
+/**
+ * How often one lease request pauses for the commit of its `expire` operations. It then returns, and the read manager
+ * repeats it.
+ */
 const YIELDS_MAX = 4
 
 /** The steps of a lease request that has reached overdue jobs. Those jobs do not count towards the request's limits. */

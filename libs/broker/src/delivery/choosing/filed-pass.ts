@@ -13,10 +13,13 @@ export const LEASED_AT_ONCE = 1000
 const LOADS = { atOnce: 8, roundsMax: 4 } as const
 /** How many lease operations of one request may find only offsets that compaction has removed. */
 const EMPTY_LEASES_MAX = 100
-/** How many fragile jobs one request skips. Every job may be fragile, so it could otherwise read the whole backlog. */
+/**
+ * How many fragile jobs (those that one expired lease would fail) a request skips. Every job may be fragile, so the
+ * request could otherwise read the whole backlog.
+ */
 const FRAGILE_SKIPPED_MAX = 250
 
-/** Consecutive offsets. `rank` is the position of the earliest job among them. */
+/** Chosen jobs with consecutive offsets. `rank` is the lowest index that any of them has in the order of delivery. */
 interface Run {
   readonly from: number
   to: number
@@ -47,8 +50,8 @@ export abstract class FiledPass<Job extends FiledJob> implements OrderPass {
   abstract step(): Step
 
   /**
-   * Returns false, because the operation that leases filed jobs reports no deleted messages. Those get a response of
-   * their own.
+   * Returns false, because the operation that leases jobs from the lease table's lists cannot report deleted messages.
+   * Those get a response of their own.
    */
   canReportDeleted(): boolean {
     return false
@@ -56,7 +59,10 @@ export abstract class FiledPass<Job extends FiledJob> implements OrderPass {
 
   protected served?(job: Job, leases: ConsumerLeases): void
 
-  /** Leaves the jobs at these offsets out of the request's later steps. Returns how many choices that removes. */
+  /**
+   * Leaves the jobs at these offsets out of the request's later steps. Returns how many jobs it has left out, or how
+   * many keys if keys take turns.
+   */
   protected abstract hold(jobs: readonly Job[], offsets: ReadonlySet<number>): number
 
   /** Leases as long a prefix of the jobs as is in memory and fits into the response. */
@@ -114,8 +120,8 @@ export abstract class FiledPass<Job extends FiledJob> implements OrderPass {
   }
 
   /**
-   * Leases the jobs before the first whose expiry is undecided, or else skips the undecided jobs. Returns `undefined` if
-   * there are none.
+   * Handles the jobs that can neither start nor expire until the cluster time is confirmed. It leases the jobs before
+   * the first of them, or skips them if one comes first. Returns `undefined` if there are none.
    */
   #avoidUndecided(
     jobs: readonly Job[],
@@ -140,7 +146,10 @@ export abstract class FiledPass<Job extends FiledJob> implements OrderPass {
     return offsets
   }
 
-  /** Leases the jobs before the first fragile one, or else that one. */
+  /**
+   * Leases the jobs before the first fragile one, which must run alone. If that job comes first, an idle worker
+   * receives it, and a busy one does not.
+   */
   #isolate(jobs: readonly Job[], fragile: ReadonlySet<number>, leases: ConsumerLeases, now: number): Step {
     const { leased } = this.parts
     const first = jobs.findIndex(({ offset }) => fragile.has(offset))

@@ -17,7 +17,7 @@ const JOBS_MAX = 4096
 const NOTED_MAX = 1000
 const IDLE_MS_MAX = 60_000
 
-/** The options of a job that only its message has. */
+/** The delivery limit and the deadline of a job, which cannot otherwise be known without reading its message. */
 interface FragileJob {
   readonly ownLimit: number | undefined
   readonly deadline: Deadline | undefined
@@ -27,8 +27,9 @@ interface FragileJob {
 const known = new WeakMap<PartitionLeader, Map<number, FragileJobs>>()
 
 /**
- * The fragile jobs that a consumer's requests have read. No lease records their limits before their first delivery, so
- * every request of a busy worker would otherwise read them again to skip them.
+ * Remembers the fragile jobs (those that one expired lease would fail) that a consumer's requests have read. No lease
+ * records their limits before their first delivery, so every request of a busy worker would otherwise read them again
+ * to skip them.
  */
 export class FragileJobs {
   readonly #leader: PartitionLeader
@@ -68,7 +69,10 @@ export class FragileJobs {
     return hasNew
   }
 
-  /** Returns a job that the request can receive only alone. It omits an overdue job, which must be read to be expired. */
+  /**
+   * Returns the remembered job at an offset, if the request may receive it only without other messages. It omits a job
+   * that is past its deadline, which must be read to be expired.
+   */
   at(offset: number, request: LeaseRequest, earlier?: DeliveryHistory): FragileJob | undefined {
     const { replica } = this.#leader
     const job = this.#jobs.get(offset)

@@ -13,7 +13,10 @@ const JOBS_MAX = 20_000
 const GROWTH = 2
 /** The share of a window that is delivered before the next jobs are read in the background. */
 const REFILL_AT = 0.75
-/** The share of its memory that a window plans to fill. An excerpt stays until the last of its jobs is delivered. */
+/**
+ * The share of its memory that a window plans to fill. The rest is headroom, because the jobs that were read from one
+ * batch stay in memory until the last of them is delivered.
+ */
 const PLANNED_SHARE = 0.55
 const OVERHEAD_BYTES = { job: 50, excerpt: 300 } as const
 /** The limits of one query, whose result is verified in one turn of the event loop. */
@@ -61,7 +64,7 @@ export class JobWindow {
   #wanted = new Float64Array()
   #filling: Promise<void> | undefined
   #sizeBytes = 0
-  /** The estimated size of a job whose batch has no outline. */
+  /** The estimated size of a job whose batch has no `BatchOutline`, which would give the exact size. */
   #jobBytes = SMALL_BATCH_BYTES
   #deliveredCount = 0
   #refillAt = Infinity
@@ -149,7 +152,7 @@ export class JobWindow {
   delivered(offset: number): void {
     this.remove(offset)
     if (++this.#deliveredCount < this.#refillAt || this.#filling !== undefined) return
-    // A request that needs one of the jobs reports the failure.
+    // A failed read-ahead is ignored here. A request that needs one of its jobs reports the failure.
     this.#fill(0).catch(() => undefined)
   }
 
@@ -220,7 +223,11 @@ export class JobWindow {
     return hasQueried
   }
 
-  /** Divides the wanted jobs from an index by how they are read, and copies those that are in memory. */
+  /**
+   * Plans one query for the jobs in `wanted` from the index `from` on, and returns the index after them as `end`. The
+   * jobs of batches that have a `BatchOutline` are `outlined`, and the rest are `others`. Jobs that are in memory are
+   * copied instead.
+   */
   #nextQuery(
     wanted: Float64Array,
     from: number,

@@ -9,17 +9,20 @@ import { awaitBlocks, noteBlock } from './pending-blocks.js'
 /** The limits of one read that finds the keys of messages. */
 const KEYS_AT_ONCE = 1000
 const KEYS_BYTES = 1024 * 1024
-/** How many blocked messages a request skips without finding one to lease. It yields after every `KEYS_AT_ONCE`. */
+/**
+ * How many blocked messages (those that wait for an earlier one with their key) a request skips without finding one to
+ * lease. It yields after every `KEYS_AT_ONCE`.
+ */
 const BLOCKED_MAX = 50_000
 /**
- * How often a request waits while other requests skip blocked messages. It then lets the read manager try other
- * partitions.
+ * How often a request waits for the commit of `block` operations, which skip the messages whose keys are busy. It then
+ * lets the read manager try other partitions.
  */
 const BLOCK_WAITS_MAX = 4
 /**
- * The number of messages in flight from which a consumer's lease requests do not skip a blocked message whose key was
- * leased within the last `RECENT_MS`. That key is probably free soon, and a skipped message costs several times as much
- * to deliver.
+ * With this many messages in flight, a consumer's requests wait for a key that was leased within the last `RECENT_MS`,
+ * instead of skipping the key's next message. That key is probably free soon, and a skipped message costs several times
+ * as much to deliver.
  */
 const MANY_IN_FLIGHT = 200
 const RECENT_MS = 100

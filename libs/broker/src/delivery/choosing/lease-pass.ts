@@ -110,7 +110,8 @@ export class LeasePass {
     )
     invariant(!leased.hasMore || leased.count === 0, 'only an empty response reports an unfinished search')
     const response = leased.toResponse()
-    // The skipped jobs are still available, so a long poll would repeat an empty request without pause.
+    // A request that has only skipped jobs because the cluster time is unconfirmed fails. Those jobs are still
+    // available, so after an empty response a long poll would repeat the request without pause.
     if (
       this.#ranges.hasUndecided &&
       leased.count === 0 &&
@@ -126,7 +127,8 @@ export class LeasePass {
     const { leader, request, leased } = this.#parts
     const { consumerId, requestId, order } = request
     const isFirst = leased.count === 0
-    // Only the first lease needs the check, because a takeover waits for a request that holds a lease.
+    // Only the first lease checks whether another group is taking over the jobs, because a takeover waits for a request
+    // that holds a lease.
     if (isFirst) this.#takeovers.checkLease(consumerId)
     const dropping = isFirst ? dropAbandoned(leader, consumerId, leases) : undefined
     if (dropping !== undefined) return dropping.then(() => 'continue')

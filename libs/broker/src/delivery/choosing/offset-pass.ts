@@ -42,8 +42,9 @@ export class OffsetPass implements OrderPass {
   }
 
   /**
-   * Gives an idle worker an isolated attempt before the redeliveries that precede it. Those may be postponed again and
-   * again, and the worker would drain for the isolated attempt each time without reaching it.
+   * Returns the messages to lease instead of `first`: for an idle worker, a last attempt that must run alone goes
+   * before earlier redeliveries. Those may be postponed again and again, and each time the worker would finish all its
+   * jobs to become idle, without reaching the last attempt.
    */
   #preferIsolated(first: Available, leases: ConsumerLeases): Available {
     const { leader, request, leased } = this.parts

@@ -1,8 +1,9 @@
 import type { PartitionLeader } from '../../replica/partition-replica.js'
 
 /**
- * The number of uncommitted blocked messages at which a consumer's requests wait. Every replica applies the operations of
- * one commit in one turn of its event loop, so more could stall it.
+ * The number of messages in uncommitted `block` operations at which a consumer's requests wait for the commit. Such an
+ * operation moves the cursor past messages whose keys are busy. Every replica applies the operations of one commit in
+ * one turn of its event loop, so more messages could stall the loop.
  */
 const PENDING_BLOCKED_MAX = 2000
 
@@ -15,7 +16,7 @@ interface Pending {
 /** The uncommitted `block` operations, by consumer id. */
 const pendingBlocks = new WeakMap<PartitionLeader, Map<number, Pending>>()
 
-/** Counts the blocked messages that a request has skipped, until that is committed. */
+/** Adds the messages of a proposed `block` operation to the consumer's uncommitted count, until `decided` settles. */
 export function noteBlock(
   leader: PartitionLeader,
   consumerId: number,

@@ -9,9 +9,15 @@ import type { RangePass } from './range-pass.js'
 import { type RankedRange, rankedRanges } from './ranked-jobs.js'
 import { withheldFor } from './withheld-jobs.js'
 
-/** How long one request waits for filing, before the read manager repeats it. */
+/**
+ * How long one request waits for new jobs to be filed (indexed by priority). It then returns, and the read manager
+ * repeats it.
+ */
 export const FILING_WAIT_MS = 250
-/** How long requests wait for the filing of a backlog. They then choose among the jobs that are filed so far. */
+/**
+ * How long requests wait for a backlog to be filed (indexed by priority). They then choose among the jobs that are
+ * filed so far.
+ */
 const CATCH_UP_MS = 3000
 /** How many steps of one request may lease nothing. */
 const EMPTY_STEPS_MAX = 2000
@@ -25,7 +31,10 @@ export function hasPriorities({ leader, request }: PassParts, leases: ConsumerLe
 export class PriorityPass extends FiledPass<Rank> {
   readonly #filing: PriorityFiling
   readonly #readAhead: PriorityReadAhead
-  /** The stable offset at the start of the request, which need not wait for the filing of later messages. */
+  /**
+   * The end of the messages that could be leased when the request began. The request waits only for the jobs before
+   * this offset to be indexed by priority.
+   */
   readonly #end: number
   /** The end of each job or range that this request has deferred, by its first offset. */
   readonly #skipped = new Map<number, number>()
@@ -51,7 +60,8 @@ export class PriorityPass extends FiledPass<Rank> {
       systemClock.monotonic() - catchUp.startedMs < CATCH_UP_MS
     )
       return this.#awaitFiling(catchUp.ended)
-    // Filing has read the clock, and returning to an earlier time would make the index reschedule its leases.
+    // The clock is read again, because `file()` has advanced the lease index to a later time than this step began with.
+    // Returning to an earlier time would make the index reschedule its leases.
     const now = leader.replica.appendTime
     if (now >= leased.expiresAt) return 'done'
     const leases = leader.projection.leases(request.consumerId, now)
@@ -87,8 +97,8 @@ export class PriorityPass extends FiledPass<Rank> {
   }
 
   /**
-   * Gives an idle worker an isolated attempt before the other redeliveries of its priority, for the same reason as
-   * `OffsetPass`.
+   * Returns the range to lease instead of `first`: for an idle worker, a last attempt that must run alone goes before
+   * the other redeliveries of its priority. `OffsetPass` gives the reason.
    */
   #preferIsolated(first: RankedRange, leases: ConsumerLeases): RankedRange {
     const { leader, request, leased } = this.parts

@@ -38,7 +38,8 @@ export class PriorityReadAhead {
     while (at < to && window.excerptWith(at) !== undefined) at++
     if (at === to) return { range: rangeIn(window, from, to), missing: undefined }
     const found = this.#peekUncut(replica, from, bounds)
-    // Extending the window is cheaper than loading the page of a job that it has.
+    // If the window lacks the job at `at`, that offset is reported as missing, because reading it into the window is
+    // cheaper than loading the page of an earlier job that the window already has.
     return found.missing === undefined || window.has(at) ? found : { range: found.range, missing: at }
   }
 
@@ -50,7 +51,10 @@ export class PriorityReadAhead {
     if (isPartial || window.excerptWith(offset) === undefined) await this.#loadPage(replica, window, offset)
   }
 
-  /** Returns the leading jobs of a short range that are in memory, such as redeliveries. Its batches need no cutting. */
+  /**
+   * Returns those jobs at the start of a short range, such as redeliveries, that are in memory. The returned batches
+   * can be sent as they are.
+   */
   peekPrefix(from: number, bounds: BoundsTo): Found {
     const { leader, reader } = this.#parts
     const window = this.#window

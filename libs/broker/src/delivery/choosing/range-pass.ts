@@ -23,9 +23,15 @@ import { noteWithheld } from './withheld-jobs.js'
 const DEAD_MAX = 100
 /** Expired jobs per response. Their dead letters are stored in one batch. */
 const EXPIRED_MAX = 1000
-/** How often one request skips messages whose last attempt must run alone, or whose expiry is undecided. */
+/**
+ * How often one request skips messages that must run alone, or that can neither start nor expire until the cluster time
+ * is confirmed.
+ */
 const DEFERRED_MAX = 1000
-/** How much one request reads to find fragile jobs. The leader remembers them, so the next request continues after them. */
+/**
+ * How much one request reads to find fragile jobs (those that one expired lease would fail). The leader remembers them,
+ * so the next request continues after them.
+ */
 const FRAGILE_BYTES_MAX = 8 * 1024 * 1024
 
 interface Run {
@@ -74,7 +80,7 @@ export class RangePass {
     return this.#deferred
   }
 
-  /** True if the request has skipped a job whose expiry is undecided. */
+  /** True if the request has skipped a job that can neither start nor expire until the cluster time is confirmed. */
   get hasUndecided(): boolean {
     return this.#hasUndecided
   }
@@ -148,7 +154,10 @@ export class RangePass {
     return fragile
   }
 
-  /** The fragile jobs that the request can skip without reading them. It is `undefined` for an idle worker, which skips none. */
+  /**
+   * The remembered jobs that must run alone, which the request can skip without reading them. It is `undefined` for an
+   * idle worker, which skips none.
+   */
   get knownFragile(): FragileJobs | undefined {
     const { leader, request } = this.#parts
     return this.#isBusy ? FragileJobs.find(leader, request.consumerId) : undefined
@@ -170,7 +179,10 @@ export class RangePass {
     return this.#expiry.step(overdue)
   }
 
-  /** Counts the ranges or keys that were skipped because a job's expiry is undecided. */
+  /**
+   * Counts the ranges or keys that were skipped because the unconfirmed cluster time leaves open whether a job has
+   * expired. It ends the request at `DEFERRED_MAX`.
+   */
   afterUndecided(count: number): Next {
     this.#hasUndecided = true
     this.#deferred += count
@@ -203,7 +215,7 @@ export class RangePass {
     return { to, ownLimit: first.ownLimit }
   }
 
-  /** Leaves the leading jobs whose expiry is undecided waiting. */
+  /** Skips the jobs at the start of the range that can neither start nor expire until the cluster time is confirmed. */
   #skipUndecided({ from, to: end, earlier }: Available, hashes: Run['keys']): Next {
     const { leader, reader } = this.#parts
     const bounds = { ...EXPIRED_AT_ONCE, end, isWhole: true, withProposed: leader.projection }

@@ -13,7 +13,8 @@ import { hasUnfiled } from '../filing/priority-filing.js'
 export interface RankedRange extends Rank, Available {}
 
 /**
- * Returns the most urgent of the redeliveries, of the jobs that were filed as a range, and of the new messages, in order.
+ * Returns up to `countMax` ranges of available jobs outside the priority lists, most urgent first. They are
+ * redeliveries, undelivered ranges that the cursor has passed, and new messages.
  * @param skipped the end of each range to leave out, by its first offset
  */
 export function rankedRanges(

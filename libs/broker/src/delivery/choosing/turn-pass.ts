@@ -7,7 +7,10 @@ import type { PassParts, Step } from './lease-step.js'
 import type { RangePass } from './range-pass.js'
 import { withheldFor } from './withheld-jobs.js'
 
-/** How often one request waits for filing. It then chooses among the keys that are known so far. */
+/**
+ * How often one request waits for new messages to be filed (added to their keys' lists). It then chooses among the keys
+ * that are known so far.
+ */
 const FILINGS_MAX = 16
 
 /** The steps of a lease request whose consumer's keys take turns. */
@@ -33,10 +36,11 @@ export class TurnPass extends FiledPass<Turn> {
       this.#filings++
       return filed.then(() => 'continue')
     }
-    // The request reports a failure, because its lease, or its confirmation that there is none, follows the filing in the
-    // log.
+    // If `file()` fails, the request still reports that, because its lease, or its confirmation that there is none,
+    // comes later in the Raft log and fails too.
     filed?.catch(() => undefined)
-    // Filing has read the clock, and returning to an earlier time would make the index reschedule its leases.
+    // The clock is read again, because `file()` has advanced the lease index to a later time than this step began with.
+    // Returning to an earlier time would make the index reschedule its leases.
     const now = leader.replica.appendTime
     if (now >= leased.expiresAt) return 'done'
     const leases = queue.update(now)
@@ -61,8 +65,8 @@ export class TurnPass extends FiledPass<Turn> {
   }
 
   /**
-   * Returns a last attempt that must run alone, if the request is from an idle worker. That worker may have drained for
-   * the attempt, so it receives it out of turn.
+   * Returns a last attempt that must run alone, if the request is from an idle worker. That worker may have finished
+   * all its jobs to make room for the attempt, so it need not wait for the key's turn.
    */
   #isolated(leases: ConsumerLeases): Lease | undefined {
     const { leader, request, leased } = this.parts
@@ -105,7 +109,7 @@ export class TurnPass extends FiledPass<Turn> {
     const { leader, request, leased } = this.parts
     if (leased.count > 0 || leased.lastWaits) return 'done'
     leased.hasMore = this.#queue.unfiledCount > 0
-    // No message was available once the operations in flight, which this waits for, were committed.
+    // An empty response first waits for the operations in flight, because it is only correct once they are committed.
     return leased.hasMore ? 'done' : confirmConsumer(leader, request.consumerId).then(() => 'done')
   }
 }

@@ -12,15 +12,15 @@ interface Withheld {
 }
 
 /**
- * How many consumers of one partition are remembered. The worker of an evicted consumer drains a second time, as it does
- * after a failover.
+ * For how many consumers of one partition a withheld job is remembered. If it is forgotten, as after a failover, the
+ * worker may have to finish all its jobs a second time before it receives that one.
  */
 const CONSUMERS_MAX = 1000
 
 /** Each consumer's withheld job, by consumer id, until an idle request finds that the job is no longer available. */
 const withheldJobs = new WeakMap<PartitionLeader, Map<number, Withheld>>()
 
-/** Remembers the job for which a worker of the consumer is about to drain. */
+/** Remembers a job that must run alone. A worker of the consumer is about to finish its other jobs to receive it. */
 export function noteWithheld(leader: PartitionLeader, consumerId: number, job: Withheld): void {
   const jobs = withheldJobs.get(leader) ?? new Map<number, Withheld>()
   withheldJobs.set(leader, jobs.set(consumerId, job))
@@ -33,8 +33,8 @@ export function hasWithheld(leader: PartitionLeader, consumerId: number): boolea
 }
 
 /**
- * Returns the withheld job if the request is from an idle worker, which receives it out of order. Otherwise the jobs that
- * have overtaken it during the drain would make the worker drain again, forever.
+ * Returns the withheld job if the request is from an idle worker, which receives it out of order. Otherwise the worker
+ * would receive the jobs that have overtaken it meanwhile, and would have to become idle again, forever.
  */
 export function withheldFor(
   leader: PartitionLeader,
@@ -62,7 +62,7 @@ function availableAt(
   if (leases.priorities?.listOf(offset) !== undefined)
     return leases.roomForPrioritised > 0 ? { ...job, earlier: NO_HISTORY } : undefined
   if (offset >= leases.cursor) {
-    // In the other orders, a new job's lease needs its key.
+    // A job at the cursor is returned only in the order `any`, because in the others a new job's lease needs its key.
     const isNext = order === 'any' && offset === leases.cursor && !hasUnfiled(leader, leases, job.to)
     return isNext && leases.room > 0 && leases.nextCancelled > offset
       ? { ...job, earlier: undefined }

@@ -14,7 +14,7 @@ import { passGaps, skipsOfBlock } from '../leasing/lease-cleanup.js'
 import type { PartitionFilter } from '../filters/partition-filter.js'
 import type { PartitionReader } from '../reading/partition-reader.js'
 
-/** The limits of one filing operation. */
+/** The limits of one operation that files messages, which adds their offsets to their keys' lists in the lease table. */
 const FILED_AT_ONCE = { messagesMax: 4096, bytesMax: 1024 * 1024, isWhole: true }
 /** How long the limits in a lease request apply, and how soon a waiting request notices a raised limit. */
 const LIMITS_MS = 1000
@@ -56,7 +56,7 @@ export class KeyQueue {
     return { keyConcurrency: lower('keyConcurrency'), keyRateLimit: lower('keyRateLimit') }
   }
 
-  /** Whether a lease request has recently brought limits. */
+  /** Whether a lease request has carried limits per key within the last `LIMITS_MS`. */
   get isRequested(): boolean {
     return this.#requested !== undefined && this.#parts.leader.replica.appendTime < this.#requested.until
   }
@@ -78,7 +78,10 @@ export class KeyQueue {
     return leases
   }
 
-  /** Whether a lease request may find a message. Files new messages first, so that those of a saturated key wake no worker. */
+  /**
+   * Whether a lease request may find a message. It first adds new messages to their keys' lists, so that those of a key
+   * at its limit wake no worker.
+   */
   hasLeasable(): boolean {
     // After a failure the messages are still unfiled, and the lease request reports the error.
     this.file()?.catch(() => undefined)
@@ -90,7 +93,7 @@ export class KeyQueue {
     )
   }
 
-  /** The number of offsets that can be filed now. */
+  /** The number of offsets after the cursor that can be filed (added to their keys' lists) now. */
   get unfiledCount(): number {
     const { leader, consumerId } = this.#parts
     if (this.rotation.size >= ROTATING_KEYS_MAX) return 0
@@ -100,7 +103,10 @@ export class KeyQueue {
     return Math.min(count, leases.room)
   }
 
-  /** Synchronously proposes to file the next messages, or else loads them. Returns `undefined` if there are none. */
+  /**
+   * Synchronously proposes to add the next messages to their keys' lists, or loads them if they are not in memory.
+   * Returns `undefined` if there are none.
+   */
   file(): Promise<unknown> | undefined {
     const { leader, consumerId } = this.#parts
     const { reader } = this.#parts.filter() ?? this.#parts
@@ -153,8 +159,8 @@ export class KeyQueue {
   }
 
   /**
-   * Proposes to file a range's messages under their keys. Without a filter, it passes aborted offsets separately, because
-   * a filing with a gap makes the status of all earlier jobs unknown.
+   * Proposes to add a range's messages to their keys' lists. Without a filter, the cursor passes aborted offsets in a
+   * separate operation, because a `block` operation with a gap makes the status of all earlier jobs unknown.
    */
   #fileRange(range: MessageRange): Promise<unknown> {
     const { leader, consumerId } = this.#parts

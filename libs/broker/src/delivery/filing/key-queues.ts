@@ -7,8 +7,8 @@ import type { PartitionFilter } from '../filters/partition-filter.js'
 import type { PartitionReader } from '../reading/partition-reader.js'
 
 /**
- * The number of new messages from which they are filed in the background. The next lease request files fewer itself, in
- * the log entry of its lease.
+ * Once this many new messages are waiting, they are filed (added to their keys' lists) in the background. With fewer,
+ * the next lease request files them, in the log entry of its lease.
  */
 const FILED_AHEAD_MIN = 256
 
@@ -40,7 +40,10 @@ export class KeyQueues {
     return queue
   }
 
-  /** Resumes filing after a failover or a seek, and frees the queues and permits that are no longer needed. */
+  /**
+   * Resumes adding new messages to their keys' lists after a failover or a seek, and frees the queues and permits that
+   * are no longer needed.
+   */
   maintain(leader: PartitionLeader): void {
     for (const consumerId of leader.replica.consumers.leasingIds()) this.of(leader, { consumerId })
     const queues = this.#byTerm.get(leader)
@@ -61,7 +64,8 @@ export class KeyQueues {
     const order = terms?.order ?? asker.order
     if (order !== 'key') return order === 'fair'
     if ((terms?.keyRateLimit ?? asker.keyLimits) !== undefined) return true
-    // Messages without a key stay filed under a fair key when the rate limit is removed.
+    // The queue is still needed after its rate limit is removed, while messages without a key remain in the list of the
+    // fair key that they share.
     return leader.proposedLeases(asker.consumerId).keyed.hasFairKeys
   }
 

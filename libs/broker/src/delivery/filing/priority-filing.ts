@@ -12,11 +12,14 @@ import { noteSkipped } from '../leasing/lease-cleanup.js'
 
 /** How many jobs may wait in the priority lists of one partition, in all groups together. */
 export const PRIORITISED_JOBS_MAX = 10_000_000
-/** How many jobs a group may always file, so that another group's backlog cannot stop it. */
+/** How many jobs a group may always have in its priority lists, so that another group's backlog cannot stop it. */
 export const PRIORITISED_JOBS_MIN = 10_000
-/** The limits of one operation that reads its messages. */
+/** How many messages are read for one operation that adds them to the priority lists. */
 const FILED_AT_ONCE = { messagesMax: 4096, bytesMax: 2 * 1024 * 1024, isWhole: true } as const
-/** The number of messages without a priority that become one range, instead of being read. */
+/**
+ * The shortest and the longest run of messages without a priority that enters the lease table as one range, without
+ * being read.
+ */
 const UNREAD = { countMin: 256, countMax: 262_144 } as const
 
 export interface FilingParts {
@@ -24,7 +27,7 @@ export interface FilingParts {
   readonly filters: ConsumerFilters
 }
 
-/** The filing of a backlog in the background. */
+/** A background task that files a backlog, which adds its jobs to the priority lists. */
 interface CatchUp {
   /** The monotonic time at which the filing began. */
   readonly startedMs: number
@@ -59,15 +62,19 @@ export class PriorityFiling {
     return isIndexFull(this.#leader.replica, this.#leader.proposedLeases(this.#consumerId))
   }
 
-  /** True if a message before the offset `end` needs filing, and there is room for it. */
+  /**
+   * True if a message before the offset `end` has yet to be indexed by priority, and the priority lists have room for
+   * it.
+   */
   isPending(end = Infinity): boolean {
     const leases = this.#leader.proposedLeases(this.#consumerId)
     return hasUnfiled(this.#leader, leases, end) && !isIndexFull(this.#leader.replica, leases)
   }
 
   /**
-   * Files what one operation can, without waiting for its commit, and continues in the background if that is not all.
-   * @returns `undefined` if nothing before the offset `end` is left
+   * Indexes as many new jobs by priority as one operation can, without waiting for its commit, and continues in the
+   * background if that is not all.
+   * @returns the background task, or `undefined` if nothing before the offset `end` is left
    */
   file(end = Infinity): CatchUp | undefined {
     if (!this.isPending(end)) return undefined
@@ -96,7 +103,7 @@ export class PriorityFiling {
     }
   }
 
-  /** Synchronously proposes to file the next messages, or else loads them. */
+  /** Synchronously proposes to index the next messages by priority, or loads them if they are not in memory. */
   #fileNext(): Promise<unknown> {
     const [leader, consumerId] = [this.#leader, this.#consumerId]
     const { projection, replica } = leader
@@ -173,8 +180,8 @@ function isIndexFull(replica: PartitionReplica, { priorities }: ConsumerLeases):
 }
 
 /**
- * Files for the groups whose workers are busy or absent, so that no request has to file a backlog first. It also frees the
- * outlines that no job needs.
+ * Indexes new jobs by priority for the groups whose workers are busy or absent, so that no request has to index a
+ * backlog first. It also frees each `BatchOutline` that no job needs.
  */
 export function fileAhead(leader: PartitionLeader, parts: FilingParts, state: MetadataState): void {
   if (leader.projection.nextPrioritySpan(0) === undefined) {
@@ -186,10 +193,10 @@ export function fileAhead(leader: PartitionLeader, parts: FilingParts, state: Me
     if (mayFileAhead(state, id)) new PriorityFiling(leader, parts, id).file()
 }
 
-/** True if a consumer's jobs may be filed without a lease request. */
+/** True if a consumer's jobs may be indexed by priority in the background, without a lease request. */
 export function mayFileAhead(state: MetadataState, consumerId: number): boolean {
   const { groupName, leases } = state.consumer(consumerId) ?? {}
-  // A group gets its name once it is at its start position.
+  // A group without a name is left out, because it gets its name only once it is at its start position.
   return (
     groupName !== undefined &&
     leases !== undefined &&

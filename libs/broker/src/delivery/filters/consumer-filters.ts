@@ -9,7 +9,10 @@ import { PartitionFilter } from './partition-filter.js'
 import type { PartitionReader } from '../reading/partition-reader.js'
 import type { FenceMetadata } from '../groups/takeover-fence.js'
 
-/** How many cursors of a broker pass a backlog at once. That reads from the database, which consumers need too. */
+/**
+ * How many of a broker's cursors may skip a backlog of filtered messages at once. Skipping reads from the database,
+ * which consumers need too.
+ */
 const CATCHING_UP_MAX = 4
 const FILTERS: WorkKind = { name: 'filters', percent: 25, pauseMsMax: 1000 }
 

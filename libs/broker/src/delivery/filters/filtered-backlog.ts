@@ -57,7 +57,8 @@ export class FilteredBacklog {
     const end = abortedTailOf(this.#replica).from
     const to = Math.max(Math.min(this.#to, end), this.#from)
     const leases = this.#replica.consumers.leases(this.#consumerId)
-    // Cancelled offsets do not count as unread, and a takeover copies those that the filter rejects too.
+    // Cancelled offsets are subtracted, because they do not count as unread. They can include offsets that the filter
+    // rejects, if the group has taken them over from another.
     const cancelled = leases.cancelledAheadCount > 0 ? leases.outcomeLog?.cancelled : undefined
     const cancelledCount =
       cancelled === undefined ? 0 : cancelled.countFrom(this.#from) - cancelled.countFrom(to)

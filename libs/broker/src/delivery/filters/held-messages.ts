@@ -7,7 +7,10 @@ import type { PartitionReader } from '../reading/partition-reader.js'
 
 const ONE = { bytesMax: 1, messagesMax: 1 }
 
-/** Reads the messages that the last sweep or eviction of held keys has missed. */
+/**
+ * Reads the messages of the held dedup keys that the last sweep or eviction had to keep, because it did not know which
+ * filters match them.
+ */
 export async function matchHeldKeys(
   leader: PartitionLeader,
   reader: PartitionReader,

@@ -1,8 +1,8 @@
 import type { PartitionLeader } from '../../replica/partition-replica.js'
 
 /**
- * A burst is a series of expiries of at least `jobsMin` jobs, at most `gapMsMax` apart. It defers their dead letters for
- * up to `priorityMs`.
+ * A burst is a series of `expire` operations, each with at least `jobsMin` jobs, at most `gapMsMax` apart. The dead
+ * letters of expired jobs wait until the burst ends, but at most `priorityMs` from its start.
  */
 const BURST = { jobsMin: 2000, gapMsMax: 1000, priorityMs: 60_000 } as const
 

@@ -23,7 +23,10 @@ export function stallsLeftOf(
   return stallsMax === undefined ? undefined : Math.max(stallsMax - (earlier?.stalls ?? 0), 0)
 }
 
-/** Returns how a message's next delivery runs if a crash could fail the job, and otherwise `undefined`. */
+/**
+ * Returns whether a job's next delivery runs `alone` or is `shared` with other messages, if a crash of its worker could
+ * fail the job. Otherwise it returns `undefined`.
+ */
 export function lastAttemptOf(
   replica: PartitionReplica,
   request: AttemptRules,

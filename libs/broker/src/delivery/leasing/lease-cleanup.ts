@@ -19,9 +19,9 @@ export function settleGaps(
 }
 
 /**
- * Counts the filtered messages among gaps, and returns the offset before which jobs become `unknown`. That is the end of
- * the last `removed` gap, because another leader or a backup may still have those messages, and must not report them as
- * completed. The other gaps are hidden on every replica.
+ * Adds the filtered messages among the gaps to the metrics, and returns the offset before which jobs become `unknown`.
+ * That is the end of the last `removed` gap: another leader or a backup may still have its messages, and must not
+ * report them as completed. The other gaps are hidden on every replica.
  */
 export function noteSkipped(leader: PartitionLeader, consumerId: number, gaps: readonly Gap[]): number {
   let knownFrom = 0

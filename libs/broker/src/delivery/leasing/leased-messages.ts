@@ -91,7 +91,11 @@ export class LeasedMessages {
     return overdueIn(range, laterTime(clock), clock, this.marginMs).next().value
   }
 
-  /** Returns the jobs that this request can receive only alone, because it may prefetch, or `undefined` if there are none. */
+  /**
+   * Returns the range's fragile jobs (those that one expired lease would fail), or `undefined` if there are none. They
+   * are delivered alone, because a lease could expire while its job waits in the worker for a free handler. A request
+   * whose messages all start at once has none.
+   */
   fragileIn(range: MessageRange, earlier?: DeliveryHistory): readonly LimitedRange[] | undefined {
     if (this.#request.startsAtOnce === true) return undefined
     const fragile = this.#limitsOf(range)?.filter(({ deliveriesMax }) =>
@@ -165,7 +169,8 @@ export class LeasedMessages {
   }
 
   /**
-   * Leases filed messages in one operation: the oldest of any number of keys, or the most urgent.
+   * Leases messages from the lease table's lists in one operation: the oldest of any number of keys, or the most
+   * urgent.
    * @returns the offsets that no longer have a message, which it acknowledges
    */
   leaseFiled(ranges: readonly MessageRange[], now: number): readonly Gap[] {

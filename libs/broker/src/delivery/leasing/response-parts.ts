@@ -6,7 +6,10 @@ export interface ResponsePart {
   readonly part: LeasedPart
   readonly batches: readonly Uint8Array[]
   readonly canExpire: boolean
-  /** True if its only batch is a stored one, which must still be cut down to its messages. They are first deliveries. */
+  /**
+   * True if the part's only batch is a whole stored one, which must still be cut down to the part's messages. Those are
+   * all first deliveries.
+   */
   readonly isUncut?: boolean
 }
 
@@ -17,7 +20,8 @@ export interface ResponsePart {
  */
 export function cutParts(parts: readonly ResponsePart[]): readonly ResponsePart[] {
   const cut: ResponsePart[] = []
-  // A read manager decodes a part from the first batch that covers it, so a whole batch would fill the gaps.
+  // The end of the whole batches so far. No parts are joined before it: a read manager decodes a part from the first
+  // batch that covers it, and would take a whole batch's messages for the joined part's gaps.
   let coveredTo = 0
   for (let i = 0; i < parts.length;) {
     const first = parts[i]!

@@ -209,8 +209,8 @@ export class PartitionFetches {
    */
   async #repeatDelivery(request: FetchRequest, earlier: EarlierDelivery): Promise<FetchResponse> {
     const { holder: attempt } = earlier
-    // Only the attempt that holds the delivery may send its messages, because that attempt's requeue would deliver them
-    // again.
+    // Only the attempt that holds the delivery may send its messages. If an earlier attempt sent them, a requeue by the
+    // holder would deliver them twice.
     if (attempt !== undefined && attempt > request.attempt) throw superseded()
     if (request.autoAck && attempt !== undefined && attempt < request.attempt) {
       const held = await this.#leader.updateConsumer(holdOf(request))

@@ -42,7 +42,8 @@ export async function seekConsumer(
         `the group has cancelled too many jobs in ${leader.replica.info.name} to remember those before offset ${forgottenTo}: seek to that offset or a later one, or set clear_cancellations`,
         { component: 'broker', outcome: 'no' },
       )
-    // A parked job has failed, but gets its outcome only with an ack.
+    // The parked jobs before the new offset are acknowledged first. They are already dead-lettered, but only an ack
+    // stores their outcomes.
     const messages = leases
       .parked()
       .filter(({ from }) => from < offset)

@@ -101,7 +101,10 @@ export class MessageLeases {
     return new LeasePass(this.#leader, this.#parts, request).leaseDead()
   }
 
-  /** Acknowledges the parked messages. Call it once the consumer's settings no longer ask for parking. */
+  /**
+   * Acknowledges the parked messages, which are dead-lettered but still block their key or partition. Call it once the
+   * consumer's settings no longer ask for that.
+   */
   async unpark(consumerId: number): Promise<void> {
     const messages = this.#leader.proposedLeases(consumerId).parked().slice(0, UNPARKED_AT_ONCE)
     if (messages.length > 0) await acknowledge(this.#leader, this.#parts.reader, { consumerId, messages })
@@ -139,12 +142,12 @@ export class MessageLeases {
   }
 
   /**
-   * Nacks jobs that have a deadline, and keeps the stack for their dead letters. No backoff outlasts a deadline.
+   * Nacks jobs that have a deadline, and keeps the stack trace for their dead letters. No backoff outlasts a deadline.
    *
    * Only such a job's nack stores its stack, and only while the group's leases are below `STACKS_UNTIL_BYTES`. `expire`
-   * moves the error to `lastError`. If the retry would certainly be too late, the backoff is shortened so that it ends just
-   * after the deadline. If that has passed, `expire` is proposed right after the nack, which is then confirmed like any
-   * other final nack.
+   * moves the error to `lastError`. If the retry would certainly be too late, the backoff is shortened so that it ends
+   * just after the deadline. If the deadline has passed, `expire` is proposed right after the nack, which is then
+   * confirmed like any other nack that fails its job.
    */
   async nackExpiring(
     request: NackExpiringRequest,
@@ -178,7 +181,8 @@ export class MessageLeases {
     messages,
   }: Extension): Promise<Record<'rejected' | 'cancelled', readonly LeasedRange[]>> {
     const { replica } = this.#leader
-    // The read manager can learn of a new feature level before this broker does.
+    // The feature is checked here too, because the read manager can learn of a new feature level before this broker
+    // does.
     const keepsCancelled = hasFeature(replica.featureLevel, 'cancelledLeases')
     const operation = { ...this.#toOperation(settlement), ...(keepsCancelled && { at: replica.appendTime }) }
     const { rejected } = await this.#fenced({ consumerId, messages }, (admitted) =>

@@ -6,7 +6,7 @@ import type { PartitionLeader, PartitionReplica } from '../replica/partition-rep
 import { type LeaseParts, MessageLeases } from './message-leases.js'
 import { isLeasable } from './filters/partition-filter.js'
 
-/** The credit of one waiting consume request, for all partitions of its topic that this broker leads. */
+/** One waiting consume request, which can receive messages from any partition of its topic that this broker leads. */
 interface Subscription {
   readonly request: LeaseRequest
   /** The monotonic time at which the consume request began to wait. */
@@ -46,8 +46,9 @@ export class Subscriptions {
   }
 
   /**
-   * Waits for the next messages of any of the partitions, and leases them. A backlog is only reported, unless it is the
-   * only one that the request could receive: otherwise each broker would fill the request's whole credit.
+   * Waits for the next messages of any of the partitions, and leases them. If partitions already have messages, it only
+   * returns their ids, because each broker would otherwise lease as many as the request allows. The exception is a
+   * single such partition on the request's only broker, whose messages it leases at once.
    * @throws BrokerError if the lease fails, in which case it may nevertheless have been committed
    */
   subscribe(call: SubscribeCall, connection: RpcConnection): Promise<SubscribeResponse> {
@@ -169,7 +170,8 @@ export class Subscriptions {
   /** Leases messages to a subscription. The lease is proposed to Raft before this method returns its promise. */
   async #lease(leader: PartitionLeader, request: LeaseRequest): Promise<SubscribeResponse> {
     const { groupId } = leader.replica.info
-    // A delayed subscription leases nothing, because a lease would requeue what the request already holds.
+    // A subscription that arrives after its request has received messages leases nothing, because that would requeue
+    // them.
     if (leader.projection.hasReceived(request.consumerId, request.requestId))
       return { kind: 'ended', raftGroupIds: [groupId] }
     return {

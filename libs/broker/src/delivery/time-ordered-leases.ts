@@ -134,7 +134,8 @@ export class TimeOrderedLeases {
       for (const { from, to: end, earlier } of this.#available(consumerId, range.from)) {
         if (from >= range.to) break
         const to = Math.min(end, range.to)
-        // Another worker's attempt ended after this message was chosen. The next request sees its new delivery count.
+        // A message that must now run alone is left out. Another worker's attempt ended after it was chosen, and the
+        // next request sees its new delivery count.
         if (!request.isAlone && lastAttemptOf(this.#replica, request, earlier) === 'alone') continue
         if (!request.isAlone && leased.fragileIn(partOf(range, from, to), earlier) !== undefined) continue
         // The next request expires the jobs that have become overdue since they were chosen.
@@ -163,7 +164,8 @@ export class TimeOrderedLeases {
     await takeovers.confirm(leader)
     takeovers.checkLease(request.consumerId)
     const { reader } = filters.required(leader, request) ?? this.#parts
-    // A job can also become overdue before the request that leases it, so the margin always applies.
+    // The expiry margin always applies in timestamp order, because a job can pass its deadline between this scan and
+    // the request that leases it.
     const operation = planExpiry({ leader, reader, request }, from, EXPIRY_MARGIN_MS)
     if (operation !== undefined) await leader.updateConsumer(operation)
   }
@@ -253,7 +255,7 @@ export class TimeOrderedLeases {
               continue
             }
             const time = boundedTime(times[place]!, appendTime, windowMs)
-            // No request can choose a message that follows this many others in both arrival and time.
+            // A message is left out once as many as one request can choose precede it in both arrival and timestamp.
             if (count++ <= messagesMax + TIME_ORDERED_DEAD_MAX) keptTime = Math.max(keptTime, time)
             else if (time >= keptTime) continue
             const isShared = earlier !== undefined && mayShareLast(this.#replica, request, earlier)

@@ -19,8 +19,8 @@ const SHARED_MS = 500
 /** The interval of scans while requests wait. */
 const SCAN_MS = 1000
 /**
- * How long waiting requests share a scan. It covers only those that wake together, because an older scan would add its
- * age to the interval.
+ * How long waiting requests share the result of a scan. It is short, so that only the requests that wake together share
+ * one: an older result would delay a backlog's discovery beyond `SCAN_MS`.
  */
 const SHARED_BY_WAITING_MS = 50
 

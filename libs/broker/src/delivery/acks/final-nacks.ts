@@ -68,8 +68,8 @@ async function awaitMoves(
 }
 
 /**
- * Returns the messages whose leases match. It ignores the request ids, because a read manager takes a lease over for its
- * move.
+ * Returns the parts of `messages` whose leases satisfy `matches`. It ignores the request ids, because a read manager
+ * leases a dead job under another id to move it to the dead-letter topic.
  */
 function among(
   leases: ConsumerLeases,

@@ -12,11 +12,15 @@ import { type SettleOperation, settleUnlessRejected } from './rejected-jobs.js'
 export interface AckRules {
   readonly terms?: Partial<LeaseTerms> | undefined
   /**
-   * True for a compacted topic, whose acks store no outcome merely because they precede `knownFrom`. Every gap raises
-   * `knownFrom`, so most ordinary acks of a compacted topic would otherwise store an outcome.
+   * True for a compacted topic. Elsewhere, an ack before `knownFrom` stores an outcome, because a job there is
+   * `unknown` without one. A compacted topic omits that outcome: every gap raises `knownFrom`, so most of its acks
+   * would store one.
    */
   readonly isCompacted?: boolean | undefined
-  /** Returns true for a job that may still have the dead letter of an earlier failure. */
+  /**
+   * Returns true if a job's ack must store an outcome, because the job may still have the dead letter of an earlier
+   * failure.
+   */
   readonly needsOutcome?: ((offset: number) => boolean) | undefined
 }
 
@@ -30,8 +34,8 @@ interface Ack extends Omit<Extract<Settlement, { kind: 'acknowledge' }>, 'kind'>
 type Result = Pick<FinishedJob, 'isError' | 'text'> & { readonly isDead?: true }
 
 /**
- * The time that a consumer's leases must have left for an ack to be deferred. A shorter lease could expire during a
- * failover that loses the ack.
+ * The time that a consumer's leases must have left for the commit of an ack to be deferred. A shorter lease could
+ * expire during a failover that loses the ack.
  */
 const DEFERRED_LEASE_MS_MIN = 5000
 
@@ -59,7 +63,7 @@ export function acknowledge(
   if (!leader.replica.hasJobs) return propose(leader, ack, operation)
   const leases = leader.proposedLeases(consumerId)
   const stored = resultsToStore(leases, ack, rules)
-  // Every dead job is in `stored`.
+  // An ack that stores no outcome finishes no dead job, so it needs no `settleUnlessRejected`.
   if (stored === undefined || (stored.size === 0 && ack.discardsCompleted !== true))
     return leader.updateConsumer(
       operation,
@@ -75,7 +79,8 @@ export function acknowledge(
       try {
         if (loading !== undefined) await loading
       } catch (error) {
-        // The move of a dead letter is retried. Without its outcome, every earlier job would become `unknown` too.
+        // An ack with a result or a dead job fails, so that it is retried. A dead job that ended without an outcome
+        // would make every earlier job `unknown` too.
         if ((results?.length ?? 0) > 0 || [...stored.values()].some(({ isDead }) => isDead)) throw error
         // Other acks must continue while the database is down. The remaining jobs become `unknown`.
         break
@@ -123,7 +128,10 @@ function withoutOwnAcks(
   return own.length === 0 ? outcome : { ...outcome, finished: withoutRanges(finished, own) }
 }
 
-/** Returns true if nothing waits for a consumer's acks. Whatever starts to wait later reads or appends, which ends the delay. */
+/**
+ * Returns true if the commit of a consumer's ack may be deferred, because nothing is waiting for it. A request that
+ * needs the ack later reads or appends to the Raft log, which ends the delay.
+ */
 function mayDefer(
   leader: PartitionLeader,
   consumerId: number,
@@ -146,7 +154,8 @@ function resultsToStore(
   { messages, results, discardsCompleted }: Ack,
   { terms, isCompacted = false, needsOutcome }: AckRules,
 ): ReadonlyMap<number, Result> | undefined {
-  // An outcome that a seek has kept must be replaced if its job runs after all.
+  // From this offset on, an ordinary ack needs no outcome. A compacted topic still stores one before `keptTo`, to
+  // replace any outcome that a seek has kept for the job.
   const inferredFrom = isCompacted ? (leases.outcomeLog?.summary.keptTo ?? 0) : leases.knownFrom
   const uncertain =
     leases.hasDead || needsOutcome !== undefined || discardsCompleted === true

@@ -5,9 +5,9 @@ import { LEASE_MS_MAX } from '@sluice/partition'
 import type { PartitionLeader } from '../../replica/partition-replica.js'
 
 /**
- * The step to which the backoff of a late job is rounded. A shortened backoff ends between one and two steps after the
- * deadline. Jobs with similar deadlines thus share a log entry, and a leader whose clock differs slightly still finds
- * them late.
+ * The step to which a backoff is rounded when it is shortened to the job's deadline. It then ends between one and two
+ * steps after the deadline. Jobs with similar deadlines thus share a log entry, and a leader whose clock differs
+ * slightly still finds their retries too late.
  */
 const STEP_MS = 100
 
@@ -24,7 +24,7 @@ export interface LateRetries {
 export function findLateRetries(leader: PartitionLeader, request: NackExpiringRequest): LateRetries {
   const { consumerId, messages, afterMs, deadlines } = request
   const { clock } = leader.replica
-  // The backoff counts from the append time, but that can be ahead of the cluster time.
+  // Deadlines are compared with the cluster time. The backoff counts from the append time, but that can be ahead.
   const now = expiryTime(clock)
   const leftMs = new Map<number, number>()
   if (now !== undefined)

@@ -10,8 +10,9 @@ export type SettleOperation = LoggedSettlement & {
 
 /**
  * Proposes an ack or a nack, but rejects it for the jobs that await their move to the dead-letter topic. Those still
- * have their worker's request id, so its ack would finish them without a dead letter, and its nack would delay the move.
- * Only the leader can check this, because replicas of all versions must apply an operation in the same way.
+ * have their worker's request id, so that worker's ack would finish them without a dead letter, and its nack would
+ * delay the move. Only the leader can check this, because replicas of all versions must apply an operation in the same
+ * way.
  */
 export function settleUnlessRejected(
   leader: PartitionLeader,

@@ -41,7 +41,7 @@ export class AttemptOutcomes {
     for (const { requestId, from, to } of messages) {
       const lease = leases.find(from, undefined)
       if (lease?.state !== 'leased' || lease.requestId !== requestId) continue
-      // The move of an expired job is no attempt.
+      // Moving an expired job to the dead-letter topic does not count as an attempt.
       if (lease.hasExpired === true) continue
       if (settlement.kind === 'acknowledge' && lease.isDead !== true) {
         this.#byConsumer.set(consumerId, { succeededAt: now })

@@ -1,7 +1,10 @@
 import { type AppendedCancellation, BrokerError, type CancelledFor } from '@sluice/domain'
 import type { MetadataState } from '@sluice/metadata'
 
-/** Returns a function that omits the deleted groups from a job's cancellations, and adds the successors of all groups. */
+/**
+ * Returns a function that updates the groups for which a job is cancelled. It adds the groups that have taken over from
+ * any of them, and omits the deleted ones.
+ */
 export function cancellationHeirs(
   state: MetadataState,
   topic: string,
@@ -21,8 +24,9 @@ export function cancellationHeirs(
 }
 
 /**
- * Rejects a batch of due messages whose sender has missed a takeover or a deletion. A successor may already have copied its group's jobs,
- * and would run these. Call it in the turn of the event loop that proposes the batch.
+ * Rejects a batch of due messages whose cancellations name a deleted group, or lack a group that has taken over from a
+ * named one. That successor may already have copied its predecessor's jobs, and would run the cancelled ones. Call it
+ * in the turn of the event loop that proposes the batch.
  * @throws BrokerError OVERLOADED
  */
 export function checkHeirs(

@@ -50,7 +50,8 @@ export function undecidedIn(range: MessageRange, clock: Clock): ReadonlySet<numb
 
 /**
  * Yields the offsets of a range's messages whose deadlines are at or before `time`, in order.
- * @param marginMs also includes those with this little time left, unless that is most of their time
+ * @param marginMs also includes a message with at most this much time left, capped at half the time that it had when it
+ * was stored
  */
 export function* overdueIn(
   { from, to, batches, gaps = [] }: MessageRange,

@@ -118,7 +118,8 @@ class Selection {
       if (this.isComplete) return
     }
     passStoredGaps()
-    // The stored reader has limited the work of skipping aborted batches, and this read must not multiply it.
+    // The read ends at an aborted gap. `PartitionReader` limits the work of skipping aborted batches per call, and
+    // further calls would multiply that limit.
     this.isComplete = stored.count === 0 || storedGaps.some(({ cause }) => cause === 'aborted')
   }
 

@@ -96,7 +96,7 @@ export class JobMessages {
     const deliveriesMax = deliveryLimitsIn(bytes)?.get(offset)
     if (keyHash === undefined && !(this.#mayHaveReceiptIds ??= mayHaveReceiptIds(bytes)))
       return { timestamp, keyHash, expiresAt, priority, deliveriesMax, key: undefined }
-    // `#keyAt` would index the whole batch for each request.
+    // Only this record is decoded, because `#keyAt` would index the whole batch for each request.
     const record = this.recordAt(offset)
     const key = keyHash === undefined ? undefined : asBuffer(record.key!).toString('utf8', 0, KEY_BYTES_MAX)
     return { timestamp, keyHash, expiresAt, priority, deliveriesMax, key, receiptId: receiptIdOf(record) }

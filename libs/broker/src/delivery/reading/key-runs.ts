@@ -80,7 +80,10 @@ export class KeyRuns {
     return { to, keys }
   }
 
-  /** Groups blocked offsets by key, from `from` up to the first message that is not blocked. */
+  /**
+   * Groups offsets by key, from `from` up to the first message that has no key, or whose key fails `isBlocked`. `to` is
+   * the offset after the last grouped one.
+   */
   blockedAt(
     from: number,
     end: number,

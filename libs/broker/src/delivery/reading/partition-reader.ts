@@ -42,7 +42,7 @@ interface MessageStore {
   timestampsAt?(raftGroupId: number, offsets: readonly number[]): Promise<ReadonlyMap<number, number | null>>
   /** True if compaction has run on the partition. A store without this method counts every partition as compacted. */
   wasCompacted?(raftGroupId: number): Promise<boolean>
-  /** Without it, jobs cannot be counted. */
+  /** Finds the stored batches that lack some of their messages. Without it, jobs cannot be counted. */
   readonly sparseBatches?: SparseBatches
 }
 
@@ -358,7 +358,7 @@ function visibleOf(
   replica: PartitionReplica,
   { readsUncommitted }: Pick<IsolatedBounds, 'readsUncommitted'>,
 ): readonly VisibleBatch[] {
-  // Erasing drops the producer id, which identifies an aborted batch.
+  // Aborted batches are replaced first, because erasing messages drops the producer id, which identifies such a batch.
   return withoutErased(readsUncommitted === true ? stored : withoutAborted(stored, replica), replica.info)
 }
 

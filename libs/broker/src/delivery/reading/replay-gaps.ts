@@ -15,8 +15,8 @@ const PAGE = { messagesMax: 10_000, bytesMax: 1024 * 1024, isWhole: true, mayEnd
 const KEPT_STATES = ['completed', 'failed'] as const
 
 /**
- * Finds the offsets that a seek cannot replay, as far as the consumer has results or failures. Returns `undefined` if
- * there can be none.
+ * Finds the gaps from a seek's offset on, whose removed messages cannot be replayed. It searches only the offsets at
+ * which the consumer may have stored results or failures, and returns `undefined` if there are no such offsets.
  */
 export function findReplayGaps(
   leader: PartitionLeader,

@@ -30,7 +30,10 @@ const NO_BACKLOG: Backlog = {
 
 export const BACKLOGS: Summaries<Lease, Backlog> = { of: backlogOf, join: joined, byNode: new WeakMap() }
 
-/** True if a lease or a backoff ends so far ahead that it counts as expired. The last one can then be due before the first. */
+/**
+ * True if a lease or a backoff ends so far ahead that it counts as expired. The job with `lastUntil` can then be due
+ * before the one with `firstUntil`.
+ */
 export function hasFarExpiry({ lastUntil }: Backlog, now: number): boolean {
   return lastUntil > now && isExpired(lastUntil, now)
 }
@@ -44,7 +47,10 @@ export function untriedBacklog(
   return { from, to, min, max, count, hasWaiting: true, retryingFrom: Infinity, firstUntil: 0, lastUntil: 0 }
 }
 
-/** A job that has missed its deadline is `waiting` too, but is left out because it never runs. */
+/**
+ * Summarises one lease's jobs. A job that has missed its deadline is `waiting` too, but is left out because it never
+ * runs.
+ */
 function backlogOf(lease: Lease): Backlog {
   if (lease.state === 'blocked') {
     const { from, offsets, priorities = [0] } = lease

@@ -1,4 +1,7 @@
-/** The most keys that are recorded. Above it, the reader has probably lost its leadership, so recording stops. */
+/**
+ * The most changed keys that are recorded. More mean that the leader which reads them has probably been replaced, so
+ * recording stops.
+ */
 const KEYS_MAX = 100_000
 
 /**

@@ -97,13 +97,19 @@ export class ConsumerLeases {
     return this.#table.outcomeLog
   }
 
-  /** The offset from which on `isKnown` is true, except for the jobs whose failures are marked as ended. */
+  /**
+   * The offset from which on a finished job without an outcome is known to have completed, unless it is marked as
+   * `discarded` or `dropped`.
+   */
   get knownFrom(): number {
     const { outcomes, outcomeLog } = this.#table
     return Math.max(outcomes?.knownFrom ?? Infinity, outcomeLog?.summary.skipped.at(-1)?.[1] ?? 0)
   }
 
-  /** Returns true if a stored message at this offset that is finished and has no outcome was acknowledged by a worker. */
+  /**
+   * Returns true if the job at this offset is known to have completed, provided that it is finished, has no outcome,
+   * and its message is still stored.
+   */
   isKnown(offset: number): boolean {
     return this.#table.outcomes?.isKnown(offset) === true
   }
@@ -126,7 +132,7 @@ export class ConsumerLeases {
     return this.#table.outcomes?.aheadCount ?? 0
   }
 
-  /** The part of `cancelledAheadCount` whose handlers are still running since before a seek. */
+  /** The number of cancelled jobs after the cursor whose handlers have been running since before a seek. */
   get cancellingAheadCount(): number {
     return this.#index.within(this.cursor, Infinity).length
   }
@@ -183,7 +189,10 @@ export class ConsumerLeases {
     return Math.max(LEASED_MESSAGES_MAX - leased, 0)
   }
 
-  /** `undefined` unless a job that the cursor has passed is available and has a priority. */
+  /**
+   * The available jobs that have a priority, among those that the cursor has passed. It is `undefined` if there are
+   * none.
+   */
   get priorities(): PriorityIndex | undefined {
     const { priorities } = this.#index
     return priorities?.isEmpty === false ? priorities : undefined
@@ -252,15 +261,19 @@ export class ConsumerLeases {
   }
 
   /**
-   * Returns the first expired jobs from `offset` on, unless they are being moved. Later ones wait for that move, because
-   * they would push its idempotency keys out of the deduplication window before a retry.
+   * Returns the first expired jobs from `offset` on, unless they are being moved to the dead-letter topic. Later jobs
+   * wait for that move: their dead letters would push its idempotency keys out of the deduplication window before it is
+   * retried.
    */
   nextExpiredJobs(offset = 0): Available | undefined {
     const lease = this.#index.nextExpiredJobs(Math.max(offset, this.logStart))
     return lease !== undefined && isExpired(lease.until, this.now) ? availableOf(lease) : undefined
   }
 
-  /** Returns the parked leases. If there are any, it scans every lease. */
+  /**
+   * Returns the leases of dead-lettered messages that still block their key or partition. If there are any, it scans
+   * every lease.
+   */
   parked(): readonly LeaseRange[] {
     if (this.counts.parked === 0) return []
     return this.#index.within(0, Infinity).flatMap((lease) => (lease.state === 'parked' ? [lease] : []))

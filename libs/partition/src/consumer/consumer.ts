@@ -19,7 +19,10 @@ import type { CursorRow } from '../rows.js'
 export interface ConsumerOutcome extends Omit<CursorOutcome, 'row'> {
   /** The messages that could not be settled, because they are not leased to the request. */
   readonly rejected?: readonly LeasedMessages[]
-  /** The messages whose outcome was decided before an ack or nack. Most are not rejected, so that a retry succeeds. */
+  /**
+   * The messages whose outcome was already decided before this ack or nack. Most of them are not in `rejected`, so that
+   * a retried ack or nack succeeds.
+   */
   readonly finished?: readonly LeasedMessages[]
 }
 

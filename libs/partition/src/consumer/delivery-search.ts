@@ -37,7 +37,7 @@ export class DeliverySearch {
   /** The last key of the page, once enough jobs have been found to fill it. */
   #last: Key = [Infinity, 0, 0]
 
-  /** The result describes the leases as they are during this call. */
+  /** Starts a search of the leases as they are during this call. Later changes do not affect its result. */
   constructor(leases: ConsumerLeases, query: DeliveryQuery) {
     this.#query = query
     this.#priority = query.priority ?? ALL_PRIORITIES
@@ -141,7 +141,7 @@ export class DeliverySearch {
   }
 }
 
-/** It follows every key, and equals the end of a page that is not full. */
+/** The key that stands for no job. It sorts after every other key, and equals `#last` while the page is not full. */
 const NO_KEY: Key = [Infinity, 0, 0]
 
 function compareKeys(a: Key, b: Key): number {

@@ -26,7 +26,7 @@ export function leaseKeyOf(
   return keyRateLimit === undefined ? hash : (hash ?? NO_KEY)
 }
 
-/** Returns the fields that give a reopened job its place in its group's order. */
+/** Returns the `key` or the `priority` that gives a redriven job its place in its group's order. */
 export function placementOf(
   terms: Pick<LeaseTerms, 'order' | 'keyRateLimit'>,
   { keyHash, priority }: { readonly keyHash: number | undefined; readonly priority?: number | undefined },

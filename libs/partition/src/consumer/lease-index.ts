@@ -19,9 +19,9 @@ const SCANNED_MAX = 8
 const keyRankOf = ({ key, state }: Lease): number => 2 * key! + (state === 'leased' ? 0 : 1)
 const byKey = (a: Lease, b: Lease): number => keyRankOf(a) - keyRankOf(b) || a.from - b.from
 /**
- * Returns whether a lease is scheduled even if it is not the first of its key. A cancelled lease must be able to
- * expire, for example after it was reinstated. A dead job must get its dead letter even while an earlier job that was
- * retried is still waiting.
+ * Returns whether a lease is indexed as waiting or available even if it is not the first of its key. A cancelled lease
+ * must be able to expire, for example after it was reinstated. A dead job must get its dead letter even while an
+ * earlier job that was retried is still waiting.
  */
 const ignoresOrder = (lease: Lease): boolean =>
   lease.state !== 'blocked' &&
@@ -210,7 +210,10 @@ export class LeaseIndex {
     return this.#all.get(from, 0)
   }
 
-  /** Returns the leases that overlap [from, to), in offset order. A blocked list counts only by its first offset. */
+  /**
+   * Returns the leases that overlap [from, to), in offset order. A list of undelivered messages (`BlockedMessages`) is
+   * included only if its first offset is in the range.
+   */
   within(from: number, to: number): readonly Lease[] {
     const before = this.#all.before(from, 0)
     const found = before !== undefined && before.state !== 'blocked' && before.to > from ? [before] : []
@@ -263,7 +266,7 @@ export class LeaseIndex {
     return last?.key === key && last.state !== 'leased' ? last : undefined
   }
 
-  /** Whether any blocked list has a fair key. Those sort last. */
+  /** Whether any undelivered messages wait under a fair key (see `fair-keys.ts`). Fair keys sort last in `#keyed`. */
   get hasFairKeys(): boolean {
     return isFairKey(this.#keyed.last?.key)
   }

@@ -57,7 +57,10 @@ export interface KeyBacklog {
 
 /** The offsets that an operation passes without making them jobs. It needs the feature `filters`. */
 export interface Skips {
-  /** In ascending order. A `block` operation lists none, because its keys name all other offsets. */
+  /**
+   * The skipped ranges, in ascending order. A `block` operation lists none, because it skips every offset that its
+   * `keys` omit.
+   */
   readonly ranges: readonly OffsetRange[]
   /**
    * The end of the last skipped offset that compaction has removed, or 0. The consumer's `knownFrom` rises to it.
@@ -114,7 +117,10 @@ export type LeaseOperation = { readonly consumerId: number } & (
       readonly worker?: string | undefined
       readonly limits?: readonly LimitedRange[] | undefined
     })
-  /** Advances the cursor without delivering. The messages are blocked if `key` is set, and otherwise ready. */
+  /**
+   * Advances the cursor without delivering. With `key`, the messages wait for that key's earlier ones, and otherwise
+   * they are ready.
+   */
   | (Exemption &
       Prioritised & {
         readonly kind: 'set-aside'
@@ -170,7 +176,10 @@ export type LeaseOperation = { readonly consumerId: number } & (
       readonly kind: 'cancel'
       readonly offset: number
       readonly key?: number
-      /** In place of `key`, for a job after the cursor: its attempts in the group that this one takes over. */
+      /**
+       * Only for a job after the cursor, in place of `key`: the attempts that it had in the group from which this
+       * group takes over.
+       */
       readonly earlier?: Pick<JobOutcome, 'attempts' | 'startedAt' | 'text' | 'worker' | 'progress'>
     })
   | (Exemption & { readonly kind: 'end-backoff'; readonly offset: number })
@@ -185,7 +194,7 @@ export type LeaseOperation = { readonly consumerId: number } & (
   | { readonly kind: 'mark-failure'; readonly offset: number; readonly mark: FailureMark }
   /** Discards a completed job. After an ordinary ack, it has no outcome to remove. */
   | { readonly kind: 'discard-completed'; readonly offset: number; readonly hasOutcome: boolean }
-  /** Adds the marks of the group that this one takes over. */
+  /** Copies the failure marks of the group from which this group takes over. */
   | { readonly kind: 'inherit-marks'; readonly pages: readonly MarkPage[] }
   /** Forgets the marks of the offsets below `before`. */
   | { readonly kind: 'forget-marks'; readonly before: number }

@@ -12,8 +12,8 @@ interface Range {
 }
 
 /**
- * The most blocked lists that a search at one offset examines before it gives up. The lists of different keys
- * interleave, so it can meet one for each key.
+ * The most lists of undelivered messages that a search at one offset examines before it gives up. The lists of
+ * different keys interleave, so the search can meet one for each key.
  */
 export const SPANNING_LISTS_MAX = 2048
 
@@ -55,7 +55,10 @@ export function leasesIn(
   return EXTENTS.overlapping(leases.byOffset, { from, to, kinds: bitsOf(states) })
 }
 
-/** Returns true if every offset of the range has a lease. It can return false beyond `SPANNING_LISTS_MAX`. */
+/**
+ * Returns true if every offset of the range has a lease. It can wrongly return false if more than `SPANNING_LISTS_MAX`
+ * leases lie partly outside the range.
+ */
 export function isAllLeased(leases: ConsumerLeases, range: Range): boolean {
   const { from, to } = range
   const countPart = (lease: Lease): number =>

@@ -151,7 +151,8 @@ export class LeaseTable extends LeaseRanges {
     log.raiseKnownFrom(earlier?.knownFrom ?? cursor)
     for (const outcome of [...(earlier?.startingAt(0) ?? [])].sort((a, b) => a.at - b.at)) log.add(outcome)
     log.placeCursor(cursor)
-    // All leases are rewritten, because only such a flush deletes the stored pages of the earlier outcomes.
+    // All leases are marked as changed, because only a flush that rewrites them all deletes the earlier outcomes'
+    // stored pages.
     if (earlier !== undefined) this.markAllChanged()
     return log
   }
@@ -274,13 +275,16 @@ export class LeaseTable extends LeaseRanges {
     return true
   }
 
-  /** Discards a job that the leader has found completed. Returns false, without a change, if it is visibly in another state. */
+  /**
+   * Discards a job that the leader has found completed. Returns false, without a change, if the job has a lease, is
+   * cancelled, or has not been reached.
+   */
   discardCompleted({ offset, hasOutcome }: DiscardOperation, cursor: number): boolean {
     const log = this.outcomeLog
     if (log === undefined || offset >= Math.max(cursor, log.summary.keptTo)) return false
     if (this.index.within(offset, offset + 1).length > 0 || log.cancelled.next(offset) === offset)
       return false
-    // `discard` removes any outcome before `keptTo`.
+    // An outcome before `keptTo` is not removed here, because `discard` removes it.
     if (hasOutcome && offset >= log.summary.keptTo) log.remove(offset)
     log.discard(offset, offset + 1)
     return true

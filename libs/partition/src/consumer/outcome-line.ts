@@ -98,7 +98,10 @@ export function lineOf({
   return `\n${escapeNonAscii(JSON.stringify(fields))}`
 }
 
-/** Splits a stored text into the lines of its outcomes, without the line breaks. */
+/**
+ * Splits a stored text into the lines of its outcomes. Each line starts with a line break, which is removed, so the
+ * empty string before the first is dropped.
+ */
 export function linesOf(text: string): readonly string[] {
   return text.split('\n').slice(1)
 }

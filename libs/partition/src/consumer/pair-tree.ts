@@ -9,7 +9,10 @@ interface TreeNode {
   readonly items: unknown[]
 }
 
-/** Defines a summary of values, and caches those of nodes. If a summary depends on anything else, the cache must omit stale ones. */
+/**
+ * Defines how values are summarised, and caches each node's summary in `byNode`. If a summary depends on more than the
+ * values, `byNode` must not return a stale one.
+ */
 export interface Summaries<Value, Summary> {
   readonly of: (value: Value) => Summary
   readonly join: (a: Summary, b: Summary) => Summary

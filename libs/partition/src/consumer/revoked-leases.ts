@@ -8,7 +8,7 @@ import type { LeaseRange } from './lease.js'
  */
 export const REVOKED_LEASES_MAX = 10_000
 
-/** Adds the leases that a seek ends, without the texts of their histories. */
+/** Returns `revoked` with the leases that a seek ends. Their errors, stack traces and progress are left out. */
 export function withRevoked(
   revoked: readonly LeaseRange[],
   ended: readonly LeaseRange[],

@@ -145,7 +145,7 @@ export class FailureMarks {
     this.#isolate(from)
     this.#isolate(to - 1)
     for (const page of this.pages(from, to)) {
-      // A run that is left is wholly within the range.
+      // A run of pages has only the mark `discarded`. After `#isolate`, it lies wholly within the range.
       if (page.runEnd !== undefined && !marks.includes('discarded')) continue
       const kept = ~bitsWithin(page.from, from, to)
       this.#set(page.from, (mark) => (marks.includes(mark) ? page[mark] & kept : page[mark]))
@@ -220,7 +220,7 @@ export function endOf({ from, runEnd }: MarkPage): number {
   return runEnd ?? from + PAGE_OFFSETS
 }
 
-/** Returns the full pages of [from, to). A single one is no run. */
+/** Returns the marks for whole pages [from, to) whose jobs are all discarded. A single page gets no `runEnd`. */
 function runOf(from: number, to: number): MarkPage {
   const page = { from, discarded: ALL_BITS, dropped: 0, claimed: 0 }
   return to === from + PAGE_OFFSETS ? page : { ...page, runEnd: to }

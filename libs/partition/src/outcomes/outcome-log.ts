@@ -263,8 +263,8 @@ export class OutcomeLog implements TrackedOutcomes {
   }
 
   /**
-   * Makes the completed jobs of [from, to) `unknown`. They must have no outcome, unless a seek has kept one. A claim stays,
-   * because its redrive may still publish the copy.
+   * Makes the completed jobs of [from, to) `unknown`. They must have no outcome, unless a seek has kept one. The mark
+   * `claimed` stays, because the redrive that set it may still republish the dead letter.
    */
   discard(from: number, to: number): void {
     for (let offset = from; offset < Math.min(to, this.#summary.keptTo); offset++)
@@ -422,8 +422,8 @@ export class OutcomeLog implements TrackedOutcomes {
   }
 
   /**
-   * Removes the marks `discarded` and `dropped` of an offset. A claim stays, because its redrive may still publish the
-   * copy.
+   * Removes the marks `discarded` and `dropped` of an offset. The mark `claimed` stays, because the redrive that set it
+   * may still republish the dead letter.
    */
   #clearEnding(offset: number): void {
     if (this.marks?.hasEnded(offset) === true) this.#deleteMarks(offset, offset + 1, ['discarded', 'dropped'])

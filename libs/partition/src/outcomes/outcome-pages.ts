@@ -89,7 +89,10 @@ export class OutcomePages {
     this.#sharedCount += this.#countShared(from, to)
   }
 
-  /** Includes the neighbouring pages, because a change can join them with a run, or split them from one. */
+  /**
+   * Counts the pages around [from, to) that have both marks and cancelled offsets. It includes the neighbouring pages,
+   * because a change can join them with a run of discarded pages, or split them from one.
+   */
   #countShared(from: number, to: number): number {
     if (this.#marks === undefined || this.#cancelled.pageCount === 0) return 0
     const pages = this.#marks.pages(Math.max(from - PAGE_OFFSETS, 0), to + PAGE_OFFSETS)

@@ -66,7 +66,7 @@ export function isRemovedBy(
   return gaps === undefined || !contains(gaps, offset)
 }
 
-/** Returns the ranges that a removal covers without a gap. */
+/** Returns the parts of a removal's range that lie outside its `gaps`. */
 export function removedRanges({ from, to, gaps = [] }: OutcomeRemoval): readonly OffsetRange[] {
   return [from, ...gaps.map(([, end]) => end)]
     .map((start, i): OffsetRange => [start, gaps[i]?.[0] ?? to])

@@ -13,7 +13,10 @@ export interface TrackedOutcomes {
   readonly pageCount: number
   readonly isEmpty: boolean
 
-  /** Returns true if a stored message at this offset that is finished and has no outcome was acknowledged by a worker. */
+  /**
+   * Returns true if the job at this offset is known to have completed, provided that it is finished, has no outcome,
+   * and its message is still stored.
+   */
   isKnown(offset: number): boolean
   raiseKnownFrom(offset: number): void
 

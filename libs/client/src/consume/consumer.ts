@@ -162,7 +162,7 @@ export class Consumer {
   /** Frees the concurrency slot and the partitions of a batch whose user code has returned. */
   finish(batch: Batch): void {
     if (areInvariantsChecked())
-      // A lease would otherwise be extended forever.
+      // The lease of a delivery that is left `running` would be extended forever.
       invariant(
         batch.every(({ state }) => state !== 'running'),
         'a batch is settled before its handler is free',
@@ -290,9 +290,9 @@ export class Consumer {
   }
 
   /**
-   * Returns whether the cluster may defer an ack (ADR 74), which is when the consumer waits for nothing but new
-   * messages. If a group member stops meanwhile, it recalls its long poll from every partition, which also commits the
-   * deferred ack.
+   * Returns whether the cluster may defer an ack, to commit it together with a later write (ADR 74). It may while the
+   * consumer waits for nothing but new messages. A group member that stops meanwhile recalls its long poll from every
+   * partition, and that recall also commits the deferred ack.
    */
   #mayAckWait(): boolean {
     return (

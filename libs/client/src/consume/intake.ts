@@ -86,9 +86,9 @@ export class Intake {
     const batch =
       held.prefetchedCount > 0 && this.#freeCount() > 0 ? held.start(performance.now()) : undefined
     if (batch !== undefined && areInvariantsChecked()) {
-      // A handler would otherwise run after `close()`.
+      // A handler that a closing consumer started could still be running after `close()` has resolved.
       invariant(!lifecycle.isClosing, 'a closing consumer starts no handler')
-      // One message's crash would otherwise dead-letter another.
+      // An isolated attempt runs alone, because a crash that another message's handler causes would dead-letter it.
       invariant(!isolation.isBreached, 'no handler starts beside an isolated attempt')
     }
     return batch
@@ -126,8 +126,9 @@ export class Intake {
 
   #receive(fetched: Fetched, leasedAt: number, isOutOfOrder: boolean): void {
     const { registration, lifecycle, held, leases, settler, isolation, throttle } = this.#parts
-    // A fragile job has `last_attempt` like an isolated attempt. Among fragile jobs, only one whose previous lease has
-    // expired is isolated, because only that one may have crashed a process.
+    // The cluster sets `last_attempt` both on an attempt that must run alone (isolated) and on a job that one lease
+    // expiry would fail (fragile). A fragile job is isolated only if its previous lease has expired, because only then
+    // may it have crashed a process.
     const hasFragile = fetched.avoid_prefetch === true && this.policy.avoidsPrefetch
     const deliveries = fetched.messages.map((fields) => {
       const isIsolated =

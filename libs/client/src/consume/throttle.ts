@@ -5,7 +5,10 @@ import type { Registration } from './registration/registration.js'
 
 /** The hidden option of `work()` in which `sluice forward` passes its circuit breaker. In time or partition order, it needs `prefetch: false`. */
 export const THROTTLE = Symbol.for('sluice.throttle')
-/** The lowest log epoch that carries a mark. See `markLogEpoch` in `libs/domain/src/log-epoch.ts`. */
+/**
+ * The lowest log epoch of a message that was stored at feature level 8 or later. See `markLogEpoch` in
+ * `libs/domain/src/log-epoch.ts`.
+ */
 const MARKED_EPOCH_MIN = 2 ** 52
 
 /** Pauses a worker without leaving its group. */

@@ -82,7 +82,8 @@ export function checkListOptions(options: JobQuery): void {
     if ((options as Record<string, unknown>)[name] === null) check(null, name)
   if (options.priority !== undefined && !isDeliveryOrder(options.order))
     throw new TypeError('The option "priority" of jobs() needs the order "delivery" or "reverse-delivery".')
-  // A criterion without a value is an error. `key` is exempt in a list with a `state`, which has accepted that since 0.6.0.
+  // A criterion without a value is an error. The exception is `key` together with a `state`, which has been accepted
+  // without a value since 0.6.0.
   const criteria = options.state === undefined ? ([...CRITERIA, 'key'] as const) : CRITERIA
   for (const name of criteria) {
     const value: unknown = options[name]

@@ -20,8 +20,8 @@ const WAIT_MS = 20_000
 const RETRY_MS = 5000
 const PAUSE_MS = 250
 /**
- * The number of polls that may be less than half full. From then on, new jobs wait for one of those to end. After
- * `MERGE_MS`, the small polls are merged.
+ * The most long polls that may be less than half full. At this limit, new jobs wait until one of those polls ends, or
+ * until the small polls are merged after `MERGE_MS`.
  */
 const SMALL_POLLS_MAX = 8
 const MERGE_MS = 50

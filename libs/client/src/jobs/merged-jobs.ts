@@ -4,10 +4,10 @@ import type { JobStatus } from './job-status.js'
 
 type JobList = AsyncGenerator<JobStatus, void, undefined>
 type Order = JobListOptions['order']
-/** Jobs are listed by the first number in which their ranks differ. In most orders, those are a section and a time. */
+/** A job's sort key, compared number by number. In most orders it is a section of the list, and then a time. */
 type Rank = readonly number[]
 
-/** The order of which each of these is the reverse. */
+/** Maps each reversed order to the order that it reverses. */
 const REVERSED: Partial<Record<NonNullable<Order>, Order>> = {
   'earliest-finished': 'finished',
   'reverse-delivery': 'delivery',
@@ -51,7 +51,7 @@ function rankOf(job: JobStatus, order: Order): Rank {
   const { state, deliverAt = 0, retryAt = 0, priority = 0, publishedAt, startedAt, finishedAt } = job
   if (order === 'delivery') return [retryAt, -priority, publishedAt ?? 0]
   if (state === 'delayed') return [0, deliverAt]
-  // The start time stands in for the finish time of a failed job that has none, because it blocks its key.
+  // A failed job that blocks its key has no finish time, so it is sorted by its start time.
   const endedAt = finishedAt ?? (state === 'failed' ? startedAt : undefined)
   if (order === 'finished' && endedAt !== undefined) return [1, -endedAt]
   if (publishedAt === undefined) return [3, 0]

@@ -30,8 +30,8 @@ export class LastAttemptSharing<Response> {
   async consume(fields: object, holding: object, options: RequestOptions): Promise<Response> {
     if (performance.now() < this.#unsharedUntil) return this.#send(fields, holding, options)
     try {
-      // These two fields are sent apart from the `newer` fields of `postWithNewerFields`, which are dropped together.
-      // Version 0.4.0 rejects these two, but needs the fields in `holding`.
+      // `share_last_attempts` and `worker` go into `fields`, and not into `holding`, whose fields `postWithNewerFields`
+      // drops all together. Version 0.4.0 rejects these two fields, but needs those in `holding`.
       const worker = this.#workerName
       return await this.#send({ share_last_attempts: true, worker, ...fields }, holding, options)
     } catch (error) {

@@ -8,10 +8,9 @@ interface Holder {
 }
 
 /**
- * Nacks messages on a cluster that is too old to release them. A message on its last delivery attempt
- * is kept for a handler instead, if possible, because a nack would dead-letter it before it was processed.
- *
- * That is a cluster below feature level 5. `Surplus` keeps its messages for a handler there too.
+ * Nacks messages on a cluster that is too old to release them, which is one below feature level 5. A message on its
+ * last delivery attempt is kept for a handler instead, if possible, because a nack would dead-letter it before it was
+ * processed. On such a cluster, `Surplus` also keeps the prefetched messages that it would have released.
  */
 export function keepOrNack(deliveries: readonly Delivery[], { mayKeep, keep, nack }: Holder): void {
   const now = performance.now()

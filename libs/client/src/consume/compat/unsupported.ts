@@ -2,10 +2,10 @@ import { isCode, SluiceError } from '../../sluice-error.js'
 import type { ConsumerOptions } from '../options.js'
 
 /**
- * Awaits a request, and returns false if the cluster is being upgraded and does not support it yet.
+ * Awaits a request, and returns false if the cluster is being upgraded and does not support the request yet.
  *
- * Below feature level 6, for example, `Settlements` replaces a postponement with a nack that has a delay, and the worker
- * reports that.
+ * Below feature level 6, for example, a release cannot have a delay. `Settlements` then sends a nack with that delay,
+ * and the worker reports the substitution.
  */
 export async function isSupported(request: Promise<unknown>): Promise<boolean> {
   try {

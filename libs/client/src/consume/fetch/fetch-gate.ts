@@ -9,7 +9,10 @@ export interface FetchGate {
   readonly isInterruptible: boolean
   /** Keeps this many handlers free for the response of a fetch that begins now. Returns false if it cannot. */
   reserve(handlerCount: number, isAlone: boolean): boolean
-  /** @param isAlone the fetch may receive a last attempt that must run alone */
+  /**
+   * Returns whether a fetch that begins now may wait for messages.
+   * @param isAlone the fetch may receive a last attempt that must run alone
+   */
   mayLongPoll(isAlone: boolean): boolean
   /**
    * Reports that a fetch has returned. This method and the next two are called after `FetchPolicy` has adapted to the

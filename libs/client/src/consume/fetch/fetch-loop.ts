@@ -7,7 +7,10 @@ import { isIdle, type Isolation, type Workload } from '../held/isolation.js'
 import type { Lifecycle } from '../lifecycle.js'
 import type { Registration } from '../registration/registration.js'
 
-/** The pause between fetches while a last attempt is deferred. Long polls return at once then, so the worker would spin. */
+/**
+ * The pause after an empty fetch while the worker defers a last attempt that must run alone. A long poll returns at
+ * once while such an attempt waits, so the worker would spin without the pause.
+ */
 const DEFERRING_POLL_MS = 200
 
 export interface FetchLoopParts {
@@ -39,7 +42,7 @@ export interface FetchLoopParts {
  */
 type FetchState =
   | 'idle'
-  /** It begins at the end of this turn of the event loop. */
+  /** The fetch begins at the end of this turn of the event loop. */
   | 'scheduled'
   /** The cluster responds without waiting for messages. */
   | 'fetching'
@@ -86,7 +89,10 @@ export class FetchLoop {
   gate: FetchGate = OPEN_GATE
   readonly #parts: FetchLoopParts
   readonly #slots: readonly [Slot, Slot]
-  /** The number of times that a surplus has been released. A fetch during which it grows may have overtaken the surplus. */
+  /**
+   * The number of times that the consumer has released a surplus (prefetched messages that waited too long). If the
+   * number grows during a fetch, that fetch may have received later messages than the released ones.
+   */
   #releaseCount = 0
 
   constructor(parts: FetchLoopParts) {
@@ -196,14 +202,14 @@ export class FetchLoop {
     const other = this.#otherOf(slot)
     invariant(slot.state === 'idle' || slot.state === 'scheduled', 'a slot has one fetch in flight')
     invariant(lifecycle.isOpen, 'only an open consumer fetches')
-    // Later messages would otherwise start before the released ones. If a fetch was already in flight, its messages are
-    // released too.
+    // A fetch that began during a release could receive later messages, which would start before the released ones. The
+    // messages of a fetch that was already in flight are released too.
     invariant(surplus?.isReleasing !== true, 'no fetch overtakes the release of a surplus')
     const wasIdle = isIdle(workload)
     const hasRoom = policy.promisesStarts && this.#hasRoomFor(countMax)
     const isAlone = isolation.beginFetch(workload, other.state !== 'idle' || this.#overlaps)
-    // A crash would otherwise dead-letter the attempt before it runs. A fetch that overlapped this one could start another
-    // message beside the attempt.
+    // An isolated attempt must be the consumer's only message, because a crash that another message causes would
+    // dead-letter it. That rules out both the messages that the consumer holds and those of an overlapping fetch.
     invariant(wasIdle || !isAlone, 'only an idle consumer fetches an isolated attempt')
     invariant(
       other.state === 'idle' || !(isAlone || other.isAlone),
@@ -215,8 +221,8 @@ export class FetchLoop {
       (isAlone || !policy.isSequential) &&
       gate.reserve(Math.ceil(countMax / capacity.batchSize), isAlone)
     const holding = holdingFields(isAlone, defers)
-    // This is read before the request, because only a fetch that begins after the consumer has stopped following can show
-    // that no earlier message remains.
+    // `isFollowing` (whether the consumer still waits for new messages) is read before the request. An empty response
+    // shows that no earlier message remains only if the fetch began after the consumer had stopped following.
     const { isFollowing } = policy
     const waitMs = gate.mayLongPoll(isAlone) ? policy.waitMs : 0
     slot.state = waitMs > 0 ? 'long-polling' : 'fetching'
@@ -259,7 +265,10 @@ export class FetchLoop {
     return workload.held.prefetchedCount === 0 && count <= policy.roomOf(freeCount())
   }
 
-  /** Returns whether the cluster has withheld a job that a fetch with `starts_at_once` can receive without a drain. */
+  /**
+   * Returns whether the cluster has withheld a job until a fetch promises, with `starts_at_once`, that a free handler
+   * awaits each message. The worker can then receive the job without first finishing its other messages.
+   */
   #awaitsPromise({ avoid_prefetch, last_attempt_waits }: Fetched): boolean {
     const { policy } = this.#parts
     return (

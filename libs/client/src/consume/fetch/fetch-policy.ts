@@ -105,7 +105,8 @@ export class FetchPolicy {
   #warnedAt: number | undefined
   /**
    * Whether the latest response had too many jobs that would have to run alone after a crash: more than the handlers
-   * and twice the initial prefetch can hold. Its surplus is then released sooner.
+   * and twice the initial prefetch can hold. Prefetched messages then wait only `DISPLACED_MS_MAX` for a handler before
+   * they are released.
    */
   #isExposed = false
   #waitsForIdle = false
@@ -167,7 +168,7 @@ export class FetchPolicy {
     return this.#warnedAt !== undefined || expiriesLeft(NEW_JOB, this) === 0
   }
 
-  /** Whether the consumer prefetches nothing, because it expects fragile jobs. */
+  /** Whether the consumer fetches only for free handlers, because a crash could dead-letter every job that it holds. */
   get avoidsPrefetch(): boolean {
     return this.expectsFragile && this.#isGroup && this.#capacity.prefetch !== 'fixed'
   }
@@ -180,7 +181,10 @@ export class FetchPolicy {
     return (this.#warnedAt !== undefined || this.#stallsMax === 0) && this.avoidsPrefetch
   }
 
-  /** Whether the order can keep a message waiting beside running ones, although it was fetched for a free handler. */
+  /**
+   * Whether the group has partition or time order, in which a message that was fetched for a free handler may still
+   * have to wait for running messages.
+   */
   get isSequential(): boolean {
     return this.#isPartitionOrdered || this.#isTimeOrdered
   }
@@ -202,7 +206,8 @@ export class FetchPolicy {
     if (this.#isTimeOrdered) return Infinity
     // In partition order a release would not help a prefetched message, because only this member receives its partition.
     if (this.#isPartitionOrdered && this.#askedWith > 0) return Infinity
-    // With a rate limit, messages are held for a permit's interval, because no other worker could receive them sooner.
+    // With a rate limit, a message may wait for at least the interval between two deliveries, because no other worker
+    // could receive it sooner after a release.
     if (this.hasRateLimit && !this.promisesStarts)
       return Math.max(this.#permitMs, this.#keyPermitMs, PREFETCHED_MS_MAX)
     return this.#askedWith > 0 && !this.#isExposed ? PREFETCHED_MS_MAX : DISPLACED_MS_MAX
@@ -246,8 +251,9 @@ export class FetchPolicy {
       : Math.min(this.#window.size, this.#fair?.countMax ?? Infinity))
     if (isOff) return Math.min(this.#neededCount(load, isStarved, countMin), MESSAGES_MAX)
     if (aheadMax === 0) return Math.min(this.#neededCount(load, isStarved, countMin), limit)
-    // Handlers that sustain the whole window count in full, even in partition order, because they also get through a single
-    // partition's messages in time.
+    // `room` is how many messages the free handlers take. If the handlers are fast enough for the full prefetch limit,
+    // every free handler counts, even in partition order, because they also finish a single partition's messages in
+    // time.
     const room = aheadMax === limit ? load.freeCount * batchSize : this.roomOf(load.freeCount)
     const surplus = Math.max(load.prefetched - room, 0)
     if (surplus > aheadMax / 2)

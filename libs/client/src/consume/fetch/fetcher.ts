@@ -40,7 +40,10 @@ export interface Fetched {
  * messages of a lost response.
  */
 const RETRY_MS = 300_000
-/** How long after its deadline a fetch must end to show that the process was suspended. No attempt takes this long. */
+/**
+ * A fetch that ends this long after its deadline shows that the process was suspended, because no attempt takes so
+ * long.
+ */
 const SUSPENDED_MS = 120_000
 const NOTHING: Fetched = { messages: [] }
 
@@ -148,7 +151,8 @@ export class Fetcher {
       backing_off,
       partitions,
     } = await lagOf(requests, identity, options)
-    // The group counts as blocked only on the second check, because a message may have arrived just after the fetch.
+    // The group is blocked if every remaining message waits for a dead letter (`onDeadLetter: 'block'`). That is an error only
+    // when two consecutive checks agree, because a message may have arrived just after the fetch.
     const isBlocked = parked > 0 && undelivered !== 0 && leased === 0 && backing_off === 0
     if (isBlocked && undelivered === this.#previousLag)
       throw new SluiceError(
@@ -158,7 +162,8 @@ export class Fetcher {
       )
     if (undelivered !== undefined) this.#previousLag = isBlocked ? undelivered : undefined
     if (undelivered !== undefined) return undelivered === 0
-    // An older cluster's lag includes what other members hold, so it counts as drained once it stops changing.
+    // An older cluster reports only the lag, which includes the messages that other members hold. The topic therefore
+    // also counts as drained once the lag stops changing.
     const lag = partitions.reduce((sum, partition) => sum + partition.lag, 0)
     const isSteady = lag === this.#previousLag
     this.#previousLag = lag

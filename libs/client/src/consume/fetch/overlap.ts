@@ -21,7 +21,7 @@ const MEAN_WAIT_MS_MAX = 12
  * - Their responses can arrive in either order. A worker therefore keeps one request if it has a single handler, or an
  *   order other than `any`.
  * - It also keeps one with a rate limit, fragile jobs or several topics, whose rules count on a single fetch, and during a
- *   backlog, which needs no push.
+ *   backlog, when a fetch finds messages without waiting.
  */
 export class Overlap {
   #isWanted = false
@@ -32,7 +32,10 @@ export class Overlap {
     return this.#isWanted
   }
 
-  /** @param hasBacklog the response was full, so its messages would have waited anyway */
+  /**
+   * Counts a response and its wait, and starts or ends the overlapping.
+   * @param hasBacklog the response was full, so its messages would have waited even with a second long poll
+   */
   fetched({ waited_ms = Infinity, last_attempt_waits }: Fetched, hasBacklog: boolean): void {
     this.#waitedMs += last_attempt_waits === true ? Infinity : waited_ms
     // The limit doubles while two long polls overlap, because they take turns, and so each waits twice as long.

@@ -57,7 +57,10 @@ export class PrefetchWindow {
     if (now - startedAt <= FAST_MS) this.#currentCount += count
   }
 
-  /** Keeps the pace across a time in which all handlers waited for the network, which says nothing about their speed. */
+  /**
+   * Keeps the latest count of finished messages from ageing out after all handlers have waited for the network, because
+   * that wait says nothing about their speed.
+   */
   resume(): void {
     this.#period = Math.max(this.#period, periodOf(performance.now()) - 1)
   }

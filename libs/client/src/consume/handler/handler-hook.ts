@@ -18,7 +18,7 @@ export interface HookParts {
   readonly startTimeout: () => () => void
   readonly fail: (delivery: Delivery, error: unknown) => void
   readonly release: (delivery: Delivery) => void
-  /** Called with the error of a hook that no longer affects its attempt. */
+  /** Called with an error that a hook throws after it has called `run()`. Such an error does not fail the attempt. */
   readonly onError: (error: SluiceError) => void
 }
 
@@ -55,7 +55,10 @@ export async function handleWithHook(batch: Batch, parts: HookParts): Promise<vo
   stopLastTimeout()
 }
 
-/** @param decide called once, when the hook has called `run()` or has ended without it */
+/**
+ * Calls the hook for one message, and fails the attempt if the hook ends without calling `run()`.
+ * @param decide called once, when the hook has called `run()` or has ended without that call
+ */
 async function callHook(
   delivery: Delivery,
   { hook, fail, onError }: HookParts,

@@ -64,8 +64,8 @@ export class Delivery implements MessageDelivery {
   /** The group's `maxStalls` at the time of this delivery. The lease records it, so a later change does not apply. */
   stallsMax: number | undefined
   /**
-   * Whether the fetch response had `avoid_prefetch`. Any of its jobs may then have no stall left, even one without
-   * `last_attempt`.
+   * Whether the fetch response had `avoid_prefetch`, which warns that a lease expiry would fail some job. Any job of
+   * that response may then have no stall left, even one without `last_attempt`.
    */
   mayBeFragile = false
   /** When the lease may expire, in monotonic milliseconds. */
@@ -155,7 +155,8 @@ export class Delivery implements MessageDelivery {
         NEXT_STATES[this.#state].includes(state),
         `a delivery never moves from ${this.#state} to ${state}`,
       )
-      // A delivery is also settled only once, because a second request could undo or contradict the first.
+      // A started delivery never returns to the queue. It would be settled a second time, and that request could undo
+      // or contradict the first.
       invariant(state !== 'prefetched' || !this.wasStarted, 'a delivery starts at most once')
     }
     this.#state = state
@@ -197,10 +198,8 @@ export class Delivery implements MessageDelivery {
 
   /**
    * What the expiry of this lease would cost the job. It is `stall-or-failure` only on a cluster of 0.9.0, which does
-   * not report `stalls_left`.
-   *
-   * Without that field, the cost of an unmarked job is unknown if its response had `avoid_prefetch`. A stop then nacks the
-   * job, unless the attempt is its last.
+   * not report `stalls_left`. There, the cost is unknown for a job without `last_attempt` whose response had
+   * `avoid_prefetch`. If `close()` interrupts such a job, the worker nacks it, unless it has no attempt left.
    */
   get expiryCost(): 'attempt' | 'stall' | 'failure' | 'stall-or-failure' {
     if (this.isIsolated || expiriesLeft(this.#attempt, this) === 0) return 'failure'

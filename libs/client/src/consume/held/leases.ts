@@ -105,7 +105,7 @@ export class Leases {
   }
 
   close(): void {
-    // A message would otherwise wait for its lease to expire, and lose an attempt.
+    // The message of a lease that is still held would wait for that lease to expire, and lose an attempt.
     invariant(this.#held.size === 0, 'a closed consumer holds no lease')
     clearTimeout(this.#progressTimer)
     clearInterval(this.#timer)
@@ -135,7 +135,8 @@ export class Leases {
    * @throws SluiceError
    */
   async extend(delivery: Delivery, leaseMs = 0): Promise<void> {
-    // The extension in flight ends first, because it would shorten this one if it arrived later.
+    // An earlier extension that is still in flight is awaited, because it would shorten the lease again if it arrived
+    // last.
     while (delivery.extension !== undefined) await delivery.extension
     if (this.#held.has(delivery))
       await this.#extend([delivery], Math.max(leaseMs, this.#leaseMs), this.#parts.registration.timeoutMs)

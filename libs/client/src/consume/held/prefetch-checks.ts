@@ -5,8 +5,8 @@ import type { Leases } from './leases.js'
 /** The longest time from the cluster's last response about a prefetched message to the start of its handler. */
 const UNCHECKED_MS_MAX = 250
 /**
- * A waiting message is checked sooner if the consumer has started no batch for this many round trips. Such checks take
- * at most 5% of the consumer's time.
+ * After this many round-trip times in which the consumer has started no batch, a prefetched message is checked for a
+ * cancellation, even before `UNCHECKED_MS_MAX`. Such checks take at most 5% of the consumer's time.
  */
 const IDLE_ROUND_TRIPS = 20
 const IDLE_MS_MIN = 20

@@ -7,26 +7,29 @@ import type { Concurrency } from '../concurrency.js'
 import type { Reservation } from './reservation.js'
 
 /**
- * How a topic of a pool fetches. The last three states replace the long poll while the pool is busy, for a topic that
- * is exclusive, or that would waste a permit of its rate limit with each message that it has to release. `PooledTopic`
- * lists the transitions.
+ * How a topic of a pool fetches. While the pool is busy, two kinds of topic use the last three states instead of a long
+ * poll: an exclusive one, which may hold no message while another topic's handler runs, and a rate-limited one, which
+ * would waste a permit with each message that it has to release. `PooledTopic` lists the transitions.
  */
 type TopicState =
-  /** It probably has more messages. It fetches without a long poll, and free handlers wait for the response. */
+  /** The topic probably has more messages. It fetches without a long poll, and free handlers wait for the response. */
   | { readonly kind: 'backlogged' }
-  /** It is probably empty, or has a rate limit. It long-polls, and no handler waits for it. */
+  /** The topic is probably empty, or has a rate limit. It long-polls, and no handler waits for the response. */
   | { readonly kind: 'watching' }
   /**
-   * It must not long-poll while the pool is busy. It fetches like a backlogged topic, to find out whether it has a
-   * message.
+   * The topic must not long-poll while the pool is busy. It fetches like a backlogged topic, to find out whether it has
+   * a message.
    */
   | { readonly kind: 'probing' }
   /**
-   * It has a rate limit, and its probe was not filled. It does not fetch before the monotonic time `until`, and then
-   * counts as probing.
+   * The topic has a rate limit, and its probing fetch returned fewer messages than it asked for. The topic does not
+   * fetch before the monotonic time `until`, and then counts as probing.
    */
   | { readonly kind: 'paused'; readonly until: number }
-  /** It is exclusive, and its probe was not filled. It does not fetch until a batch starts or the pool is idle. */
+  /**
+   * The topic is exclusive (see `#isExclusive`), and its probing fetch returned fewer messages than it asked for. The
+   * topic does not fetch until a batch starts or the pool is idle.
+   */
   | { readonly kind: 'dormant' }
 
 const BACKLOGGED: TopicState = { kind: 'backlogged' }
@@ -116,8 +119,9 @@ export class PooledTopic implements FetchGate {
   }
 
   /**
-   * Returns how many of these free handlers the topic may fetch for. A topic that would send `starts_at_once` gets none
-   * unless it is next in order or exclusive, because its messages could not wait for their turn.
+   * Returns how many of these free handlers the topic may fetch for. A topic whose fetches promise that their messages
+   * start at once (`starts_at_once`) gets none unless it is next in order or exclusive, because those messages could
+   * not wait for their turn.
    */
   shareOf(count: number, isNext: boolean): number {
     return isNext || !this.#policy.promisesStarts || this.#isExclusive ? count : 0
@@ -177,7 +181,7 @@ export class PooledTopic implements FetchGate {
   batchStarted(topic: PooledTopic): void {
     if (topic === this) this.#awaitedSince = undefined
     if (this.#isExclusive) this.#state = PROBING
-    // A busy topic would otherwise starve an exclusive one.
+    // A dormant topic does not fetch, so a busy topic would starve it if the start of a batch did not end that state.
     invariant(this.#state.kind !== 'dormant', 'no topic stays dormant after a batch has started')
   }
 
@@ -207,13 +211,14 @@ export class PooledTopic implements FetchGate {
 
   reserve(handlerCount: number, isAlone: boolean): boolean {
     if (this.mayLongPoll(isAlone)) return false
-    // An exclusive topic needs no reservation, because it vacates the worker before another topic's handler starts.
+    // An exclusive topic needs no reserved handler, because it ends its fetch and releases its messages (`vacate`)
+    // before another topic's handler starts.
     return this.#isExclusive || this.#reservation.begin(this, handlerCount, REFILL_MS_MAX)
   }
 
   /**
-   * Returns false for a fetch that the other topics wait for: an awaited one, or one that may receive an isolated
-   * attempt.
+   * Returns whether a fetch may wait for messages. It may not if the other topics wait for its response, as they do
+   * when this topic is backlogged or probing, or when the fetch may receive an attempt that must run alone.
    */
   mayLongPoll(isAlone: boolean): boolean {
     return !isAlone && !this.#isAwaited

@@ -1,11 +1,12 @@
 import type { Intake } from '../intake.js'
 
 /**
- * Keeps a pool's free handlers for the one topic that has sent `starts_at_once`, until the messages of the response have
- * started. Otherwise another topic's job could take a handler, and its crash would fail jobs that have not run.
+ * Keeps a pool's free handlers for the one topic whose fetch has promised that its messages start at once
+ * (`starts_at_once`), until they have started. Otherwise another topic's job could take a handler, and a crash of that
+ * job would fail the fetched jobs before they have run.
  *
- * In a pool with several handlers, only the topic that is next in order sends the field. A reservation lasts at most one
- * second.
+ * In a pool with several handlers, only the topic that is next in order sends the field. A reservation lasts at most
+ * one second.
  */
 export class Reservation<Topic extends { readonly intake: Intake; readonly time: number }> {
   readonly #freeCount: () => number
@@ -29,12 +30,12 @@ export class Reservation<Topic extends { readonly intake: Intake; readonly time:
     return Math.max(this.#until - performance.now(), 0)
   }
 
-  /** The holder's virtual time when it was next in order. */
+  /** The virtual time (see `WorkerPool`) that the reserving topic had when the reservation began. */
   get time(): number {
     return this.#time
   }
 
-  /** Returns false if another topic holds the reservation, or if too few handlers are free. */
+  /** Reserves handlers for a topic. Returns false if another topic holds the reservation, or if too few are free. */
   begin(topic: Topic, handlerCount: number, timeoutMs: number): boolean {
     if (this.holder !== undefined || handlerCount > this.#freeCount()) return false
     this.#holder = topic

@@ -50,7 +50,10 @@ export class SharedRateLimit {
     this.#unusedCount -= messageCount
   }
 
-  /** Returns the remaining permits, and asks for those of `batchCount` handler calls unless it has to wait. */
+  /**
+   * Sends the unused permits back to the cluster, and asks for enough permits for `batchCount` handler calls. It does
+   * nothing during a pause, or while a request is in flight.
+   */
   request(batchCount: number): void {
     if (this.#inFlight !== undefined || this.isThrottled) return
     if (batchCount === 0 && this.#unusedCount === 0) return

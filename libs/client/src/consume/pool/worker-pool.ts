@@ -156,20 +156,24 @@ export class WorkerPool {
    */
   #recordStart(topic: PooledTopic, time: number): void {
     if (areInvariantsChecked())
-      // Without this limit, each topic would use the whole concurrency.
+      // Each topic's consumer allows the whole concurrency, so only the pool limits their total.
       invariant(
         this.#runningCount <= this.#concurrency.limit,
         "no handler starts beyond a pool's concurrency",
       )
     for (const other of this.#topics) {
-      // No topic's time stays behind, because a topic that had no messages would otherwise save up its share.
+      // Every topic's virtual time is raised to at least that of the chosen topic. Otherwise a topic that had no
+      // messages would save up its share of the handlers.
       other.time = Math.max(other.time, time)
       other.batchStarted(topic)
     }
     topic.time += 1 / topic.weight
   }
 
-  /** Makes the other topics vacate the worker for a topic's message. Returns how much longer it waits, in milliseconds. */
+  /**
+   * Makes the other exclusive topics end their fetches and release their messages, so that a message of `next` can
+   * start. Returns how much longer that message must wait, in milliseconds.
+   */
   #vacateFor(next: PooledTopic): number {
     if (!next.intake.hasPrefetched) return 0
     let waitMs = 0

@@ -59,7 +59,7 @@ export interface RegistrationRequest {
   readonly timeoutMs: number
   readonly topic: string
   readonly options: ConsumerOptions & Pick<WorkOptions, 'results' | 'onError'>
-  /** The worker's other topics, from which a new group takes the queue's pause. */
+  /** The worker's other topics. A new group starts paused if it is paused in all of those that have it. */
   readonly otherTopics?: readonly string[] | undefined
   /**
    * Whether the request only creates the group. It then waits for the cluster no longer than the creation of a topic
@@ -186,7 +186,7 @@ function registerStandalone(
   { fields, hasLeases }: { readonly fields: object; readonly hasLeases: boolean },
   { signal, ...limits }: AbortableOptions,
 ): Promise<Reply> {
-  // An abort takes effect late, because without the response the consumer could not be deregistered.
+  // An abort takes effect only after `CLEANUP_MS`, because the consumer cannot be deregistered without the response.
   return withLateAbort(signal, CLEANUP_MS, async (late) => {
     const options = { ...limits, signal: late }
     // A consumer with leases is not ephemeral, because a new registration could not restore its acknowledgements, its

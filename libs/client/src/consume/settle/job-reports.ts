@@ -119,7 +119,7 @@ export class JobReports {
       },
       onError: async (error, part) => {
         if (fields.discard === true && isUnsupported(error)) {
-          // The jobs are acknowledged all the same, because they would otherwise run again.
+          // The cluster cannot discard the jobs, so they get a plain ack. Without one, they would run again.
           for (const delivery of part) {
             delivery.isKept = true
             this.#report(notDiscarded(delivery, error), delivery)

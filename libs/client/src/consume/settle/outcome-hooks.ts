@@ -137,7 +137,7 @@ export class OutcomeHooks {
     this.#parts.onChange()
   }
 
-  /** Starts the hooks that wait for their job's deadline now, because that deadline can be hours away. */
+  /** Ends the waits for job deadlines, which can be hours away, so that the hooks of those jobs start now. */
   close(): void {
     this.#expiryWaits.close()
   }
@@ -215,12 +215,12 @@ export class OutcomeHooks {
    * the expired lease has failed.
    */
   async #isStored({ delivery, outcome, isLate }: Confirmed): Promise<boolean> {
-    // A timely nack of a job that is retried counts as stored. Its status would prove nothing, because the next attempt may
-    // have finished the job by now.
+    // A nack that arrived within its lease, and that a retry follows, counts as stored. The job's status would prove
+    // nothing, because the next attempt may have finished the job by now.
     if (!isLate && delivery.isRedelivered === true) return true
     const status = await this.#parts.jobs.statusOf(delivery)
-    // A timely request counts as stored unless the status has a final outcome to compare with, because only a seek or a jump
-    // of the clocks ends a lease early.
+    // An ack or nack that arrived within its lease counts as stored, because only a seek or a clock jump ends a lease
+    // early. It is still compared with the status if the job has completed or failed.
     if (!isLate && status?.state !== 'completed' && status?.state !== 'failed') return true
     if (status === undefined) return false
     const { state, attempts, error, result } = status
@@ -236,7 +236,10 @@ export class OutcomeHooks {
   }
 }
 
-/** Whether the nack was final, but has left the job unfinished until its deadline. */
+/**
+ * Whether a nacked job has attempts left, but its retry would begin after its deadline. Such a job gets no retry, and
+ * fails only when the deadline passes.
+ */
 function awaitsExpiry({ delivery, outcome }: Confirmed): boolean {
   return outcome.kind === 'failed' && outcome.mayExpire && delivery.isLastAttempt
 }

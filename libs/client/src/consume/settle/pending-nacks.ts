@@ -23,8 +23,9 @@ interface PendingNack {
 }
 
 /**
- * Holds the nacks without an error until their handlers end, because the cluster cannot add a thrown error later. A nack
- * waits for longer than a moment only if no retry follows, or if the wait can be deducted from its own delay.
+ * Holds each nack that has no error until its handler ends, so that an error that the handler then throws can be sent
+ * with the nack. The cluster cannot add the error later. A nack waits for longer than a moment only if no retry
+ * follows, or if the wait can be deducted from the nack's own delay.
  */
 export class PendingNacks {
   readonly #send: Send
@@ -49,7 +50,10 @@ export class PendingNacks {
     this.#pending.set(delivery, { delayMs, nackedAt: performance.now(), waitMs, latenessMs, timer })
   }
 
-  /** Sends a delivery's nack, if it is pending. The nack has decided about the retry, so `failure` only describes it. */
+  /**
+   * Sends a delivery's nack, if it is pending. `failure` only adds an error text and a stack: even an unrecoverable one
+   * does not change whether the job is retried.
+   */
   send(delivery: Delivery, failure?: Failure): void {
     const pending = this.#pending.get(delivery)
     if (pending === undefined) return

@@ -87,10 +87,11 @@ export class Settlements {
   }
 
   ack(delivery: Delivery): void {
-    // A job would otherwise complete without its handler.
+    // An ack in any other state would complete a job whose handler has not succeeded.
     invariant(delivery.state === 'acked', 'an ack is sent only for an acked delivery')
     this.#parts.hooks?.expectAck(delivery)
-    // An inbox's ack includes the log epoch, because the cluster remembers an inbox's last ack.
+    // An inbox's ack includes the message's log epoch, so that the cluster remembers that ack. The inbox later looks
+    // for the message in its table, to detect that its database has lost applied messages.
     const logEpoch = delivery.isAckDeferred ? delivery.logEpoch : undefined
     if (hasProgress(delivery)) delivery.result ??= NO_RESULT
     if (delivery.discards)
@@ -107,7 +108,8 @@ export class Settlements {
   }
 
   release(delivery: Delivery, delayMs = 0): void {
-    // A job would otherwise be redelivered while it runs. The same holds for a stall and a nack.
+    // The release of a running delivery would let its job be redelivered while it runs. The same holds for a stall and
+    // a nack.
     invariant(isReturned(delivery), 'a release is sent only for a nacked or released delivery')
     if (delivery.wasStarted) delivery.isRedelivered = true
     if (delayMs === 0) this.#enqueue('release', delivery, this.#sendRelease)
@@ -122,9 +124,9 @@ export class Settlements {
   }
 
   /**
-   * Nacks a delivery. If a method of a message has rejected its options, the failure would repeat at once, so the
-   * message gets a delay. It is released instead if that method was `release()`, or belonged to another message of the
-   * batch.
+   * Nacks a delivery. If the handler has passed invalid options to a method of a message, a retry would fail again at
+   * once, so the redelivery gets a delay. The delivery is released instead of nacked if that method was `release()`, or
+   * belonged to another message of the batch.
    * @param delayMs the delay before redelivery, or undefined for the consumer group's retry delay
    */
   nack(delivery: Delivery, failure: Failure | undefined, delayMs: number | undefined): void {
@@ -146,7 +148,8 @@ export class Settlements {
       delivery.nacked = new Promise((resolve) => this.#awaited.set(delivery, resolve))
     const fields = { error: failure?.error, delay_ms: delayMs }
     const newer = { stack: failure?.stack }
-    // Final nacks have their own queue, because each waits for its dead letter, and would hold back the other nacks.
+    // Nacks that no retry follows have their own queue, because the cluster responds only once their dead letters are
+    // stored, which would hold back the other nacks.
     this.#enqueue(JSON.stringify([failure, delayMs, isLast]), delivery, async (deliveries) => {
       // The extensions in flight end first, because one that arrived after the nack would replace its delay.
       await extensionsOf(deliveries)
@@ -183,7 +186,8 @@ export class Settlements {
     try {
       await this.#post('ack', deliveries, { may_wait: true })
     } catch (error) {
-      // During an upgrade, the request may reach an older read manager than the registration did.
+      // The acks are resent without `may_wait` if that field is rejected. During an upgrade, the request may reach an
+      // older read manager than the registration did.
       if (error instanceof SluiceError && error.response['field'] === 'may_wait') {
         this.#acceptsMayWait = false
         for (const delivery of deliveries) this.ack(delivery)

@@ -100,8 +100,8 @@ export class Settler implements DeliveryOwner {
     else if (mayHaveStopped(delivery)) this.fail(delivery, undefined)
     else if (this.#settle(delivery, 'acked')) {
       this.#settlements.ack(delivery)
-      // A late ack of a final attempt is reported as lost, because the cluster confirms it even if the job was
-      // dead-lettered.
+      // If the lease may have expired, and its expiry fails the job, the ack is reported to `onLost`. The cluster's
+      // response would not tell, because it confirms the ack even if the job was dead-lettered.
       if (isFatal && delivery.expiresAt <= performance.now()) this.#parts.onLost(finalLeaseExpired(delivery))
     }
   }
@@ -194,7 +194,8 @@ export class Settler implements DeliveryOwner {
    */
   #interrupt(delivery: Delivery, reason: Error): void {
     const { expiryCost, hasAttemptsLeft, cancellation } = delivery
-    // An expiry that may fail the job is the better choice only if a nack would certainly fail it.
+    // If the cost of an expiry is unknown, the lease is left to expire only when the job has no attempt left, because a
+    // nack would then certainly fail the job.
     const usesStall = expiryCost === 'stall' || (expiryCost === 'stall-or-failure' && !hasAttemptsLeft)
     if (usesStall && cancellation === undefined) this.#settlements.stall(delivery)
     else this.#settlements.nack(delivery, { error: reason.message }, 0)

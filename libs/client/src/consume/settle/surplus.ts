@@ -29,7 +29,9 @@ export class Surplus {
    * to wait only for these.
    */
   readonly #releases: Settlements
-  /** The deliveries that are being released, and may still be handled if that is rejected. */
+  /**
+   * The deliveries that are being released, and that a handler may still receive if the cluster rejects the release.
+   */
   readonly #keepable = new Set<Delivery>()
   #unsupportedUntil = 0
 
@@ -73,7 +75,8 @@ export class Surplus {
   }
 
   releaseUnneeded(): void {
-    // No second release begins while one is in flight, whose messages return to the end of the queue if it is rejected.
+    // No second release begins while one is in flight. If the cluster rejects the first, its messages return to the end
+    // of the prefetch queue.
     if (this.isReleasing || performance.now() < this.#unsupportedUntil) return
     const neededCount = this.#parts.neededCount()
     this.release(this.#parts.held.remove((_delivery, index) => index >= neededCount))

@@ -66,8 +66,8 @@ async function cancelStoredJobs(run: Run, counts: CancelCounts): Promise<void> {
 }
 
 /**
- * Returns the request without `isForOwnGroup` below feature level 9. `for_all_groups: false` then keeps its older
- * meaning: shared jobs are skipped, and reported.
+ * Returns the request, without `isForOwnGroup` if the feature level is below 9. `for_all_groups: false` then keeps its
+ * older meaning: the delayed jobs that other groups also receive are skipped, and reported.
  */
 async function supportedPart(
   { metadata }: BulkParts,
@@ -152,7 +152,10 @@ async function repeatInSuccessors(
   return { cancelling: jobs.filter(({ state }) => state === 'cancelling').length, next }
 }
 
-/** Cancels each job in its owner. It repeats older cancellations, like `repeatInSuccessors`. */
+/**
+ * Cancels the next page of jobs one by one, each in the group that has it now, and returns the counts. Jobs that are
+ * already cancelled are included but not counted, because an earlier attempt may not have reached every group.
+ */
 async function cancelEach(run: Run): Promise<CancelledJobs> {
   const { jobs, next } = await bulkPage(run, {
     states: [...statesOf(run), 'cancelled'],

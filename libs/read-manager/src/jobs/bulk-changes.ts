@@ -35,14 +35,15 @@ export interface BulkChange {
 export type ChangeCounts = Record<'changed' | 'skipped', number>
 
 /**
- * The age up to which a page's count is reconstructed after a failover. For an older page, another operation may have
- * changed the jobs instead.
+ * The age up to which the number of a page's changed jobs is reconstructed after a failover has lost the leader's
+ * count. For an older page, another operation may have changed the jobs instead.
  */
 const FAILOVER_MS_MAX = 5 * 60_000
 
 /**
- * Changes the next selected jobs. A request changes only the page that its cursor describes, and then describes the next
- * one. If it is sent again, it can therefore recognise the jobs that have run since.
+ * Changes the next selected jobs. A request changes only the page of jobs that its cursor describes, and then describes
+ * the next page in the response's cursor. A resent request can therefore recognise the jobs that have run since its
+ * first attempt, and leaves them alone.
  */
 export async function changeJobs(run: BulkRun, sums: ChangeCounts, change: BulkChange): Promise<void> {
   const { request, walk } = run
@@ -59,8 +60,8 @@ export async function changeJobs(run: BulkRun, sums: ChangeCounts, change: BulkC
       await describePage(run, change, { jobs, next })
       break
     }
-    // A job that has run since its page was described is left out. Its start time shows that. Its finish time would not,
-    // because a failed job gets that only when its dead letter is stored.
+    // A job that has started since the cursor described its page is left out. The finish time cannot show such a run,
+    // because a failed job gets its finish time only when its dead letter is stored.
     const listed = isDryRun
       ? walk.take(jobs, (job) => isTarget(change, job))
       : jobs.filter(({ startedAt = 0 }) => startedAt <= (page?.attemptAt ?? Infinity))
@@ -81,7 +82,10 @@ export async function changeJobs(run: BulkRun, sums: ChangeCounts, change: BulkC
   }
 }
 
-/** Puts the listed jobs into the cursor as the page that the next request changes, with a new tally for them. */
+/**
+ * Puts the listed jobs into the cursor as the page that the next request changes. The page gets a new tally id, under
+ * which the leader counts the jobs that all attempts of that request change.
+ */
 async function describePage(
   { parts, walk }: BulkRun,
   change: BulkChange,
@@ -89,7 +93,8 @@ async function describePage(
 ): Promise<void> {
   const id = systemRandom().below(2 ** 31)
   const { term } = (await readTally(parts, walk.partition.groupId, id)) ?? {}
-  // A leader without tallies, before version 0.8.0, gets a shorter page, because it would take too long for a full one.
+  // A leader before version 0.8.0, which returns no `term` here, gets a shorter page, because a full page would take it
+  // too long.
   const to = term === undefined ? (jobs[JOBS_AT_ONCE]?.offset ?? next) : next
   const taken = walk.take(
     jobs.filter((job) => job.offset < to && (change.isSkipped(job) || isTarget(change, job))),
@@ -111,9 +116,9 @@ async function describePage(
 }
 
 /**
- * Counts the jobs that all attempts of a page's request have changed, from the leader's tally. A failover loses that
- * tally. A discard then counts the page's jobs that are recorded as discarded. Another operation counts the remaining
- * jobs, apart from those that it has skipped.
+ * Returns how many jobs of a page have been changed by all attempts of its request. The leader counts them (its tally),
+ * but a failover loses that count. A discard then counts the page's jobs that are recorded as discarded. A retry or
+ * promotion counts the page's jobs that are neither discarded nor skipped.
  * @param last the counts of the page's last step
  */
 async function countPage(

@@ -16,7 +16,9 @@ import {
 
 type Run = BulkRun<CancelJobsRequest>
 
-/** Cancels the next selected delayed jobs. That needs the scope `publish` only if it removes one. */
+/**
+ * Cancels the next selected delayed jobs. The caller needs the scope `publish` only if a delayed message is removed.
+ */
 export async function cancelDelayedJobs(run: Run, counts: CancelCounts): Promise<void> {
   const { parts, request, walk, checkScope } = run
   if (walk.delayed === undefined) return

@@ -26,7 +26,8 @@ export async function discardJobs(
     states: ['failed'],
     includesInherited: true,
     isDiscard: true,
-    // A job whose dead letter is late is skipped, because that dead letter would make it failed again after the discard.
+    // A job whose dead letter may not be stored yet is skipped, because that dead letter would make the job failed
+    // again after the discard.
     isSkipped: (job) => job.isUnmoved === true || (isSearch && !hasMessage(job)),
     apply: (jobs, scopeOf) => discardFailures(run, walk.partition, jobs, scopeOf),
   }

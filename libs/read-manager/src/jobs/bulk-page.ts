@@ -37,7 +37,10 @@ export interface CancelCounts {
 
 interface PageSelection extends Pick<ScanJobsRequest, 'states' | 'includesDeleted' | 'isAgeFromPublish'> {
   readonly limit?: number
-  /** Also lists the failures that a takeover has not copied, because their messages were deleted. */
+  /**
+   * Also lists the failed jobs that only a replaced group records. Its successor has not copied them, because their
+   * messages were deleted.
+   */
   readonly includesInherited?: boolean | undefined
 }
 
@@ -84,7 +87,10 @@ export async function bulkPage(
   return { jobs: jobs.filter(({ offset }) => offset < to), next: Math.min(next, to) }
 }
 
-/** Lists the owners' jobs in one partition. See `PageSelection` for `includesInherited`. */
+/**
+ * Lists one partition's jobs in the request's group, or in the groups that have taken over its jobs. See
+ * `PageSelection` for `includesInherited`.
+ */
 export function scanOwned(
   { parts, owners }: Pick<BulkRun, 'parts' | 'owners'>,
   raftGroupId: GroupId,

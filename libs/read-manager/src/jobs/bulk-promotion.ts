@@ -9,7 +9,10 @@ import { checkJobFilter } from './job-filter.js'
 import { audienceOf } from './other-groups.js'
 import { PromotionWalk } from './promotion-walk.js'
 
-/** Promotes the next selected jobs. The first request changes none, because only its cursor makes a resent one safe. */
+/**
+ * Promotes the next selected jobs. An operation's first request changes no job and only returns a cursor, because a
+ * request is safe to resend only if it has a cursor.
+ */
 export async function promoteJobs(
   parts: BulkParts,
   request: PromoteJobsRequest,
@@ -26,7 +29,7 @@ export async function promoteJobs(
     await changeJobs(run, sums, {
       states: ['retrying'],
       isSkipped: (job) => !hasMessage(job),
-      // Without `retryAt`, a retrying job already waits for a worker.
+      // A retrying job without `retryAt` needs no promotion, because its backoff has already ended.
       isNeeded: ({ retryAt }) => retryAt !== undefined,
       apply: async (jobs, scopeOf) => (jobs[0] ? endBackoffs(run, jobs, scopeOf(jobs[0]).tallyId) : []),
     })
@@ -37,8 +40,9 @@ export async function promoteJobs(
 }
 
 /**
- * Ends the jobs' backoffs, and returns for each job whether it had one. Every running owner is asked, because after a
- * split only the group that owns a job has its backoff. A replaced group runs no jobs.
+ * Ends the jobs' backoffs, and returns for each job whether it had one. If the group was split into several, each of
+ * them is asked, because only the one that has a job knows its backoff. A replaced group runs no jobs, and is not
+ * asked.
  */
 async function endBackoffs(
   { parts, owners, walk }: BulkRun,
@@ -65,7 +69,7 @@ async function endBackoffs(
   return jobs.map(({ offset }) => promoted.has(offset))
 }
 
-/** Promotes the next selected delayed jobs. That needs the scope `publish` only if it finds one. */
+/** Promotes the next selected delayed jobs. The caller needs the scope `publish` only if such a job is found. */
 async function promoteDelayed(run: BulkRun, sums: ChangeCounts): Promise<void> {
   const { parts, request, owners, walk, checkScope } = run
   if (walk.delayed === undefined) return
@@ -88,8 +92,8 @@ async function promoteDelayed(run: BulkRun, sums: ChangeCounts): Promise<void> {
         return { ...page, count: page.promoted }
       },
       add({ promoted, tally }) {
-        // The larger count is used, because the tally includes the attempts whose response was lost, but begins again with
-        // each leader.
+        // The step counts the larger of `promoted` and the growth of `tally`, the leader's running count. The tally
+        // includes the attempts whose response was lost, but begins again with each leader.
         sums.changed += Math.max(promoted, tally - reported)
         reported = tally
         walk.delayed &&= { ...walk.delayed, tally: { id, count: tally } }

@@ -5,8 +5,9 @@ import type { BulkWalk } from './bulk-walk.js'
 type Position = BulkWalk['rest']
 
 /**
- * Runs the steps of a request. If one fails after a change, the error has the outcome `unknown` and the progress so far.
- * A retriable error after a finished step only ends the request early, because a resent one could not count that step.
+ * Runs the steps of a bulk request, and returns its counts and cursor. If a step fails after a job may have changed,
+ * the error has the outcome `unknown` and the progress so far. A retriable error after a finished step only ends the
+ * request early, because a resent request could not count that step.
  * @param countsOf returns the response's counts as they are now
  */
 export async function bulkResponse<Counts extends object>(

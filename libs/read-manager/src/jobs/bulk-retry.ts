@@ -20,7 +20,7 @@ export async function retryJobs(
   const change: BulkChange = {
     states,
     isSkipped: (job) => !hasMessage(job),
-    // Without `retryAt`, a retrying job already waits for a worker.
+    // A retrying job without `retryAt` needs no retry, because its backoff has already ended.
     isNeeded: ({ state, retryAt }) => state === 'failed' || retryAt !== undefined,
     inspect(jobs) {
       if (jobs.some(({ state }) => state === 'failed')) checkFailureScopes(owners, checkScope)
@@ -40,7 +40,7 @@ export async function retryJobs(
   }
 }
 
-/** Retries the jobs of one step. It skips those that a replacement has left behind. */
+/** Retries the jobs of one step. It skips the jobs of a replaced group that no successor has taken over. */
 async function retryEach(
   run: BulkRun,
   jobs: readonly JobReport[],
@@ -50,7 +50,8 @@ async function retryEach(
   const { commands, failedJobs } = parts
   const { partition } = walk
   const { consumer } = owners[0]!
-  // Such a job goes straight to `FailedJobs`, because the list has already shown all that a single retry would check first.
+  // A failed job with a stored dead letter goes straight to `FailedJobs`, because the list has already shown all that
+  // the retry of a single job would check first.
   const hasLetter = ({ state, isUnmoved }: JobReport): boolean =>
     state === 'failed' && isUnmoved !== true && owners.length === 1 && failedJobs.areIndexed
   const redrive = (job: JobReport): Promise<boolean | undefined> => {

@@ -23,7 +23,10 @@ export const FIRST_CANCELLED: ScheduledKey = [CANCELLED_FROM, 0]
  * ranks to lower ones.
  */
 const SEQUENCE_END = 1e14
-/** The most records that a page reads backwards. One search can read them all, even if they have the largest size. */
+/**
+ * The most records that a page reads when it lists the earliest cancellations first, against the log's order. One
+ * search can read this many, even if they all have the largest size.
+ */
 const REWOUND_MAX = 500
 
 const rankOf = ([dueAt, sequence]: ScheduledKey): FinishRank => [
@@ -121,7 +124,8 @@ export class CancelledDelays {
       rewoundTo ?? FIRST_CANCELLED,
       to,
     )
-    // The search falls short only if thousands of jobs were cancelled meanwhile. The next request then rewinds again.
+    // The search stops before `to` only if thousands of jobs were cancelled since the rewind. The page is then empty,
+    // and the next request starts again from `to`.
     if (next !== undefined) return { found: [], end: to }
     const isPastCutoff = rewoundTo !== undefined && rankOf(rewoundTo)[0] > (request.cutoffAt ?? Infinity)
     return { found: found.toReversed(), end: isPastCutoff ? undefined : rewoundTo }

@@ -4,7 +4,10 @@ interface Pauses {
   pause(ms: number): Promise<unknown>
 }
 
-/** The most checks per second in one topic. More would keep its schedule log from serving moves and cancellations. */
+/**
+ * The most lookups of awaited delayed jobs per second in one topic. More would keep the topic's schedule log, which
+ * holds its delayed messages, from serving reschedules and cancellations.
+ */
 const CHECKS_PER_SECOND = 500
 /** A long pause is recomputed at this interval, because other requests come and go. */
 const STEP_MS = 1000

@@ -40,7 +40,8 @@ export async function walkDelayed<Page extends DelayedPage>(
     if (rejection !== undefined && page.count > 0) throw rejection
     const taken = walk.take(page.keys ?? [])
     if (isNaming && taken.length > 0) {
-      // The position stays, so that a job is found again if it moves or becomes due before the next request.
+      // The cursor names the jobs but does not advance past them, so that the next request finds a job again if it has
+      // been rescheduled or has become due.
       walk.delayed = { ...position, tally, keys: taken }
       break
     }

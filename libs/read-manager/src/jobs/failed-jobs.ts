@@ -48,8 +48,8 @@ export interface FailureScope {
   /** The id under which the leader counts the changed jobs. See RETRY_TALLY. */
   readonly tallyId?: number | undefined
   /**
-   * The time of the job's latest attempt when it was listed. A failure with a later attempt follows a retry since then,
-   * and is left alone.
+   * The time of the job's latest attempt when it was listed. A job with a later attempt has been retried and has failed
+   * again since, and is left alone.
    */
   readonly attemptAtMax?: number | undefined
 }
@@ -189,8 +189,8 @@ export class FailedJobs {
         `in ${job.partition.name}, the group has reached its limit of unfinished jobs; let its workers finish some`,
         { outcome: 'no' },
       )
-    // The dead letter of a dropped failure is not removed, because it restores the failure if it turns out to be stored
-    // after all.
+    // `dropped` means that the leader has ended the job's failure because it found no dead letter. The dead letter is
+    // not removed then, because if it is stored after all, it restores the failure.
     if (outcome === 'dropped') return false
     await afterChange(this.#removals.call(String(partition.groupId), letter))
     return outcome === 'done'
@@ -219,8 +219,8 @@ export class FailedJobs {
       afterChange(this.#discards.call(String(partition.groupId), letter))
     const outcome = await (this.#areRecorded ? discardRecorded : discardUnrecorded)(resolve, removeLetter)
     if (outcome === undefined) return false
-    // The job would now inherit a predecessor's failure. A search for the removed dead letter in each predecessor ends that
-    // failure too.
+    // The job would now show as failed if a group that this one has replaced still records the failure. A search for
+    // the removed dead letter in each such group ends the failure there too.
     for (const { id } of predecessors) {
       const inherited = { ...job, consumerId: id }
       await afterChange(this.#searches.call(keyOf(inherited), inherited))
@@ -229,8 +229,9 @@ export class FailedJobs {
   }
 
   /**
-   * Returns true if a job that has just become `unknown` was discarded or has lost its dead letter, and was not republished.
-   * For a bulk operation, an earlier discard does not count: its tally has those that are its own.
+   * Returns true if a job that has just become `unknown` was discarded or has lost its dead letter, and was not
+   * republished. In a bulk operation, it returns false for a job that was discarded earlier, because the leader's count
+   * under `tallyId` already includes the operation's own discards.
    */
   async confirmDiscard({ id }: ConsumerInfo, job: StoredJob, { tallyId }: FailureScope): Promise<boolean> {
     if (!this.#areRecorded) return true
@@ -256,8 +257,9 @@ export class FailedJobs {
   }
 
   /**
-   * Throws `GROUP_MISMATCH` unless the dead letter matches an owner's filter. After a split, every successor has the
-   * failures whose messages were deleted, so only the dead letter shows whose job it is.
+   * Throws `GROUP_MISMATCH` unless the dead letter matches the filter of one of these groups. After a group is split by
+   * filters, every successor has the failed jobs whose messages were deleted, so only the dead letter shows whose job
+   * it is.
    */
   async #checkOwner(owners: readonly JobOwner[], letter: Letter): Promise<void> {
     const filters = filtersOf(owners)

@@ -5,7 +5,11 @@ import { ignoring } from './bulk-changes.js'
 import { allEnded, type BulkRun, commandEach } from './bulk-page.js'
 import type { FailureScope } from './failed-jobs.js'
 
-/** Discards failed jobs of one partition. It returns for each whether it was discarded, or `undefined` if it was skipped. */
+/**
+ * Discards failed jobs of one partition. It returns for each job true if it was discarded, and false if it is no longer
+ * failed or has failed again since it was listed. `undefined` means that the job was skipped, because a redrive is
+ * republishing it, or it belongs to another group.
+ */
 export async function discardFailures(
   run: BulkRun,
   partition: PartitionInfo,
@@ -35,7 +39,8 @@ export async function discardFailures(
   }
   const results = await allEnded(jobs.map(discard))
   if (predecessors.length === 0) return results
-  // A job that is not failed in the group itself may have a predecessor's failure.
+  // For a job that is not failed in the group itself, the discard is repeated with a full lookup, because a group that this one has
+  // replaced may record the failure.
   const inherited = (await withLookups(jobs.filter((_, i) => results[i] === false))).values()
   return results.map((result) => (result === false ? inherited.next().value : result))
 }

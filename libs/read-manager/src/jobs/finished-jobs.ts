@@ -50,7 +50,8 @@ export async function listByFinishTime(
   cancelled?: Pick<CancelledDelays, 'rank'>,
 ): Promise<JobViewPage> {
   const { countMax, cutoffAt } = request
-  // A leader before 0.10.0 also ranks the jobs that are too young, and in this order they come first.
+  // With a cutoff, more jobs are ranked than a page needs, as in a search. A leader before 0.10.0 also ranks the jobs
+  // that finished after the cutoff, and in the order `finished` they come first.
   const mayBeYoung = cutoffAt !== undefined && cursor.kind === 'finished'
   const isSearch = request.key !== undefined || mayBeYoung || searchesContent(request)
   const wanted = isSearch ? SCANS_MAX * READ_AT_ONCE : countMax + 1
@@ -61,7 +62,8 @@ export async function listByFinishTime(
   let size = isSearch ? READ_AT_ONCE : countMax
   for (let round = 1; round <= SCANS_MAX && passed < candidates.length && jobs.length < countMax; round++) {
     if (task.isDue(size)) await task.yield()
-    // If no job has been passed by the last round, it asks for only the first, so that the cursor advances.
+    // If the page has not advanced before the last round, that round reads only the first job, so that the cursor
+    // moves.
     if (round === SCANS_MAX && passed === 0) size = 1
     const batch = candidates.filter(({ view }) => view === undefined).slice(0, size)
     await readReports(request, batch, read, task)

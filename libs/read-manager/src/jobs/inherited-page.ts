@@ -10,7 +10,11 @@ interface Parts {
   readonly timeoutMs: number
 }
 
-/** Lists one partition's jobs by the rules of `ownerAmong` and `inheritedStatus`. It has only the jobs of the `listed` owners. */
+/**
+ * Lists one partition's jobs across groups that have taken over from one another. Each job appears once, with the
+ * status from the group that `ownerAmong` and `inheritedStatus` choose. Only the jobs of the `listed` groups are
+ * included.
+ */
 export async function inheritedPage(
   parts: Parts,
   raftGroupId: GroupId,

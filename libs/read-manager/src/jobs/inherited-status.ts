@@ -5,14 +5,18 @@ export function canBeInherited(state: JobReport['state']): boolean {
   return ['completed', 'failed', 'cancelled'].includes(state)
 }
 
-/** Returns whether a group knows nothing about a job. A discarded job must not get the status of an earlier run. */
+/**
+ * Returns whether a group knows nothing about a job. A discarded job counts as known, so that it does not get the
+ * status of an earlier run in a replaced group.
+ */
 function isUnrecorded({ state, isDiscarded }: JobReport): boolean {
   return state === 'unknown' && isDiscarded !== true
 }
 
 /**
- * Completes the status of a job that is `unknown` in its group from the newest predecessor that knows the job. That only
- * counts if it is final, because the predecessor's view of the other jobs ended with the takeover.
+ * Looks up a job that is `unknown` in its group in the groups that this group has replaced (its predecessors), newest
+ * first. A predecessor's status counts only if it is a final state, because a predecessor has not tracked its
+ * unfinished jobs since the takeover.
  * @returns the status, and the predecessor that it is from
  */
 export async function inheritedStatus(
@@ -22,7 +26,8 @@ export async function inheritedStatus(
 ): Promise<{ readonly report: JobReport; readonly predecessor?: ConsumerInfo }> {
   for (const predecessor of isUnrecorded(own) && own.isRejected !== true ? predecessors : []) {
     const report = (await statusIn(predecessor)) ?? own
-    // A predecessor's cancellation does not count if the group has the message without it, because a seek would run the job.
+    // A predecessor's cancellation does not count if the group itself has only skipped the stored message, because a
+    // seek in this group would run the job.
     if (report.state === 'cancelled' && own.isSkipped === true) break
     if (canBeInherited(report.state)) return { report, predecessor }
     if (!isUnrecorded(report)) break

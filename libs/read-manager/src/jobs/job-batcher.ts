@@ -1,7 +1,7 @@
 import { BrokerError } from '@sluice/domain'
 import { Batcher, type BatcherOptions } from '@sluice/foundation'
 
-/** The steps of work that a caller takes with its result, if it then sends an HTTP response. */
+/** The work, in steps of a `Task`, that a batcher charges for a call whose caller then sends an HTTP response. */
 export const RESPONSE_STEPS = 64
 
 /** Returns a serial batcher for one step of the commands on jobs. */

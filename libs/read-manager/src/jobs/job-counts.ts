@@ -51,8 +51,8 @@ export async function countJobs(
     ])
   const mayInherit = (state: keyof JobCounts): boolean =>
     earlier.some((counts) => counts[state].count > 0 || counts[state].accuracy !== 'exact')
-  // A takeover copies failures and cancellations unless their messages were deleted, so the count is a lower bound if a
-  // predecessor has any.
+  // A new group copies the failed and cancelled jobs of the group that it replaces, unless their messages were deleted.
+  // Its count is therefore a lower bound if a replaced group has any such jobs.
   const copied = (state: 'failed' | 'cancelled'): JobCount =>
     mayInherit(state) ? { ...sum(state), accuracy: 'at_least' } : sum(state)
   const summed = {
@@ -95,7 +95,7 @@ export async function countJobs(
   return { delayed, ...summed, completed, failed, cancelled }
 }
 
-/** Returns no sum unless every leader has counted. */
+/** Sums the retrying jobs whose backoff has ended. `due` is omitted unless every leader has reported it. */
 function dueOf(counts: readonly JobCounts[]): { readonly due?: number } {
   const parts = counts.flatMap(({ retrying }) => retrying.due ?? [])
   return parts.length < counts.length ? {} : { due: parts.reduce((total, due) => total + due, 0) }

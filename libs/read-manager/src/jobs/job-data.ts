@@ -125,7 +125,7 @@ async function storedData(parts: JobDataParts, lookup: Lookup, job: StoredJob): 
   const read = await lookup.reader.read(job.partition, offset)
   if (read.kind !== 'found') return dataWithoutMessage(parts, lookup, job, read.kind)
   const { record } = read
-  // As in a status, all negative timestamps are equal.
+  // The record must have the timestamp that the job id names. As in a status, every negative timestamp counts as 0.
   if (Math.max(timestamp ?? record.timestamp, 0) !== Math.max(record.timestamp, 0))
     throw notFound(lookup, REASONS.missing)
   return record

@@ -54,7 +54,10 @@ export class JobDirectory {
     return consumer
   }
 
-  /** Like `consumer`, but follows replacements. The result is never empty, and has the running groups first. */
+  /**
+   * Returns the groups that have the named group's jobs now: the group itself, or those that have replaced it. The
+   * result is never empty. The running groups come first, and then any replaced ones that may still have jobs.
+   */
   async owners(group: JobGroup): Promise<readonly JobOwner[]> {
     if (this.#metadata.state.successorOf(group.topic, group.group) === undefined) await this.consumer(group)
     const { state } = this.#metadata
@@ -77,8 +80,8 @@ export class JobDirectory {
   }
 
   /**
-   * Returns the successors that have not started yet. It is for a change that would not take effect once one of them
-   * has started.
+   * Returns the consumers that are taking over a group's jobs, and have not started yet. Call it for a change that
+   * would not take effect once one of them has started.
    * @throws BrokerError OVERLOADED if one has started. The retried request goes to that group.
    */
   async pendingSuccessors(consumer: ConsumerInfo): Promise<readonly ConsumerInfo[]> {

@@ -66,8 +66,8 @@ const FOLLOWED_MOVES_MAX = 100
 const KEY_LOOKUPS_MAX = 5
 const REFRESH_MS = 500
 /**
- * The highest plausible sequence in a schedule log. A higher one suggests that the ticket's base is not in the metadata
- * yet.
+ * The highest plausible sequence (offset) in a schedule log. A ticket's number is the sequence plus a base from the
+ * metadata, so a higher result suggests that this read manager does not know the ticket's base yet.
  */
 const LIKELY_SEQUENCE_MAX = 1e11
 const UNKNOWN: KeyTarget = { kind: 'unknown' }
@@ -120,7 +120,8 @@ export class JobKeys {
     const { featureLevel } = this.#parts.metadata.state.settings
     if (job.kind !== 'cancelled' || id.key === '' || !hasFeature(featureLevel, 'groupCancellations'))
       return job
-    // The ticket is followed, because a unique job's key counts as cancelled even if the job continues for other groups.
+    // A cancelled job is looked up again by its ticket, because a unique job's dedup key counts as cancelled even if
+    // the job continues for other groups.
     const key = [job.deliverAt, job.offset] as const
     const followed = await this.#follow(topic, { ticket: job.ticket, label: id.key, key })
     return followed.kind === 'delayed' || followed.kind === 'stored' ? followed : job
@@ -158,8 +159,8 @@ export class JobKeys {
   }
 
   /**
-   * Returns the ticket base of the job in a dedup key's row, which has only its position. Returns `undefined` if the
-   * job has just been moved, or has become due.
+   * Returns the base that a job's ticket adds to its offset in the schedule log. A lookup by dedup key gives only the
+   * job's position, without that base. Returns `undefined` if the job has just been moved, or has become due.
    * @param assumed the result for a cancelled job whose position is not its ticket, because it was moved before
    */
   async #baseOf(topic: string, label: string, job: DelayedJob, assumed: number): Promise<number | undefined> {
@@ -224,8 +225,8 @@ export class JobKeys {
   }
 
   /**
-   * Finds a job by the ticket that an outbox gave it. In a schedule log, that ticket says only which message it is, so
-   * a second lookup finds what has become of the message.
+   * Finds a job by the ticket that an outbox gave it. The schedule log maps that ticket only to a message's position,
+   * so a second lookup finds what has become of the message.
    */
   async #findFromSource(topic: string, label: string, ticket: string): Promise<KeyTarget> {
     const keyed =
@@ -233,7 +234,8 @@ export class JobKeys {
     if ('ticket' in keyed) return this.#findPosition(topic, label, keyed)
     if (keyed.kind === 'stored' || !this.#hasKeylessTickets()) return keyed
     const logged = await this.#logged.call(topic, logTicketHash('delayed', ticket))
-    // Without a logged ticket, the job may still be delayed, because it can be moved beyond that ticket's expiry.
+    // If the schedule log has no record of the ticket, the job may still be delayed, because it can be rescheduled to a
+    // time after that record expires.
     if (logged === undefined)
       return (await this.#findInTopic(topic, ticket)) ?? this.#follow(topic, { ticket, label })
     const job = await this.#follow(topic, { ticket, label, key: [logged.deliverAt, logged.offset] })
@@ -242,7 +244,10 @@ export class JobKeys {
       : job
   }
 
-  /** Finds the job that has had this position, whatever its ticket base. */
+  /**
+   * Finds the job that has had this position in the schedule log, by trying the position's ticket with each of the
+   * log's bases, newest first.
+   */
   async #findPosition(topic: string, label: string, position: DelayedJob): Promise<KeyTarget> {
     for (const base of this.#bases(topic).toReversed()) {
       const job = await this.#findDelayed(topic, label, withBase(position, base).ticket)
@@ -309,13 +314,14 @@ export class JobKeys {
   }
 
   /**
-   * Finds a job by the ticket of a delayed publish that has a label. It tries the label as a dedup key first, because a
-   * delayed message holds its key until its ticket is stored, which happens when it is published to its topic or
-   * cancelled.
+   * Finds a job by the ticket of a delayed publish whose id ends in a label (a dedup key or schedule id). The label is
+   * tried as a dedup key first, because a delayed message holds its key until its ticket is stored, which happens when
+   * the message is published to its topic or cancelled.
    */
   async #findDelayed(topic: string, label: string, first: string): Promise<KeyTarget> {
     const keyHash = dedupKeyHash(label)
-    // Only the receipt of a duplicate of a moved job has to follow the later moves one by one.
+    // Each further iteration follows one reschedule of the job. That is needed only for the receipt that a duplicate
+    // publish got after the job had been rescheduled.
     for (let ticket = first, moveCount = 0; moveCount <= FOLLOWED_MOVES_MAX; moveCount++) {
       const newest = await this.#findKey(topic, label)
       if ('ticket' in newest && newest.ticket === ticket) return newest
@@ -341,7 +347,8 @@ export class JobKeys {
   }
 
   /**
-   * Finds a cancelled job with a dedup key, whose cancellation has stored its ticket without the base.
+   * Finds a cancelled job that has a dedup key. Its cancellation has stored the ticket as the plain position in the
+   * schedule log, without adding `base`.
    * @param found the result of the lookup for the ticket with its base
    */
   async #findCancelledKey(

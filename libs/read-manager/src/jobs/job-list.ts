@@ -186,7 +186,8 @@ async function storedSections(
     list: (rest) =>
       listByFinishTime(rest, rest.after?.kind === order ? rest.after : start, sources, read, task, cancelled),
   }
-  // A job without a finish time has no age. An older read manager may still have begun to list those.
+  // A selection by age omits the section of the jobs without a finish time, because they have no age. The section stays
+  // for a cursor that is already in it, which an older read manager can have returned.
   if (cutoffAt !== undefined && after?.kind !== 'newest' && agesUnranked !== true) return [ranked]
   const readUnranked: ReadPage = (partition, range) =>
     read(partition, { ...range, isUnranked: true, isAgeFromPublish: agesUnranked })
@@ -195,7 +196,10 @@ async function storedSections(
     : [mergedSection('oldest', partitions, readUnranked, task, { prefersLast: true }), ranked]
 }
 
-/** The jobs that a replaced group has left behind never run, so they follow all others, and have no priority. */
+/**
+ * Returns the sections of a list in delivery order, or in its reverse. The jobs of a replaced group that no successor
+ * has taken over never run, so they count as the last to be delivered, and match no `priority`.
+ */
 async function deliverySections(
   parts: JobListParts,
   request: JobListRequest & { readonly order: DeliveryCursor['kind'] },
@@ -224,7 +228,8 @@ async function deliverySections(
   const replaced = owners.filter(({ isReplaced }) => isReplaced && priority === undefined)
   const readLeft: ReadPage = ({ groupId }, range) =>
     inheritedPage(parts, groupId, owners, { ...selection, ...range }, replaced)
-  // A cursor can be in that section although its group has been deleted since.
+  // The section of the replaced groups' jobs is omitted if there is no such group, unless the cursor is in that
+  // section. The cursor's group may have been deleted since the previous request.
   if (replaced.length === 0 && (after === undefined || after.kind === order)) return [ranked]
   return order === 'delivery'
     ? [ranked, mergedSection('oldest', partitions, readLeft, task)]

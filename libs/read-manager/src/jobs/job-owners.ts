@@ -79,8 +79,8 @@ export async function ownerAmong(
   if (knowing !== undefined) return knowing.owner
   for (const { owner, own } of running)
     if ((await inheritedStatus(own, owner.predecessors, statusIn)).predecessor !== undefined) return owner
-  // A job that still waits in a replaced group belongs to that group. A widened successor matches it too, but does not have
-  // it if it was left behind before that successor started.
+  // A job that still waits in a replaced group belongs to that group. A successor with a wider filter matches the job
+  // too, but does not have the job if an earlier takeover left it behind.
   for (const { owner, own } of running.length > 0 ? matching : []) {
     if (own.state !== 'waiting' && own.state !== 'retrying') continue
     if (running.some((one) => hasGapAfter(one.owner, owner.consumer.id))) continue
@@ -95,7 +95,10 @@ export async function ownerAmong(
   return matching[0]?.owner ?? owners[0]!
 }
 
-/** Returns true if a deleted group may have finished jobs that a predecessor's direct successor did not take. */
+/**
+ * Returns true if a deleted group lies between a predecessor's direct successor and this owner in the chain of
+ * takeovers. That group may have finished jobs that the direct successor left in the predecessor.
+ */
 function hasGapAfter({ consumer, predecessors }: JobOwner, predecessorId: number): boolean {
   return (consumer.predecessors ?? [])
     .filter(({ id }) => id > predecessorId)

@@ -42,7 +42,8 @@ export function addJobRoutes(app: FastifyInstance, { cluster, ...shared }: JobRo
   const failedJobs = new FailedJobs(parts)
   const commands = new JobCommands({ ...parts, failedJobs })
   const bulkParts = { ...parts, commands, failedJobs }
-  // The parts are also the options of each request to a broker.
+  // Adds a signal that aborts when the client abandons its request. The signal reaches each request to a broker,
+  // because the parts also serve as that request's options.
   const partsFor = ({ raw }: FastifyReply): typeof parts & { readonly signal: AbortSignal } => ({
     ...parts,
     signal: abandonmentOf(raw),

@@ -97,7 +97,8 @@ export class JobStatuses {
       changes.push(...(await this.#storedChanges(request, owners, located, canPoll ? leftMs() : 0)))
       if (changes.length > 0 || leftMs() <= 0) return changes
       if (canPoll) continue
-      // A stored job can finish at any time, so its request is not slowed down.
+      // Only a request without a job in a partition may pause for longer than `checkMs`, because such a job can finish
+      // at any time.
       const dueTimes = located.some(({ kind }) => kind === 'stored')
         ? []
         : located.flatMap((job) => (job.kind === 'delayed' ? job.deliverAt : []))
@@ -222,8 +223,8 @@ export class JobStatuses {
         ({ id }) => polls.changes(id, [{ raftGroupId, job: position }], { waits: false })[0]!,
       )
       if (report.version !== version) return report
-      // The inherited status is unchanged, so the poll waits for a change in the group itself, which alone can run the job
-      // again.
+      // The status from the replaced group is unchanged, so the poll waits for a change in the current group, because
+      // only that group can run the job again.
       const unknown = { raftGroupId, job: { ...position, version: own.version } }
       const later = await polls.changes(consumer.id, [unknown], options)[0]
       return later?.version === version ? undefined : later

@@ -79,8 +79,9 @@ export async function kafkaReaders(parts: ReaderParts, topic: string): Promise<r
 }
 
 /**
- * Returns the consumers for which a delayed message must stay after the owners have cancelled it. That includes a replaced
- * group from which a split can still take jobs. In doubt, every message stays.
+ * Returns the consumers for which a delayed message must stay after these groups have cancelled it. They include a
+ * replaced group whose remaining jobs a new group can still take over. If the lookup times out, the result is
+ * `ANY_READER`, so every message stays.
  */
 export async function remainingReaders(
   parts: ReaderParts,

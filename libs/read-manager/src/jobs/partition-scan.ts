@@ -4,9 +4,12 @@ import { type GroupId, searchesContent } from '@sluice/domain'
 import type { Task } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 
-/** A page of a list takes about this many times a leader's limit on work, however many partitions it reads. */
+/**
+ * The work that one page of a list may cause, however many partitions it reads, as a rough multiple of the work that a
+ * leader allows for one scan.
+ */
 export const SCANS_MAX = 4
-/** The most ranks that one request fetches from all partitions together. */
+/** The most ranks (sort keys of jobs) that one request fetches from all partitions together. */
 export const RANKS_MAX = 50_000
 /** How many ranked jobs a search reads in one round. */
 export const READ_AT_ONCE = 1000

@@ -12,7 +12,7 @@ import type { PartitionInfo } from '@sluice/metadata'
 import { type JobViewPage, storedJobView } from './job-view.js'
 import { RANKS_MAX, READ_AT_ONCE, readOffsets, type ReadPage, SCANS_MAX } from './partition-scan.js'
 
-/** A cursor's times have at most 15 digits. */
+/** The latest due time that fits into a cursor, whose times have at most 15 digits. */
 const DUE_AT_MAX = 10 ** 15 - 1
 
 /** One consumer's waiting jobs in one partition. */
@@ -28,10 +28,10 @@ interface Candidate extends DeliveryRank {
   report?: JobReport | null | undefined
 }
 
-/** The jobs that a source has ranked, and the page has not passed yet. */
+/** The waiting jobs whose order one source has reported, and that the page has not listed or skipped yet. */
 interface Queue {
   readonly source: WaitingSource
-  /** The next job is the last. */
+  /** The jobs in reverse order, so that the next one is at the end of the array. */
   readonly candidates: Candidate[]
   readonly hasMore: boolean
   passed: DeliveryRank | undefined
@@ -143,7 +143,7 @@ async function readNext(
   })
   if (task.isDue(unread.length)) await task.yield()
   unread.sort((a, b) => sign * compareUrgency(a.candidate, b.candidate) || a.place - b.place)
-  // The jobs of one urgency can be spread unevenly over several queues.
+  // With several queues, twice `count` jobs are read, because the jobs of one urgency can be spread unevenly over them.
   const wanted = unread.filter(({ place }, i) => place === 0 || i < (open.length > 1 ? 2 * count : count))
   const batches = new Map(wanted.map(({ queue }) => [queue.source, [] as Candidate[]]))
   for (const { queue, candidate } of wanted) batches.get(queue.source)!.push(candidate)

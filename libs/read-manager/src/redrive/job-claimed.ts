@@ -1,6 +1,6 @@
 import { BrokerError } from '@sluice/domain'
 
-/** Rejects the discard of a job that a redrive has claimed. */
+/** Rejects the discard of a job whose dead letter a redrive has begun to republish. */
 export class JobClaimed extends BrokerError {
   constructor() {
     super(

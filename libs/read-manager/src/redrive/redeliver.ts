@@ -37,10 +37,12 @@ export async function redeliver(
 /** Returns the route of a dead letter whose job must not be redelivered, or else `undefined`. */
 function withheld(letter: Letter, outcome: ResolvedFailure | undefined): Route | undefined {
   if (outcome === 'discarded') return { letter, kind: 'remove' }
-  // The dead letter is skipped rather than removed, because its failure is restored if it turns out to be stored after all.
+  // `dropped` means that the leader has ended the job's failure because it found no dead letter. The dead letter is
+  // skipped rather than removed, because if it is stored after all, it restores the failure.
   if (outcome === 'dropped')
     return skip(letter, 'OFFSET_OUT_OF_RANGE', 'was deleted, and its job is no longer failed.')
-  // The dead letter stays during a replay, because another seek can still pass the job, which then needs it.
+  // A seek is already replaying the job. Its dead letter stays, because another seek can still skip the job, which then
+  // needs the dead letter.
   if (outcome === 'replayed')
     return skip(
       letter,
@@ -51,8 +53,8 @@ function withheld(letter: Letter, outcome: ResolvedFailure | undefined): Route |
 }
 
 /**
- * Publishes the copies of the `republish` routes, and returns the routes taken. It claims each job first, so that a
- * concurrent discard and the copy cannot both succeed.
+ * Publishes the copies of the `republish` routes, and returns the routes taken. It first records on each job that a
+ * redrive has claimed it, so that a concurrent discard and the copy cannot both succeed.
  */
 async function republish(
   parts: RedriveParts,
@@ -68,7 +70,8 @@ async function republish(
     canClaim ? 'claim' : 'check',
     originals.filter((original) => original !== undefined),
   )
-  // A job's claim is lost if its group is deleted, so its dead letter is claimed too.
+  // Each dead letter is claimed in the metadata too, because the claim on its job is lost if the job's group is
+  // deleted.
   const copied = routes.flatMap(({ kind, letter }, i) =>
     kind === 'republish' && (originals[i] === undefined || outcomes.get(originals[i]) === 'done')
       ? letter
@@ -90,7 +93,8 @@ async function republish(
     else if (route.kind !== 'republish') taken.push(route)
     else taken.push(await publishCopy(parts, route, originals[i], outcomes))
   }
-  // The originals of the copies are unblocked, because a parked original would block its copy forever.
+  // The failed jobs that were copied stop blocking their keys or partitions (`onDeadLetter: 'block'`). Otherwise each
+  // copy would wait for its original forever.
   const replaced = originals.filter((_, i) => taken[i]!.kind === 'republish')
   await resolveOriginals(
     parts,

@@ -167,7 +167,8 @@ export class RedriveRun {
 
   /**
    * Appends the skipped dead letters to their topic again.
-   * @returns those that must keep their offsets instead, because a claim there records that they may have been republished
+   * @returns the dead letters that must keep their offsets instead, because another redrive has claimed them at those
+   *   offsets, and may have republished them
    */
   async #requeueSkipped(log: DeadLetterLog, routes: readonly Route[]): Promise<readonly Letter[]> {
     const skipped = routes.flatMap(({ kind, letter }) => (kind === 'skip' ? letter : []))

@@ -77,8 +77,8 @@ export class Redrive {
       if (outcome === 'claimed') throw new JobClaimed()
       const jobless = original === undefined ? [letter] : []
       const lost = await claimLetters(this.#parts, jobless, 'discard')
-      // A lost claim rejects the discard only while the dead letter can be republished. Otherwise no redrive could complete,
-      // and its claim would keep the dead letter forever.
+      // A dead letter that is gone, or that a redrive has claimed first, rejects the discard only while it can be
+      // republished. Otherwise that redrive could never complete, and its claim would keep the dead letter forever.
       if (lost.size > 0 && router.canRepublish(letter))
         throw new BrokerError(
           'OFFSET_OUT_OF_RANGE',

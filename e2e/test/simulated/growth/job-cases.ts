@@ -126,8 +126,8 @@ const changes: readonly JobCase[] = [
       order: 'earliest-finished',
       limit: 1,
     })),
-    // A ranking reads whole segments of up to 256 KiB of outcomes.
-    workMin: { taskSteps: 2000, indexEntries: 2000 },
+    // It ranks from both ends, and a ranking reads whole segments of up to 256 KiB of outcomes.
+    workMin: { taskSteps: 4000, indexEntries: 4000 },
   },
   change('rescheduleJob', 'delayed', (job) => ({ ...byId(job), delay_ms: 9 * HOUR_MS }), '"state":"delayed"'),
   change('promoteJob', 'delayed', byId, '"job_id"'),

@@ -13,7 +13,7 @@ export async function indexRanked(
   reader: PartitionReader,
   consumerId: number,
 ): Promise<void> {
-  const indexing = new CountIndexing(leader, reader, leader.countIndex)
+  const indexing = new CountIndexing(leader, reader)
   const pending = indexing.indexOutcomes(consumerId, {
     neededTo: (state) => (state === 'cancelled' ? 0 : Infinity),
   })

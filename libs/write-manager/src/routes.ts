@@ -160,6 +160,7 @@ function addTopicRoutes(app: FastifyInstance, { administration, cluster }: Route
       unset_settings: topicSettings()
         .filter(({ key }) => unsetKeysOf(topic).includes(key))
         .map(({ field }) => field),
+      feature_level: state.settings.featureLevel,
       replicas,
       replication_settled: isReplicationSettled(state, topic),
       kafka_partitions: indexes,

@@ -1,6 +1,6 @@
 import Type from 'typebox'
 import { defineOperation } from '../definition/operation.js'
-import { List, Strict, Success, Text, TopicName } from '../definition/response.js'
+import { List, Positive, Strict, Success, Text, TopicName } from '../definition/response.js'
 import { topicDetails, topicInPath, TopicLineage } from './shared/topic.js'
 
 export const getTopic = defineOperation({
@@ -27,6 +27,7 @@ export const getTopic = defineOperation({
       Type.String(),
       'The settings that were never set, which `if_missing` can change. One that has a value took it from `default_retention`.',
     ),
+    feature_level: Positive('The feature level of the cluster, for a client that may not read its settings.'),
     replicas: List(
       Strict({
         name: Text('Name of the partition.'),

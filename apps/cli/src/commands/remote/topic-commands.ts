@@ -71,7 +71,15 @@ export function addTopicCommands(program: Command, context: TopicContext): void 
       ...(indexes && { kafka_partitions: indexes.map((one) => `${one.name}=${one.index}`) }),
     }
     const rows = Object.entries({ ...response, ...shown, ...settings }).flatMap(([field, value]) =>
-      ['status', 'message', 'topic', 'kafka_settings', 'topic_lineage', 'unset_settings'].includes(field) ||
+      [
+        'status',
+        'message',
+        'topic',
+        'kafka_settings',
+        'topic_lineage',
+        'unset_settings',
+        'feature_level',
+      ].includes(field) ||
       (field === 'purpose' && typeof value !== 'string')
         ? []
         : [[field, textOf(value)]],

@@ -204,6 +204,8 @@ export const FEATURE_LEVELS = {
   pauseSources: 11,
   /** A dedup key can last until its job is removed, and a broker can ask other leaders to evict held keys. */
   keptKeys: 11,
+  /** The cancellation of one job can spare it if it is active. */
+  sparingCancel: 11,
   /** A request can create a queue without changing an existing group, or apply only a topic's settings that were never set. */
   ifMissing: 11,
   /** Lists can begin at the earliest finished job or follow the order of delivery, and counts can select priorities. */

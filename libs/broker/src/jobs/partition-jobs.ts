@@ -22,6 +22,7 @@ import type {
   RetriedJob,
   RetryJobRequest,
   ScanJobsRequest,
+  RpcRequest,
 } from '@sluice/contracts'
 import { BrokerError, type FilterMatcher, hasFeature, type LeaseTerms, requireFeature } from '@sluice/domain'
 import { type Clock, Task } from '@sluice/foundation'
@@ -93,7 +94,7 @@ export class PartitionJobs {
   }
 
   /** @throws BrokerError JOB_LIMIT, OVERLOADED */
-  async cancel(job: JobRequest & { readonly includesSkipped?: boolean | undefined }): Promise<JobReport> {
+  async cancel(job: RpcRequest<'CANCEL_JOB'>['request']): Promise<JobReport> {
     const { consumerId, offset } = job
     await confirmAll(this.#leader)
     await awaitOutcomeRoom(this.#leader, consumerId, 'acknowledge')
@@ -102,8 +103,13 @@ export class PartitionJobs {
     const leases = this.#leader.proposedLeases(consumerId)
     // A job with an outcome is finished.
     const { state } = jobStatusOf(leases, job, message, undefined)
-    const isKnown = message !== undefined && state !== 'unknown'
-    return this.#reportAfter(isKnown ? cancellationOf(this.#leader, job, message) : undefined, job, message)
+    const isSpared = state === 'unknown' || (state === 'active' && job.sparesActive === true)
+    const isSelected = message !== undefined && !isSpared
+    return this.#reportAfter(
+      isSelected ? cancellationOf(this.#leader, job, message) : undefined,
+      job,
+      message,
+    )
   }
 
   cancelKey(request: CancelKeyRequest): Promise<CancelledJobs> {

@@ -79,7 +79,11 @@ const checkCountOptions = checker(
   { key: 'List the jobs of a key with jobs().' },
   rejectUnknownOptions,
 )
-const checkJobCancelOptions = checker('job.cancel()', { forAllGroups: oneOf(true, false) }, {})
+const checkJobCancelOptions = checker(
+  'job.cancel()',
+  { forAllGroups: oneOf(true, false), active: oneOf(true, false) },
+  {},
+)
 const checkJobDiscardOptions = checker(
   'job.discard()',
   { states: mustBe('an array of job states', Array.isArray) },

@@ -10,6 +10,8 @@ export interface JobOptions {
 export interface CancelOptions {
   /** Whether a delayed job is cancelled for every group. With `false`, the other groups still receive it. Default: true. */
   readonly forAllGroups?: boolean | undefined
+  /** Whether an active job is cancelled too. With `false`, it stays `active`, which needs feature level 11. Default: true. */
+  readonly active?: boolean | undefined
 }
 
 /** The options of `job.discard()`. */

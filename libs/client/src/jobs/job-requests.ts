@@ -76,13 +76,24 @@ export class JobRequests {
   }
 
   /** Cancels a job. `for_all_groups` is sent only if it is false, because an older cluster rejects the field. */
-  async cancel(id: string, { forAllGroups }: CancelOptions, options: RequestOptions): Promise<JobFields> {
-    const body = { group: this.group, ...(forAllGroups === false && { for_all_groups: false }) }
+  async cancel(
+    id: string,
+    { forAllGroups, active }: CancelOptions,
+    options: RequestOptions,
+  ): Promise<JobFields> {
+    const body = {
+      group: this.group,
+      ...(forAllGroups === false && { for_all_groups: false }),
+      ...(active === false && { active }),
+    }
     const sent = this.#requests.post(this.#path(id, 'cancel'), body, options).catch((cause: unknown) => {
       const isRejected =
-        cause instanceof SluiceError && cause.message.startsWith('unknown field "for_all_groups"')
+        cause instanceof SluiceError && /^unknown field "(for_all_groups|active)"/.test(cause.message)
       if (!isRejected) throw cause
-      const text = 'Cancelling a delayed job for one group needs Sluice 0.8.0. Upgrade the cluster.'
+      const text =
+        active === false
+          ? 'Sparing an active job needs Sluice 0.10.0. Upgrade the cluster.'
+          : 'Cancelling a delayed job for one group needs Sluice 0.8.0. Upgrade the cluster.'
       throw new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause })
     })
     return (await supported(sent))['job'] as JobFields

@@ -17,6 +17,7 @@ import {
 export interface CancelJobRequest extends JobIdRequest {
   /** Default: true. */
   readonly isForAllGroups?: boolean
+  readonly sparesActive?: boolean
 }
 
 export const cancelJob = defineOperation({
@@ -37,14 +38,20 @@ export const cancelJob = defineOperation({
           true,
           'Whether a delayed job is cancelled for every group. With `false`, the other groups still receive it, which needs feature level 9. A job that is in the topic is always cancelled for this group alone.',
         ),
+        active: withDefault(
+          BOOLEAN,
+          true,
+          'Whether an active job is cancelled too. With `false`, it stays `active`, which needs feature level 11.',
+        ),
       },
       input: ({ body, query }) => mergedInput(query, body),
     },
-    ({ topic, group, job_id, for_all_groups: isForAllGroups }): CancelJobRequest => ({
+    ({ topic, group, job_id, for_all_groups: isForAllGroups, active }): CancelJobRequest => ({
       topic,
       group,
       id: parseJobId(job_id, topic),
       isForAllGroups,
+      sparesActive: !active,
     }),
   ),
   response: BareSuccess({ job: Job }),

@@ -18,6 +18,8 @@ const cancelJobRequest = json.object({
   ignoresFilter: json.optional(json.boolean),
   /** Also cancels a job that the consumer has skipped, so that a seek does not run it. */
   includesSkipped: json.optional(json.boolean),
+  /** Leaves an active job unchanged. It needs the feature `sparingCancel`. */
+  sparesActive: json.optional(json.boolean),
 })
 
 const retryJobRequest = json.object({

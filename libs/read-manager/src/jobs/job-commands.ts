@@ -128,7 +128,12 @@ export class JobCommands {
 
   async cancel(request: CancelJobRequest, checkScope: CheckScope): Promise<JobView> {
     const { jobDirectory } = this.#parts
-    const { topic, id } = request
+    const { topic, id, sparesActive = false } = request
+    if (sparesActive)
+      await confirmFeature(this.#parts.metadata, 'sparingCancel', {
+        subject: 'Sparing an active job',
+        field: 'active',
+      })
     const owners = await jobDirectory.owners(request)
     let job = await this.#locate(owners, request)
     if (job.kind === 'delayed' && id.kind === 'key' && request.isForAllGroups === false)
@@ -150,13 +155,15 @@ export class JobCommands {
     if (job.kind !== 'stored') return unstoredJobView(request, job)
     const { partition } = job
     const owner = await this.#ownerOf(owners, job)
-    const report = await this.#cancelIn(owner.consumer, job)
+    const report = await this.#cancelIn(owner.consumer, job, sparesActive)
     // The cancellation is repeated in the other running owners, because one may have a wider filter, or be replaced by a
     // group that has one.
     if (report.state === 'cancelled' || report.state === 'cancelling')
       for (const { consumer } of owners.filter((one) => one !== owner && !one.isReplaced))
         await afterChange<unknown>(
-          owner.isReplaced ? this.#cancelLeftBehind(consumer, job) : this.#cancelIn(consumer, job),
+          owner.isReplaced
+            ? this.#cancelLeftBehind(consumer, job)
+            : this.#cancelIn(consumer, job, sparesActive),
         )
     return storedJobView(request, partition, (await this.#orInherited(report, owner, job)).report)
   }
@@ -193,10 +200,18 @@ export class JobCommands {
       )
   }
 
-  async #cancelIn(consumer: ConsumerInfo, { partition, position }: StoredJob): Promise<JobReport> {
+  async #cancelIn(
+    consumer: ConsumerInfo,
+    { partition, position }: StoredJob,
+    sparesActive: boolean,
+  ): Promise<JobReport> {
     const { jobDirectory, partitions } = this.#parts
     const cancelIn = ({ id: consumerId }: ConsumerInfo): Promise<JobReport> =>
-      partitions.cancelJob(partition.groupId, { consumerId, ...position }, this.#parts)
+      partitions.cancelJob(
+        partition.groupId,
+        { consumerId, ...position, ...(sparesActive && { sparesActive }) },
+        this.#parts,
+      )
     let report = await cancelIn(consumer)
     if (report.state === 'cancelled')
       for (const successor of await afterChange(jobDirectory.successors(consumer))) {

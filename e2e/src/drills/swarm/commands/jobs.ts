@@ -33,8 +33,11 @@ export const JOB_COMMANDS: Commands = {
       scope: { groups: [ownerOf(topic, group.id, message)!], messages: [message] },
       async run() {
         const fields = { topic: topic.name, group: group.name, job_id: jobIdOf(message.position!) }
-        const { job } = await swarm.send('cancelJob', fields, { topic: topic.name, message: message.name })
-        if (job.state !== 'failed') recordCancellation(topic, group, message)
+        const spares = hasFeature(swarm.featureLevel, 'sparingCancel') && message.position!.offset % 3 === 0
+        const request = { ...fields, ...(spares && { active: false }) }
+        const { job } = await swarm.send('cancelJob', request, { topic: topic.name, message: message.name })
+        if (job.state !== 'failed' && !(spares && job.state === 'active'))
+          recordCancellation(topic, group, message)
       },
     }
   },

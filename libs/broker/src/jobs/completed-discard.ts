@@ -1,5 +1,5 @@
 import type { CompletedDiscard, DiscardCompletedRequest } from '@sluice/contracts'
-import { dedupKeyOf, requireFeature } from '@sluice/domain'
+import { dedupKeyOf, type RecordData, requireFeature } from '@sluice/domain'
 import type { Task } from '@sluice/foundation'
 import type { JobStatus } from '@sluice/partition'
 import { awaitOutcomeRoom } from '../delivery/acks/outcome-room.js'
@@ -11,6 +11,9 @@ import { OutcomeReads } from './outcome-reads.js'
 import { isTallied, tallyRetry } from './retry-tallies.js'
 
 type Job = DiscardCompletedRequest['jobs'][number]
+
+/** A response has the headers of up to 1,000 jobs. */
+const HEADER_BYTES_MAX = 1024
 
 /**
  * Discards those of a request's jobs that have completed. Each job is judged and proposed in one turn of the event loop, so
@@ -36,7 +39,12 @@ export async function discardCompleted(
     if (task.isDue()) await task.yield()
     const { offset } = job
     const message = await messages.read(offset)
-    const names = message && { receiptId: message.receiptId, dedupKey: dedupKeyOf(messages.recordAt(offset)) }
+    const record = message && messages.recordAt(offset)
+    const names = record && {
+      receiptId: message.receiptId,
+      dedupKey: dedupKeyOf(record),
+      headers: request.includesHeaders === true ? smallHeadersOf(record) : undefined,
+    }
     const result = await outcomes.withStatus(
       job,
       message,
@@ -70,4 +78,12 @@ function isDiscardable(listed: Job, { state, finishedAt }: JobStatus): boolean {
   if (state !== 'completed') return false
   if (listed.finishedAt === undefined) return true
   return finishedAt === undefined ? listed.finishedAt === 0 : finishedAt <= listed.finishedAt
+}
+
+/** Returns the headers that are not Sluice's own, unless they are too large. */
+function smallHeadersOf({ headers }: Pick<RecordData, 'headers'>): Record<string, string> | undefined {
+  const given = headers.filter(({ key }) => !key.startsWith('sluice.'))
+  const bytes = given.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0)
+  if (bytes > HEADER_BYTES_MAX) return undefined
+  return Object.fromEntries(given.map(({ key, value }) => [key, Buffer.from(value ?? []).toString()]))
 }

@@ -53,7 +53,13 @@ const HINTS = hintsFor({
 export const checkRetryOptions = checker('retryJobs()', CHECKS, HINTS, rejectUnknownOptions)
 export const checkDiscardOptions = checker(
   'discardJobs()',
-  { ...CHECKS, keep: checkKeep, order: oneOf('earliest-finished'), returnJobs: boolean },
+  {
+    ...CHECKS,
+    keep: checkKeep,
+    finishedBy: checkAge,
+    order: oneOf('earliest-finished'),
+    returnJobs: boolean,
+  },
   HINTS,
   rejectUnknownOptions,
 )
@@ -121,8 +127,14 @@ export function discardJobs(
   options: BulkDiscardOptions,
   limits: () => RequestOptions,
 ): Promise<DiscardedJobs> {
-  const { keep, order, returnJobs } = options
-  const fields = { ...fieldsOf(options), keep, order, return_jobs: returnJobs === true || undefined }
+  const { keep, finishedBy, order, returnJobs } = options
+  const fields = {
+    ...fieldsOf(options),
+    keep,
+    finished_by: finishedBy,
+    order,
+    return_jobs: returnJobs === true || undefined,
+  }
   const jobs: DiscardedJob[] = []
   const listed = returnJobs === true && { jobs }
   return runSteps<DiscardedJobs>(topics, options, {
@@ -133,9 +145,16 @@ export function discardJobs(
       ).catch((cause: unknown) => explainOldDiscard(cause, options)),
     isChange: (reply) => countOf(reply, 'discarded') > 0,
     add({ discarded, skipped }, reply, { topic, group }) {
-      for (const job of (reply['jobs'] ?? []) as readonly JobFields[]) {
-        const { job_id: id, receipt_id: receiptId = id, dedup_key: dedupKey } = job
-        jobs.push({ id, receiptId, topic, group, ...(dedupKey !== undefined && { dedupKey }) })
+      for (const job of (reply['jobs'] ?? []) as readonly (JobFields & Pick<DiscardedJob, 'headers'>)[]) {
+        const { job_id: id, receipt_id: receiptId = id, dedup_key: dedupKey, headers } = job
+        jobs.push({
+          id,
+          receiptId,
+          topic,
+          group,
+          ...(dedupKey !== undefined && { dedupKey }),
+          ...(headers && { headers }),
+        })
       }
       return {
         discarded: discarded + countOf(reply, 'discarded'),
@@ -152,7 +171,11 @@ export function discardJobs(
  * @throws TypeError
  */
 export function checkSelection(
-  options: JobSelection & { readonly states?: unknown; readonly keep?: unknown },
+  options: JobSelection & {
+    readonly states?: unknown
+    readonly keep?: unknown
+    readonly finishedBy?: unknown
+  },
 ): void {
   const given = Object.entries(CRITERIA).filter(([name]) => name in options)
   for (const [name, check] of given) check(options[name as keyof typeof CRITERIA], name)
@@ -162,8 +185,9 @@ export function checkSelection(
   const isNarrowed = given.length > (isOpen ? 1 : 0)
   if ('olderThanMs' in options) checkAge(options.olderThanMs, 'olderThanMs')
   if ('keep' in options) checkKeep(options.keep, 'keep')
-  // `olderThanMs` or `keep` alone is a valid selection, with or without `all`.
-  if (('olderThanMs' in options || 'keep' in options) && !isNarrowed) return
+  if ('finishedBy' in options) checkAge(options.finishedBy, 'finishedBy')
+  // Each of these alone is a valid selection, with or without `all`.
+  if (['olderThanMs', 'keep', 'finishedBy'].some((name) => name in options) && !isNarrowed) return
   if (isOpen && !isNarrowed && options.all !== true)
     throw new TypeError(
       'An empty prefix matches every value. Pass all: true with this filter, or a longer prefix.',
@@ -195,8 +219,8 @@ export function fieldsOf(
 function explainOldDiscard(cause: unknown, { states }: BulkDiscardOptions): never {
   if (!isCode(cause, 'INVALID_REQUEST')) return explainOldCluster(cause)
   const { message, response } = cause as SluiceError
-  if (/^unknown field "(keep|order|return_jobs)"/.test(message))
-    throw discardUnsupported('A bulk discard with keep, order or returnJobs', cause)
+  if (/^unknown field "(keep|finished_by|order|return_jobs)"/.test(message))
+    throw discardUnsupported('A bulk discard with keep, finishedBy, order or returnJobs', cause)
   const areKnown = states?.every((state) => ['completed', 'failed'].includes(state)) === true
   if (
     areKnown &&

@@ -50,10 +50,12 @@ export interface BulkDiscardOptions extends Omit<
   BulkJobsOptions<'completed' | 'failed', DiscardedJobs>,
   'group'
 > {
-  /** The states in which a job is discarded. `completed` needs feature level 11, like the next three options. Default: only `failed`. */
+  /** The states in which a job is discarded. `completed` needs feature level 11, like the next four options. Default: only `failed`. */
   readonly states?: readonly ('completed' | 'failed')[]
   /** Spares this many of the matching jobs in each topic: those that have finished last, whatever their age. It needs no `all`. */
   readonly keep?: number
+  /** Ignores the jobs that have finished after this time, in milliseconds since the epoch, also in the count of `keep`. It needs no `all`, and excludes `olderThanMs`. */
+  readonly finishedBy?: number
   /** Makes a `limit` select each topic's jobs that have finished first. */
   readonly order?: 'earliest-finished' | undefined
   /** Lists the discarded jobs in the result. */
@@ -91,8 +93,10 @@ export interface DiscardedJobs {
   readonly discarded: number
   /** Number of jobs that are still failed, for example because their dead letter has not been stored yet. */
   readonly skipped: number
-  /** Only with `returnJobs`: the discarded jobs, the earliest finished first. Each has its `dedupKey` if its message is stored. */
-  readonly jobs?: readonly Pick<JobStatus, 'id' | 'receiptId' | 'topic' | 'group' | 'dedupKey'>[]
+  /** Only with `returnJobs`: the discarded jobs, the earliest finished first. Each has its `dedupKey` if its message is stored, and its `headers` if they fit into 1 KiB. */
+  readonly jobs?: readonly (Pick<JobStatus, 'id' | 'receiptId' | 'topic' | 'group' | 'dedupKey'> & {
+    readonly headers?: Readonly<Record<string, string>>
+  })[]
 }
 
 /** The result of `promoteJobs()`. */

@@ -1,4 +1,5 @@
 import Type from 'typebox'
+import { invalidField } from '../request-fields.js'
 import { optional, withDefault } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
@@ -21,10 +22,20 @@ export interface DiscardJobsRequest extends BulkJobsRequest<DiscardedState> {
   /** A cursor has a hash of the request, so this keeps a retry's cursor from resuming a discard. */
   readonly isDiscard: true
   /** Present if the request has any option of the feature `completedDiscards`. It then follows the order of finish times. */
-  readonly ranking?: { readonly keepCount: number; readonly returnsJobs: boolean }
+  readonly ranking?: {
+    readonly keepCount: number
+    readonly returnsJobs: boolean
+    readonly ignoresLater?: boolean
+  }
 }
 
 const { job_id, receipt_id, dedup_key } = Job.properties
+const Headers = Type.Optional(
+  Type.Record(Type.String(), Type.String(), {
+    description:
+      'The message headers, unless they exceed 1 KiB, the message is deleted, or this is a dry run.',
+  }),
+)
 
 export const discardJobs = defineOperation({
   ...jobOperation,
@@ -42,7 +53,11 @@ export const discardJobs = defineOperation({
         states: discardedStatesField,
         keep: optional(
           integer({ min: 0, max: LIMIT_MAX }),
-          'Spares this many of the jobs that match the search, whatever their age: the first ones of a list with `order=finished`. It needs no `all`. Like the next two fields, it needs feature level 11.',
+          'Spares this many of the jobs that match the search, whatever their age: the first ones of a list with `order=finished`. It needs no `all`. Like the next three fields, it needs feature level 11.',
+        ),
+        finished_by: optional(
+          integer({ min: 0, max: LIMIT_MAX }),
+          'Ignores the jobs that have finished after this time, in milliseconds since the epoch, also in the count of `keep`. It needs no `all`, and cannot be combined with `older_than_ms`.',
         ),
         order: optional(
           choice(['earliest-finished']),
@@ -53,14 +68,29 @@ export const discardJobs = defineOperation({
       input: ({ body, query }) => bulkInput(query, body),
     },
     (values): DiscardJobsRequest => {
-      const { keep, order, return_jobs: returnsJobs } = values
-      const request = toBulkRequest({ ...values, states: values.states ?? ['failed'] }, DISCARDED_STATES)
-      const isRanked = (keep ?? order) !== undefined || returnsJobs || request.states.includes('completed')
+      const { keep, order, finished_by: finishedBy, return_jobs: returnsJobs } = values
+      const ignoresLater = finishedBy !== undefined
+      if (
+        ignoresLater &&
+        (values.older_than_ms !== undefined || (values.cutoff_at ?? finishedBy) !== finishedBy)
+      )
+        throw invalidField('finished_by', 'cannot be combined with older_than_ms, or with another cutoff_at')
+      // It is a selection by age whose cutoff does not depend on the clock.
+      const age = ignoresLater && { older_than_ms: 0, cutoff_at: finishedBy }
+      const request = toBulkRequest(
+        { ...values, ...age, states: values.states ?? ['failed'] },
+        DISCARDED_STATES,
+      )
+      const isRanked =
+        (keep ?? order ?? finishedBy) !== undefined || returnsJobs || request.states.includes('completed')
       return {
         ...request,
+        ...(ignoresLater && { olderThanMs: undefined, cutoffAt: finishedBy }),
         isKeyOnly: false,
         isDiscard: true,
-        ...(isRanked && { ranking: { keepCount: keep ?? 0, returnsJobs } }),
+        ...(isRanked && {
+          ranking: { keepCount: keep ?? 0, returnsJobs, ...(ignoresLater && { ignoresLater }) },
+        }),
       }
     },
   ),
@@ -73,7 +103,7 @@ export const discardJobs = defineOperation({
     ),
     jobs: Type.Optional(
       List(
-        Strict({ job_id, receipt_id, dedup_key }),
+        Strict({ job_id, receipt_id, dedup_key, headers: Headers }),
         'With `return_jobs`: the jobs that `discarded` counts, the earliest finished first.',
       ),
     ),

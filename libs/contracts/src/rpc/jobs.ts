@@ -299,6 +299,7 @@ const discardCompletedRequest = json.object({
   jobs: json.array(json.object({ ...JOB, finishedAt: json.optional(json.natural) })),
   /** The id under which the leader counts the discarded jobs, and the cluster time at which the caller has drawn it. */
   tally: json.optional(json.object({ id: json.natural, at: json.natural })),
+  includesHeaders: json.optional(json.boolean),
 })
 export type DiscardCompletedRequest = json.Of<typeof discardCompletedRequest>
 
@@ -311,6 +312,8 @@ const completedDiscard = json.object({
   /** Like `dedupKey`, it is known only while the message is stored. */
   receiptId: json.optional(json.string),
   dedupKey: json.optional(json.string),
+  /** Only with `includesHeaders`, and if they are small. */
+  headers: json.optional(json.record(json.string)),
 })
 export type CompletedDiscard = json.Of<typeof completedDiscard>
 

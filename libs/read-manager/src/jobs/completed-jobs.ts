@@ -18,7 +18,10 @@ export async function discardCompleted<Named extends Job>(
   parts: CompletedJobParts,
   { consumer, predecessors }: JobOwner,
   raftGroupId: GroupId,
-  { jobs, tally }: { readonly jobs: readonly Named[] } & Pick<DiscardCompletedRequest, 'tally'>,
+  {
+    jobs,
+    ...options
+  }: { readonly jobs: readonly Named[] } & Pick<DiscardCompletedRequest, 'tally' | 'includesHeaders'>,
 ): Promise<ReadonlyMap<Named, CompletedDiscard>> {
   const all = new Map<Named, CompletedDiscard>()
   let left = jobs.toSorted((a, b) => a.offset - b.offset)
@@ -27,7 +30,7 @@ export async function discardCompleted<Named extends Job>(
     const named = left.map(({ offset, timestamp, finishedAt }) => ({ offset, timestamp, finishedAt }))
     const results = await parts.partitions.discardCompleted(
       raftGroupId,
-      { consumerId, jobs: named, tally },
+      { consumerId, jobs: named, ...options },
       parts,
     )
     for (const [i, job] of left.entries()) all.set(job, results[i]!)

@@ -85,7 +85,7 @@ export async function discardRanked(
 }
 
 async function checkSupport({ parts, walk }: RankedRun): Promise<void> {
-  const subject = 'A bulk discard with completed jobs, keep, order or return_jobs'
+  const subject = 'A bulk discard with completed jobs, keep, finished_by, order or return_jobs'
   await confirmFeature(parts.metadata, 'completedDiscards', { subject })
   if (walk.ends.size > MERGED_PARTITIONS_MAX)
     throw new BrokerError(
@@ -145,7 +145,11 @@ async function discardIn(
   const results = new Map<RankedJob, CompletedDiscard>()
   for (const owner of new Set(found)) {
     const owned = jobs.filter((_, i) => found[i] === owner)
-    const discarding = discardCompleted(parts, owner, partition.groupId, { jobs: owned, tally })
+    const discarding = discardCompleted(parts, owner, partition.groupId, {
+      jobs: owned,
+      tally,
+      includesHeaders: run.request.ranking?.returnsJobs,
+    })
     const own = await walk.track(discarding, (all) =>
       [...all.values()].some(({ result }) => result === 'done'),
     )
@@ -188,7 +192,10 @@ function namesOf(
 ): readonly JobNames[] {
   if (discard?.result !== 'done') return []
   const job_id = formatJobId({ kind: 'stored', ...job }, topic)
-  return [listedNamesOf({ job_id, receipt_id: discard.receiptId, dedup_key: discard.dedupKey })]
+  const { receiptId, dedupKey, headers } = discard
+  return [
+    { ...listedNamesOf({ job_id, receipt_id: receiptId, dedup_key: dedupKey }), ...(headers && { headers }) },
+  ]
 }
 
 function listedNamesOf({

@@ -32,6 +32,7 @@ export async function spareNewest(run: RankedRun, cursor: RankedCursor): Promise
     order: 'finished',
     after: cursor.list,
     countMax,
+    ...(run.request.ranking?.ignoresLater === true && { cutoffAt: run.walk.cutoffAt, agesUnranked: true }),
     isBrief: true,
   })
   if (next === undefined) return undefined

@@ -85,6 +85,7 @@ export function bulkInput(query: unknown, body: unknown): unknown {
     'states',
     'limit',
     'keep',
+    'finished_by',
     'order',
   ])
     if ((Object(input) as Record<string, unknown>)[name] === null)

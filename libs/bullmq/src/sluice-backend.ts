@@ -4,8 +4,8 @@
  * 1. BullMQ calls the factory below for each `Queue`, `Worker` and `QueueEvents`, and gets a `SluiceBackend`
  *    (`backend/backend.ts`). The backends of one queue share a `SharedQueue` (`queue/shared-queue.ts`), which creates the
  *    topic (`topic-name.ts`), its group and the side topics (`queue/queue-setup.ts`), and keeps verifying them.
- * 2. `add()` reaches `jobs/producer.ts`, which checks a custom id (`rules/ids.ts`), and publishes the job's data with its
- *    options in the header `bullmq` (`rules/envelope.ts`). The job is now durable.
+ * 2. `add()` reaches `jobs/producer.ts`, which publishes the job's data with its custom id as the dedup key (`rules/ids.ts`)
+ *    and its options in the header `bullmq` (`rules/envelope.ts`). The job is now durable.
  * 3. A worker calls `moveToActive()` in `backend/processing.ts`. `worker/job-source.ts` starts the native worker of
  *    `worker/feed.ts`, which receives the message, refreshes the notes (`queue/notes.ts`), and offers the message.
  * 4. `worker/job-source.ts` takes the message, builds BullMQ's job (`jobs/job-json.ts`), and keeps a lock (`queue/lock.ts`).
@@ -13,13 +13,14 @@
  * 5. BullMQ calls `moveToCompleted()` in `backend/processing.ts`. `worker/attempts.ts` claims the lock, acknowledges the
  *    message with the result, and waits for the broker's confirmation. The worker then emits `completed`.
  * 6. `queue/event-writer.ts` publishes that event, and `queue/event-reader.ts` passes it to each `QueueEvents`.
- * 7. `worker/housekeeping.ts` later applies `removeOnComplete` (`jobs/trims.ts`, `jobs/hiding.ts`).
+ * 7. `worker/housekeeping.ts` later applies a `count` or an `age` (`jobs/trims.ts`, `jobs/broker-store.ts`).
  *
  * The functions in `rules/` make no requests, so their tests need no cluster.
  */
 import type { Sluice } from '@sluice/client'
 import type { BackendFactory, QueueOptions } from 'bullmq'
 import { SluiceBackend } from './backend/backend.js'
+import { Levels } from './compat/levels.js'
 import { noFlows } from './errors.js'
 import { warnIfUntested } from './option-warnings.js'
 import { SharedQueue } from './queue/shared-queue.js'
@@ -48,7 +49,10 @@ export function backendFactoryOf(sluice: Sluice): BackendFactory {
     if (name === '') throw noFlows('FlowProducer')
     if (withBlockingConnection) checkWorkerOptions(options)
     const topic = topicOf(name, (options as QueueOptions).prefix)
-    const entry = open.get(topic) ?? { queue: new SharedQueue(sluice, topic), userCount: 0 }
+    const entry = open.get(topic) ?? {
+      queue: new SharedQueue(sluice, topic, (queue) => new Levels(queue)),
+      userCount: 0,
+    }
     open.set(topic, entry)
     entry.userCount++
     const backend = new SluiceBackend({

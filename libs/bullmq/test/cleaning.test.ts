@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import { planClean } from '../src/rules/cleaning.js'
+import { planClean } from '../src/compat/cleaning.js'
 import { finishedAt, idsOf, jobAt, only } from './job-statuses.js'
 
 test('the oldest waiting jobs are selected, and reading stops at the limit', async () => {

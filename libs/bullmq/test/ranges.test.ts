@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import { countToRead, rangeOf, selectRange } from '../src/rules/ranges.js'
+import { rangeOf, readRange } from '../src/rules/ranges.js'
 
 const IDS = ['a', 'b', 'c', 'd']
 
@@ -15,27 +15,25 @@ test.each([
   expect(rangeOf(IDS, start, end).join('')).toBe(expected)
 })
 
-test.each([
-  ['waiting', true, 2, 'ba'],
-  ['wait', false, 2, 'ab'],
-  ['active', true, 2, 'ba'],
-  ['active', false, Infinity, 'dc'],
-  ['delayed', true, 2, 'ab'],
-  ['delayed', false, Infinity, 'dc'],
-  ['prioritized', true, 2, 'ab'],
-  ['prioritized', false, Infinity, 'dc'],
-  ['completed', true, Infinity, 'dc'],
-  ['failed', false, 2, 'ab'],
-])(
-  'the first two %s jobs (ascending: %s) need a read of %d jobs, and are "%s"',
-  (type, isAscending, count, ids) => {
-    const range = { start: 0, end: 1, isAscending }
-    expect(countToRead(type, range)).toBe(count)
-    expect(selectRange(type, Object.freeze([...IDS]), range).join('')).toBe(ids)
-  },
-)
+/** Reads a range of `IDS`, and records each read. */
+async function read(start: number, end: number, isAscending: boolean) {
+  const reads: unknown[] = []
+  const ids = await readRange({ start, end, isAscending }, (...part) => {
+    reads.push(part)
+    return Promise.resolve((part[0] ? IDS : IDS.toReversed()).slice(part[1], part[2]))
+  })
+  return { ids, reads }
+}
 
-test('a negative index needs the whole list', () => {
-  expect(countToRead('waiting', { start: -2, end: 5, isAscending: true })).toBe(Infinity)
-  expect(countToRead('waiting', { start: 0, end: -1, isAscending: true })).toBe(Infinity)
+test.each([true, false])('every range is read as Redis selects it (ascending: %s)', async (isAscending) => {
+  for (let start = -6; start <= 6; start++)
+    for (let end = -6; end <= 6; end++)
+      expect((await read(start, end, isAscending)).ids).toEqual(
+        rangeOf(isAscending ? IDS : IDS.toReversed(), start, end),
+      )
+})
+
+test('a range is read from the end that its indexes count from', async () => {
+  expect((await read(1, 2, true)).reads).toEqual([[true, 1, 3]])
+  expect((await read(-2, -1, true)).reads).toEqual([[false, 0, 2]])
 })

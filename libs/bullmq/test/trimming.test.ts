@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals'
-import { keepOf, keepsNothing } from '../src/rules/keep.js'
-import { completedCutoffOf, discardAgeMsOf, failedBeyondCount, needsTrim } from '../src/rules/trimming.js'
+import { keepOf, keepsNothing, needsTrim } from '../src/rules/keep.js'
+import { completedCutoffOf, discardAgeMsOf, failedBeyondCount } from '../src/compat/trimming.js'
 import { finishedAt, idsOf, only } from './job-statuses.js'
 
 test.each([

@@ -60,11 +60,6 @@ export const TOLERATED: readonly ToleratedDifference[] = [
   },
   {
     page: EDGE_CASES,
-    row: 'Removing a job as it starts',
-    allowance: 'A concurrent `remove()` may free an id, whatever it returns.',
-  },
-  {
-    page: EDGE_CASES,
     row: '`obliterate()`',
     allowance:
       'An attempt that is running during `obliterate()` ends with an error, before the queue is read again.',

@@ -1,6 +1,6 @@
 // What BullMQ's own suite cannot check: native clients, separate processes, and whatever it tests with a fake clock.
 import { subscribe } from 'node:diagnostics_channel'
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
+import { afterEach, beforeEach, expect, test } from '@jest/globals'
 import { sluiceBackend } from '@sluice/bullmq'
 import { delay } from '@sluice/foundation'
 import {
@@ -226,63 +226,6 @@ test('processes that start an interval together run its first job once', async (
   }
   await Promise.all([1000, 2000, 3000].map((ms) => backend(ms).upsertJobScheduler('sync', { every: DAY })))
   expect(await running).toHaveLength(1)
-})
-
-async function finishOne(
-  worker: Worker,
-  state: 'completed' | 'failed',
-  jobId: string,
-  options: JobsOptions = {},
-) {
-  await queue.add('print', {}, { jobId, ...options })
-  const job = await worker.getNextJob('token')
-  expect(job.id).toBe(jobId)
-  await (state === 'completed'
-    ? job.moveToCompleted(1, 'token', false)
-    : job.moveToFailed(new Error('no paper'), 'token'))
-}
-
-const idsIn = async (state: 'completed' | 'failed') => (await queue.getJobs(state)).map(({ id }) => id)
-
-describe.each([
-  ['completed', 'removeOnComplete'],
-  ['failed', 'removeOnFail'],
-] as const)('%s jobs', (state, option) => {
-  test.each([{ count: 0 }, { age: 0 }])("free their ids at once under a worker's rule %j", async (keep) => {
-    const worker = work(null, { [option]: keep })
-    for (let i = 0; i < 3; i++) await finishOne(worker, state, 'a')
-    expect(await queue.getJobState('a')).toBe('unknown')
-  })
-
-  test("free their ids before a worker's count is applied, and keep them within it", async () => {
-    const worker = work(null, { [option]: { count: 1 } })
-    for (const id of ['a', 'b', 'a', 'b']) await finishOne(worker, state, id)
-    await queue.add('print', {}, { jobId: 'b' })
-    expect(await queue.getJobState('b')).toBe(state)
-  })
-
-  test("stay removed when the workers' rule changes", async () => {
-    const removing = work(null, { [option]: { count: 0 } })
-    await finishOne(removing, state, 'a')
-    await removing.close()
-    await finishOne(work(null), state, 'b')
-    expect(await idsIn(state)).toEqual(['b'])
-  })
-
-  test('are not removed by the count of an earlier job', async () => {
-    const worker = work(null)
-    for (const id of ['a', 'b', 'c', 'd']) await finishOne(worker, state, id, { [option]: id === 'b' && 1 })
-    await worker.close()
-    expect(await idsIn(state)).toEqual(['d', 'c', 'b'])
-  })
-
-  test('that were removed do not count as kept', async () => {
-    const worker = work(null)
-    for (const id of ['a', 'b', 'c', 'd', 'e'])
-      await finishOne(worker, state, id, { [option]: id === 'c' || id === 'd' || 2 })
-    await worker.close()
-    expect(await idsIn(state)).toEqual(['e', 'b'])
-  })
 })
 
 test('a job with removeOnFail frees its id after a native worker has failed it', async () => {

@@ -20,7 +20,7 @@ const A_NUMBER = expect.any(Number)
 let queue: Queue
 let queueCount = 0
 
-useCluster()
+useCluster({ featureLevel: 10 })
 beforeEach(async () => {
   setDefaultBackendFactory(sluiceBackend(sluice))
   queue = new Queue(`stored-${++queueCount}`, { connection })

@@ -465,6 +465,7 @@ export class SluiceBackend extends EventEmitter implements IQueueBackend {
     if (this.#parts.isWorker)
       await Promise.all([
         recordLimiter(this.#queue, limiter ? perSecond(limiter) : 0),
+        this.#queue.store.maintain?.(),
         this.#announce(name === undefined ? '' : `:w:${name}`),
       ])
   }
@@ -480,7 +481,8 @@ export class SluiceBackend extends EventEmitter implements IQueueBackend {
   }
 
   async #announce(suffix: string): Promise<void> {
-    if (this.closing === undefined) await this.#presence.announce(this.clientName(suffix))
+    if (this.closing === undefined)
+      await this.#presence.announce(this.clientName(suffix), this.#queue.store.clientSuffix)
   }
 
   async #close(): Promise<void> {

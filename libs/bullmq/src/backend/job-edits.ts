@@ -2,12 +2,13 @@ import type { JobStatus } from '@sluice/client'
 import type { JobProgress, RetryOptions } from 'bullmq'
 import { ignoring, notInState, unsupported } from '../errors.js'
 import { findJob, requireJob } from '../jobs/lookup.js'
-import { clean, drain, obliterate, removeJob } from '../jobs/removal.js'
+import { drain, obliterate, removeJob } from '../jobs/removal.js'
 import { rejectNextTick } from '../jobs/schedulers.js'
+import { applyTrims } from '../jobs/trims.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { idOf } from '../rules/ids.js'
 import { fitsJob } from '../rules/job-values.js'
-import { stateOf, timeOf } from '../rules/states.js'
+import { stateOf, stateOfType, timeOf } from '../rules/states.js'
 import type { QueueSettings } from './queue-settings.js'
 
 export interface JobRef {
@@ -132,7 +133,8 @@ export class JobEdits {
   /** Removes a job. Returns 1 if the job is gone, and 0 if a worker has it. */
   async remove(jobId: string): Promise<number> {
     await rejectNextTick(this.#queue, jobId, 'remove()')
-    const job = await findJob(this.#queue, jobId)
+    await applyTrims(this.#queue)
+    const job = await findJob(this.#queue, jobId, true)
     if (job === undefined) return 1
     if (!(await removeJob(this.#queue, job))) return 0
     this.#queue.events.add('removed', { jobId, prev: stateOf(job).replace('waiting', 'wait') })
@@ -145,8 +147,15 @@ export class JobEdits {
   }
 
   async cleanJobsByState(type: string, time: number, limit = 0): Promise<string[]> {
+    if (type === 'active')
+      throw unsupported('clean() for active jobs', 'Use sluice.queue(topic).cancelJobs().')
+    await applyTrims(this.#queue)
     await this.#queue.refresh()
-    const ids = await clean(this.#queue, { type, time, limit: limit > 0 ? limit : Infinity })
+    const ids = await this.#queue.store.clean({
+      type: stateOfType(type),
+      time,
+      limit: limit > 0 ? limit : Infinity,
+    })
     this.#queue.events.add('cleaned', { count: ids.length })
     return ids
   }

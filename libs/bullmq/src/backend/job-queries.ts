@@ -1,17 +1,18 @@
 import type { JobJson, JobState, JobType } from 'bullmq'
 import { missingJob } from '../errors.js'
 import { firstOf } from '../first-of.js'
-import { failedReasonOf, resultOf, storedJson } from '../jobs/job-json.js'
-import { lastEventOf } from '../jobs/last-event.js'
+import { storedJson } from '../jobs/job-json.js'
+import { finalEventOf, lastEventOf, removedEventOf } from '../jobs/last-event.js'
 import { countJobs, listIds } from '../jobs/lists.js'
 import { findJob, findStatus } from '../jobs/lookup.js'
 import { findNextTick } from '../jobs/schedulers.js'
 import { applyTrims } from '../jobs/trims.js'
+import type { QueueEvent } from '../queue/event-writer.js'
 import { clientListOf } from '../queue/presence.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { deduplicationKeyOf } from '../rules/ids.js'
 import { rangeOf } from '../rules/ranges.js'
-import { isFinished, isGone, stateOf } from '../rules/states.js'
+import { isFinished, isGone, stateOf, stateOfType } from '../rules/states.js'
 
 /** BullMQ's codes for the result of `isFinished()`. */
 const OUTCOMES = { missing: -1, unfinished: 0, completed: 1, failed: 2 }
@@ -42,7 +43,7 @@ export class JobQueries {
   }
 
   async isJobInState(state: string, id: string): Promise<boolean> {
-    return (await this.getState(id)) === (state === 'wait' ? 'waiting' : state)
+    return (await this.getState(id)) === stateOfType(state)
   }
 
   async isFinished(id: string, withValue = false): Promise<number | [number, string]> {
@@ -79,23 +80,18 @@ export class JobQueries {
   async getCounts(types: JobType[], dueBefore?: number): Promise<number[]> {
     await applyTrims(this.#queue)
     await this.#queue.refresh()
-    return countJobs(this.#queue, types, dueBefore)
+    return countJobs(this.#queue, types.map(stateOfType), dueBefore)
   }
 
   async getCountsPerPriority(priorities: number[]): Promise<number[]> {
     await this.#queue.ready()
-    const counts = new Map<number, number>()
-    for await (const job of this.#queue.native.jobs({ state: ['waiting', 'retrying'] })) {
-      const priority = -(job.priority ?? 0)
-      if (stateOf(job) !== 'delayed') counts.set(priority, (counts.get(priority) ?? 0) + 1)
-    }
-    return priorities.map((priority) => counts.get(priority) ?? 0)
+    return this.#queue.store.countPerPriority(priorities)
   }
 
   async getRanges(types: JobType[], start = 0, end = 1, isAscending = false): Promise<[string][]> {
     await applyTrims(this.#queue)
     await this.#queue.refresh()
-    const lists = types.map((type) => listIds(this.#queue, type, { start, end, isAscending }))
+    const lists = types.map((type) => listIds(this.#queue, stateOfType(type), { start, end, isAscending }))
     return (await Promise.all(lists)) as [string][]
   }
 
@@ -106,28 +102,30 @@ export class JobQueries {
 
   /**
    * Returns a job's outcome with its result or error, and watches an unfinished job for `waitUntilFinished()`. It also finds
-   * a hidden job, because `removeOnComplete` must not fail a wait that starts after the completion.
+   * the result of a removed job, because `removeOnComplete` must not fail a wait that starts after the completion.
    */
   async #outcomeOf(id: string): Promise<[number, string]> {
     const queue = this.#queue
     const isListening = (): boolean => queue.readers.size > 0
     const wasListening = isListening()
     const event = wasListening ? await queue.earlyOutcomes.lastEventOf(id) : undefined
-    if (event?.['event'] === 'completed') return [OUTCOMES.completed, String(event['returnvalue'])]
-    if (event !== undefined) return [OUTCOMES.failed, String(event['failedReason'] ?? '')]
+    if (event !== undefined) return outcomeOf(event)
     // The application has closed its `QueueEvents` meanwhile, and a request could now keep it from exiting.
     if (wasListening && !isListening()) return [OUTCOMES.unfinished, '']
     if ((await findNextTick(queue, id)) !== undefined) return [OUTCOMES.unfinished, '']
     const status = await findStatus(queue, id)
+    const final = status ? finalEventOf(queue, id, status) : await removedEventOf(queue, id)
+    if (final !== undefined) return outcomeOf(final)
     if (status === undefined) return [OUTCOMES.missing, missingJob(this.#toKey(id), 'isFinished').message]
-    if (status.state === 'completed') {
-      const { json, error } = resultOf(queue.notes, id, status)
-      // BullMQ rejects a wait only for a failed or missing job.
-      return json === undefined ? [OUTCOMES.failed, error] : [OUTCOMES.completed, json]
-    }
-    if (status.state === 'failed') return [OUTCOMES.failed, failedReasonOf(queue.notes, status)]
     for (const reader of queue.readers)
       void reader.expect(id, (signal) => lastEventOf(queue, id, status, signal))
     return [OUTCOMES.unfinished, '']
   }
+}
+
+/** BullMQ rejects a wait only for a failed or missing job, so a completed job without its result counts as failed. */
+function outcomeOf({ event, returnvalue, failedReason = '' }: QueueEvent): [number, string] {
+  return event === 'completed'
+    ? [OUTCOMES.completed, String(returnvalue)]
+    : [OUTCOMES.failed, String(failedReason)]
 }

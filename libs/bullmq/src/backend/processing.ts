@@ -36,12 +36,14 @@ export class Processing {
   readonly #options: WorkerOptions
   readonly #source: JobSource
   readonly #ready: () => Promise<void>
+  readonly #onError: Owner['onError']
 
   constructor(queue: SharedQueue, options: WorkerOptions, { ready, onError }: Owner) {
     this.#queue = queue
     this.#options = options
     this.#source = new JobSource(queue, options, onError)
     this.#ready = ready
+    this.#onError = onError
   }
 
   close(): Promise<void> {
@@ -72,11 +74,16 @@ export class Processing {
   }
 
   async moveToCompleted(...[{ id }, value, removal, token, fetchNext]: Finish<unknown>): Promise<Finished> {
+    const queue = this.#queue
     const keep = await this.#ruleFor('completed', removal)
-    const lock = await claimLock(this.#queue, id!, token, 'moveToFinished')
-    const finished = await this.#finish(complete(this.#queue, lock, value), token, fetchNext)
-    trimSoon(this.#queue, { state: 'completed', keep, jobId: lock.message.jobId })
-    return finished
+    const lock = await claimLock(queue, id!, token, 'moveToFinished')
+    const { discardsWithAck } = queue.store
+    const completed = complete(queue, lock, value, discardsWithAck && keep.count === 0).then(async () => {
+      trimSoon(queue, { state: 'completed', keep, jobId: lock.message.jobId })
+      // An age of 0 removes the job in its own trim, which needs its finish time.
+      if (discardsWithAck && keep.age === 0) await applyTrims(queue).catch(this.#onError)
+    })
+    return this.#finish(completed, token, fetchNext)
   }
 
   async moveToFailed(

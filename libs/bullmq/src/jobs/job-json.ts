@@ -7,6 +7,7 @@ import { idOf } from '../rules/ids.js'
 import { placeholderOf } from '../rules/job-values.js'
 
 type Content = Pick<JobData, 'headers' | 'bytes'>
+type Completion = Pick<JobStatus, 'receiptId' | 'result'> & { readonly resultError?: string | undefined }
 type Result =
   | { readonly json: string; readonly error?: never }
   | { readonly json?: never; readonly error: string }
@@ -80,7 +81,11 @@ export function storedJson(notes: Notes, status: JobStatus, content: Content): J
 }
 
 /** Returns the JSON of a completed job's result, which is in a note if the ack could not store it, or else why it is missing. */
-export function resultOf(notes: Notes, jobId: string, { receiptId, result, resultError }: JobStatus): Result {
+export function resultOf(
+  notes: Notes,
+  jobId: string,
+  { receiptId, result, resultError }: Completion,
+): Result {
   const json = result === undefined ? notes.get('result', receiptId) : JSON.stringify(result)
   if (json !== undefined || resultError === undefined) return { json: json ?? 'null' }
   return {

@@ -1,13 +1,15 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import type { JobStatus } from '@sluice/client'
-import { ignoring } from '../errors.js'
+import { JobError, type JobStatus } from '@sluice/client'
 import { type QueueEvent, rejectionOf } from '../queue/event-writer.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
-import { isFinished, isGone } from '../rules/states.js'
+import { isReceiptId, keyOf } from '../rules/ids.js'
+import { completionAmong } from '../rules/outcome-events.js'
 import { failedReasonOf, resultOf } from './job-json.js'
 
 /** How long to wait for the worker's own event before the broker's status replaces it. */
 const GRACE_MS = 1000
+/** How long a worker's event can linger in its batch. */
+const LINGER_MS = 250
 
 /** Waits until the broker reports a job's end, and returns the matching event. */
 export async function lastEventOf(
@@ -16,24 +18,56 @@ export async function lastEventOf(
   known: JobStatus,
   signal: AbortSignal,
 ): Promise<QueueEvent> {
-  const job = queue.job(known.id)
-  let status = known
-  while (!isFinished(status) && !isGone(status)) {
-    await delay(GRACE_MS, undefined, { signal })
-    await job
-      .result({ signal })
-      .catch(ignoring('JOB_FAILED', 'JOB_CANCELLED', 'JOB_UNKNOWN', 'JOB_TIMEOUT', 'INVALID_RESULT'))
-    status = await job.status()
-  }
+  const status = await queue
+    .job(known.id)
+    .result({ signal })
+    .then(
+      (result): JobStatus => ({ ...known, state: 'completed', result }),
+      (error: unknown) => (error instanceof JobError && error.job) || Promise.reject(error as Error),
+    )
   await delay(GRACE_MS, undefined, { signal })
   await queue.refresh()
-  if (status.state === 'completed') {
-    const { json, error } = resultOf(queue.notes, jobId, status)
-    return json === undefined
-      ? rejectionOf(jobId, error)
-      : { event: 'completed', jobId, returnvalue: json, prev: 'active' }
-  }
+  const event = finalEventOf(queue, jobId, status) ?? (await removedEventOf(queue, jobId))
+  return event ?? rejectionOf(jobId, `Job ${jobId} was removed.`)
+}
+
+/** Returns the event of a finished job. Refresh the notes first. */
+export function finalEventOf(
+  { notes }: SharedQueue,
+  jobId: string,
+  status: JobStatus,
+): QueueEvent | undefined {
   if (status.state === 'failed')
-    return { event: 'failed', jobId, failedReason: failedReasonOf(queue.notes, status), prev: 'active' }
-  return rejectionOf(jobId, `Job ${jobId} was removed.`)
+    return { event: 'failed', jobId, failedReason: failedReasonOf(notes, status), prev: 'active' }
+  return status.state === 'completed' ? completionOf(jobId, resultOf(notes, jobId, status)) : undefined
+}
+
+/** Returns the event of a completed job that has been removed: from the broker soon after its ack, or else from the events topic. */
+export async function removedEventOf(queue: SharedQueue, jobId: string): Promise<QueueEvent | undefined> {
+  if (jobId === '') return undefined
+  const status = await queue.statuses.read(isReceiptId(jobId, queue.topic) ? jobId : `key:${keyOf(jobId)}`)
+  if (status.state === 'cancelled') return undefined
+  if (status.was_completed === true) {
+    const { job_id: id, receipt_id: receiptId = id, result, result_error: resultError } = status
+    await queue.refresh()
+    return completionOf(jobId, resultOf(queue.notes, jobId, { receiptId, result, resultError }))
+  }
+  return (await recordedEventOf(queue, jobId)) ?? delay(LINGER_MS).then(() => recordedEventOf(queue, jobId))
+}
+
+async function recordedEventOf(
+  { events: { topic } }: SharedQueue,
+  jobId: string,
+): Promise<QueueEvent | undefined> {
+  const contains = /^.{0,100}/su.exec(`"jobId":${JSON.stringify(jobId)}`)![0]
+  const events: QueueEvent[] = []
+  for await (const { messages } of topic.read((await topic.bounds()).start, { contains }))
+    for (const { message = '[]' } of messages) events.push(...(JSON.parse(message) as QueueEvent[]))
+  return completionAmong(events, jobId)
+}
+
+function completionOf(jobId: string, { json, error }: ReturnType<typeof resultOf>): QueueEvent {
+  return json === undefined
+    ? rejectionOf(jobId, error)
+    : { event: 'completed', jobId, returnvalue: json, prev: 'active' }
 }

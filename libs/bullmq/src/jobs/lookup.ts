@@ -1,11 +1,11 @@
 import type { JobData, JobStatus } from '@sluice/client'
+import { findByLostKey } from '../compat/lost-keys.js'
 import { ignoring, missingJob } from '../errors.js'
 import { firstOf } from '../first-of.js'
 import type { Notes } from '../queue/notes.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { isReceiptId, keyOf, parseTickId, tickHeaders } from '../rules/ids.js'
 import { isGone, stateOf } from '../rules/states.js'
-import { isHidden } from './hiding.js'
 
 export type FoundJob = JobStatus & { readonly data: JobData }
 
@@ -15,7 +15,11 @@ export function isInterrupted(notes: Notes, job: JobStatus): boolean {
 }
 
 /** Finds a job by BullMQ's id, even if it is hidden, and refreshes the notes. */
-export async function findStatus(queue: SharedQueue, id: string): Promise<JobStatus | undefined> {
+export async function findStatus(
+  queue: SharedQueue,
+  id: string,
+  isRemoval = false,
+): Promise<JobStatus | undefined> {
   await queue.ready()
   const isReceipt = isReceiptId(id, queue.topic)
   let found: JobStatus | undefined
@@ -24,19 +28,23 @@ export async function findStatus(queue: SharedQueue, id: string): Promise<JobSta
     const status = await queue.job(candidate).status()
     if (status.state !== 'unknown') found = status
   }
-  if (!isReceipt && id !== '') found ??= await search(queue, id)
+  if (!isReceipt && id !== '') found ??= await (findTick(queue, id) ?? findByLostKey(queue, id, isRemoval))
   await queue.notes.refresh()
   return found === undefined || isGone(found) ? undefined : found
 }
 
-/** Finds a visible job by BullMQ's id, with its data. */
-export async function findJob(queue: SharedQueue, id: string): Promise<FoundJob | undefined> {
+/** Finds a visible job by BullMQ's id, with its data. A removal searches further, so that it misses no job that will run. */
+export async function findJob(
+  queue: SharedQueue,
+  id: string,
+  isRemoval = false,
+): Promise<FoundJob | undefined> {
   // JavaScript programs also pass a number as the id.
-  const status = await findStatus(queue, (id as string | number).toString())
+  const status = await findStatus(queue, (id as string | number).toString(), isRemoval)
   const data = status && (await queue.job(status.id).data().catch(ignoring('JOB_DATA_NOT_FOUND')))
   if (status === undefined || data === undefined) return undefined
   const job = { ...status, data }
-  return isHidden(queue.notes, job) ? undefined : job
+  return queue.store.isHidden(job) ? undefined : job
 }
 
 export async function requireJob(queue: SharedQueue, id: string, command: string): Promise<FoundJob> {
@@ -45,11 +53,9 @@ export async function requireJob(queue: SharedQueue, id: string, command: string
   return job
 }
 
-/** Scans for the jobs that no dedup key leads to: a scheduler's tick has no key, and a failed job can outlive its key. */
-async function search({ native }: SharedQueue, id: string): Promise<JobStatus | undefined> {
+/** Scans for a scheduler's tick, which has no dedup key. Returns undefined at once for another kind of id. */
+function findTick({ native }: SharedQueue, id: string): Promise<JobStatus | undefined> | undefined {
   const tick = parseTickId(id)
-  const selection = tick
-    ? { filter: { headers: tickHeaders(tick.schedulerId, tick.time) } }
-    : { state: 'failed' as const, dedupKey: keyOf(id) }
-  return (await firstOf(native.jobs({ ...selection, order: 'newest', limit: 1 })))[0]
+  const filter = tick && { headers: tickHeaders(tick.schedulerId, tick.time) }
+  return filter && firstOf(native.jobs({ filter, order: 'newest', limit: 1 })).then(([job]) => job)
 }

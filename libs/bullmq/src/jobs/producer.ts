@@ -1,20 +1,13 @@
 import { type DelayOptions, type JobStatus, SluiceError } from '@sluice/client'
 import type { JobJson, JobsOptions } from 'bullmq'
 import { ignoring, unsupported } from '../errors.js'
-import { nextRunOf } from '../next-run.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { messageOptionsOf, uniqueJob } from '../rules/envelope.js'
 import { customIdOf, deduplicationKeyOf, keyOf } from '../rules/ids.js'
-import { type FinalState, keepsNothing } from '../rules/keep.js'
 import { isDebounced } from '../rules/option-table.js'
-import { isFinished, isGone, stateOf } from '../rules/states.js'
+import { stateOf } from '../rules/states.js'
 import { Sequence } from '../sequence.js'
-import { raiseFlags } from './flags.js'
-import { ruleOf } from './hiding.js'
 import { JobPublisher } from './job-publisher.js'
-import { findJob } from './lookup.js'
-import { removeJob } from './removal.js'
-import { trimRecent } from './trims.js'
 
 /**
  * Publishes jobs in call order. The checks of concurrent calls overlap, but a call publishes only after the earlier calls
@@ -28,10 +21,10 @@ export class Producer {
   readonly #adding = new Set<Promise<unknown>>()
   /** Moves the originals of duplicates in call order, so that the latest call sets the due time. */
   readonly #rescheduling = new Sequence()
-  readonly #trimRecent: Readonly<Record<FinalState, () => Promise<void>>> = {
-    completed: nextRunOf(() => trimRecent(this.#queue, 'completed')),
-    failed: nextRunOf(() => trimRecent(this.#queue, 'failed')),
-  }
+  /** Publishes the jobs whose ids had to be freed first, in call order. */
+  readonly #republishing = new Sequence()
+  /** The jobs with custom ids that were published in this turn of the event loop. */
+  readonly #justPublished = new Map<string, Promise<string>>()
 
   constructor(queue: SharedQueue) {
     this.#queue = queue
@@ -42,7 +35,10 @@ export class Producer {
   async add(jobs: readonly JobJson[], onAdded?: (index: number, id: string) => void): Promise<string[]> {
     const options = jobs.map(publishOptionsOf)
     const previous = this.#turn
-    const checked = Promise.all([Promise.all(jobs.map(({ opts }) => this.#prepare(opts))), previous])
+    const checked = Promise.all([
+      Promise.all(jobs.map(({ opts }) => this.#prepare(opts, jobs.length > 1))),
+      previous,
+    ])
     this.#turn = checked.then(
       () => undefined,
       () => previous,
@@ -51,10 +47,12 @@ export class Producer {
       /** Waits for the ids of a bulk. Its jobs are published separately, so if only some fail, the error gives their indexes. */
       idsOf(
         jobs.map(async (job, index) => {
-          const id =
-            exists[index] === true
-              ? this.#duplicated(job.opts.jobId!)
-              : await this.#publish(job, options[index]!)
+          const customId = customIdOf(job.opts)
+          const id = await (customId === undefined
+            ? this.#publish(job, options[index]!)
+            : exists[index] === true
+              ? this.#duplicated(customId)
+              : this.#publishUnique(customId, options[index]!, job.data))
           onAdded?.(index, id)
           return id
         }),
@@ -68,32 +66,43 @@ export class Producer {
     await Promise.allSettled(this.#adding)
   }
 
-  /**
-   * Raises the job's flags, and returns whether its custom id is taken. A finished job has freed its dedup key, but keeps
-   * its custom id until it is removed.
-   */
-  async #prepare(options: JobsOptions): Promise<boolean> {
-    await raiseFlags(this.#queue, options)
+  /** Returns true if the job's custom id is known to be taken. */
+  async #prepare(options: JobsOptions, isInBulk: boolean): Promise<boolean> {
+    const queue = this.#queue
+    await queue.readyFor('hazard')
+    await queue.choice.prepare(options)
     const id = customIdOf(options)
-    if (id === undefined) return false
-    const { verifier, statuses } = this.#queue
-    const status = await verifier.recovering(() => statuses.read(`key:${keyOf(id)}`))
-    return isFinished(status) ? this.#isKept(id) : !isGone(status)
+    return id !== undefined && queue.verifier.recovering(() => queue.store.isTaken(id, isInBulk))
   }
 
-  /**
-   * Returns whether a finished job still exists after the pending removals. Redis removes jobs as a job finishes, so a job
-   * that only awaits its trim must not make a new job a duplicate.
-   */
-  async #isKept(id: string): Promise<boolean> {
-    const queue = this.#queue
-    const job = await findJob(queue, id)
-    if (job?.state !== 'completed' && job?.state !== 'failed') return job !== undefined
-    const removing = keepsNothing(ruleOf(queue.notes, job, job.state))
-      ? removeJob(queue, job)
-      : this.#trimRecent[job.state]()
-    await removing.catch(ignoring('FORBIDDEN'))
-    return (await findJob(queue, id)) !== undefined
+  /** Publishes a job with a custom id. As on Redis, jobs that are added together run once, even if the first is removed as it finishes. */
+  #publishUnique(id: string, options: DelayOptions, data: string): Promise<string> {
+    const first = this.#justPublished.get(id)
+    if (first !== undefined)
+      return first.then(
+        () => this.#duplicated(id),
+        () => this.#claim(id, options, data),
+      )
+    if (this.#justPublished.size === 0) setImmediate(() => this.#justPublished.clear())
+    const adding = this.#claim(id, options, data)
+    this.#justPublished.set(id, adding)
+    return adding
+  }
+
+  /** The broker decides whether the id is free. Its removals lag behind those of Redis, so a duplicate may be published again. */
+  async #claim(id: string, options: DelayOptions, data: string): Promise<string> {
+    const { sluice, store } = this.#queue
+    const unique = { ...options, dedupKey: keyOf(id), dedupUntil: store.dedupUntil }
+    for (let freed: string | undefined; ;) {
+      const receipt = await this.#publisher.publish(data, unique)
+      if (receipt.duplicate !== true) return this.#added(id, options)
+      const original = sluice.job(receipt).id
+      // Another group of the topic can keep the key of a job that is gone.
+      if (original === freed || store.isFreed === undefined) return this.#duplicated(id)
+      const isFreed = store.isFreed((freed = original))
+      await Promise.all([isFreed, this.#republishing.run(() => isFreed)])
+      if (!(await isFreed)) return this.#duplicated(id)
+    }
   }
 
   async #publish(json: JobJson, options: DelayOptions): Promise<string> {
@@ -111,8 +120,11 @@ export class Producer {
       events.add('deduplicated', { jobId: receiptId, deduplicationId: String(id) })
       return receiptId
     }
-    const jobId = customIdOf(opts) ?? job.id
-    if (receipt.duplicate === true && options.dedupKey !== undefined) return this.#duplicated(jobId)
+    return this.#added(job.id, options)
+  }
+
+  #added(jobId: string, options: DelayOptions): string {
+    const { events } = this.#queue
     this.#queue.earlyOutcomes.noteAdd(jobId)
     events.add('added', { jobId, name: options.headers!['name']! })
     if (options.deliverAt !== undefined) events.add('delayed', { jobId, delay: Number(options.deliverAt) })
@@ -169,10 +181,9 @@ function publishOptionsOf(job: JobJson): DelayOptions {
   }
 }
 
-/** Returns the dedup key for a custom id or a deduplication id, or the schedule id for a debounced job. */
+/** Returns the dedup key for a deduplication id, or the schedule id for a debounced job. */
 function uniquenessOf(options: JobsOptions): DelayOptions {
-  const customId = customIdOf(options)
-  if (!options.deduplication) return customId === undefined ? {} : uniqueJob(keyOf(customId))
+  if (!options.deduplication) return {}
   const key = deduplicationKeyOf(options.deduplication.id)
   return isDebounced(options) ? { scheduleId: key } : uniqueJob(key)
 }

@@ -1,22 +1,24 @@
 import { type JobStatus, SluiceError } from '@sluice/client'
-import { unsupported } from '../errors.js'
+import { ignoring } from '../errors.js'
 import { firstOf } from '../first-of.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
-import { type CleanRequest, planClean } from '../rules/cleaning.js'
 import { idOf } from '../rules/ids.js'
-import { isGone, timeOf } from '../rules/states.js'
-import { hideBefore, hideCompleted } from './hiding.js'
-import { completedJobs, dueRetries, jobsOfType } from './lists.js'
+import { isGone } from '../rules/states.js'
+import { dueRetries } from './lists.js'
 import { isInterrupted } from './lookup.js'
 
-/** Discards a failed job, hides a completed job, and cancels any other job. Returns false if a worker has the job. */
+/** Discards a finished job, and cancels any other, also if its state has changed since. Returns false if a worker has the job. */
 export async function removeJob(queue: SharedQueue, job: JobStatus): Promise<boolean> {
-  const { id, receiptId, state } = job
+  const { state } = job
   if (state === 'active' || state === 'cancelling' || isInterrupted(queue.notes, job)) return false
-  if (state === 'failed') return isGone(await queue.job(id).discard())
-  if (state !== 'completed') return isGone(await queue.job(id).cancel())
-  await queue.notes.set('removed', receiptId, true)
-  return true
+  const after = await queue.store.remove(job).catch(ignoring('JOB_UNKNOWN'))
+  return after === undefined || isGone(after) || (after.state !== state && removeJob(queue, after))
+}
+
+/** Returns BullMQ's ids of the jobs that it has removed. */
+export async function removeJobs(queue: SharedQueue, jobs: readonly JobStatus[]): Promise<string[]> {
+  const removed = await Promise.all(jobs.map((job) => removeJob(queue, job)))
+  return jobs.filter((_, index) => removed[index]).map((job) => idOf(job.receiptId, job.data?.headers))
 }
 
 /** Removes the waiting jobs, and with `includesDelayed` also the delayed jobs. */
@@ -35,22 +37,7 @@ export async function drain(queue: SharedQueue, includesDelayed: boolean): Promi
   const retries = await (includesDelayed
     ? firstOf(native.jobs({ state: 'retrying' }))
     : dueRetries(queue, Infinity))
-  await Promise.all(retries.map((job) => removeJob(queue, job)))
-}
-
-/** Removes the jobs that `planClean()` selects, and returns their ids. */
-export async function clean(queue: SharedQueue, request: CleanRequest): Promise<string[]> {
-  const { type } = request
-  if (type === 'active') throw unsupported('clean() for active jobs', 'Use sluice.queue(topic).cancelJobs().')
-  const jobs = type === 'completed' ? completedJobs(queue, Infinity) : jobsOfType(queue, type)
-  const { selected, hiddenBefore } = await planClean(jobs, request)
-  if (hiddenBefore !== undefined) await hideBefore(queue, hiddenBefore)
-  const removed = await Promise.all(
-    selected.map(async (job) => timeOf(job) < (hiddenBefore ?? 0) || removeJob(queue, job)),
-  )
-  return selected
-    .filter((_, index) => removed[index] === true)
-    .map((job) => idOf(job.receiptId, job.data?.headers))
+  await removeJobs(queue, retries)
 }
 
 /** Empties the queue. Its topics remain, because deleting them would stop the workers. */
@@ -65,6 +52,6 @@ export async function obliterate(queue: SharedQueue, force: boolean): Promise<vo
     const text = `obliterate() could not remove ${skipped} failed jobs of ${topic} yet. Call it again.`
     throw new SluiceError('OVERLOADED', text, { retriable: true, outcome: 'unknown' })
   }
-  await hideCompleted(queue)
+  await queue.store.removeAllCompleted()
   await notes.delete('time', 'limitedUntil')
 }

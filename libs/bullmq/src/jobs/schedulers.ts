@@ -5,7 +5,6 @@ import type { SharedQueue } from '../queue/shared-queue.js'
 import { envelopeOf, messageOptionsOf, uniqueJob } from '../rules/envelope.js'
 import { keyOf, parseTickId, tickHeaders, tickId } from '../rules/ids.js'
 import { cronOf, timeZoneOf } from '../rules/repeat.js'
-import { raiseFlags } from './flags.js'
 import { baseJson } from './job-json.js'
 
 interface Scheduler {
@@ -27,7 +26,8 @@ export async function upsertScheduler(queue: SharedQueue, scheduler: Scheduler):
   if (jobOptions.deduplication)
     throw unsupported('"deduplication" in a job scheduler', 'Omit it, because its jobs never overlap.')
   const message = messageOptionsOf(name, { opts: { ...jobOptions, repeat } })
-  await raiseFlags(queue, jobOptions)
+  await queue.readyFor('hazard')
+  await queue.choice.prepare(jobOptions)
   const [stored] = await queue.sluice.schedules(queue.topic, { id })
   const restarts = stored?.state === 'finished' && envelopeOf(stored.headers).opts.repeat?.limit !== undefined
   if (restarts) await queue.sluice.unschedule(queue.topic, id)

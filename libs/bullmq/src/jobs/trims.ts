@@ -1,14 +1,25 @@
 import type { JobStatus } from '@sluice/client'
 import { firstOf } from '../first-of.js'
+import type { Notes } from '../queue/notes.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
-import { type FinalState, type Keep, keepsNothing, ruleNameOf, type Trim } from '../rules/keep.js'
-import { completedCutoffOf, discardAgeMsOf, failedBeyondCount, needsTrim } from '../rules/trimming.js'
-import { hideBefore, hideCompleted, isCleaned, ruleOf } from './hiding.js'
-import { completedJobs } from './lists.js'
-import { removeJob } from './removal.js'
+import { envelopeOf } from '../rules/envelope.js'
+import {
+  type FinalState,
+  type Keep,
+  KEEP_OPTIONS,
+  keepOf,
+  needsTrim,
+  ruleNameOf,
+  type Trim,
+} from '../rules/keep.js'
 
 /** How many of the latest finished jobs `trimRecent()` reads. Their workers may not have trimmed yet. */
 const RECENT_COUNT = 100
+
+/** Returns the job's own `removeOnComplete` or `removeOnFail`, or else the workers'. */
+export function ruleOf(notes: Notes, job: JobStatus, state: FinalState): Keep {
+  return keepOf(envelopeOf(job.data?.headers).opts[KEEP_OPTIONS[state]] ?? notes.get('keep', state))
+}
 
 /** Stores a worker's rule before the worker finishes a job under it, so that every process can tell which jobs are removed. */
 export async function recordRule(queue: SharedQueue, state: FinalState, keep: Keep): Promise<void> {
@@ -17,9 +28,7 @@ export async function recordRule(queue: SharedQueue, state: FinalState, keep: Ke
   if (ruleNameOf(recorded()) === ruleNameOf(keep)) return
   await queue.trimming.run(async () => {
     if (ruleNameOf(recorded()) === ruleNameOf(keep)) return
-    if (state === 'completed' && keepsNothing(keep)) await queue.raise('removeOnComplete')
-    // The jobs that the previous rule has removed must not reappear.
-    if (state === 'completed' && keepsNothing(recorded())) await hideCompleted(queue)
+    if (state === 'completed') await queue.store.beforeRule?.(recorded(), keep)
     await notes.set('keep', state, keep)
     await notes.refresh()
   })
@@ -56,29 +65,6 @@ async function apply(queue: SharedQueue, { state, keep, jobId }: Trim): Promise<
     queue.notes.refresh(),
   ])
   if (current !== state || finishedAt === undefined) return
-  if (state === 'failed') await trimFailed(queue, keep, finishedAt).catch(queue.setup.keepFailedJobs)
-  else await trimCompleted(queue, keep, finishedAt)
-}
-
-async function trimFailed(queue: SharedQueue, keep: Keep, time: number): Promise<void> {
-  const { native } = queue
-  const olderThanMs = discardAgeMsOf(keep, { time, now: Date.now() })
-  if (olderThanMs !== undefined) await native.discardJobs({ all: true, olderThanMs })
-  const jobs = await failedBeyondCount(native.jobs({ state: 'failed', order: 'finished' }), keep, time)
-  await Promise.all(jobs.map((job) => removeJob(queue, job)))
-}
-
-async function trimCompleted(queue: SharedQueue, keep: Keep, time: number): Promise<void> {
-  await hideBefore(queue, await completedCutoffOf(visibleJobs(queue), keep, time))
-}
-
-/** Lists the visible completed jobs, with the latest first. It reads their data only if a rule may hide some of them. */
-async function* visibleJobs(queue: SharedQueue): AsyncGenerator<JobStatus> {
-  const { native, notes } = queue
-  if (notes.get('flag', 'removeOnComplete') !== undefined) yield* completedJobs(queue)
-  else
-    for await (const job of native.jobs({ state: 'completed', order: 'finished' })) {
-      if (isCleaned(notes, job)) return
-      if (notes.get('removed', job.receiptId) !== true) yield job
-    }
+  const trimming = queue.store.trim(state, keep, finishedAt)
+  await (state === 'failed' ? trimming.catch(queue.setup.keepFailedJobs) : trimming)
 }

@@ -76,8 +76,8 @@ const NOTES = {
   }),
   /** Hides one completed job. */
   'removed/<job>': note<true>({
-    writtenBy: 'removeJob()',
-    deletedBy: 'Housekeeping, once the job is gone',
+    writtenBy: 'HidingStore',
+    deletedBy: 'ConvertingStore, and Housekeeping once the job is gone',
   }),
 
   /** The workers' `removeOnComplete`, which applies to jobs without their own. */
@@ -91,12 +91,17 @@ const NOTES = {
     deletedBy: 'resume(), and a Feed that finds the group resumed',
   }),
   /** Tells counts and lists to scan the waiting jobs for priorities. */
-  'flag/priorities': note<true>({ writtenBy: 'raiseFlags()', deletedBy: NEVER }),
+  'flag/priorities': note<true>({ writtenBy: 'Flags', deletedBy: NEVER }),
   /** Tells counts and trims to scan the completed jobs for those that their rule hides. */
-  'flag/removeOnComplete': note<true>({ writtenBy: 'raiseFlags() and recordRule()', deletedBy: NEVER }),
+  'flag/removeOnComplete': note<true>({ writtenBy: 'Flags', deletedBy: NEVER }),
 
   /** Hides the jobs that completed before this time, in milliseconds since the epoch. */
   'time/cleanedBefore': note<number>({ writtenBy: 'hideBefore()', deletedBy: NEVER }),
+  /** The cutoff that has become discards, the latest scanned finish time, and the time of that scan, in milliseconds since the epoch. */
+  'converted/completed': note<Record<'cleanedBefore' | 'scannedTo' | 'checkedAt', number>>({
+    writtenBy: 'ConvertingStore',
+    deletedBy: NEVER,
+  }),
   /** The time until which workers start no job, in milliseconds since the epoch. */
   'time/limitedUntil': note<number>({
     writtenBy: 'setRateLimit()',
@@ -116,7 +121,7 @@ const NOTES = {
   /** Any other field of BullMQ's queue metadata, such as `version` and `opts.maxLenEvents`. */
   'meta/<field>': note<string>({ writtenBy: 'setQueueMeta()', deletedBy: META }),
 
-  /** An open `Worker` or `QueueEvents`, by a random id. */
+  /** An open `Worker` or `QueueEvents`, by a random id and its store's `clientSuffix`. */
   'client/<id>': note<Client>({
     writtenBy: 'Presence, every 30 seconds',
     deletedBy: 'Presence when it closes, and Housekeeping after expiresAt',

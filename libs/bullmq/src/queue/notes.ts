@@ -18,6 +18,8 @@ export class Notes {
   readonly topic: SideTopic
   /** Resolves when the copy has every note that was stored before the call. */
   readonly refresh = nextRunOf(() => this.#verifier.recovering(() => this.#refresh()))
+  /** Receives the key and the timestamp of each message that a refresh reads, including tombstones. */
+  onRead: ((key: string, timestamp: number) => void) | undefined
   readonly #verifier: Verifier
   #copy = emptyCopy()
   /** Whether the next refresh must read the topic from its start. */
@@ -99,8 +101,10 @@ export class Notes {
     for await (const { messages, partitions, topic_lineage: lineage } of this.topic.read(copy.offset)) {
       // During an upgrade from version 0.9.0, only some responses have a lineage.
       if (lineage !== undefined && lineage !== (copy.lineage ??= lineage)) return false
-      for (const { key = '', message, tombstone } of messages)
+      for (const { key = '', message, tombstone, timestamp } of messages) {
         apply(copy, key, tombstone ? undefined : message)
+        this.onRead?.(key, timestamp)
+      }
       copy.offset = partitions[0].to
     }
     copy.readAt = Date.now()

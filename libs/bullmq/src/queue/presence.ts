@@ -7,25 +7,29 @@ const HEARTBEAT_MS = 30_000
 /** Lists a `Worker` or a `QueueEvents` in its queue's notes while it is open. */
 export class Presence {
   readonly #notes: Notes
-  readonly #id = randomUUID()
+  readonly #uuid = randomUUID()
+  #id = ''
   #timer: NodeJS.Timeout | undefined
 
   constructor(notes: Notes) {
     this.#notes = notes
   }
 
-  async announce(name: string): Promise<void> {
+  async announce(name: string, idSuffix = ''): Promise<void> {
+    const withdrawn = this.#id !== this.#uuid + idSuffix && this.withdraw()
+    this.#id = this.#uuid + idSuffix
     const client = { name, addr: `${hostname()}:${process.pid}`, openedAt: Date.now() }
     const renew = (): Promise<void> =>
       this.#notes.set('client', this.#id, { ...client, expiresAt: Date.now() + 3 * HEARTBEAT_MS })
     this.#timer ??= setInterval(() => void renew().catch(() => undefined), HEARTBEAT_MS).unref()
-    await renew()
+    await Promise.all([withdrawn, renew()])
   }
 
   /** Deletes the client's note. A failure is ignored, because the note also expires. */
   async withdraw(): Promise<void> {
     if (this.#timer === undefined) return
     clearInterval(this.#timer)
+    this.#timer = undefined
     await this.#notes.writeTombstone('client', this.#id).catch(() => undefined)
   }
 }

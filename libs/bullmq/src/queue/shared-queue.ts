@@ -5,13 +5,12 @@ import { EarlyOutcomes } from './early-outcomes.js'
 import type { EventReader } from './event-reader.js'
 import { EventWriter } from './event-writer.js'
 import { JobLogs } from './job-logs.js'
+import type { JobStore, StoreChoice } from './job-store.js'
 import type { Lock } from './lock.js'
 import { Notes } from './notes.js'
 import { type Group, type QueuePart, QueueSetup } from './queue-setup.js'
 import { Statuses } from './statuses.js'
 import { Verifier } from './verifier.js'
-
-type Flag = 'priorities' | 'removeOnComplete'
 
 /** What the `Queue`, `Worker` and `QueueEvents` objects of one queue share within a process. */
 export class SharedQueue {
@@ -23,7 +22,7 @@ export class SharedQueue {
     () => this.#verify(),
     () => this.watchers.size > 0,
   )
-  /** Each worker and event reader is told which parts of the queue have been created again or restored. */
+  /** Each worker and event reader is told which parts of the queue have been created again or restored, or that its store has changed. */
   readonly watchers = new Set<(parts: readonly QueuePart[]) => void>()
   readonly notes: Notes
   readonly logs: JobLogs
@@ -39,9 +38,9 @@ export class SharedQueue {
   readonly trims = new Map<string, Trim>()
   /** Runs trims and changes of a rule one at a time. */
   readonly trimming = new Sequence()
-  readonly #raised = new Map<Flag, Promise<void>>()
+  readonly choice: StoreChoice
 
-  constructor(sluice: Sluice, topic: string) {
+  constructor(sluice: Sluice, topic: string, choiceOf: (queue: SharedQueue) => StoreChoice) {
     this.sluice = sluice
     this.topic = topic
     this.native = sluice.queue(topic)
@@ -54,6 +53,12 @@ export class SharedQueue {
       events: this.events.topic.managed,
       logs: this.logs.topic.managed,
     })
+    this.choice = choiceOf(this)
+  }
+
+  /** The store for the cluster's feature level. It is valid once the queue is `ready()`. */
+  get store(): JobStore {
+    return this.choice.store
   }
 
   /** Resolves when the topics and the group exist, as far as the access key can create them. */
@@ -89,18 +94,6 @@ export class SharedQueue {
     return this.setup.group()
   }
 
-  /** Records permanently that the queue uses a feature for which counts need a scan. */
-  raise(flag: Flag): Promise<void> {
-    const raised =
-      this.#raised.get(flag) ??
-      this.notes.set('flag', flag, true).catch((error: unknown) => {
-        this.#raised.delete(flag)
-        throw error
-      })
-    this.#raised.set(flag, raised)
-    return raised
-  }
-
   close(): void {
     this.verifier.close()
     this.setup.close()
@@ -109,18 +102,13 @@ export class SharedQueue {
   /** Verifies the queue, and drops what this process knows about the parts that have been replaced. */
   async #verify(): Promise<void> {
     const parts = await this.setup.verify()
-    if (parts.length === 0) return
     if (parts.includes('jobs')) {
       this.listed.clear()
       this.trims.clear()
     }
-    if (parts.includes('notes')) {
-      // A job that is being added may rely on a flag that the former notes had.
-      const flags = [...this.#raised.keys()]
-      this.#raised.clear()
-      // These requests can wait for a verification themselves. After a failure, the next use repeats them.
-      void Promise.allSettled([this.notes.reload(), ...flags.map((flag) => this.raise(flag))])
-    }
-    for (const watcher of this.watchers) watcher(parts)
+    // This request can wait for a verification itself. After a failure, the next use repeats it.
+    if (parts.includes('notes')) this.notes.reload().catch(() => undefined)
+    if (parts.length > 0) for (const watcher of this.watchers) watcher(parts)
+    if (await this.choice.update(parts)) for (const watcher of this.watchers) watcher([])
   }
 }

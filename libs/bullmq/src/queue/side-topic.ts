@@ -58,7 +58,10 @@ export class SideTopic {
   }
 
   /** Reads up to the end that the topic has when the read begins. */
-  async *read(offset: number, selection: { readonly key?: string } = {}): AsyncGenerator<Page> {
+  async *read(
+    offset: number,
+    selection: { readonly key?: string; readonly contains?: string } = {},
+  ): AsyncGenerator<Page> {
     for (let [next, end] = [offset, Infinity]; next < end;) {
       const page = await this.#page({ ...selection, offset: String(next), max_messages: '1000' })
       yield page

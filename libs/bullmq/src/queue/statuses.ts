@@ -4,7 +4,11 @@ import { nextRunOf } from '../next-run.js'
 
 /** The part of a job's status in the HTTP API that identifies its attempt. */
 export interface BriefStatus {
+  readonly job_id: string
+  readonly receipt_id?: string
   readonly state: JobState
+  /** The job is `unknown` because its ack has just discarded it. The other fields describe the completed job. */
+  readonly was_completed?: boolean
   readonly attempts: number
   readonly worker?: string
   readonly result?: unknown

@@ -19,6 +19,10 @@ export interface Trim {
   readonly jobId: string
 }
 
+export function isFinalState(state: string): state is FinalState {
+  return state === 'completed' || state === 'failed'
+}
+
 /** Normalises `removeOnComplete` or `removeOnFail`. */
 export function keepOf(option: boolean | number | KeepJobs | Keep | undefined): Keep {
   if (typeof option === 'number') return { count: option }
@@ -29,6 +33,15 @@ export function keepOf(option: boolean | number | KeepJobs | Keep | undefined): 
 /** Returns whether the rule removes a job as it finishes. */
 export function keepsNothing({ count, age }: Keep): boolean {
   return count === 0 || age === 0
+}
+
+/** Returns whether the rule can remove other jobs. With a count of 0, a job removes only itself. */
+export function needsTrim({ count, age }: Keep): boolean {
+  return count !== 0 && (count ?? age) !== undefined
+}
+
+export function hasCount(keep: Keep): keep is Keep & { readonly count: number } {
+  return keep.count !== undefined && keep.count > 0 && keep.count < Number.MAX_SAFE_INTEGER
 }
 
 /** Returns a string that is the same for equal rules. */

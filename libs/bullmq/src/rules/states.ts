@@ -1,6 +1,7 @@
 import type { JobStatus } from '@sluice/client'
 import type { JobState } from 'bullmq'
 import { envelopeOf } from './envelope.js'
+import { isFinalState } from './keep.js'
 
 /** Returns BullMQ's state for a job. The broker keeps a job `retrying` after its backoff, when BullMQ calls it waiting. */
 export function stateOf({ state, priority = 0, retryAt = 0 }: JobStatus): JobState | 'unknown' {
@@ -10,8 +11,13 @@ export function stateOf({ state, priority = 0, retryAt = 0 }: JobStatus): JobSta
   return state === 'cancelled' ? 'unknown' : state
 }
 
+/** Returns the state that one of BullMQ's types stands for, which has two names for waiting jobs. */
+export function stateOfType(type: string): string {
+  return type === 'wait' ? 'waiting' : type
+}
+
 export function isFinished({ state }: Pick<JobStatus, 'state'>): boolean {
-  return state === 'completed' || state === 'failed'
+  return isFinalState(state)
 }
 
 /** Returns whether the job no longer exists for BullMQ. */
@@ -24,7 +30,10 @@ export function timeOf(job: JobStatus): number {
   return job.finishedAt ?? envelopeOf(job.data?.headers).timestamp ?? job.publishedAt ?? 0
 }
 
-/** Sorts jobs that have a priority, with the most urgent first. */
-export function byPriority(a: JobStatus, b: JobStatus): number {
-  return b.priority! - a.priority!
+/** Omits the jobs whose age counts from after `time`. */
+export async function* jobsUpTo(
+  time: number,
+  jobs: AsyncIterable<JobStatus> | Iterable<JobStatus>,
+): AsyncGenerator<JobStatus> {
+  for await (const job of jobs) if (timeOf(job) <= time) yield job
 }

@@ -50,7 +50,12 @@ export async function claimLock(
  * Acknowledges a job with its result, and resolves when the completion is durable. A result that the broker does not accept
  * is a note. If that cannot be stored either, the job still completes, and the broker's `resultError` tells its readers why.
  */
-export async function complete(queue: SharedQueue, lock: Lock, value: unknown): Promise<void> {
+export async function complete(
+  queue: SharedQueue,
+  lock: Lock,
+  value: unknown,
+  discard: boolean,
+): Promise<void> {
   const { message, job } = lock
   let returnvalue: string
   let result: unknown
@@ -65,7 +70,7 @@ export async function complete(queue: SharedQueue, lock: Lock, value: unknown): 
     if (needsNote) await noteResult(queue, lock, returnvalue)
     // Without a result, readers would use the note of an earlier attempt whose ack was lost.
     const isOmitted = value === undefined && queue.notes.get('result', message.receiptId) === undefined
-    acked = message.ackAndWait({ result: isOmitted ? undefined : result })
+    acked = message.ackAndWait({ result: isOmitted ? undefined : result, discard })
   } catch (error) {
     // The lock is restored, because BullMQ needs it to fail the attempt.
     queue.locks.set(job.id, lock)
@@ -95,12 +100,13 @@ async function noteResult({ notes }: SharedQueue, { message }: Lock, json: strin
 async function ownCompletion(queue: SharedQueue, lock: Lock, resultJson: string): Promise<BriefStatus> {
   const { message, job } = lock
   const status = await statusAfter(queue, lock)
-  if (isGone(status)) throw missingJob(job.id, 'moveToFinished')
+  const isCompleted = status.state === 'completed' || status.was_completed === true
+  if (isGone(status) && !isCompleted) throw missingJob(job.id, 'moveToFinished')
   // A completed job does not name its worker, so the attempt number and the result identify the completion.
   const isOwn =
     status.attempts === message.deliveryCount &&
     (status.result_error !== undefined || JSON.stringify(status.result ?? null) === resultJson)
-  if (status.state !== 'completed' || !isOwn) throw missingLock(job.id, 'moveToFinished')
+  if (!isCompleted || !isOwn) throw missingLock(job.id, 'moveToFinished')
   return status
 }
 

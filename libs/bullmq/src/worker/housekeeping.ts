@@ -38,16 +38,18 @@ export class Housekeeping {
   }
 
   async #sweep(): Promise<void> {
-    const { notes, statuses } = this.#queue
+    const { notes, statuses, store } = this.#queue
     if (!notes.isCrowded && performance.now() - this.#sweptAt < SWEEP_INTERVAL_MS) return
     this.#sweptAt = performance.now()
-    await notes.refresh()
+    await Promise.all([notes.refresh(), store.maintain?.()])
     const expired = notes.names('client').filter((id) => notes.get('client', id)!.expiresAt < Date.now())
     await Promise.all(expired.map((id) => notes.delete('client', id)))
     if (this.#unswept.length === 0)
       this.#unswept = [...new Set(JOB_NOTES.flatMap((kind) => notes.names(kind)))]
     const sweepJob = async (receiptId: string): Promise<void> => {
       const status = await statuses.read(receiptId)
+      // A wait can still need the result of a job that its ack has discarded.
+      if (status.was_completed === true && !notes.isCrowded) return
       // A failed job keeps its data for a retry, and a completed job keeps the note that hides it.
       const kept = status.state === 'failed' ? 'data' : 'removed'
       const evicted = notes.isCrowded && isFinished(status) ? JOB_NOTES.filter((kind) => kind !== kept) : []

@@ -3,7 +3,7 @@ import type { AttemptReport, NewJob, QueueEvent, State } from '../application/pr
 /** What the processes of one deployment observed, from the first call until the queue was idle. */
 export interface History {
   readonly adds: readonly { readonly job: NewJob; readonly id: string }[]
-  /** The id of each `remove()` call. */
+  /** The id of each `remove()` call that returned 1. */
   readonly removals: readonly string[]
   readonly attempts: readonly AttemptReport[]
   readonly events: readonly QueueEvent[]

@@ -48,10 +48,7 @@ async function record(
       if (call.kind === 'add') {
         const ids = await caller.call('add', call.jobs)
         for (const [index, id] of ids.entries()) adds.push({ job: call.jobs[index]!, id })
-      } else {
-        removals.push(call.id)
-        await caller.call('remove', call.id)
-      }
+      } else if ((await caller.call('remove', call.id)) === 1) removals.push(call.id)
   }
   const awaitIdle = (): Promise<void> =>
     deployment.awaitCounts(

@@ -1,20 +1,14 @@
 // A trim removes what Redis would have removed at `time`, when the trim's job finished. Jobs that finished later do not count.
 import type { JobStatus } from '@sluice/client'
 import { firstOf } from '../first-of.js'
-import { jobsUpTo } from './cleaning.js'
-import type { Keep } from './keep.js'
-import { timeOf } from './states.js'
+import { hasCount, type Keep } from '../rules/keep.js'
+import { jobsUpTo, timeOf } from '../rules/states.js'
 
 /** Finished jobs of one state, with the latest first. */
 type Jobs = AsyncIterable<JobStatus> | Iterable<JobStatus>
 
 /** The most failed jobs that one trim discards for its `count`. */
 const DISCARDED_MAX = 10_000
-
-/** Returns whether the rule can remove other jobs. With a count of 0, a job removes only itself. */
-export function needsTrim({ count, age }: Keep): boolean {
-  return count !== 0 && (count ?? age) !== undefined
-}
 
 /** Returns the age from which failed jobs are discarded at `now`, or undefined if the rule has no `age`. */
 export function discardAgeMsOf(
@@ -36,8 +30,4 @@ export async function completedCutoffOf(jobs: Jobs, keep: Keep, time: number): P
   if (!hasCount(keep)) return byAge
   const lastKept = (await firstOf(jobsUpTo(time, jobs), keep.count))[keep.count - 1]
   return lastKept === undefined ? byAge : Math.max(byAge, timeOf(lastKept))
-}
-
-function hasCount(keep: Keep): keep is Keep & { readonly count: number } {
-  return keep.count !== undefined && keep.count > 0 && keep.count < Number.MAX_SAFE_INTEGER
 }

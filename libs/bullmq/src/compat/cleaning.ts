@@ -1,13 +1,7 @@
 import type { JobStatus } from '@sluice/client'
 import { firstOf } from '../first-of.js'
-import { byPriority, timeOf } from './states.js'
-
-/** The arguments of `clean()`, which removes up to `limit` jobs of a type from `time` or earlier. */
-export interface CleanRequest {
-  readonly type: string
-  readonly time: number
-  readonly limit: number
-}
+import type { CleanRequest } from '../queue/job-store.js'
+import { jobsUpTo, timeOf } from '../rules/states.js'
 
 export interface CleanPlan {
   /** The jobs to remove, with the oldest or most urgent first. */
@@ -39,9 +33,9 @@ export async function planClean(jobs: Jobs, { type, time, limit }: CleanRequest)
   }
 }
 
-/** Omits the jobs whose age counts from after `time`. */
-export async function* jobsUpTo(time: number, jobs: Jobs): AsyncGenerator<JobStatus> {
-  for await (const job of jobs) if (timeOf(job) <= time) yield job
+/** Sorts jobs that have a priority, with the most urgent first. */
+export function byPriority(a: JobStatus, b: JobStatus): number {
+  return b.priority! - a.priority!
 }
 
 async function mostUrgent(jobs: Jobs, count: number): Promise<JobStatus[]> {

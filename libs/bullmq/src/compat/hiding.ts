@@ -1,10 +1,10 @@
-// The broker cannot delete one completed job, so the backend hides a removed job from BullMQ until retention deletes it.
+// Below feature level 11, the broker cannot discard a completed job, so the backend hides a removed job from BullMQ until retention deletes it.
 import type { JobStatus } from '@sluice/client'
 import { firstOf } from '../first-of.js'
+import { ruleOf } from '../jobs/trims.js'
 import type { Notes } from '../queue/notes.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
-import { envelopeOf } from '../rules/envelope.js'
-import { type FinalState, type Keep, KEEP_OPTIONS, keepOf, keepsNothing } from '../rules/keep.js'
+import { keepsNothing } from '../rules/keep.js'
 import { timeOf } from '../rules/states.js'
 
 /** Returns whether `remove()`, `clean()`, a trim or its own rule has removed this completed job. */
@@ -17,11 +17,6 @@ export function isHidden(notes: Notes, job: JobStatus): boolean {
 /** Returns whether the job completed before the cutoff that `hideBefore()` has stored. */
 export function isCleaned(notes: Notes, job: JobStatus): boolean {
   return timeOf(job) < (notes.get('time', 'cleanedBefore') ?? 0)
-}
-
-/** Returns the job's own `removeOnComplete` or `removeOnFail`, or else the workers'. */
-export function ruleOf(notes: Notes, job: JobStatus, state: FinalState): Keep {
-  return keepOf(envelopeOf(job.data?.headers).opts[KEEP_OPTIONS[state]] ?? notes.get('keep', state))
 }
 
 /** Hides every job that has completed so far. */

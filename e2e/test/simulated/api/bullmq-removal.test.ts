@@ -1,0 +1,282 @@
+// From feature level 11, the broker decides about BullMQ's ids, removals, counts and lists.
+import { expect, jest, test } from '@jest/globals'
+import { sluiceBackend } from '@sluice/bullmq'
+import type { Sluice } from '@sluice/client'
+import { delay } from '@sluice/foundation'
+import { eventually } from '@sluice/foundation/testing'
+import {
+  type Job,
+  type JobsOptions,
+  type Processor,
+  Queue,
+  QueueEvents,
+  Worker,
+  type WorkerOptions,
+} from 'bullmq'
+import { connect, onCleanup, sluice, useClusterPerTest } from '../fixture.js'
+
+const connection = {}
+const TOKEN = 'token'
+const LARGE = 'x'.repeat(70_000)
+/** Covers a routine verification. */
+const NOTICE_MS = 8000
+
+const start = useClusterPerTest({ brokers: 1, env: { SLUICE_ADMIN_KEY: 'a'.repeat(40) } })
+
+// As in separate processes, no two objects share any state.
+
+function openQueue(client: Sluice = sluice, factory = sluiceBackend(client)): Queue {
+  const queue = new Queue('mail', { connection }, factory)
+  onCleanup(() => queue.close())
+  return queue
+}
+
+function work(processor: Processor | null, options: Partial<WorkerOptions> = {}, client = sluice): Worker {
+  const worker = new Worker('mail', processor, { connection, ...options }, sluiceBackend(client))
+  onCleanup(() => worker.close(true))
+  return worker
+}
+
+async function listen(factory = sluiceBackend(sluice)): Promise<QueueEvents> {
+  const events = new QueueEvents('mail', { connection }, factory)
+  onCleanup(() => events.close())
+  await events.waitUntilReady()
+  return events
+}
+
+/** Adds a job, and completes it with its data as the result. */
+async function complete(queue: Queue, worker: Worker, options: JobsOptions, data: unknown = 1): Promise<Job> {
+  const added = await queue.add('send', data, options)
+  const job = await worker.getNextJob(TOKEN)
+  expect(job.id).toBe(added.id)
+  await job.moveToCompleted(data, TOKEN, false)
+  return added
+}
+
+/** Returns a client whose events are lost, as in a crash. */
+function clientWithoutEvents(): Sluice {
+  const client = connect()
+  const publish = client.publish.bind(client) as (topic: string, ...rest: unknown[]) => Promise<unknown>
+  const lossy: typeof publish = (topic, ...rest) =>
+    topic.endsWith('-events') ? Promise.resolve({ offset: 0 }) : publish(topic, ...rest)
+  return Object.assign(client, { publish: lossy })
+}
+
+const idsOf = (jobs: readonly Job[]) => jobs.map(({ id }) => id).join('')
+const storedCount = async () => (await sluice.queue('mail').countJobs()).completed.count
+const bulkOf = (ids: string, options: JobsOptions = {}) =>
+  ids.split('').map((jobId) => ({ name: 'send', data: 1, opts: { jobId, ...options } }))
+
+test('add() with a new custom id reads no status', async () => {
+  await start()
+  const queue = openQueue()
+  await queue.add('send', 1)
+  const requests = jest.spyOn(sluice, 'request')
+  await queue.add('send', 1, { jobId: 'a' })
+  expect(requests.mock.calls.filter(([, path]) => path.includes('/job'))).toEqual([])
+  expect(await queue.getJobState('a')).toBe('waiting')
+})
+
+test('a failed job keeps its id beyond the deduplication window, and also after a retry', async () => {
+  await start()
+  const [queue, worker] = [openQueue(), work(null)]
+  await queue.add('send', 'first', { jobId: 'a' })
+  await sluice.alterTopic('mail', { dedupWindowMs: 1000 })
+  await (await worker.getNextJob(TOKEN)).moveToFailed(new Error('bounced'), TOKEN, false)
+  await worker.close()
+  await delay(200_000)
+  await queue.add('send', 'second', { jobId: 'a' })
+  await queue.retryJobs()
+  expect(await queue.getWaiting()).toMatchObject([{ data: 'first' }])
+  expect(await openQueue().getJobState('a')).toBe('waiting')
+})
+
+test('remove() finds a retried job that has lost its key at level 10', async () => {
+  await start({ featureLevel: 10 })
+  const [queue, worker] = [openQueue(), work(null)]
+  await queue.add('send', 1, { jobId: 'a' })
+  await sluice.alterTopic('mail', { dedupWindowMs: 1000 })
+  await (await worker.getNextJob(TOKEN)).moveToFailed(new Error('bounced'), TOKEN, false)
+  await worker.close()
+  await eventually(async () => {
+    await delay(10_000)
+    expect((await sluice.job({ topic: 'mail', id: 'key:a' }).status()).state).toBe('unknown')
+  }, 600_000)
+  await sluice.request('PATCH', '/settings', { feature_level: 11 })
+  await queue.retryJobs()
+  expect(await openQueue().remove('a')).toBe(1)
+  expect(await queue.getWaitingCount()).toBe(0)
+})
+
+test('jobs that are added together run once, although the first is removed as it finishes', async () => {
+  await start()
+  const ran: Job[] = []
+  const queue = openQueue()
+  await work((job) => Promise.resolve(ran.push(job))).waitUntilReady()
+  const publish = jest.spyOn(sluice, 'publish')
+  await queue.addBulk(bulkOf('aba', { removeOnComplete: true }))
+  await Promise.all([1, 2].map(() => queue.add('send', 1, { jobId: 'c', removeOnComplete: true })))
+  await delay(1000)
+  expect(idsOf(ran)).toBe('abc')
+  expect(publish.mock.calls.filter(([topic]) => topic === 'mail')).toHaveLength(3)
+})
+
+test('a bulk keeps its order although a trim has yet to free one of its ids', async () => {
+  await start()
+  const [queue, worker] = [openQueue(), work(null, { removeOnComplete: { count: 1 } })]
+  for (const jobId of 'ab') await complete(queue, worker, { jobId })
+  await queue.pause()
+  await queue.addBulk(bulkOf('cabd'))
+  expect(idsOf(await queue.getJobs('waiting', 0, -1, true))).toBe('cad')
+})
+
+test("a worker's count of 0 discards its own jobs with their acks, and spares earlier jobs", async () => {
+  await start()
+  const [queue, keeping] = [openQueue(), work(null)]
+  await complete(queue, keeping, { jobId: 'a' })
+  await keeping.close()
+  await complete(queue, work(null, { removeOnComplete: { count: 0 } }), { jobId: 'b' })
+  expect(await storedCount()).toBe(1)
+  expect(idsOf(await queue.getCompleted())).toBe('a')
+})
+
+test('a key without admin removes, trims and cleans completed jobs', async () => {
+  await start()
+  await openQueue().waitUntilReady()
+  const { key } = await sluice.request('POST', '/access-keys', { scopes: ['publish:mail*', 'consume:mail*'] })
+  const client = connect({ key: key as string })
+  const [queue, worker] = [openQueue(client), work(null, { removeOnComplete: { count: 4 } }, client)]
+  for (const jobId of 'abcde') await complete(queue, worker, { jobId })
+  await worker.close()
+  expect([await queue.remove('c'), await queue.clean(0, 2)]).toEqual([1, ['b', 'd']])
+  expect([await storedCount(), await queue.getCompletedCount()]).toEqual([1, 1])
+})
+
+test('counts and pages are exact beyond 1,000 jobs, from both ends', async () => {
+  await start()
+  const queue = openQueue()
+  const plain = Array.from({ length: 1100 }, (_, index) => ({
+    name: 'send',
+    data: 1,
+    opts: { jobId: `w${index}` },
+  }))
+  await queue.addBulk([...plain, ...bulkOf('cd', { priority: 9 }), ...bulkOf('ab', { priority: 2 })])
+  expect(await queue.getJobCounts('waiting', 'prioritized')).toMatchObject({ waiting: 1100, prioritized: 4 })
+  expect(await queue.getCountsPerPriority([0, 2, 3, 9])).toEqual({ 0: 1100, 2: 2, 3: 0, 9: 2 })
+  const pages = [
+    queue.getJobs('prioritized', 1, 2, true),
+    queue.getJobs('prioritized', 0, 2, false),
+    queue.getJobs('waiting', 1, 2, true),
+    queue.getJobs('waiting', -2, -1, true),
+  ]
+  expect((await Promise.all(pages)).map(idsOf)).toEqual(['bc', 'dcb', 'w1w2', 'w1098w1099'])
+})
+
+test.each([
+  ['small', 'sent'],
+  ['large', LARGE],
+])(
+  'waitUntilFinished() returns the %s result of a job that its ack has discarded, if the event is lost',
+  async (_, result) => {
+    await start()
+    const factory = sluiceBackend(sluice)
+    const [queue, events] = [openQueue(sluice, factory), await listen(factory)]
+    const early = await queue.add('send', 1, { removeOnComplete: true })
+    const late = await queue.add('send', 1, { removeOnComplete: true, jobId: 'a' })
+    const waiting = early.waitUntilFinished(events)
+    work(() => Promise.resolve(result), {}, clientWithoutEvents())
+    expect(await waiting).toBe(result)
+    // A sweep of the notes runs meanwhile.
+    await delay(40_000)
+    expect([await storedCount(), await late.waitUntilFinished(events)]).toEqual([0, result])
+  },
+)
+
+test('waitUntilFinished() returns the result of a completed job long after any removal', async () => {
+  await start()
+  const [queue, worker] = [openQueue(), work(null)]
+  const jobs = [
+    await complete(queue, worker, { jobId: 'a', removeOnComplete: true }, 'replaced'),
+    await complete(queue, worker, { jobId: 'a', removeOnComplete: true }, 'with its ack'),
+    await complete(queue, worker, { removeOnComplete: true }, LARGE),
+    await complete(queue, worker, { jobId: 'b' }, 'trimmed'),
+    await complete(queue, worker, { removeOnComplete: 1 }, 'removed'),
+  ].slice(1)
+  await delay(2000)
+  await jobs.at(-1)!.remove()
+  await delay(180_000)
+  const events = await listen()
+  expect(await storedCount()).toBe(0)
+  for (const job of jobs) expect(await job.waitUntilFinished(events)).toBe(job.data)
+})
+
+test('waitUntilFinished() does not return the result of an earlier job with the same id', async () => {
+  await start()
+  const [queue, worker, events] = [openQueue(), work(null), await listen()]
+  await complete(queue, worker, { jobId: 'a', removeOnComplete: true })
+  await worker.close()
+  const second = await queue.add('send', 2, { jobId: 'a' })
+  await queue.drain()
+  await expect(second.waitUntilFinished(events)).rejects.toThrow('Missing key for job')
+})
+
+test('running processes notice the raise to level 11, and turn their hidden jobs into discards', async () => {
+  await start({ featureLevel: 10 })
+  const [queue, worker] = [openQueue(), work(null)]
+  await complete(queue, worker, { jobId: 'a' })
+  await delay(10)
+  await queue.clean(0, 0)
+  await complete(queue, worker, { jobId: 'b', removeOnComplete: true })
+  for (const jobId of 'cd') await complete(queue, worker, { jobId })
+  await queue.remove('c')
+  expect([await storedCount(), await queue.getCompletedCount()]).toEqual([4, 1])
+
+  await sluice.request('PATCH', '/settings', { feature_level: 11 })
+  await delay(NOTICE_MS)
+  await complete(queue, worker, { jobId: 'b', removeOnComplete: true })
+  await queue.add('send', 1, { jobId: 'd' })
+  expect(await queue.getJobCounts('completed', 'waiting')).toMatchObject({ completed: 1, waiting: 0 })
+  expect(await storedCount()).toBe(1)
+  expect(await queue.getWorkers()).toHaveLength(1)
+})
+
+test('a count reads no job of a queue that has had no hiding client', async () => {
+  await start()
+  const [queue, worker] = [openQueue(), work(null)]
+  for (const jobId of 'abc') await complete(queue, worker, { jobId, removeOnComplete: jobId === 'b' })
+  const client = connect()
+  const native = client.queue('mail')
+  jest.spyOn(client, 'queue').mockReturnValue(native)
+  const lists = jest.spyOn(native, 'jobs')
+  expect(await openQueue(client).getCompletedCount()).toBe(2)
+  expect(lists).not.toHaveBeenCalled()
+})
+
+test('a worker stores that it discards, and how far no job is hidden', async () => {
+  await start()
+  await work(null).waitUntilReady()
+  const { messages } = await sluice.request('GET', '/topics/mail.bullmq-notes/messages?partition=1&offset=0')
+  const notes = Object.fromEntries(
+    (messages as { key: string; message: string }[]).map(({ key, message }) => [key, message]),
+  )
+  expect(Object.keys(notes)).toContainEqual(expect.stringMatching(/^client\/[\da-f-]{36}\.discards$/))
+  expect(JSON.parse(notes['converted/completed']!)).toEqual({
+    cleanedBefore: 0,
+    scannedTo: 0,
+    checkedAt: expect.any(Number),
+  })
+})
+
+test("clean() returns BullMQ's ids of a scheduler's job, and of jobs with a long or a generated id", async () => {
+  await start()
+  const [queue, worker] = [openQueue(), work(null)]
+  const jobs = [
+    await complete(queue, worker, { jobId: 'x'.repeat(2000) }),
+    await complete(queue, worker, { deduplication: { id: 'a' } }),
+  ]
+  await queue.upsertJobScheduler('report', { every: 60_000, startDate: Date.now() + 1000 })
+  await delay(3000)
+  const tick = await worker.getNextJob(TOKEN)
+  await tick.moveToCompleted(1, TOKEN, false)
+  expect(await queue.clean(0, 0)).toEqual([...jobs, tick].map(({ id }) => id))
+})

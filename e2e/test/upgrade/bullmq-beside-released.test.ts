@@ -1,0 +1,147 @@
+// The backend of a release hides completed jobs, while the current one discards them. They share a queue at the latest level.
+import path from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals'
+import * as currentBackend from '@sluice/bullmq'
+import * as currentClient from '@sluice/client'
+import { eventually } from '@sluice/foundation/testing'
+import { type Job, type JobsOptions, Queue, QueueEvents, Worker, type WorkerOptions } from 'bullmq'
+import { currentBuild, releasedBuild } from '../../src/harness/mixed/build.js'
+import { MixedCluster } from '../../src/harness/mixed/mixed-cluster.js'
+import { POSTGRES_URL } from './mixed-checks.js'
+
+type Version = 'old' | 'new'
+
+const connection = {}
+const TOKEN = 'token'
+const WAIT_MS = 120_000
+const PAIRS: [Version, Version][] = [
+  ['old', 'old'],
+  ['old', 'new'],
+  ['new', 'old'],
+  ['new', 'new'],
+]
+
+let cluster: MixedCluster
+let factories: Record<Version, () => ReturnType<typeof currentBackend.sluiceBackend>>
+let clients: Record<Version, currentClient.Sluice>
+let name: string
+let queueCount = 0
+const opened: { close(): Promise<void> }[] = []
+
+beforeAll(async () => {
+  const load = <Module>(library: string): Promise<Module> =>
+    import(
+      pathToFileURL(path.join(releasedBuild('0.9.0').root, 'libs', library, 'dist/index.js')).href
+    ) as Promise<Module>
+  const [client, backend] = [
+    await load<typeof currentClient>('client'),
+    await load<typeof currentBackend>('bullmq'),
+  ]
+  cluster = await MixedCluster.start(currentBuild(), POSTGRES_URL, 1)
+  const url = `http://127.0.0.1:${cluster.loadBalancer.plan.port}`
+  clients = { old: new client.Sluice(url), new: new currentClient.Sluice(url) }
+  factories = {
+    old: () => backend.sluiceBackend(clients.old),
+    new: () => currentBackend.sluiceBackend(clients.new),
+  }
+}, WAIT_MS)
+beforeEach(() => {
+  name = `mail-${++queueCount}`
+})
+afterEach(() => Promise.all(opened.splice(0).map((one) => one.close())), WAIT_MS)
+afterAll(async () => {
+  await Promise.all([clients.old.close(), clients.new.close()])
+  await cluster.destroy()
+}, WAIT_MS)
+
+function closedLater<One extends (typeof opened)[number]>(one: One): One {
+  opened.push(one)
+  return one
+}
+
+const queueOf = (version: Version) => closedLater(new Queue(name, { connection }, factories[version]()))
+const workerOf = (version: Version, options: Partial<WorkerOptions> = {}) =>
+  closedLater(new Worker(name, null, { connection, ...options }, factories[version]()))
+
+async function complete(
+  queue: Queue,
+  worker: Worker,
+  jobId: string,
+  options: JobsOptions = {},
+): Promise<Job> {
+  const added = await queue.add('send', {}, { jobId, ...options })
+  const job = await eventually(async () => {
+    const next = await worker.getNextJob(TOKEN)
+    expect(next).toMatchObject({ id: jobId })
+    return next
+  }, WAIT_MS / 4)
+  await job.moveToCompleted(`${jobId} sent`, TOKEN, false)
+  return added
+}
+
+/** Checks that both versions show exactly these completed jobs, and that the broker then has no other. */
+async function expectCompleted(ids: string, gone: string): Promise<void> {
+  for (const version of ['old', 'new', 'old'] as const) {
+    const queue = queueOf(version)
+    for (const id of gone) expect(await queue.getJobState(id)).toBe('unknown')
+    expect(await queue.getCompletedCount()).toBe(ids.length)
+    expect((await queue.getCompleted()).map(({ id }) => id).join('')).toBe(ids)
+  }
+  expect((await clients.new.queue(name).countJobs()).completed.count).toBe(ids.length)
+}
+
+test.each(PAIRS)(
+  'with an %s producer and an %s worker, a removed job is gone and frees its id, and a kept one keeps it',
+  async (producer, consumer) => {
+    const [queue, worker] = [queueOf(producer), workerOf(consumer)]
+    await complete(queue, worker, 'a')
+    for (let count = 0; count < 2; count++) await complete(queue, worker, 'b', { removeOnComplete: true })
+    await expectCompleted('a', 'b')
+    await complete(queue, worker, 'c', { removeOnComplete: true })
+    await worker.close()
+    await expectCompleted('a', 'bc')
+    for (const version of ['old', 'new'] as const) await queueOf(version).add('send', {}, { jobId: 'a' })
+    expect(await queue.getWaitingCount()).toBe(0)
+  },
+  WAIT_MS,
+)
+
+test.each(PAIRS.slice(1, 3))(
+  'what an %s process removes, cleans and trims is gone for an %s one, which can use its ids',
+  async (remover, other) => {
+    const [queue, otherQueue, worker] = [queueOf(remover), queueOf(other), workerOf(remover)]
+    for (const id of 'abcd') await complete(queue, worker, id)
+    expect([await queue.clean(0, 1), await queue.remove('c')]).toEqual([['a'], 1])
+    await complete(otherQueue, worker, 'c')
+    await expectCompleted('cdb', 'a')
+    await complete(queue, worker, 'e', { removeOnComplete: 2 })
+    await complete(otherQueue, worker, 'b')
+    await worker.close()
+    await expectCompleted('bec', 'ad')
+  },
+  WAIT_MS,
+)
+
+test(
+  "the jobs that an old worker's rule has hidden stay hidden when a new worker has another rule",
+  async () => {
+    const [queue, hiding] = [queueOf('new'), workerOf('old', { removeOnComplete: { count: 0 } })]
+    for (const id of 'aba') await complete(queue, hiding, id)
+    await hiding.close()
+    await complete(queue, workerOf('new'), 'c')
+    await expectCompleted('c', 'ab')
+  },
+  WAIT_MS,
+)
+
+test.each(PAIRS.slice(1, 3))(
+  'an %s waitUntilFinished() returns the result of a job that an %s worker has removed',
+  async (waiter, consumer) => {
+    const events = closedLater(new QueueEvents(name, { connection }, factories[waiter]()))
+    await events.waitUntilReady()
+    const job = await complete(queueOf(waiter), workerOf(consumer), 'a', { removeOnComplete: true })
+    expect(await job.waitUntilFinished(events)).toBe('a sent')
+  },
+  WAIT_MS,
+)

@@ -1,0 +1,169 @@
+import type { JobStatus } from '@sluice/client'
+import { firstOf } from '../first-of.js'
+import { BrokerStore } from '../jobs/broker-store.js'
+import { ruleOf } from '../jobs/trims.js'
+import { nextRunOf } from '../next-run.js'
+import type { CleanRequest, Counts } from '../queue/job-store.js'
+import type { NoteValue } from '../queue/note-table.js'
+import type { SharedQueue } from '../queue/shared-queue.js'
+import { DAY_MS } from '../queue/side-topic.js'
+import { type FinalState, type Keep, keepsNothing } from '../rules/keep.js'
+import type { Flags } from './flags.js'
+import { isCleaned } from './hiding.js'
+
+type Converted = NoteValue<'converted'>
+
+/** Ends the id of a client that discards jobs. Any other client hides them. */
+const DISCARDING_CLIENT = '.discards'
+/** How long after its latest note a hiding client may still complete jobs. It exceeds the lifetime of that note. */
+const CLIENT_MS = 120_000
+/** The notes prove for a day that a client has existed, so after this time, one may have come and gone unnoticed. */
+const PROOF_MS = DAY_MS / 2
+const RENEWAL_MS = 3_600_000
+/** How far the finish times of different partitions may be out of order. */
+const OVERLAP_MS = 1000
+const BATCH_JOBS = 100
+const NOTHING: Converted = { cleanedBefore: 0, scannedTo: 0, checkedAt: 0 }
+
+/**
+ * The broker's store for a queue that _hiding clients_ may have used. It turns the completed jobs that they have hidden into
+ * discards, before it relies on the broker. A hiding client is a process of version 0.9.0, or one that
+ * ran below feature level 11. Its notes `removed` and `cleanedBefore` name their jobs. A rule that keeps nothing does not, so
+ * the jobs that have completed since the previous conversion are scanned, but only if such a client has been open since.
+ */
+export class ConvertingStore extends BrokerStore {
+  readonly clientSuffix = DISCARDING_CLIENT
+  /** Resolves when the broker has none of the jobs that were hidden at the latest refresh of the notes. */
+  readonly #convert = nextRunOf(() => this.#run())
+  readonly #flags: Flags
+  readonly #queue: SharedQueue
+  /** The timestamp of the latest note or tombstone of a hiding client. */
+  #clientAt = 0
+
+  constructor(queue: SharedQueue, flags: Flags) {
+    super(queue)
+    this.#flags = flags
+    this.#queue = queue
+    queue.notes.onRead = (key, timestamp) => {
+      if (key.startsWith('client/') && !key.endsWith(DISCARDING_CLIENT))
+        this.#clientAt = Math.max(this.#clientAt, timestamp)
+    }
+  }
+
+  /** A hiding client's `waitUntilFinished()` would fail for a job that an ack has discarded. */
+  override get discardsWithAck(): boolean {
+    const { notes } = this.#queue
+    if (Date.now() > this.#clientAt + CLIENT_MS) return true
+    return notes
+      .names('client')
+      .every((id) => id.endsWith(DISCARDING_CLIENT) || !notes.get('client', id)!.name.endsWith(':qe'))
+  }
+
+  override isHidden(job: JobStatus): boolean {
+    const { notes } = this.#queue
+    if (job.state !== 'completed') return false
+    if (super.isHidden(job) || isCleaned(notes, job) || notes.get('removed', job.receiptId) === true)
+      return true
+    const isUnscanned =
+      this.#needsScan && (job.finishedAt ?? Infinity) >= this.#converted.scannedTo - OVERLAP_MS
+    // Without its data, a job may have a rule of its own.
+    return isUnscanned && job.data !== undefined && keepsNothing(ruleOf(notes, job, 'completed'))
+  }
+
+  async beforeRule(previous: Keep, next: Keep): Promise<void> {
+    if (keepsNothing(next)) await this.#flags.raise('removeOnComplete')
+    // The jobs that the previous rule has hidden must not reappear.
+    if (keepsNothing(previous)) await this.#convert()
+  }
+
+  override async trim(state: FinalState, keep: Keep, time: number): Promise<void> {
+    if (state === 'completed') await this.#convert()
+    return super.trim(state, keep, time)
+  }
+
+  override async clean(request: CleanRequest): Promise<string[]> {
+    if (request.type === 'completed') await this.#convert()
+    return super.clean(request)
+  }
+
+  override async count(types: readonly string[]): Promise<Counts> {
+    if (types.includes('completed')) await this.#convert()
+    return super.count(types)
+  }
+
+  override async list(type: string, isAscending: boolean, start: number, end: number): Promise<JobStatus[]> {
+    if (type === 'completed') await this.#convert()
+    return super.list(type, isAscending, start, end)
+  }
+
+  /** Records from time to time that the jobs so far need no scan, so that a queue without hiding clients never has a long one. */
+  async maintain(): Promise<void> {
+    const { notes, native } = this.#queue
+    await notes.refresh()
+    const checkedAt = Date.now()
+    if (checkedAt < this.#converted.checkedAt + RENEWAL_MS) return
+    const [latest] = await firstOf(native.jobs({ state: 'completed', order: 'finished', limit: 1 }))
+    await notes.refresh()
+    if (latest === undefined || !this.#needsScan)
+      await this.#record({ checkedAt, scannedTo: latest?.finishedAt ?? this.#converted.scannedTo })
+  }
+
+  get #converted(): Converted {
+    return this.#queue.notes.get('converted', 'completed') ?? NOTHING
+  }
+
+  get #needsScan(): boolean {
+    if (this.#queue.notes.get('flag', 'removeOnComplete') === undefined) return false
+    const { checkedAt } = this.#converted
+    return checkedAt < Math.max(this.#clientAt + CLIENT_MS, Date.now() - PROOF_MS)
+  }
+
+  async #run(): Promise<void> {
+    const { notes, native } = this.#queue
+    const cleanedBefore = notes.get('time', 'cleanedBefore') ?? 0
+    if (cleanedBefore > this.#converted.cleanedBefore) {
+      await native.discardJobs({ states: ['completed'], finishedBy: Math.ceil(cleanedBefore) - 1 })
+      await this.#record({ cleanedBefore })
+    }
+    for (const ids = notes.names('removed'); ids.length > 0;) {
+      const discarding = ids.splice(0, BATCH_JOBS).map(async (id) => {
+        await this.#discard(id)
+        await notes.delete('removed', id)
+      })
+      await Promise.all(discarding)
+      if (ids.length === 0) await notes.refresh()
+    }
+    if (this.#needsScan) await this.#scan()
+  }
+
+  async #scan(): Promise<void> {
+    const { notes, native } = this.#queue
+    const [checkedAt, from] = [Date.now(), this.#converted.scannedTo]
+    let scannedTo = from
+    const batch: JobStatus[] = []
+    const discardBatch = async (): Promise<void> => {
+      // A worker stores its rule before it completes a job, so the notes are read after the jobs.
+      await notes.refresh()
+      const hidden = batch.splice(0).filter((job) => this.isHidden(job))
+      await Promise.all(hidden.map(({ id }) => this.#discard(id)))
+    }
+    for await (const job of native.jobs({ state: 'completed', order: 'finished', data: true })) {
+      if ((job.finishedAt ?? Infinity) < from - OVERLAP_MS) break
+      scannedTo = Math.max(scannedTo, job.finishedAt ?? 0)
+      if (batch.push(job) === BATCH_JOBS) await discardBatch()
+    }
+    await discardBatch()
+    await this.#record({ checkedAt, scannedTo })
+  }
+
+  #discard(id: string): Promise<unknown> {
+    return this.#queue.job(id).discard({ states: ['completed'] })
+  }
+
+  /** If another process overwrites this note with an older one, some work is repeated. */
+  async #record(change: Partial<Converted>): Promise<void> {
+    const { notes } = this.#queue
+    await notes.set('converted', 'completed', { ...this.#converted, ...change })
+    await notes.refresh()
+  }
+}

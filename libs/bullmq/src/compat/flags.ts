@@ -1,0 +1,43 @@
+import type { JobsOptions } from 'bullmq'
+import type { Notes } from '../queue/notes.js'
+import { keepOf, keepsNothing } from '../rules/keep.js'
+
+type Flag = 'priorities' | 'removeOnComplete'
+
+/**
+ * Records permanently that a queue has jobs with a priority, or jobs that a hiding client would hide as they complete. Scans
+ * look for such jobs only if the flag is set, so it is stored before the job is published. That applies at every feature
+ * level, because a process of version 0.9.0 can join the queue at any time.
+ */
+export class Flags {
+  readonly #notes: Notes
+  readonly #raised = new Map<Flag, Promise<void>>()
+
+  constructor(notes: Notes) {
+    this.#notes = notes
+  }
+
+  async raiseFor({ priority, removeOnComplete }: JobsOptions): Promise<void> {
+    if (priority) await this.raise('priorities')
+    if (keepsNothing(keepOf(removeOnComplete))) await this.raise('removeOnComplete')
+  }
+
+  raise(flag: Flag): Promise<void> {
+    const raised =
+      this.#raised.get(flag) ??
+      this.#notes.set('flag', flag, true).catch((error: unknown) => {
+        this.#raised.delete(flag)
+        throw error
+      })
+    this.#raised.set(flag, raised)
+    return raised
+  }
+
+  /** Stores the flags in notes that have been replaced, because a job that is being added may rely on them. */
+  raiseAgain(): void {
+    const flags = [...this.#raised.keys()]
+    this.#raised.clear()
+    // These requests can wait for a verification themselves. After a failure, the next use repeats them.
+    void Promise.allSettled(flags.map((flag) => this.raise(flag)))
+  }
+}

@@ -1,0 +1,190 @@
+import type { JobCounts, JobQuery, JobStatus, PrioritySelector } from '@sluice/client'
+import { scanPriorities } from '../compat/scans.js'
+import { ignoring } from '../errors.js'
+import { firstOf } from '../first-of.js'
+import { nextRunOf } from '../next-run.js'
+import type { CleanRequest, Counts, JobStore } from '../queue/job-store.js'
+import type { SharedQueue } from '../queue/shared-queue.js'
+import { envelopeOf } from '../rules/envelope.js'
+import { idOf, keyOf } from '../rules/ids.js'
+import { type FinalState, hasCount, isFinalState, type Keep, keepOf, keepsNothing } from '../rules/keep.js'
+import { isFinished, isGone, jobsUpTo, stateOf } from '../rules/states.js'
+import { removeJobs } from './removal.js'
+import { ruleOf, trimRecent } from './trims.js'
+
+/** The broker's limits for the `skip` of a list, and for the priorities of a count. */
+const SKIPPED_MAX = 10_000
+const PRIORITIES_MAX = 200
+/** The error for a selection by priority in a native group with another order than `any`. */
+const IGNORES_PRIORITIES = 'GROUP_MISMATCH'
+/** The priorities of each type, with the most urgent first. Only native producers give a job a positive one. */
+const PRIORITIES = new Map<string, readonly PrioritySelector[]>([
+  ['waiting', [0]],
+  ['prioritized', [{ min: 1 }, { max: -1 }]],
+])
+
+/** The store from feature level 11, where the broker decides about ids and removals, and counts and orders the jobs. */
+export class BrokerStore implements JobStore {
+  readonly dedupUntil = 'removed'
+  readonly #queue: SharedQueue
+  readonly #trimRecent = {
+    completed: nextRunOf(() => trimRecent(this.#queue, 'completed')),
+    failed: nextRunOf(() => trimRecent(this.#queue, 'failed')),
+  }
+
+  constructor(queue: SharedQueue) {
+    this.#queue = queue
+  }
+
+  get discardsWithAck(): boolean {
+    return true
+  }
+
+  /** A bulk frees its ids before it is published, because its later jobs would overtake one that is published again. */
+  async isTaken(id: string, isInBulk: boolean): Promise<boolean> {
+    const status = isInBulk && (await this.#queue.statuses.read(`key:${keyOf(id)}`))
+    return status && isFinished(status) && !(await this.isFreed(status.job_id))
+  }
+
+  async isFreed(id: string): Promise<boolean> {
+    const queue = this.#queue
+    const before = await queue.statuses.read(id)
+    const { state } = before
+    if (!isFinalState(state)) return isGone(before) || state === 'cancelling'
+    const job = queue.job(id)
+    const [status, data] = await Promise.all([job.status(), job.data().catch(ignoring('JOB_DATA_NOT_FOUND'))])
+    await queue.notes.refresh()
+    const found = { ...status, ...(data && { data }) }
+    const isRemoved =
+      state === 'completed' ? this.isHidden(found) : keepsNothing(ruleOf(queue.notes, found, state))
+    await (isRemoved ? job.discard({ states: [state] }) : this.#trimRecent[state]()).catch(
+      ignoring('FORBIDDEN'),
+    )
+    return isGone(await queue.statuses.read(id))
+  }
+
+  /** A native worker completes a job without applying its `removeOnComplete`. */
+  isHidden({ state, data }: JobStatus): boolean {
+    return state === 'completed' && keepsNothing(keepOf(envelopeOf(data?.headers).opts.removeOnComplete))
+  }
+
+  async remove({ id, state }: JobStatus): Promise<JobStatus> {
+    const job = this.#queue.job(id)
+    return isFinalState(state) ? job.discard({ states: [state] }) : job.cancel({ active: false })
+  }
+
+  async removeAllCompleted(): Promise<void> {
+    await this.#queue.native.discardJobs({ all: true, states: ['completed'] })
+  }
+
+  async trim(state: FinalState, keep: Keep, time: number): Promise<void> {
+    const { native } = this.#queue
+    const states = [state]
+    if (keep.age !== undefined)
+      await native.discardJobs({ states, finishedBy: Math.max(Math.floor(time - keep.age * 1000), 0) })
+    if (hasCount(keep)) await native.discardJobs({ states, finishedBy: time, keep: Math.floor(keep.count) })
+  }
+
+  async clean({ type, time, limit }: CleanRequest): Promise<string[]> {
+    const queue = this.#queue
+    if (!isFinalState(type))
+      return removeJobs(queue, await firstOf(jobsUpTo(time, this.#jobs(type, { data: true })), limit))
+    const { jobs = [] } = await queue.native.discardJobs({
+      states: [type],
+      finishedBy: Math.max(Math.floor(time), 0),
+      order: 'earliest-finished',
+      limit: Number.isSafeInteger(limit) ? limit : undefined,
+      returnJobs: true,
+    })
+    const headersOf = async (id: string) =>
+      (await queue.job(id).data().catch(ignoring('JOB_DATA_NOT_FOUND')))?.headers
+    const ids: string[] = []
+    for (const { id, receiptId, headers } of jobs) ids.push(idOf(receiptId, headers ?? (await headersOf(id))))
+    return ids
+  }
+
+  async count(types: readonly string[]): Promise<Counts> {
+    const { native } = this.#queue
+    const split = await native.countJobs({ priorities: [0] }).catch(ignoring(IGNORES_PRIORITIES))
+    const found = split ?? (await native.countJobs())
+    const { waiting, retrying, delayed, active, completed, failed } = found
+    const [due, plain] = [retrying.due ?? 0, split?.priorities[0] ?? waiting]
+    const prioritized = split ? Math.max(waiting.count + due - plain.count, 0) : 0
+    const counts = {
+      waiting: waiting.count + due - prioritized,
+      prioritized,
+      delayed: delayed.count + retrying.count - due,
+      active: active.count,
+      completed: completed.count,
+      failed: failed.count,
+    }
+    // BullMQ cannot mark a lower bound, so such jobs are counted in their list.
+    for (const type of Object.keys(counts) as (keyof Counts)[]) {
+      const sources =
+        type === 'waiting' || type === 'prioritized' ? [waiting, retrying, plain] : [found[type]]
+      if (types.includes(type) && sources.some(isLowerBound))
+        counts[type] = await sizeOf(this.#jobs(type, {}))
+    }
+    return counts
+  }
+
+  async countPerPriority(priorities: readonly number[]): Promise<number[]> {
+    const counts: JobCounts['waiting'][] = []
+    for (const left = priorities.map((priority) => 0 - priority); left.length > 0;) {
+      const selection = { priorities: left.splice(0, PRIORITIES_MAX) }
+      const found = await this.#queue.native.countJobs(selection).catch(ignoring(IGNORES_PRIORITIES))
+      if (found === undefined || found.priorities.some(isLowerBound))
+        return scanPriorities(this.#queue, priorities)
+      counts.push(...found.priorities)
+    }
+    return counts.map(({ count }) => count)
+  }
+
+  async list(type: string, isAscending: boolean, start: number, end: number): Promise<JobStatus[]> {
+    // The broker can skip only the jobs of a list that is not filtered here.
+    const skip = isFinalState(type) ? Math.min(start, SKIPPED_MAX) : 0
+    const paging = {
+      data: true,
+      skip,
+      ...(isFinalState(type) && Number.isSafeInteger(end) && { limit: end - skip }),
+    }
+    return (await firstOf(this.#jobs(type, paging, isAscending), end - skip)).slice(start - skip)
+  }
+
+  /** Lists the jobs of one of BullMQ's types in the order that they have on Redis. Delayed jobs are in no order. */
+  async *#jobs(type: string, query: JobQuery, isAscending = true): AsyncGenerator<JobStatus> {
+    const list = (more: JobQuery): AsyncGenerator<JobStatus> => this.#queue.native.jobs({ ...query, ...more })
+    if (isFinalState(type))
+      yield* list({ state: type, order: isAscending ? 'earliest-finished' : 'finished' })
+    else if (type === 'active') yield* list({ state: type, order: isAscending ? 'oldest' : 'newest' })
+    else if (type === 'delayed') yield* withState(true, list({ state: ['delayed', 'retrying'] }))
+    else {
+      const ready = {
+        state: ['waiting', 'retrying'],
+        order: isAscending ? 'delivery' : 'reverse-delivery',
+      } as const
+      const selectors = PRIORITIES.get(type) ?? []
+      try {
+        for (const priority of isAscending ? selectors : selectors.toReversed())
+          yield* withState(false, list({ ...ready, priority }))
+      } catch (error) {
+        ignoring(IGNORES_PRIORITIES)(error)
+        if (type === 'waiting') yield* withState(false, list(ready))
+      }
+    }
+  }
+}
+
+async function* withState(isDelayed: boolean, jobs: AsyncIterable<JobStatus>): AsyncGenerator<JobStatus> {
+  for await (const job of jobs) if ((stateOf(job) === 'delayed') === isDelayed) yield job
+}
+
+function isLowerBound({ accuracy }: JobCounts['waiting']): boolean {
+  return accuracy === 'at_least'
+}
+
+async function sizeOf(jobs: AsyncIterator<JobStatus>): Promise<number> {
+  let count = 0
+  while ((await jobs.next()).done !== true) count++
+  return count
+}

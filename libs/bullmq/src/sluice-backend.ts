@@ -1,7 +1,7 @@
 /*
  * The path of a job from `add()` to `completed`:
  *
- * 1. BullMQ calls the factory below for each `Queue`, `Worker` and `QueueEvents`, and gets a `SluiceBackend`
+ * 1. BullMQ calls the factory below for each `Queue`, `Worker` and `QueueEvents`, and gets a backend
  *    (`backend/backend.ts`). The backends of one queue share a `SharedQueue` (`queue/shared-queue.ts`), which creates the
  *    topic (`topic-name.ts`), its group and the side topics (`queue/queue-setup.ts`), and keeps verifying them.
  * 2. `add()` reaches `jobs/producer.ts`, which publishes the job's data with its custom id as the dedup key (`rules/ids.ts`)
@@ -19,7 +19,7 @@
  */
 import type { Sluice } from '@sluice/client'
 import type { BackendFactory, QueueOptions } from 'bullmq'
-import { SluiceBackend } from './backend/backend.js'
+import { createBackend } from './backend/backend.js'
 import { Levels } from './compat/levels.js'
 import { noFlows } from './errors.js'
 import { warnIfUntested } from './option-warnings.js'
@@ -55,7 +55,7 @@ export function backendFactoryOf(sluice: Sluice): BackendFactory {
     }
     open.set(topic, entry)
     entry.userCount++
-    const backend = new SluiceBackend({
+    const backend = createBackend({
       queue: entry.queue,
       name,
       options,

@@ -2,12 +2,8 @@ import { EventEmitter } from 'node:events'
 import type {
   IQueueBackend,
   JobJson,
-  JobProgress,
-  JobState,
-  JobType,
   QueueEventsOptions,
   RetryJobOpts,
-  RetryOptions,
   StreamReadRaw,
   WorkerOptions,
 } from 'bullmq'
@@ -20,9 +16,9 @@ import type { QueuePart } from '../queue/queue-setup.js'
 import { perSecond, recordLimiter } from '../queue/rate-limit.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import type { NextJob } from '../worker/job-source.js'
-import { JobEdits, type JobRef } from './job-edits.js'
+import { JobEdits } from './job-edits.js'
 import { JobQueries } from './job-queries.js'
-import { JobSchedulers, type SchedulerArguments } from './job-schedulers.js'
+import { JobSchedulers } from './job-schedulers.js'
 import { type Delay, type Finish, type Finished, Processing } from './processing.js'
 import { QueueSettings } from './queue-settings.js'
 import { recovering } from './recovering.js'
@@ -36,8 +32,21 @@ interface BackendParts {
   readonly onClose: () => void
 }
 
-/** The backend of one `Queue`, `Worker` or `QueueEvents`. It opens and closes its parts, and delegates BullMQ's calls to them. */
-export class SluiceBackend extends EventEmitter implements IQueueBackend {
+/** Returns the backend of one `Queue`, `Worker` or `QueueEvents`, which consists of a core and the methods of four parts. */
+export function createBackend(parts: BackendParts): IQueueBackend {
+  const { queue, options } = parts
+  const core = new BackendCore(parts)
+  const settings = new QueueSettings(queue)
+  return Object.assign(core, {
+    ...recovering(queue.verifier, new JobQueries(queue, (id) => core.toKey(id))),
+    ...recovering(queue.verifier, new JobEdits(queue, settings)),
+    ...recovering(queue.verifier, settings),
+    ...recovering(queue.verifier, new JobSchedulers(queue, options)),
+  })
+}
+
+/** Opens and closes a backend, and passes on the calls that add and process jobs. */
+class BackendCore extends EventEmitter {
   readonly qualifiedName: string
   readonly keys = {}
   readonly minimumBlockTimeout = 0.001
@@ -46,10 +55,6 @@ export class SluiceBackend extends EventEmitter implements IQueueBackend {
   readonly #queue: SharedQueue
   readonly #producer: Producer
   readonly #processing: Processing
-  readonly #queries: JobQueries
-  readonly #edits: JobEdits
-  readonly #settings: QueueSettings
-  readonly #schedulers: JobSchedulers
   readonly #presence: Presence
   readonly #reader: EventReader
   #opened: Promise<void> | undefined
@@ -65,10 +70,6 @@ export class SluiceBackend extends EventEmitter implements IQueueBackend {
       ready: () => this.waitUntilReady(),
       onError: (error) => this.emit('error', error),
     })
-    this.#queries = recovering(queue.verifier, new JobQueries(queue, (id) => this.toKey(id)))
-    this.#settings = recovering(queue.verifier, new QueueSettings(queue))
-    this.#edits = recovering(queue.verifier, new JobEdits(queue, this.#settings))
-    this.#schedulers = recovering(queue.verifier, new JobSchedulers(queue, options))
     this.#presence = new Presence(queue.notes)
     this.#reader = new EventReader(queue, queue.events.topic, queue.earlyOutcomes)
     if (parts.isWorker && options.limiter) warnIfSpaced(queue.topic, options.limiter)
@@ -181,183 +182,6 @@ export class SluiceBackend extends EventEmitter implements IQueueBackend {
 
   extendLocks(ids: string[], tokens: string[], durationMs: number): Promise<string[]> {
     return this.#processing.extendLocks(ids, tokens, durationMs)
-  }
-
-  // Reading jobs
-
-  getJobData(id: string): Promise<JobJson | undefined> {
-    return this.#queries.getJobData(id)
-  }
-
-  getState(id: string): Promise<JobState | 'unknown'> {
-    return this.#queries.getState(id)
-  }
-
-  isJobInState(state: string, id: string): Promise<boolean> {
-    return this.#queries.isJobInState(state, id)
-  }
-
-  isFinished(id: string, withValue?: boolean): Promise<number | [number, string]> {
-    return this.#queries.isFinished(id, withValue)
-  }
-
-  getDeduplicationJobId(id: string): Promise<string | null> {
-    return this.#queries.getDeduplicationJobId(id)
-  }
-
-  getJobLogs(
-    id: string,
-    start: number,
-    end: number,
-    isAscending: boolean,
-  ): Promise<{ logs: string[]; count: number }> {
-    return this.#queries.getJobLogs(id, start, end, isAscending)
-  }
-
-  getCounts(types: JobType[], dueBefore?: number): Promise<number[]> {
-    return this.#queries.getCounts(types, dueBefore)
-  }
-
-  getCountsPerPriority(priorities: number[]): Promise<number[]> {
-    return this.#queries.getCountsPerPriority(priorities)
-  }
-
-  getRanges(types: JobType[], start?: number, end?: number, isAscending?: boolean): Promise<[string][]> {
-    return this.#queries.getRanges(types, start, end, isAscending)
-  }
-
-  getClientList(): Promise<string[]> {
-    return this.#queries.getClientList()
-  }
-
-  // Changing and removing jobs
-
-  updateData(job: JobRef, data?: unknown): Promise<void> {
-    return this.#edits.updateData(job, data)
-  }
-
-  updateProgress(jobId: string, progress: JobProgress): Promise<void> {
-    return this.#edits.updateProgress(jobId, progress)
-  }
-
-  addLog(id: string, row: string, keepCount?: number): Promise<number> {
-    return this.#edits.addLog(id, row, keepCount)
-  }
-
-  clearLogs(id: string, keep?: number): Promise<void> {
-    return this.#edits.clearLogs(id, keep)
-  }
-
-  changeDelay(jobId: string, delayMs: number): Promise<void> {
-    return this.#edits.changeDelay(jobId, delayMs)
-  }
-
-  promote(jobId: string): Promise<void> {
-    return this.#edits.promote(jobId)
-  }
-
-  promoteJobs(): Promise<number> {
-    return this.#edits.promoteJobs()
-  }
-
-  retryFinishedJob(job: JobRef, state: string, options?: RetryOptions): Promise<void> {
-    return this.#edits.retryFinishedJob(job, state, options)
-  }
-
-  retryFinishedJobs(state?: string, count?: number, time?: number): Promise<number> {
-    return this.#edits.retryFinishedJobs(state, count, time)
-  }
-
-  remove(jobId: string): Promise<number> {
-    return this.#edits.remove(jobId)
-  }
-
-  drain(includesDelayed: boolean): Promise<void> {
-    return this.#edits.drain(includesDelayed)
-  }
-
-  cleanJobsByState(type: string, time: number, limit?: number): Promise<string[]> {
-    return this.#edits.cleanJobsByState(type, time, limit)
-  }
-
-  obliterate(options: { readonly force: boolean }): Promise<number> {
-    return this.#edits.obliterate(options)
-  }
-
-  // The pause, metadata and rate limits
-
-  pause(isPaused: boolean): Promise<void> {
-    return this.#settings.pause(isPaused)
-  }
-
-  setQueueMeta(values: Record<string, string | number>): Promise<number> {
-    return this.#settings.setQueueMeta(values)
-  }
-
-  removeQueueMetaFields(fields: string[]): Promise<number> {
-    return this.#settings.removeQueueMetaFields(fields)
-  }
-
-  getQueueMeta(): Promise<Record<string, string>> {
-    return this.#settings.getQueueMeta()
-  }
-
-  getQueueMetaFields(fields: string[]): Promise<(string | null)[]> {
-    return this.#settings.getQueueMetaFields(fields)
-  }
-
-  getQueueMetaField(field: string): Promise<string | null> {
-    return this.#settings.getQueueMetaField(field)
-  }
-
-  hasQueueMetaField(field: string): Promise<boolean> {
-    return this.#settings.hasQueueMetaField(field)
-  }
-
-  setRateLimit(durationMs: number): Promise<void> {
-    return this.#settings.setRateLimit(durationMs)
-  }
-
-  removeRateLimitKey(): Promise<number> {
-    return this.#settings.removeRateLimitKey()
-  }
-
-  getRateLimitTtl(maxJobs?: number): Promise<number> {
-    return this.#settings.getRateLimitTtl(maxJobs)
-  }
-
-  // Job schedulers
-
-  addJobScheduler(...args: SchedulerArguments): Promise<[string, number]> {
-    return this.#schedulers.addJobScheduler(...args)
-  }
-
-  updateJobSchedulerNextMillis(): Promise<null> {
-    return this.#schedulers.updateJobSchedulerNextMillis()
-  }
-
-  removeJobScheduler(id: string): Promise<number> {
-    return this.#schedulers.removeJobScheduler(id)
-  }
-
-  getJobScheduler(id: string): Promise<[string[] | null, string | null]> {
-    return this.#schedulers.getJobScheduler(id)
-  }
-
-  isJobScheduler(id: string): Promise<boolean> {
-    return this.#schedulers.isJobScheduler(id)
-  }
-
-  getJobSchedulerData(id: string): Promise<Record<string, string>> {
-    return this.#schedulers.getJobSchedulerData(id)
-  }
-
-  getJobSchedulersRange(start: number, end: number, isAscending: boolean): Promise<string[]> {
-    return this.#schedulers.getJobSchedulersRange(start, end, isAscending)
-  }
-
-  getJobSchedulersCount(): Promise<number> {
-    return this.#schedulers.getJobSchedulersCount()
   }
 
   // Features that Sluice lacks. No job has children, so a read of them finds none.

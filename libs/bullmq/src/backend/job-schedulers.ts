@@ -13,7 +13,7 @@ import { rangeOf } from '../rules/ranges.js'
 import { normalizedRepeat } from '../rules/repeat.js'
 import { Sequence } from '../sequence.js'
 
-export type SchedulerArguments = [
+type SchedulerArguments = [
   id: string | number,
   nextAt: number,
   data: string,

@@ -5,7 +5,15 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/
 import * as currentBackend from '@sluice/bullmq'
 import * as currentClient from '@sluice/client'
 import { eventually } from '@sluice/foundation/testing'
-import { type Job, type JobsOptions, Queue, QueueEvents, Worker, type WorkerOptions } from 'bullmq'
+import {
+  type Job,
+  type JobsOptions,
+  Queue,
+  QueueEvents,
+  setDefaultBackendFactory,
+  Worker,
+  type WorkerOptions,
+} from 'bullmq'
 import { currentBuild, releasedBuild } from '../../src/harness/mixed/build.js'
 import { MixedCluster } from '../../src/harness/mixed/mixed-cluster.js'
 import { POSTGRES_URL } from './mixed-checks.js'
@@ -55,14 +63,17 @@ afterAll(async () => {
   await cluster.destroy()
 }, WAIT_MS)
 
-function closedLater<One extends (typeof opened)[number]>(one: One): One {
+/** Opens one of BullMQ's objects as a separate process of this version would. */
+function openIn<One extends (typeof opened)[number]>(version: Version, open: () => One): One {
+  setDefaultBackendFactory(factories[version]())
+  const one = open()
   opened.push(one)
   return one
 }
 
-const queueOf = (version: Version) => closedLater(new Queue(name, { connection }, factories[version]()))
-const workerOf = (version: Version, options: Partial<WorkerOptions> = {}) =>
-  closedLater(new Worker(name, null, { connection, ...options }, factories[version]()))
+const queueOf = (version: Version): Queue => openIn(version, () => new Queue(name, { connection }))
+const workerOf = (version: Version, options: Partial<WorkerOptions> = {}): Worker =>
+  openIn(version, () => new Worker(name, null, { connection, ...options }))
 
 async function complete(
   queue: Queue,
@@ -138,7 +149,7 @@ test(
 test.each(PAIRS.slice(1, 3))(
   'an %s waitUntilFinished() returns the result of a job that an %s worker has removed',
   async (waiter, consumer) => {
-    const events = closedLater(new QueueEvents(name, { connection }, factories[waiter]()))
+    const events = openIn(waiter, () => new QueueEvents(name, { connection }))
     await events.waitUntilReady()
     const job = await complete(queueOf(waiter), workerOf(consumer), 'a', { removeOnComplete: true })
     expect(await job.waitUntilFinished(events)).toBe('a sent')

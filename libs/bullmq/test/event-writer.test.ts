@@ -16,7 +16,11 @@ beforeEach(() => {
     () => Promise.resolve(),
     () => false,
   )
-  writer = new EventWriter({ sluice: { publish } as unknown as Sluice, topic: 'mail', verifier })
+  writer = new EventWriter({
+    sluice: { publish, declareTopicPurpose: () => undefined } as unknown as Sluice,
+    topic: 'mail',
+    verifier,
+  })
 })
 afterEach(() => void jest.useRealTimers())
 

@@ -1,16 +1,15 @@
 // The rules for keeping finished jobs, with hidden jobs at feature level 10, and with discards at level 11.
 import { beforeEach, describe, expect, test } from '@jest/globals'
 import { sluiceBackend } from '@sluice/bullmq'
-import { type JobsOptions, Queue, Worker, type WorkerOptions } from 'bullmq'
+import { type JobsOptions, Queue, setDefaultBackendFactory, Worker, type WorkerOptions } from 'bullmq'
 import { onCleanup, sluice, topic, useCluster } from '../fixture.js'
 
 const connection = {}
 
 let queue: Queue
 
-/** As in separate processes, no two objects share any state. */
 function work(options: Partial<WorkerOptions> = {}): Worker {
-  const worker = new Worker(topic, null, { connection, ...options }, sluiceBackend(sluice))
+  const worker = new Worker(topic, null, { connection, ...options })
   onCleanup(() => worker.close(true))
   return worker
 }
@@ -39,7 +38,9 @@ describe.each([
 ] as const)('at level %i, %s jobs', (featureLevel, state, option) => {
   useCluster({ brokers: 1, featureLevel, topics: { prefix: 'keeping' } })
   beforeEach(() => {
-    queue = new Queue(topic, { connection }, sluiceBackend(sluice))
+    // As in separate processes, no two objects share any state.
+    setDefaultBackendFactory((...args) => sluiceBackend(sluice)(...args))
+    queue = new Queue(topic, { connection })
     onCleanup(() => queue.close())
   })
 

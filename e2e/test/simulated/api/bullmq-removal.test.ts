@@ -10,6 +10,7 @@ import {
   type Processor,
   Queue,
   QueueEvents,
+  setDefaultBackendFactory,
   Worker,
   type WorkerOptions,
 } from 'bullmq'
@@ -26,19 +27,22 @@ const start = useClusterPerTest({ brokers: 1, env: { SLUICE_ADMIN_KEY: 'a'.repea
 // As in separate processes, no two objects share any state.
 
 function openQueue(client: Sluice = sluice, factory = sluiceBackend(client)): Queue {
-  const queue = new Queue('mail', { connection }, factory)
+  setDefaultBackendFactory(factory)
+  const queue = new Queue('mail', { connection })
   onCleanup(() => queue.close())
   return queue
 }
 
 function work(processor: Processor | null, options: Partial<WorkerOptions> = {}, client = sluice): Worker {
-  const worker = new Worker('mail', processor, { connection, ...options }, sluiceBackend(client))
+  setDefaultBackendFactory(sluiceBackend(client))
+  const worker = new Worker('mail', processor, { connection, ...options })
   onCleanup(() => worker.close(true))
   return worker
 }
 
 async function listen(factory = sluiceBackend(sluice)): Promise<QueueEvents> {
-  const events = new QueueEvents('mail', { connection }, factory)
+  setDefaultBackendFactory(factory)
+  const events = new QueueEvents('mail', { connection })
   onCleanup(() => events.close())
   await events.waitUntilReady()
   return events

@@ -6,7 +6,10 @@ const WARNINGS_MAX = 1000
 
 const warned = new Set<string>()
 
-/** Warns if a BullMQ can have options that the backend does not know. A patch release adds none. */
+/**
+ * Warns if this version of BullMQ is a newer major or minor release than the tested one, because it can have options
+ * that the backend does not know.
+ */
 export function warnIfUntested(version: string): void {
   const [major = 0, minor = 0] = version.split('.').map(Number)
   const [testedMajor = 0, testedMinor = 0] = TESTED_VERSION.split('.').map(Number)
@@ -17,7 +20,10 @@ export function warnIfUntested(version: string): void {
     )
 }
 
-/** Warns if a rate limit holds back jobs noticeably that Redis would start in a burst. With a `max` of 1, there is no burst. */
+/**
+ * Warns if Sluice's even spacing under a rate limit noticeably delays jobs that Redis would start in one burst. With a
+ * `max` of 1, there is no burst.
+ */
 export function warnIfSpaced(topic: string, { max, duration }: RateLimiterOptions): void {
   if (max > 1 && duration / max > SPACING_MS_MAX)
     warnOnce(

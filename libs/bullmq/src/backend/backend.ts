@@ -294,7 +294,10 @@ class BackendCore extends EventEmitter {
       ])
   }
 
-  /** Continues in a queue of which these parts have been created again or restored. */
+  /**
+   * Restarts this backend's worker or event reader after these parts of the queue were created again or restored, and
+   * stores the backend's notes again.
+   */
   readonly #rejoin = (parts: readonly QueuePart[]): void => {
     if (this.#opened === undefined) return
     if (parts.includes('jobs')) this.#processing.restart()

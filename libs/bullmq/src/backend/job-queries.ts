@@ -110,7 +110,8 @@ export class JobQueries {
     const wasListening = isListening()
     const event = wasListening ? await queue.earlyOutcomes.lastEventOf(id) : undefined
     if (event !== undefined) return outcomeOf(event)
-    // The application has closed its `QueueEvents` meanwhile, and a request could now keep it from exiting.
+    // If the application has closed its `QueueEvents` meanwhile, no status is requested, because the request could keep
+    // the process from exiting.
     if (wasListening && !isListening()) return [OUTCOMES.unfinished, '']
     if ((await findNextTick(queue, id)) !== undefined) return [OUTCOMES.unfinished, '']
     const status = await findStatus(queue, id)

@@ -80,7 +80,8 @@ export class Processing {
     const { discardsWithAck } = queue.store
     const completed = complete(queue, lock, value, discardsWithAck && keep.count === 0).then(async () => {
       trimSoon(queue, { state: 'completed', keep, jobId: lock.message.jobId })
-      // An age of 0 removes the job in its own trim, which needs its finish time.
+      // With an age of 0, the ack cannot discard the job, because applying the rule (a trim) needs the job's finish
+      // time. The trim therefore runs at once, and removes this job too.
       if (discardsWithAck && keep.age === 0) await applyTrims(queue).catch(this.#onError)
     })
     return this.#finish(completed, token, fetchNext)

@@ -13,11 +13,17 @@ import { isCleaned } from './hiding.js'
 
 type Converted = NoteValue<'converted'>
 
-/** Ends the id of a client that discards jobs. Any other client hides them. */
+/** The suffix of the id of a client that discards removed jobs. A client without it only hides them. */
 const DISCARDING_CLIENT = '.discards'
-/** How long after its latest note a hiding client may still complete jobs. It exceeds the lifetime of that note. */
+/**
+ * How long after its latest `client` note a process that hides jobs may still complete some. It is longer than the
+ * lifetime of that note.
+ */
 const CLIENT_MS = 120_000
-/** The notes prove for a day that a client has existed, so after this time, one may have come and gone unnoticed. */
+/**
+ * The longest time for which a check is trusted. The notes keep the trace of a closed client for only a day, so after
+ * an older check, a client that hides jobs may have come and gone unnoticed.
+ */
 const PROOF_MS = DAY_MS / 2
 const RENEWAL_MS = 3_600_000
 /** How far the finish times of different partitions may be out of order. */
@@ -26,10 +32,13 @@ const BATCH_JOBS = 100
 const NOTHING: Converted = { cleanedBefore: 0, scannedTo: 0, checkedAt: 0 }
 
 /**
- * The broker's store for a queue that _hiding clients_ may have used. It turns the completed jobs that they have hidden into
- * discards, before it relies on the broker. A hiding client is a process of version 0.9.0, or one that
- * ran below feature level 11. Its notes `removed` and `cleanedBefore` name their jobs. A rule that keeps nothing does not, so
- * the jobs that have completed since the previous conversion are scanned, but only if such a client has been open since.
+ * The broker's store for a queue that _hiding clients_ may have used. A hiding client is a process of version 0.9.0, or
+ * one that ran below feature level 11: it only hides a removed completed job from BullMQ. This store discards those
+ * jobs before it relies on the broker.
+ *
+ * The notes `removed` and `cleanedBefore` identify the jobs that they hide. No note identifies the jobs that a
+ * `removeOnComplete` which keeps nothing has hidden. The jobs that have completed since the previous conversion are
+ * therefore scanned, but only if a hiding client has been open since.
  */
 export class ConvertingStore extends BrokerStore {
   readonly clientSuffix = DISCARDING_CLIENT
@@ -50,7 +59,10 @@ export class ConvertingStore extends BrokerStore {
     }
   }
 
-  /** A hiding client's `waitUntilFinished()` would fail for a job that an ack has discarded. */
+  /**
+   * False while a hiding client has a `QueueEvents` open, because its `waitUntilFinished()` would fail for a job that
+   * an ack has discarded.
+   */
   override get discardsWithAck(): boolean {
     const { notes } = this.#queue
     if (Date.now() > this.#clientAt + CLIENT_MS) return true
@@ -66,7 +78,7 @@ export class ConvertingStore extends BrokerStore {
       return true
     const isUnscanned =
       this.#needsScan && (job.finishedAt ?? Infinity) >= this.#converted.scannedTo - OVERLAP_MS
-    // Without its data, a job may have a rule of its own.
+    // A job that was read without its data stays visible, because it may have a `removeOnComplete` of its own.
     return isUnscanned && job.data !== undefined && keepsNothing(ruleOf(notes, job, 'completed'))
   }
 
@@ -96,7 +108,10 @@ export class ConvertingStore extends BrokerStore {
     return super.list(type, isAscending, start, end)
   }
 
-  /** Records from time to time that the jobs so far need no scan, so that a queue without hiding clients never has a long one. */
+  /**
+   * Records from time to time that the jobs completed so far need no scan for hidden ones, so that a queue without
+   * hiding clients never needs a long scan.
+   */
   async maintain(): Promise<void> {
     const { notes, native } = this.#queue
     await notes.refresh()
@@ -160,7 +175,10 @@ export class ConvertingStore extends BrokerStore {
     return this.#queue.job(id).discard({ states: ['completed'] })
   }
 
-  /** If another process overwrites this note with an older one, some work is repeated. */
+  /**
+   * Stores the progress of the conversion in its note. If another process overwrites the note with an older one, some
+   * work is repeated.
+   */
   async #record(change: Partial<Converted>): Promise<void> {
     const { notes } = this.#queue
     await notes.set('converted', 'completed', { ...this.#converted, ...change })

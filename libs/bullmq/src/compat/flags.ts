@@ -33,11 +33,15 @@ export class Flags {
     return raised
   }
 
-  /** Stores the flags in notes that have been replaced, because a job that is being added may rely on them. */
+  /**
+   * Stores this process's flags again after the notes topic was created again or restored, because a job that is being
+   * added may rely on them.
+   */
   raiseAgain(): void {
     const flags = [...this.#raised.keys()]
     this.#raised.clear()
-    // These requests can wait for a verification themselves. After a failure, the next use repeats them.
+    // The writes are not awaited, because they can wait for the queue's verification, which calls this method. A failed
+    // write is repeated when its flag is next needed.
     void Promise.allSettled(flags.map((flag) => this.raise(flag)))
   }
 }

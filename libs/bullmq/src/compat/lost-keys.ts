@@ -4,9 +4,10 @@ import type { SharedQueue } from '../queue/shared-queue.js'
 import { keyOf } from '../rules/ids.js'
 
 /**
- * Scans for a failed job that has outlived its key, as one can that was added below feature level 11 or by version 0.9.0.
+ * Scans for a failed job whose custom id the broker no longer holds as a dedup key. That happens to a job that was
+ * added below feature level 11, or by version 0.9.0.
  *
- * @param includesRetried whether to scan the unfinished jobs too, among which such a job is after a retry
+ * @param includesRetried whether to scan the unfinished jobs too, because such a job may have been retried
  */
 export async function findByLostKey(
   { native }: SharedQueue,

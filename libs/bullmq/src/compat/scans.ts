@@ -1,4 +1,5 @@
-// Below feature level 11, the broker neither separates these states nor lists them in BullMQ's orders, so the backend scans the jobs.
+// Below feature level 11, the broker neither distinguishes all of BullMQ's states nor lists jobs in BullMQ's orders, so
+// the backend scans the jobs.
 import type { JobStatus } from '@sluice/client'
 import { firstOf } from '../first-of.js'
 import { dueRetries } from '../jobs/lists.js'

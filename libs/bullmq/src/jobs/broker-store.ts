@@ -40,7 +40,10 @@ export class BrokerStore implements JobStore {
     return true
   }
 
-  /** A bulk frees its ids before it is published, because its later jobs would overtake one that is published again. */
+  /**
+   * Returns whether a finished job still holds the custom id, after any removal that is due. Only a job of a bulk is
+   * checked before its publish, because the bulk's later jobs would overtake one that has to be published again.
+   */
   async isTaken(id: string, isInBulk: boolean): Promise<boolean> {
     const status = isInBulk && (await this.#queue.statuses.read(`key:${keyOf(id)}`))
     return status && isFinished(status) && !(await this.isFreed(status.job_id))
@@ -63,7 +66,10 @@ export class BrokerStore implements JobStore {
     return isGone(await queue.statuses.read(id))
   }
 
-  /** A native worker completes a job without applying its `removeOnComplete`. */
+  /**
+   * Returns whether a completed job's own `removeOnComplete` keeps nothing. Such a job still exists if a native worker,
+   * which ignores that option, has completed it.
+   */
   isHidden({ state, data }: JobStatus): boolean {
     return state === 'completed' && keepsNothing(keepOf(envelopeOf(data?.headers).opts.removeOnComplete))
   }
@@ -118,7 +124,8 @@ export class BrokerStore implements JobStore {
       completed: completed.count,
       failed: failed.count,
     }
-    // BullMQ cannot mark a lower bound, so such jobs are counted in their list.
+    // If the broker's count of a type is only a lower bound, the type's jobs are listed and counted, because BullMQ
+    // cannot mark a count as inexact.
     for (const type of Object.keys(counts) as (keyof Counts)[]) {
       const sources =
         type === 'waiting' || type === 'prioritized' ? [waiting, retrying, plain] : [found[type]]
@@ -141,7 +148,7 @@ export class BrokerStore implements JobStore {
   }
 
   async list(type: string, isAscending: boolean, start: number, end: number): Promise<JobStatus[]> {
-    // The broker can skip only the jobs of a list that is not filtered here.
+    // The broker skips jobs only in a list of finished ones, because the backend may filter the other lists itself.
     const skip = isFinalState(type) ? Math.min(start, SKIPPED_MAX) : 0
     const paging = {
       data: true,

@@ -40,7 +40,8 @@ export class JobPublisher {
     })
     const isFirst = this.#storedSequence < 0
     this.#storedSequence = Math.max(this.#storedSequence, sequence)
-    // The first publish registers a producer, which creates a missing topic.
+    // The queue is verified after an offset has gone back, and after the first publish. That publish registers a
+    // producer, which creates a missing topic without the queue's settings.
     if (this.#hasRewound(receipt) || isFirst) {
       const recheck: Promise<void> = verifier.verify().finally(() => {
         if (this.#recheck === recheck) this.#recheck = undefined
@@ -61,7 +62,10 @@ export class JobPublisher {
     throw new SluiceError(hazard.code, hazard.message, { retriable: false, outcome: 'unknown' })
   }
 
-  /** Returns whether the receipt has an offset that an earlier job has passed, so that the topic must be another one. */
+  /**
+   * Returns whether the receipt's offset is not above that of an earlier job in its partition, which shows that the
+   * topic has been created again or restored.
+   */
   #hasRewound(receipt: Receipt): boolean {
     if (!('offset' in receipt) || receipt.duplicate === true) return false
     const hasRewound = receipt.offset <= (this.#offsets.get(receipt.partition) ?? -1)

@@ -33,7 +33,10 @@ export async function findStatus(
   return found === undefined || isGone(found) ? undefined : found
 }
 
-/** Finds a visible job by BullMQ's id, with its data. A removal searches further, so that it misses no job that will run. */
+/**
+ * Finds a job by BullMQ's id, with its data, unless the job is hidden. With `isRemoval`, it also scans the unfinished
+ * jobs, so that a removal misses no job that will run.
+ */
 export async function findJob(
   queue: SharedQueue,
   id: string,

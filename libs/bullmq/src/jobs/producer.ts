@@ -89,7 +89,11 @@ export class Producer {
     return adding
   }
 
-  /** The broker decides whether the id is free. Its removals lag behind those of Redis, so a duplicate may be published again. */
+  /**
+   * Publishes a job with its custom id as the dedup key, so that the broker decides whether the id is free. If the job
+   * is a duplicate of one that Redis would have removed by now, that removal is applied, and the job is published
+   * again.
+   */
   async #claim(id: string, options: DelayOptions, data: string): Promise<string> {
     const { sluice, store } = this.#queue
     const unique = { ...options, dedupKey: keyOf(id), dedupUntil: store.dedupUntil }
@@ -97,7 +101,8 @@ export class Producer {
       const receipt = await this.#publisher.publish(data, unique)
       if (receipt.duplicate !== true) return this.#added(id, options)
       const original = sluice.job(receipt).id
-      // Another group of the topic can keep the key of a job that is gone.
+      // The job counts as a duplicate if the same original still holds the key after its removal, as it can while
+      // another group of the topic has that job.
       if (original === freed || store.isFreed === undefined) return this.#duplicated(id)
       const isFreed = store.isFreed((freed = original))
       await Promise.all([isFreed, this.#republishing.run(() => isFreed)])

@@ -38,7 +38,8 @@ export async function upsertScheduler(queue: SharedQueue, scheduler: Scheduler):
   const hasExtraRun = runsNow || existing?.headers?.[EXTRA_RUN] !== undefined
   const limit = repeat.limit === undefined ? undefined : repeat.limit - Number(hasExtraRun)
   const startsNow = runsNow && timing.every !== undefined
-  // Without a start, the first tick is after one interval, and concurrent upserts store the same schedule.
+  // A schedule whose first job runs now is stored without a start time. Its first tick is then after one interval, and
+  // concurrent upserts store the same schedule.
   const startAt = startsNow ? undefined : timing.startAt
   const neverTicks = limit === 0 || Number(startsNow ? now + timing.every : startAt) > Number(repeat.endDate)
   const { nextRunAt } = await queue.sluice.schedule(queue.topic, id, {
@@ -68,7 +69,8 @@ async function publishFirstJob(
 ): Promise<number> {
   const timeOf = ({ headers }: Pick<typeof message, 'headers'>): number =>
     Date.parse(headers['scheduled-at']!)
-  // Each step passes one unfinished job, and concurrent upserts derive the same keys.
+  // If an unfinished job with other content holds the dedup key, the next key is derived from that job's id. Concurrent
+  // upserts derive the same keys, so they publish only one job.
   for (let key = `repeat:${id}`; ;) {
     const receipt = await sluice.publish(topic, data, { ...message, ...uniqueJob(keyOf(key)) })
     if (receipt.duplicate !== true) return timeOf(message)
@@ -94,7 +96,10 @@ export async function removeScheduler(queue: SharedQueue, id: string): Promise<b
   return true
 }
 
-/** Returns true for one of the processes that start a scheduler together. The broker decides, by the dedup key of an empty batch of events. */
+/**
+ * Returns true for only one of the processes that start a scheduler together. Each publishes an empty batch of events
+ * with the same dedup key, and the broker reports all but one as duplicates.
+ */
 async function claimStart({ sluice, events }: SharedQueue, start: string): Promise<boolean> {
   return (await sluice.publish(events.topic.name, '[]', { dedupKey: keyOf(start) })).duplicate !== true
 }

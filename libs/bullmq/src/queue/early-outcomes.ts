@@ -39,7 +39,7 @@ export class EarlyOutcomes {
       const end = (event?: QueueEvent): void => {
         clearTimeout(timer)
         this.#waiting.delete(jobId)
-        // The listeners of the `QueueEvents` run first.
+        // The wait resolves in the next turn of the event loop, so that the listeners of the `QueueEvents` run first.
         setImmediate(resolve, event)
       }
       const timer = setTimeout(end, WAIT_MS)

@@ -6,7 +6,10 @@ export type QueueEvent = Readonly<Record<string, string | number | undefined>>
 
 /** The interval between batches under sustained load, and how many batches may be sent sooner after a quiet period. */
 const PACE = { intervalMs: 10, burstCount: 10 }
-/** The linger of a batch that begins within `forMs` of one with over `eventCount` events, so that events compete less with acks. */
+/**
+ * After a batch with over `eventCount` events, each batch that begins within `forMs` waits for `lingerMs`, so that
+ * events compete less with acks.
+ */
 const BUSY = { eventCount: 50, forMs: 1000, lingerMs: 100 }
 const BATCH_CHARACTERS = 100_000
 const SHORTENED_CHARACTERS = 4000
@@ -119,7 +122,7 @@ function substitutesOf(event: QueueEvent): QueueEvent[] {
     `is too large for an event. Its JSON has ${Buffer.byteLength(String(event[field]))} bytes. Store it elsewhere, and pass a reference.`
   if (event['event'] === 'completed') {
     const error = `Job ${jobId} completed, but its result ${tooLarge('returnvalue')}`
-    // The rejection is first, so that no wait resolves with the placeholder.
+    // The event that rejects `waitUntilFinished()` comes first, so that no wait resolves with the placeholder result.
     return [rejectionOf(jobId, error), { ...event, returnvalue: placeholderOf('INVALID_RESULT', error) }]
   }
   if (event['event'] === 'progress') {

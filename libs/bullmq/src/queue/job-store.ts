@@ -20,7 +20,7 @@ export type Counts = Record<'waiting' | 'prioritized' | 'delayed' | 'active' | F
 export interface JobStore {
   /** How long the broker keeps a custom id. */
   readonly dedupUntil: 'finished' | 'removed'
-  /** Ends the ids of this process's `client` notes, from which others learn how it removes jobs. */
+  /** The suffix of the ids of this process's `client` notes. It tells other processes how this one removes jobs. */
   readonly clientSuffix?: string
   /** Whether a worker discards a job with its ack, if the job's rule keeps nothing. */
   readonly discardsWithAck: boolean
@@ -39,7 +39,7 @@ export interface JobStore {
   trim(state: FinalState, keep: Keep, time: number): Promise<void>
   /** Returns BullMQ's ids of the removed jobs. */
   clean(request: CleanRequest): Promise<string[]>
-  /** Only the counts of `types` are valid. */
+  /** Counts the jobs in each state. Only the counts of `types` are valid. */
   count(types: readonly string[]): Promise<Counts>
   countPerPriority(priorities: readonly number[]): Promise<number[]>
   /** Returns the jobs of a type other than `delayed`, from the index `start` up to, but without, `end`. */

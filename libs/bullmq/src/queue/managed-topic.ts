@@ -54,12 +54,15 @@ export class ManagedTopic {
     return this.#description?.topic_lineage ?? this.#description?.created_at
   }
 
-  /** The period for finished messages that is in effect, or 0. */
+  /** How long the topic keeps acknowledged messages (`retention_acked_ms`), or 0 if that is not set. */
   get periodMs(): number {
     return this.#description?.retention_acked_ms ?? 0
   }
 
-  /** Whether the backend has created the topic, and no request, group or default has given it a period for finished messages. */
+  /**
+   * Whether the backend has created the topic, and no request, group or default has set how long it keeps acknowledged
+   * messages.
+   */
   get acceptsPeriod(): boolean {
     return this.isRecorded && this.periodMs === 0 && this.#isUnset('retention_acked_ms')
   }
@@ -133,7 +136,10 @@ export class ManagedTopic {
     )
   }
 
-  /** Below feature level 11 there is no record, so only a topic that this process has seen appear counts as the backend's. */
+  /**
+   * Whether the backend has created the topic. Below feature level 11 the broker does not record that, so only a topic
+   * that this process has seen appear counts.
+   */
   get #isOwn(): boolean {
     const found = this.#description
     return (
@@ -149,7 +155,8 @@ export class ManagedTopic {
   }
 
   #isUnset(field: string): boolean {
-    // Below feature level 11, only the process that has created a bare topic knows all that it lacks, until the topic changes.
+    // Below feature level 11, the broker does not report which settings were never set. If this process has created the
+    // topic with `createBare()`, and the topic has not changed since, none was set.
     const isBare = this.#bare !== undefined && JSON.stringify(this.#found) === this.#bare
     return isBare || this.#description?.unset_settings?.includes(field) === true
   }

@@ -97,7 +97,10 @@ const NOTES = {
 
   /** Hides the jobs that completed before this time, in milliseconds since the epoch. */
   'time/cleanedBefore': note<number>({ writtenBy: 'hideBefore()', deletedBy: NEVER }),
-  /** The cutoff that has become discards, the latest scanned finish time, and the time of that scan, in milliseconds since the epoch. */
+  /**
+   * The progress of turning hidden jobs into discards: the `time/cleanedBefore` that has been applied, the latest
+   * scanned finish time, and the time of that scan. All are in milliseconds since the epoch.
+   */
   'converted/completed': note<Record<'cleanedBefore' | 'scannedTo' | 'checkedAt', number>>({
     writtenBy: 'ConvertingStore',
     deletedBy: NEVER,

@@ -6,7 +6,10 @@ import { DAY_MS, type Owner, SideTopic } from './side-topic.js'
 import type { Verifier } from './verifier.js'
 
 const CHARACTERS_MAX = 64 * 1024 * 1024
-/** The small notes that full notes still accept, because a retry or a removal needs one to make room. */
+/**
+ * The size and the number of the small notes that are still accepted when the notes have reached their limit, because a
+ * retry or a removal needs such a note to make room.
+ */
 const RESERVE = { characters: 200, countPerKind: 100_000 }
 
 /**

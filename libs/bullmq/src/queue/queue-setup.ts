@@ -19,7 +19,10 @@ type SideTopics = Readonly<Record<'notes' | 'events' | 'logs', ManagedTopic>>
 export type QueuePart = 'jobs' | keyof SideTopics
 
 const GROUP_DEFAULTS = { maxDeliveries: 1, maxStalls: 1 }
-/** How long a rejected repair is not repeated, unless the queue changes. The access key can change too. */
+/**
+ * How long a rejected repair is not repeated, unless the queue changes. It is repeated after that, because the access
+ * key may have gained a scope.
+ */
 const REJECTED_MS = 60_000
 
 /**
@@ -121,7 +124,7 @@ export class QueueSetup {
     return this.#group === 'missing' && !this.lacksTopic && (this.workers.size > 0 || this.#isOpening)
   }
 
-  /** Changes whenever a rejected repair could have another result. */
+  /** A summary of the queue's state, which changes whenever a rejected repair could have another result. */
   get #situation(): string {
     return JSON.stringify([this.#identities, this.#lacksGroup, this.lacksTopic && this.addingCount > 0])
   }
@@ -169,9 +172,11 @@ export class QueueSetup {
     await Promise.all([this.#main, notes, events].map(create))
     if (this.#lacksGroup) await this.#createGroup().catch(tolerate)
     await this.#main.inspect()
-    // The topic gets the period that a worker without `admin` could not give its group.
+    // If nothing has set how long the topic keeps acknowledged messages, that becomes one day. A worker without `admin`
+    // cannot set it when it creates the group.
     await this.#main.repair(this.#main.acceptsPeriod ? DAY_MS : undefined).catch(tolerate)
-    // Jobs run without the logs topic, as at the partition limit: its first row creates it, and a missing one reads as empty.
+    // Any failure to create the logs topic is tolerated, as at the partition limit, because jobs run without it. The
+    // first log row creates the topic, and a missing one reads as empty.
     if (logs.isMissing) await logs.create().catch((error: unknown) => void rejections.push(error))
     await Promise.all([notes, events, logs].map((topic) => topic.repair().catch(tolerate)))
     await this.#inspect()
@@ -179,8 +184,9 @@ export class QueueSetup {
   }
 
   /**
-   * Creates the group with its period for completed jobs, which needs `admin`. Without that scope, a worker creates it with the
-   * native defaults. A group that replaces a deleted one gets that one's period from the broker.
+   * Creates the group with a retention period for completed jobs, which needs `admin`. Without that scope, a worker
+   * creates the group with the native defaults. If the group replaces a deleted one, the broker gives it the deleted
+   * group's period.
    */
   async #createGroup(): Promise<void> {
     const period = this.#isOpening && { retentionAckedMs: Math.max(this.#main.periodMs, DAY_MS) }

@@ -106,7 +106,8 @@ export class SharedQueue {
       this.listed.clear()
       this.trims.clear()
     }
-    // This request can wait for a verification itself. After a failure, the next use repeats it.
+    // The reload is not awaited, because it can wait for this verification. If it fails, the next use of the notes
+    // repeats it.
     if (parts.includes('notes')) this.notes.reload().catch(() => undefined)
     if (parts.length > 0) for (const watcher of this.watchers) watcher(parts)
     if (await this.choice.update(parts)) for (const watcher of this.watchers) watcher([])

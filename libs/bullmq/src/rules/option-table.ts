@@ -201,7 +201,7 @@ const metrics: Table<MetricsOptions> = { maxDataPoints: 'inert' }
 
 /** The options that BullMQ passes to single methods of a backend. */
 const methods: Table<MoveToDelayedOpts | ObliterateOpts | RetryJobOpts | RetryOptions> = {
-  // It is the size of a batch, and the backend finishes in one call.
+  // `count` is the size of a batch on Redis, and this backend finishes in one call.
   count: 'inert',
   fetchNext: 'backend',
   fieldsToUpdate: 'backend',

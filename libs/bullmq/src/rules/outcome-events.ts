@@ -14,7 +14,7 @@ export function completionAmong(events: readonly QueueEvent[], jobId: string): Q
     if (isEnd || name === 'active' || (name === 'added' && unfinishedCount >= 0)) completion = undefined
     if (name === 'added') unfinishedCount = Math.min(unfinishedCount + 1, 1)
     if (isEnd) unfinishedCount = Math.max(unfinishedCount - 1, -1)
-    // A rejection precedes the event of a result that was too large for it.
+    // If the result was too large for its event, the preceding event rejects the wait, and is returned instead.
     const previous = events[index - 1]
     if (name === 'completed') completion = previous?.['event'] === `failed:${jobId}` ? previous : event
   }

@@ -13,7 +13,10 @@ const NAMED_PATTERNS = new Map([
 interface Field {
   readonly min: number
   readonly max: number
-  /** The highest value of a plain `H`, if `max` does not always occur. */
+  /**
+   * The highest value for a plain `H` (a hashed value), if that is below `max`: not every month has a day after the
+   * 28th.
+   */
   readonly hashedMax?: number
 }
 
@@ -70,12 +73,14 @@ export function cronOf(pattern: string, seed: string): string {
   const fields = FIELDS.slice(-texts.length)
   const hash = createHash('sha256').update(seed).digest()
   const translated = texts.map((text, index) => fieldOf(text, fields[index]!, hash.readUInt32BE(4 * index)))
-  // An upsert keeps the pending tick only if the expression is the same string.
+  // A pattern that needs no translation is returned unchanged, because an upsert keeps the pending tick only if the
+  // expression is the same string.
   return translated.join(' ') === given.join(' ') ? pattern : translated.join(' ')
 }
 
 function fieldOf(text: string, field: Field, hash: number): string {
-  // The broker rejects a step that exceeds its field, which matches only the first value.
+  // A step that exceeds its field's range matches only the field's first value. That value replaces the step, which the
+  // broker would reject.
   if (Number(/^\*\/(\d+)$/.exec(text)?.[1]) > field.max + 1 - field.min) return String(field.min)
   return text.replace(HASHED, (_match, from?: string, to?: string, step?: string) => {
     const min = Math.max(Number(from ?? 0), field.min)

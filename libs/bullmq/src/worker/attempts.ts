@@ -68,7 +68,8 @@ export async function complete(
     result = JSON.parse(returnvalue)
     needsNote = !fitsJob('result', returnvalue, result)
     if (needsNote) await noteResult(queue, lock, returnvalue)
-    // Without a result, readers would use the note of an earlier attempt whose ack was lost.
+    // An `undefined` result is omitted, unless an earlier attempt whose ack was lost has left a result in the notes.
+    // The ack then stores `null`, because readers would otherwise use that note.
     const isOmitted = value === undefined && queue.notes.get('result', message.receiptId) === undefined
     acked = message.ackAndWait({ result: isOmitted ? undefined : result, discard })
   } catch (error) {
@@ -144,7 +145,8 @@ async function record(
   const { receiptId } = message
   const { kind, delayMs = 0, failure } = ending
   if (delayMs > DAY_MS) await notes.set('dueAt', receiptId, Date.now() + Math.ceil(delayMs))
-  // The broker also counts a nack, so crowded notes can omit the job's first history note.
+  // While the notes use over half of their limit, a nack does not create a job's first history note, because the broker
+  // counts that attempt too.
   if (isNack && notes.isCrowded && notes.get('history', receiptId) === undefined) return
   if (job.progress !== 0) await wasStored(notes.set('progress', receiptId, job.progress))
   const counts = {

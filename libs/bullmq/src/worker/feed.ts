@@ -197,7 +197,8 @@ export class Feed {
       return false
     }
     if (limitedMsOf(notes) > 0) this.stop()
-    // The broker's pause does not stop prefetched jobs, so the flag does. The console can resume the group without deleting the flag.
+    // The note `flag/paused` makes the feed check the group's pause, because that pause alone does not stop the jobs
+    // that were already fetched. A stale flag is deleted, because the console can resume the group without deleting it.
     if (notes.get('flag', 'paused') === undefined) return true
     if (await native.isPaused()) this.stop()
     else await notes.delete('flag', 'paused')

@@ -48,7 +48,8 @@ export class Housekeeping {
       this.#unswept = [...new Set(JOB_NOTES.flatMap((kind) => notes.names(kind)))]
     const sweepJob = async (receiptId: string): Promise<void> => {
       const status = await statuses.read(receiptId)
-      // A wait can still need the result of a job that its ack has discarded.
+      // The notes of a job that its ack has just discarded stay while there is room, because `waitUntilFinished()` can
+      // still need its result.
       if (status.was_completed === true && !notes.isCrowded) return
       // A failed job keeps its data for a retry, and a completed job keeps the note that hides it.
       const kept = status.state === 'failed' ? 'data' : 'removed'

@@ -66,7 +66,7 @@ export class JobSource {
     this.#feed = new Feed(queue, options.concurrency ?? 1, () => ({
       ...groupOptionsOf(options, queue.notes),
       workerName,
-      // `complete()` stores a rejected result as a note.
+      // `INVALID_RESULT` is not reported, because `complete()` stores a rejected result as a note.
       onError: (error) => {
         if (codeOf(error) !== 'INVALID_RESULT') onError(error)
       },
@@ -172,7 +172,10 @@ export class JobSource {
     return []
   }
 
-  /** Returns false if the queue must be verified first, because a native worker would create it without its settings. */
+  /**
+   * Starts the feed. Returns false instead if the queue must be verified first, because a native worker would create a
+   * missing queue without its settings.
+   */
   #startFeed(): boolean {
     try {
       if (this.#queue.verifier.isVerified) this.#feed.start()
@@ -243,7 +246,7 @@ export class JobSource {
       if (this.stalledIds.length < STALLED_IDS_MAX) this.stalledIds.push(job.id)
       events.add('stalled', { jobId: job.id })
     }
-    // An earlier attempt in this process has lost its lease.
+    // If this process still has a lock for the job, that earlier attempt has lost its lease, and is ended.
     locks.get(job.id)?.end()
     locks.set(job.id, {
       ...arrival,

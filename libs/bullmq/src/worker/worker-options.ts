@@ -17,8 +17,9 @@ export function lockMsOf({ lockDuration = 30_000 }: WorkerOptions): number {
 }
 
 /**
- * Returns how many crashes a job survives. The broker runs a job alone once it has no stall left, so that it cannot fail
- * because of another job. That run is an additional one, so those which `maxStalledCount` allows run together, as on Redis.
+ * Returns how many crashes a job survives: one more than `maxStalledCount`, unless that is 0. The broker runs a job
+ * alone once it has no stall left, so that it cannot fail because of another job. With the extra stall, the runs that
+ * `maxStalledCount` allows share the worker with other jobs, as on Redis.
  */
 export function crashesMaxOf({ maxStalledCount = 1 }: WorkerOptions): number {
   return maxStalledCount < 1 ? 0 : Math.floor(maxStalledCount) + 1
@@ -29,7 +30,8 @@ export function groupOptionsOf(options: WorkerOptions, notes: Notes): WorkOption
   return {
     leaseMs: Math.min(Math.max(Math.ceil(lockMsOf(options)), 1000), DAY_MS),
     maxStalls: Math.min(crashesMaxOf(options), 100),
-    // The additional stall must not let the prefetch grow. A busy worker has up to two native handlers for each of its own.
+    // The prefetch is capped, because the extra stall of `crashesMaxOf()` would otherwise let it grow. A busy worker
+    // has up to two native handlers for each of its own.
     aheadMax: maxStalledCount < 2 ? Math.min(2 * Math.ceil(concurrency), 1000) : undefined,
     rateLimit: globalRateOf(notes) ?? (limiter ? perSecond(limiter) : undefined),
   }

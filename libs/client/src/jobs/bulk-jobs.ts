@@ -84,8 +84,8 @@ export function cancelJobs(
       sendSelection({ ...fields, ...step }, (body) => topic.cancelMany(body, { ...limits(), signal })).catch(
         explainOldCluster,
       ),
-    // Any request may have cancelled jobs, even with counts of 0, because they omit the jobs of an attempt whose response
-    // was lost.
+    // Any request may have cancelled jobs, even with counts of 0, because the counts omit the jobs of an attempt whose
+    // response was lost.
     isChange: () => true,
     add(sums, reply) {
       const skipped = (sums.skipped ?? 0) + countOf(reply, 'skipped')
@@ -186,7 +186,7 @@ export function checkSelection(
   if ('olderThanMs' in options) checkAge(options.olderThanMs, 'olderThanMs')
   if ('keep' in options) checkKeep(options.keep, 'keep')
   if ('finishedBy' in options) checkAge(options.finishedBy, 'finishedBy')
-  // Each of these alone is a valid selection, with or without `all`.
+  // Each of these options alone is a valid selection, with or without `all`.
   if (['olderThanMs', 'keep', 'finishedBy'].some((name) => name in options) && !isNarrowed) return
   if (isOpen && !isNarrowed && options.all !== true)
     throw new TypeError(

@@ -134,7 +134,8 @@ export class JobClient {
             options: given,
             clientTimeoutMs: this.#timeoutMs,
             decode: (job) => {
-              // The check waits for a status, so that a handler that starts the wait and returns at once gets no warning.
+              // A handler that awaits its own job's result gets a warning. The check runs only when a status has
+              // arrived, so that a handler that starts the wait and returns at once gets none.
               if (ReceivedMessage.isRunningIn(group, reference)) warnOfOwnResult(id, group)
               return decode(job)
             },

@@ -156,8 +156,8 @@ export class JobCommands {
     const { partition } = job
     const owner = await this.#ownerOf(owners, job)
     const report = await this.#cancelIn(owner.consumer, job, sparesActive)
-    // The cancellation is repeated in the other running owners, because one may have a wider filter, or be replaced by a
-    // group that has one.
+    // The job is also cancelled in the other groups that have taken over from the request's group, because one of them
+    // may have a wider filter, or be replaced by a group that has one.
     if (report.state === 'cancelled' || report.state === 'cancelling')
       for (const { consumer } of owners.filter((one) => one !== owner && !one.isReplaced))
         await afterChange<unknown>(
@@ -190,7 +190,10 @@ export class JobCommands {
     return jobDirectory.cancelDelayed(topic, key, job, { others, lineages, consumerIds })
   }
 
-  /** Records the cancellation of a job that was left behind in a successor, which may match it now or later. */
+  /**
+   * Cancels, in a successor, a job that has stayed in the replaced group. The successor's filter may match the job now,
+   * or be widened later.
+   */
   async #cancelLeftBehind({ id }: ConsumerInfo, { partition, position }: StoredJob): Promise<void> {
     for (const option of [{ includesSkipped: true }, { ignoresFilter: true }])
       await this.#parts.partitions.cancelJob(
@@ -236,8 +239,8 @@ export class JobCommands {
     const owner = await this.#ownerOf(owners, job)
     const { consumer } = owner
     const { tallyId } = scope
-    // The status is read first, because that is batched, unlike the request that ends a backoff, which a failed job does not
-    // need.
+    // The status is read first, so that a failed job skips the request that ends a backoff. Status reads are batched,
+    // and that request is not.
     let outcome = { isRetried: false, job: await this.#statusIn(consumer, job) }
     if (outcome.job.state !== 'failed')
       outcome = await this.#retry(consumer, job, { redrives: false, tallyId })
@@ -270,7 +273,7 @@ export class JobCommands {
 
   /**
    * Discards a job in one of the request's states, and removes the dead letter of a failed one.
-   * @throws BrokerError OVERLOADED if the job's dead letter is late, GROUP_MISMATCH if it is another group's
+   * @throws BrokerError OVERLOADED if the job's dead letter is not stored yet, GROUP_MISMATCH if it is another group's
    */
   async discard(
     request: DiscardJobRequest,
@@ -291,7 +294,8 @@ export class JobCommands {
       return { discarded: false, job: storedJobView(request, job.partition, report) }
     if (report.state === 'completed') {
       await this.#completedDiscards.call(`${job.partition.groupId}/${owner.consumer.id}`, [owner, job])
-      // The status decides, because the leader may have received the request twice.
+      // `discarded` comes from the status afterwards, and not from the leader's response, because the leader may have
+      // received the request twice.
       const { report: after } = await afterChange(statusOf())
       return { discarded: after.state === 'unknown', job: storedJobView(request, job.partition, after) }
     }
@@ -304,7 +308,8 @@ export class JobCommands {
     const groups = { owners, predecessors: owner.predecessors, failedIn: predecessor ?? owner.consumer }
     const isDiscarded = await failedJobs.discard(groups, job, checkScope, scope)
     const { report: after } = await afterChange(statusOf())
-    // If the dead letter was already gone, the search for it has ended the failure.
+    // The job can also count as discarded if its dead letter was already gone, because the search for that dead letter
+    // has then ended the failure.
     const discarded =
       isDiscarded ||
       (after.state === 'unknown' &&

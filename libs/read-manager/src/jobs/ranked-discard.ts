@@ -95,7 +95,7 @@ async function checkSupport({ parts, walk }: RankedRun): Promise<void> {
     )
 }
 
-/** Without a cursor, it ends the operation. */
+/** Moves the walk to this cursor, or ends the operation if there is none. */
 function moveTo({ walk }: RankedRun, cursor: RankedCursor | undefined): void {
   walk.ranked = cursor
   if (cursor === undefined) walk.end()
@@ -121,8 +121,8 @@ async function discardPage(run: RankedRun, page: Page): Promise<Discarded> {
 }
 
 /**
- * Discards the failed jobs of a page first. The request for the completed ones then names all, because it also reports those
- * that an earlier attempt has discarded.
+ * Discards a page's jobs in one partition, the failed ones first. The request that discards the completed jobs then
+ * names every job of the page, because its response also reports those that an earlier attempt has discarded.
  */
 async function discardIn(
   run: RankedRun,
@@ -134,7 +134,8 @@ async function discardIn(
   const failed = (await failedAmong(run, partition, jobs)).filter(
     ({ offset, startedAt = 0 }) => startedAt <= byOffset.get(offset)!.finishedAt,
   )
-  // A job whose dead letter is late is skipped, because that dead letter would make it failed again after the discard.
+  // A job whose dead letter may not be stored yet is skipped, because that dead letter would make the job failed again
+  // after the discard.
   const moved = failed.filter(({ isUnmoved }) => isUnmoved !== true)
   const failures = await discardFailures(run, partition, moved, ({ offset }) => ({
     tallyId: tally.id,

@@ -22,8 +22,9 @@ export interface Listed {
 }
 
 /**
- * Reads the next of the newest jobs, which are spared. The earliest of them is the boundary of the selection. Every job from
- * there on stays, so the operation keeps at least that many, whatever finishes or is discarded meanwhile.
+ * Reads the next page of the newest finished jobs, which `keep` spares, and returns the advanced cursor. The earliest
+ * spared job is the boundary of the selection. Every job from there on stays, so the operation keeps at least `keep`
+ * jobs, whatever finishes or is discarded meanwhile.
  * @returns `undefined` if no job is left to select
  */
 export async function spareNewest(run: RankedRun, cursor: RankedCursor): Promise<RankedCursor | undefined> {
@@ -60,12 +61,14 @@ export async function selectEarliest(
     job.offset < (endsByNumber.get(job.partition) ?? 0) &&
     (boundary === undefined || isEarlier(job, boundary))
   const listed = page.listed.filter(isSelected)
-  // All later jobs are spared too, or have finished after the operation began. Publish times need not ascend, so a job without a
-  // finish time tells nothing about the next ones.
+  // The list ends at an unselected job that has a finish time, because all later jobs are spared too, or have finished
+  // after the operation began. A job without a finish time does not end the list, because publish times need not
+  // ascend.
   if (page.listed.some((one) => one.job.finishedAt > 0 && !isSelected(one)))
     return { listed, next: undefined }
   if (page.next?.kind !== 'oldest') return { listed, next: page.next }
-  // On a busy queue, the list would otherwise follow the new jobs forever.
+  // Each partition's list stops at the offset where the partition ended when the operation began. On a busy queue, the
+  // list would otherwise follow the new jobs forever.
   const positions = page.next.offsets
   const offsets = [...ends.values()].map((end, i) => {
     const offset = i < positions.length ? positions[i] : 0

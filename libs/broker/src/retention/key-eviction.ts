@@ -108,11 +108,12 @@ export class KeyEviction implements KeyEvictor {
         const room = totalMax - total() + openSizes.reduce((sum, size) => sum + size, 0)
         const sizeMax = Math.floor(fairShare(openSizes, Math.max(room, 0)))
         const largest = [...open].filter((replica) => sizes.get(replica)! > sizeMax)
+        if (largest.length === 0) break
         await Promise.all(
           largest.map(async (replica) => {
             const size = await this.#ask(replica, { sizeMax, upTo })
             sizes.set(replica, size)
-            if (size > sizeMax || size === 0) open.delete(replica)
+            if (size > sizeMax) open.delete(replica)
           }),
         )
       }

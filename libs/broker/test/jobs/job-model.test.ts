@@ -103,6 +103,8 @@ class Model {
     partition.checkConsistency()
     const statuses = await this.#queue.statuses()
     expect(await this.#queue.counts()).toEqual(countsOf(statuses))
+    const kept = statuses.filter(({ state }) => !['cancelling', 'cancelled', 'unknown'].includes(state))
+    expect(await this.#queue.takenKeys()).toEqual(kept.map(({ offset }) => offset))
     for (const { offset, state, result, attempts, stalls = 0, worker } of statuses) {
       const job = this.jobs[offset]!
       if (state === 'unknown' && job.mayBeUnknown === true && job.ending === undefined)
@@ -134,7 +136,7 @@ class Model {
     const random = this.#optionRandom?.below(4) === 0 ? undefined : this.#optionRandom
     const options = keys.map(() => (random === undefined ? {} : drawOptions(random)))
     this.#options.push(...options)
-    await this.#queue.publish(keys.join(''), options)
+    await this.#queue.publish(keys.join(''), options, true)
   }
 
   async #lease(): Promise<void> {

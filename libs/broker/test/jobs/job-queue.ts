@@ -9,13 +9,16 @@ import type {
   Settlement,
 } from '@sluice/contracts'
 import {
+  dedupKeyHash,
   encodeRecordBatch,
   jobOptionHeaders,
   type JobOptions,
   type LeaseOrder,
   OUTCOME_SEQUENCES_END,
+  withDedupEntries,
 } from '@sluice/domain'
 import { LetterVerdicts } from '../../src/dead-letters/letter-verdicts.js'
+import { withHeldJobs } from '../../src/jobs/held-job-reads.js'
 import { OutcomeRetention } from '../../src/jobs/outcome-retention.js'
 import { LIMITS, requestId, type SingleReplica } from '../single-replica.js'
 
@@ -46,8 +49,11 @@ export class JobQueue {
     return this.#partition.replica.leader().projection.firstUnfinished(this.consumerId)
   }
 
-  /** Publishes a message for each letter, which is its key. A dash stands for no key. */
-  async publish(keys: string, options: readonly JobOptions[] = []): Promise<void> {
+  /**
+   * Publishes a message for each letter, which is its key. A dash stands for no key.
+   * @param hasKeptKeys gives each its offset as a dedup key, with `dedupUntil: 'removed'`
+   */
+  async publish(keys: string, options: readonly JobOptions[] = [], hasKeptKeys = false): Promise<void> {
     const { nextOffset } = this.#partition.replica
     const records = Array.from(keys, (key, i) => ({
       timestamp: timestampOf(nextOffset + i),
@@ -55,7 +61,25 @@ export class JobQueue {
       value: Buffer.from('job'),
       headers: jobOptionHeaders(options[i] ?? {}),
     }))
-    await this.#partition.replica.leader().appends.produce(encodeRecordBatch({ records }))
+    const hold = { group: 'workers', consumerId: this.consumerId, isKept: true } as const
+    const entries = (hasKeptKeys ? records : []).map(({ timestamp: at }, first) => {
+      const keyHash = dedupKeyHash(String(nextOffset + first))
+      return { id: keyHash, at, first, count: 1, keyHash, hold }
+    })
+    const batch = encodeRecordBatch({ records: withDedupEntries(records, entries) })
+    await this.#partition.replica.leader().appends.produce(batch)
+  }
+
+  /** Returns the offsets whose dedup keys would reject a publish with `dedupUntil: 'removed'`. */
+  async takenKeys(): Promise<number[]> {
+    const { replica, reader } = this.#partition
+    const leader = replica.leader()
+    const hashes = Array.from({ length: replica.nextOffset }, (_, offset) => dedupKeyHash(String(offset)))
+    const keys = () => hashes.map((hash) => ({ hash, until: 'removed' }) as const)
+    const found = await withHeldJobs(leader, reader, keys, () =>
+      leader.appends.findDedupKeys(Buffer.from(hashes.join(''), 'hex'), keys),
+    )
+    return found.flatMap((one) => (one.kind === 'stored' ? one.baseOffset : []))
   }
 
   /** Includes the messages that are due for the dead-letter topic. */

@@ -63,7 +63,8 @@ export async function storeFromSource(
   context: PublishContext,
   services: SourceServices,
 ): Promise<readonly PartWrite[]> {
-  const { parts, firsts } = divide(context)
+  const finding = services.guard.findPassedOver(context)
+  const { parts, firsts } = divide(context, finding && (await finding))
   if (firsts.size === 0)
     return parts.map((part) => ({ part, stored: store(context, part, part.records, services) }))
   const tickets: Tickets = { originals: new Map(), duplicates: [] }
@@ -81,7 +82,11 @@ export async function storeFromSource(
   return writes
 }
 
-function divide(context: PublishContext): { readonly parts: readonly SourcePart[]; readonly firsts: Firsts } {
+/** @param passedOver the indexes of messages that cannot be the first with their dedup keys */
+function divide(
+  context: PublishContext,
+  passedOver?: ReadonlySet<number>,
+): { readonly parts: readonly SourcePart[]; readonly firsts: Firsts } {
   const { request, topic, now } = context
   const source = request.source!
   const contents = new Map<PartitionInfo, { records: SourceRecord[]; indexes: number[] }>()
@@ -106,6 +111,7 @@ function divide(context: PublishContext): { readonly parts: readonly SourcePart[
     const first = keyed && firsts.get(keyed.keyHash)
     if (
       keyed !== undefined &&
+      passedOver?.has(index) !== true &&
       (first === undefined || supersedes(message, request.messages[first.indexes[0]]!, context))
     )
       firsts.set(keyed.keyHash, { partition, indexes: [index], record })

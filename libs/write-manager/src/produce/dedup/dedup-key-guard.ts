@@ -1,5 +1,5 @@
 import type { MessageInput } from '@sluice/contracts'
-import { BrokerError, withOutcome } from '@sluice/domain'
+import { BrokerError, dedupKeyHash, withOutcome } from '@sluice/domain'
 import { nextTurn } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import {
@@ -13,9 +13,10 @@ import {
 } from '../part.js'
 import { dedupQueryOf, type Lookups } from './key-lookup.js'
 import { supersedes } from './late-jobs.js'
+import { stricterMessages } from './stricter-messages.js'
 
 /** The first message with each dedup key, by the key's hash. It is the first of the `indexes`. */
-type Homes = ReadonlyMap<string, Pick<PlacedPart, 'partition' | 'indexes'>>
+type Homes = ReadonlyMap<string, Pick<PlacedPart, 'indexes'> & Partial<Pick<PlacedPart, 'partition'>>>
 
 /** Each dedup key is looked up in each partition. Larger searches run in steps, so that other requests can run too. */
 const LOOKUPS_AT_ONCE = 64_000
@@ -42,16 +43,18 @@ export class DedupKeyGuard {
    * @returns once every part is stored or has failed
    * @throws BrokerError if the search for duplicates fails, in which case nothing was sent
    */
-  store(
+  async store(
     context: PublishContext,
     parts: readonly PlacedPart[],
     send: StorePart,
   ): Promise<readonly PartWrite[]> {
     const messageOf = ({ indexes }: PlacedPart): MessageInput => context.request.messages[indexes[0]!]!
+    const finding = this.findPassedOver(context)
+    const passedOver = finding && (await finding)
     const firstOfKey = new Map<string, PlacedPart>()
     for (const part of parts) {
       const { keyHash } = part.identity
-      if (keyHash === undefined) continue
+      if (keyHash === undefined || passedOver?.has(part.indexes[0]!) === true) continue
       const first = firstOfKey.get(keyHash)
       if (first === undefined || supersedes(messageOf(part), messageOf(first), context))
         firstOfKey.set(keyHash, part)
@@ -72,6 +75,22 @@ export class DedupKeyGuard {
         return { part, stored: asDuplicate(known.get(keyHash)!, hold?.dueAt ?? at) }
       })
     })
+  }
+
+  /**
+   * Returns the indexes of the duplicates that must not stand for their dedup keys, because a later message of the request
+   * has an option with which the key may be free. Returns `undefined` if there can be none.
+   */
+  findPassedOver(context: PublishContext): Promise<ReadonlySet<number>> | undefined {
+    const lists = stricterMessages(context)
+    if (lists.length === 0) return undefined
+    const duplicates = lists.map(async (indexes) => {
+      const hashes = indexes.map((index) => dedupKeyHash(context.request.messages[index]!.dedupKey!))
+      const homes = new Map(hashes.map((hash, i) => [hash, { indexes: [indexes[i]!] }]))
+      const found = await this.#findElsewhere(context, homes)
+      return indexes.filter((_index, i) => found.has(hashes[i]!))
+    })
+    return Promise.all(duplicates).then((all) => new Set(all.flat()))
   }
 
   /** Locks dedup keys, and calls `store` with those that other partitions have. Returns and throws like `store`. */

@@ -266,3 +266,22 @@ def test_forked_gunicorn_workers_store_each_message_once_while_responses_are_los
     assert [values[one["offset"]] for one in visits] == [f"/{number}" for number in range(count)]
     before_fork = proxy.requests[0]
     assert proxy.requests[1].client_port != before_fork.client_port
+
+
+def test_a_key_until_removed_is_free_once_its_job_is_cancelled(sluice, topic):
+    def publish():
+        return sluice.publish(topic, "a", dedup_key="k", dedup_until="removed", dedup_group="workers", delay=3600)
+
+    first = publish()
+    assert publish().duplicate
+    sluice.job(first).cancel()
+    assert not publish().duplicate
+
+
+def test_a_cluster_that_does_not_know_keys_until_removed_is_reported_as_too_old(proxy, proxied, topic):
+    rejection = failure("INVALID_REQUEST")
+    field = "messages[0].dedup_until"
+    rejection.body |= {"message": f'{field} must be window or finished, not "removed"', "field": field}
+    proxy.rules["/messages"] = lambda _: rejection
+    with pytest.raises(SluiceError, match="UNSUPPORTED_VERSION"):
+        proxied.publish(topic, "a", dedup_key="k", dedup_until="removed")

@@ -33,8 +33,9 @@ class PublishOptions(JobOptions, total=False):
     #: The topic stores one message with this dedup key, until `dedup_until`.
     dedup_key: str | UUID | None
     #: `window` (default): the topic's deduplication window. `finished`: until the job has finished.
-    dedup_until: Literal["window", "finished"] | None
-    #: The consumer group for `dedup_until="finished"`.
+    #: `removed` (feature level 11): until the job is cancelled, discarded or `unknown`.
+    dedup_until: Literal["window", "finished", "removed"] | None
+    #: The consumer group for `dedup_until="finished"` or `"removed"`.
     dedup_group: str | None
     #: The job is dead-lettered instead of started this long after it is published, or after its delay.
     expires_in: Duration | None
@@ -76,8 +77,8 @@ class OutgoingMessage:
             )
         if "dedup_until" in given and "dedup_key" not in given:
             raise ValueError("dedup_until needs dedup_key")
-        if "dedup_group" in given and self.options.get("dedup_until") != "finished":
-            raise ValueError("dedup_group needs dedup_until='finished'")
+        if "dedup_group" in given and self.options.get("dedup_until") not in ("finished", "removed"):
+            raise ValueError("dedup_group needs dedup_until='finished' or 'removed'")
 
 
 def encode_value(value: object, encoding: Encoding) -> str | bytes:
@@ -127,7 +128,7 @@ PUBLISH_CHECKS: Mapping[str, checks.Check] = {
     "deliver_at": _due_time,
     "schedule_id": checks.schedule_id,
     "dedup_key": checks.or_uuid(checks.short_text(200)),
-    "dedup_until": checks.one_of("window", "finished"),
+    "dedup_until": checks.one_of("window", "finished", "removed"),
     "dedup_group": checks.resource_name,
     "expires_in": lambda value, name: to_ms(value, name, 0.001),
     "expires_at": to_epoch_ms,

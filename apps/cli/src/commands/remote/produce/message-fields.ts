@@ -16,7 +16,7 @@ interface ExpiryFields {
 }
 
 interface DedupFields {
-  readonly dedup_until?: 'finished'
+  readonly dedup_until?: 'finished' | 'removed'
   readonly dedup_group?: string | undefined
 }
 

@@ -27,7 +27,7 @@ interface ProduceFlags extends RemoteFlags, ResumeFlags, InputFlags {
   readonly keyField?: string
   readonly timeField?: string
   readonly dedupKey?: string
-  readonly dedupUntil?: 'window' | 'finished'
+  readonly dedupUntil?: 'window' | 'finished' | 'removed'
   readonly dedupGroup?: string
   readonly delay?: number
   readonly deliverAt?: number
@@ -81,12 +81,12 @@ export function addProduceCommand(program: Command, context: MessageContext): vo
     .addOption(
       new Option(
         '--dedup-until <end>',
-        'how long a dedup key lasts: for the deduplication window, or until its job has finished (default: window)',
-      ).choices(['window', 'finished']),
+        'how long a dedup key lasts: for the deduplication window, until its job has finished, or until it is removed (default: window)',
+      ).choices(['window', 'finished', 'removed']),
     )
     .option(
       '--dedup-group <name>',
-      'consumer group for --dedup-until finished (default: workers if it exists, otherwise every group)',
+      'consumer group for --dedup-until finished or removed (default: workers if it exists, otherwise every group)',
     )
     .addOption(
       new Option('--delay <time>', 'deliver each message after this delay, such as 10m')
@@ -244,11 +244,11 @@ function formatOf(flags: ProduceFlags): LineFormat {
   if (flags.dedupUntil !== undefined && dedupKey === undefined && json !== true)
     throw new Error('--dedup-until needs --dedup-key, or --json with a dedup_key in each line')
   const dedup =
-    flags.dedupUntil === 'finished'
+    flags.dedupUntil === 'finished' || flags.dedupUntil === 'removed'
       ? { dedup_until: flags.dedupUntil, dedup_group: flags.dedupGroup }
       : undefined
   if (flags.dedupGroup !== undefined && dedup === undefined)
-    throw new Error('--dedup-group needs --dedup-until finished')
+    throw new Error('--dedup-group needs --dedup-until finished or removed')
   const delayFields = isDelayed
     ? { delay_ms: delay, deliver_at: deliverAt, schedule_id: scheduleId }
     : undefined

@@ -7,7 +7,7 @@ const DRIVERS = 'drivers|inbox|outbox|outbox-errors|outbox-relay|pgbouncer'
 export const AREAS = {
   api: [
     `e2e/test/api/!(${DRIVERS}|real-input).test.ts`,
-    'e2e/test/simulated/api/{bulk-errors,bulk-jobs,bulk-promotion,bullmq-backend,bullmq-outcomes,bullmq-removal,bullmq-table,discarded-jobs,filters,group-cancellation,group-replacement,group-takeover,late-unique-jobs,many-discards,priority-backlog,queue}.test.ts',
+    'e2e/test/simulated/api/{bulk-errors,bulk-jobs,bulk-promotion,bullmq-backend,bullmq-outcomes,bullmq-removal,bullmq-table,discarded-jobs,filters,group-cancellation,group-replacement,group-takeover,kept-key-limit,late-unique-jobs,many-discards,priority-backlog,queue}.test.ts',
     'apps/cli/test/client-{connection,library,scheduling,tokens}.test.ts',
     'libs/access/test/token-keys.test.ts',
     'libs/broker/test/*/{fair-order,finish-ranking,job-model,job-scan,stored-outcomes}.test.ts',

@@ -270,7 +270,9 @@ def test_forked_gunicorn_workers_store_each_message_once_while_responses_are_los
 
 def test_a_key_until_removed_is_free_once_its_job_is_cancelled(sluice, topic):
     def publish():
-        return sluice.publish(topic, "a", dedup_key="k", dedup_until="removed", dedup_group="workers", delay=3600)
+        return sluice.publish(
+            topic, "a", dedup_key="k", dedup_until="removed", dedup_group="workers", delay=3600
+        )
 
     first = publish()
     assert publish().duplicate

@@ -19,6 +19,7 @@ import { relaunch } from '../../src/harness/command.js'
 import { inDatabase } from '../../src/harness/in-database.js'
 import { LocalCluster } from '../../src/index.js'
 import { releasedBuild } from '../../src/harness/mixed/build.js'
+import { joinGroup } from '../simulated/api/group-member.js'
 
 const WAIT = { timeoutMs: 90_000 }
 const LATER = { delayMs: 3_600_000 }
@@ -453,4 +454,21 @@ test('a relay whose pool shares a connection with a transaction publishes no unc
     await relay.stop()
   }, 'ROLLBACK')
   expect(await stored()).toEqual([])
+})
+
+test("a row with dedupUntil: 'removed' is a duplicate until its job is discarded", async () => {
+  const publish = async (value: string): Promise<void> => {
+    await pool.query(
+      "SELECT sluice.publish_unique($1, $2::text, 'k', dedup_until => 'removed', dedup_group => 'workers')",
+      [topic, value],
+    )
+    await relayAll()
+  }
+  await publish('first')
+  const group = await joinGroup(sluice, topic)
+  await group.drain()
+  await publish('duplicate')
+  await sluice.job({ topic, dedupKey: 'k' }).discard({ states: ['completed'] })
+  await publish('second')
+  expect([await stored(), codes()]).toEqual([['first', 'second'], []])
 })

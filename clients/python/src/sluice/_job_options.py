@@ -59,5 +59,7 @@ def check_supported(error: SluiceError) -> None:
         text = f"A job's own {option} needs Sluice 0.9.0 or later, at its feature level. Upgrade the cluster."
         raise SluiceError("UNSUPPORTED_VERSION", text, outcome=error.outcome) from error
     if error.code == "INVALID_REQUEST" and option == "dedup_until" and '"removed"' in error.message:
-        text = "dedup_until='removed' needs Sluice 0.10.0 or later, at its feature level. Upgrade the cluster."
+        text = (
+            "dedup_until='removed' needs Sluice 0.10.0 or later, at its feature level. Upgrade the cluster."
+        )
         raise SluiceError("UNSUPPORTED_VERSION", text, outcome=error.outcome) from error

@@ -52,6 +52,8 @@ export interface Message {
   readonly fields: Readonly<Record<string, unknown>>
   /** The id of the group that its `dedup_group` named when it was published. */
   readonly dedupGroupId?: number | undefined
+  /** It may have rejected a publish with `dedup_until: removed`, and then keeps its key as if it had that option. */
+  mayKeepKey?: true
   /** It was not appended before this time. */
   dueAt: number
   /** A manual retry or a redrive may have exempted one of its jobs from its deadline. */

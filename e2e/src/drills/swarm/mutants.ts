@@ -81,6 +81,19 @@ export const SWARM_MUTANTS: readonly SwarmMutant[] = [
     caughtBy: ['overdue-original'],
   },
   {
+    id: 'cancelled-job-keeps-key',
+    bug: "With `dedupUntil: 'removed'`, a cancelled job still makes a new one a duplicate, so neither runs.",
+    changes: [
+      {
+        file: 'libs/broker/dist/replica/held-jobs.js',
+        find: "leases.isCancelled(offset))\n            return 'removed';",
+        replace: "leases.isCancelled(offset))\n            return 'finished';",
+      },
+    ],
+    features: ['message.dedup_until=removed', 'cancelJobsOfKey'],
+    caughtBy: ['false-duplicate'],
+  },
+  {
     id: 'expires-with-first-missed-tick',
     bug: 'A message that stands for missed ticks has the deadline of the first.',
     changes: [

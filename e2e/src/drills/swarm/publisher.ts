@@ -32,7 +32,7 @@ export async function publish(swarm: Swarm, topic: Topic, options?: Fields): Pro
   if (receipt.duplicate === true) {
     swarm.journal.add(subject, 'is a duplicate')
     await readStored(swarm, topic)
-    checkDuplicate(swarm, topic, id, sharing('dedup_key'), sentAt)
+    checkDuplicate(swarm, topic, { id, fields }, sharing('dedup_key'), sentAt)
     return
   }
   const replaced = sharing('schedule_id')

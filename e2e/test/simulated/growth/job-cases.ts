@@ -159,6 +159,14 @@ const changes: readonly JobCase[] = [
     },
   },
   {
+    name: 'publish: the duplicate of a completed job',
+    operation: 'publish',
+    run: async ({ topic, samples }) => {
+      const dedupKey = samples.completed.pop()!.key
+      return Number((await sluice.publish(topic, 'new', { dedupKey, dedupUntil: 'removed' })).duplicate)
+    },
+  },
+  {
     name: 'consume: one job',
     operation: 'consumeByBody',
     run: async ({ member }) => (await member.take(1)).length,

@@ -159,7 +159,8 @@ function publishSamples(topic: string, state: State): Promise<Sample[]> {
   return Promise.all(
     Array.from({ length: SAMPLE_COUNT }, async (_, index) => {
       const key = `${state}-${index}`
-      const options = state === 'delayed' ? { delayMs: HOUR_MS + index, scheduleId: key } : { dedupKey: key }
+      const dedup = { dedupKey: key, dedupUntil: state === 'completed' ? 'removed' : 'window' } as const
+      const options = state === 'delayed' ? { delayMs: HOUR_MS + index, scheduleId: key } : dedup
       const receipt = await sluice.publish(topic, 'sample', { key, headers: { kind: 'sample' }, ...options })
       return { key, index, job_id: sluice.job(receipt).id }
     }),

@@ -69,7 +69,9 @@ const ENTRIES: Record<PartName, readonly Uint8Array[]> = {
   dedupKeys: [markPrioritised(append(1, { keyHash: id('a') }))],
   // The batch with the dedup key fills it.
   prioritySpans: [],
-  heldKeys: [append(2, { keyHash: id('b'), hold: { group: 'workers', ...WORKERS }, tickets: [id('c')] })],
+  heldKeys: [
+    append(2, { keyHash: id('b'), hold: { group: 'workers', ...WORKERS, isKept: true }, tickets: [id('c')] }),
+  ],
   // The ticket of the held key fills it.
   storedTickets: [],
   transactions: [

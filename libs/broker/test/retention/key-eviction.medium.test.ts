@@ -84,7 +84,7 @@ describe('a broker at its limit', () => {
       const keys = partitions[groupId]!
       if (keys.isDown === true) return Promise.reject(new BrokerError('TIMEOUT', 'no leader'))
       for (const tier of TIERS.slice(0, TIERS.indexOf(upTo) + 1))
-        if (tier in keys) keys[tier]! -= Math.min(Math.max(sizeOf(keys) - sizeMax, 0), keys[tier]!)
+        if (keys[tier] !== undefined) keys[tier] -= Math.min(Math.max(sizeOf(keys) - sizeMax, 0), keys[tier])
       return Promise.resolve(sizeOf(keys))
     }
     return new KeyEviction({

@@ -89,6 +89,13 @@ const publishing: readonly StallCase[] = [
     BATCH,
   ),
   http(
+    'publish: batch of kept keys',
+    empty,
+    batchOf(2, (dedup_key) => ({ dedup_key, dedup_until: 'removed' })),
+    'count',
+    BATCH,
+  ),
+  http(
     'publish: batch of delayed jobs',
     empty,
     batchOf(2, (schedule_id) => ({ schedule_id, delay_ms: HOUR_MS })),

@@ -27,7 +27,7 @@ const WINDOW_MS_DEFAULT = 600_000
 export function checkDuplicate(
   swarm: Swarm,
   topic: Topic,
-  id: string,
+  { id, fields }: Pick<Message, 'id' | 'fields'>,
   earlier: readonly Message[],
   sentAt: number,
 ): void {
@@ -35,7 +35,11 @@ export function checkDuplicate(
     topic: topic.name,
     message: messages.at(-1)?.name,
   })
-  const holders = earlier.filter((message) => mayHoldKey(topic, message, sentAt))
+  const until = fields['dedup_until']
+  if (until === 'removed') for (const message of earlier) message.mayKeepKey = true
+  const isKept = (message: Message): boolean =>
+    until !== 'finished' && (message.fields['dedup_until'] === 'removed' || message.mayKeepKey === true)
+  const holders = earlier.filter((message) => mayHoldKey(topic, message, sentAt, isKept(message)))
   if (holders.length === 0)
     throw new Finding(
       'false-duplicate',
@@ -43,7 +47,8 @@ export function checkDuplicate(
       `${id} was dropped, but no job of ${topic.name} holds its dedup key`,
     )
   const canNeverRun = (message: Message): boolean =>
-    message.fields['dedup_until'] === 'finished' &&
+    'dedup_until' in message.fields &&
+    !isKept(message) &&
     (hasFeature(swarm.featureLevel, 'lateDelayedKeys') || (message.position?.seenAt ?? Infinity) <= sentAt) &&
     isOverdue(swarm, message, latestStartOf(topic, message), Math.max(sentAt, message.dueAt))
   if (holders.every(canNeverRun))
@@ -72,15 +77,18 @@ export function checkSkippedRun(
     )
 }
 
-/** Returns whether an earlier message may still have held a dedup key at this time, whatever its deadline. */
-function mayHoldKey(topic: Topic, message: Message, at: number): boolean {
+/**
+ * Returns whether an earlier message may still have held a dedup key at this time, whatever its deadline.
+ * @param isKept a completed or failed job holds the key too
+ */
+function mayHoldKey(topic: Topic, message: Message, at: number, isKept: boolean): boolean {
   const { fields, position, fate } = message
   if (fate === 'withdrawn') return false
   if (position === undefined || fate === 'uncertain') return true
   // A republished dead letter holds its key for the window.
-  if (fields['dedup_until'] !== 'finished' || message.name !== message.id) {
+  if (!('dedup_until' in fields) || message.name !== message.id) {
     if (at <= position.seenAt + WINDOW_MS_DEFAULT) return true
-    if (fields['dedup_until'] !== 'finished') return false
+    if (!('dedup_until' in fields)) return false
   }
   const name = fields['dedup_group'] as string | undefined
   const named = ownerOf(topic, name ?? 'workers', message)
@@ -89,10 +97,10 @@ function mayHoldKey(topic: Topic, message: Message, at: number): boolean {
   const successors = idsOfName(topic, name)
     .filter((id) => id >= (message.dedupGroupId ?? 0))
     .map((id) => ownerOf(topic, id, message))
-  return [named, ...successors].some((group) => mayBeUnfinished(topic, message, group))
+  return [named, ...successors].some((group) => mayHoldIn(topic, message, group, isKept))
 }
 
-function mayBeUnfinished(topic: Topic, message: Message, named: Group | undefined): boolean {
+function mayHoldIn(topic: Topic, message: Message, named: Group | undefined, isKept: boolean): boolean {
   // A job that was left behind keeps its key, unless a running group matches it.
   const others = currentGroups(topic).some((group) => matches(group, message))
     ? currentGroups(topic)
@@ -101,7 +109,12 @@ function mayBeUnfinished(topic: Topic, message: Message, named: Group | undefine
     named !== undefined && currentGroups(topic).includes(named) && matches(named, message)
       ? [named, ...rivalsOf(topic, named, message)]
       : others
+  // A job keeps the status that it had in a replaced group.
+  const replaced = topic.groups.filter((group) => !currentGroups(topic).includes(group))
   const expectations = awaited.map((group) => expectationOf(group, message))
+  const hasFinished = (group: Group): boolean =>
+    ['completed', 'failed'].includes(expectationOf(group, message))
+  if (isKept && [...awaited, ...replaced].some(hasFinished)) return true
   return (
     expectations.length === 0 ||
     expectations.some(

@@ -76,6 +76,7 @@ export const JOB_FEATURES: readonly string[] = [
   'consume.starts_at_once',
   'changeOldJobs',
   'listJobPage',
+  'message.dedup_until=removed',
 ]
 
 const MESSAGE: OptionTable = {
@@ -93,7 +94,8 @@ const MESSAGE: OptionTable = {
   },
   dedup_key: { values: ['d1', 'd2', 'd3'] },
   'dedup_until=finished': { needs: [['dedup_key']] },
-  dedup_group: { values: GROUP_NAMES, needs: [['dedup_until=finished']] },
+  'dedup_until=removed': { needs: [['dedup_key']], level: FEATURE_LEVELS.keptKeys },
+  dedup_group: { values: GROUP_NAMES, needs: [['dedup_until=finished', 'dedup_until=removed']] },
   ticket: { values: () => [randomUuid()], needs: [['source'], ['dedup_key']] },
   delay_ms: { values: [1000, 20_000, 1_800_000] },
   deliver_at: { values: () => [Date.now() - 1000, Date.now() + 60_000], excludes: ['delay_ms'] },

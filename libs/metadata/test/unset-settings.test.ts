@@ -54,14 +54,14 @@ test.each([{ retentionMs: null }, { retentionBytes: 100 }])(
   },
 )
 
-test('ifMissing adds a period for finished messages beside a removed limit, but not beside one that is set', () => {
+test('ifMissing adds no period for finished messages beside a retention that was set or removed', () => {
   raise()
   const fillPeriod = (topic: string, settings: object): unknown => {
     apply('create-topic', { topic, partitions: 1, settings })
     apply('alter-topic', { topic, settings: { retentionAckedMs: 9 }, ifMissing: true })
     return state.topic(topic)!.settings
   }
-  expect(fillPeriod('removed', { retentionMs: null })).toEqual({ retentionAckedMs: 9 })
+  expect(fillPeriod('removed', { retentionMs: null })).toEqual({})
   expect(fillPeriod('set', { retentionMs: 50 })).toEqual({ retentionMs: 50 })
   expect(fillPeriod('off', { retentionAckedMs: null })).toEqual({})
 })

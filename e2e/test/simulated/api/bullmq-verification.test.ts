@@ -200,6 +200,31 @@ describe('with a key that lacks admin', () => {
     expect(await settings()).toEqual(COMPLETE)
   })
 
+  test('a repair adds no period once a worker has the group, and an operator keeps everything', async () => {
+    await start()
+    recordWarnings()
+    const app = await applicationWith('publish:mail*', 'consume:mail*')
+    await app.queue().add('send', 'first')
+    await app.worker().waitUntilReady()
+    await sluice.alterTopic('mail', { retentionMs: null })
+    await application().queue().waitUntilReady()
+    expect(await settings([''])).toEqual([{ dedup_window_ms: DAY, partitions_max: 1 }])
+  })
+
+  test.each([11, 10])(
+    'at level %i, a running producer accepts the topic that an operator creates',
+    async (featureLevel) => {
+      await start({ featureLevel })
+      recordWarnings()
+      await setDefaultLimit()
+      const queue = (await applicationWith('publish:mail*', 'consume:mail*')).queue()
+      await queue.waitUntilReady()
+      await sluice.createTopic('mail')
+      await queue.add('send', 'first')
+      expect(await sluice.listOffsets('mail')).toMatchObject([{ end: 1 }])
+    },
+  )
+
   test('a topic that a publish has created is repaired after a restore', async () => {
     await start({ env: { SLUICE_READ_MANAGER_COUNT: '1' } })
     await setDefaultLimit()

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import type { Sluice, TopicChange } from '@sluice/client'
 import { ignoring } from '../errors.js'
 
@@ -28,10 +29,8 @@ export class ManagedTopic {
   readonly #settings: TopicChange
   /** A topic is `hidden` if the access key has no scope for it. */
   #found: Description | 'missing' | 'hidden' = 'missing'
-  /** The topic's creation time at the first `inspect()`, or an empty string if it was missing. */
-  #firstCreatedAt: string | undefined
-  /** The description of the topic that `createBare()` has created below feature level 11, as JSON. */
-  #bare: string | undefined
+  /** The description of the topic that `createBare()` has created below feature level 11. */
+  #bare: Description | undefined
 
   constructor(sluice: Sluice, name: string, settings: TopicChange) {
     this.name = name
@@ -90,7 +89,6 @@ export class ManagedTopic {
       (await found
         .catch(ignoring('TOPIC_NOT_FOUND'))
         .then((description) => description ?? ('missing' as const), ignoring('FORBIDDEN'))) ?? 'hidden'
-    this.#firstCreatedAt ??= this.isMissing ? '' : this.#description?.created_at
   }
 
   /** Creates the topic unless it exists. @throws SluiceError FORBIDDEN */
@@ -103,7 +101,7 @@ export class ManagedTopic {
   async createBare(): Promise<void> {
     const id = await this.#sluice.createProducer(this.name)
     await this.inspect()
-    if (this.#description?.purpose === undefined) this.#bare = JSON.stringify(this.#found)
+    if (this.#description?.purpose === undefined) this.#bare = this.#description
     await this.#sluice.request('POST', '/producer/deregister', { producer_id: id, topic_name: this.name })
   }
 
@@ -138,13 +136,11 @@ export class ManagedTopic {
 
   /**
    * Whether the backend has created the topic. Below feature level 11 the broker does not record that, so only a topic
-   * that this process has seen appear counts.
+   * that this process has created without its settings counts.
    */
   get #isOwn(): boolean {
-    const found = this.#description
     return (
-      found !== undefined &&
-      (found.purpose === undefined ? found.created_at > this.#firstCreatedAt! : this.isRecorded)
+      this.isRecorded || (this.#bare !== undefined && this.#bare.created_at === this.#description?.created_at)
     )
   }
 
@@ -157,7 +153,7 @@ export class ManagedTopic {
   #isUnset(field: string): boolean {
     // Below feature level 11, the broker does not report which settings were never set. If this process has created the
     // topic with `createBare()`, and the topic has not changed since, none was set.
-    const isBare = this.#bare !== undefined && JSON.stringify(this.#found) === this.#bare
+    const isBare = this.#bare !== undefined && isDeepStrictEqual(this.#found, this.#bare)
     return isBare || this.#description?.unset_settings?.includes(field) === true
   }
 }

@@ -31,16 +31,14 @@ export function unsetPartOfTopic(topic: TopicInfo, change: TopicSettingsChange):
 }
 
 /**
- * Each retention deletes independently, so a further one would delete what the topic's own or a group's period keeps. A
- * removed limit says nothing about finished messages, so it excludes only the other limits.
+ * Returns whether `if_missing` may give a setting a value. A retention gets none once any retention has been set or removed,
+ * because each deletes independently, and a further one would delete what the operator or a group wants to keep.
  */
 function acceptsValue(topic: TopicInfo, key: Key): boolean {
-  const { givenKeys, settings, ownRetention } = topic
+  const { givenKeys, ownRetention } = topic
   if (givenKeys === undefined || givenKeys.includes(key)) return false
   if (!isRetention(key)) return true
-  const given = RETENTION_FIELDS.filter((field) => givenKeys.includes(field))
-  const excluding = key === 'retentionAckedMs' ? given.filter((field) => field in settings) : given
-  return excluding.length === 0 && ownRetention === undefined
+  return !givenKeys.some(isRetention) && ownRetention === undefined
 }
 
 function isDefault(topic: TopicInfo, key: Key): boolean {

@@ -50,6 +50,8 @@ export interface SectionsRequest extends JobListRequest {
   readonly isBrief?: boolean
   /** With `cutoffAt`: a job without a finish time has the age of its message. */
   readonly agesUnranked?: boolean
+  /** Lets the leaders omit the jobs that have finished after this time. */
+  readonly rankedTo?: number | undefined
 }
 
 /** A list consists of sections, each with its own kind of cursor. */
@@ -138,7 +140,7 @@ async function storedSections(
   owners: readonly JobOwner[],
 ): Promise<readonly Section[]> {
   const { topic, states: wanted, key, filter, dedupKey, text, search, cutoffAt, order, after } = request
-  const { isBrief, agesUnranked } = request
+  const { isBrief, agesUnranked, rankedTo } = request
   const partitions = await parts.directory.freshPartitions(topic)
   const { consumer, predecessors } = owners[0]!
   const isWanted = (state: (typeof wanted)[number]): boolean => wanted.includes(state)
@@ -184,7 +186,14 @@ async function storedSections(
   const ranked: Section = {
     start,
     list: (rest) =>
-      listByFinishTime(rest, rest.after?.kind === order ? rest.after : start, sources, read, task, cancelled),
+      listByFinishTime(
+        { ...rest, cutoffAt: rankedTo === undefined ? cutoffAt : Math.min(rankedTo, cutoffAt ?? Infinity) },
+        rest.after?.kind === order ? rest.after : start,
+        sources,
+        read,
+        task,
+        cancelled,
+      ),
   }
   // A selection by age omits the section of the jobs without a finish time, because they have no age. The section stays
   // for a cursor that is already in it, which an older read manager can have returned.

@@ -55,7 +55,8 @@ export async function selectEarliest(
   const { cutoffAt, left = Infinity, ends } = run.walk
   const countMax = Math.min(left, RANKED_JOBS_MAX)
   const order = 'earliest-finished'
-  const page = await listPage(run, { order, after: list, countMax, cutoffAt, agesUnranked: true, isBrief })
+  const query = { order, after: list, countMax, cutoffAt, agesUnranked: true, isBrief } as const
+  const page = await listPage(run, { ...query, rankedTo: boundary?.finishedAt })
   const endsByNumber = new Map(Array.from(ends, ([{ number }, end]) => [number, end]))
   const isSelected = ({ job }: Listed): boolean =>
     job.offset < (endsByNumber.get(job.partition) ?? 0) &&
@@ -80,7 +81,10 @@ export async function selectEarliest(
 
 async function listPage(
   { parts, request }: RankedRun,
-  query: Pick<SectionsRequest, 'order' | 'after' | 'countMax' | 'cutoffAt' | 'agesUnranked' | 'isBrief'>,
+  query: Pick<
+    SectionsRequest,
+    'order' | 'after' | 'countMax' | 'cutoffAt' | 'agesUnranked' | 'rankedTo' | 'isBrief'
+  >,
 ): Promise<{ readonly listed: readonly Listed[]; readonly next: JobCursor | undefined }> {
   const { topic, group, states, key } = request
   const selection = { topic, group, states, ...searchOf(request), key, skipCount: 0, includesData: false }

@@ -45,7 +45,7 @@ export function isListed(state: JobStatus['state'], states: readonly JobStatus['
 }
 
 /** Returns the offset before which only a stored outcome puts a job into this state. */
-export function inferredFrom({ outcomeLog, knownFrom, logStart }: ConsumerLeases, state: FinalState): number {
+function inferredFrom({ outcomeLog, knownFrom, logStart }: ConsumerLeases, state: FinalState): number {
   if (state === 'completed') return Math.max(outcomeLog?.knownFrom ?? knownFrom, logStart)
   return state === 'cancelled' && outcomeLog !== undefined ? logStart : Infinity
 }

@@ -18,7 +18,7 @@ const REPLAYED_MAX = 10_000
 
 export type OutcomeIndexes = Readonly<Record<FinalState, OutcomeIndex>>
 
-export interface StateCount {
+interface StateCount {
   readonly count: number
   readonly accuracy: 'exact' | 'at_least' | 'estimate'
 }

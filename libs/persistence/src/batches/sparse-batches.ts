@@ -8,7 +8,7 @@ import { isCurrent } from './replaced-ranges.js'
 export const SPARSE_PAGE = { batchesMax: 4096, bytesMax: 64 * 1024 } as const
 
 /** A batch from which compaction or retention has removed messages. */
-export interface SparseBatch {
+interface SparseBatch {
   readonly baseOffset: number
   readonly lastOffset: number
   /** The distances of the remaining messages from the base offset, in ascending order. */

@@ -112,6 +112,15 @@ test.each([
   },
 )
 
+test("a delayed duplicate's receipt discards the completed original", async () => {
+  const queue = await open()
+  await sluice.publish(queue.topic, '', KEPT)
+  await queue.complete()
+  const receipt = await sluice.publish(queue.topic, '', { ...KEPT, ...LATER })
+  expect(await sluice.job(receipt).discard({ states: ['completed'] })).toMatchObject({ discarded: true })
+  expect(await queue.isDuplicate({ ...KEPT, ...LATER })).toBe(false)
+})
+
 test('a delayed job takes its kept key into the topic', async () => {
   const queue = await open()
   await sluice.publish(queue.topic, '', { ...KEPT, ...LATER })

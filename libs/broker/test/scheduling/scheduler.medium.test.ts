@@ -253,7 +253,9 @@ test('a new leader releases a keyed message even if the topic has its key, and o
   onSend = (send) => send()
   await until(() => scheduler.awaitPublished([keyHash]))
   expect([published(), log.replica.heldKeys.size]).toEqual([['rival', 'job'], 0])
-  expect(topic.replica.leader().holds.holderOf(keyHash)).toMatchObject({ baseOffset: 1 })
+  expect(topic.replica.leader().holds.holderOf({ hash: keyHash, until: 'finished' })).toMatchObject({
+    baseOffset: 1,
+  })
 })
 
 test('ticks keep their schedule id through a failover, and are skipped while the previous one is unfinished', async () => {

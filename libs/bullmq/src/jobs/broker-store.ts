@@ -93,8 +93,12 @@ export class BrokerStore implements JobStore {
 
   async clean({ type, time, limit }: CleanRequest): Promise<string[]> {
     const queue = this.#queue
-    if (!isFinalState(type))
-      return removeJobs(queue, await firstOf(jobsUpTo(time, this.#jobs(type, { data: true })), limit))
+    if (!isFinalState(type)) {
+      // Redis examines only the first `limit` jobs. Delayed jobs are not listed in its order, so all are examined.
+      const jobs = this.#jobs(type, { data: true })
+      const examined = type === 'delayed' ? jobs : await firstOf(jobs, limit)
+      return removeJobs(queue, await firstOf(jobsUpTo(time, examined), limit))
+    }
     const { jobs = [] } = await queue.native.discardJobs({
       states: [type],
       finishedBy: Math.max(Math.floor(time), 0),

@@ -13,8 +13,8 @@ const API_FIELDS = Object.keys(API.listJobs.response.properties.jobs.items.prope
 /** A job with every field of the API. Each value is different, and is valid JSON. */
 const JOB = Object.fromEntries(API_FIELDS.map((name, at) => [name, String(at)]))
 
-/** The fields that no client shows. */
-const HIDDEN = ['message_bytes', 'data_omitted', 'version']
+/** The fields that no client shows. Only `result()` reads `was_completed`. */
+const HIDDEN = ['message_bytes', 'data_omitted', 'version', 'was_completed']
 
 function differencesOf(names: readonly string[], omitted: readonly string[]): object {
   const expected = API_FIELDS.filter((name) => !HIDDEN.includes(name) && !omitted.includes(name))

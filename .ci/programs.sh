@@ -16,6 +16,7 @@ declare -A DEBIAN_PACKAGES=(
   [prometheus]='promtool'
   [python3]='python3'
   [python3-flask]='/usr/bin/flask'
+  [redis-server]='redis-server'
   [systemd]='systemd-analyze'
 )
 

@@ -83,6 +83,7 @@ export const GATE = [
   'libs/read-manager/test/consume.test.ts',
   'libs/write-manager/test/unique-jobs.test.ts',
   // Other clients
+  'e2e/test/api/bullmq-on-redis.test.ts',
   'e2e/test/kafka/clients.test.ts',
   'e2e/test/python/client.test.ts',
   'e2e/test/python/job-fields.test.ts',

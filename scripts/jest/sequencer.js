@@ -6,7 +6,7 @@ const LONG = [
   /e2e\/test\/.+\/(drivers|grown-.+|git-install|released-(client|data|examples|guides|outputs)|leaving-readers|requests)\.test/,
   /e2e\/test\/.+\/(single|test-broker|ageing|large-metadata)\.test/,
   /e2e\/test\/.+\/(machines|oversized|http-lists|large-messages)\.test/,
-  /e2e\/test\/.+\/(command-line|inbox|online-backup|operator-commands|upgraded-.+)\.test/,
+  /e2e\/test\/.+\/(bullmq-on-redis|command-line|inbox|online-backup|operator-commands|upgraded-.+)\.test/,
   /e2e\/test\/simulated\/.+\/(broken-link|kill-leader|many-discards|replay|slow-storage|workers)\.test/,
   /e2e\/test\/(faults\/lost-database|kafka\/clients|python\/(client|worker-contract))\.test/,
   /\.browser\.ts$/,

@@ -1,12 +1,5 @@
 import { EventEmitter } from 'node:events'
-import type {
-  IQueueBackend,
-  JobJson,
-  QueueEventsOptions,
-  RetryJobOpts,
-  StreamReadRaw,
-  WorkerOptions,
-} from 'bullmq'
+import type { IQueueBackend, JobJson, QueueEventsOptions, StreamReadRaw, WorkerOptions } from 'bullmq'
 import { noFlows, unsupported } from '../errors.js'
 import { Producer } from '../jobs/producer.js'
 import { warnIfSpaced } from '../option-warnings.js'
@@ -15,13 +8,12 @@ import { Presence } from '../queue/presence.js'
 import type { QueuePart } from '../queue/queue-setup.js'
 import { perSecond, recordLimiter } from '../queue/rate-limit.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
-import type { NextJob } from '../worker/job-source.js'
 import { JobEdits } from './job-edits.js'
 import { JobQueries } from './job-queries.js'
 import { JobSchedulers } from './job-schedulers.js'
-import { type Delay, type Finish, type Finished, Processing } from './processing.js'
+import { methodsOf } from './methods.js'
+import { Processing } from './processing.js'
 import { QueueSettings } from './queue-settings.js'
-import { recovering } from './recovering.js'
 
 interface BackendParts {
   readonly queue: SharedQueue
@@ -32,20 +24,29 @@ interface BackendParts {
   readonly onClose: () => void
 }
 
-/** Returns the backend of one `Queue`, `Worker` or `QueueEvents`, which consists of a core and the methods of four parts. */
+/** Returns the backend of one `Queue`, `Worker` or `QueueEvents`, which consists of a core and the methods of five parts. */
 export function createBackend(parts: BackendParts): IQueueBackend {
   const { queue, options } = parts
   const core = new BackendCore(parts)
   const settings = new QueueSettings(queue)
+  // These methods only read, or set a state, so they can run once more if a topic or the group was missing.
+  const recovering = <Part extends object>(part: Part): Pick<Part, keyof Part> =>
+    methodsOf(
+      part,
+      (method) =>
+        (...args) =>
+          queue.verifier.recovering(() => method(...args)),
+    )
   return Object.assign(core, {
-    ...recovering(queue.verifier, new JobQueries(queue, (id) => core.toKey(id))),
-    ...recovering(queue.verifier, new JobEdits(queue, settings)),
-    ...recovering(queue.verifier, settings),
-    ...recovering(queue.verifier, new JobSchedulers(queue, options)),
+    ...methodsOf(core.processing),
+    ...recovering(new JobQueries(queue, (id) => core.toKey(id))),
+    ...recovering(new JobEdits(queue, settings)),
+    ...recovering(settings),
+    ...recovering(new JobSchedulers(queue, options)),
   })
 }
 
-/** Opens and closes a backend, and passes on the calls that add and process jobs. */
+/** Opens and closes a backend, and passes on the calls that add jobs and read events. */
 class BackendCore extends EventEmitter {
   readonly qualifiedName: string
   readonly keys = {}
@@ -54,7 +55,7 @@ class BackendCore extends EventEmitter {
   readonly #parts: BackendParts
   readonly #queue: SharedQueue
   readonly #producer: Producer
-  readonly #processing: Processing
+  readonly processing: Processing
   readonly #presence: Presence
   readonly #reader: EventReader
   #opened: Promise<void> | undefined
@@ -66,7 +67,7 @@ class BackendCore extends EventEmitter {
     this.#parts = parts
     this.#queue = queue
     this.#producer = new Producer(queue)
-    this.#processing = new Processing(queue, options, {
+    this.processing = new Processing(queue, options, {
       ready: () => this.waitUntilReady(),
       onError: (error) => this.emit('error', error),
     })
@@ -132,56 +133,6 @@ class BackendCore extends EventEmitter {
   async readEvents(_lastId: string, timeoutMs: number): Promise<StreamReadRaw> {
     await this.waitUntilReady()
     return [[this.toKey('events'), await this.#reader.read(timeoutMs > 0 ? timeoutMs : Infinity)]]
-  }
-
-  // Starting and ending attempts
-
-  moveToActive(token: string): Promise<NextJob> {
-    return this.#processing.moveToActive(token)
-  }
-
-  waitForJob(timeoutSeconds: number): Promise<{ member: string; score: number }> {
-    return this.#processing.waitForJob(timeoutSeconds)
-  }
-
-  disconnectBlocking(): Promise<void> {
-    return this.#processing.disconnectBlocking()
-  }
-
-  reconnectBlocking(): Promise<void> {
-    return this.#processing.reconnectBlocking()
-  }
-
-  moveToCompleted(...args: Finish<unknown>): Promise<Finished> {
-    return this.#processing.moveToCompleted(...args)
-  }
-
-  moveToFailed(...args: Finish<string>): Promise<Finished> {
-    return this.#processing.moveToFailed(...args)
-  }
-
-  moveToDelayed(...args: Delay): Promise<NextJob | undefined> {
-    return this.#processing.moveToDelayed(...args)
-  }
-
-  retryJob(jobId: string, lifo: boolean, token?: string, options?: RetryJobOpts): Promise<void> {
-    return this.#processing.retryJob(jobId, lifo, token, options)
-  }
-
-  moveJobFromActiveToWait(jobId: string, token?: string): Promise<number> {
-    return this.#processing.moveJobFromActiveToWait(jobId, token)
-  }
-
-  moveStalledJobsToWait(): Promise<string[]> {
-    return this.#processing.moveStalledJobsToWait()
-  }
-
-  extendLock(id: string, token: string, durationMs: number): Promise<number> {
-    return this.#processing.extendLock(id, token, durationMs)
-  }
-
-  extendLocks(ids: string[], tokens: string[], durationMs: number): Promise<string[]> {
-    return this.#processing.extendLocks(ids, tokens, durationMs)
   }
 
   // Features that Sluice lacks. No job has children, so a read of them finds none.
@@ -300,7 +251,7 @@ class BackendCore extends EventEmitter {
    */
   readonly #rejoin = (parts: readonly QueuePart[]): void => {
     if (this.#opened === undefined) return
-    if (parts.includes('jobs')) this.#processing.restart()
+    if (parts.includes('jobs')) this.processing.source.restart()
     if (parts.includes('events')) this.#reader.restart()
     this.#join().catch((error: unknown) => {
       if (this.closing === undefined) this.emit('error', error)
@@ -317,7 +268,7 @@ class BackendCore extends EventEmitter {
     this.#queue.setup.workers.delete(this)
     this.#queue.watchers.delete(this.#rejoin)
     await Promise.all([
-      this.#processing.close(),
+      this.processing.source.close(),
       this.#reader.close(),
       this.#producer.flush(),
       this.#presence.withdraw(),

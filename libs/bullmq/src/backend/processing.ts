@@ -9,7 +9,7 @@ import { claimLock, complete, endAttempt, type Ending } from '../worker/attempts
 import { JobSource, type NextJob } from '../worker/job-source.js'
 import type { JobRef } from './job-edits.js'
 
-export type Finish<Value> = [
+type Finish<Value> = [
   job: JobRef,
   value: Value,
   removal: boolean | number | KeepJobs | undefined,
@@ -17,7 +17,7 @@ export type Finish<Value> = [
   fetchNext: boolean,
   failure?: Ending['failure'],
 ]
-export type Delay = [jobId: string, now: number, delayMs: number, token?: string, options?: MoveToDelayedOpts]
+type Delay = [jobId: string, now: number, delayMs: number, token?: string, options?: MoveToDelayedOpts]
 
 interface Owner {
   /** Resolves when the queue exists and the worker is announced. */
@@ -25,7 +25,7 @@ interface Owner {
   readonly onError: (error: unknown) => void
 }
 
-export interface Finished {
+interface Finished {
   readonly result: NextJob | undefined
   readonly finishedOn: number
 }
@@ -34,37 +34,29 @@ export interface Finished {
 export class Processing {
   readonly #queue: SharedQueue
   readonly #options: WorkerOptions
-  readonly #source: JobSource
+  readonly source: JobSource
   readonly #ready: () => Promise<void>
   readonly #onError: Owner['onError']
 
   constructor(queue: SharedQueue, options: WorkerOptions, { ready, onError }: Owner) {
     this.#queue = queue
     this.#options = options
-    this.#source = new JobSource(queue, options, onError)
+    this.source = new JobSource(queue, options, onError)
     this.#ready = ready
     this.#onError = onError
   }
 
-  close(): Promise<void> {
-    return this.#source.close()
-  }
-
-  restart(): void {
-    this.#source.restart()
-  }
-
   moveToActive(token: string): Promise<NextJob> {
-    return this.#source.next(token, this.#ready())
+    return this.source.next(token, this.#ready())
   }
 
   /** Waits until a job is ready, or for the timeout. The score is the time at which BullMQ should fetch. */
   async waitForJob(timeoutSeconds: number): Promise<{ member: string; score: number }> {
-    return { member: '0', score: (await this.#source.wait(timeoutSeconds * 1000)) ? 0 : Infinity }
+    return { member: '0', score: (await this.source.wait(timeoutSeconds * 1000)) ? 0 : Infinity }
   }
 
   disconnectBlocking(): Promise<void> {
-    this.#source.interrupt()
+    this.source.interrupt()
     return Promise.resolve()
   }
 
@@ -135,7 +127,7 @@ export class Processing {
 
   /** Returns the ids of the jobs that have stalled since the last call. The broker has already redelivered those jobs. */
   moveStalledJobsToWait(): Promise<string[]> {
-    return Promise.resolve(this.#source.stalledIds.splice(0))
+    return Promise.resolve(this.source.stalledIds.splice(0))
   }
 
   /**
@@ -183,8 +175,7 @@ export class Processing {
 
   async #finish(ending: Promise<void>, token: string, fetchNext: boolean): Promise<Finished> {
     const finishedOn = Date.now()
-    if (fetchNext && this.#isWorker)
-      return { result: await this.#source.nextAfter(token, ending), finishedOn }
+    if (fetchNext && this.#isWorker) return { result: await this.source.nextAfter(token, ending), finishedOn }
     await ending
     return { result: undefined, finishedOn }
   }

@@ -167,6 +167,7 @@ export default {
               'expectApart',
               'expectBroken',
               'expectCommitted',
+              'expectCompleted',
               'expectDamage',
               'expectDelivered',
               'expectFullDuration',

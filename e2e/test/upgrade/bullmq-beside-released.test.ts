@@ -92,7 +92,7 @@ async function complete(
 }
 
 /** Checks that both versions show exactly these completed jobs, and that the broker then has no other. */
-async function assertCompleted(ids: string, gone: string): Promise<void> {
+async function expectCompleted(ids: string, gone: string): Promise<void> {
   for (const version of ['old', 'new', 'old'] as const) {
     const queue = queueOf(version)
     for (const id of gone) expect(await queue.getJobState(id)).toBe('unknown')
@@ -108,10 +108,10 @@ test.each(PAIRS)(
     const [queue, worker] = [queueOf(producer), workerOf(consumer)]
     await complete(queue, worker, 'a')
     for (let count = 0; count < 2; count++) await complete(queue, worker, 'b', { removeOnComplete: true })
-    await assertCompleted('a', 'b')
+    await expectCompleted('a', 'b')
     await complete(queue, worker, 'c', { removeOnComplete: true })
     await worker.close()
-    await assertCompleted('a', 'bc')
+    await expectCompleted('a', 'bc')
     for (const version of ['old', 'new'] as const) await queueOf(version).add('send', {}, { jobId: 'a' })
     expect(await queue.getWaitingCount()).toBe(0)
   },
@@ -125,11 +125,11 @@ test.each(PAIRS.slice(1, 3))(
     for (const id of 'abcd') await complete(queue, worker, id)
     expect([await queue.clean(0, 1), await queue.remove('c')]).toEqual([['a'], 1])
     await complete(otherQueue, worker, 'c')
-    await assertCompleted('cdb', 'a')
+    await expectCompleted('cdb', 'a')
     await complete(queue, worker, 'e', { removeOnComplete: 2 })
     await complete(otherQueue, worker, 'b')
     await worker.close()
-    await assertCompleted('bec', 'ad')
+    await expectCompleted('bec', 'ad')
   },
   WAIT_MS,
 )
@@ -141,7 +141,7 @@ test(
     for (const id of 'aba') await complete(queue, hiding, id)
     await hiding.close()
     await complete(queue, workerOf('new'), 'c')
-    await assertCompleted('c', 'ab')
+    await expectCompleted('c', 'ab')
   },
   WAIT_MS,
 )

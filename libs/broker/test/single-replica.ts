@@ -94,6 +94,7 @@ export class SingleReplica {
   inOrder!: TimeOrderedLeases
   jobs!: () => PartitionJobs
   /** Files a consumer's prioritised jobs, as the leader's background task does. */
+  filing!: (consumerId: number) => PriorityFiling
   fileAhead!: (consumerId: number) => Promise<void>
   /** The clock for leases and append times. */
   readonly clock = new ManualClock()
@@ -226,9 +227,10 @@ export class SingleReplica {
     this.leases = new MessageLeases(leader, parts)
     this.inOrder = new TimeOrderedLeases(leader, parts, delivered)
     this.fileAhead = async (consumerId) => {
-      await new PriorityFiling(leader, parts, consumerId).file()?.ended
+      await this.filing(consumerId).file()?.ended
       await leader.appliedTo(leader.projection.newestIndex)
     }
+    this.filing = (consumerId) => new PriorityFiling(leader, parts, consumerId)
     this.jobs = () => new PartitionJobs(leader, parts)
   }
 

@@ -6,6 +6,7 @@ import { reportGoal } from '../goal.js'
 import { print } from '../output.js'
 import type { RunContext } from '../runner.js'
 import { discardWithAcks } from './discarded-acks.js'
+import { LIST_CASES } from './job-list-cases.js'
 
 const TOPIC = 'finished'
 const LATENCY_MS_MAX = 200
@@ -19,6 +20,7 @@ const KEPT_COUNT = 1000
 const TRIMMED_COUNT = 10
 
 interface Setup {
+  readonly sluice: Sluice
   readonly queue: Queue
   readonly jobs: number
 }
@@ -26,6 +28,8 @@ interface Setup {
 /** A call whose median latency is reported. `run` returns false if the response is wrong. */
 interface Case {
   readonly name: string
+  /** Runs once before the case, and is not timed. */
+  readonly prepare?: (setup: Setup, signal: AbortSignal) => Promise<unknown>
   run(setup: Setup, round: number): Promise<boolean>
 }
 
@@ -53,6 +57,7 @@ const CASES: readonly Case[] = [
       return round === 0 || discarded === TRIMMED_COUNT
     },
   },
+  ...LIST_CASES,
 ]
 
 export async function run(
@@ -64,7 +69,7 @@ export async function run(
   closers.add('the cluster', () => cluster.destroy())
   const sluice = new Sluice(`http://127.0.0.1:${cluster.port}`)
   closers.add('the client', () => sluice.close())
-  const setup = { queue: sluice.queue(TOPIC), jobs }
+  const setup = { sluice, queue: sluice.queue(TOPIC), jobs }
   await setup.queue.create()
   await sluice.publishAll(TOPIC, jobsOf(jobs))
   await finish(sluice, jobs, signal)
@@ -78,6 +83,7 @@ export async function run(
   print(`The first exact count, which builds the leader's index, took ${msSince(startedMs).toFixed(0)} ms.`)
   let isCorrect = true
   for (const one of CASES) {
+    await one.prepare?.(setup, signal)
     const latencies: number[] = []
     for (let round = 0; round < ROUNDS; round++) {
       const roundStartedMs = performance.now()

@@ -12,7 +12,7 @@ const FILING_WAIT_MS = 2000
 
 /** How a consumer's jobs are delivered. */
 export interface DeliveryParts {
-  readonly terms: LeaseTerms
+  readonly terms: Pick<LeaseTerms, 'order' | 'windowMs'>
   /** Absent if the consumer ignores priorities, or is not running. */
   readonly filing: PriorityFiling | undefined
 }

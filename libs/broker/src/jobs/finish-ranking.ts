@@ -1,35 +1,17 @@
 import type { RankedJobs, RankJobsRequest } from '@sluice/contracts'
 import { compareRanks, type FinishRank, rankBeforeTime } from '@sluice/domain'
 import type { Task } from '@sluice/foundation'
-import { type ConsumerLeases, type FinalState, isFailed, leasesIn } from '@sluice/partition'
+import { type FinalState, isFailed, leasesIn } from '@sluice/partition'
 import type { PartitionLeader } from '../replica/partition-replica.js'
+import { type Period, periodOf, type Unread, unreadRanges } from './finish-ranges.js'
 import { type OutcomePage, OutcomeReads } from './outcome-reads.js'
 
 /** Per request. A read from the database has up to 1 MiB. */
 const WORK = { examinedMax: 50_000, loadsMax: 16 } as const
 /** A list that needs more ranks starts another ranking. */
 export const RANKS_MAX = 10_000
-/** Small neighbouring ranges share a read. */
-const JOINED_OFFSETS_MAX = 256
 /** The most outcomes that a search for the end of the discarded jobs reads. */
 const SWEPT_MAX = 256
-
-/** Offsets that a ranking has yet to read. */
-interface Unread {
-  /** `leases` stands for the failed jobs that have a lease instead of an outcome. */
-  readonly state: FinalState | 'leases'
-  from: number
-  readonly to: number
-  /** No job in this range or a later one is ranked before this time. */
-  readonly firstAt: number
-}
-
-/** The finish times that a ranking includes, with both ends, and its direction. */
-interface Period {
-  readonly oldestAt: number
-  readonly newestAt: number
-  readonly isReversed: boolean
-}
 
 /**
  * Sorts a consumer's finished jobs by finish time, over several requests if necessary. Outcomes are stored by offset, so it
@@ -47,22 +29,11 @@ export class FinishRanking {
   /** The ranks after this one were dropped for lack of room. */
   #floor: FinishRank | undefined
 
-  constructor(
-    leader: PartitionLeader,
-    { consumerId, states, before, isReversed = false, cutoffAt = Infinity }: RankJobsRequest,
-  ) {
+  constructor(leader: PartitionLeader, request: RankJobsRequest) {
     this.#leader = leader
-    this.#before = before
-    const leases = leader.replica.consumers.leases(consumerId)
-    // While the append time is ahead, the cutoff cannot be compared with the times of segments.
-    const newestAt = leader.replica.appendLead === undefined ? cutoffAt : Infinity
-    this.#period = isReversed
-      ? { oldestAt: before[0], newestAt, isReversed }
-      : { oldestAt: 0, newestAt: Math.min(before[0], newestAt), isReversed }
-    this.#unread = states.flatMap((state) => rangesOf(leases, state, this.#period))
-    if (states.includes('failed') && leases.counts.parked + leases.unmovedCount > 0)
-      this.#unread.push(everything('leases', this.#period))
-    this.#unread.sort((a, b) => this.#compare([a.firstAt, 0], [b.firstAt, 0]))
+    this.#before = request.before
+    this.#period = periodOf(leader, request)
+    this.#unread = unreadRanges(leader, request).sort((a, b) => this.#compare([a.firstAt, 0], [b.firstAt, 0]))
   }
 
   canContinueAt(before: FinishRank): boolean {
@@ -167,30 +138,4 @@ export class FinishRanking {
       .filter((rank, i, sorted) => i === 0 || this.#compare(sorted[i - 1]!, rank) < 0)
     if (this.#ranks.splice(RANKS_MAX).length > 0) this.#floor = this.#ranks.at(-1)
   }
-}
-
-function everything(state: Unread['state'], { isReversed }: Period): Unread {
-  return { state, from: 0, to: Infinity, firstAt: isReversed ? 0 : Number.MAX_SAFE_INTEGER - 1 }
-}
-
-/** Returns disjoint ranges with every outcome of a period. Feature level 6 has no segments. */
-function rangesOf({ outcomeLog }: ConsumerLeases, state: FinalState, period: Period): Unread[] {
-  if (outcomeLog === undefined) return [everything(state, period)]
-  const segments = outcomeLog.summary.segments[state].filter(
-    ({ oldestAt, newestAt }) => oldestAt <= period.newestAt && newestAt >= period.oldestAt,
-  )
-  const firstOf = period.isReversed ? Math.min : Math.max
-  const edges = [...new Set(segments.flatMap(({ from, to }) => [from, to]))].sort((a, b) => a - b)
-  const ranges: Unread[] = []
-  for (const [i, to] of edges.slice(1).entries()) {
-    const from = edges[i]!
-    const covering = segments.filter((segment) => segment.from <= from && to <= segment.to)
-    if (covering.length === 0) continue
-    const firstAt = firstOf(...covering.map(({ oldestAt, newestAt }) => firstOf(oldestAt, newestAt)))
-    const last = ranges.at(-1)
-    if (last !== undefined && (last.firstAt === firstAt || to - last.from <= JOINED_OFFSETS_MAX))
-      ranges[ranges.length - 1] = { ...last, to, firstAt: firstOf(last.firstAt, firstAt) }
-    else ranges.push({ state, from, to, firstAt })
-  }
-  return ranges
 }

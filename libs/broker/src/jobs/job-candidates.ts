@@ -13,7 +13,7 @@ import {
 } from '@sluice/partition'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import type { OutcomeReads } from './outcome-reads.js'
-import { rankedOffsets } from './ranked-offsets.js'
+import { areCancellationsRanked, rankedOffsets } from './ranked-offsets.js'
 
 /** Per call: the leases that are in another state than their search has assumed, because that ignores the clock. */
 const PASSED_MAX = 20_000
@@ -67,7 +67,14 @@ export async function candidatesOf(
     const ranked = query.isUnranked === true ? rankedOffsets(leader, consumerId) : []
     parts.push(unmarkedIn(leases, [inferredFrom(leases, 'completed'), leases.cursor], query, ranked))
   }
-  if (states.includes('cancelled')) parts.push(cancelledIn(leases, query))
+  if (states.includes('cancelled')) {
+    const start = Math.max(from, leases.logStart)
+    const isSkipped = (range: { readonly from: number; readonly to: number }): boolean =>
+      query.isUnranked === true && areCancellationsRanked(leader, consumerId, range.from, range.to)
+    parts.push(
+      cancelledIn(leases, { ...query, from: endOfRun(start, Math.min(to, replica.nextOffset), isSkipped) }),
+    )
+  }
   const stored = FINAL_STATES.filter((state) => states.includes(state) && query.isUnranked !== true)
     .map((state) => ({ from, to: Math.min(to, inferredFrom(leases, state)), states: [state], countMax }))
     .filter((range) => from < range.to)

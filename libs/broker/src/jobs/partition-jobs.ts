@@ -166,13 +166,12 @@ export class PartitionJobs {
 
   async list(request: ScanJobsRequest): Promise<JobPage> {
     await confirmAll(this.#leader)
-    if (request.isUnranked === true && request.states.includes('completed'))
-      await indexRanked(this.#leader, this.#reader, request.consumerId)
+    if (request.isUnranked === true) await indexRanked(this.#leader, this.#reader, request)
     return new JobScan(this.#leader, this.#messages, request, this.#query('job list')).page(request)
   }
 
   rank(request: RankJobsRequest): Promise<RankedJobs> {
-    return rankJobs(this.#leader, request, this.#query('job ranking'))
+    return rankJobs({ leader: this.#leader, reader: this.#reader, task: this.#query('job ranking') }, request)
   }
 
   rankWaiting(request: RankWaitingJobsRequest, delivery: DeliveryParts): Promise<RankedWaitingJobs> {

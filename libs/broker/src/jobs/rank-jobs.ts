@@ -1,9 +1,12 @@
 import type { RankedJobs, RankJobsRequest } from '@sluice/contracts'
 import { BrokerError, compareRanks } from '@sluice/domain'
-import { systemClock, type Task } from '@sluice/foundation'
+import { systemClock } from '@sluice/foundation'
 import { confirmAll } from '../delivery/groups/consumer-state.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { FinishRanking } from './finish-ranking.js'
+import type { CountParts } from './job-counts.js'
+import { scatteredStates } from './finish-ranges.js'
+import { indexRanked } from './ranked-offsets.js'
 
 /** Per partition. A list whose ranking was dropped repeats some reads, and returns the same jobs. */
 const KEPT = { countMax: 16, activeMs: 5000, idleMs: 60_000 } as const
@@ -20,11 +23,8 @@ const byLeader = new WeakMap<PartitionLeader, Rankings>()
  * Returns the next ranks of a list, and keeps its ranking if one request could not repeat the work.
  * @throws BrokerError OVERLOADED if the list cannot advance until others have ended
  */
-export async function rankJobs(
-  leader: PartitionLeader,
-  request: RankJobsRequest,
-  task: Task,
-): Promise<RankedJobs> {
+export async function rankJobs(parts: CountParts, request: RankJobsRequest): Promise<RankedJobs> {
+  const { leader, task } = parts
   await confirmAll(leader)
   if (task.isDue()) await task.yield()
   const rankings = byLeader.get(leader) ?? (new Map() as Rankings)
@@ -37,7 +37,7 @@ export async function rankJobs(
     ...request.states,
   ].join()
   const kept = take(rankings, key)
-  const ranking = kept?.canContinueAt(request.before) === true ? kept : new FinishRanking(leader, request)
+  const ranking = kept?.canContinueAt(request.before) === true ? kept : await startRanking(parts, request)
   const page = await ranking.page(request, task)
   if (ranking.work < 1 / request.workDivisor) return page
   take(rankings, key)
@@ -55,6 +55,12 @@ export async function rankJobs(
     `${leader.replica.info.name} has reached its limit of ${KEPT.countMax} concurrent lists by finish time; retry later`,
     { component: 'broker', outcome: 'no' },
   )
+}
+
+async function startRanking(parts: CountParts, request: RankJobsRequest): Promise<FinishRanking> {
+  const states = scatteredStates(parts.leader, request)
+  if (states.length > 0) await indexRanked(parts.leader, parts.reader, { ...request, states })
+  return new FinishRanking(parts.leader, request)
 }
 
 /** Every partition prefers the same active lists. Otherwise they could evict each other forever. */

@@ -1,3 +1,4 @@
+import type { ScanJobsRequest } from '@sluice/contracts'
 import { endedWithin, runAtOnce } from '@sluice/foundation'
 import type { OutcomeIndex } from '@sluice/partition'
 import type { PartitionReader } from '../delivery/reading/partition-reader.js'
@@ -7,15 +8,16 @@ import { CountIndexing, INDEXING_WAIT_MS } from './count-indexing.js'
 /** The jobs with these outcomes have a finish time, and only their outcomes tell them from ordinary acks. */
 const RANKED_STATES = ['completed', 'failed'] as const
 
-/** Waits briefly for the indexes of `rankedOffsets`. A list without them is only slower, so it ignores a failure. */
+/** Waits briefly for the indexes that a list of these states by finish time uses. It is only slower without them, so this ignores a failure. */
 export async function indexRanked(
   leader: PartitionLeader,
   reader: PartitionReader,
-  consumerId: number,
+  { consumerId, states }: Pick<ScanJobsRequest, 'consumerId' | 'states'>,
 ): Promise<void> {
+  const needed = states.includes('completed') ? [...states, ...RANKED_STATES] : states
   const indexing = new CountIndexing(leader, reader)
   const pending = indexing.indexOutcomes(consumerId, {
-    neededTo: (state) => (state === 'cancelled' ? 0 : Infinity),
+    neededTo: (state) => (needed.includes(state) ? Infinity : 0),
   })
   if (pending !== undefined) await endedWithin([pending.catch(() => undefined)], INDEXING_WAIT_MS)
 }
@@ -28,4 +30,19 @@ export function rankedOffsets(leader: PartitionLeader, consumerId: number): read
   for (const state of RANKED_STATES)
     runAtOnce(outcomes[state].expire(() => outcomeLog.summary.keptFrom[state]))
   return RANKED_STATES.map((state) => outcomes[state])
+}
+
+/** Returns true if every cancelled job in [from, to) is known to have its outcome, and so a finish time. */
+export function areCancellationsRanked(
+  leader: PartitionLeader,
+  consumerId: number,
+  from: number,
+  to: number,
+): boolean {
+  const { outcomeLog } = leader.replica.consumers.leases(consumerId)
+  // Before `forgottenTo`, an outcome can lack its bit, so equal counts would prove nothing.
+  if (outcomeLog === undefined || from < outcomeLog.summary.forgottenTo) return false
+  const { cancelled } = leader.countIndex.use(consumerId).outcomes
+  runAtOnce(cancelled.expire(() => outcomeLog.summary.keptFrom.cancelled))
+  return cancelled.countIn(from, to) === outcomeLog.cancelled.countFrom(from, to)
 }

@@ -58,6 +58,27 @@ test.each([
   },
 )
 
+test('the first response has a page from either end, although one job finished early and one late', async () => {
+  const queue = new JobQueue(partition)
+  const keys = [...'bcdefghi']
+  await queue.publish('a')
+  for (const key of keys) await queue.publish(key.repeat(2000))
+  await queue.publish('z')
+  for (const key of ['z', ...keys, 'a']) {
+    // The first and the last job share a segment with their neighbours in time.
+    partition.clock.advance(key === 'b' || key === 'a' ? 1 : 2000)
+    await cancelKey(key)
+  }
+  await queue.store()
+  await queue.restart()
+  const offsetsFrom = async (time: number, isReversed: boolean): Promise<number[]> => {
+    const request = { ...LIST, before: [time, 0], isReversed, limit: 3, listId: 1, workDivisor: 3 } as const
+    return (await partition.jobs().rank(request)).ranks.map(([, offset]) => offset)
+  }
+  expect(await offsetsFrom(Number.MAX_SAFE_INTEGER, false)).toEqual([0, 16_000, 15_999])
+  expect(await offsetsFrom(0, true)).toEqual([16_001, 1, 2])
+})
+
 const LIST = { consumerId: 1, states: ['cancelled'], limit: 1, before: [Number.MAX_SAFE_INTEGER, 0] } as const
 
 async function cancelJobs(count: number): Promise<void> {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
 import type { JobReport } from '@sluice/contracts'
-import type { JobOptions, LeaseOrder } from '@sluice/domain'
+import { type JobOptions, type LeaseOrder, rankTimeOf } from '@sluice/domain'
 import { SeededRandom } from '@sluice/foundation'
-import { PartitionState } from '@sluice/partition'
+import { FINAL_STATES, PartitionState } from '@sluice/partition'
 import { decodePartitionState, encodePartitionState } from '../../src/copying/partition-snapshot.js'
 import { SingleReplica } from '../single-replica.js'
 import { ACK, countsOf, DELIVERIES_MAX, type Held, JobQueue, LEASE_MS } from './job-queue.js'
@@ -44,6 +44,8 @@ const DISCARDED: Job = { state: 'unknown', attempts: 0, ending: 'discarded' }
 
 const isOpen = ({ state }: Job): boolean => !['completed', 'failed', 'cancelled', 'unknown'].includes(state)
 
+const offsetsOf = (jobs: readonly JobReport[]): number[] => jobs.map(({ offset }) => offset)
+
 let partition: SingleReplica
 beforeEach(async () => {
   partition = await SingleReplica.start()
@@ -79,8 +81,7 @@ class Model {
   }
 
   step(): Promise<void> {
-    if (this.#order === 'any' && this.#optionRandom?.below(8) === 0)
-      return partition.fileAhead(this.#queue.consumerId)
+    if (this.#order === 'any' && this.#optionRandom?.below(8) === 0) return this.#checkDeliveryOrder()
     if (this.jobs.length > 0 && this.#discardRandom?.below(8) === 0)
       return this.#discard(this.#recentOffset())
     const roll = this.#below(100)
@@ -105,6 +106,9 @@ class Model {
     expect(await this.#queue.counts()).toEqual(countsOf(statuses))
     const kept = statuses.filter(({ state }) => !['cancelling', 'cancelled', 'unknown'].includes(state))
     expect(await this.#queue.takenKeys()).toEqual(kept.map(({ offset }) => offset))
+    await this.#checkFinishOrder(statuses)
+    // That check files the prioritised jobs, so with those it is a step of its own.
+    if (this.#order !== 'any' || this.#optionRandom === undefined) await this.#checkDeliveryOrder(statuses)
     for (const { offset, state, result, attempts, stalls = 0, worker } of statuses) {
       const job = this.jobs[offset]!
       if (state === 'unknown' && job.mayBeUnknown === true && job.ending === undefined)
@@ -120,6 +124,39 @@ class Model {
       partition.replica.consumers.countUnread(this.#queue.consumerId),
       this.jobs.filter(isOpen).length,
     )
+  }
+
+  async #checkFinishOrder(statuses: readonly JobReport[]): Promise<void> {
+    const query = { consumerId: this.#queue.consumerId, states: FINAL_STATES, limit: 1000 }
+    const finished = statuses.filter(({ state }) => FINAL_STATES.some((one) => one === state))
+    const { jobs } = await partition.jobs().list({ ...query, from: 0, isUnranked: true })
+    const unranked = finished.filter((job) => rankTimeOf(job) === undefined)
+    expect(offsetsOf(jobs)).toEqual(offsetsOf(unranked))
+    const { ranks } = await partition
+      .jobs()
+      .rank({ ...query, listId: 1, before: [0, 0], isReversed: true, workDivisor: 1 })
+    const expected = finished.flatMap((job) =>
+      unranked.includes(job) ? [] : [[rankTimeOf(job)!, job.offset] as const],
+    )
+    expect(ranks).toEqual(expected.sort(([a], [b]) => a - b))
+  }
+
+  async #checkDeliveryOrder(known?: readonly JobReport[]): Promise<void> {
+    const statuses = known ?? (await this.#queue.statuses())
+    const priorityOf = ({ offset }: JobReport): number =>
+      this.#order === 'any' ? (this.#options[offset]!.priority ?? 0) : 0
+    const dueAtOf = ({ retryAt = 0 }: JobReport): number => (/key|partition/.test(this.#order) ? 0 : retryAt)
+    const jobs = statuses
+      .filter(({ state }) => state === 'waiting' || state === 'retrying')
+      .sort((a, b) => dueAtOf(a) - dueAtOf(b) || priorityOf(b) - priorityOf(a))
+    expect(await this.#queue.deliveryOrder(false)).toEqual(offsetsOf(jobs))
+    expect(await this.#queue.deliveryOrder(true)).toEqual(offsetsOf(jobs).reverse())
+    if (this.#order !== 'any') return
+    const range = { min: -1, max: 0 }
+    const selected = jobs.filter((job) => range.min <= priorityOf(job) && priorityOf(job) <= range.max)
+    expect(await this.#queue.deliveryOrder(false, range)).toEqual(offsetsOf(selected))
+    const count = selected.filter(({ retryAt }) => retryAt === undefined).length
+    expect(await this.#queue.countPriorities([range])).toEqual([{ count, accuracy: 'exact' }])
   }
 
   async drain(): Promise<void> {

@@ -1,4 +1,5 @@
 import type {
+  JobCount,
   JobCounts,
   JobReport,
   LeasedRange,
@@ -9,16 +10,19 @@ import type {
   Settlement,
 } from '@sluice/contracts'
 import {
+  ALL_PRIORITIES,
   dedupKeyHash,
   encodeRecordBatch,
   jobOptionHeaders,
   type JobOptions,
   type LeaseOrder,
   OUTCOME_SEQUENCES_END,
+  type PriorityRange,
   withDedupEntries,
 } from '@sluice/domain'
 import { LetterVerdicts } from '../../src/dead-letters/letter-verdicts.js'
 import { withHeldJobs } from '../../src/jobs/held-job-reads.js'
+import type { DeliveryParts } from '../../src/jobs/delivery-ranks.js'
 import { OutcomeRetention } from '../../src/jobs/outcome-retention.js'
 import { LIMITS, requestId, type SingleReplica } from '../single-replica.js'
 
@@ -126,6 +130,36 @@ export class JobQueue {
 
   counts(): Promise<JobCounts> {
     return this.#partition.jobs().count({ consumerId: this.consumerId, isSparse: true })
+  }
+
+  /** Returns the offsets of the waiting and retrying jobs, which it reads in pages of three. */
+  async deliveryOrder(isReversed: boolean, priority = ALL_PRIORITIES): Promise<number[]> {
+    const { consumerId } = this
+    const startedAt = this.#partition.replica.appendTime
+    const query = {
+      consumerId,
+      states: ['waiting', 'retrying'],
+      priority,
+      startedAt,
+      isReversed,
+      limit: 3,
+    } as const
+    const offsets: number[] = []
+    for (let after = { dueAt: isReversed ? Infinity : -1, priority: 0, offset: 0 }; ;) {
+      const { ranks, hasMore } = await this.#partition.jobs().rankWaiting({ ...query, after }, this.#delivery)
+      offsets.push(...ranks.map(({ offset }) => offset))
+      if (!hasMore) return offsets
+      after = ranks.at(-1)!
+    }
+  }
+
+  countPriorities(ranges: readonly PriorityRange[]): Promise<readonly JobCount[]> {
+    return this.#partition.jobs().countPriorities({ consumerId: this.consumerId, ranges }, this.#delivery)
+  }
+
+  get #delivery(): DeliveryParts {
+    const filing = this.#order === 'any' ? this.#partition.filing(this.consumerId) : undefined
+    return { terms: { order: this.#order }, filing }
   }
 
   async states(): Promise<string> {

@@ -205,7 +205,7 @@ export class JobClient {
       const all = await allEnded(topics.map((topic) => topic.count(selectors, this.#options())))
       priorities.push(...selectors.map((_, i) => sumOf(all.map((counts) => counts.priorities[i]!))))
       if (left.length > 0) continue
-      const total = totalOf(all.map(({ priorities: _, ...counts }) => counts))
+      const total = totalOf(all.map(({ states }) => states))
       return Array.isArray(options.priorities) ? { ...total, priorities } : total
     }
   }

@@ -144,7 +144,10 @@ export class JobRequests {
     return (await this.#get(this.#path(), query, options)) as unknown as JobPage
   }
 
-  async count(selectors: readonly PrioritySelector[], options: RequestOptions): Promise<PriorityCounts> {
+  async count(
+    selectors: readonly PrioritySelector[],
+    options: RequestOptions,
+  ): Promise<Pick<PriorityCounts, 'priorities'> & { readonly states: JobCounts }> {
     const ranges = selectors.map(formatPrioritySelector).join()
     const query = `group=${encodeURIComponent(this.group)}${ranges && `&priorities=${ranges}`}`
     const sent = this.#requests.request(
@@ -172,7 +175,7 @@ export class JobRequests {
       cancelled,
       priorities = [],
     } = reply as unknown as JobCounts & Partial<PriorityCounts>
-    return { delayed, waiting, active, retrying, completed, failed, cancelled, priorities }
+    return { states: { delayed, waiting, active, retrying, completed, failed, cancelled }, priorities }
   }
 
   cancelMany(fields: object, options: RequestOptions): Promise<Reply> {

@@ -25,9 +25,9 @@ interface Part {
   readonly sequence: OutcomeSequence
 }
 
-const OLDEST: Summaries<Part, number> = {
-  of: ({ sequence }) => sequence,
-  join: (a, b) => Math.min(a, b),
+const SEQUENCES: Summaries<Part, { readonly oldest: number; readonly newest: number }> = {
+  of: ({ sequence }) => ({ oldest: sequence, newest: sequence }),
+  join: (a, b) => ({ oldest: Math.min(a.oldest, b.oldest), newest: Math.max(a.newest, b.newest) }),
   byNode: new WeakMap(),
 }
 
@@ -81,6 +81,12 @@ export class OutcomeIndex {
     )
   }
 
+  /** Returns the first offset of each page with an outcome of the segment whose sequence numbers are [from, to), in order. */
+  pagesOf(from: number, to: number): readonly number[] {
+    const parts = this.#parts.search(SEQUENCES, ({ oldest, newest }) => oldest < to && newest >= from)
+    return Array.from(parts, (part) => part.from)
+  }
+
   /**
    * Covers further offsets.
    * @param outcomes all current outcomes of this state in [coveredTo, to)
@@ -109,7 +115,7 @@ export class OutcomeIndex {
     for (;;) {
       const expired: Part[] = []
       const before = keptFrom()
-      for (const part of this.#parts.search(OLDEST, (oldest) => oldest < before))
+      for (const part of this.#parts.search(SEQUENCES, ({ oldest }) => oldest < before))
         if (expired.push(part) === EXPIRED_AT_ONCE) break
       for (const part of expired) this.#replace(part, 0)
       if (expired.length < EXPIRED_AT_ONCE) return

@@ -20,6 +20,58 @@ export const SWARM_MUTANTS: readonly SwarmMutant[] = [
     caughtBy: ['letter-lost', 'job-lost'],
   },
   {
+    id: 'ranks-latest-first',
+    bug: 'A list from the earliest finished job asks its leaders for the latest ones.',
+    changes: [
+      {
+        file: 'libs/read-manager/dist/jobs/finished-jobs.js',
+        find: "const isReversed = cursor.kind === 'earliest-finished';",
+        replace: 'const isReversed = false;',
+      },
+    ],
+    features: ['deadLetter', 'compareListOrders'],
+    caughtBy: ['job-state'],
+  },
+  {
+    id: 'lists-without-priorities',
+    bug: 'The order of delivery ignores the priorities of the jobs that wait in lists.',
+    changes: [
+      {
+        file: 'libs/partition/dist/consumer/delivery-search.js',
+        find: 'priority: priorities?.[i] ?? 0',
+        replace: 'priority: 0',
+      },
+    ],
+    features: ['message.priority', 'compareListOrders'],
+    caughtBy: ['job-state'],
+  },
+  {
+    id: 'selects-whole-lists',
+    bug: 'A range of priorities also selects the other jobs of a list that has one of them.',
+    changes: [
+      {
+        file: 'libs/partition/dist/consumer/delivery-search.js',
+        find: 'rank.priority < min || rank.priority > max || ',
+        replace: '',
+      },
+    ],
+    features: ['message.priority', 'compareListOrders'],
+    caughtBy: ['job-state'],
+  },
+  {
+    id: 'counts-neighbouring-priority',
+    bug: 'A count by priority shifts each range by one.',
+    changes: [
+      {
+        file: 'libs/partition/dist/counts/priority-counts.js',
+        find: 'edge <= priority',
+        replace: 'edge < priority',
+      },
+    ],
+    features: ['message.priority', 'compareListOrders'],
+    caughtBy: ['job-state'],
+  },
+  {
     id: 'cancels-outside-filter',
     bug: "Cancelling a key's jobs deletes delayed messages that the group's filter rejects.",
     changes: [

@@ -9,6 +9,7 @@ import { COMPLETED_JOB_COMMANDS } from './commands/completed-jobs.js'
 import { DEAD_LETTER_COMMANDS } from './commands/dead-letters.js'
 import { createGroup, freeName, GROUP_COMMANDS } from './commands/groups.js'
 import { SEARCH_COMMANDS } from './commands/job-search.js'
+import { LIST_ORDER_COMMANDS } from './commands/list-orders.js'
 import { JOB_COMMANDS } from './commands/jobs.js'
 import { SEARCHED_JOB_COMMANDS } from './commands/searched-jobs.js'
 import { REPLACEMENT_COMMANDS } from './commands/replacements.js'
@@ -32,6 +33,7 @@ export const COMMANDS: Commands = {
   ...SEARCHED_JOB_COMMANDS,
   ...COMPLETED_JOB_COMMANDS,
   ...SEARCH_COMMANDS,
+  ...LIST_ORDER_COMMANDS,
   ...DEAD_LETTER_COMMANDS,
   ...CLUSTER_COMMANDS,
 }

@@ -65,6 +65,11 @@ const reads: readonly JobCase[] = [
       )
     },
   },
+  {
+    ...read('countJobs', 'waiting', () => ({ priorities: '0,1..200000' }), '"priorities":[{"count":'),
+    name: 'countJobs: by priority',
+    appliesTo: hasPriorities,
+  },
 ]
 
 const lists: readonly JobCase[] = [
@@ -74,8 +79,15 @@ const lists: readonly JobCase[] = [
       list(`${state}, ${order}`, { state, order }, passedBy(state)),
     ),
   ]),
-  ...FINAL_STATES.map((state) => ({
-    ...list(`${state}, finished`, { state, order: 'finished' }),
+  ...['delivery', 'reverse-delivery'].flatMap((order) => [
+    list(`waiting, ${order}`, { order }),
+    list(`waiting and retrying, ${order}`, { states: 'waiting,retrying', order }),
+    { ...list(`one priority, ${order}`, { order, priority: 0 }), appliesTo: hasPriorities },
+  ]),
+  ...FINAL_STATES.flatMap((state) =>
+    ['finished', 'earliest-finished'].map((order) => ({ state, order })),
+  ).map(({ state, order }) => ({
+    ...list(`${state}, ${order}`, { state, order }),
     // Failed jobs that block their keys have no index by time.
     scans: (shape: Shape) =>
       passedBy(state).includes(shape.state) || (state === 'failed' && shape.isParked === true),
@@ -193,6 +205,10 @@ export const CASES = [...reads, ...lists, ...dryRuns, ...changes]
 /** An ordinary ack stores nothing, so a list of completed jobs reads the failed ones between them. */
 function passedBy(state: State): readonly State[] {
   return state === 'completed' ? ['failed'] : []
+}
+
+function hasPriorities({ settings }: Shape): boolean {
+  return settings === undefined
 }
 
 function jobsIn(states: readonly State[]): (shape: Shape) => boolean {

@@ -50,6 +50,9 @@ type Options = (index: number) => { key?: string; priority?: number; delayMs?: n
 
 const ownKey: Options = (index) => ({ key: `job-${index}` })
 const computedPriority: Options = (index) => ({ priority: 1 + ((index * 7919) % 100_003) })
+const resultsOf = (jobs: readonly Leased[]): object => ({
+  results: Object.fromEntries(jobs.map(({ ack_id }) => [ack_id, 'sent'])),
+})
 const BACKOFF = { delay_ms: HOUR_MS }
 const FAILURE = { dead_letter: true, error: 'refused' }
 
@@ -76,9 +79,21 @@ export const SHAPES: readonly Shape[] = [
     state: 'completed',
     fill: async (queue, count) => {
       await publish(queue, 1, () => ({ priority: -1 }))
-      await run(queue, count, 'ack', (jobs) => ({
-        results: Object.fromEntries(jobs.map(({ ack_id }) => [ack_id, 'sent'])),
-      }))
+      await run(queue, count, 'ack', resultsOf)
+    },
+  },
+  {
+    name: 'completed jobs with results, and an old job that finished late',
+    state: 'completed',
+    fill: async (queue, count) => {
+      await publish(queue, 1)
+      const late = await queue.member.take(1)
+      // The pauses end a segment of outcomes after every hundred jobs.
+      for (let left = count; left > 0; left -= 100) {
+        await delay(1000)
+        await run(queue, 100, 'ack', resultsOf)
+      }
+      await queue.member.settle('ack', late, resultsOf(late))
     },
   },
   {

@@ -74,6 +74,16 @@ const reads: readonly StallCase[] = [
   http('listJobs: oldest of many partitions', wide, { group, order: 'oldest' }, 'jobs'),
   http('listJobs: newest of many partitions', wide, { group, order: 'newest' }, 'jobs'),
   http('listJobs: prioritised backlog', prioritisedBacklog, { group, state: 'waiting' }, 'jobs'),
+  http('listJobs: in the order of delivery', prioritisedBacklog, { group, order: 'delivery' }, 'jobs'),
+  http('listJobs: reverse delivery of many partitions', wide, { group, order: 'reverse-delivery' }, 'jobs'),
+  http(
+    'countJobs: by priority',
+    prioritisedBacklog,
+    { group, priorities: '-2147483648..2147483647,0,1..500' },
+    'priorities.0.count',
+    { isScan: true },
+  ),
+  http('listJobs: earliest finished', STORED.completed, { group, order: 'earliest-finished' }, 'jobs'),
   http('listJobs: several states', STORED.failed, { group, states: 'delayed,waiting,failed' }, 'jobs'),
   http(
     'listJobs: skip in a backlog',

@@ -77,6 +77,7 @@ export const JOB_FEATURES: readonly string[] = [
   'changeOldJobs',
   'listJobPage',
   'message.dedup_until=removed',
+  'compareListOrders',
 ]
 
 const MESSAGE: OptionTable = {

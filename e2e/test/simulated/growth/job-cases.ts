@@ -79,11 +79,14 @@ const lists: readonly JobCase[] = [
       list(`${state}, ${order}`, { state, order }, passedBy(state)),
     ),
   ]),
-  ...['delivery', 'reverse-delivery'].flatMap((order) => [
-    list(`waiting, ${order}`, { order }),
-    list(`waiting and retrying, ${order}`, { states: 'waiting,retrying', order }),
-    { ...list(`one priority, ${order}`, { order, priority: 0 }), appliesTo: hasPriorities },
-  ]),
+  ...['delivery', 'reverse-delivery']
+    .flatMap((order) => [
+      list(`waiting, ${order}`, { order }),
+      list(`waiting and retrying, ${order}`, { states: 'waiting,retrying', order }),
+      { ...list(`one priority, ${order}`, { order, priority: 0 }), appliesTo: hasPriorities },
+    ])
+    // Each job of a page can be in another batch, and the small queue has only one.
+    .map((one) => ({ ...one, workMin: { readBytes: 1_000_000 } })),
   ...FINAL_STATES.flatMap((state) =>
     ['finished', 'earliest-finished'].map((order) => ({ state, order })),
   ).map(({ state, order }) => ({
@@ -91,8 +94,8 @@ const lists: readonly JobCase[] = [
     // Failed jobs that block their keys have no index by time.
     scans: (shape: Shape) =>
       passedBy(state).includes(shape.state) || (state === 'failed' && shape.isParked === true),
-    // A ranking reads whole segments of up to 256 KiB of outcomes.
-    workMin: { taskSteps: 2000, indexEntries: 2000 },
+    // A ranking reads whole segments of up to 256 KiB of outcomes, and the earliest one is full.
+    workMin: { taskSteps: order === 'finished' ? 2000 : 5000, indexEntries: 2000 },
   })),
   list('several states', { states: 'waiting,active,failed' }),
   list('with data', { state: 'waiting', data: true }),

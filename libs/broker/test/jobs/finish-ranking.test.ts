@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import { compareRanks, type FinishRank } from '@sluice/domain'
 import { nextTurn, systemClock } from '@sluice/foundation'
+import { eventually } from '@sluice/foundation/testing'
 import { RANKS_MAX } from '../../src/jobs/finish-ranking.js'
 import { LIMITS, SingleReplica } from '../single-replica.js'
 import { JobQueue } from './job-queue.js'
@@ -71,11 +72,23 @@ test('the first response has a page from either end, although one job finished e
   }
   await queue.store()
   await queue.restart()
+  let listId = 0
   const offsetsFrom = async (time: number, isReversed: boolean): Promise<number[]> => {
-    const request = { ...LIST, before: [time, 0], isReversed, limit: 3, listId: 1, workDivisor: 3 } as const
+    const request = {
+      ...LIST,
+      before: [time, 0],
+      isReversed,
+      limit: 3,
+      listId: listId++,
+      workDivisor: 3,
+    } as const
     return (await partition.jobs().rank(request)).ranks.map(([, offset]) => offset)
   }
-  expect(await offsetsFrom(Number.MAX_SAFE_INTEGER, false)).toEqual([0, 16_000, 15_999])
+  // A ranking waits only briefly for the leader's index, so the first lists may lack it.
+  await eventually(
+    async () => expect(await offsetsFrom(Number.MAX_SAFE_INTEGER, false)).toEqual([0, 16_000, 15_999]),
+    30_000,
+  )
   expect(await offsetsFrom(0, true)).toEqual([16_001, 1, 2])
 })
 

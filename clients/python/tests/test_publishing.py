@@ -274,6 +274,8 @@ def test_a_key_until_removed_is_free_once_its_job_is_cancelled(sluice, topic):
             topic, "a", dedup_key="k", dedup_until="removed", dedup_group="workers", delay=3600
         )
 
+    sluice.request("POST", "/topics", {"topic": topic})
+    sluice.request("POST", "/consumer/register", {"topic": topic, "group": "workers", "ack": "each"})
     first = publish()
     assert publish().duplicate
     sluice.job(first).cancel()

@@ -177,7 +177,7 @@ const changes: readonly JobCase[] = [
     name: 'publish: the duplicate of a completed job',
     operation: 'publish',
     run: async ({ topic, samples }) => {
-      const dedupKey = samples.completed.pop()!.key
+      const dedupKey = samples.completed.at(-1)!.key
       return Number((await sluice.publish(topic, 'new', { dedupKey, dedupUntil: 'removed' })).duplicate)
     },
   },

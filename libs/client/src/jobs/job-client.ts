@@ -203,7 +203,7 @@ export class JobClient {
     for (;;) {
       const selectors = left.splice(0, COUNTED_PRIORITIES_MAX)
       const all = await allEnded(topics.map((topic) => topic.count(selectors, this.#options())))
-      priorities.push(...selectors.map((_, i) => sumOf(all.map((counts) => counts.priorities[i]!))))
+      for (const i of selectors.keys()) priorities.push(sumOf(all.map((counts) => counts.priorities[i]!)))
       if (left.length > 0) continue
       const total = totalOf(all.map(({ states }) => states))
       return Array.isArray(options.priorities) ? { ...total, priorities } : total

@@ -29,6 +29,8 @@ export interface JobCase {
 
 /** A page has room for more than the samples, so a list of any state but the shape's must pass the whole queue. */
 const PAGE = SAMPLE_COUNT + 10
+/** The status of a job takes three to seven lookups, depending on whether the leader has filed it. */
+const PAGE_WORK = { indexEntries: 4 * PAGE }
 const FINAL_STATES = ['completed', 'failed', 'cancelled'] as const
 const SEARCHES = {
   filter: { filter: { headers: { kind: 'sample' } } },
@@ -86,7 +88,7 @@ const lists: readonly JobCase[] = [
       { ...list(`one priority, ${order}`, { order, priority: 0 }), appliesTo: hasPriorities },
     ])
     // Each job of a page can be in another batch, and the small queue has only one.
-    .map((one) => ({ ...one, workMin: { readBytes: 1_000_000 } })),
+    .map((one) => ({ ...one, workMin: { ...PAGE_WORK, readBytes: 1_000_000 } })),
   ...FINAL_STATES.flatMap((state) =>
     ['finished', 'earliest-finished'].map((order) => ({ state, order })),
   ).map(({ state, order }) => ({
@@ -266,7 +268,7 @@ function list(name: string, fields: Fields, scanned: readonly State[] = []): Job
     } while (after !== undefined && count < PAGE)
     return count
   }
-  return { name: `listJobs: ${name}`, operation: 'listJobs', scans: jobsIn(scanned), run }
+  return { name: `listJobs: ${name}`, operation: 'listJobs', scans: jobsIn(scanned), workMin: PAGE_WORK, run }
 }
 
 /** Follows the cursor to the operation's end. */

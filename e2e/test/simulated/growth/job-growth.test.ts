@@ -1,6 +1,7 @@
 import { expect, test } from '@jest/globals'
 import { API } from '@sluice/contracts'
-import { messageOf } from '@sluice/foundation'
+import { delay, messageOf } from '@sluice/foundation'
+import { eventually } from '@sluice/foundation/testing'
 import { cluster, useClusterPerTest } from '../fixture.js'
 import { CASES, type JobCase } from './job-cases.js'
 import { createQueue, type Queue, type Shape, SHAPES } from './queue-shapes.js'
@@ -18,6 +19,7 @@ const WORK_MIN: Work = {
   taskSteps: 600,
   indexEntries: 100,
 }
+const IDLE_MS = 500
 
 const startCluster = useClusterPerTest({
   brokers: 1,
@@ -43,12 +45,23 @@ test.each(SHAPES.map((shape) => [shape.name, shape] as const))(
     for (const one of CASES.filter(({ appliesTo }) => appliesTo?.(shape) ?? true)) {
       const compare = (): Promise<readonly string[]> =>
         faultsOf(one, shape, queues, meter).catch((error: unknown) => [`${one.name}: ${messageOf(error)}`])
-      // A first run may build an index that later ones use, or coincide with a flush.
-      if ((await compare()).length > 0) faults.push(...(await compare()))
+      // A first run may build an index that later ones use, or coincide with background work.
+      if ((await compare()).length === 0) continue
+      await awaitIdle(meter)
+      faults.push(...(await compare()))
     }
     expect(faults).toEqual([])
   },
 )
+
+/** Waits for the end of background work that takes many steps, such as the check of a queue's dead letters. */
+async function awaitIdle(meter: WorkMeter): Promise<void> {
+  await eventually(async () => {
+    const { rpcBytes, readBytes } = await meter.during(cluster.simulated.brokers[0]!, () => delay(IDLE_MS))
+    expect(rpcBytes).toBeLessThan(WORK_MIN.rpcBytes)
+    expect(readBytes).toBeLessThan(WORK_MIN.readBytes)
+  }, 60_000)
+}
 
 async function faultsOf(
   one: JobCase,

@@ -61,7 +61,7 @@ test.each([
 
 test('the first response has a page from either end, although one job finished early and one late', async () => {
   const queue = new JobQueue(partition)
-  const keys = [...'bcdefghi']
+  const keys = 'bcdefghi'.split('')
   await queue.publish('a')
   for (const key of keys) await queue.publish(key.repeat(2000))
   await queue.publish('z')

@@ -392,7 +392,8 @@ test.each([
   await application().queue().waitUntilReady()
   expect(await settings()).toEqual(COMPLETE)
   await wipe([''])
-  await send(client).catch(() => send(client))
+  const sending: Promise<unknown> = send(client)
+  await sending.catch(() => send(client))
   expect(await sluice.request('GET', '/topics/mail')).toMatchObject({ purpose: null })
 })
 

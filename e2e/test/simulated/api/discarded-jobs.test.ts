@@ -250,7 +250,9 @@ test('an empty search or an invalid limit is rejected, and cancelling failed job
   for (const action of Object.keys(COUNTS))
     for (const fields of invalid)
       await expect(step(action, fields)).rejects.toMatchObject({ code: 'INVALID_REQUEST' })
-  await expect(step('discard', { all: true, states: ['retrying'] })).rejects.toThrow('must be completed or failed')
+  await expect(step('discard', { all: true, states: ['retrying'] })).rejects.toThrow(
+    'must be completed or failed',
+  )
   await expect(step('cancel', { all: true, states: ['failed'] })).rejects.toThrow('discard')
 })
 

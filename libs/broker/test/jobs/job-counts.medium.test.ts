@@ -261,7 +261,7 @@ test('while the database is slow, counts are lower bounds, and the indexing cont
       completed: inexact,
       failed: inexact,
     })
-  released.resolve()
+  released.resolve(undefined)
   expect(await queue.counts()).toMatchObject({ completed: { count: 10 }, failed: { count: 10 } })
   expect(reads).toHaveBeenCalledTimes(1)
 })

@@ -392,8 +392,8 @@ test.each([
   await application().queue().waitUntilReady()
   expect(await settings()).toEqual(COMPLETE)
   await wipe([''])
-  const sending: Promise<unknown> = send(client)
-  await sending.catch(() => send(client))
+  const publish = (): Promise<unknown> => send(client)
+  await publish().catch(publish)
   expect(await sluice.request('GET', '/topics/mail')).toMatchObject({ purpose: null })
 })
 

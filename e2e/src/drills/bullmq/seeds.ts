@@ -10,11 +10,18 @@ const KEY_EXPIRY_MS = 125_000
 
 /** The kinds of seed. Consecutive seeds take them in turn, and seed 1 has the first. */
 const KINDS = {
+  /** Random calls on a small queue, one at a time. Results, jobs, counts, lists and events must equal those on Redis. */
   order: (testbed, random) => compareSequence(testbed, randomCalls(random, false), random),
   retries: (testbed, random) => compareSequence(testbed, randomCalls(random, true), random),
+  /**
+   * Three processes add and remove the same ids while workers run, and `kills` also kills the workers. Invariants must
+   * hold on both servers, such as one job for an id until it is removed.
+   */
   contention: (testbed, random) => checkContention(testbed, contentionOf(random, false)),
   kills: (testbed, random) => checkContention(testbed, contentionOf(random, true)),
+  /** Counts, pages and `clean()` on thousands of jobs. No call with a limit may receive more than 500 kB. */
   backlog: (testbed, random) => compareSequence(testbed, backlog(random), random),
+  /** Random calls after a short deduplication window or retention has ended. */
   ageing: (testbed, random) => compareSequence(testbed, ageingJobs(random, [1500, 1500]), random),
   'key-expiry': (testbed, random) => compareSequence(testbed, ageingJobs(random, [KEY_EXPIRY_MS]), random),
 } as const satisfies Record<string, (testbed: Testbed, random: Random) => Promise<string[]>>

@@ -55,6 +55,11 @@ export const TOLERATED: readonly ToleratedDifference[] = [
   },
   {
     page: EDGE_CASES,
+    row: 'Deduplication',
+    allowance: 'No failed job with a deduplication id is retried.',
+  },
+  {
+    page: EDGE_CASES,
     row: 'Due jobs',
     allowance: 'No delay or backoff ends during a sequence.',
   },

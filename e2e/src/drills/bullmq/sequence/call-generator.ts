@@ -131,6 +131,8 @@ export class CallGenerator {
       if (this.chance(0.4))
         opts.backoff = { type: pick(this.#random, ['fixed', 'exponential']), delay: HOUR_MS }
     }
+    // On Sluice, a failed job would take its deduplication id again when it is retried.
+    if (this.#hasRetries && opts.deduplication !== undefined) opts.removeOnFail = true
     return this.#named(this.#script(), { ...opts, ...this.#common })
   }
 

@@ -29,7 +29,8 @@ export function createBackend(parts: BackendParts): IQueueBackend {
   const { queue, options } = parts
   const core = new BackendCore(parts)
   const settings = new QueueSettings(queue)
-  // These methods only read, or set a state, so they can run once more if a topic or the group was missing.
+  // Wraps a part's methods, so that a call which finds a topic or the group missing repairs the queue and is retried
+  // once. That is safe, because these methods only read, or set a state.
   const recovering = <Part extends object>(part: Part): Pick<Part, keyof Part> =>
     methodsOf(
       part,
@@ -233,7 +234,10 @@ class BackendCore extends EventEmitter {
     this.emit('ready')
   }
 
-  /** Stores what a worker or an event reader contributes to its queue. */
+  /**
+   * Announces a worker or an event reader in the notes. A worker also records its `limiter`, and runs the store's
+   * maintenance.
+   */
   async #join(): Promise<void> {
     const { name, limiter } = this.#parts.options
     if (this.#parts.readsEvents) await this.#announce(':qe')

@@ -18,7 +18,10 @@ export interface JobRef {
 const NO_HISTORY = { made: 0, started: 0, stalls: 0 }
 const RETRIED_AT_ONCE = 100
 
-/** The methods of `IQueueBackend` that change jobs without their locks. A bulk method returns 0 when it has finished. */
+/**
+ * The methods of `IQueueBackend` that change jobs without their locks. BullMQ repeats `promoteJobs()`,
+ * `retryFinishedJobs()` and `obliterate()` until they return 0, which they do after one call.
+ */
 export class JobEdits {
   readonly #queue: SharedQueue
   readonly #settings: QueueSettings

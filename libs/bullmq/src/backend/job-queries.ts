@@ -124,7 +124,10 @@ export class JobQueries {
   }
 }
 
-/** BullMQ rejects a wait only for a failed or missing job, so a completed job without its result counts as failed. */
+/**
+ * Converts a job's last event to the result of `isFinished()`. A completed job whose result is unavailable counts as
+ * failed, because BullMQ rejects a wait only for a failed or missing job.
+ */
 function outcomeOf({ event, returnvalue, failedReason = '' }: QueueEvent): [number, string] {
   return event === 'completed'
     ? [OUTCOMES.completed, String(returnvalue)]

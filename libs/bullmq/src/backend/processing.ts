@@ -50,7 +50,10 @@ export class Processing {
     return this.source.next(token, this.#ready())
   }
 
-  /** Waits until a job is ready, or for the timeout. The score is the time at which BullMQ should fetch. */
+  /**
+   * Waits until a job is ready, or for the timeout. The score is the time at which BullMQ should fetch: 0 for now, or
+   * `Infinity` if the wait was interrupted.
+   */
   async waitForJob(timeoutSeconds: number): Promise<{ member: string; score: number }> {
     return { member: '0', score: (await this.source.wait(timeoutSeconds * 1000)) ? 0 : Infinity }
   }

@@ -6,7 +6,10 @@ import { jobsUpTo, timeOf } from '../rules/states.js'
 export interface CleanPlan {
   /** The jobs to remove, with the oldest or most urgent first. */
   readonly selected: readonly JobStatus[]
-  /** The new value for `time/cleanedBefore`, which hides the selected jobs before it at once. It is undefined unless completed jobs are selected. */
+  /**
+   * The new value for the note `time/cleanedBefore`, which hides all jobs that completed before that time. It is
+   * undefined unless completed jobs are selected.
+   */
   readonly hiddenBefore: number | undefined
 }
 

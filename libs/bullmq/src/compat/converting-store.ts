@@ -13,7 +13,9 @@ import { isCleaned } from './hiding.js'
 
 type Converted = NoteValue<'converted'>
 
-/** The suffix of the id of a client that discards removed jobs. A client without it only hides them. */
+/**
+ * The suffix of the `client` note of a process that discards removed completed jobs. Other processes only hide them.
+ */
 const DISCARDING_CLIENT = '.discards'
 /**
  * How long after its latest `client` note a process that hides jobs may still complete some. It is longer than the
@@ -21,8 +23,8 @@ const DISCARDING_CLIENT = '.discards'
  */
 const CLIENT_MS = 120_000
 /**
- * The longest time for which a check is trusted. The notes keep the trace of a closed client for only a day, so after
- * an older check, a client that hides jobs may have come and gone unnoticed.
+ * How long the latest check for hidden jobs (`checkedAt`) is trusted. The notes keep a closed client's tombstone for
+ * only a day, so a client that hides jobs may have come and gone unnoticed since an older check.
  */
 const PROOF_MS = DAY_MS / 2
 const RENEWAL_MS = 3_600_000
@@ -42,7 +44,7 @@ const NOTHING: Converted = { cleanedBefore: 0, scannedTo: 0, checkedAt: 0 }
  */
 export class ConvertingStore extends BrokerStore {
   readonly clientSuffix = DISCARDING_CLIENT
-  /** Resolves when the broker has none of the jobs that were hidden at the latest refresh of the notes. */
+  /** Discards the completed jobs that are hidden according to the latest refresh of the notes. */
   readonly #convert = nextRunOf(() => this.#run())
   readonly #flags: Flags
   readonly #queue: SharedQueue
@@ -60,8 +62,8 @@ export class ConvertingStore extends BrokerStore {
   }
 
   /**
-   * False while a hiding client has a `QueueEvents` open, because its `waitUntilFinished()` would fail for a job that
-   * an ack has discarded.
+   * Whether an ack may discard its job. It is false while a hiding client has a `QueueEvents` open, because that
+   * client's `waitUntilFinished()` would fail for a discarded job.
    */
   override get discardsWithAck(): boolean {
     const { notes } = this.#queue

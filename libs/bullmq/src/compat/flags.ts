@@ -5,8 +5,8 @@ import { keepOf, keepsNothing } from '../rules/keep.js'
 type Flag = 'priorities' | 'removeOnComplete'
 
 /**
- * Records permanently that a queue has jobs with a priority, or jobs that a hiding client would hide as they complete. Scans
- * look for such jobs only if the flag is set, so it is stored before the job is published. That applies at every feature
+ * Records permanently that a queue has jobs with a priority, or jobs whose `removeOnComplete` keeps nothing. Scans look
+ * for such jobs only if the flag is set, so it is stored before the job is published. That applies at every feature
  * level, because a process of version 0.9.0 can join the queue at any time.
  */
 export class Flags {

@@ -15,7 +15,10 @@ import { hideBefore, hideCompleted, isCleaned, isHidden } from './hiding.js'
 import { completedJobs, jobsOfType, scanCounts, scanList, scanPriorities } from './scans.js'
 import { completedCutoffOf, discardAgeMsOf, failedBeyondCount } from './trimming.js'
 
-/** The store below feature level 11, which works as in version 0.9.0. It hides completed jobs, and reads an id's status before a publish. */
+/**
+ * The store below feature level 11, which works as in version 0.9.0. It hides removed completed jobs instead of
+ * discarding them, and checks whether a custom id is taken before it publishes the job.
+ */
 export class HidingStore implements JobStore {
   readonly dedupUntil = 'finished'
   readonly discardsWithAck = false
@@ -31,7 +34,10 @@ export class HidingStore implements JobStore {
     this.#queue = queue
   }
 
-  /** A finished job has freed its dedup key, but keeps its custom id until it is removed. */
+  /**
+   * Returns whether a job holds this custom id. A finished job has freed its dedup key, but keeps its custom id until
+   * it is removed.
+   */
   async isTaken(id: string): Promise<boolean> {
     const status = await this.#queue.statuses.read(`key:${keyOf(id)}`)
     return isFinished(status) ? this.#isKept(id) : !isGone(status)

@@ -39,7 +39,11 @@ export async function* completedJobs(
   }
 }
 
-/** Returns at least the first `count` jobs of a type. It reads them all if they can only be read from the other end. */
+/**
+ * Returns at least the first `count` jobs of a type, if it has that many. If the broker lists the type only in the
+ * opposite order, all its jobs are read. Prioritised jobs are found only among the oldest `SCANNED_MAX` waiting or
+ * retrying jobs.
+ */
 export async function scanList(
   queue: SharedQueue,
   type: string,

@@ -10,7 +10,10 @@ type Jobs = AsyncIterable<JobStatus> | Iterable<JobStatus>
 /** The most failed jobs that one trim discards for its `count`. */
 const DISCARDED_MAX = 10_000
 
-/** Returns the age from which failed jobs are discarded at `now`, or undefined if the rule has no `age`. */
+/**
+ * Returns how old a failed job must be at `now` to have exceeded the rule's `age` at `time`, or undefined if the rule
+ * has no `age`.
+ */
 export function discardAgeMsOf(
   { age }: Keep,
   { time, now }: { time: number; now: number },
@@ -18,7 +21,7 @@ export function discardAgeMsOf(
   return age === undefined ? undefined : Math.ceil(age * 1000) + Math.max(now - time, 0)
 }
 
-/** Returns the failed jobs beyond the rule's `count`. Without a count, it reads no job. */
+/** Returns up to `DISCARDED_MAX` failed jobs beyond the rule's `count`. Without a count, it reads no job. */
 export async function failedBeyondCount(jobs: Jobs, keep: Keep, time: number): Promise<JobStatus[]> {
   if (!hasCount(keep)) return []
   return (await firstOf(jobsUpTo(time, jobs), keep.count + DISCARDED_MAX)).slice(keep.count)

@@ -15,9 +15,12 @@ import { ruleOf, trimRecent } from './trims.js'
 /** The broker's limits for the `skip` of a list, and for the priorities of a count. */
 const SKIPPED_MAX = 10_000
 const PRIORITIES_MAX = 200
-/** The error for a selection by priority in a native group with another order than `any`. */
+/** The error code for a selection by priority in a group that ignores priorities, because its order is not `any`. */
 const IGNORES_PRIORITIES = 'GROUP_MISMATCH'
-/** The priorities of each type, with the most urgent first. Only native producers give a job a positive one. */
+/**
+ * The native priorities that belong to each of BullMQ's types of ready jobs, with the most urgent first. Only native
+ * producers give a job a positive priority.
+ */
 const PRIORITIES = new Map<string, readonly PrioritySelector[]>([
   ['waiting', [0]],
   ['prioritized', [{ min: 1 }, { max: -1 }]],

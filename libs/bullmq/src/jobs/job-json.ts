@@ -12,7 +12,10 @@ type Result =
   | { readonly json: string; readonly error?: never }
   | { readonly json?: never; readonly error: string }
 
-/** How the broker's error begins if an expired lease has failed a job, without and with `maxStalls`. */
+/**
+ * The beginnings of the broker's errors for a job that an expired lease has failed: in a group without `maxStalls`, and
+ * in a group with it.
+ */
 const LEASE_EXPIRED = ['The lease expired before', "The job's lease expired more often"]
 
 /** Returns BullMQ's record of a job from its message and its notes, without what only the broker's status has. */
@@ -42,7 +45,10 @@ export function baseJson(notes: Notes, receiptId: string, content: Content, publ
   }
 }
 
-/** Returns a job whose attempt begins now. The broker's counters cover the attempts that have left no note. */
+/**
+ * Returns BullMQ's record of a job whose attempt begins now. The broker's delivery count covers the attempts that have
+ * left no note.
+ */
 export function startedJson(notes: Notes, message: Message): JobJson {
   const job = baseJson(notes, message.receiptId, message, message.timestamp)
   const stalls = message.previousLeaseExpired ? 1 : 0

@@ -16,7 +16,7 @@ interface Retry {
  */
 export class JobPublisher {
   readonly #queue: SharedQueue
-  /** The highest offset that a job of this publisher has received in each partition. */
+  /** The offset in this publisher's latest receipt for each partition, not counting duplicates. */
   readonly #offsets = new Map<unknown, number>()
   #retries: Retry[] = []
   #recovery: Promise<void> | undefined
@@ -63,8 +63,8 @@ export class JobPublisher {
   }
 
   /**
-   * Returns whether the receipt's offset is not above that of an earlier job in its partition, which shows that the
-   * topic has been created again or restored.
+   * Records the receipt's offset, and returns whether it is not above the previous offset in its partition, which
+   * suggests that the topic has been created again or restored.
    */
   #hasRewound(receipt: Receipt): boolean {
     if (!('offset' in receipt) || receipt.duplicate === true) return false

@@ -6,7 +6,10 @@ import { isReceiptId, keyOf } from '../rules/ids.js'
 import { completionAmong } from '../rules/outcome-events.js'
 import { failedReasonOf, resultOf } from './job-json.js'
 
-/** How long to wait for the worker's own event before the broker's status replaces it. */
+/**
+ * How long to wait for the worker to publish a finished job's event, before an event is built from the broker's status
+ * instead.
+ */
 const GRACE_MS = 1000
 /** How long a worker's event can linger in its batch. */
 const LINGER_MS = 250

@@ -44,7 +44,10 @@ export async function countJobs(
   return Promise.all(types.map(countOf))
 }
 
-/** Returns at least the `count` jobs that are due first. */
+/**
+ * Returns the jobs that BullMQ calls delayed, sorted by due time, including retries that back off and the next jobs of
+ * schedulers. The list is complete only for its first `count` entries.
+ */
 async function delayedJobs(queue: SharedQueue, count: number): Promise<{ id: string; dueAt: number }[]> {
   const [delayed, retrying, ticks] = await Promise.all([
     firstOf(queue.native.jobs({ state: 'delayed', data: true }), count),

@@ -9,7 +9,10 @@ import { isGone, stateOf } from '../rules/states.js'
 
 export type FoundJob = JobStatus & { readonly data: JobData }
 
-/** Returns whether the job waits for the end of a lock that its closed worker held. On Redis, such a job is still active. */
+/**
+ * Returns whether a worker that was closed by force has released the job, with a delay until its lock would have
+ * expired. On Redis, such a job is still active.
+ */
 export function isInterrupted(notes: Notes, job: JobStatus): boolean {
   return stateOf(job) === 'delayed' && notes.get('history', job.receiptId)?.endedInStall === true
 }

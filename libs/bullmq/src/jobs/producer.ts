@@ -16,10 +16,10 @@ import { JobPublisher } from './job-publisher.js'
 export class Producer {
   readonly #queue: SharedQueue
   readonly #publisher: JobPublisher
-  /** Resolves when the latest job may be published. */
+  /** Resolves when the checks of every `add()` so far have ended, so that the next call may publish. */
   #turn: Promise<unknown> = Promise.resolve()
   readonly #adding = new Set<Promise<unknown>>()
-  /** Moves the originals of duplicates in call order, so that the latest call sets the due time. */
+  /** Reschedules the delayed jobs that new jobs duplicate, in call order, so that the latest call sets the due time. */
   readonly #rescheduling = new Sequence()
   /** Publishes the jobs whose ids had to be freed first, in call order. */
   readonly #republishing = new Sequence()
@@ -44,7 +44,6 @@ export class Producer {
       () => previous,
     )
     const adding = checked.then(([exists]) =>
-      /** Waits for the ids of a bulk. Its jobs are published separately, so if only some fail, the error gives their indexes. */
       idsOf(
         jobs.map(async (job, index) => {
           const customId = customIdOf(job.opts)
@@ -66,7 +65,7 @@ export class Producer {
     await Promise.allSettled(this.#adding)
   }
 
-  /** Returns true if the job's custom id is known to be taken. */
+  /** Prepares the queue for a new job, and returns whether the job's custom id is known to be taken. */
   async #prepare(options: JobsOptions, isInBulk: boolean): Promise<boolean> {
     const queue = this.#queue
     await queue.readyFor('hazard')
@@ -75,7 +74,10 @@ export class Producer {
     return id !== undefined && queue.verifier.recovering(() => queue.store.isTaken(id, isInBulk))
   }
 
-  /** Publishes a job with a custom id. As on Redis, jobs that are added together run once, even if the first is removed as it finishes. */
+  /**
+   * Publishes a job with a custom id. As on Redis, of the jobs that are added with one id in the same turn of the event
+   * loop, only the first runs, even if it is removed as it finishes.
+   */
   #publishUnique(id: string, options: DelayOptions, data: string): Promise<string> {
     const first = this.#justPublished.get(id)
     if (first !== undefined)
@@ -160,7 +162,10 @@ export class Producer {
   }
 }
 
-/** Jobs are added one by one, so the error of a bulk says which of them were added. */
+/**
+ * Waits for the ids of the jobs that one call adds. The jobs are published separately, so if only some fail, the error
+ * gives the indexes of the failed jobs.
+ */
 async function idsOf(adding: readonly Promise<string>[]): Promise<string[]> {
   if (adding.length === 1) return [await adding[0]!]
   const results = await Promise.allSettled(adding)

@@ -7,7 +7,10 @@ import { isGone } from '../rules/states.js'
 import { dueRetries } from './lists.js'
 import { isInterrupted } from './lookup.js'
 
-/** Discards a finished job, and cancels any other, also if its state has changed since. Returns false if a worker has the job. */
+/**
+ * Removes a finished job, or cancels an unfinished one, and tries again if the job's state has changed meanwhile.
+ * Returns whether the job is gone. A job that is active, or would still be on Redis, is not removed.
+ */
 export async function removeJob(queue: SharedQueue, job: JobStatus): Promise<boolean> {
   const { state } = job
   if (state === 'active' || state === 'cancelling' || isInterrupted(queue.notes, job)) return false
@@ -15,7 +18,7 @@ export async function removeJob(queue: SharedQueue, job: JobStatus): Promise<boo
   return after === undefined || isGone(after) || (after.state !== state && removeJob(queue, after))
 }
 
-/** Returns BullMQ's ids of the jobs that it has removed. */
+/** Removes the jobs, and returns BullMQ's ids of those that are gone. */
 export async function removeJobs(queue: SharedQueue, jobs: readonly JobStatus[]): Promise<string[]> {
   const removed = await Promise.all(jobs.map((job) => removeJob(queue, job)))
   return jobs.filter((_, index) => removed[index]).map((job) => idOf(job.receiptId, job.data?.headers))

@@ -85,8 +85,8 @@ async function publishFirstJob(
 }
 
 /**
- * Removes a scheduler with its next job, and returns whether the scheduler existed. A job that is already due stays: Redis
- * removes it only if no worker has run since, which the broker does not record.
+ * Removes a scheduler with its next job, and returns whether the scheduler existed. A job that is already due stays.
+ * Redis removes such a job only if no worker has fetched since it became due, and the broker does not record that.
  */
 export async function removeScheduler(queue: SharedQueue, id: string): Promise<boolean> {
   const [schedule] = await listSchedulers(queue, id)

@@ -39,7 +39,10 @@ export function trimSoon({ trims }: SharedQueue, trim: Trim): void {
   if (needsTrim(trim.keep)) trims.set(`${trim.state}/${ruleNameOf(trim.keep)}`, trim)
 }
 
-/** Applies the pending trims. It runs once a second, and before this process counts or lists jobs. */
+/**
+ * Applies the pending trims. It runs once a second in a worker, and before operations that must not see trimmed jobs,
+ * such as counts and lists.
+ */
 export function applyTrims(queue: SharedQueue): Promise<void> {
   return queue.trimming.run(async () => {
     const trims = [...queue.trims.values()]

@@ -23,10 +23,13 @@ export class EventReader {
   readonly #closing = new AbortController()
   readonly #wakeup = new Wakeup()
   readonly #entries: Entry[] = []
-  /** The jobs of `waitUntilFinished()`. Each controller aborts when its job's last event arrives. */
+  /**
+   * A controller for each job that `waitUntilFinished()` awaits, by job id. It aborts when the job's last event
+   * arrives, or the reader closes.
+   */
   readonly #awaited = new Map<string, AbortController>()
   #lastId: string | undefined
-  /** The timestamp of the latest message that is not new to this reader. */
+  /** The timestamp of the last message that was read, or at first that of the topic's newest message at `open()`. */
   #readUpTo = 0
   /** Set if the topic has been replaced, so that `#readUpTo` decides which messages are new, instead of `#lastId`. */
   #isReplaced = false
@@ -77,7 +80,10 @@ export class EventReader {
     }
   }
 
-  /** Continues in a topic that has been created again or restored, whose offsets mean other events. */
+  /**
+   * Subscribes again after the topic has been created again or restored, because the old offsets no longer identify the
+   * same events.
+   */
   restart(): void {
     this.#isReplaced = true
     this.#subscription.abort()

@@ -95,7 +95,10 @@ export class EventWriter {
     }
   }
 
-  /** Publishes a batch. If that is too large for a message, it publishes each event alone, and replaces those that still are. */
+  /**
+   * Publishes a batch. If the batch is too large for a message, each event is published alone. An event that is still
+   * too large is replaced by `substitutesOf()`.
+   */
   async #append(batch: readonly string[]): Promise<void> {
     try {
       await this.topic.append(undefined, `[${batch.join()}]`)

@@ -3,7 +3,10 @@ import type { JobsOptions } from 'bullmq'
 import type { FinalState, Keep } from '../rules/keep.js'
 import type { QueuePart } from './queue-setup.js'
 
-/** The arguments of `clean()`, which removes up to `limit` jobs of a type from `time` or earlier. */
+/**
+ * The arguments of `clean()`, which removes up to `limit` jobs of a type that finished, or if unfinished were added, at
+ * `time` or earlier.
+ */
 export interface CleanRequest {
   readonly type: string
   readonly time: number
@@ -18,7 +21,7 @@ export type Counts = Record<'waiting' | 'prioritized' | 'delayed' | 'active' | F
  * it, the backend imitates them (`compat/hiding-store.ts`). Call `SharedQueue.refresh()` before a count, list or removal.
  */
 export interface JobStore {
-  /** How long the broker keeps a custom id. */
+  /** Until when the broker keeps a custom id as a dedup key: until its job has finished, or has been removed. */
   readonly dedupUntil: 'finished' | 'removed'
   /** The suffix of the ids of this process's `client` notes. It tells other processes how this one removes jobs. */
   readonly clientSuffix?: string
@@ -37,7 +40,7 @@ export interface JobStore {
   beforeRule?(previous: Keep, next: Keep): Promise<void>
   /** Removes what Redis would have removed at `time`, when a job with this rule finished. */
   trim(state: FinalState, keep: Keep, time: number): Promise<void>
-  /** Returns BullMQ's ids of the removed jobs. */
+  /** Removes the jobs that the request selects, and returns BullMQ's ids of the removed jobs. */
   clean(request: CleanRequest): Promise<string[]>
   /** Counts the jobs in each state. Only the counts of `types` are valid. */
   count(types: readonly string[]): Promise<Counts>
@@ -52,6 +55,9 @@ export interface StoreChoice {
   readonly store: JobStore
   /** Runs before a job is published. */
   prepare(options: JobsOptions): Promise<void>
-  /** Follows the cluster's feature level after each verification, and returns whether `store` has changed. */
+  /**
+   * Chooses `store` by the cluster's feature level, and returns whether it has changed. It runs after each
+   * verification.
+   */
   update(replaced: readonly QueuePart[]): Promise<boolean>
 }

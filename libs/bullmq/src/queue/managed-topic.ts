@@ -48,7 +48,7 @@ export class ManagedTopic {
     return this.#description?.purpose === PURPOSE
   }
 
-  /** Changes when the topic is created again or restored. */
+  /** An id of the topic that changes when the topic is created again or restored. */
   get lineage(): string | undefined {
     return this.#description?.topic_lineage ?? this.#description?.created_at
   }
@@ -107,7 +107,7 @@ export class ManagedTopic {
 
   /**
    * Applies the settings that were never set, if the topic is recorded as the backend's.
-   * @param periodMs a period for finished messages, as a further setting
+   * @param periodMs how long to keep acknowledged messages (`retention_acked_ms`), unless that is already set
    * @throws SluiceError FORBIDDEN
    */
   async repair(periodMs?: number): Promise<void> {
@@ -125,7 +125,7 @@ export class ManagedTopic {
     return typeof this.#found === 'string' ? undefined : this.#found
   }
 
-  /** The settings by their fields in the HTTP API. */
+  /** The settings that the backend wants the topic to have, by their field names in the HTTP API. */
   get #repairs(): Record<string, unknown> {
     const { compacted, ...settings } = this.#settings
     const fields = Object.entries({ ...settings, ...(compacted === true && { retentionByKey: true }) })

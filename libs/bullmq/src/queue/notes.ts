@@ -7,8 +7,8 @@ import type { Verifier } from './verifier.js'
 
 const CHARACTERS_MAX = 64 * 1024 * 1024
 /**
- * The size and the number of the small notes that are still accepted when the notes have reached their limit, because a
- * retry or a removal needs such a note to make room.
+ * The limits for new notes of jobs once the notes exceed `CHARACTERS_MAX`: the length of such a note, and the number of
+ * notes of its kind. Small notes are still accepted, because the retry or removal that makes room needs one.
  */
 const RESERVE = { characters: 200, countPerKind: 100_000 }
 
@@ -99,7 +99,10 @@ export class Notes {
     }
   }
 
-  /** Returns false if the topic is no longer the one that the copy was read from. */
+  /**
+   * Reads the topic's new messages into the copy. Returns false if the topic is no longer the one that the copy was
+   * read from.
+   */
   async #update(copy: Copy): Promise<boolean> {
     for await (const { messages, partitions, topic_lineage: lineage } of this.topic.read(copy.offset)) {
       // During an upgrade from version 0.9.0, only some responses have a lineage.

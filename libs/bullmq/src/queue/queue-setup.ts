@@ -34,7 +34,10 @@ const REJECTED_MS = 60_000
  * a key with `admin` from creating them with their settings, which below feature level 11 nothing can repair.
  */
 export class QueueSetup {
-  /** The workers in this process. Only while there is one, a group that has been deleted is created again. */
+  /**
+   * The workers in this process. A group that was deleted from an existing topic is created again only while there is a
+   * worker.
+   */
   readonly workers = new Set<object>()
   /** The number of calls that are waiting for the main topic in order to add a job. */
   addingCount = 0
@@ -46,7 +49,7 @@ export class QueueSetup {
   #group: Group | 'missing' | 'hidden' = 'missing'
   /** The lineage of the main topic in which this process has last found the group. */
   #openedLineage: string | undefined
-  /** The latest identity of each part that has existed. */
+  /** The lineage with which each part was last found. For `jobs`, it includes the group's consumer id. */
   readonly #known = new Map<QueuePart, string>()
   #rejected: { readonly situation: string; readonly at: number } | undefined
   readonly #warned = new Set<string>()
@@ -77,7 +80,10 @@ export class QueueSetup {
     return (await this.#sluice.request('GET', path)) as unknown as Group
   }
 
-  /** Returns the parts that have been created again or restored since the previous call. */
+  /**
+   * Inspects the queue, and repairs it if needed. Returns the parts that have been created again or restored since the
+   * previous call.
+   */
   async verify(): Promise<QueuePart[]> {
     await this.#inspect()
     const rejected = this.#rejected

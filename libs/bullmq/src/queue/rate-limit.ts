@@ -13,7 +13,9 @@ export function globalRateOf(notes: Notes): number | undefined {
   return max > 0 && duration > 0 ? perSecond({ max, duration }) : undefined
 }
 
-/** Returns what is left of the period that was passed to `rateLimit()`. */
+/**
+ * Returns the remaining milliseconds of the delay that was passed to `rateLimit()`, or 0 if no such delay is in effect.
+ */
 export function limitedMsOf(notes: Notes): number {
   return Math.max((notes.get('time', 'limitedUntil') ?? 0) - Date.now(), 0)
 }

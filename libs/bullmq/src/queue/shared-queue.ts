@@ -22,7 +22,10 @@ export class SharedQueue {
     () => this.#verify(),
     () => this.watchers.size > 0,
   )
-  /** Each worker and event reader is told which parts of the queue have been created again or restored, or that its store has changed. */
+  /**
+   * A listener for each worker and event reader. It receives the parts of the queue that have been created again or
+   * restored, or an empty list if `store` has changed.
+   */
   readonly watchers = new Set<(parts: readonly QueuePart[]) => void>()
   readonly notes: Notes
   readonly logs: JobLogs

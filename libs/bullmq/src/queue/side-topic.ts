@@ -11,7 +11,7 @@ interface Page {
     readonly tombstone?: true
     readonly timestamp: number
   }[]
-  /** Version 0.9.0 omits it. */
+  /** An id that changes when the topic is created again or restored. Version 0.9.0 omits it. */
   readonly topic_lineage?: string
   readonly partitions: readonly [{ readonly start: number; readonly to: number; readonly end: number }]
 }

@@ -7,7 +7,10 @@ export interface BriefStatus {
   readonly job_id: string
   readonly receipt_id?: string
   readonly state: JobState
-  /** The job is `unknown` because its ack has just discarded it. The other fields describe the completed job. */
+  /**
+   * Whether the job is `unknown` because its ack has just discarded it. The other fields then describe the completed
+   * job.
+   */
   readonly was_completed?: boolean
   readonly attempts: number
   readonly worker?: string

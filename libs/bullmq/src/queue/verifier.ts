@@ -9,8 +9,8 @@ const ROUTINE_WAIT_MS = 1000
 const BACKOFF_MS = { first: 100, max: 2000 }
 
 /**
- * Decides when a queue is verified: before its first use, when a request finds a part missing, every five seconds while it
- * is in use, and before the first call after a pause. It backs off after a failure.
+ * Decides when a queue's topics and group are verified: before its first use, when a request finds a part missing,
+ * every five seconds while it is in use, and before the first call after an idle period. It backs off after a failure.
  */
 export class Verifier {
   /** Resolves after a verification that began after the call. */

@@ -17,7 +17,10 @@ function isAccepted(value: unknown, depthMax: number): boolean {
   return Object.values(value).every((member) => isAccepted(member, depthMax - 1))
 }
 
-/** Returns the JSON that readers get in place of a result or progress that is unavailable. BullMQ's fields cannot throw. */
+/**
+ * Returns the JSON that readers get in place of a result or progress that is unavailable. BullMQ exposes both as plain
+ * fields, so a read cannot throw an error instead.
+ */
 export function placeholderOf(code: 'INVALID_RESULT' | 'INVALID_PROGRESS', error: string): string {
   return JSON.stringify({ code, error })
 }

@@ -35,7 +35,10 @@ export function keepsNothing({ count, age }: Keep): boolean {
   return count === 0 || age === 0
 }
 
-/** Returns whether the rule can remove other jobs. With a count of 0, a job removes only itself. */
+/**
+ * Returns whether the rule can remove jobs other than the one that has just finished. A count of 0 removes only that
+ * job.
+ */
 export function needsTrim({ count, age }: Keep): boolean {
   return count !== 0 && (count ?? age) !== undefined
 }

@@ -5,13 +5,14 @@ export interface Range {
   readonly isAscending: boolean
 }
 
-/** Returns the items from `start` to `end`, which count as in a `Range`. */
+/** Returns the items from `start` to `end` inclusive. A negative index counts from the end of the list. */
 export function rangeOf<Item>(items: readonly Item[], start: number, end: number): Item[] {
   return items.slice(start, end === -1 ? undefined : end + 1)
 }
 
 /**
- * Reads a range from the end of the list that its indexes count from.
+ * Reads a range of a list: from its front if neither index is negative, and from its back if both are. Otherwise, the
+ * whole list is read.
  *
  * @param read returns the items of one direction from `start` up to, but without, `end`
  */

@@ -30,7 +30,7 @@ const FIELDS: readonly Field[] = [
   { min: 0, max: 6 },
 ]
 
-/** The offsets with minutes that an IANA time zone has all year. */
+/** An IANA time zone for each UTC offset that is not a whole hour, if some zone has that offset all year. */
 const ZONES_BY_OFFSET = new Map([
   ['-9:30', 'Pacific/Marquesas'],
   ['+3:30', 'Asia/Tehran'],

@@ -11,7 +11,7 @@ export function stateOf({ state, priority = 0, retryAt = 0 }: JobStatus): JobSta
   return state === 'cancelled' ? 'unknown' : state
 }
 
-/** Returns the state that one of BullMQ's types stands for, which has two names for waiting jobs. */
+/** Returns the state that one of BullMQ's types stands for. The types `wait` and `waiting` are the same state. */
 export function stateOfType(type: string): string {
   return type === 'wait' ? 'waiting' : type
 }
@@ -30,7 +30,7 @@ export function timeOf(job: JobStatus): number {
   return job.finishedAt ?? envelopeOf(job.data?.headers).timestamp ?? job.publishedAt ?? 0
 }
 
-/** Omits the jobs whose age counts from after `time`. */
+/** Yields the jobs that finished, or if unfinished were added, at `time` or earlier. */
 export async function* jobsUpTo(
   time: number,
   jobs: AsyncIterable<JobStatus> | Iterable<JobStatus>,

@@ -25,7 +25,10 @@ const CONFIRMATION_MS = 60_000
 /** The token with which BullMQ skips the check of a lock. */
 const ANY_TOKEN = '0'
 
-/** Takes a lock from its queue, so that only one caller can end the attempt. */
+/**
+ * Checks the token, and removes the job's lock from `queue.locks` and returns it, so that only one caller can end the
+ * attempt.
+ */
 export async function claimLock(
   queue: SharedQueue,
   id: string,
@@ -86,7 +89,10 @@ export async function complete(
   queue.events.add('completed', { jobId: job.id, returnvalue, prev: 'active' })
 }
 
-/** Stores a result as a note, or else deletes that of an earlier attempt. It never rejects, which would repeat the job. */
+/**
+ * Stores a result as a note. If that fails, it deletes the result note of any earlier attempt. It never rejects,
+ * because BullMQ would then fail the attempt of a job that has succeeded.
+ */
 async function noteResult({ notes }: SharedQueue, { message }: Lock, json: string): Promise<void> {
   await notes
     .set('result', message.receiptId, json)

@@ -185,8 +185,9 @@ export class Feed {
   }
 
   /**
-   * Returns whether the job is due, and stops the feed if the queue is rate-limited or paused. It reads the notes after the
-   * delivery, so that the attempt sees all that the previous attempt has stored.
+   * Returns whether the job is due, and otherwise releases it with a delay. It stops the feed if a due job finds the
+   * queue rate-limited or paused. It reads the notes after the delivery, so that the attempt sees all that the previous
+   * attempt has stored.
    */
   async #admit(message: Message): Promise<boolean> {
     const { notes, native } = this.#queue

@@ -37,7 +37,10 @@ const STALLED_IDS_MAX = 10_000
  */
 export class JobSource {
   readonly #housekeeping: Housekeeping
-  /** The jobs that this worker has received after a stall, until BullMQ's next check. */
+  /**
+   * The ids of the jobs that this worker has received after a stall, and that `moveStalledJobsToWait()` has not
+   * reported yet.
+   */
   readonly stalledIds: string[] = []
   readonly #queue: SharedQueue
   readonly #options: WorkerOptions
@@ -73,7 +76,10 @@ export class JobSource {
     }))
   }
 
-  /** Returns the next job, without waiting for a new one. */
+  /**
+   * Returns the next job, or an empty result. It waits briefly for jobs that the broker already has, but not for new
+   * ones.
+   */
   next(token: string, ready: Promise<void>): Promise<NextJob> {
     const isInterrupted = this.#watchInterruption()
     return this.#feed.wanting(async () => {
@@ -226,7 +232,7 @@ export class JobSource {
     return leased > takenCount ? 'leased' : 'none'
   }
 
-  /** Returns whether the broker has leased a job to this worker. */
+  /** Returns whether one of the 100 newest active jobs is leased to this worker. */
   async #hasLease(): Promise<boolean> {
     const active = await firstOf(this.#queue.native.jobs({ state: 'active', order: 'newest', limit: 100 }))
     return active.some(({ worker }) => worker === this.#workerName)

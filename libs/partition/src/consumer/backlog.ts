@@ -9,9 +9,11 @@ export interface Backlog extends PriorityRange {
   readonly to: number
   readonly count: number
   readonly hasWaiting: boolean
-  /** The time from which one of the jobs is retrying, or infinity. */
+  /** The earliest time at which any of the jobs is `retrying`, or infinity if none will be. */
   readonly retryingFrom: number
-  /** The first and the last time at which a lease or a backoff ends. It is 0 for a job that has neither. */
+  /**
+   * The earliest and the latest end of the jobs' leases and backoffs. A job that has neither counts with the time 0.
+   */
   readonly firstUntil: number
   readonly lastUntil: number
 }

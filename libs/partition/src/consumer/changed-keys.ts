@@ -1,6 +1,6 @@
 /**
- * The most changed keys that are recorded. More mean that the leader which reads them has probably been replaced, so
- * recording stops.
+ * The most changed keys that are recorded between two calls of `take`. Beyond it, recording stops, because this broker
+ * has probably lost the leadership and will not read them.
  */
 const KEYS_MAX = 100_000
 

@@ -107,8 +107,8 @@ export class ConsumerLeases {
   }
 
   /**
-   * Returns true if the job at this offset is known to have completed, provided that it is finished, has no outcome,
-   * and its message is still stored.
+   * Returns whether the lack of an outcome proves that the job at this offset has completed. The caller must check that
+   * the job is finished and has no outcome, and that its message is still stored.
    */
   isKnown(offset: number): boolean {
     return this.#table.outcomes?.isKnown(offset) === true
@@ -178,7 +178,7 @@ export class ConsumerLeases {
     return this.#index
   }
 
-  /** How many more new messages the consumer may lease or set aside. */
+  /** How many more new messages the consumer may lease, or add to its lease table without a delivery. */
   get room(): number {
     const { ready, leased, blocked, parked, bytes, 'backing-off': backingOff } = this.counts
     const room = LEASED_MESSAGES_MAX - (ready + leased + backingOff + blocked + parked)
@@ -341,7 +341,10 @@ export class ConsumerLeases {
     return first?.state === 'leased' && this.#parts.now - (first.deliveredAt.at(-1) ?? 0) < ms
   }
 
-  /** True if a message is in backoff, parked, or leased to another request, which blocks a partition-ordered consumer. */
+  /**
+   * True if a message is parked, or is leased or in backoff after its delivery to a request other than `requestId`.
+   * Such a message blocks a consumer in partition order.
+   */
   isBusy(requestId?: string): boolean {
     for (const lease of this.#index.waiting()) if (lease.requestId !== requestId) return true
     return this.counts.parked > 0
@@ -408,7 +411,10 @@ export class ConsumerLeases {
     )
   }
 
-  /** Counts the jobs that are `active` or `cancelling`: those that a worker holds, and those that await their dead letter. */
+  /**
+   * Counts the jobs that are `active` or `cancelling`: those that a worker holds, and those that await a dead letter
+   * that is not late yet.
+   */
   countActive(): number {
     let count = 0
     for (const lease of this.#index.held())
@@ -426,7 +432,7 @@ export class ConsumerLeases {
     return count
   }
 
-  /** The offset of the oldest lease, or the cursor if there is none before it. */
+  /** The lowest offset in the lease table, or the cursor if the table has none before it. */
   get firstReached(): number {
     return Math.min(this.#index.firstOffset ?? Infinity, this.cursor)
   }
@@ -446,7 +452,10 @@ export class ConsumerLeases {
   }
 }
 
-/** True if the message has used up its attempts, or a worker rejected it. */
+/**
+ * True if the message gets no further attempt: it has used up its attempts or stalls, has missed its deadline, or was
+ * rejected by a worker.
+ */
 export function isDead(history: DeliveryHistory | undefined, deliveriesMax: number): boolean {
   return (
     history !== undefined &&

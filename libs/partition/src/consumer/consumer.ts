@@ -17,11 +17,14 @@ import { countOf, NO_HISTORY } from './lease.js'
 import type { CursorRow } from '../rows.js'
 
 export interface ConsumerOutcome extends Omit<CursorOutcome, 'row'> {
-  /** The messages that could not be settled, because they are not leased to the request. */
+  /**
+   * The messages to which the settlement did not apply. `LeaseTable.settle` lists the reasons, and messages that the
+   * cursor has not passed are rejected too.
+   */
   readonly rejected?: readonly LeasedMessages[]
   /**
-   * The messages whose outcome was already decided before this ack or nack. Most of them are not in `rejected`, so that
-   * a retried ack or nack succeeds.
+   * The messages whose ending was decided before this settlement. That alone does not put a message in `rejected`, so
+   * that a retried ack or nack succeeds.
    */
   readonly finished?: readonly LeasedMessages[]
 }

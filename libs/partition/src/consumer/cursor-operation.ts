@@ -14,7 +14,7 @@ export type FirstCursorOperation =
       /** The number of the request's attempt that sends the messages to the client. */
       readonly attempt: number
     }
-  /** Hands a request's messages over to its retry. */
+  /** Transfers a request's delivery to a retry of that request, so that an earlier attempt cannot requeue it. */
   | {
       readonly kind: 'hold'
       readonly consumerId: number
@@ -28,7 +28,7 @@ export type FirstCursorOperation =
       readonly requestId: string
       readonly from: number
       readonly attempt: number
-      /** Also requeues what an earlier attempt holds, but never what a later one holds. */
+      /** Also requeues the messages if an earlier attempt of the request holds them, but never if a later one does. */
       readonly orEarlier: boolean
     }
   | {

@@ -30,7 +30,9 @@ export interface CursorOutcome {
 }
 
 export interface Unread {
-  /** The consumer's offset. Lower than `from` if retention has deleted unread messages. */
+  /**
+   * The offset of the consumer's first unread message. It is lower than `from` if retention has deleted that message.
+   */
   readonly position: number
   readonly from: number
   /** The end of a requeued range, or else infinity. */
@@ -166,7 +168,7 @@ function hold(row: CursorRow, held: CursorDelivery, attempt: number): CursorOutc
   return changed({ ...row, grants: deliveries }, held)
 }
 
-/** True if the operation may requeue what attempt `held` received. */
+/** True if the operation may requeue the messages that were delivered to the request's attempt number `held`. */
 export function isHeldBy(held: number | undefined, { attempt, orEarlier }: Operation<'requeue'>): boolean {
   return held === attempt || (orEarlier && held !== undefined && held < attempt)
 }

@@ -3,7 +3,10 @@ import { type Backlog, BACKLOGS, hasFarExpiry, untriedBacklog } from './backlog.
 import type { ConsumerLeases } from './consumer-leases.js'
 import { isExpired, type Lease } from './lease.js'
 
-/** A range of new messages up to this length is examined offset by offset, and a longer one is halved. */
+/**
+ * The longest partly cancelled range of new messages in which each offset is checked for a cancellation. A longer one
+ * is split in half first.
+ */
 const EXAMINED_TOGETHER_MAX = 64
 
 export interface DeliveryQuery {
@@ -12,13 +15,16 @@ export interface DeliveryQuery {
   readonly after: DeliveryRank
   readonly isReversed: boolean
   readonly limit: number
-  /** The offset at which the new messages end. None of them may have a priority. */
+  /** The offset at which the search ends. No message between the consumer's cursor and it may have a priority. */
   readonly end: number
-  /** Returns the `dueAt` of a job whose backoff ends at this time of the leader. It must not fall as the time rises. */
+  /**
+   * Converts the end of a job's backoff, on the leader's clock, to the `dueAt` of its rank. A later `until` must never
+   * give a lower result.
+   */
   dueAtOf(until: number): number
 }
 
-/** A rank as three numbers that ascend in the order of the list. */
+/** A sort key: a rank's `dueAt`, priority and offset, with signs that make the list's order ascending. */
 type Key = readonly [number, number, number]
 
 /**
@@ -53,7 +59,7 @@ export class DeliverySearch {
     this.#addNew(leases, leases.cursor, query.end)
   }
 
-  /** Returns the first `limit` ranks. It yields the size of each step, for a `Task`. */
+  /** Returns the first `limit` ranks that follow `after`. It yields 1 for each lease, so that a `Task` can pause it. */
   *run(): Generator<number, readonly DeliveryRank[]> {
     for (const lease of this.#leases) {
       if (lease.state === 'blocked') {
@@ -115,7 +121,9 @@ export class DeliverySearch {
     this.#last = this.#found[limit - 1] ?? this.#last
   }
 
-  /** Returns a key that no wanted job of the backlog precedes. It is infinite if there is no such job. */
+  /**
+   * Returns a lower bound of the sort keys of the backlog's jobs that match the query, or `NO_KEY` if none can match.
+   */
   #firstKeyIn(backlog: Backlog): Key {
     const { states, isReversed } = this.#query
     const { from, to, firstUntil, lastUntil } = backlog

@@ -26,7 +26,10 @@ export class FairIndex {
     return this.#active.get(key, 0) ?? 0
   }
 
-  /** Counts the start or the end of a lease. Backoff and the move to the dead-letter topic occupy no slot. */
+  /**
+   * Adds a lease to its key's number of active messages, or subtracts it. A backoff, or a lease for the move to the
+   * dead-letter topic, is ignored.
+   */
   countActive({ state, isDead, key }: LeaseRange, sign: 1 | -1): void {
     if (state !== 'leased' || isDead === true) return
     const count = this.activeOf(key!) + sign

@@ -1,6 +1,7 @@
 /*
- * A lease's `key` is a 32-bit hash if the messages of that key are delivered one at a time. A fair key is a larger number,
- * and its messages do not wait for each other. Log entries and stored leases therefore need no record of a consumer's order.
+ * A lease's `key` is a 32-bit hash if the messages of that key are delivered one at a time. A _fair key_ is a `key` of
+ * at least 2 ** 32, and its messages do not wait for each other. Log entries and stored leases therefore need no record
+ * of a consumer's order.
  */
 import { followsPriorities, type LeaseTerms } from '@sluice/domain'
 

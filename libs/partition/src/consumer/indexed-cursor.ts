@@ -7,7 +7,7 @@ import type { CursorDelivery, CursorRow } from '../rows.js'
 const HASHED_DIGITS = 4
 
 /**
- * A cursor with a hash of each delivery's request id, used only while no messages are requeued.
+ * A `CursorRow` with a hash of each delivery's request id, used only while no messages are requeued.
  *
  * For every consume request, each replica looks for an earlier delivery and for requeued messages. There are almost
  * never any, and this class says so without reading the deliveries. The hashes are private, so a copy or the JSON form

@@ -19,7 +19,7 @@ export interface JobStatus {
   readonly result?: string | undefined
   readonly resultError?: string
   readonly error?: string | undefined
-  /** The error of the last attempt, if the job has expired since. */
+  /** The error of the last attempt, if the job has missed its deadline since. */
   readonly lastError?: string | undefined
   readonly retryAt?: number
   readonly worker?: string | undefined

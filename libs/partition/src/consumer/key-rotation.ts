@@ -11,7 +11,7 @@ import { PairTree } from './pair-tree.js'
  * or wait for their next permit.
  */
 export const ROTATING_KEYS_MAX = 200_000
-/** A key may catch up on the permits of this many milliseconds, so that a slightly late request loses none. */
+/** How long a key's unused rate-limit permits accumulate, so that a slightly late request loses none. */
 const BURST_MS = 50
 /**
  * The longest time for which a new leader delivers nothing to a consumer with a rate limit per key. It does not know
@@ -28,7 +28,7 @@ interface KeyState {
    * new key.
    */
   turn: number
-  /** When the last permit that the key has used was due. */
+  /** The time at which the key's last used rate-limit permit became available. */
   permitAt: number | undefined
 }
 
@@ -38,7 +38,7 @@ export interface Turn {
   readonly lease: Lease
 }
 
-/** The position of one key while turns are planned. */
+/** A key's state within one call of `turns`, as if the messages yielded so far had been leased. */
 interface Planned {
   readonly key: number
   active: number
@@ -80,7 +80,7 @@ export class KeyRotation {
     return this.#keys.size
   }
 
-  /** When the next rate-limited key receives a permit. */
+  /** The earliest time at which a key that waits for a rate-limit permit receives one, or infinity if no key waits. */
   get nextPermitAt(): number {
     if (this.#now < this.#startsAt) return this.#startsAt
     return (this.#throttled.first?.permitAt ?? Infinity) + this.#permitMs
@@ -112,8 +112,9 @@ export class KeyRotation {
   }
 
   /**
-   * Yields the messages that may be leased now, in fair order, and changes nothing. Any prefix of them is within the limits.
-   * @param isSkipped leaves a redelivery out
+   * Yields the messages that may be leased now, in fair order, and changes nothing. Any prefix of them is within the
+   * limits.
+   * @param isSkipped returns true for a redelivery that must not be yielded
    */
   *turns(leases: KeyedLeases, isSkipped: (lease: Lease) => boolean): Generator<Turn, undefined> {
     if (this.#now < this.#startsAt) return

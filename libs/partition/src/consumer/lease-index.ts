@@ -7,7 +7,7 @@ import type { Searchable } from './offset-extents.js'
 import { PairTree } from './pair-tree.js'
 import { isPriorityList, PriorityIndex, type PriorityList } from './priority-index.js'
 
-/** Limits the expiries that one `advance` processes. */
+/** The most expired leases and backoffs that one call of `advance` processes. */
 const ADVANCED_MAX = 10_000
 /** Up to this many leases, a scan is cheaper than an index by request, which hashes each id on every replica. */
 const SCANNED_MAX = 8
@@ -20,8 +20,8 @@ const keyRankOf = ({ key, state }: Lease): number => 2 * key! + (state === 'leas
 const byKey = (a: Lease, b: Lease): number => keyRankOf(a) - keyRankOf(b) || a.from - b.from
 /**
  * Returns whether a lease is indexed as waiting or available even if it is not the first of its key. A cancelled lease
- * must be able to expire, for example after it was reinstated. A dead job must get its dead letter even while an
- * earlier job that was retried is still waiting.
+ * must be able to expire, for example after a cancellation has restored a lease that a seek had ended. A dead job must
+ * get its dead letter even while an earlier job that was retried is still waiting.
  */
 const ignoresOrder = (lease: Lease): boolean =>
   lease.state !== 'blocked' &&
@@ -108,7 +108,10 @@ export class LeaseIndex {
   #leased: PairTree<LeaseRange> | undefined
   readonly #waiting: PairTree<LeaseRange>
   readonly #available: PairTree<Lease>
-  /** The failed messages that are due for redelivery or the dead-letter topic, most attempts first. */
+  /**
+   * The available messages whose `attemptsOf` is above 0, highest first, so that those that are due for the dead-letter
+   * topic come first.
+   */
   readonly #failed: PairTree<LeaseRange>
   /** The expired leases of cancelled messages, which never become available. */
   #lapsed: PairTree<LeaseRange> | undefined
@@ -157,8 +160,8 @@ export class LeaseIndex {
   }
 
   /**
-   * The number of messages in each state. `untried` counts the messages that have had no attempt and are not postponed.
-   * `bytes` is the estimated size of the leases.
+   * The number of messages in each state. `untried` counts the messages for which `isUntried` is true. `bytes` is the
+   * estimated size of the leases, without the priority lists.
    */
   get counts(): Readonly<Record<Lease['state'] | 'untried' | 'bytes', number>> {
     return this.#counts
@@ -298,7 +301,10 @@ export class LeaseIndex {
     return undefined
   }
 
-  /** Makes the messages whose lease or backoff has expired by `now` available for redelivery. */
+  /**
+   * Makes the messages whose lease or backoff has expired by `now` available for redelivery. One call handles up to
+   * `ADVANCED_MAX` leases.
+   */
   advance(now: number): void {
     // If the time has gone back, the expired leases are scheduled again. A new leader's clock may be behind the one that
     // this replica used in an earlier term.

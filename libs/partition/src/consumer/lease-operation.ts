@@ -27,7 +27,10 @@ export type LoggedSettlement =
       readonly kind: 'acknowledge'
       readonly logEpoch?: number
       readonly finished?: { readonly at: number; readonly jobs: readonly FinishedJob[] }
-      /** The jobs that complete are discarded, and store no outcome. It needs `finished`, and the feature `completedDiscards`. */
+      /**
+       * The jobs that complete are discarded, and store no outcome. It needs `finished`, and the feature
+       * `completedDiscards`.
+       */
       readonly discardsCompleted?: true
     }
   /** Makes the leases expire at `until`. With `progress`, it shortens no lease. */
@@ -38,7 +41,7 @@ export type LoggedSettlement =
       readonly at?: number
       readonly progress?: readonly { readonly offset: number; readonly text: string }[]
     }
-  /** The attempt failed, and the messages back off until `until`. Only a job that can expire needs `stack`. */
+  /** The attempt failed, and the messages back off until `until`. Only a job with a deadline needs `stack`. */
   | { readonly kind: 'nack'; readonly until: number; readonly error: string; readonly stack?: string }
   /** The messages never reached a handler, so the delivery does not count as an attempt. */
   | { readonly kind: 'release' }
@@ -55,7 +58,7 @@ export interface KeyBacklog {
   readonly offsets: readonly number[]
 }
 
-/** The offsets that an operation passes without making them jobs. It needs the feature `filters`. */
+/** The offsets that an operation moves the cursor past without making them jobs. It needs the feature `filters`. */
 export interface Skips {
   /**
    * The skipped ranges, in ascending order. A `block` operation lists none, because it skips every offset that its
@@ -74,7 +77,7 @@ interface Exemption {
   readonly ignoresDeadline?: true
 }
 
-/** The limits of the leased messages in [from, to). */
+/** The attempt and stall limits of the leased messages in [from, to). */
 export interface LimitedRange extends AttemptLimits {
   readonly from: number
   readonly to: number
@@ -88,7 +91,7 @@ interface Prioritised {
 /** A change to one consumer's leases, as the Raft log stores it. `lease.ts` shows the state transitions. */
 export type LeaseOperation = { readonly consumerId: number } & (
   | (LoggedSettlement & { readonly messages: readonly LeasedMessages[] })
-  /** Leases messages to a request. They are either due for redelivery, or the consumer's next new ones. */
+  /** Leases messages to a request. They are either in the lease table already, or the consumer's next new ones. */
   | (LeasedMessages & {
       readonly kind: 'lease'
       /**
@@ -108,7 +111,10 @@ export type LeaseOperation = { readonly consumerId: number } & (
        * that is not skipped.
        */
       readonly skips?: Skips
-      /** Leases only these blocked messages of [from, to), in ascending order. They are the oldest of their keys, or wait by priority. */
+      /**
+       * If present, only these blocked messages of [from, to) are leased. They are in ascending order, and are the
+       * oldest of their keys, or wait by priority.
+       */
       readonly offsets?: readonly number[]
       /** Set if the lease is for moving the messages to the dead-letter topic, which does not count as an attempt. */
       readonly isDead?: true
@@ -185,10 +191,10 @@ export type LeaseOperation = { readonly consumerId: number } & (
   | (Exemption & { readonly kind: 'end-backoff'; readonly offset: number })
   /** Removes old outcomes from memory. Only the outcomes of feature level 6 need it. */
   | { readonly kind: 'evict'; readonly before: number; readonly bytesMax: number }
-  /** Makes the consumer keep its outcomes in an `OutcomeLog`. The following operations need one. */
+  /** Makes the consumer keep its outcomes in an `OutcomeLog`. The operations below need one, except `forget`. */
   | { readonly kind: 'open-outcome-log' }
   | { readonly kind: 'expire-outcomes'; readonly state: FinalState; readonly before: OutcomeSequence }
-  /** Makes a completed or failed job `unknown`, below the feature `recordedDiscards`. */
+  /** Makes a completed or failed job `unknown`. It is used only without the feature `recordedDiscards`. */
   | { readonly kind: 'drop-outcome'; readonly offset: number }
   /** Sets a mark on a failed job. If the job still has a lease, only the mark `claimed` takes effect. */
   | { readonly kind: 'mark-failure'; readonly offset: number; readonly mark: FailureMark }
@@ -205,7 +211,7 @@ export type LeaseOperation = { readonly consumerId: number } & (
     >)
   /** Forgets the cancellations of the offsets below `before`. */
   | { readonly kind: 'forget-cancelled'; readonly before: number }
-  /** Forgets the revoked leases that have expired by `at`, which is the leader's time. */
+  /** Forgets the leases that a seek has revoked, if they have expired by `at`, which is the leader's time. */
   | { readonly kind: 'forget-revoked'; readonly at: number }
   /** Deletes the cursor and leases of a deregistered consumer. */
   | { readonly kind: 'forget' }

@@ -73,7 +73,7 @@ export class LeaseRanges {
 
   /**
    * Leases messages that the cursor has already passed. Returns false, without a change, if any of them is not in the
-   * table.
+   * table, is being cancelled, or is after a message in its key's blocked list that is not leased with it.
    */
   leaseAgain(operation: LeaseOf): boolean {
     const { from, to, offsets } = operation
@@ -169,7 +169,7 @@ export class LeaseRanges {
     return true
   }
 
-  /** Adds limits to the messages that a request has just leased. */
+  /** Records the attempt and stall limits of the messages that a request has just leased. */
   limit(requestId: string, ranges: readonly LimitedRange[]): void {
     this.splitByKey()
     for (const { from, to, ...limits } of ranges)
@@ -198,8 +198,9 @@ export class LeaseRanges {
   }
 
   /**
-   * Replaces a priority list with what is left of it, in place if its first offset stays. That is the fast path: with
-   * computed priorities, every delivery shortens a list on every replica, and most keep its first offset.
+   * Replaces a priority list with what is left of it, in place if its first offset stays. That is the fast path: if
+   * priorities vary from job to job, every delivery shortens a list on every replica, and most leave its first offset
+   * unchanged.
    */
   #shortenList(list: PriorityList, offsets: readonly number[], priorities: readonly number[]): void {
     const { from } = list

@@ -44,8 +44,8 @@ const EXTENTS = new OffsetExtents<Lease>((lease) => ({
 }))
 
 /**
- * Yields the leases that may have a job in one of the states and in the range, by their first offsets. That includes the
- * blocked lists that begin before the range.
+ * Yields the leases that may have a job in one of the states and in the range, ordered by their first offsets. That
+ * includes the blocked lists that begin before the range.
  */
 export function leasesIn(
   leases: ConsumerLeases,
@@ -56,8 +56,8 @@ export function leasesIn(
 }
 
 /**
- * Returns true if every offset of the range has a lease. It can wrongly return false if more than `SPANNING_LISTS_MAX`
- * leases lie partly outside the range.
+ * Returns true if every offset of the range is in the lease table. It can wrongly return false if more than
+ * `SPANNING_LISTS_MAX` leases lie partly outside the range.
  */
 export function isAllLeased(leases: ConsumerLeases, range: Range): boolean {
   const { from, to } = range
@@ -69,7 +69,7 @@ export function isAllLeased(leases: ConsumerLeases, range: Range): boolean {
   return EXTENTS.count(leases.byOffset, range, countPart, SPANNING_LISTS_MAX) === to - from
 }
 
-/** Returns the first offsets of a lease that are in the range. */
+/** Returns the lowest `countMax` of a lease's offsets that are in the range. */
 export function offsetsOfLease(lease: Lease, { from, to }: Range, countMax: number): readonly number[] {
   if (lease.state === 'blocked') {
     const first = binarySearch(lease.offsets, (offset) => offset < from)

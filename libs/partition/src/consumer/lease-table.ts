@@ -15,10 +15,10 @@ import { countOf, isExpired, type LastAck, type Lease, type LeaseRange, NO_HISTO
 import type { JobOutcome } from './outcome-line.js'
 import { singleOf, withoutMessages, withRevoked } from './revoked-leases.js'
 
-/** The number of skip reports that each consumer keeps, so that a report can be repeated if its response is lost. */
+/** The most `SkipReport`s that a consumer keeps, so that a report can be repeated if its response is lost. */
 const REPORTS_MAX = 16
 
-/** How many deleted messages were reported to a request. */
+/** Records that a request was told how many of the consumer's unfinished messages retention has deleted. */
 export interface SkipReport {
   readonly requestId: string
   readonly attempt: number
@@ -163,7 +163,10 @@ export class LeaseTable extends LeaseRanges {
     else if (knownFrom !== undefined) this.#openResident(knownFrom).load(outcomes, cursor)
   }
 
-  /** Adds a cancellation that the cursor has not reached to a stored consumer. An `OutcomeLog` gets only its offset. */
+  /**
+   * Records in a loaded table that a job which the cursor has not reached is cancelled. An `OutcomeLog` records only
+   * the job's offset, and no outcome.
+   */
   restoreCancellation(job: CancelOperation, cursor: number): void {
     const resident = this.residentOutcomes
     if (resident === undefined) this.openLog(cursor).markAhead(job.offset)
@@ -174,7 +177,7 @@ export class LeaseTable extends LeaseRanges {
     return this.reports.find((report) => report.requestId === requestId)
   }
 
-  /** Hands the `skipped` count over to a request. */
+  /** Returns the `skipped` count and resets it. A count above 0 is remembered in the request's `SkipReport`. */
   report({ requestId, attempt }: Omit<SkipReport, 'count'>): number {
     const count = this.skipped
     if (count === 0) return 0
@@ -186,9 +189,14 @@ export class LeaseTable extends LeaseRanges {
   }
 
   /**
-   * Applies a settlement to leased messages. It returns as `rejected` the messages that another request has leased
-   * since, for an ack also cancelled ones, and for an extension all finished ones. `finished` has the messages whose
-   * outcome was decided before.
+   * Applies a settlement to leased messages, and returns two lists, which can overlap.
+   *
+   * `rejected` has the messages whose entry in the table does not belong to the request, as after a redelivery or a
+   * seek. An ack also rejects cancelled jobs. An extension also rejects messages that have no entry, or that
+   * `maySettle` excludes.
+   *
+   * `finished` has the messages for which a lookup by offset finds no entry, and the request's own for which
+   * `isDecided` is true.
    */
   settle(settlement: LoggedSettlement, messages: readonly LeasedMessages[], logStart: number): Unsettled {
     const unsettled: Unsettled = { rejected: [], finished: [] }
@@ -263,7 +271,10 @@ export class LeaseTable extends LeaseRanges {
     this.add(ready(offset, offset + 1, key, priority))
   }
 
-  /** Sets a mark on a failed job. Returns false, without a change, if the job is not finished. */
+  /**
+   * Sets a mark on a failed job. Returns false, without a change, if there is no `OutcomeLog`, if the job has not been
+   * reached, or if it has a lease and the mark is not `claimed`.
+   */
   markFailure(
     { offset, mark }: { readonly offset: number; readonly mark: FailureMark },
     cursor: number,
@@ -290,7 +301,10 @@ export class LeaseTable extends LeaseRanges {
     return true
   }
 
-  /** Cancels a message that the cursor has passed, unless it is finished. */
+  /**
+   * Cancels a job that the cursor has passed, unless it is finished or parked. A job with an unexpired lease only
+   * becomes `cancelling`.
+   */
   cancel({ offset, key, at, timestamp }: CancelOperation): void {
     const lease = this.take(offset, key)
     const cancellation = { at, timestamp }
@@ -300,8 +314,8 @@ export class LeaseTable extends LeaseRanges {
   }
 
   /**
-   * Finishes a cancelled job that has no lease. If its handler may still be running since before a seek, that lease is
-   * reinstated instead, and the job is finished when it ends.
+   * Finishes a cancelled job that has no lease. If a seek has revoked a lease of the job that has not expired, the
+   * handler may still be running. That lease is then reinstated instead, and the job is finished when it ends.
    */
   endCancelled(outcome: JobOutcome, isAhead = false): void {
     const { offset, at, timestamp, attempts } = outcome

@@ -27,7 +27,7 @@
 export const LEASE_MS_MAX = 24 * 3_600_000
 /** The longest stack trace that a lease stores, in characters. */
 export const LEASE_STACK_MAX = 4000
-/** The placeholder request id of messages that have never been delivered. */
+/** The placeholder request id of messages that no request may settle: undelivered, redriven or expired ones. */
 export const NO_REQUEST = '0'.repeat(32)
 const STALLED_ERROR =
   "The job's lease expired more often than max_stalls allows. Its worker crashed, disconnected or took too long."
@@ -58,18 +58,23 @@ export interface DeliveryHistory extends AttemptLimits {
   readonly deliveries: number
   /** The delivery times of the newest attempts, oldest first, in milliseconds since the epoch. */
   readonly deliveredAt: readonly number[]
-  /** The error of the last nack or rejection. */
+  /**
+   * The error of the last nack or rejection, or else a fixed text if the job has exceeded `maxStalls` or its deadline.
+   */
   readonly error?: string
   readonly stack?: string
-  /** The `error` that a job had before its expiry replaced it. `stack` belongs to it. */
+  /**
+   * The `error` that a job had before it missed its deadline, which replaced `error`. `stack` belongs to this error.
+   */
   readonly lastError?: string
   /** The message gets no further attempt. It is leased only for the move to the dead-letter topic. */
   readonly isDead?: true
   /** The dead job is `failed`, although its dead letter may not be stored yet. Parking clears it. */
   readonly hasFailed?: true
   /**
-   * The job is dead because of its deadline. It has no `key`, blocks nothing, and is not moved before `until`.
-   * Without an attempt, `deliveredAt` holds the time of the expiry, which distinguishes this failure from the job's others.
+   * The job is dead because it has missed its deadline. It has no `key`, blocks nothing, and is not moved to the
+   * dead-letter topic before `until`. If it had no attempt, `deliveredAt` holds the time of the expiry, which
+   * distinguishes this failure from the job's others.
    */
   readonly hasExpired?: true
   /** The job's deadline no longer applies, because the job was retried manually. */
@@ -83,7 +88,10 @@ export interface DeliveryHistory extends AttemptLimits {
 }
 
 export interface Cancellation {
-  /** The leader's time, in milliseconds since the epoch. */
+  /**
+   * When the job was cancelled, or its lease was last extended since, in milliseconds since the epoch on the leader's
+   * clock.
+   */
   readonly at: number
   /** The message's timestamp. */
   readonly timestamp: number
@@ -102,7 +110,10 @@ export interface LeaseRange extends DeliveryHistory {
   readonly requestId: string
   /** The number of the request's attempt that holds the lease. Only in state `leased`. */
   readonly attempt?: number
-  /** When the lease or backoff expires on the leader's clock, in milliseconds since the epoch. 0 in other states. */
+  /**
+   * When the lease or backoff expires on the leader's clock, in milliseconds since the epoch. In other states it is 0,
+   * unless `hasExpired` is set.
+   */
   readonly until: number
   /** The hash of the message's key, in key order, or its fair key. Such a range has exactly one message. */
   readonly key?: number
@@ -122,8 +133,8 @@ export interface LeaseRange extends DeliveryHistory {
 }
 
 /**
- * Undelivered messages that wait for an earlier message with the same key, or for their key's turn. Only the offset of each is stored, so even a
- * long backlog takes little memory.
+ * Undelivered messages that wait for an earlier message with the same key, for their key's turn, or for more urgent
+ * jobs. Only the offset and any priority of each are stored, so even a long backlog takes little memory.
  */
 export interface BlockedMessages {
   readonly state: 'blocked'
@@ -142,7 +153,7 @@ export function isFailed(lease: Lease): boolean {
   return lease.state === 'parked' || (lease.state !== 'blocked' && lease.hasFailed === true)
 }
 
-/** True if a job has ended its last attempt or has expired, and is not `failed` yet. */
+/** True if a job is marked as dead and awaits its dead letter, but is not `failed` yet. */
 export function isFailing(lease: Lease): boolean {
   return lease.state !== 'blocked' && lease.isDead === true && !isFailed(lease)
 }
@@ -189,7 +200,7 @@ export function sizeOf(lease: Lease): number {
   )
 }
 
-/** The message that was most recently acknowledged with its log epoch, as an inbox does. A seek clears it. */
+/** The last message of the latest ack that named a log epoch, which the acks of an inbox do. A seek clears it. */
 export interface LastAck {
   readonly offset: number
   readonly logEpoch: number

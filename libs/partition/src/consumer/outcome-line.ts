@@ -12,12 +12,12 @@ import { escapeNonAscii } from '@sluice/foundation'
 /** The number of consecutive offsets in one page. It is part of the stored format. */
 export const PAGE_OFFSETS = 32
 
-/** What a consumer's state holds for `PAGE_OFFSETS` consecutive offsets. */
+/** A consumer's row in the table `job_outcomes`, which covers `PAGE_OFFSETS` consecutive offsets. */
 export interface OutcomePage {
   readonly from: number
   /**
-   * The page's cancelled offsets, or at feature level 6 the lines of its outcomes. In a flush, an empty text deletes
-   * the page.
+   * The bitmap of the page's cancelled offsets as a decimal integer, or at feature level 6 the lines of its outcomes.
+   * In a flush, an empty text deletes the page.
    */
   readonly text: string
   /** The page's failure marks, from feature level 10 on. Absent if no bit is set. */
@@ -28,13 +28,16 @@ export interface OutcomePage {
 export interface MarkBits {
   /** The job was discarded after it had failed or completed, so any dead letter of it must be removed. */
   readonly discarded: number
-  /** The failure has ended because its dead letter was gone. If that reappears, the failure is restored. */
+  /**
+   * The job's failed outcome was removed because its dead letter was gone, so the job is `unknown`. If the dead letter
+   * is found to be stored after all, the job becomes `failed` again.
+   */
   readonly dropped: number
   /** A redrive has begun to republish the job's dead letter, so the job can no longer be discarded. */
   readonly claimed: number
   /**
-   * Set for a _run_ of pages whose jobs are all discarded, and have no other mark. It is the offset after the last of them,
-   * and only the first is stored. It needs the feature `completedDiscards`.
+   * The offset after a _run_: consecutive pages whose jobs are all discarded, and have no other mark. Only a run's
+   * first page is stored, and only it has this field. It needs the feature `completedDiscards`.
    */
   readonly runEnd?: number
 }
@@ -50,13 +53,16 @@ export interface JobOutcome {
   readonly timestamp: number
   readonly state: 'completed' | 'no-result' | 'failed' | 'cancelled'
   readonly attempts: number
-  /** The result of a completed job as JSON, or the last error. Like the following fields, it can be empty. */
+  /**
+   * For `completed`, the result as JSON. For `no-result`, the reason why there is none. Otherwise, the last error. Like
+   * `worker` and `progress`, it can be empty.
+   */
   readonly text: string
   readonly worker: string
   readonly progress: string
   /** When the last attempt was delivered, or 0 if that is not known. */
   readonly startedAt: number
-  /** The error of the last attempt, if the job has expired since. */
+  /** The error of the last attempt, if the job has missed its deadline since. */
   readonly lastError?: string
 }
 

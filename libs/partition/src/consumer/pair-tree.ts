@@ -103,9 +103,9 @@ export class PairTree<Value> {
   }
 
   /**
-   * Yields the values whose summaries are wanted, in order, and skips each node whose summary is not. It first summarises
-   * the nodes that have changed since the last search.
-   * @param compare replaces the order of each node's items
+   * Yields the values whose summaries are wanted, in order, and skips each node whose summary is not. It first
+   * summarises the nodes that have changed since the last search.
+   * @param compare if given, each node's items are visited in this order of their summaries, instead of by key
    */
   search<Summary>(
     summaries: Summaries<Value, Summary>,
@@ -117,7 +117,10 @@ export class PairTree<Value> {
     return search(this.#root, this.#height, summaries, isWanted, compare)
   }
 
-  /** Summarises the nodes that `search` would, in the steps of a task. The tree may change between them. */
+  /**
+   * Caches the node summaries that `search` needs, in steps between which a task can pause. The tree may change between
+   * the steps.
+   */
   *summarise<Summary>(summaries: Summaries<Value, Summary>): Generator<number, void> {
     this.#owner = {}
     yield* summarise(this.#root, this.#height, summaries)

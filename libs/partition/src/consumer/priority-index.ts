@@ -103,13 +103,13 @@ export class PriorityIndex {
   }
 
   /**
-   * Returns the most urgent jobs in the lists, in order. It merges the lists, and opens only those that it needs.
-   * @param before selects only the jobs that precede it
+   * Returns the most urgent jobs in the lists, in order. It merges the lists, and reads only those that it needs.
+   * @param before if given, only the jobs that are delivered before this rank are returned
    */
   listed(countMax: number, before?: Rank): readonly Rank[] {
     const found: Rank[] = []
     const unopened = this.#lists.values()[Symbol.iterator]()
-    /** The rest of each list that has been opened, and the whole of the next one. */
+    /** The jobs not yet returned of each list that has been read, and all jobs of the next list. */
     const rests = new PairTree<Rest>()
     const add = (rest: Rest): void => rests.set(-rest.priority, rest.list.from, rest)
     const open = (): void => {

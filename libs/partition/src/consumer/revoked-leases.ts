@@ -3,8 +3,8 @@ import { named, partOf } from './lease-transitions.js'
 import type { LeaseRange } from './lease.js'
 
 /**
- * The most revoked leases that one consumer remembers in one partition. The oldest are forgotten first. It must be the
- * same on every replica.
+ * The most revoked leases, which are those that a seek has ended, that one consumer remembers in one partition. The
+ * oldest are forgotten first. The limit must be the same on every replica.
  */
 export const REVOKED_LEASES_MAX = 10_000
 
@@ -33,7 +33,7 @@ export function withoutMessages(
   return kept
 }
 
-/** Returns the part of a lease that has one message, in the form that a cancellation needs. */
+/** Returns the part of a lease that covers only `offset`, with `key` in place of `keys`, as a cancelled lease needs. */
 export function singleOf(lease: LeaseRange, offset: number): LeaseRange {
   const { keys, ...single } = partOf(lease, offset, offset + 1)
   return keys === undefined ? single : { ...single, key: keys[0]! }

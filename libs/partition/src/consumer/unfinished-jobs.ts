@@ -1,7 +1,10 @@
 import type { ConsumerLeases } from './consumer-leases.js'
 import type { Lease } from './lease.js'
 
-/** The offsets of the jobs that a consumer has reached and not finished, in ascending order, and complete up to `to`. */
+/**
+ * The offsets of the jobs that a consumer has reached and not finished, in ascending order. The search ended at the
+ * offset `to`. Parked jobs and jobs that are being cancelled count as finished.
+ */
 export interface UnfinishedJobs {
   readonly offsets: readonly number[]
   readonly to: number

@@ -43,7 +43,7 @@ export class CancelledOffsets {
     return this.#pages
   }
 
-  /** Returns the first offset at or after `from`, or infinity. */
+  /** Returns the set's first offset at or after `from`, or infinity. */
   next(from: number): number {
     if (this.#pageCount === 0 || from === Infinity) return Infinity
     const start = pageStartOf(from)

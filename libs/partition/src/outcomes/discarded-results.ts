@@ -62,7 +62,10 @@ export class DiscardedResults {
     this.free(results[0]?.outcome.at ?? 0, DISCARDED_RESULT_BYTES_MAX)
   }
 
-  /** Drops a consumer's results from an offset on, because a seek replays their jobs. Their bytes still count. */
+  /**
+   * Drops a consumer's results from an offset on, because a seek replays their jobs. `bytes` still includes them until
+   * their generation is freed.
+   */
   forget(consumerId: number, from: number): void {
     for (const { results } of this.#generations)
       for (const offset of results.get(consumerId)?.keys() ?? [])

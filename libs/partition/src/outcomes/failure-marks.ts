@@ -3,7 +3,10 @@ import { type MarkBits, PAGE_OFFSETS, pageStartOf } from '../consumer/outcome-li
 import { PairTree } from '../consumer/pair-tree.js'
 import { bitCountOf, bitsWithin, lowestBitOf } from './page-bits.js'
 
-/** The marks that a failed job can get. A completed one can get the first. Their names are part of the stored format. */
+/**
+ * The marks that a failed job can get. A completed job can get only `discarded`. Their names are part of the stored
+ * format.
+ */
 export const FAILURE_MARKS = ['discarded', 'dropped', 'claimed'] as const satisfies (keyof MarkBits)[]
 export type FailureMark = (typeof FAILURE_MARKS)[number]
 
@@ -23,8 +26,9 @@ const ENDED = new OffsetExtents<MarkPage>((page) => ({
 }))
 
 /**
- * The bitmaps that record which of one consumer's jobs were discarded, and how its failures have ended (ADR 81). `MarkBits`
- * defines the marks. Only `discard` joins pages into runs, so the marks of feature level 10 are the same on older brokers.
+ * The bitmaps that record which of one consumer's jobs were discarded, have lost their dead letter, or are claimed by a
+ * redrive (ADR 81). `MarkBits` defines the marks. Only `discard` joins pages into runs, and feature level 10 never
+ * calls it, so at that level older brokers store the same pages.
  */
 export class FailureMarks {
   readonly #pages: PairTree<MarkPage>
@@ -62,17 +66,17 @@ export class FailureMarks {
     return (endedOf(this.pageWith(offset) ?? NONE) & bitOf(offset)) !== 0
   }
 
-  /** Counts the offsets in [from, to) for which `hasEnded` is true, in logarithmic time. */
+  /** Counts the offsets in [from, to) that are marked as `discarded` or `dropped`, in logarithmic time. */
   countEnded(from: number, to: number): number {
     return from < to ? ENDED.count(this.#pages, { from, to }, (page) => countEndedIn(page, from, to)) : 0
   }
 
-  /** Returns the first offset at or after `from` for which `hasEnded` is false. */
+  /** Returns the first offset at or after `from` that is marked as neither `discarded` nor `dropped`. */
   nextUnended(from: number): number {
     return this.#nextWithout(from, endedOf)
   }
 
-  /** Returns the page or the run that is stored under this offset. */
+  /** Returns the page or the run that begins exactly at this offset. */
   pageAt(from: number): MarkPage | undefined {
     return this.#pages.get(from, 0)
   }
@@ -131,7 +135,10 @@ export class FailureMarks {
     this.#set(from, (mark) => old[mark] | page[mark])
   }
 
-  /** Marks the offsets [from, to) as discarded, and joins each page that it fills with its full neighbours. */
+  /**
+   * Marks the offsets [from, to) as discarded. Adjacent pages in which every offset then has that mark, and no other,
+   * are joined into a run.
+   */
   discard(from: number, to: number): void {
     for (let start = pageStartOf(from); start < to; start = endOf(this.pageWith(start)!)) {
       const { discarded, dropped, claimed, runEnd } = this.pageWith(start) ?? NONE
@@ -174,7 +181,10 @@ export class FailureMarks {
     }
   }
 
-  /** Returns the run of a full page and its full neighbours, and removes the pages that it replaces. */
+  /**
+   * Returns a wholly discarded page joined with any adjacent pages or runs that are wholly discarded too. It removes
+   * the replaced pages, except the first, which the caller overwrites.
+   */
   #joined(page: MarkPage): MarkPage {
     const [before, after] = [this.pageWith(page.from - 1), this.pageAt(endOf(page))]
     const first = before !== undefined && isFull(before) ? before : page

@@ -33,13 +33,16 @@ export interface OutcomeSummary extends OutcomeWindow {
   readonly removedTo: OutcomeSequence
   readonly segments: Readonly<Record<FinalState, readonly Segment[]>>
   /**
-   * The ranges of jobs that a seek passed unfinished, or whose outcomes were dropped. Those jobs have no known ending,
-   * unless they have an outcome. The ranges are disjoint, and in ascending order.
+   * The ranges of jobs that a seek passed unfinished, or whose outcomes were dropped. Those jobs are `unknown`, unless
+   * they have an outcome. The ranges are disjoint, and in ascending order.
    */
   readonly skipped: readonly OffsetRange[]
   /** Cancellations before this offset were forgotten while their messages were stored. */
   readonly forgottenTo: number
-  /** Before this offset, a job that the cursor has not passed can have an outcome, because a seek found no message for it. */
+  /**
+   * The end of the last gap in which a seek has kept the outcomes, because it found no messages to replay. Before this
+   * offset, a job can have an outcome although the cursor has not passed it.
+   */
   readonly keptTo: number
   /** The leases that seeks have ended, until they expire or are settled. Their handlers may still be running. */
   readonly revoked?: readonly LeaseRange[] | undefined
@@ -70,7 +73,7 @@ export class OutcomeLog implements TrackedOutcomes {
   readonly #cancelled: CancelledOffsets
   #summary: OutcomeSummary
   #knownFrom: number
-  /** The offset from which on the cursor has yet to pass the cancelled offsets. */
+  /** The cursor has passed the cancelled offsets before this offset, and has yet to pass the others. */
   #aheadFrom: number
   #aheadCount: number
 
@@ -103,7 +106,10 @@ export class OutcomeLog implements TrackedOutcomes {
     return this.#pages.marks
   }
 
-  /** From this offset on, a stored message that is finished, not skipped or marked, and has no outcome was acknowledged by a worker. */
+  /**
+   * From this offset on, a finished job that has a stored message and no outcome has completed, unless it is in a
+   * `skipped` range, or is marked as `discarded` or `dropped`.
+   */
   get knownFrom(): number {
     return this.#knownFrom
   }
@@ -135,7 +141,10 @@ export class OutcomeLog implements TrackedOutcomes {
     )
   }
 
-  /** Returns false if no offset in [from, to) has an outcome with a sequence number below `sequenceEnd`. */
+  /**
+   * Returns whether an offset in [from, to) may have an outcome in one of the states, with a sequence number below
+   * `sequenceEnd`. Only false is certain, because the segments record only ranges of offsets.
+   */
   mayHave(
     from: number,
     to: number,
@@ -314,8 +323,9 @@ export class OutcomeLog implements TrackedOutcomes {
   }
 
   /**
-   * Moves the cursor to `offset`. The jobs from there on lose their outcomes and marks, and stay cancelled unless that is cleared.
-   * @param unfinished the jobs that the consumer has not finished
+   * Applies a seek to `offset`. The jobs from there on lose their results, failures and marks. Cancelled jobs stay
+   * cancelled, unless `clearsCancellations` is true.
+   * @param unfinished the jobs that the consumer has not finished. Those before `offset` become `skipped`.
    * @param gaps offsets from `offset` on that have no message to replay, and keep their results and failures
    */
   seek(

@@ -8,7 +8,7 @@ const OPEN_MS_MAX = 1000
 const OPEN_BYTES_MAX = 256 * 1024
 const REBUILT_SEQUENCES = 256
 
-/** Summarises outcomes with consecutive sequence numbers. They expire together. */
+/** Summarises the outcomes of one final state within a range of sequence numbers. They expire together. */
 export interface Segment {
   readonly firstSequence: OutcomeSequence
   /** The offsets of all the segment's outcomes are in [from, to). */

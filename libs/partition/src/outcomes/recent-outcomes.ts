@@ -44,7 +44,7 @@ export class RecentOutcomes {
   /** The changes in the order of their sequence numbers. The first `#drainedCount` are flushing or flushed. */
   #changes: OutcomeChange[] = []
   #drainedCount = 0
-  /** The newest outcome or single removal of each offset. */
+  /** The newest change of each offset: an outcome, or a removal of that offset alone. */
   readonly #byOffset = new PairTree<OutcomeChange>()
   /** The removals that have no end, such as those of a seek. Each covers all offsets from its `from` on. */
   readonly #cuts: OutcomeRemoval[] = []
@@ -77,7 +77,10 @@ export class RecentOutcomes {
     return this.#changes.at(-1)
   }
 
-  /** Returns the changes that follow an earlier `newest`, which may have been freed since. */
+  /**
+   * Returns the changes after `change`, which is an earlier value of `newest`. If it is `undefined` or has been freed,
+   * all changes are returned.
+   */
   after(change: OutcomeChange | undefined): readonly OutcomeChange[] {
     return this.#changes.slice(change === undefined ? 0 : this.#changes.lastIndexOf(change) + 1)
   }
@@ -92,7 +95,7 @@ export class RecentOutcomes {
     return 'states' in change || this.#isCutOff(change) ? 'removed' : change
   }
 
-  /** Returns true if a change here has removed or replaced an outcome from the database. */
+  /** Returns true if one of these changes removes or replaces `stored`, an outcome that was read from the database. */
   hides(stored: OutcomeIdentity): boolean {
     return this.at(stored.offset) !== undefined || this.#isCutOff(stored)
   }

@@ -6,7 +6,7 @@ import type { OutcomeChange } from './outcome-window.js'
  * implementation: an `OutcomeLog`, or the in-memory store of level 6.
  */
 export interface TrackedOutcomes {
-  /** Before this offset, a finished job without an outcome has no known ending. */
+  /** Before this offset, a finished job without an outcome is `unknown`, because it may not have completed. */
   readonly knownFrom: number
   /** The number of cancelled offsets that the cursor has not passed. */
   readonly aheadCount: number
@@ -14,8 +14,8 @@ export interface TrackedOutcomes {
   readonly isEmpty: boolean
 
   /**
-   * Returns true if the job at this offset is known to have completed, provided that it is finished, has no outcome,
-   * and its message is still stored.
+   * Returns whether the lack of an outcome proves that the job at this offset has completed. The caller must check that
+   * the job is finished and has no outcome, and that its message is still stored.
    */
   isKnown(offset: number): boolean
   raiseKnownFrom(offset: number): void
@@ -42,7 +42,7 @@ export interface TrackedOutcomes {
 
   /**
    * Returns an independent copy, in constant time.
-   * @param record receives the changes of the copy that are stored apart from its pages
+   * @param record receives each outcome and each removal that the copy logs, if it is an `OutcomeLog`
    */
   copy(record: (change: OutcomeChange) => void): TrackedOutcomes
   checkConsistency(cursor: number): void

@@ -103,7 +103,7 @@ export class PartitionFetches {
     return this.#deliver(request)
   }
 
-  /** True if a fetch would return neither messages nor an error about deleted ones. */
+  /** Reports `isEmpty` if a fetch would return neither messages nor an error about deleted ones. */
   async isEmpty({ consumerId, skipDeleted }: Omit<IsEmptyRequest, 'isLeased'>): Promise<IsEmptyResponse> {
     const { from, skipped } = this.#leader.projection.unread(consumerId)
     const mayBeEmpty = from >= this.#replica.stableOffset && (skipped === 0 || skipDeleted)
@@ -204,8 +204,9 @@ export class PartitionFetches {
   }
 
   /**
-   * Repeats the earlier attempt's messages, without those deleted since. If all were deleted, or some were and the
-   * request may not skip them, the delivery is undone instead, and a new fetch reports the deletion.
+   * Returns the messages that an earlier attempt of the request received, without those deleted since. If all were
+   * deleted, or some were and the request may not skip them, the delivery is undone instead, and a new fetch reports
+   * the deletion.
    */
   async #repeatDelivery(request: FetchRequest, earlier: EarlierDelivery): Promise<FetchResponse> {
     const { holder: attempt } = earlier

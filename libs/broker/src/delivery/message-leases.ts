@@ -102,15 +102,15 @@ export class MessageLeases {
   }
 
   /**
-   * Acknowledges the parked messages, which are dead-lettered but still block their key or partition. Call it once the
-   * consumer's settings no longer ask for that.
+   * Acknowledges up to `UNPARKED_AT_ONCE` ranges of parked messages, which are dead-lettered but still block their key
+   * or partition. Call it once the consumer's settings no longer make failed jobs block.
    */
   async unpark(consumerId: number): Promise<void> {
     const messages = this.#leader.proposedLeases(consumerId).parked().slice(0, UNPARKED_AT_ONCE)
     if (messages.length > 0) await acknowledge(this.#leader, this.#parts.reader, { consumerId, messages })
   }
 
-  /** True if `lease` would neither return messages nor report deleted ones. */
+  /** Reports `isEmpty` if `lease` would neither return messages nor report deleted ones. */
   async isEmpty({ consumerId }: Pick<IsEmptyRequest, 'consumerId'>): Promise<IsEmptyResponse> {
     const leader = this.#leader
     const hasTurn = this.#parts.keyQueues.of(leader, { consumerId })?.hasLeasable()
@@ -142,12 +142,12 @@ export class MessageLeases {
   }
 
   /**
-   * Nacks jobs that have a deadline, and keeps the stack trace for their dead letters. No backoff outlasts a deadline.
+   * Nacks jobs that have a deadline, and keeps the stack trace for their dead letters. A job whose retry would be too
+   * late backs off only until just after its deadline.
    *
-   * Only such a job's nack stores its stack, and only while the group's leases are below `STACKS_UNTIL_BYTES`. `expire`
-   * moves the error to `lastError`. If the retry would certainly be too late, the backoff is shortened so that it ends
-   * just after the deadline. If the deadline has passed, `expire` is proposed right after the nack, which is then
-   * confirmed like any other nack that fails its job.
+   * Only the nack of a job with a deadline stores its stack, and only while the group's leases are below
+   * `STACKS_UNTIL_BYTES`. The `expire` operation moves the error to `lastError`. If the deadline has passed, `expire`
+   * is proposed right after the nack, which is then confirmed like any other nack that fails its job.
    */
   async nackExpiring(
     request: NackExpiringRequest,
@@ -218,8 +218,8 @@ export class MessageLeases {
       const leases = leader.proposedLeases(consumerId)
       const key = leaseKeyOf(terms, keys.get(offset))
       const lease = leases.find(offset, keys.get(offset))
-      // A message can be in the dead-letter topic before its lease is acknowledged. One with attempts left is being
-      // retried.
+      // A job can still have a lease here, because its dead letter is stored before the lease is acknowledged. A lease
+      // with attempts left means that the job is being retried instead.
       const isDead =
         lease !== undefined &&
         lease.state !== 'blocked' &&
@@ -300,7 +300,10 @@ export class MessageLeases {
     }
   }
 
-  /** Returns the requests' leased messages. Waits up to `waitMs` for fewer than `whileCount`, or for a lease to expire. */
+  /**
+   * Returns the messages that are leased to the requests. It first waits up to `waitMs`, until none or fewer than
+   * `whileCount` of them are leased, or one of their leases expires.
+   */
   async held({ consumerId, requestIds, whileCount, waitMs }: HeldRequest): Promise<readonly HeldRange[]> {
     const { clock } = this.#parts
     const deadline = clock.monotonic() + waitMs

@@ -28,7 +28,10 @@ import type { PartitionLeader, PartitionReplica } from '../replica/partition-rep
 const ARRIVALS_MAX = 10_000
 const FILTERED_MAX = 50_000
 const LOOK_BYTES_MAX = 32 * 1024 * 1024
-/** How many scans of one request may find gaps. The request then returns, and the read manager repeats it. */
+/**
+ * How many scans of one request may have to start over because of gaps, overdue jobs or deleted messages. The request
+ * then returns, and the read manager repeats it.
+ */
 const LOOKS_MAX = 4
 const READ_BYTES = 1024 * 1024
 /** How many messages before the cursor a new leader scans for the newest delivered timestamp. */
@@ -180,7 +183,7 @@ export class TimeOrderedLeases {
       // New messages continue after a cancelled one.
       const isLast =
         next.earlier === undefined && !this.#leader.proposedLeases(consumerId).isCancelled(next.to)
-      // Rejected messages are leased only by the dead-letter mover.
+      // A job that is marked as dead is left out, because only the move to the dead-letter topic leases it.
       if (next.earlier?.isDead !== true) yield next
       if (isLast) return
     }
@@ -255,7 +258,8 @@ export class TimeOrderedLeases {
               continue
             }
             const time = boundedTime(times[place]!, appendTime, windowMs)
-            // A message is left out once as many as one request can choose precede it in both arrival and timestamp.
+            // A message is left out if the request could never choose it, because enough other messages precede it in
+            // both arrival and timestamp.
             if (count++ <= messagesMax + TIME_ORDERED_DEAD_MAX) keptTime = Math.max(keptTime, time)
             else if (time >= keptTime) continue
             const isShared = earlier !== undefined && mayShareLast(this.#replica, request, earlier)

@@ -25,8 +25,9 @@ const SCAN_MS = 1000
 const SHARED_BY_WAITING_MS = 50
 
 /**
- * Finds the groups with messages to move to a dead-letter topic. The read managers share each scan of the replicas, so
- * that its cost does not grow with their number. A stale result is harmless, because the lease decides what is moved.
+ * Finds the groups with messages to move to a dead-letter topic, or with parked jobs that their settings no longer keep
+ * parked. The read managers share each scan of the replicas, so that its cost does not grow with their number. A stale
+ * result is harmless, because the later lease request decides which messages are moved.
  */
 export class DeadBacklogs {
   readonly #parts: BacklogParts

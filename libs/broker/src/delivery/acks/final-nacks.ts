@@ -6,13 +6,14 @@ import type { PartitionLeader } from '../../replica/partition-replica.js'
 import { confirmConsumer } from '../groups/consumer-state.js'
 
 /**
- * Resolves once the dead jobs among `messages` are `failed`. It waits up to `waitMs` for their dead letters, and then marks the
- * others as failed without one. A group whose dead letters are already late does not wait, so that its workers continue.
+ * Resolves once the dead jobs among `messages` are `failed`. It waits up to `waitMs` for their dead letters, and then,
+ * with the feature `earlyFailures`, marks the jobs that still lack a dead letter as failed. A group whose dead letters
+ * are already late does not wait, so that its workers continue.
  *
  * After the wait, or after a move has failed, a `fail` operation marks the lease with `hasFailed`, and the move continues
  * in the background. Marking every job at once would let a client see a failure before its dead letter. Rejecting the nack
  * instead would block the workers while a dead-letter topic is unavailable.
- * @returns the messages that were failing or parked, which a repeated nack finds under another request id
+ * @returns the messages whose jobs were already dead or failed, even if they are now leased under another request id
  */
 export async function failJobs(
   leader: PartitionLeader,
@@ -36,8 +37,8 @@ export async function failJobs(
 }
 
 /**
- * Waits for the failing jobs to move to the dead-letter topic, and returns true if it has seen every move end. It watches
- * committed state, so it needs no confirmation of leadership.
+ * Waits up to `waitMs` for the dead jobs among `messages` to move to the dead-letter topic. Returns true if there was
+ * such a job, and all have moved. It watches committed state, so it needs no confirmation of leadership.
  */
 async function awaitMoves(
   leader: PartitionLeader,

@@ -110,8 +110,9 @@ function propose(
 }
 
 /**
- * Removes from `finished` the jobs that an earlier attempt of the same ack has discarded. Their status is `unknown`, so their
- * worker could not find out otherwise that it has completed them.
+ * Removes from `finished`, the list of jobs that had ended before this ack, those that an earlier attempt of the same
+ * ack has discarded. Their status is `unknown`, so their worker could not otherwise tell that its own ack completed
+ * them.
  */
 function withoutOwnAcks(
   { replica }: PartitionLeader,

@@ -53,7 +53,7 @@ export function findLateRetries(leader: PartitionLeader, request: NackExpiringRe
   return { late: [...leftMs.keys()], overdue, backoffs }
 }
 
-/** Expires the overdue jobs of a nack. Call it right after proposing the nack, without awaiting that. */
+/** Expires the overdue jobs of a nack. Call it right after proposing the nack, without awaiting the nack's commit. */
 export async function expireOverdue(
   leader: PartitionLeader,
   { consumerId, messages }: NackExpiringRequest,

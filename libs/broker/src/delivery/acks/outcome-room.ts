@@ -3,16 +3,20 @@ import { endedWithin, systemClock } from '@sluice/foundation'
 import type { OutcomeWork } from '../../replica/outcome-memory.js'
 import type { PartitionLeader } from '../../replica/partition-replica.js'
 
-/** The size of unflushed outcomes up to which a consumer is never held up by the outcomes of others. */
+/**
+ * The size of a consumer's unflushed outcomes up to which its requests never wait for outcome memory, even if other
+ * consumers have filled that memory.
+ */
 const OWN_BYTES_MIN = 256 * 1024
 /** How long a request waits for room. It is well below the timeout of a manager's attempt. */
 const WAIT_MS_MAX = 1000
 
 /**
- * Waits while the database lags too far behind a consumer's outcomes. Returns `undefined` if it does not.
+ * Waits while the memory for unflushed outcomes is full, and the consumer has more than `OWN_BYTES_MIN` of them.
+ * Returns `undefined` if there is no need to wait.
  *
- * As unflushed outcomes fill their memory, a leader thus delays and then rejects the leases and acks of the groups that
- * have many (ADR 52).
+ * While the database lags, a leader thus delays and then rejects the leases and acks of the groups that have many
+ * unflushed outcomes (ADR 52).
  * @throws BrokerError OVERLOADED
  */
 export function awaitOutcomeRoom(

@@ -7,8 +7,8 @@ import type { RangePass } from './range-pass.js'
 /** Messages per lease operation. */
 export const LEASED_AT_ONCE = 1000
 /**
- * How many pages a request loads at once, because its jobs have distant offsets. After `roundsMax` such loads, it returns
- * what it has.
+ * The limits on loading pages for jobs with distant offsets. A request loads up to `atOnce` pages in parallel. After
+ * `roundsMax` such rounds, it loads only what it needs to lease its first job.
  */
 const LOADS = { atOnce: 8, roundsMax: 4 } as const
 /** How many lease operations of one request may find only offsets that compaction has removed. */
@@ -147,8 +147,8 @@ export abstract class FiledPass<Job extends FiledJob> implements OrderPass {
   }
 
   /**
-   * Leases the jobs before the first fragile one, which must run alone. If that job comes first, an idle worker
-   * receives it, and a busy one does not.
+   * Leases the jobs before the first fragile job (one that a single expired lease would fail), which must run alone. If
+   * that job comes first, an idle worker receives it, and a busy worker does not.
    */
   #isolate(jobs: readonly Job[], fragile: ReadonlySet<number>, leases: ConsumerLeases, now: number): Step {
     const { leased } = this.parts

@@ -9,8 +9,8 @@ import { canExpire } from '../leasing/job-expiry.js'
 import { lastAttemptOf } from '../leasing/last-attempts.js'
 
 /**
- * How many jobs are remembered per consumer and partition. It exceeds what one request skips, so that the next request
- * finds all of those.
+ * How many jobs are remembered per consumer and partition. It exceeds the number of jobs that one request skips, so
+ * that the next request can skip them all without reading them.
  */
 const JOBS_MAX = 4096
 /** How many jobs of one range are remembered. More would evict the first ones, which a request needs most. */
@@ -70,8 +70,8 @@ export class FragileJobs {
   }
 
   /**
-   * Returns the remembered job at an offset, if the request may receive it only without other messages. It omits a job
-   * that is past its deadline, which must be read to be expired.
+   * Returns the remembered job at an offset, if the request may receive that job only alone. It returns `undefined` for
+   * a job that is past its deadline, because that job must be read to be expired.
    */
   at(offset: number, request: LeaseRequest, earlier?: DeliveryHistory): FragileJob | undefined {
     const { replica } = this.#leader

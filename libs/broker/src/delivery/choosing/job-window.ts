@@ -5,7 +5,7 @@ import { SMALL_BATCH_BYTES } from '../../replica/batch-outlines.js'
 import type { PartitionLeader, PartitionReplica } from '../../replica/partition-replica.js'
 import type { MessageReader } from '../reading/filtered-reader.js'
 
-/** The memory that all windows of a broker share. */
+/** The memory that all of a broker's `JobWindow`s share for the jobs that they read ahead. */
 export const PRIORITY_READ_AHEAD_BYTES_MAX = 32 * 1024 * 1024
 /** The most jobs in one window. Ranking them takes a few milliseconds. */
 const JOBS_MAX = 20_000
@@ -69,13 +69,13 @@ export class JobWindow {
   #deliveredCount = 0
   #refillAt = Infinity
 
-  /** Returns a consumer's window, or `undefined` if it has none, or a stale one. */
+  /** Returns a consumer's window, or `undefined` if it has none or its window is stale. */
   static find(leader: PartitionLeader, consumerId: number): JobWindow | undefined {
     const window = windows().get(keyOf(leader, consumerId))
     return window !== undefined && window.#leader === leader && window.isOpen ? window : undefined
   }
 
-  /** Replaces the consumer's window. */
+  /** Opens a window for the consumer, and closes its previous one. */
   constructor(leader: PartitionLeader, reader: MessageReader, consumerId: number) {
     this.#leader = leader
     this.#reader = reader
@@ -107,7 +107,10 @@ export class JobWindow {
     return typeof slot === 'object' ? slot.bytes : undefined
   }
 
-  /** Tries to read the job at an offset, together with the next `countMin` jobs or more. */
+  /**
+   * Tries to read the job at an offset into the window, together with the `countMin` or more most urgent jobs, as far
+   * as they fit.
+   */
   async read(offset: number, countMin: number): Promise<void> {
     while (this.#filling !== undefined && this.excerptWith(offset) === undefined) await this.#filling
     if (!this.has(offset) && this.isOpen) await this.#fill(countMin, offset)
@@ -148,7 +151,7 @@ export class JobWindow {
     this.#slots.delete(offset)
   }
 
-  /** Removes a job that was in a list, and reads further ahead if the window runs low. */
+  /** Removes a job that was delivered from a priority list, and reads further ahead if the window runs low. */
   delivered(offset: number): void {
     this.remove(offset)
     if (++this.#deliveredCount < this.#refillAt || this.#filling !== undefined) return
@@ -281,8 +284,8 @@ export class JobWindow {
   }
 
   /**
-   * Verifies the jobs that were read, and keeps them as an excerpt. Returns the memory that the excerpt takes, or 0 if it
-   * is not kept.
+   * Verifies the jobs that were read, and keeps them as an excerpt. Returns the excerpt's size in memory, or 0 if the
+   * verification fails or there is no room.
    */
   #keep({ outline, offsets }: BatchJobs, read: Uint8Array): number {
     const stored = outline.excerptOf(offsets, read)
@@ -300,7 +303,10 @@ export class JobWindow {
     return sizeBytes
   }
 
-  /** Closes the windows that exceed their share, if the memory is short. Returns false if it still is. */
+  /**
+   * Frees memory for `sizeBytes`, if necessary, by closing other windows that exceed their share. Returns false if
+   * there is still no room.
+   */
   #makeRoom(sizeBytes: number): boolean {
     const all = windows()
     let missingBytes = sizeBytes - PRIORITY_READ_AHEAD_BYTES_MAX

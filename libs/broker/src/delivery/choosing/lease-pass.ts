@@ -33,18 +33,19 @@ export const leaseBudget = processLocal(() => new TurnBudget(48))
  * to Raft without awaiting in between, so no two requests get the same message. It also leases messages that are not
  * committed yet, because the response waits for the lease, which follows them in the Raft log.
  *
- * It repeats steps until one is done or the response is full. A step that has to wait, as for a page from the database,
- * returns a promise, and the next one chooses again. Before each step, it handles takeovers, abandoned leases, a busy
- * partition in partition order, and deleted messages. An `OrderPass` then chooses the messages:
+ * It repeats steps until one returns `done` or the response is full. A step that has to wait, as for a page from the
+ * database, returns a promise, and the next one chooses again. Each step first checks for a takeover, ends the expired
+ * leases of deleted or cancelled messages, stops if an unfinished message blocks the partition in partition order, and
+ * reports deleted messages. An `OrderPass` then chooses the messages:
  *
  * - `OffsetPass` takes the oldest in the orders `any` and `partition`, so redeliveries come first.
  * - `KeyPass` leases the new messages whose keys are free, and moves the cursor past the others, which become `blocked`.
  * - `TurnPass` lets keys take turns, in fair order, and in key order with a rate limit per key (ADR 37).
  * - `PriorityPass` takes the most urgent jobs in the order `any`, while any have a priority.
  *
- * `chooseOrder()` picks one of the first three for each request. `#step()` swaps in `PriorityPass`, because a priority can
- * appear during a request. Each class counts its own work against a limit. A request that reaches one without finding a
- * message sets `hasMore`, and the read manager repeats it.
+ * `chooseOrder()` picks one of the first three for each request. `#step()` swaps in `PriorityPass`, because a priority
+ * can appear during a request. Each class counts its own work against a limit. A request that reaches such a limit
+ * without finding a message sets `hasMore`, and the read manager repeats it.
  */
 export class LeasePass {
   readonly #parts: PassParts

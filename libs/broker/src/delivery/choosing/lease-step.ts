@@ -20,11 +20,14 @@ export interface PassParts {
 /** Chooses the messages of one lease request, in one order. */
 export interface OrderPass {
   /**
-   * Leases the next messages, or prepares that. It must not await between choosing messages and proposing their lease,
-   * and must limit how often it continues without a message.
+   * Leases the next messages, or does work that their lease needs, such as loading them. It must not await between
+   * choosing messages and proposing their lease, and must limit how often it continues without a message.
    * @param leases includes the proposed operations, and is valid until the step proposes another or awaits
    */
   step(leases: ConsumerLeases, now: number): Step
-  /** True if the next step has a range to lease, whose operation also reports the deleted messages. */
+  /**
+   * True if the next step will lease a range, so that its lease operation can also report the messages that retention
+   * has deleted.
+   */
   canReportDeleted(leases: ConsumerLeases): boolean
 }

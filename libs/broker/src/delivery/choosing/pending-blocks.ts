@@ -34,7 +34,10 @@ export function noteBlock(
   pendingBlocks.set(leader, all)
 }
 
-/** Returns a promise if a consumer's concurrent requests must wait before they skip further messages. */
+/**
+ * Returns a promise for the commit of a consumer's `block` operations if they cover `PENDING_BLOCKED_MAX` messages or
+ * more, and otherwise `undefined`.
+ */
 export function awaitBlocks(leader: PartitionLeader, consumerId: number): Promise<void> | undefined {
   const pending = pendingBlocks.get(leader)?.get(consumerId)
   return pending !== undefined && pending.messageCount >= PENDING_BLOCKED_MAX ? pending.ended : undefined

@@ -15,14 +15,17 @@ import { withheldFor } from './withheld-jobs.js'
  */
 export const FILING_WAIT_MS = 250
 /**
- * How long requests wait for a backlog to be filed (indexed by priority). They then choose among the jobs that are
- * filed so far.
+ * How long after the start of a backlog's filing (indexing by priority) requests still wait for it. They then choose
+ * among the jobs that are filed so far.
  */
 const CATCH_UP_MS = 3000
 /** How many steps of one request may lease nothing. */
 const EMPTY_STEPS_MAX = 2000
 
-/** True if offset order could miss a more urgent job. */
+/**
+ * True if the request must choose by priority: its order is `any`, and either the lease table has prioritised jobs or a
+ * new message may have a priority.
+ */
 export function hasPriorities({ leader, request }: PassParts, leases: ConsumerLeases): boolean {
   return request.order === 'any' && (leases.priorities !== undefined || hasUnfiled(leader, leases))
 }

@@ -9,7 +9,7 @@ import { rankedRanges } from './ranked-jobs.js'
 
 /** The size from which a batch is cut down to its leased jobs. A smaller batch is sent whole. */
 const UNCUT_BYTES_MIN = 8 * 1024
-/** The size that is counted for the header of a cut batch. */
+/** The bytes that are counted for the header of a batch that is cut down to its leased jobs. */
 const CUT_BYTES = 128
 const WHOLE_PAGE = { messagesMax: Infinity, bytesMax: Infinity }
 
@@ -103,7 +103,10 @@ export class PriorityReadAhead {
     for (const batch of replica.pages.read(offset, WHOLE_PAGE) ?? []) window.copyFrom(batch)
   }
 
-  /** Returns the offsets of as many of the most urgent jobs in short ranges as the request has room for. */
+  /**
+   * Returns the offsets of the most urgent available jobs in short ranges, such as redeliveries, up to the number of
+   * messages that the request can still receive.
+   */
   #nextRedeliveries(): readonly number[] {
     const { leader, request, leased } = this.#parts
     const countMax = request.messagesMax - leased.liveCount

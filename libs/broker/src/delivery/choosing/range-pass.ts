@@ -62,7 +62,7 @@ export class RangePass {
     this.#parts = parts
   }
 
-  /** The end of the expired jobs that this request has leased. */
+  /** The offset after the last expired job that this request has leased for the move to the dead-letter topic. */
   get expiredTo(): number {
     return this.#expiredTo
   }
@@ -228,7 +228,10 @@ export class RangePass {
     return this.afterUndecided(1)
   }
 
-  /** Leaves jobs that must run alone to an idle worker. The request continues after them only if it has asked for that. */
+  /**
+   * Leaves jobs that must run alone to an idle worker. The request continues with later jobs only if it has
+   * `defersLast`, and never in partition order.
+   */
   #withhold({ from, to, earlier }: Available, ownLimit: number | undefined, hashes: Run['keys']): Next {
     const { leader, request, leased } = this.#parts
     const { consumerId, defersLast = false, order, stallsMax } = request
@@ -266,7 +269,8 @@ export class RangePass {
     // If Raft has rejected the proposal, the next step would find the same gap. The end of the request reports the error.
     if (leader.proposedLeases(request.consumerId).next(from).from === from) return 'done'
     if (!isLongGap && !batches.some(isAbortedGap)) return 'continue'
-    // A filter's scan of many messages must not delay the broker's other partitions, so this yields after each.
+    // A filter's scan of many messages must not delay the broker's other partitions, so the request yields after each
+    // long gap.
     if (++this.#gaps < GAPS_PER_REQUEST)
       return isLongGap ? leased.committed().then(() => 'continue') : 'continue'
     leased.hasMore = leased.count === 0

@@ -41,7 +41,10 @@ export function rankedRanges(
   return found.sort(byRank).slice(0, countMax)
 }
 
-/** Counts a consumer's next jobs by priority, highest first. The counts include at least `countMax` jobs, if there are as many. */
+/**
+ * Counts a consumer's next jobs by priority, highest first. The counts add up to at least `countMax`, unless fewer jobs
+ * are available.
+ */
 export function nextPriorities(
   leader: PartitionLeader,
   consumerId: number,

@@ -18,7 +18,7 @@ export class TurnPass extends FiledPass<Turn> {
   readonly #queue: KeyQueue
   /** The offsets of the redeliveries that this request has leased or deferred. */
   readonly #tried = new Set<number>()
-  /** The keys that wait for a job that this request cannot lease. */
+  /** The keys that this request skips, because it cannot lease their next job. */
   #heldKeys: Set<number> | undefined
   #filings = 0
 

@@ -4,7 +4,7 @@ import type { PartitionLeader } from '../../replica/partition-replica.js'
 import { lastAttemptOf } from '../leasing/last-attempts.js'
 import { hasUnfiled } from '../filing/priority-filing.js'
 
-/** A job that was next in order, but that a request could not receive because it must run alone. */
+/** A job that was next in order, but that a busy worker's request could not receive, because the job must run alone. */
 interface Withheld {
   readonly offset: number
   /** The job's own delivery limit, which no lease may have recorded yet. */

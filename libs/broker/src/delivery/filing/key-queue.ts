@@ -16,7 +16,10 @@ import type { PartitionReader } from '../reading/partition-reader.js'
 
 /** The limits of one operation that files messages, which adds their offsets to their keys' lists in the lease table. */
 const FILED_AT_ONCE = { messagesMax: 4096, bytesMax: 1024 * 1024, isWhole: true }
-/** How long the limits in a lease request apply, and how soon a waiting request notices a raised limit. */
+/**
+ * How long the limits per key that a lease request carries stay in force, and how soon a waiting request notices a
+ * raised limit.
+ */
 const LIMITS_MS = 1000
 
 type Block = Extract<CursorOperation, { readonly kind: 'block' }>
@@ -71,7 +74,10 @@ export class KeyQueue {
     this.#requested = { limits, until: this.#parts.leader.replica.appendTime + LIMITS_MS }
   }
 
-  /** Brings the rotation up to date, and returns the leases that it is based on. */
+  /**
+   * Updates the order of the keys' turns (`rotation`) from the consumer's current leases and limits, and returns those
+   * leases.
+   */
   update(now = this.#parts.leader.replica.appendTime): ConsumerLeases {
     const leases = this.#parts.leader.projection.leases(this.#parts.consumerId, now)
     this.rotation.update(leases.keyed, this.limits, now)
@@ -126,7 +132,10 @@ export class KeyQueue {
     return (this.#catchingUp ??= this.#fileAll(countMin).finally(() => (this.#catchingUp = undefined)))
   }
 
-  /** Splits off the expired leases whose slots other messages have taken. Extending those would exceed the concurrency limit. */
+  /**
+   * Divides the messages whose leases are to be extended into `admitted` and `displaced`. A message is displaced if its
+   * lease has expired, and extending it would exceed its key's concurrency limit.
+   */
   admitExtensions(
     messages: readonly LeasedRange[],
   ): Record<'admitted' | 'displaced', readonly LeasedRange[]> {
@@ -190,7 +199,10 @@ export class KeyQueue {
     return Promise.all(proposed)
   }
 
-  /** Groups the offsets from `from` to the last gap. It leaves out those in the gaps, which finishes them. */
+  /**
+   * Groups by key the offsets from `from` to the last gap. It leaves out the offsets in the gaps, so the `block`
+   * operation passes them as finished.
+   */
   #offsetsByKey(hashes: KeyRuns, from: number, gaps: readonly Gap[]): ReadonlyMap<number, readonly number[]> {
     const byKey = new Map<number, number[]>()
     let offset = from

@@ -29,7 +29,8 @@ export class KeyQueues {
   }
 
   /**
-   * Returns a consumer's key queue, or `undefined` unless the consumer has fair order or a rate limit per key.
+   * Returns a consumer's key queue, or `undefined` if it has none and needs none. A consumer needs one with fair order
+   * or a rate limit per key, and while messages that were filed under such a limit still need their turns.
    * @throws BrokerError NOT_LEADER
    */
   of(leader: PartitionLeader, asker: Asker): KeyQueue | undefined {

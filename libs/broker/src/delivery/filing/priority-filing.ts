@@ -12,7 +12,10 @@ import { noteSkipped } from '../leasing/lease-cleanup.js'
 
 /** How many jobs may wait in the priority lists of one partition, in all groups together. */
 export const PRIORITISED_JOBS_MAX = 10_000_000
-/** How many jobs a group may always have in its priority lists, so that another group's backlog cannot stop it. */
+/**
+ * How many jobs a group may have in its priority lists even if the partition has reached `PRIORITISED_JOBS_MAX`, so
+ * that another group's backlog cannot stop it.
+ */
 export const PRIORITISED_JOBS_MIN = 10_000
 /** How many messages are read for one operation that adds them to the priority lists. */
 const FILED_AT_ONCE = { messagesMax: 4096, bytesMax: 2 * 1024 * 1024, isWhole: true } as const
@@ -72,9 +75,9 @@ export class PriorityFiling {
   }
 
   /**
-   * Indexes as many new jobs by priority as one operation can, without waiting for its commit, and continues in the
-   * background if that is not all.
-   * @returns the background task, or `undefined` if nothing before the offset `end` is left
+   * Proposes one operation that indexes new jobs by priority, without waiting for its commit. A background task indexes
+   * any jobs that remain.
+   * @returns the background task, or `undefined` if no job before the offset `end` remains, or the lists are full
    */
   file(end = Infinity): CatchUp | undefined {
     if (!this.isPending(end)) return undefined
@@ -164,7 +167,10 @@ export function countPrioritised({ committed }: PartitionReplica): number {
   return count
 }
 
-/** Returns the first offset that a lease table has, or infinity. Any such job may yet be redelivered. */
+/**
+ * Returns the lowest retained offset in any consumer's lease table, or infinity if they are all empty. A job from there
+ * on may still be redelivered.
+ */
 function firstUnfinished({ committed, logStart }: PartitionReplica): number {
   let first = Infinity
   for (const { table } of committed.leasingConsumers.values())

@@ -10,8 +10,8 @@ import type { PartitionReader } from '../reading/partition-reader.js'
 import type { FenceMetadata } from '../groups/takeover-fence.js'
 
 /**
- * How many of a broker's cursors may skip a backlog of filtered messages at once. Skipping reads from the database,
- * which consumers need too.
+ * How many of a broker's cursors may skip a backlog of filtered messages at once. It separately limits the partitions
+ * that read messages in the background. Both read from the database, which consumers need too.
  */
 const CATCHING_UP_MAX = 4
 const FILTERS: WorkKind = { name: 'filters', percent: 25, pauseMsMax: 1000 }
@@ -85,7 +85,10 @@ export class ConsumerFilters {
     return !this.#hasWork
   }
 
-  /** Moves the cursors past the messages that their filters reject, even without a worker, and frees what is not needed. */
+  /**
+   * Moves the cursors past the messages that their filters reject, even without a worker. It also starts matching held
+   * dedup keys against the filters, and frees the state of deleted consumers.
+   */
   async maintain(leaders: readonly PartitionLeader[], signal: AbortSignal): Promise<void> {
     this.#hasWork = false
     for (const leader of leaders) {
@@ -104,8 +107,8 @@ export class ConsumerFilters {
   }
 
   /**
-   * Continues the scan of a consumer's backlog without waiting for storage, as statistics require. A later call benefits
-   * from what this one starts to load.
+   * Continues the scan of a consumer's backlog as far as one read from memory allows, because statistics must not wait
+   * for storage. It loads missing messages in the background for a later call.
    */
   scanAhead(replica: PartitionReplica, consumerId: number): void {
     const missing = this.#backlogOf(replica, consumerId)?.step()

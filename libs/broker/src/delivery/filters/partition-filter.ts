@@ -30,7 +30,10 @@ export class PartitionFilter {
     this.#consumerId = consumerId
   }
 
-  /** Returns false if no stored or proposed message matches from this offset on. It reads only from memory. */
+  /**
+   * Returns false if no stored or proposed message matches from this offset on. It makes at most one read, from memory,
+   * and returns true if that cannot decide.
+   */
   mayMatchFrom(offset: number): boolean {
     const { replica, projection } = this.#leader
     if (offset < this.#scanned.from || offset > this.#scanned.to)
@@ -66,7 +69,10 @@ export class PartitionFilter {
     return leader.updateConsumer({ kind: 'block', consumerId, from: cursor, to, keys: [], ...skips })
   }
 
-  /** Advances until the cursor reaches a match, or the messages that were published after the call. */
+  /**
+   * Advances the cursor until it reaches a match or the messages that were published after the call, or until
+   * `isActive` returns false.
+   */
   async catchUp(isActive: () => boolean): Promise<void> {
     const { replica } = this.#leader
     const end = replica.stableOffset

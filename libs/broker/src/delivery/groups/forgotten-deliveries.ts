@@ -47,7 +47,10 @@ export class ForgottenDeliveries {
     return (this.#newer.get(key)?.get(requestId) ?? this.#older.get(key)?.get(requestId))?.holder
   }
 
-  /** Removes and returns a request's delivery, unless a later attempt has received it. */
+  /**
+   * Removes and returns a request's delivery if this attempt holds it, or, with `orEarlier`, if an earlier attempt
+   * does.
+   */
   take(
     raftGroupId: number,
     { consumerId, requestId, attempt, orEarlier }: Attempt,

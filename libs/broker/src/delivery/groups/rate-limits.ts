@@ -2,13 +2,16 @@ import type { Permits } from '@sluice/contracts'
 import { TokenBucket } from '@sluice/foundation'
 
 /**
- * The burst that a bucket allows. It holds one permit plus those of this many milliseconds, so that a slightly late
- * request loses none.
+ * The burst that a token bucket allows. A bucket holds one permit plus the permits that accrue in this many
+ * milliseconds, so that a slightly late request loses none.
  */
 const BURST_MS = 50
 /** The shortest wait that is suggested, so that high rates are served in batches. */
 const RETRY_MS_MIN = 10
-/** The number of buckets at which the full ones are dropped. That loses nothing, because a new bucket is no fuller. */
+/**
+ * The number of buckets that triggers the first sweep, which drops every bucket that holds at least one permit. That
+ * allows no extra delivery, because a new bucket starts with one permit.
+ */
 const BUCKETS_SWEPT_AT = 10_000
 
 interface Bucket {

@@ -8,8 +8,9 @@ export interface FenceMetadata {
 }
 
 /**
- * Keeps a group from receiving or moving the jobs that another has taken over, whatever a read manager's metadata says
- * (ADR 54). A leader copies jobs only once its own metadata shows the takeover, so only a later leader can be unaware of it.
+ * Keeps a group from leasing jobs or seeking once another group takes over its jobs, whatever a read manager's metadata
+ * says (ADR 54). A leader copies jobs only once its own metadata shows the takeover, so only a later leader can be
+ * unaware of it.
  */
 export class TakeoverFence {
   readonly #metadata: FenceMetadata

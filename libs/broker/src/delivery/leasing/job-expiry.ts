@@ -63,12 +63,14 @@ export function marginMsAfter({ leader, request }: ExpiryParts, offset: number):
 }
 
 /**
- * Plans the expiry of the overdue job at `from`, and of those that wait soon after it. Propose it without awaiting.
+ * Returns an operation that expires the overdue job at `from`, and the overdue waiting jobs that follow it within
+ * `messagesMax` messages. Propose the operation before the next `await`.
  *
  * The operation turns the overdue jobs into `ready` ranges with `hasExpired`, which have no key, and which no delivery
- * sees. A read manager's sweep moves them later, because moving them within the consume request would make a fresh job wait
- * for every dead letter. A timer for each deadline would need an index of messages that the group has not reached.
- * @returns `undefined` if the job is no longer in memory, or none of them is waiting
+ * sees. A read manager's sweep later moves them to the dead-letter topic, because moving them within the consume
+ * request would make a fresh job wait for every dead letter. A timer for each deadline would need an index of messages
+ * that the group has not reached.
+ * @returns `undefined` if the job is no longer in memory, or none of the overdue jobs is waiting
  * @throws BrokerError OVERLOADED if the job can neither start nor expire yet
  */
 export function planExpiry(

@@ -25,7 +25,8 @@ export function stallsLeftOf(
 
 /**
  * Returns whether a job's next delivery runs `alone` or is `shared` with other messages, if a crash of its worker could
- * fail the job. Otherwise it returns `undefined`.
+ * fail the job. Otherwise it returns `undefined`, as it does for a fragile job (see `isFragile`) if the request's
+ * messages all start at once.
  */
 export function lastAttemptOf(
   replica: PartitionReplica,

@@ -53,7 +53,7 @@ export class LeasedMessages {
   hasMore = false
   /** When the request's first lease expires, in milliseconds since the epoch. */
   expiresAt = Infinity
-  /** The time before its deadline from which a job counts as overdue. */
+  /** How many milliseconds before its deadline a job already counts as overdue. */
   marginMs = 0
   readonly #parts: ResponsePart[] = []
   /** The record batches that are counted in `bytes`. */
@@ -83,7 +83,10 @@ export class LeasedMessages {
     return this.#parts.length >= PARTS_MAX
   }
 
-  /** Returns the offset of the first job that must not start. Call it before leasing any jobs that can expire. */
+  /**
+   * Returns the offset of the range's first job that may be past its deadline, or is within `marginMs` of it. Call it
+   * before leasing any jobs that can expire.
+   */
   firstOverdue(range: MessageRange): number | undefined {
     if (!range.batches.some(hasDeadlines)) return undefined
     this.#hasDeadlines = true
@@ -169,8 +172,8 @@ export class LeasedMessages {
   }
 
   /**
-   * Leases messages from the lease table's lists in one operation: the oldest of any number of keys, or the most
-   * urgent.
+   * Leases blocked messages from the lease table in one operation. They are the oldest messages of their keys, or the
+   * most urgent jobs.
    * @returns the offsets that no longer have a message, which it acknowledges
    */
   leaseFiled(ranges: readonly MessageRange[], now: number): readonly Gap[] {

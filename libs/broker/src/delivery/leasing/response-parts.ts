@@ -14,8 +14,8 @@ export interface ResponsePart {
 }
 
 /**
- * Cuts the stored batches. Neighbouring parts of one batch become one part with gaps, because a batch for each scattered
- * message costs several times as much.
+ * Cuts the batch of each `isUncut` part down to the part's messages. Neighbouring parts of one batch become one part
+ * with gaps, because a batch for each scattered message costs several times as much.
  * @param parts in offset order
  */
 export function cutParts(parts: readonly ResponsePart[]): readonly ResponsePart[] {

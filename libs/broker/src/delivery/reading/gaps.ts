@@ -26,7 +26,10 @@ export interface MessageRange {
   readonly isLongGap?: boolean
 }
 
-/** How many ranges without a message one request skips. It then returns, and the read manager repeats it. */
+/**
+ * How many gaps one request skips. It then returns, and the read manager repeats it. A lease request counts only the
+ * gaps that have aborted messages or `isLongGap`.
+ */
 export const GAPS_PER_REQUEST = 8
 
 /** Returns the gaps of a range, in offset order. */
@@ -65,7 +68,9 @@ export function offsetsOf(range: MessageRange): readonly number[] {
   return offsets
 }
 
-/** Appends a gap unless it is empty, or extends the last one. */
+/**
+ * Appends a gap, or merges it into the last gap if that is adjacent and has the same cause. It ignores an empty gap.
+ */
 export function addGap(gaps: Gap[], gap: Gap): void {
   if (gap.from >= gap.to) return
   const last = gaps.at(-1)

@@ -71,8 +71,8 @@ export class JobMessages {
   }
 
   /**
-   * Returns a message's timestamp, or `undefined` if there is no such message, or its transaction is not committed. Call
-   * `seek` first.
+   * Returns a message's timestamp, or `undefined` if there is no such message, the consumer's filter rejects it, or its
+   * transaction is not committed. Call `seek` first.
    */
   timestampAt(offset: number): number | undefined {
     if (this.#batch === undefined || this.#isHidden(this.#batch, offset)) return undefined
@@ -131,8 +131,8 @@ export class JobMessages {
   }
 
   /**
-   * True if the held batch may have been aborted and removed since it was read. The removal of aborted batches replaces
-   * the cache, and then forgets their ranges.
+   * True if the batch of the last `seek` may have been aborted and removed since it was read. The removal of aborted
+   * batches replaces the page cache, and the partition then forgets which offsets were aborted.
    */
   #mayBeRemoved(): boolean {
     return this.#uncommittedIn !== undefined && this.#uncommittedIn !== this.#replica.pages

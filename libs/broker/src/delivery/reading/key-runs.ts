@@ -54,8 +54,9 @@ export class KeyRuns {
   }
 
   /**
-   * Returns the end of up to `countMax` messages from `from` on, before the first whose key is absent, blocked or repeated.
-   * Their key hashes are indexed by the distance from `from`.
+   * Finds up to `countMax` consecutive messages from `from` on, and stops before the first that has no key, a blocked
+   * key or a repeated key. `to` is the offset after them, and `keys` has their key hashes, indexed by the distance from
+   * `from`.
    */
   distinctAt(
     from: number,
@@ -81,7 +82,7 @@ export class KeyRuns {
   }
 
   /**
-   * Groups offsets by key, from `from` up to the first message that has no key, or whose key fails `isBlocked`. `to` is
+   * Groups offsets by key, from `from` up to the first message that has no key, or whose key is not blocked. `to` is
    * the offset after the last grouped one.
    */
   blockedAt(

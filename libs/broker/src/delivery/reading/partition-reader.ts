@@ -78,9 +78,15 @@ export interface Found {
  */
 const SLICE_BELOW = { small: 0.1, large: 0.5 } as const
 const LARGE_MESSAGE_BYTES = 1000
-/** The largest batch that is always sent whole, which is cheaper than re-encoding it even for one message. */
+/**
+ * The largest batch that a read without a filter always returns whole, which is cheaper than re-encoding it even for
+ * one message.
+ */
 const WHOLE_BYTES_MAX = 8 * 1024
-/** The size above which a batch is always cut down to the requested messages, and to the byte limit of the read. */
+/**
+ * The size above which a read without `isWhole` cuts a batch down to the requested messages and to its byte limit,
+ * however large a share of the batch they are.
+ */
 const LARGE_BATCH_BYTES = 2 * 1024 * 1024
 const PART_BYTES = 2 * 1024 * 1024
 /** How many pages one read loads. It then returns fewer messages than requested. */
@@ -107,7 +113,7 @@ export class PartitionReader {
     return this.#store.scattered
   }
 
-  /** Returns a batch without the messages that `peek` hides. */
+  /** Returns a batch without its aborted and individually deleted messages, which `peek` hides too. */
   visiblePartOf(replica: PartitionReplica, batch: Uint8Array): Uint8Array {
     return visibleOf([heldOf(batch)], replica, {})[0]!.bytes
   }
@@ -241,7 +247,7 @@ export class PartitionReader {
     return (await this.#store.timestampsAt?.(info.groupId, offsets)) ?? new Map()
   }
 
-  /** Returns false if no committed message is missing after the log start. */
+  /** True if compaction or an individual deletion may have removed messages after the log start. */
   async mayHaveGaps({ info }: PartitionReplica): Promise<boolean> {
     return (
       (info.erased ?? info.erasedRuns) !== undefined ||

@@ -5,8 +5,8 @@ import { addGap, type Gap, gapsIn } from './gaps.js'
 import type { PartitionReader } from './partition-reader.js'
 
 /**
- * The limits of one seek's search for gaps. The offsets that it has not searched count as one gap. A job there that has a
- * message is still replayed, and its new outcome replaces the kept one.
+ * The limits of one seek's search for gaps. The offsets that it has not searched count as one gap, so the seek keeps
+ * their outcomes. A job there that has a message is still replayed, and its new outcome replaces the kept one.
  */
 export const REPLAY_GAPS_MAX = 20_000
 export const REPLAY_SEARCH_BYTES_MAX = 64 * 1024 * 1024

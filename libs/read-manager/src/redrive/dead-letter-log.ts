@@ -181,7 +181,10 @@ export class DeadLetterLog {
     await log.remove(offsets.filter((offset) => log.from <= offset && offset < log.to))
   }
 
-  /** Removes dead letters whose jobs have been reopened. If that fails, the jobs' leaders remove them later. */
+  /**
+   * Removes dead letters whose jobs have been made available to their groups again. If that fails, the jobs' leaders
+   * remove them later.
+   */
   static async removeStale(
     parts: RedriveParts,
     partition: PartitionInfo,
@@ -208,8 +211,9 @@ export class DeadLetterLog {
   }
 
   /**
-   * Records the offsets as erased in the metadata, and waits until the partition's leader no longer serves the first.
-   * @param offsets only one without the feature `erasedRuns`
+   * Records the offsets as erased in the metadata, and waits up to the timeout until the partition's leader no longer
+   * serves the message at the first of them.
+   * @param offsets several offsets need the feature `erasedRuns`
    */
   async #erase(offsets: readonly number[], logStart: number): Promise<void> {
     const offset = offsets[0]!

@@ -4,8 +4,8 @@ import type { RedriveParts } from './redrive-parts.js'
 
 /**
  * The reasons for which a claim is denied. `lost`: the dead letter has been deleted or discarded, or, for a discard, a
- * redrive has claimed it first. `contested`: one redrive would republish the dead letter, and another
- * would requeue it.
+ * redrive has claimed it first. `contested`: one redrive would republish the dead letter, and another would append it
+ * to the dead-letter topic again.
  */
 const DENIALS = ['lost', 'contested'] as const
 type Denial = (typeof DENIALS)[number]

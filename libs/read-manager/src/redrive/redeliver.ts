@@ -8,8 +8,9 @@ import type { RedriveParts } from './redrive-parts.js'
 import { type Original, type RedriveRouter, type Route, skip } from './redrive-router.js'
 
 /**
- * Reopens or republishes dead letters. Afterwards, those that were not skipped may be removed.
- * @returns the routes taken, which differ from the plan where a partition could not reopen a message
+ * Makes each dead letter's job available to its group again, or publishes a copy, as its route says. Afterwards, the
+ * dead letters that were not skipped may be removed.
+ * @returns the routes taken, which differ from the plan where a job's state or another request's claim forbids it
  */
 export async function redeliver(
   parts: RedriveParts,
@@ -37,8 +38,8 @@ export async function redeliver(
 /** Returns the route of a dead letter whose job must not be redelivered, or else `undefined`. */
 function withheld(letter: Letter, outcome: ResolvedFailure | undefined): Route | undefined {
   if (outcome === 'discarded') return { letter, kind: 'remove' }
-  // `dropped` means that the leader has ended the job's failure because it found no dead letter. The dead letter is
-  // skipped rather than removed, because if it is stored after all, it restores the failure.
+  // `dropped` means that the leader has removed the job's failed outcome, because it found no dead letter. The dead
+  // letter is skipped rather than removed, because if it is stored after all, it restores that outcome.
   if (outcome === 'dropped')
     return skip(letter, 'OFFSET_OUT_OF_RANGE', 'was deleted, and its job is no longer failed.')
   // A seek is already replaying the job. Its dead letter stays, because another seek can still skip the job, which then
@@ -129,7 +130,9 @@ async function publishCopy(
   return route
 }
 
-/** Ends the failures of jobs whose dead letters have been removed. If that fails, their leaders do so within seconds. */
+/**
+ * Removes the failed outcomes of jobs whose dead letters are gone. If that fails, their leaders do so within seconds.
+ */
 export async function dropFailures(parts: RedriveParts, originals: readonly Original[]): Promise<void> {
   try {
     await resolveOriginals(parts, 'drop', originals)

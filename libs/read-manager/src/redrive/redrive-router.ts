@@ -23,8 +23,8 @@ export interface Original extends Origin {
 
 /**
  * The action that a redrive takes for a dead letter: make the original message available to its consumer again
- * (`reopen`), publish a copy to the original topic (`republish`), only remove it because its job was
- * discarded (`remove`), or leave it (`skip`).
+ * (`reopen`), publish a copy to the original topic (`republish`), only remove the dead letter because it or its job was
+ * discarded or deleted (`remove`), or keep it in the dead-letter topic (`skip`).
  */
 export type Route = { readonly letter: Letter } & (
   | { readonly kind: 'reopen'; readonly original: Original }
@@ -95,9 +95,9 @@ export class RedriveRouter {
   }
 
   /**
-   * Returns the position of a dead letter's original message, if the consumer that failed or its successor exists. Consumer ids
-   * are never reused, and consumers are deleted with their topic, so this proves that the offset belongs to this topic
-   * and not to an earlier one of the same name.
+   * Returns the position of a dead letter's original message, if the consumer whose job failed, or its successor,
+   * exists. Consumer ids are never reused, and consumers are deleted with their topic, so this proves that the offset
+   * belongs to this topic and not to an earlier one of the same name.
    */
   originalOf(letter: Letter): Original | undefined {
     const { origin, originalTimestamp } = letter

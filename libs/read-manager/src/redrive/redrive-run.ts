@@ -27,8 +27,9 @@ const SCANNED_AT_ONCE = 10_000
 
 /**
  * Executes one redrive request. It reads the dead letters in pages, has `RedriveRouter` choose the route of each, and
- * then redelivers and removes them in steps, until it reaches the request's limit or its deadline. A dead letter is
- * removed only after its original message is available to the consumer again, or a copy is stored elsewhere.
+ * then redelivers and removes them in steps, until it reaches the request's limit or its deadline. Unless it has been
+ * discarded, a dead letter is removed only after its original message is available to the consumer again, or a copy is
+ * stored elsewhere.
  */
 export class RedriveRun {
   readonly counts: RedriveCounts = { moved: 0, republished: 0, skipped: 0, skipReason: undefined }
@@ -110,7 +111,11 @@ export class RedriveRun {
     if (this.counts.moved === 0 && this.counts.skipReason !== undefined) throw this.counts.skipReason
   }
 
-  /** @throws BrokerError TIMEOUT or GROUP_NOT_FOUND, if an empty result does not show that the group has no dead letters */
+  /**
+   * Checks that a redrive which found no dead letter of the group may report that there are none.
+   * @throws BrokerError TIMEOUT if the search was cut short; GROUP_NOT_FOUND if no current or replaced group has the
+   * name
+   */
   checkSelection(group: string): void {
     if (this.counts.moved + this.counts.skipped > 0) return
     if (!this.#mayContinue)
@@ -198,7 +203,7 @@ export class RedriveRun {
 
   /**
    * Returns whether a dead letter belongs to the request's group, if it names one. A dead letter belongs to the group
-   * that failed, to the group that has its job now, and to the groups that this one replaced.
+   * in which its job failed, to the job's owner, and to the groups that the owner has replaced.
    */
   #isSelected(letter: Letter): boolean {
     const { group } = this.#request

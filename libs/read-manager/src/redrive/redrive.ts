@@ -36,7 +36,8 @@ export class Redrive {
   /**
    * Redrives the messages of a dead-letter topic, or only counts them in a dry run.
    * @throws BrokerError TOPIC_NOT_FOUND. When there are messages and none can be redriven, nothing changes and the
-   * error says why the first cannot. OVERLOADED if the only dead letters are still on their way.
+   * error says why the first cannot. OVERLOADED if nothing was redriven, and the dead letters of some failed jobs have
+   * not reached the topic yet.
    */
   async redrive(request: RedriveRequest, checkOrigin: CheckOrigin): Promise<RedriveResult> {
     const { topic, to, group, only, isDryRun } = request
@@ -77,8 +78,9 @@ export class Redrive {
       if (outcome === 'claimed') throw new JobClaimed()
       const jobless = original === undefined ? [letter] : []
       const lost = await claimLetters(this.#parts, jobless, 'discard')
-      // A dead letter that is gone, or that a redrive has claimed first, rejects the discard only while it can be
-      // republished. Otherwise that redrive could never complete, and its claim would keep the dead letter forever.
+      // If the dead letter is gone, or a redrive has claimed it first, the discard is rejected, but only while the dead
+      // letter can be republished. Otherwise that redrive could never complete, and its claim would keep the dead
+      // letter forever.
       if (lost.size > 0 && router.canRepublish(letter))
         throw new BrokerError(
           'OFFSET_OUT_OF_RANGE',

@@ -3,8 +3,8 @@ import type { RedriveParts } from '../redrive-parts.js'
 import type { Original } from '../redrive-router.js'
 
 /**
- * Discards a dead letter below the feature `recordedDiscards`. It removes the dead letter before it ends the job's
- * failure, because a dead letter that is still stored would restore that failure.
+ * Discards a dead letter below the feature `recordedDiscards`. It removes the dead letter before it removes the job's
+ * failed outcome, because a dead letter that is still stored would restore that outcome.
  */
 export async function discardLetterFirst(
   parts: RedriveParts,

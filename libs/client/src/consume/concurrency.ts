@@ -44,7 +44,7 @@ export class Concurrency {
     this.#onChange = onChange
   }
 
-  /** Adds the controls of this concurrency, and `close`, to the promise of its worker. */
+  /** Adds `concurrency`, `setConcurrency()` and `close()` to a worker's promise, and returns that promise. */
   attachTo(running: Promise<void>, close: Worker['close']): Worker {
     return Object.defineProperties(running, {
       concurrency: { get: () => this.#requested },

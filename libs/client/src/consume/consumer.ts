@@ -239,7 +239,9 @@ export class Consumer {
     await closed
   }
 
-  /** Stops waiting for the user code of a batch: its messages are nacked, and their signals abort. */
+  /**
+   * Stops waiting for the user code of a batch. Its unsettled messages fail their attempt, and all their signals abort.
+   */
   abandon(batch: Batch, reason: Error): void {
     for (const delivery of batch) {
       this.fail(delivery, { error: reason.message })

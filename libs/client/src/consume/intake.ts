@@ -103,7 +103,10 @@ export class Intake {
     this.fetches.fetchIfWanted(isDry && !this.isChecking && this.#offeredCount() > 0)
   }
 
-  /** Adapts to a change of the concurrency. `Surplus` releases the prefetched messages that no handler reaches any more. */
+  /**
+   * Adapts the prefetch and the fetches to a change of the concurrency. After a decrease, `Surplus` later releases the
+   * prefetched messages that wait too long.
+   */
   resize(): void {
     const { capacity, isolation, lifecycle } = this.#parts
     this.policy.resize()

@@ -24,7 +24,7 @@ export const messageFilter: Check = (value, name) => {
   checkParts(value, name, 1)
 }
 
-/** Returns true if every field of the filter accepts any value, because it has an empty prefix. */
+/** Returns true if the filter has at least one field, and each field has an empty prefix, which accepts any value. */
 export function hasOnlyEmptyPrefixes({ headers = {}, key }: MessageFilter): boolean {
   const fields = [...Object.values(headers), ...(key === undefined ? [] : [key])]
   const isEmptyPrefix = (part: object | string): boolean =>

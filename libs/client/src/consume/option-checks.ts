@@ -224,7 +224,7 @@ export function weightsOf(topics: unknown): ReadonlyMap<string, number> {
   return new Map(entries)
 }
 
-/** Returns the names, the one with the highest weight first. @throws TypeError, RangeError */
+/** Returns the names of a worker's topics, with the highest weight first. @throws TypeError, RangeError */
 export function topicsOf(topics: unknown): string[] {
   return [...weightsOf(topics)].sort(([, a], [, b]) => b - a).map(([topic]) => topic)
 }

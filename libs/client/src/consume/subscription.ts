@@ -8,7 +8,10 @@ import type { SubscribeOptions } from './options.js'
 import { checkStart } from './registration/registration.js'
 
 const AHEAD_MAX = 2000
-/** A group member prefetches less, because its prefetched messages are unavailable to the other members. */
+/**
+ * The default prefetch of a loop in a group. It is lower than `AHEAD_MAX`, because prefetched messages are unavailable
+ * to the other members.
+ */
 const AHEAD_MAX_GROUP = 200
 
 /** @throws TypeError, RangeError for an invalid option */

@@ -11,10 +11,9 @@ const UNSHARED_MS = 60_000
 type Consume<Response> = (fields: object, holding: object, options: RequestOptions) => Promise<Response>
 
 /**
- * Asks the cluster to isolate only the last attempts of messages that may have crashed a process, unless it is too old for
- * that.
- *
- * A cluster before 0.5.0 isolates every last attempt.
+ * Sends fetch requests with `share_last_attempts`, so that a last attempt must run alone only if its message may have
+ * crashed a process. A cluster before 0.5.0 rejects the field, and isolates every last attempt. The request is then
+ * resent without the field.
  */
 export class LastAttemptSharing<Response> {
   readonly #workerName: string | undefined

@@ -1,6 +1,7 @@
 /**
- * A legacy cluster is older than 0.4.0. It reports no settings at the registration, cannot release messages, does not send
- * `last_attempt`, and rejects newer request fields.
+ * The part of a registration that tells whether the cluster is _legacy_: older than 0.4.0. Such a cluster reports no
+ * settings at the registration, cannot release messages, does not send `last_attempt`, and rejects newer request
+ * fields.
  */
 import type { MessageFields } from '../handler/received-message.js'
 import type { ConsumerOptions } from '../options.js'
@@ -30,7 +31,10 @@ export function assumedSettingsOf(options: ConsumerOptions): typeof DEFAULTS {
   }
 }
 
-/** Returns whether the consumer has leases, and its cluster has the release operation. Its feature level may still be too low. */
+/**
+ * Returns whether the consumer has leases, and its cluster's version can release messages. The cluster may still reject
+ * a release if its feature level is too low.
+ */
 export function canRelease({ leases }: Registered): boolean {
   return leases?.isLegacy === false
 }

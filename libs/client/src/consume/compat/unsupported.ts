@@ -2,7 +2,8 @@ import { isCode, SluiceError } from '../../sluice-error.js'
 import type { ConsumerOptions } from '../options.js'
 
 /**
- * Awaits a request, and returns false if the cluster is being upgraded and does not support the request yet.
+ * Awaits a request, and returns false if the cluster's version or feature level does not support it. Other errors are
+ * rethrown.
  *
  * Below feature level 6, for example, a release cannot have a delay. `Settlements` then sends a nack with that delay,
  * and the worker reports the substitution.

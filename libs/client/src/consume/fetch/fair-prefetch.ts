@@ -1,4 +1,7 @@
-/** How long prefetched messages may delay the message of another key. It is about the duration of one fetch. */
+/**
+ * The longest time for which prefetched messages may delay the start of a newly arrived message with another key. It is
+ * about the duration of one fetch.
+ */
 const DELAY_MS_MAX = 2
 /** The weight of the newest handler call in the average duration. */
 const WEIGHT = 1 / 16

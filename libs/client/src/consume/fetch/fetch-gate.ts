@@ -3,7 +3,7 @@ export interface FetchGate {
   readonly mayFetch: boolean
   /** The maximum number of free handlers to fetch for. */
   readonly offeredCount: number
-  /** The number of messages to fetch even if no handler is free and nothing may be prefetched. */
+  /** The number of messages that a consumer without a prefetch fetches even if no handler is free. */
   readonly countMin: number
   /** Whether a long poll that begins now may be interrupted. */
   readonly isInterruptible: boolean

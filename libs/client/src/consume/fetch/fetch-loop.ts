@@ -48,7 +48,10 @@ type FetchState =
   | 'fetching'
   | 'long-polling'
 
-/** The state of one of a consumer's two concurrent fetches. The second slot is used only while long polls overlap. */
+/**
+ * The state of one of a consumer's fetches, of which at most two are in flight. A second slot is busy only while long
+ * polls overlap.
+ */
 interface Slot {
   readonly fetcher: Fetcher
   state: FetchState
@@ -114,7 +117,7 @@ export class FetchLoop {
     return this.#slots[0].state === 'long-polling' || this.#slots[1].state === 'long-polling'
   }
 
-  /** Whether the fetches in flight allow another. */
+  /** Whether another fetch may begin, as far as the fetches that are scheduled or in flight are concerned. */
   get mayBegin(): boolean {
     const slot = this.#idleSlot()
     return slot !== undefined && this.#mayJoin(this.#otherOf(slot))

@@ -37,11 +37,11 @@ export interface Load {
 }
 
 /**
- * The number of expired leases that a job must survive for the prefetch to grow. A crash expires the lease of every
- * prefetched message, so with a lower number all of them would have to run alone afterwards.
+ * The number of lease expiries that a job must be able to survive for the prefetch to grow. A crash expires the lease
+ * of every prefetched message, so jobs that survive fewer would all fail, or have to run alone afterwards.
  */
 const GROWING_EXPIRIES_MIN = 2
-/** A job without options of its own, before its first attempt. */
+/** The delivery fields of a job on its first attempt, if the job has no `maxDeliveries` of its own. */
 const NEW_JOB = { delivery_count: 1 }
 /** How long a consumer does not prefetch after a response with `avoid_prefetch`. */
 const AVOID_PREFETCH_MS = 5000
@@ -50,7 +50,10 @@ const LONG_POLL_MS = 20_000
 const DRAIN_POLL_MS = 500
 /** How long a prefetched message may wait for a handler before it is released. */
 const PREFETCHED_MS_MAX = 250
-/** How long a message may wait if the handler that it was fetched for is no longer free. */
+/**
+ * How long a message that was fetched for a free handler may wait before it is released, if that handler is no longer
+ * free. It also applies to prefetched messages while `#isExposed` is true.
+ */
 const DISPLACED_MS_MAX = 20
 
 /**
@@ -92,7 +95,9 @@ export class FetchPolicy {
   #hasBacklog = false
   #isRateLimited: boolean
   #hasKeyLimits: boolean
-  /** The size of the prefetch window when the last fetch was sent. */
+  /**
+   * The prefetch that the latest fetch count was computed with, in messages. It is 0 if the consumer had no prefetch.
+   */
   #askedWith = 0
   #permitMs = 0
   #keyPermitMs = 0

@@ -7,7 +7,7 @@ import { postWithNewerFields } from '../compat/newer-fields.js'
 import type { MessageFields } from '../handler/received-message.js'
 import { cleanupOptions, type Registration } from '../registration/registration.js'
 
-/** The number of messages that retention deleted before they were handled, by partition name. */
+/** The number of messages that were deleted before the consumer handled them, as by retention, by partition name. */
 export type Skipped = Readonly<Record<string, number>>
 
 /** A response of POST /consumer/consume. */
@@ -15,7 +15,8 @@ export interface Fetched {
   readonly messages: readonly MessageFields[]
   readonly skipped?: Skipped
   /**
-   * Set if the cluster held back a message on its last delivery attempt, because this consumer holds other messages.
+   * Set if the cluster has withheld a job that a crash would fail. The job waits for a fetch from a consumer that holds
+   * no other messages, or for a fetch with `starts_at_once` (see `FetchLoop`).
    */
   readonly last_attempt_waits?: boolean
   /** Set if the cluster has delivered or withheld a fragile job, which the expiry of its lease would fail. */
@@ -41,8 +42,8 @@ export interface Fetched {
  */
 const RETRY_MS = 300_000
 /**
- * A fetch that ends this long after its deadline shows that the process was suspended, because no attempt takes so
- * long.
+ * How long after its deadline a fetch must fail for the process to count as having been suspended. No attempt of a
+ * request takes that long.
  */
 const SUSPENDED_MS = 120_000
 const NOTHING: Fetched = { messages: [] }

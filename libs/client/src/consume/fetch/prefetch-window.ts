@@ -58,8 +58,8 @@ export class PrefetchWindow {
   }
 
   /**
-   * Keeps the latest count of finished messages from ageing out after all handlers have waited for the network, because
-   * that wait says nothing about their speed.
+   * Keeps the latest count of finished messages from expiring. Call it after all handlers have waited for the network,
+   * because that wait says nothing about their speed, and would otherwise shrink the prefetch.
    */
   resume(): void {
     this.#period = Math.max(this.#period, periodOf(performance.now()) - 1)

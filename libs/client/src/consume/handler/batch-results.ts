@@ -2,7 +2,7 @@ import { isError } from './failure.js'
 
 export type Result = PromiseSettledResult<unknown>
 
-/** The value of each message if a batch handler's return value cannot be matched to its messages. */
+/** The placeholder for each message's result if a batch handler's return value cannot be matched to its messages. */
 export const UNMATCHED = Symbol('unmatched')
 
 /**

@@ -23,8 +23,8 @@ export interface HookParts {
 }
 
 /**
- * Calls the hook for each message of a batch, and the handler once every hook has called `run()` or has ended. Only `handle`
- * acknowledges a message, so a hook cannot complete a job. It never rejects.
+ * Calls `aroundHandler` (the hook) for each message of a batch. The handler is called after every hook has called
+ * `run()` or has ended. Only `parts.handle` acknowledges a message, so a hook cannot complete a job. It never rejects.
  */
 export async function handleWithHook(batch: Batch, parts: HookParts): Promise<void> {
   const stopTimeout = parts.startTimeout()

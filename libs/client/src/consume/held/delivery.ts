@@ -53,8 +53,8 @@ export class Delivery implements MessageDelivery {
   /** Distinguishes the messages that have had the same offset, before and after a restore of the cluster. */
   readonly logEpoch: number | undefined
   /**
-   * Whether the message has failed before, and has no attempt or no stall left. No other handler may run beside it, because a
-   * crash of the process would dead-letter the message.
+   * Whether this attempt must run alone, because a crash of the process would dead-letter the message. That applies to
+   * a message that has failed before, and has no attempt or no stall left.
    */
   readonly isIsolated: boolean
   /** The `maxDeliveries` that the job was published with, which overrides the group's. */
@@ -84,12 +84,21 @@ export class Delivery implements MessageDelivery {
   wasStarted = false
   /** Whether the job gets another delivery. It is undefined until the attempt has ended without an ack. */
   isRedelivered: boolean | undefined
-  /** Whether the ack or nack has decided the attempt's outcome. It stays undefined if the response does not say. */
+  /**
+   * Whether this delivery's ack or nack took effect, which is false if the job had already finished. It is undefined
+   * until a response reports that.
+   */
   hasTakenEffect: boolean | undefined
   rejectedCall: MessageDelivery['rejectedCall']
-  /** If true, `message.ack()` does nothing, because the ack must wait for the handler's start, or for the commit of its transaction. */
+  /**
+   * Whether `message.ack()` does nothing. That is so in `aroundHandler` before the handler starts, and with an inbox,
+   * which acks only after the commit of its transaction.
+   */
   isAckDeferred = false
-  /** An earlier message of the same batch and partition failed, so this message must be redelivered after it. */
+  /**
+   * Whether an earlier message of the same batch and partition was not acked, so that this message must be redelivered
+   * after it. It is set only in partition order.
+   */
   followsFailure = false
   /** The job's result, which is sent with the ack. */
   result: JobValue | undefined
@@ -118,8 +127,8 @@ export class Delivery implements MessageDelivery {
   readonly #owner: DeliveryOwner
   readonly #attempt: AttemptFields
   /**
-   * The job's monotonic deadline, and the delay of its next retry. Unlike `startBy`, this deadline is never too early,
-   * so an attempt that it marks as the last is never followed by another.
+   * The job's monotonic deadline, and the delay of its next retry. Unlike `startBy`, this estimate of the deadline is
+   * never too early, so a retry that `isLastWith` rules out by the deadline does not happen.
    */
   readonly #expiry: { readonly deadline: number; readonly retryDelayMs: number } | undefined
   /** The controller of `message.signal`. It is created on first use, because most handlers never read the signal. */

@@ -16,7 +16,7 @@ export interface HeldDeliveriesParts {
   readonly checks: PrefetchChecks | undefined
 }
 
-/** The number of prefetched messages that one check covers, unless a batch is larger. */
+/** The number of prefetched messages that one check for cancellations covers, unless a batch is larger. */
 const CHECKED_COUNT = 1000
 
 /**

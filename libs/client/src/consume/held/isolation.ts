@@ -1,6 +1,6 @@
 import type { HeldDeliveries, Batch } from './held-deliveries.js'
 
-/** How long a worker initially stops fetching so that its running handlers can finish. */
+/** The timeout of a first drain, during which a worker stops fetching so that its running handlers can finish. */
 const FIRST_DRAIN_MS = 2000
 const DRAIN_MS_MAX = 600_000
 /**
@@ -20,9 +20,9 @@ export function isIdle({ held, isSettling }: Workload): boolean {
 }
 
 /**
- * Runs a message that the cluster marks with `last_attempt` alone among all topics of a worker, because a crash would
- * dead-letter it. The worker first drains: it stops fetching until it holds nothing. If that times out, it resumes
- * fetching, defers such messages until the slow handlers have finished, and doubles the next timeout.
+ * Runs an isolated last attempt (`Delivery.isIsolated`) alone among all topics of a worker, because a crash would
+ * dead-letter its message. The worker first drains: it stops fetching until it holds nothing. If that times out, it
+ * resumes fetching, defers such messages until the slow handlers have finished, and doubles the next timeout.
  *
  * 1. A response reports that such an attempt is waiting, and the worker drains. The drain has a timeout only with a
  *    concurrency above 1, and the timeout grows up to ten minutes.
@@ -119,7 +119,7 @@ export class Isolation {
     if (this.#next !== undefined && this.#timer === undefined) this.#resumeAfter(this.#drainMs)
   }
 
-  /** Stops waiting for a member, because its fetch has ended or it has closed. */
+  /** Ends the drain for this member's last attempt, if there is one, so that the other members may fetch again. */
   endWaitFor(member: Workload): void {
     if (this.#next !== member) return
     clearTimeout(this.#timer)

@@ -34,7 +34,7 @@ const PROGRESS_DELAY_MS = 20
 export class Leases {
   readonly #parts: LeasesParts
   readonly #held = new Set<Delivery>()
-  /** The newest unsent progress. */
+  /** The newest unsent progress value of each delivery. */
   readonly #progress = new Map<Delivery, JobValue>()
   #progressTimer: NodeJS.Timeout | undefined
   #leaseMs: number

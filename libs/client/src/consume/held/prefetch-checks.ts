@@ -2,7 +2,10 @@ import type { Delivery } from './delivery.js'
 import { endsWithin } from '../ends-within.js'
 import type { Leases } from './leases.js'
 
-/** The longest time from the cluster's last response about a prefetched message to the start of its handler. */
+/**
+ * How old the cluster's last response about a prefetched message may be when its handler starts. After that time, the
+ * message is first checked for a cancellation.
+ */
 const UNCHECKED_MS_MAX = 250
 /**
  * After this many round-trip times in which the consumer has started no batch, a prefetched message is checked for a
@@ -10,7 +13,10 @@ const UNCHECKED_MS_MAX = 250
  */
 const IDLE_ROUND_TRIPS = 20
 const IDLE_MS_MIN = 20
-/** The timeout of a check. Its messages are then released, so that an unavailable partition does not stop the others. */
+/**
+ * The timeout of a check for cancellations. The unconfirmed messages are then released, so that an unavailable
+ * partition does not stop the others.
+ */
 const CHECK_MS_MAX = 1000
 
 /**

@@ -1,6 +1,6 @@
 import type { Delivery } from './delivery.js'
 
-/** The bounds of the time until the next check. */
+/** The bounds of the time until the next check for overdue messages. */
 const CHECK_MS = { min: 25, max: 250 } as const
 
 /** The messages of one fetch response, and the monotonic time by which they should have started. */

@@ -142,7 +142,10 @@ export class PooledTopic implements FetchGate {
     this.offer(count, true)
   }
 
-  /** Returns how much longer the topic's share of the free handlers waits for its next messages, in milliseconds. */
+  /**
+   * Returns how much longer the free handlers that are set aside for this topic wait for its next messages, in
+   * milliseconds. With 0 or less, they do not wait.
+   */
   awaitRefill(share: number): number {
     if (this.#reservation.holder === this) {
       this.#awaitedSince ??= performance.now()
@@ -194,8 +197,9 @@ export class PooledTopic implements FetchGate {
   }
 
   /**
-   * A watching topic fetches one message even if no handler is free. Otherwise a busy pool would not learn that an
-   * empty topic has received a message, and that topic would lose its share.
+   * The number of messages to fetch even if no handler is free: 1 for a watching topic that is not exclusive, and
+   * otherwise 0. Without that fetch, a busy pool would not learn that an empty topic has received a message, and that
+   * topic would lose its share.
    */
   get countMin(): number {
     return this.#state.kind === 'watching' && !this.#isExclusive ? 1 : 0

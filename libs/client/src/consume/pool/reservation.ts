@@ -35,7 +35,7 @@ export class Reservation<Topic extends { readonly intake: Intake; readonly time:
     return this.#time
   }
 
-  /** Reserves handlers for a topic. Returns false if another topic holds the reservation, or if too few are free. */
+  /** Reserves handlers for a topic. Returns false if a reservation is already held, or if too few handlers are free. */
   begin(topic: Topic, handlerCount: number, timeoutMs: number): boolean {
     if (this.holder !== undefined || handlerCount > this.#freeCount()) return false
     this.#holder = topic

@@ -38,7 +38,10 @@ export class WorkerPool {
     Math.min(this.#freeCount, this.#limit?.batchCount ?? Infinity),
   )
   #limit: SharedRateLimit | undefined
-  /** Whether no batch could start despite a permit, and no consumer has changed since. */
+  /**
+   * Whether no batch could start despite a permit of `sharedRateLimit`, and no consumer has changed since. The pool
+   * requests no more permits meanwhile.
+   */
   #isDry = false
   #wake: (() => void) | undefined
 

@@ -7,8 +7,8 @@ export function isGroupStart(from: unknown): from is { readonly group: string } 
 }
 
 /**
- * Joins a group that starts where another one is. It waits for as long as that group has running jobs: the cluster holds each
- * request for a while before it reports them.
+ * Registers with a new group that takes over another group's position. It resends the request for as long as the
+ * replaced group has running jobs. That is no busy loop, because the cluster waits for a while before each rejection.
  */
 export async function registerSuccessor(send: () => Promise<Reply>): Promise<Reply> {
   for (;;)

@@ -1,7 +1,10 @@
 import type { Reply } from '../../requests/request.js'
 import type { Delivery } from '../held/delivery.js'
 
-/** Records for which deliveries a successful ack or nack request has decided the outcome, if the cluster reports that. */
+/**
+ * Sets `hasTakenEffect` of each delivery from the response to its ack or nack: false if the job had already finished.
+ * It does nothing if the response lacks `already_finished`.
+ */
 export function recordEffects(deliveries: readonly Delivery[], reply: Reply): void {
   const ackIds = reply['already_finished']
   if (!Array.isArray(ackIds)) return

@@ -63,7 +63,7 @@ export class JobReports {
     return group !== undefined && lineage !== undefined
   }
 
-  /** The requests about this consumer's jobs. Only a consumer with a group may use them. */
+  /** A client for the job API of this consumer's topic and group. Only a consumer with a group may use it. */
   get requests(): JobRequests {
     const { requests, identity, group } = this.#parts.registration
     return new JobRequests(requests, { topic: identity.topic_name, group: group! })
@@ -94,7 +94,10 @@ export class JobReports {
     return undefined
   }
 
-  /** Acknowledges deliveries that have results, or that are all discarded. */
+  /**
+   * Sends the acks of deliveries together with their results, or with `discard`. If the cluster rejects a result, or
+   * does not support results or discards, that is reported, and the job is still acked.
+   */
   ack(
     deliveries: readonly Delivery[],
     fields: { readonly log_epoch?: number | undefined; readonly discard?: true },

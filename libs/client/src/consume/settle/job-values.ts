@@ -5,7 +5,10 @@ import { type StandardSchema, validate } from '../../standard-schema.js'
 import { UNMATCHED } from '../handler/batch-results.js'
 import { failureOf } from '../handler/failure.js'
 
-/** A result or progress value as JSON, which is empty for `undefined`, or else why it cannot be stored. */
+/**
+ * An encoded result or progress value. It has either `json`, which is empty for `undefined`, or a `problem`, which says
+ * why the value cannot be stored.
+ */
 export type JobValue =
   | { readonly json: string; readonly bytes: number; readonly problem?: undefined }
   | { readonly json?: undefined; readonly bytes: number; readonly problem: string }

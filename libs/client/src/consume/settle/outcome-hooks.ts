@@ -85,7 +85,7 @@ export class OutcomeHooks {
     return this.#running.size === 0 || this.#parts.signal.aborted
   }
 
-  /** Whether handlers must wait for the hooks. */
+  /** Whether so many outcomes wait for their confirmation or their hook that no handler may start. */
   get isBacklogged(): boolean {
     const count = this.#unconfirmed.size + this.#queue.length + this.#running.size
     return count >= Math.max(2 * this.#runningMax, BACKLOG_MIN)

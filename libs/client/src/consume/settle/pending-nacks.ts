@@ -1,12 +1,15 @@
 import type { Delivery } from '../held/delivery.js'
 import type { Failure } from '../handler/failure.js'
 
-/** The longest wait for the handler's end. A handler may continue for a long time, or wait for the redelivery itself. */
+/**
+ * The longest time for which a nack waits for its handler to end. The limit is needed because a handler may continue
+ * for a long time, or itself wait for the redelivery.
+ */
 const WAIT_MS_MAX = 5000
-/** The most that the wait may add to the time until a retry. */
+/** The most that holding a nack may postpone the job's retry. */
 const LATENESS_MS_MAX = 500
 /**
- * The most that the wait may add to the time until a retry, as a fraction of the time between the retry and the job's
+ * The most that holding a nack may postpone the job's retry, as a fraction of the time between the retry and the job's
  * deadline.
  */
 const LATENESS_SHARE_MAX = 0.1
@@ -24,7 +27,7 @@ interface PendingNack {
 
 /**
  * Holds each nack that has no error until its handler ends, so that an error that the handler then throws can be sent
- * with the nack. The cluster cannot add the error later. A nack waits for longer than a moment only if no retry
+ * with the nack. The cluster cannot add the error later. A nack waits for more than `LATENESS_MS_MAX` only if no retry
  * follows, or if the wait can be deducted from the nack's own delay.
  */
 export class PendingNacks {

@@ -37,7 +37,10 @@ export interface SettlementsParts {
   readonly onRoom: () => void
 }
 
-/** The delay for the other messages of a batch whose handler passed invalid options for one message. */
+/**
+ * The redelivery delay for the other messages of a batch, which are released if the handler has thrown because it
+ * passed invalid options to a method of one message.
+ */
 const REST_OF_BATCH_DELAY_MS = 1000
 /**
  * The size of queued results above which handlers wait. It fills only a few requests, so that a queued result reaches

@@ -145,7 +145,10 @@ export class Settler implements DeliveryOwner {
     if (!this.#pendingNacks.isEmpty) for (const delivery of batch) this.#pendingNacks.send(delivery)
   }
 
-  /** Handles deliveries whose leases or deadlines may have expired. A running one is lost, and a prefetched one is released. */
+  /**
+   * Handles deliveries whose leases or deadlines may have expired. A running delivery becomes `lost`, and a prefetched
+   * one is released. In partition order, all prefetched messages of their partitions are released too.
+   */
   expire(deliveries: readonly Delivery[]): void {
     const expired = new Set(deliveries)
     const partitions = new Set(

@@ -69,7 +69,10 @@ export class Surplus {
     if (deliveries.length > 0) this.#parts.onRelease()
   }
 
-  /** Ensures that the matching messages are redelivered, even if their release in flight is rejected. */
+  /**
+   * Prevents the matching messages, whose release is in flight, from returning to the prefetch queue as a kept surplus.
+   * If the cluster does not support the release, they go to `onUnreleased` instead.
+   */
   abandon(isAbandoned: (delivery: Delivery) => boolean): void {
     for (const delivery of this.#keepable) if (isAbandoned(delivery)) this.#keepable.delete(delivery)
   }

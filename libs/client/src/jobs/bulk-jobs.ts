@@ -166,9 +166,9 @@ export function discardJobs(
 }
 
 /**
- * Checks that the options select jobs either with `all` or with criteria. A criterion that is present but has no value
- * is an error, because ignoring it would select more jobs.
- * @throws TypeError
+ * Checks that the options select jobs with `all` or with criteria, but not both. `olderThanMs`, `keep` and `finishedBy`
+ * need neither. A criterion that is present but has no value is an error, because ignoring it would select more jobs.
+ * @throws TypeError, RangeError
  */
 export function checkSelection(
   options: JobSelection & {
@@ -215,7 +215,10 @@ export function fieldsOf(
   }
 }
 
-/** Explains the rejection of a newer option by a cluster before 0.10.0, which allows only `failed` in `states`. */
+/**
+ * Rethrows the error of a bulk discard, as `UNSUPPORTED_VERSION` if an older cluster has rejected a newer option.
+ * Before 0.10.0, that includes `completed` in `states`.
+ */
 function explainOldDiscard(cause: unknown, { states }: BulkDiscardOptions): never {
   if (!isCode(cause, 'INVALID_REQUEST')) return explainOldCluster(cause)
   const { message, response } = cause as SluiceError

@@ -29,8 +29,9 @@ interface Rest {
 }
 
 /**
- * Sends the requests of a bulk operation until every topic has finished. The topics begin together, because the first
- * request decides which jobs the operation covers. With a limit, they take turns in the given order instead.
+ * Sends the requests of a bulk operation until every topic has finished. The topics begin together, because a topic's
+ * first request decides which of its jobs the operation covers. With a limit, they run one after another in the given
+ * order instead. With `olderThanMs`, the first topic begins alone, until a response has fixed the cutoff.
  */
 export async function runSteps<Counts>(
   topics: readonly JobRequests[],
@@ -73,7 +74,10 @@ export async function runSteps<Counts>(
   return sums
 }
 
-/** Turns the error of one request into that of an operation that may have changed jobs. */
+/**
+ * Returns the error for a bulk operation that may have changed jobs before a request failed: a copy with `progress`,
+ * and the outcome `unknown`. An error other than a `SluiceError` is returned unchanged.
+ */
 export function withProgress(cause: unknown, progress: BulkProgress): unknown {
   if (!(cause instanceof SluiceError)) return cause
   const { code, message, retriable, retryAfterMs, response } = cause
@@ -98,7 +102,7 @@ function progressOf(result: PromiseSettledResult<Reply>): Reply | undefined {
     : undefined
 }
 
-/** Like `Promise.all`, but no request is in flight any more when it rejects. */
+/** Like `Promise.all`, but it rejects only after every promise has settled, so that no request stays in flight. */
 export async function allEnded<Value>(sent: readonly Promise<Value>[]): Promise<Value[]> {
   await Promise.allSettled(sent)
   return Promise.all(sent)

@@ -7,7 +7,8 @@ import type { JobRequests } from './job-requests.js'
 import { type JobFields, statusOf, unknownJobError } from './job-status.js'
 
 /*
- * A command is never sent for a dedup key, because the key can pass to another job before the request is retried.
+ * To cancel, retry or discard a job by its dedup key, the key is first resolved to the job's id, and the command is
+ * sent for that id. The key could otherwise pass to another job before the request is retried.
  */
 
 const RELAY_POLL_MS = 100

@@ -10,7 +10,7 @@ import { type JobStatus, statusOf } from './job-status.js'
 import { mergeJobs } from './merged-jobs.js'
 import { checkPrioritySelector, formatPrioritySelector } from './priority-selector.js'
 
-/** What the lists of a queue's topics share. */
+/** The state that the lists of several topics share while they are merged into one. */
 interface SharedProgress {
   cutoffAt?: number | undefined
   /** The jobs of the merged list that are still to be skipped. */
@@ -77,7 +77,7 @@ const checkOptions = checker(
 
 export function checkListOptions(options: JobQuery): void {
   checkOptions(options)
-  // These options reject `null`. Elsewhere it counts as absent, which would select every job here.
+  // These options reject `null`, although other options treat it as absent. Ignoring it here would select more jobs.
   for (const [name, check] of Object.entries(SELECTION_CHECKS))
     if ((options as Record<string, unknown>)[name] === null) check(null, name)
   if (options.priority !== undefined && !isDeliveryOrder(options.order))

@@ -188,8 +188,8 @@ export class JobRequests {
   }
 
   /**
-   * Sends one request of a bulk retry. Unless it is idempotent, it is not resent once it may have taken effect, as in
-   * `retry`.
+   * Sends one request of a bulk retry. Unless `isIdempotent` is true, the request is not resent once it may have taken
+   * effect, because a retried job may have failed again by then.
    */
   retryMany(
     fields: object,

@@ -110,7 +110,7 @@ export class JobWatcher {
     this.#end(poll)
   }
 
-  /** Queues the remaining jobs of a poll for the next one. */
+  /** Ends a poll, and queues the jobs that it still watches for the next poll. */
   #end(poll: Poll): void {
     if (!this.#polls.delete(poll)) return
     for (const job of poll.jobs) this.#queued.add(job)

@@ -13,7 +13,10 @@ const REVERSED: Partial<Record<NonNullable<Order>, Order>> = {
   'reverse-delivery': 'delivery',
 }
 
-/** Merges the lists of several topics in the order that the cluster gives to each. Of equal jobs, the earlier list's goes first, except in a reversed order. */
+/**
+ * Merges the sorted lists of several topics into one list with the same order. Of two jobs with the same rank, that of
+ * the earlier list goes first, or in a reversed order that of the later list.
+ */
 export async function* mergeJobs(
   lists: readonly JobList[],
   {

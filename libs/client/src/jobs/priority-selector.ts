@@ -23,7 +23,7 @@ export function checkPrioritySelectors(value: unknown, name: string): void {
   for (const [i, selector] of value.entries()) checkPrioritySelector(selector, `${name}[${i}]`)
 }
 
-/** Returns the selector as a query parameter has it. */
+/** Formats a selector for a query parameter, as a number or as `min..max`. */
 export function formatPrioritySelector(selector: PrioritySelector): string {
   if (typeof selector === 'number') return String(selector)
   const { min = PRIORITY.min, max = PRIORITY.max } = selector

@@ -39,7 +39,7 @@ export class ResultWait implements WatchedJob {
   #timer: NodeJS.Timeout | undefined
   #job: JobFields | undefined
   #status: JobStatus | undefined
-  /** Why the job cannot be found at the moment. */
+  /** The error that currently keeps the job's status from being known. A timeout rejects with it, if it is set. */
   #obstacle: SluiceError | undefined
 
   /** Starts the timeout, and listens to the signal, which must not have aborted yet. */

@@ -151,6 +151,10 @@ export function openUpkeep(needs: Needs): Upkeep {
       liveFailuresFrom: needs.liveFailuresFrom,
       claimedFrom: needs.claimedFrom,
       isMetadataRecent: () => recentRefresh.check(),
+      predecessorsOf(consumerId) {
+        const consumer = needs.metadata.source.state.consumer(consumerId)
+        return consumer && (consumer.predecessors ?? []).map(({ id }) => id)
+      },
       retentionMsOf(consumerId) {
         const terms = needs.metadata.source.state.consumer(consumerId)?.leases
         return terms && expiryAgeMs(clock, terms.resultRetentionMs ?? RESULT_RETENTION_MS_DEFAULT)

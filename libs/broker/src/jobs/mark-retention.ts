@@ -6,6 +6,9 @@ export const MARKED_PAGES_MAX = 250_000
 /** How long a mark outlasts its message, for a redrive that has already read the dead letter. */
 export const MARK_KEPT_MS = 10 * 60_000
 
+/** Returns the ids of the groups that a consumer has replaced, or `undefined` while this broker does not know the consumer. */
+export type PredecessorsOf = (consumerId: number) => readonly number[] | undefined
+
 /** A consumer's marks and the log start at one append time. */
 interface Sample {
   readonly at: number
@@ -15,8 +18,13 @@ interface Sample {
 
 /** Decides when failure marks are forgotten: some time after their messages, or beyond the limit. */
 export class MarkRetention {
+  readonly #predecessorsOf: PredecessorsOf
   /** By consumer id. */
   readonly #samples = new WeakMap<PartitionLeader, Map<number, Sample>>()
+
+  constructor(predecessorsOf: PredecessorsOf) {
+    this.#predecessorsOf = predecessorsOf
+  }
 
   /**
    * Returns the operation that is due, if any.
@@ -32,10 +40,29 @@ export class MarkRetention {
         ? Math.min(marks.endOfPages(excessCount), cursor)
         : this.#obsoleteTo(leader, consumerId, { marks, logStart })
     if (dueTo <= marks.first) return undefined
-    const before = excessCount > 0 ? dueTo : Math.min(dueTo, neededFrom())
+    const before =
+      excessCount > 0
+        ? dueTo
+        : Math.min(dueTo, neededFrom(), this.#inheritedFrom(leader, consumerId, marks.first))
     if (before <= marks.first) return undefined
     this.#samples.get(leader)?.delete(consumerId)
     return { kind: 'forget-marks', consumerId, before }
+  }
+
+  /**
+   * Returns the lowest offset from `from` on at which a replaced group may have a result or a cancellation. Without its mark,
+   * a job that the consumer has run again and discarded would inherit that status. A failure ends with its dead letter.
+   */
+  #inheritedFrom(leader: PartitionLeader, consumerId: number, from: number): number {
+    const predecessorIds = this.#predecessorsOf(consumerId)
+    if (predecessorIds === undefined) return from
+    let lowest = Infinity
+    for (const id of predecessorIds) {
+      const { completed = [], cancelled = [] } = leader.proposedLeases(id).outcomeLog?.summary.segments ?? {}
+      for (const segment of [...completed, ...cancelled])
+        if (segment.to > from) lowest = Math.min(lowest, segment.from)
+    }
+    return lowest
   }
 
   #obsoleteTo(

@@ -7,7 +7,7 @@ import { evictResident, RESIDENT_OUTCOME_BYTES_MAX } from '../delivery/compat/re
 import { dropAbandoned } from '../delivery/leasing/lease-cleanup.js'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import { fairShare } from './fair-share.js'
-import { MarkRetention } from './mark-retention.js'
+import { MarkRetention, type PredecessorsOf } from './mark-retention.js'
 
 /** Pages of 32 offsets that have a cancelled job, per consumer and partition. They take about 20 MB. */
 export const CANCELLED_PAGES_MAX = 250_000
@@ -27,6 +27,7 @@ interface OutcomeRetentionParts {
   readonly isOpen: (replica: PartitionReplica) => boolean
   /** Returns `undefined` while this broker does not know the consumer or the time. */
   readonly retentionMsOf: (consumerId: number) => number | undefined
+  readonly predecessorsOf: PredecessorsOf
   /** Stale metadata may have a shorter retention. Asking can start a refresh, so only a due expiry asks. */
   readonly isMetadataRecent: () => boolean
   /** See `StoredFailures.liveFrom`. */
@@ -55,7 +56,7 @@ export class OutcomeRetention {
   readonly #holders = new Set<PartitionReplica>()
   /** The replicas that have results of discarded jobs in memory. */
   readonly #discarders = new Set<PartitionReplica>()
-  readonly #marks = new MarkRetention()
+  readonly #marks: MarkRetention
   /** The latest eviction by size, by consumer id. */
   readonly #evictions = new Map<number, Eviction>()
   /** Set while the disk is full: the size beyond which results must not grow. */
@@ -63,6 +64,7 @@ export class OutcomeRetention {
 
   constructor(parts: OutcomeRetentionParts) {
     this.#parts = parts
+    this.#marks = new MarkRetention(parts.predecessorsOf)
   }
 
   /** The groups that have recently lost results before the end of their retention. */

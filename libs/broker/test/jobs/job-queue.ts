@@ -229,6 +229,7 @@ export class JobQueue {
       isOpen: () => true,
       liveFailuresFrom: () => OUTCOME_SEQUENCES_END,
       claimedFrom: () => Infinity,
+      predecessorsOf: () => [],
       retentionMsOf: () => Infinity,
       now: () => this.#partition.clock.now(),
       logger: { warn: () => undefined },

@@ -140,8 +140,9 @@ export const CONSUMING: readonly Limit[] = [
   {
     what: 'Blocks of 32 offsets with a discarded job or a deleted dead letter, per group and partition. A run of wholly discarded blocks counts as one.',
     max: MARKED_PAGES_MAX,
-    removedBy: `Retention of their messages, after ${MARK_KEPT_MS / 60_000} minutes, or a seek that replays them`,
-    atLimit: 'The oldest are forgotten, and earlier jobs without a result become `unknown`.',
+    removedBy: `Retention of their messages, after ${MARK_KEPT_MS / 60_000} minutes, unless a replaced group has outcomes for them; or a seek that replays them`,
+    atLimit:
+      'The oldest are forgotten, and earlier jobs without a result become `unknown`, or get their status from a replaced group.',
   },
   {
     what: "Blocks of 32 offsets in a leader's index for job counts: with outcomes, per group and final state, or with deleted messages",

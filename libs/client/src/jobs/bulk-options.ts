@@ -91,7 +91,7 @@ export interface RetriedJobs {
 export interface DiscardedJobs {
   /** Number of discarded jobs. */
   readonly discarded: number
-  /** Number of jobs that are still failed, for example because their dead letter has not been stored yet. */
+  /** Number of jobs that were left as they are, for example because their dead letter has not been stored yet. */
   readonly skipped: number
   /** Only with `returnJobs`: the discarded jobs, the earliest finished first. Each has its `dedupKey` if its message is stored, and its `headers` if they fit into 1 KiB. */
   readonly jobs?: readonly (Pick<JobStatus, 'id' | 'receiptId' | 'topic' | 'group' | 'dedupKey'> & {

@@ -99,7 +99,7 @@ export const discardJobs = defineOperation({
       'Number of jobs that this request has discarded, including any earlier attempt with the same `after`.',
     ),
     skipped: Count(
-      'Number of jobs that are still failed: their message was deleted, so that only `all` selects them; their dead letter has not been stored yet; a redrive has begun to republish it; or it belongs to another group after a split.',
+      'Number of jobs that were left as they are: their message was deleted, so that a search cannot be compared with them; their dead letter has not been stored yet; a redrive has begun to republish it; or they may belong to another group after a split.',
     ),
     jobs: Type.Optional(
       List(

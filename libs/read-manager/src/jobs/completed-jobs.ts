@@ -1,6 +1,6 @@
 import type { PartitionClient } from '@sluice/broker-client'
 import type { CompletedDiscard, DiscardCompletedRequest } from '@sluice/contracts'
-import type { GroupId } from '@sluice/domain'
+import { afterChange, type GroupId } from '@sluice/domain'
 import type { JobOwner } from './job-owners.js'
 
 interface CompletedJobParts {
@@ -12,7 +12,8 @@ type Job = DiscardCompletedRequest['jobs'][number]
 
 /**
  * Discards completed jobs of one owner in one partition, and returns the result for each. A job that the owner does not
- * know is discarded in the newest predecessor that does, which is where its status comes from.
+ * know is discarded in the newest predecessor that does, which is where its status comes from. The older predecessors
+ * discard any earlier run, whose status would otherwise return when the newer group is deleted.
  */
 export async function discardCompleted<Named extends Job>(
   parts: CompletedJobParts,
@@ -26,7 +27,14 @@ export async function discardCompleted<Named extends Job>(
   const all = new Map<Named, CompletedDiscard>()
   let left = jobs.toSorted((a, b) => a.offset - b.offset)
   for (const { id: consumerId } of [consumer, ...predecessors]) {
-    if (left.length === 0) break
+    const discarded = [...all].flatMap(([{ offset, timestamp }, { result }]) =>
+      result === 'done' ? { offset, timestamp } : [],
+    )
+    if (discarded.length > 0)
+      await afterChange(
+        parts.partitions.discardCompleted(raftGroupId, { consumerId, jobs: discarded }, parts),
+      )
+    if (left.length === 0) continue
     const named = left.map(({ offset, timestamp, finishedAt }) => ({ offset, timestamp, finishedAt }))
     const results = await parts.partitions.discardCompleted(
       raftGroupId,

@@ -30,6 +30,7 @@ import { storedJobView, unstoredJobView } from './job-view.js'
 import { leftBehindReason } from './left-behind.js'
 import { missingMessageText } from './missing-message.js'
 import { ANY_READER, audienceOf, otherGroupsField, remainingReaders } from './other-groups.js'
+import { isShared, sharedPredecessors } from './shared-jobs.js'
 
 interface JobCommandsParts extends FailedJobParts, DelayedJobsParts {
   readonly failedJobs: FailedJobs
@@ -273,7 +274,7 @@ export class JobCommands {
 
   /**
    * Discards a job in one of the request's states, and removes the dead letter of a failed one.
-   * @throws BrokerError OVERLOADED if the job's dead letter is not stored yet, GROUP_MISMATCH if it is another group's
+   * @throws BrokerError OVERLOADED if the job's dead letter is not stored yet, GROUP_MISMATCH if it may be another group's
    */
   async discard(
     request: DiscardJobRequest,
@@ -289,10 +290,17 @@ export class JobCommands {
     const owner = await this.#ownerOf(owners, job)
     const statusOf = async (): ReturnType<typeof inheritedStatus> =>
       this.#orInherited(await this.#statusIn(owner.consumer, job), owner, job)
-    const { report, predecessor } = await statusOf()
+    const own = await this.#statusIn(owner.consumer, job)
+    const { report, predecessor } = await this.#orInherited(own, owner, job)
     if (!request.states.some((state) => state === report.state))
       return { discarded: false, job: storedJobView(request, job.partition, report) }
     if (report.state === 'completed') {
+      if (isShared(sharedPredecessors(request, owners), own, predecessor))
+        throw new BrokerError(
+          'GROUP_MISMATCH',
+          `The job's message was deleted, so it cannot be compared with the group's filter. Discard the job in group ${predecessor!.groupName!}, which has completed it.`,
+          { field: 'job_id', outcome: 'no' },
+        )
       await this.#completedDiscards.call(`${job.partition.groupId}/${owner.consumer.id}`, [owner, job])
       // `discarded` comes from the status afterwards, and not from the leader's response, because the leader may have
       // received the request twice.

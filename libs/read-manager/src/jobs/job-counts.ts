@@ -4,6 +4,7 @@ import type { ConsumerInfo } from '@sluice/metadata'
 import { type JobListParts, listJobs } from './job-list.js'
 import { countLeftBehind, type LeftBehindParts } from './left-behind.js'
 import { withScheduleCounts } from './schedule-counts.js'
+import { sharedAmong, sharedPredecessors } from './shared-jobs.js'
 
 interface JobCountsParts extends JobListParts, LeftBehindParts {
   readonly metadata: JobListParts['metadata']
@@ -52,9 +53,13 @@ export async function countJobs(
   const mayInherit = (state: keyof JobCounts): boolean =>
     earlier.some((counts) => counts[state].count > 0 || counts[state].accuracy !== 'exact')
   // A new group copies the failed and cancelled jobs of the group that it replaces, unless their messages were deleted.
-  // Its count is therefore a lower bound if a replaced group has any such jobs.
+  // Its count is therefore a lower bound if a replaced group has any such jobs. After a split it is an estimate, because
+  // several successors can have a copy of the same job.
+  const isSplit = running.length > 1 || sharedPredecessors(group, owners).length > 0
   const copied = (state: 'failed' | 'cancelled'): JobCount =>
-    mayInherit(state) ? { ...sum(state), accuracy: 'at_least' } : sum(state)
+    mayInherit(state)
+      ? totalOf([sum(state), { count: 0, accuracy: isSplit ? 'estimate' : 'at_least' }])
+      : sum(state)
   const summed = {
     waiting: withLeft('waiting', sum('waiting')),
     active: sum('active'),
@@ -85,7 +90,9 @@ export async function countJobs(
       countMax: LISTED_MAX,
     } as const
     const { jobs, next } = await listJobs(parts, { ...group, ...query })
-    return next === undefined ? { count: jobs.length, accuracy: 'exact' } : summed[state]
+    if (next !== undefined) return summed[state]
+    const shared = await sharedAmong(parts, group, owners, jobs)
+    return { count: jobs.length, accuracy: shared.size === 0 ? 'exact' : 'estimate' }
   }
   const [completed, failed, cancelled] = await Promise.all([
     listed('completed'),

@@ -52,6 +52,8 @@ export interface SectionsRequest extends JobListRequest {
   readonly agesUnranked?: boolean
   /** Lets the leaders omit the jobs that have finished after this time. */
   readonly rankedTo?: number | undefined
+  /** Also lists the jobs that cannot be compared with the search, because their message was deleted. */
+  readonly includesDeleted?: boolean
 }
 
 /** A list consists of sections, each with its own kind of cursor. */
@@ -156,6 +158,7 @@ async function storedSections(
     search,
     cutoffAt,
     isBrief,
+    includesDeleted: request.includesDeleted,
   }
   const task = new Task('job list', { owner: topic })
   const read: ReadPage = ({ groupId }, range) =>

@@ -17,7 +17,7 @@ import { discardCompleted } from './completed-jobs.js'
 import { discardFailures } from './failure-discards.js'
 import { MERGED_PARTITIONS_MAX } from './job-list.js'
 import { findOwners } from './job-owners.js'
-import { type RankedRun, selectEarliest, spareNewest } from './ranked-selection.js'
+import { type Listed, type RankedRun, selectEarliest, spareNewest } from './ranked-selection.js'
 
 type Response = Omit<ResponseOf<'discardJobs'>, 'status'>
 type JobNames = NonNullable<Response['jobs']>[number]
@@ -57,12 +57,17 @@ export async function discardRanked(
       report(page.jobs.flatMap((job) => namesOf(request.topic, job, result.jobs.get(job))))
       skipped += result.skippedCount
       moveTo(run, cursor.list && { ...cursor, page: undefined })
-    } else if (cursor.spareCount > 0) moveTo(run, await spareNewest(run, cursor))
-    else {
+    } else if (cursor.spareCount > 0) {
+      const { next, skippedCount } = await spareNewest(run, cursor)
+      skipped += skippedCount
+      moveTo(run, next)
+    } else {
       const { listed, next } = await selectEarliest(run, cursor, {
         isBrief: !(request.isDryRun && returnsJobs),
       })
-      const taken = walk.take(listed)
+      const passed = walk.take(listed, isTarget)
+      const taken = passed.filter(isTarget)
+      skipped += passed.length - taken.length
       const rest = { spareCount: 0, boundary, list: next }
       if (request.isDryRun || taken.length === 0) {
         report(taken.map(({ view }) => listedNamesOf(view)))
@@ -82,6 +87,10 @@ export async function discardRanked(
       while (walk.range !== undefined && (await walk.pace())) if (!(await step(walk.ranked!))) break
     },
   )
+}
+
+function isTarget({ doubt }: Listed): boolean {
+  return doubt !== 'skipped'
 }
 
 async function checkSupport({ parts, walk }: RankedRun): Promise<void> {

@@ -13,21 +13,27 @@ import { invariant } from '@sluice/foundation'
 import { type BulkRun, searchOf } from './bulk-page.js'
 import { firstFinishCursor } from './finished-jobs.js'
 import { type JobListParts, listSections, type SectionsRequest } from './job-list.js'
+import { type Doubt, doubtsAbout, mayHaveDoubts } from './undecided-jobs.js'
 
 export type RankedRun = BulkRun<DiscardJobsRequest> & { readonly parts: JobListParts }
 
 export interface Listed {
   readonly job: RankedJob
   readonly view: JobView
+  readonly doubt: Doubt | undefined
 }
 
 /**
  * Reads the next page of the newest finished jobs, which `keep` spares, and returns the advanced cursor. The earliest
  * spared job is the boundary of the selection. Every job from there on stays, so the operation keeps at least `keep`
  * jobs, whatever finishes or is discarded meanwhile.
- * @returns `undefined` if no job is left to select
+ * A job in doubt stays too, and is skipped instead of counted.
+ * @returns no `next` if no job is left to select
  */
-export async function spareNewest(run: RankedRun, cursor: RankedCursor): Promise<RankedCursor | undefined> {
+export async function spareNewest(
+  run: RankedRun,
+  cursor: RankedCursor,
+): Promise<{ readonly next?: RankedCursor; readonly skippedCount: number }> {
   const countMax = Math.min(cursor.spareCount, RANKED_JOBS_MAX)
   const { listed, next } = await listPage(run, {
     order: 'finished',
@@ -36,11 +42,16 @@ export async function spareNewest(run: RankedRun, cursor: RankedCursor): Promise
     ...(run.request.ranking?.ignoresLater === true && { cutoffAt: run.walk.cutoffAt, agesUnranked: true }),
     isBrief: true,
   })
-  if (next === undefined) return undefined
-  let { boundary } = cursor
-  for (const { job } of listed) if (boundary === undefined || isEarlier(job, boundary)) boundary = job
-  const spareCount = cursor.spareCount - listed.length
-  return { spareCount, boundary, list: spareCount > 0 ? next : undefined }
+  let { boundary, spareCount } = cursor
+  let skippedCount = 0
+  for (const { job, doubt } of listed) {
+    if (spareCount === 0) return { next: { spareCount, boundary }, skippedCount }
+    if (doubt === undefined) spareCount--
+    else skippedCount++
+    if (boundary === undefined || isEarlier(job, boundary)) boundary = job
+  }
+  if (next === undefined) return { skippedCount }
+  return { next: { spareCount, boundary, list: spareCount > 0 ? next : undefined }, skippedCount }
 }
 
 /**
@@ -80,17 +91,21 @@ export async function selectEarliest(
 }
 
 async function listPage(
-  { parts, request }: RankedRun,
+  run: RankedRun,
   query: Pick<
     SectionsRequest,
     'order' | 'after' | 'countMax' | 'cutoffAt' | 'agesUnranked' | 'rankedTo' | 'isBrief'
   >,
 ): Promise<{ readonly listed: readonly Listed[]; readonly next: JobCursor | undefined }> {
+  const { parts, request } = run
   const { topic, group, states, key } = request
   const selection = { topic, group, states, ...searchOf(request), key, skipCount: 0, includesData: false }
-  const { jobs, next } = await listSections(parts, { ...selection, ...query })
+  // Jobs in doubt count towards neither `keep` nor `limit`, so small pages could take very many steps to pass them.
+  const withDoubts = mayHaveDoubts(run) && { includesDeleted: true, countMax: RANKED_JOBS_MAX }
+  const { jobs, next } = await listSections(parts, { ...selection, ...query, ...withDoubts })
+  const doubts = await doubtsAbout(run, jobs)
   return {
-    listed: jobs.map((view) => ({ job: rankedJobOf(view), view })),
+    listed: jobs.map((view) => ({ job: rankedJobOf(view), view, doubt: doubts.get(view) })),
     next: next === undefined ? undefined : LIST_CURSOR.parse(next, 'after').position,
   }
 }

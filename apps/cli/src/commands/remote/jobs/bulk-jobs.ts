@@ -190,7 +190,7 @@ async function discardJobs(
   })
   if (counts.skipped === 0 || flags.dryRun) return
   context.notes.failure(
-    `skipped ${jobsText(counts.skipped, 'failed job')}; only --all selects a job whose message was deleted, and a dead letter can be late or belong to another group`,
+    `skipped ${jobsText(counts.skipped)}; a search cannot judge a job whose message was deleted, a dead letter can be late, and after a split a job can belong to another group`,
   )
   context.process.exitCode = EXIT.otherState
 }

@@ -206,6 +206,8 @@ export const FEATURE_LEVELS = {
   keptKeys: 11,
   /** The cancellation of one job can spare it if it is active. */
   sparingCancel: 11,
+  /** The cancellation of one job can end its lease, instead of waiting for its worker. */
+  forcedCancel: 11,
   /** A request can create a queue without changing an existing group, or apply only a topic's settings that were never set. */
   ifMissing: 11,
   /** Lists can begin at the earliest finished job or follow the order of delivery, and counts can select priorities. */

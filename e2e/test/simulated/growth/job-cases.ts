@@ -123,6 +123,10 @@ const changes: readonly JobCase[] = [
     change('cancelJob', state, byId, '"state":"cancelled"'),
   ),
   change('cancelJob', 'active', byId, '"state":"cancelling"'),
+  {
+    ...change('cancelJob', 'active', (job) => ({ ...byId(job), force: true }), '"state":"cancelled"'),
+    name: 'cancelJob: active, by force',
+  },
   change('retryJob', 'retrying', byId, '"retried":true'),
   change('retryJob', 'failed', byId, '"retried":true'),
   change('discardJob', 'failed', byId, '"discarded":true'),

@@ -48,6 +48,21 @@ export function cancellationOf(
   return { kind: 'cancel', consumerId, offset, timestamp, at: leases.now, ...(key !== undefined && { key }) }
 }
 
+/**
+ * Nacks a job whose cancellation has just been proposed, in place of its worker, which makes the job `cancelled`. A dead
+ * job keeps its lease, because a read manager is storing its dead letter.
+ */
+export async function endCancelledLease(
+  leader: PartitionLeader,
+  { consumerId, offset }: { readonly consumerId: number; readonly offset: number },
+  { keyHash }: JobMessage,
+): Promise<void> {
+  const lease = leader.proposedLeases(consumerId).find(offset, keyHash)
+  if (lease?.state !== 'leased' || lease.cancellation === undefined || lease.isDead === true) return
+  const messages = [{ requestId: lease.requestId, from: offset, to: offset + 1 }]
+  await leader.updateConsumer({ kind: 'nack', consumerId, messages, until: 0, error: '' })
+}
+
 /** Cancels the next selected jobs. @throws BrokerError JOB_LIMIT, OVERLOADED, UNSUPPORTED_VERSION */
 export async function cancelRange(
   leader: PartitionLeader,

@@ -44,7 +44,7 @@ import type { PartitionLeader } from '../replica/partition-replica.js'
 import { checkRemovable, pagesAround } from '../replica/removable-outcomes.js'
 import { discardCompleted } from './completed-discard.js'
 import { type DeliveryParts, rankWaitingJobs } from './delivery-ranks.js'
-import { cancellationOf, cancelRange } from './job-cancellation.js'
+import { cancellationOf, cancelRange, endCancelledLease } from './job-cancellation.js'
 import { countFilteredJobs, countJobs } from './job-counts.js'
 import { JobMessages, type KeyedMessage } from '../delivery/reading/job-messages.js'
 import { JobPoll } from './job-poll.js'
@@ -104,12 +104,14 @@ export class PartitionJobs {
     // A job with an outcome is finished.
     const { state } = jobStatusOf(leases, job, message, undefined)
     const isSpared = state === 'unknown' || (state === 'active' && job.sparesActive === true)
-    const isSelected = message !== undefined && !isSpared
-    return this.#reportAfter(
-      isSelected ? cancellationOf(this.#leader, job, message) : undefined,
-      job,
-      message,
-    )
+    const operation =
+      message === undefined || isSpared ? undefined : cancellationOf(this.#leader, job, message)
+    if (operation === undefined || job.endsLease !== true) return this.#reportAfter(operation, job, message)
+    await Promise.all([
+      this.#leader.updateConsumer(operation),
+      endCancelledLease(this.#leader, job, message!),
+    ])
+    return this.#report(job, message)
   }
 
   cancelKey(request: CancelKeyRequest): Promise<CancelledJobs> {

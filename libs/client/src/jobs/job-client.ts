@@ -81,7 +81,7 @@ const checkCountOptions = checker(
 )
 const checkJobCancelOptions = checker(
   'job.cancel()',
-  { forAllGroups: oneOf(true, false), active: oneOf(true, false) },
+  { forAllGroups: oneOf(true, false), active: oneOf(true, false), force: oneOf(true, false) },
   {},
 )
 const checkJobDiscardOptions = checker(

@@ -12,6 +12,11 @@ export interface CancelOptions {
   readonly forAllGroups?: boolean | undefined
   /** Whether an active job is cancelled too. With `false`, it stays `active`, which needs feature level 11. Default: true. */
   readonly active?: boolean | undefined
+  /**
+   * Whether a running job is `cancelled` at once. Its ack is then rejected, although its handler may still run. It needs
+   * feature level 11. Default: false.
+   */
+  readonly force?: boolean | undefined
 }
 
 /** The options of `job.discard()`. */

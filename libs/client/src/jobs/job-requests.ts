@@ -75,24 +75,25 @@ export class JobRequests {
     return recent("Reading a job's data", this.#requests.request('GET', path, undefined, options), '0.8.0')
   }
 
-  /** Cancels a job. `for_all_groups` is sent only if it is false, because an older cluster rejects the field. */
+  /** Cancels a job. An option is sent only if it differs from its default, because an older cluster rejects its field. */
   async cancel(
     id: string,
-    { forAllGroups, active }: CancelOptions,
+    { forAllGroups, active, force }: CancelOptions,
     options: RequestOptions,
   ): Promise<JobFields> {
     const body = {
       group: this.group,
       ...(forAllGroups === false && { for_all_groups: false }),
       ...(active === false && { active }),
+      ...(force === true && { force }),
     }
     const sent = this.#requests.post(this.#path(id, 'cancel'), body, options).catch((cause: unknown) => {
       const isRejected =
-        cause instanceof SluiceError && /^unknown field "(for_all_groups|active)"/.test(cause.message)
+        cause instanceof SluiceError && /^unknown field "(for_all_groups|active|force)"/.test(cause.message)
       if (!isRejected) throw cause
       const text =
-        active === false
-          ? 'Sparing an active job needs Sluice 0.10.0. Upgrade the cluster.'
+        active === false || force === true
+          ? 'A cancellation with "active" or "force" needs Sluice 0.10.0. Upgrade the cluster.'
           : 'Cancelling a delayed job for one group needs Sluice 0.8.0. Upgrade the cluster.'
       throw new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause })
     })

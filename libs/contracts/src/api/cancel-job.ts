@@ -4,6 +4,7 @@ import { validated } from '../definition/request.js'
 import { BareSuccess } from '../definition/response.js'
 import { BOOLEAN } from '../definition/value-types.js'
 import { parseJobId } from '../job-id.js'
+import { invalidField } from '../request-fields.js'
 import {
   EXAMPLE_JOB,
   Job,
@@ -18,6 +19,7 @@ export interface CancelJobRequest extends JobIdRequest {
   /** Default: true. */
   readonly isForAllGroups?: boolean
   readonly sparesActive?: boolean
+  readonly endsLease?: boolean
 }
 
 export const cancelJob = defineOperation({
@@ -43,16 +45,19 @@ export const cancelJob = defineOperation({
           true,
           'Whether an active job is cancelled too. With `false`, it stays `active`, which needs feature level 11.',
         ),
+        force: withDefault(
+          BOOLEAN,
+          false,
+          'Whether a running job is `cancelled` at once. Its lease ends and its ack is rejected, although its handler may still run. It needs feature level 11.',
+        ),
       },
       input: ({ body, query }) => mergedInput(query, body),
     },
-    ({ topic, group, job_id, for_all_groups: isForAllGroups, active }): CancelJobRequest => ({
-      topic,
-      group,
-      id: parseJobId(job_id, topic),
-      isForAllGroups,
-      sparesActive: !active,
-    }),
+    ({ topic, group, job_id, for_all_groups: isForAllGroups, active, force }): CancelJobRequest => {
+      if (force && !active) throw invalidField('force', 'cannot be true if active is false')
+      const id = parseJobId(job_id, topic)
+      return { topic, group, id, isForAllGroups, sparesActive: !active, endsLease: force }
+    },
   ),
   response: BareSuccess({ job: Job }),
   example: { params: EXAMPLE_JOB, body: { group: 'workers' } },

@@ -129,12 +129,18 @@ export class JobCommands {
 
   async cancel(request: CancelJobRequest, checkScope: CheckScope): Promise<JobView> {
     const { jobDirectory } = this.#parts
-    const { topic, id, sparesActive = false } = request
+    const { topic, id, sparesActive = false, endsLease = false } = request
     if (sparesActive)
       await confirmFeature(this.#parts.metadata, 'sparingCancel', {
         subject: 'Sparing an active job',
         field: 'active',
       })
+    if (endsLease)
+      await confirmFeature(this.#parts.metadata, 'forcedCancel', {
+        subject: 'A forced cancellation',
+        field: 'force',
+      })
+    const ifActive = { ...(sparesActive && { sparesActive }), ...(endsLease && { endsLease }) }
     const owners = await jobDirectory.owners(request)
     let job = await this.#locate(owners, request)
     if (job.kind === 'delayed' && id.kind === 'key' && request.isForAllGroups === false)
@@ -156,15 +162,13 @@ export class JobCommands {
     if (job.kind !== 'stored') return unstoredJobView(request, job)
     const { partition } = job
     const owner = await this.#ownerOf(owners, job)
-    const report = await this.#cancelIn(owner.consumer, job, sparesActive)
+    const report = await this.#cancelIn(owner.consumer, job, ifActive)
     // The job is also cancelled in the other groups that have taken over from the request's group, because one of them
     // may have a wider filter, or be replaced by a group that has one.
     if (report.state === 'cancelled' || report.state === 'cancelling')
       for (const { consumer } of owners.filter((one) => one !== owner && !one.isReplaced))
         await afterChange<unknown>(
-          owner.isReplaced
-            ? this.#cancelLeftBehind(consumer, job)
-            : this.#cancelIn(consumer, job, sparesActive),
+          owner.isReplaced ? this.#cancelLeftBehind(consumer, job) : this.#cancelIn(consumer, job, ifActive),
         )
     return storedJobView(request, partition, (await this.#orInherited(report, owner, job)).report)
   }
@@ -207,15 +211,11 @@ export class JobCommands {
   async #cancelIn(
     consumer: ConsumerInfo,
     { partition, position }: StoredJob,
-    sparesActive: boolean,
+    ifActive: Pick<CancelJobRequest, 'sparesActive' | 'endsLease'>,
   ): Promise<JobReport> {
     const { jobDirectory, partitions } = this.#parts
     const cancelIn = ({ id: consumerId }: ConsumerInfo): Promise<JobReport> =>
-      partitions.cancelJob(
-        partition.groupId,
-        { consumerId, ...position, ...(sparesActive && { sparesActive }) },
-        this.#parts,
-      )
+      partitions.cancelJob(partition.groupId, { consumerId, ...position, ...ifActive }, this.#parts)
     let report = await cancelIn(consumer)
     if (report.state === 'cancelled')
       for (const successor of await afterChange(jobDirectory.successors(consumer))) {

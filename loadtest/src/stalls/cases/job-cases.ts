@@ -139,6 +139,12 @@ const changes: readonly StallCase[] = [
     http(`cancelJob: ${name}`, data, byId, 'job.state=cancelled'),
   ]),
   http('cancelJob: active', active, byId, 'job.state=cancelling'),
+  http(
+    'cancelJob: by force',
+    active,
+    (index, data) => ({ ...byId(index, data), force: true }),
+    'job.state=cancelled',
+  ),
   ...each({ retrying, failed, expired }, (name, data) => [http(`retryJob: ${name}`, data, byId, 'retried')]),
   ...each({ failed, expired }, (name, data) => [http(`discardJob: ${name}`, data, byId, 'discarded')]),
   http(

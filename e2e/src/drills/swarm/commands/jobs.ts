@@ -34,7 +34,8 @@ export const JOB_COMMANDS: Commands = {
       async run() {
         const fields = { topic: topic.name, group: group.name, job_id: jobIdOf(message.position!) }
         const spares = hasFeature(swarm.featureLevel, 'sparingCancel') && message.position!.offset % 3 === 0
-        const request = { ...fields, ...(spares && { active: false }) }
+        const forces = hasFeature(swarm.featureLevel, 'forcedCancel') && message.position!.offset % 3 === 1
+        const request = { ...fields, ...(spares && { active: false }), ...(forces && { force: true }) }
         const { job } = await swarm.send('cancelJob', request, { topic: topic.name, message: message.name })
         if (job.state !== 'failed' && !(spares && job.state === 'active'))
           recordCancellation(topic, group, message)

@@ -99,7 +99,7 @@ export const USAGES: Readonly<Partial<Record<OperationId, Usage | string>>> = {
   resumeQueue: QUEUES,
   getQueueStatus: NO_JOBS,
   watchJobs: { sets: ['group', 'jobs'], omits: { wait_ms: NO_JOBS } },
-  cancelJob: { sets: ['group', 'for_all_groups', 'active'] },
+  cancelJob: { sets: ['group', 'for_all_groups', 'active', 'force'] },
   promoteJob: { sets: ['group'] },
   rescheduleJob: { sets: ['group', 'delay_ms', 'deliver_at'] },
   retryJob: { sets: ['group'] },

@@ -63,12 +63,6 @@ export const TOLERATED: readonly ToleratedDifference[] = [
     row: 'Due jobs',
     allowance: 'No delay or backoff ends during a sequence.',
   },
-  {
-    page: EDGE_CASES,
-    row: '`obliterate()`',
-    allowance:
-      'An attempt that is running during `obliterate()` ends with an error, before the queue is read again.',
-  },
 ]
 
 export function withoutTolerated(

@@ -82,6 +82,15 @@ export class BrokerStore implements JobStore {
     return isFinalState(state) ? job.discard({ states: [state] }) : job.cancel({ active: false })
   }
 
+  async endCancelling(): Promise<void> {
+    const queue = this.#queue
+    const running = await firstOf(queue.native.jobs({ state: 'active' }))
+    const cancelling = running.filter(({ state }) => state === 'cancelling')
+    await Promise.all(
+      cancelling.map(({ id }) => queue.job(id).cancel({ force: true }).catch(ignoring('JOB_UNKNOWN'))),
+    )
+  }
+
   async removeAllCompleted(): Promise<void> {
     await this.#queue.native.discardJobs({ all: true, states: ['completed'] })
   }

@@ -50,6 +50,7 @@ export async function obliterate(queue: SharedQueue, force: boolean): Promise<vo
     throw new Error('Cannot obliterate queue with active jobs')
   await Promise.all((await sluice.schedules(topic)).map(({ id }) => sluice.unschedule(topic, id)))
   await native.cancelJobs({ all: true, forAllGroups: false })
+  await queue.store.endCancelling?.()
   const { skipped } = await native.discardJobs({ all: true })
   if (skipped > 0) {
     const text = `obliterate() could not remove ${skipped} failed jobs of ${topic} yet. Call it again.`

@@ -35,6 +35,8 @@ export interface JobStore {
   isHidden(job: JobStatus): boolean
   /** Removes a job if it still has this state, and returns its resulting status. */
   remove(job: JobStatus): Promise<JobStatus>
+  /** Ends the attempts of the running jobs that have been cancelled, so that those jobs cannot complete. */
+  endCancelling?(): Promise<void>
   removeAllCompleted(): Promise<void>
   /** Runs before the workers' `removeOnComplete` changes. */
   beforeRule?(previous: Keep, next: Keep): Promise<void>

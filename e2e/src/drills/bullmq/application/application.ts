@@ -147,10 +147,10 @@ export class Application {
     await this.#worker.ready()
   }
 
-  async stopWorker(abortsAttempts = false): Promise<void> {
+  async stopWorker(ignoresErrors = false): Promise<void> {
     const worker = this.#worker
     this.#worker = undefined
-    await worker?.stop(abortsAttempts)
+    await worker?.stop(ignoresErrors)
   }
 
   /** Returns the queue's events since the previous call. The first call starts to listen. */

@@ -12,7 +12,7 @@ export class ScriptedWorker {
   readonly #notify: (notification: Notification) => Promise<void>
   /** Blocks the attempts of a holding worker until it stops. */
   readonly #release = deferred<undefined>()
-  #abortsAttempts = false
+  #ignoresErrors = false
 
   constructor(
     queue: string,
@@ -24,16 +24,16 @@ export class ScriptedWorker {
     this.#worker = new Worker<Script>(queue, (job) => this.#process(job), options)
       .on('completed', (job) => void this.#report('confirmed', job))
       .on('failed', (job) => void (job && this.#report('confirmed', job)))
-      .on('error', ({ message }) => void (this.#abortsAttempts || notify({ kind: 'error', message })))
+      .on('error', ({ message }) => void (this.#ignoresErrors || notify({ kind: 'error', message })))
   }
 
   async ready(): Promise<void> {
     await this.#worker.waitUntilReady()
   }
 
-  /** @param abortsAttempts makes the held attempt throw, and ignores the errors that follow */
-  async stop(abortsAttempts: boolean): Promise<void> {
-    this.#abortsAttempts = abortsAttempts
+  /** @param ignoresErrors whether the held attempt is expected to end with an error, because its job is gone */
+  async stop(ignoresErrors: boolean): Promise<void> {
+    this.#ignoresErrors = ignoresErrors
     // The worker must be closing before its attempt ends, or it would fetch another job.
     const closing = this.#worker.close()
     await setTimeout(ATTEMPT_MS)
@@ -44,7 +44,6 @@ export class ScriptedWorker {
   async #process(job: Job<Script>): Promise<unknown> {
     await this.#report('started', job)
     await this.#release.promise
-    if (this.#abortsAttempts) throw new Error('aborted')
     const { outcomes, result, reportsProgress, killsWorker } = job.data
     if (killsWorker === true && job.attemptsStarted === 1) process.kill(process.pid, 'SIGKILL')
     if (reportsProgress === true) await job.updateProgress(job.attemptsMade + 1)

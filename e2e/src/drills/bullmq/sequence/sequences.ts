@@ -21,15 +21,7 @@ export function randomCalls(random: Random, hasRetries: boolean): Sequence {
   const removal = (): Step[] => [calls.removal(), ...(calls.chance(0.6) ? [calls.addCustomIds()] : [])]
   const whileActive = (): Step[] => {
     const steps = removal()
-    // Sluice shows an obliterated job as active until its attempt ends.
-    const isObliterated = steps.some((step) => step.kind === 'obliterate' && step.force)
-    return [
-      calls.addCustomIds(),
-      { kind: 'hold' },
-      ...steps,
-      ...(isObliterated ? [] : [INSPECT]),
-      { kind: 'release' },
-    ]
+    return [calls.addCustomIds(), { kind: 'hold' }, ...steps, INSPECT, { kind: 'release' }]
   }
   const whilePaused = (): Step[] => [
     { kind: 'queue', call: ['pause'] },

@@ -284,3 +284,53 @@ test("clean() returns BullMQ's ids of a scheduler's job, and of jobs with a long
   await tick.moveToCompleted(1, TOKEN, false)
   expect(await queue.clean(0, 0)).toEqual([...jobs, tick].map(({ id }) => id))
 })
+
+test.each([{ jobId: 'a' }, { deduplication: { id: 'a' } }])(
+  'after obliterate(), a running job with %j can neither complete nor keep a new one out',
+  async (options) => {
+    await start()
+    const [queue, events, oldWorker] = [openQueue(), await listen(), work(null)]
+    await queue.add('send', 'old', options)
+    // The worker reports its lost lease.
+    oldWorker.on('error', () => undefined)
+    const old = await oldWorker.getNextJob(TOKEN)
+    await queue.obliterate({ force: true })
+    expect(await queue.getActiveCount()).toBe(0)
+    const result = (await queue.add('send', 'new', options)).waitUntilFinished(events)
+    await expect(old.moveToCompleted('old', TOKEN, false)).rejects.toThrow('Missing key for job')
+    await oldWorker.close()
+    work((job) => Promise.resolve(job.data))
+    expect(await result).toBe('new')
+    expect(await queue.getCompleted()).toMatchObject([{ data: 'new' }])
+  },
+)
+
+test.each([null, Infinity])('an age of %s removes no job', async (age) => {
+  await start()
+  const removeOnComplete = { age: age as number, count: 2 }
+  const [queue, worker] = [openQueue(), work(null, { removeOnComplete })]
+  await complete(queue, worker, { jobId: 'a' })
+  await complete(queue, worker, { jobId: 'b', removeOnComplete })
+  await complete(queue, worker, { jobId: 'c' })
+  await delay(3000)
+  expect(idsOf(await queue.getCompleted())).toBe('cb')
+})
+
+test.each([10, 11])(
+  "at level %i, a worker's removeOnFail with a count of 0 spares the jobs that failed earlier, and their ids",
+  async (featureLevel) => {
+    await start({ featureLevel })
+    const queue = openQueue()
+    for (const [jobId, options] of [
+      ['a', {}],
+      ['b', { removeOnFail: { count: 0 } }],
+    ] as const) {
+      const worker = work(null, options)
+      await queue.add('send', 'first', { jobId })
+      await (await worker.getNextJob(TOKEN)).moveToFailed(new Error('bounced'), TOKEN, false)
+      await worker.close()
+    }
+    await queue.addBulk(bulkOf('ab'))
+    expect([idsOf(await queue.getFailed()), idsOf(await queue.getWaiting())]).toEqual(['a', 'b'])
+  },
+)

@@ -11,25 +11,32 @@ import {
   needsTrim,
   ruleNameOf,
   type Trim,
+  type WorkersRule,
 } from '../rules/keep.js'
 
 /** How many of the latest finished jobs `trimRecent()` reads. Their workers may not have trimmed yet. */
 const RECENT_COUNT = 100
 
-/** Returns the job's own `removeOnComplete` or `removeOnFail`, or else the workers'. */
+/** Returns the job's own `removeOnComplete` or `removeOnFail`, or else the workers', unless that spares the job. */
 export function ruleOf(notes: Notes, job: JobStatus, state: FinalState): Keep {
-  return keepOf(envelopeOf(job.data?.headers).opts[KEEP_OPTIONS[state]] ?? notes.get('keep', state))
+  const shared: WorkersRule | undefined = notes.get('keep', state)
+  const isSpared = (job.finishedAt ?? Infinity) <= (shared?.sparedTo ?? -Infinity)
+  return keepOf(envelopeOf(job.data?.headers).opts[KEEP_OPTIONS[state]] ?? (isSpared ? undefined : shared))
 }
 
 /** Stores a worker's rule before the worker finishes a job under it, so that every process can tell which jobs are removed. */
 export async function recordRule(queue: SharedQueue, state: FinalState, keep: Keep): Promise<void> {
   const { notes } = queue
-  const recorded = (): Keep => notes.get('keep', state) ?? {}
+  const recorded = (): Keep => keepOf(notes.get('keep', state))
   if (ruleNameOf(recorded()) === ruleNameOf(keep)) return
   await queue.trimming.run(async () => {
     if (ruleNameOf(recorded()) === ruleNameOf(keep)) return
     if (state === 'completed') await queue.store.beforeRule?.(recorded(), keep)
-    await notes.set('keep', state, keep)
+    const [latest] =
+      state === 'failed' && keep.count === 0
+        ? await firstOf(queue.native.jobs({ state, order: 'finished', limit: 1 }))
+        : []
+    await notes.set('keep', state, { ...keep, sparedTo: latest?.finishedAt })
     await notes.refresh()
   })
 }

@@ -1,5 +1,5 @@
 import type { JobProgress } from 'bullmq'
-import type { Keep } from '../rules/keep.js'
+import type { WorkersRule } from '../rules/keep.js'
 
 /** BullMQ's view of a job's attempts, as of the last attempt that did not complete the job. */
 export interface History {
@@ -81,9 +81,9 @@ const NOTES = {
   }),
 
   /** The workers' `removeOnComplete`, which applies to jobs without their own. */
-  'keep/completed': note<Keep>({ writtenBy: 'recordRule()', deletedBy: NEVER }),
+  'keep/completed': note<WorkersRule>({ writtenBy: 'recordRule()', deletedBy: NEVER }),
   /** The workers' `removeOnFail`, which applies to jobs without their own. */
-  'keep/failed': note<Keep>({ writtenBy: 'recordRule()', deletedBy: NEVER }),
+  'keep/failed': note<WorkersRule>({ writtenBy: 'recordRule()', deletedBy: NEVER }),
 
   /** Tells workers to check the group's pause before they start a prefetched job. */
   'flag/paused': note<true>({

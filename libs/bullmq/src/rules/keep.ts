@@ -7,6 +7,12 @@ export interface Keep {
   readonly age?: number | undefined
 }
 
+/** The rule of a queue's workers, as its note stores it. */
+export interface WorkersRule extends Keep {
+  /** The finish time of the last job that failed before a rule with a count of 0. That rule removes only later jobs. */
+  readonly sparedTo?: number | undefined
+}
+
 export type FinalState = 'completed' | 'failed'
 
 /** The name of BullMQ's option that holds the rule for each state. */
@@ -27,7 +33,9 @@ export function isFinalState(state: string): state is FinalState {
 export function keepOf(option: boolean | number | KeepJobs | Keep | undefined): Keep {
   if (typeof option === 'number') return { count: option }
   if (typeof option === 'boolean') return option ? { count: 0 } : {}
-  return option ?? {}
+  // Redis ignores a `null`, which is also what JSON makes of `Infinity` in a job's stored options.
+  const { count, age }: Partial<Record<keyof Keep, number | null | undefined>> = option ?? {}
+  return { ...(count != null && { count }), ...(age != null && { age }) }
 }
 
 /** Returns whether the rule removes a job as it finishes. */

@@ -192,3 +192,4 @@ export { withCancellations, withoutLeases, withUnknownEndings } from './lost-sta
 export { type JobRows, RebuiltCursor } from './rebuilt-cursor.js'
 export { isInSpans, type OffsetSpan } from './offset-span.js'
 export { dueBatchOperationsOf, dueCancellations, withCancelledJobs } from './consumer/due-cancellations.js'
+export { type MarkedRange, withDiscardedJobs } from './consumer/restored-discards.js'

@@ -1,11 +1,14 @@
 import type { OutcomePlace, RpcResponse } from '@sluice/contracts'
-import type { OutcomeSequence } from '@sluice/domain'
+import { hasFeature, type OutcomeSequence } from '@sluice/domain'
 import {
+  type ConsumerLeases,
   decodeOutcomes,
   encodeOutcomes,
   isInWindow,
   type LoggedOutcome,
+  type MarkedRange,
   type PartitionSnapshot,
+  withDiscardedJobs,
 } from '@sluice/partition'
 import type { RestoredOutcomes, Stores } from '@sluice/persistence'
 import { OutcomeReads } from '../jobs/outcome-reads.js'
@@ -13,6 +16,8 @@ import type { PartitionReplica } from '../replica/partition-replica.js'
 
 /** A response ends at either limit. */
 const RESPONSE = { bytesMax: 1024 * 1024, pagesMax: 64 } as const
+/** The most pages of marks in one `BackupPage`. */
+const MARK_PAGES_MAX = 8192
 
 /** One line of JSON in a backup: a consumer's outcomes in [from, to), which were read after the consumer's state. */
 interface BackupPage {
@@ -22,6 +27,8 @@ interface BackupPage {
   /** Both are from the consumer's `OutcomeLog` at the time of the read. */
   readonly removedTo: OutcomeSequence
   readonly knownFrom: number
+  /** Present if the latest removals were discards: the log's `unmarkedTo`, and its marks of this range. */
+  readonly discards?: { readonly unmarkedTo: OutcomeSequence; readonly marks: MarkedRange['marks'] }
   readonly text: string
 }
 
@@ -34,12 +41,11 @@ export interface OutcomeSource {
   /** The consumers that have outcomes. */
   readonly consumerIds: readonly number[]
   /** Returns the first part of a range, or `undefined` if the consumer no longer has outcomes. */
-  readonly page: (
-    range: Pick<BackupPage, 'consumerId' | 'from' | 'to'>,
-  ) => Promise<
-    | (Pick<BackupPage, 'to' | 'removedTo' | 'knownFrom'> & { readonly outcomes: readonly LoggedOutcome[] })
-    | undefined
-  >
+  readonly page: (range: Pick<BackupPage, 'consumerId' | 'from' | 'to'>) => Promise<ReadPage | undefined>
+}
+
+interface ReadPage extends Pick<BackupPage, 'to' | 'removedTo' | 'knownFrom' | 'discards'> {
+  readonly outcomes: readonly LoggedOutcome[]
 }
 
 /** @throws BrokerError NOT_LEADER, STORAGE_FAILED */
@@ -60,9 +66,33 @@ export async function outcomesOfLeader(replica: PartitionReplica): Promise<Outco
     page: ({ consumerId, ...range }) =>
       new OutcomeReads(leader, consumerId).withLogged(
         range,
-        ({ outcomes, next: to }, { outcomeLog: log }) =>
-          log && { to, outcomes, removedTo: log.summary.removedTo, knownFrom: log.knownFrom },
+        ({ outcomes, next: to }, { outcomeLog: log }) => {
+          if (log === undefined) return undefined
+          const page = { to, outcomes, removedTo: log.summary.removedTo, knownFrom: log.knownFrom }
+          // A restore joins the marks into runs, which need this feature.
+          return hasFeature(replica.featureLevel, 'completedDiscards')
+            ? withDiscards(page, range.from, log)
+            : page
+        },
       ),
+  }
+}
+
+/** Adds the marks that tell a restore which outcomes were discarded. The page ends early if they are too many. */
+function withDiscards(
+  page: ReadPage,
+  from: number,
+  log: NonNullable<ConsumerLeases['outcomeLog']>,
+): ReadPage {
+  const { unmarkedTo } = log
+  if (unmarkedTo === page.removedTo) return page
+  const marks = log.marks?.pages(from, page.to) ?? []
+  const to = marks[MARK_PAGES_MAX]?.from ?? page.to
+  return {
+    ...page,
+    to,
+    outcomes: page.outcomes.filter(({ offset }) => offset < to),
+    discards: { unmarkedTo, marks: marks.slice(0, MARK_PAGES_MAX) },
   }
 }
 
@@ -89,7 +119,8 @@ export async function readOutcomePages(
 
 /**
  * Stages the outcomes of a backup, and returns the state to restore with them. A job whose outcome was removed during
- * the backup becomes `unknown`, because it would otherwise look like an ordinary ack.
+ * the backup becomes `unknown`, because it would otherwise look like an ordinary ack. The marks identify the discarded
+ * jobs. After any other removal, the ordinary acks around the job become `unknown` too.
  */
 export async function stageBackupOutcomes(
   store: Stores['outcomes'],
@@ -98,22 +129,29 @@ export async function stageBackupOutcomes(
 ): Promise<{ readonly state: PartitionSnapshot; readonly outcomes: RestoredOutcomes }> {
   const logs = new Map(state.cursors.map(({ consumerId, outcomeLog }) => [consumerId, outcomeLog]))
   const progress = new Map<number, { readonly to: number; readonly unknownTo: number }>()
+  const marks = new Map<number, MarkedRange[]>()
   let stagedCount = 0
   await store.unstage(groupId)
   for await (const line of lines ?? []) {
-    const { consumerId, from, to, removedTo, knownFrom, text } = JSON.parse(line) as BackupPage
+    const { consumerId, from, to, removedTo, knownFrom, discards, text } = JSON.parse(line) as BackupPage
     const log = logs.get(consumerId)
     if (log === undefined) continue
     const unknownTo = Math.max(
       progress.get(consumerId)?.unknownTo ?? 0,
       knownFrom,
-      removedTo > log.next ? to : 0,
+      (discards?.unmarkedTo ?? removedTo) > log.next ? to : 0,
     )
+    if (discards !== undefined && removedTo > log.next) {
+      if (!marks.has(consumerId)) marks.set(consumerId, [])
+      marks.get(consumerId)!.push({ from, to, marks: discards.marks })
+    }
     progress.set(consumerId, { to, unknownTo })
     const outcomes = decodeOutcomes(text).filter((outcome) => isInWindow(outcome, log))
     if (outcomes.length > 0) await store.stage(stagedCount++, { groupId, consumerId, from, to }, outcomes)
   }
-  const cursors = state.cursors.map((row) => {
+  const cursors = state.cursors.map((stored) => {
+    const later = marks.get(stored.consumerId)
+    const row = later === undefined ? stored : withDiscardedJobs(stored, later)
     const { completed = [], failed = [] } = row.outcomeLog?.segments ?? {}
     const end = Math.max(0, ...[...completed, ...failed].map(({ to }) => to))
     if (end === 0) return row

@@ -492,6 +492,26 @@ test.each([
   },
 )
 
+test('a discard between two pages of a backup does not mark a job whose outcome the backup has', async () => {
+  await finishSome()
+  const saved = partition.replica.committed.consumerSnapshot()
+  const read = async (offset: number, end: number): Promise<readonly string[]> => {
+    const { bytes } = await readBackupOutcomes(partition.replica, {
+      place: { consumerId: queue.consumerId, offset },
+      end,
+    })
+    return Buffer.from(bytes).toString().trimEnd().split('\n')
+  }
+  const first = await read(0, 2)
+  await queue.resolve('discard', 1)
+  const lines = Readable.from([...first, ...(await read(2, 6))])
+
+  const { outcomes } = new MemoryDatabase().stores()
+  const staged = await stageBackupOutcomes(outcomes, { groupId, state: saved }, lines)
+
+  expect(staged.state.cursors[0]!.outcomes!.filter(({ marks }) => marks !== undefined)).toEqual([])
+})
+
 test('a backup that would not read the outcomes fails, unless the snapshot has them all', async () => {
   const reads = new BackupReads({
     storedBatchesAt: (_replica, _from, _bounds, use) => Promise.resolve(use([])),

@@ -92,7 +92,7 @@ export class ConsumerLeases {
   }
 
   get outcomeLog():
-    | Pick<OutcomeLog, 'summary' | 'knownFrom' | 'cancelled' | 'marks' | 'mayHave'>
+    | Pick<OutcomeLog, 'summary' | 'knownFrom' | 'unmarkedTo' | 'cancelled' | 'marks' | 'mayHave'>
     | undefined {
     return this.#table.outcomeLog
   }

@@ -296,7 +296,7 @@ export class LeaseTable extends LeaseRanges {
     if (this.index.within(offset, offset + 1).length > 0 || log.cancelled.next(offset) === offset)
       return false
     // An outcome before `keptTo` is not removed here, because `discard` removes it.
-    if (hasOutcome && offset >= log.summary.keptTo) log.remove(offset)
+    if (hasOutcome && offset >= log.summary.keptTo) log.removeDiscarded(offset)
     log.discard(offset, offset + 1)
     return true
   }

@@ -64,7 +64,7 @@ const EMPTY: OutcomeSummary = {
  * The log does not hold the outcomes themselves. It gives each outcome and each removal the next sequence number, and
  * passes it to `record`, from where a flush stores it. It keeps only a summary, the cancelled offsets and the failure
  * marks. The summary groups the outcomes of each final state into segments, which tell where outcomes may be, and
- * expire as a whole. Nothing in the log depends on flushes, so it is the same on every replica.
+ * expire as a whole. Nothing in the log depends on flushes, so all but `unmarkedTo` is the same on every replica.
  * `docs/internals/jobs.md` defines its watermarks.
  */
 export class OutcomeLog implements TrackedOutcomes {
@@ -76,6 +76,7 @@ export class OutcomeLog implements TrackedOutcomes {
   /** The cursor has passed the cancelled offsets before this offset, and has yet to pass the others. */
   #aheadFrom: number
   #aheadCount: number
+  #unmarkedTo: OutcomeSequence
 
   /** Copies `source` in constant time. */
   constructor(record: (change: OutcomeChange) => void, source?: OutcomeLog) {
@@ -86,6 +87,7 @@ export class OutcomeLog implements TrackedOutcomes {
     this.#knownFrom = source ? source.#knownFrom : 0
     this.#aheadFrom = source ? source.#aheadFrom : 0
     this.#aheadCount = source ? source.#aheadCount : 0
+    this.#unmarkedTo = source ? source.#unmarkedTo : FIRST_OUTCOME_SEQUENCE
   }
 
   get summary(): OutcomeSummary {
@@ -112,6 +114,14 @@ export class OutcomeLog implements TrackedOutcomes {
    */
   get knownFrom(): number {
     return this.#knownFrom
+  }
+
+  /**
+   * The sequence number from which on every removal was a discard, whose mark shows its job. It is not stored, so it is
+   * higher on a replica that has loaded the log since.
+   */
+  get unmarkedTo(): OutcomeSequence {
+    return this.#unmarkedTo
   }
 
   get aheadCount(): number {
@@ -251,6 +261,13 @@ export class OutcomeLog implements TrackedOutcomes {
     if (this.mayHave(offset, offset + 1, FINAL_STATES)) this.#remove(offset, offset + 1, FINAL_STATES)
   }
 
+  /** Like `remove`, for a job that gets the mark `discarded` next. */
+  removeDiscarded(offset: number): void {
+    const unmarkedTo = this.#unmarkedTo
+    this.remove(offset)
+    this.#unmarkedTo = unmarkedTo
+  }
+
   /** Makes a finished job `unknown`, unless it was cancelled. From feature level 10 on, `mark` does that. */
   drop(offset: number): void {
     if (this.#cancelled.next(offset) === offset) return
@@ -264,7 +281,8 @@ export class OutcomeLog implements TrackedOutcomes {
    */
   mark(offset: number, mark: FailureMark): void {
     if (this.#cancelled.next(offset) === offset || this.marks?.has(offset, 'discarded') === true) return
-    if (mark !== 'claimed') this.remove(offset)
+    if (mark === 'discarded') this.removeDiscarded(offset)
+    if (mark === 'dropped') this.remove(offset)
     this.#pages.changeMarks(offset, offset + 1, (marks) => {
       if (mark === 'discarded') marks.delete(offset, offset + 1)
       marks.add(offset, mark)
@@ -277,7 +295,7 @@ export class OutcomeLog implements TrackedOutcomes {
    */
   discard(from: number, to: number): void {
     for (let offset = from; offset < Math.min(to, this.#summary.keptTo); offset++)
-      if (this.marks?.hasEnded(offset) !== true) this.remove(offset)
+      if (this.marks?.hasEnded(offset) !== true) this.removeDiscarded(offset)
     this.#pages.changeMarks(from, to, (marks) => marks.discard(from, to))
   }
 
@@ -355,6 +373,7 @@ export class OutcomeLog implements TrackedOutcomes {
     this.#skip([...skipped, ...unfinished].map(([from, to]) => [from, Math.min(to, offset)]))
     if (clearsCancellations) this.#pages.deleteCancelled(offset, Infinity)
     this.#deleteMarks(offset, Infinity)
+    this.#unmarkedTo = this.#summary.removedTo
     this.#pages.touchAll()
     this.placeCursor(offset)
   }
@@ -366,6 +385,7 @@ export class OutcomeLog implements TrackedOutcomes {
 
   load(summary: OutcomeSummary, pages: readonly OutcomePage[], cursor: number): void {
     this.#summary = summary
+    this.#unmarkedTo = summary.removedTo
     this.#pages.load(pages)
     this.placeCursor(cursor)
   }
@@ -428,6 +448,7 @@ export class OutcomeLog implements TrackedOutcomes {
     const { next: sequence } = this.#summary
     const next = (sequence + 1) as OutcomeSequence
     this.#summary = { ...this.#summary, next, removedTo: next }
+    this.#unmarkedTo = next
     this.#record({ sequence, from, to, states, ...(gaps && { gaps }) })
   }
 

@@ -86,7 +86,7 @@ export class HeldJobs {
     return 'free'
   }
 
-  /** Tells a finished job's failure from its completion. It trusts an outdated read, because it only ranks keys for eviction. */
+  /** Tells a finished job's failure from its completion. An outcome that was read earlier stays valid until any outcome is removed. */
   hasFailed(row: HeldKey, consumerId: number): boolean | 'unread' {
     const { offset, key } = row
     const leases = this.#leases(consumerId)
@@ -96,7 +96,8 @@ export class HeldJobs {
     const ending = this.#endingOf(row, consumerId, leases)
     if (ending !== 'unread') return ending === 'failed'
     const read = this.#readOf(row, consumerId)
-    return read === undefined ? 'unread' : read.outcome?.state === 'failed'
+    if (read?.outcome === undefined || read.next < leases.outcomeLog!.summary.removedTo) return 'unread'
+    return read.outcome.state === 'failed'
   }
 
   #standingOf(row: HeldKey, consumerId: number, leases: ConsumerLeases): Standing {

@@ -8,6 +8,7 @@ import type { ReplicaSet } from '../placement/replica-set.js'
 import type { KeyEvictor } from '../replica/dedup-key-policy.js'
 import { HELD_KEYS_PER_BROKER_MAX } from '../replica/key-holds.js'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
+import { EvictionPace } from './eviction-pace.js'
 import { type EvictionRequest, PartitionEviction } from './partition-eviction.js'
 
 /** An eviction starts at this share of a limit, so that publishing rarely waits for it. */
@@ -35,6 +36,7 @@ interface KeyEvictionParts {
 export class KeyEviction implements KeyEvictor {
   readonly #parts: KeyEvictionParts
   readonly #partitions = new WeakMap<PartitionLeader, PartitionEviction>()
+  readonly #pace = new EvictionPace()
   #shrinking: Promise<number> | undefined
 
   constructor(parts: KeyEvictionParts) {
@@ -83,16 +85,20 @@ export class KeyEviction implements KeyEvictor {
     return eviction
   }
 
-  #shrinkPartition(replica: PartitionReplica, count: number): Promise<number> {
+  #shrinkPartition(replica: PartitionReplica, count: number): Promise<unknown> {
     const sizeMax = targetOf(HELD_KEYS_PER_PARTITION_MAX, count)
     return this.#ask(replica, { sizeMax, upTo: 'failed' })
   }
 
   /** Returns the number of keys that the broker has once it has applied the evictions. */
   #shrinkBroker(count: number): Promise<number> {
-    return (this.#shrinking ??= this.#shrinkLargest(targetOf(HELD_KEYS_PER_BROKER_MAX, count)).finally(
-      () => (this.#shrinking = undefined),
-    ))
+    const totalMax = targetOf(HELD_KEYS_PER_BROKER_MAX, count)
+    return (this.#shrinking ??= this.#pace
+      .run(
+        () => this.#shrinkLargest(totalMax),
+        (total) => total <= totalMax,
+      )
+      .finally(() => (this.#shrinking = undefined)))
   }
 
   async #shrinkLargest(totalMax: number): Promise<number> {
@@ -100,7 +106,10 @@ export class KeyEviction implements KeyEvictor {
     for (const replica of this.#parts.replicas.all())
       if (replica.heldKeys.size > 0) sizes.set(replica, replica.heldKeys.size)
     const total = (): number => [...sizes.values()].reduce((sum, size) => sum + size, 0)
+    const silent = new Set<PartitionReplica>()
     for (const upTo of TIERS) {
+      // A partition that has not responded may still have keys of completed jobs.
+      if (upTo === 'failed' && silent.size > 0) break
       // The partitions that may have more keys of this tier.
       const open = new Set(sizes.keys())
       while (total() > totalMax && open.size > 0) {
@@ -111,7 +120,9 @@ export class KeyEviction implements KeyEvictor {
         if (largest.length === 0) break
         await Promise.all(
           largest.map(async (replica) => {
-            const size = await this.#ask(replica, { sizeMax, upTo })
+            const left = await this.#ask(replica, { sizeMax, upTo })
+            if (left === undefined && upTo === 'completed') silent.add(replica)
+            const size = left ?? replica.heldKeys.size
             sizes.set(replica, size)
             if (size > sizeMax) open.delete(replica)
           }),
@@ -121,8 +132,8 @@ export class KeyEviction implements KeyEvictor {
     return total()
   }
 
-  /** Returns the number of keys that are left. After a failure, the next publish starts another eviction. */
-  async #ask(replica: PartitionReplica, request: EvictionRequest): Promise<number> {
+  /** Returns the number of keys that are left, or `undefined` after a failure. The next publish then starts another eviction. */
+  async #ask(replica: PartitionReplica, request: EvictionRequest): Promise<number | undefined> {
     const { client, logger } = this.#parts
     try {
       if (replica.isLeading) return await this.of(replica.leader()).run(request)
@@ -132,7 +143,7 @@ export class KeyEviction implements KeyEvictor {
       if (error instanceof InvariantError) throw error
       logger.debug({ err: error, partition: replica.info.name }, 'could not evict held keys')
     }
-    return replica.heldKeys.size
+    return undefined
   }
 
   #total(): number {

@@ -3,34 +3,34 @@ import { Task } from '@sluice/foundation'
 import type { HeldKey } from '@sluice/partition'
 import { readHeldOutcomes } from '../jobs/held-job-reads.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
+import { EvictionPace } from './eviction-pace.js'
 
 export type EvictionRequest = RpcRequest<'EVICT_HELD_KEYS'>['request']
-type Ending = Exclude<EvictionRequest['upTo'], 'free'>
 
-/** The pause after an eviction that found no key at all. */
+/** A search that found few free keys is repeated after this pause, or after this multiple of its duration. */
 const PAUSE_MS = 1000
-/** A search that found few free keys is repeated after that pause, or after this multiple of its duration. */
 const SEARCH_GAP_FACTOR = 20
-/** A search that finds this share of the keys free is repeated without a pause. */
+/** A search or a scan that finds this share of the keys is repeated without a pause. */
 const WORTHWHILE_SHARE = 0.025
 const READ_AT_ONCE = 2000
 
 /**
  * Evicts the held keys of one partition in one term: the free ones, then those of the oldest completed jobs, and then
- * those of the oldest failed jobs. Only the search for free keys checks every key, so it pauses while it finds few.
+ * those of the oldest failed jobs. Jobs finish in any order, so every scan starts at the oldest key. Scans pause
+ * while they find few keys, which bounds their work for each evicted key.
  */
 export class PartitionEviction {
   /** The number of keys whose removal has been proposed. */
   evictedCount = 0
   readonly #leader: PartitionLeader
   #running: Promise<unknown> | undefined
-  /** When the next eviction and the next search for free keys may start, on the monotonic clock. */
-  #evictAt = 0
+  readonly #pace = new EvictionPace()
+  /** The number of evictions that have left no key of a finished job. */
+  #exhaustedCount = 0
+  /** When the next search for free keys may start, on the monotonic clock. */
   #searchAt = 0
   /** The partition's end offset at the last search. */
   #searchedTo = 0
-  /** Since the last search, the keys before these offsets have been checked for each ending. */
-  #checkedTo: Record<Ending, number> = { completed: 0, failed: 0 }
 
   constructor(leader: PartitionLeader) {
     this.#leader = leader
@@ -46,27 +46,37 @@ export class PartitionEviction {
   }
 
   /**
-   * Waits for any other eviction, and returns the number of keys that are left after this one.
+   * Waits for any other eviction, and returns the number of keys that are left after this one. The result exceeds
+   * `sizeMax` only if no key of the requested tiers is left, so it can omit the keys that were added meanwhile.
    * @throws BrokerError NOT_LEADER, OVERLOADED, STORAGE_FAILED; any error of the database
    */
   async run(request: EvictionRequest): Promise<number> {
+    const exhaustedCount = this.#exhaustedCount
     while (this.#running !== undefined) await this.#running
+    // The publishes that wait for room would otherwise each repeat a scan that has just evicted all that it could.
+    if (this.#exhaustedCount > exhaustedCount) return this.#leader.replica.heldKeys.size
     const evicting = this.#evict(request).finally(() => (this.#running = undefined))
     this.#running = evicting.catch(() => undefined)
-    await evicting
-    return this.#leader.replica.heldKeys.size
+    const sizeMax = (await evicting) ? request.sizeMax : Infinity
+    return Math.min(this.#leader.replica.heldKeys.size, sizeMax)
   }
 
-  async #evict({ sizeMax, upTo }: EvictionRequest): Promise<void> {
+  /** Returns true if it has found enough keys. */
+  async #evict({ sizeMax, upTo }: EvictionRequest): Promise<boolean> {
     const { heldKeys, clock, info } = this.#leader.replica
-    if (heldKeys.size <= sizeMax || clock.monotonic() < this.#evictAt) return
-    const { evictedCount } = this
+    if (heldKeys.size <= sizeMax) return true
     const task = new Task('eviction of held keys', { owner: info.groupId })
     if (clock.monotonic() >= this.#searchAt) await this.#evictFree(task)
-    if (upTo !== 'free') await this.#evictOldest('completed', sizeMax, task)
-    if (upTo !== 'failed') return
-    await this.#evictOldest('failed', sizeMax, task)
-    if (this.evictedCount === evictedCount) this.#evictAt = this.#searchAt = clock.monotonic() + PAUSE_MS
+    const count = heldKeys.size - sizeMax
+    if (count <= 0) return true
+    if (upTo === 'free' || heldKeys.keptCount === 0) return false
+    const evictable = await this.#pace.run(
+      () => this.#findEvictable(count, upTo, task),
+      (rows) => rows.length >= heldKeys.size * WORTHWHILE_SHARE,
+    )
+    await this.#remove(evictable, 'finished', task)
+    if (evictable.length < count && upTo === 'failed') this.#exhaustedCount++
+    return evictable.length === count
   }
 
   async #evictFree(task: Task): Promise<void> {
@@ -74,7 +84,6 @@ export class PartitionEviction {
     const { heldKeys, clock } = replica
     const startedMs = clock.monotonic()
     this.#searchedTo = replica.nextOffset
-    this.#checkedTo = { completed: 0, failed: 0 }
     const free: HeldKey[] = []
     for (const row of heldKeys.all()) {
       if (task.isDue()) await task.yield()
@@ -87,21 +96,25 @@ export class PartitionEviction {
     await this.#remove(free, 'free', task)
   }
 
-  async #evictOldest(ending: Ending, sizeMax: number, task: Task): Promise<void> {
+  /** Returns the keys of the oldest completed jobs. Those of failed jobs are added only after every key has been checked. */
+  async #findEvictable(
+    count: number,
+    upTo: EvictionRequest['upTo'],
+    task: Task,
+  ): Promise<readonly HeldKey[]> {
     const { heldKeys } = this.#leader.replica
-    const count = heldKeys.size - sizeMax
-    if (count <= 0 || heldKeys.keptCount === 0) return
-    const evicted: HeldKey[] = []
+    const completed: HeldKey[] = []
+    const failed: HeldKey[] = []
     const rows = heldKeys.all()[Symbol.iterator]()
-    while (evicted.length < count) {
-      const finished = await task.run(
-        this.#nextFinished(rows, ending, Math.min(count - evicted.length, READ_AT_ONCE)),
-      )
+    while (completed.length < count) {
+      const finished = await task.run(this.#nextFinished(rows))
       if (finished.length === 0) break
-      this.#checkedTo[ending] = finished.at(-1)!.offset + 1
-      evicted.push(...(ending === 'failed' ? finished : await this.#withoutFailed(finished, task)))
+      const hasFailed = await this.#readFailures(finished, task)
+      for (const [i, row] of finished.entries())
+        if (hasFailed[i] === false) completed.push(row)
+        else if (upTo === 'failed' && failed.length < count) failed.push(row)
     }
-    await this.#remove(evicted, 'finished', task)
+    return [...completed, ...failed].slice(0, count)
   }
 
   async #remove(rows: readonly HeldKey[], rank: 'free' | 'finished', task: Task): Promise<void> {
@@ -111,34 +124,27 @@ export class PartitionEviction {
     this.evictedCount += count
   }
 
-  /** Returns up to `count` further keys whose jobs have finished. */
-  *#nextFinished(
-    rows: Iterator<HeldKey>,
-    ending: Ending,
-    count: number,
-  ): Generator<number, readonly HeldKey[]> {
-    const from = this.#checkedTo[ending]
+  /** Returns the next keys whose jobs have finished. */
+  *#nextFinished(rows: Iterator<HeldKey>): Generator<number, readonly HeldKey[]> {
     const finished: HeldKey[] = []
-    while (finished.length < count) {
+    while (finished.length < READ_AT_ONCE) {
       const next = rows.next()
       if (next.done === true) break
-      if (next.value.offset < from) continue
       yield 1
       if (this.#leader.holds.rankOf(next.value) !== 'unfinished') finished.push(next.value)
     }
     return finished
   }
 
-  async #withoutFailed(rows: readonly HeldKey[], task: Task): Promise<readonly HeldKey[]> {
+  /** Returns whether each key's job has failed. */
+  async #readFailures(rows: readonly HeldKey[], task: Task): Promise<readonly (boolean | 'unread')[]> {
     const { holds } = this.#leader
     const failures = (): Promise<readonly (boolean | 'unread')[]> =>
       task.map(rows, (row) => holds.hasFailed(row))
-    let hasFailed = await failures()
+    const hasFailed = await failures()
     const unread = rows.filter((_row, i) => hasFailed[i] === 'unread')
-    if (unread.length > 0) {
-      await readHeldOutcomes(this.#leader, unread, task)
-      hasFailed = await failures()
-    }
-    return rows.filter((_row, i) => hasFailed[i] === false)
+    if (unread.length === 0) return hasFailed
+    await readHeldOutcomes(this.#leader, unread, task)
+    return failures()
   }
 }

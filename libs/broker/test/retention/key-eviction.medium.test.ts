@@ -8,6 +8,11 @@ import { type EvictionRequest, PartitionEviction } from '../../src/retention/par
 import { ACK, JobQueue } from '../jobs/job-queue.js'
 import { SingleReplica } from '../single-replica.js'
 
+async function fail(queue: JobQueue): Promise<void> {
+  await queue.settle({ kind: 'reject', error: 'invalid', stack: '' }, await queue.lease())
+  await queue.settle(ACK, await queue.leaseDead())
+}
+
 describe('a partition', () => {
   let partition: SingleReplica
   afterEach(() => partition.destroy())
@@ -18,10 +23,8 @@ describe('a partition', () => {
     partition = await SingleReplica.start()
     const queue = new JobQueue(partition)
     await queue.publish('------', [], true)
-    for (let failedCount = 0; failedCount < 2; failedCount++) {
-      await queue.settle({ kind: 'reject', error: 'invalid', stack: '' }, await queue.lease())
-      await queue.settle(ACK, await queue.leaseDead())
-    }
+    await fail(queue)
+    await fail(queue)
     await queue.settle(ACK, await queue.lease())
     await queue.complete(await queue.lease(), 'result')
     await queue.cancel(5)
@@ -43,6 +46,65 @@ describe('a partition', () => {
       left.push(offsets().join(''))
     }
     expect(left).toEqual(['01234', '01234', '0134', '014', '14', '4'])
+  })
+
+  test('evicts the key of a job that has completed since an eviction passed it, before that of a failed job', async () => {
+    partition = await SingleReplica.start()
+    const queue = new JobQueue(partition)
+    await queue.publish('---', [], true)
+    await fail(queue)
+    const slow = await queue.lease()
+    await queue.settle(ACK, await queue.lease())
+    const eviction = new PartitionEviction(partition.replica.leader())
+
+    await eviction.run({ sizeMax: 2, upTo: 'failed' })
+    await queue.settle(ACK, slow)
+    await eviction.run({ sizeMax: 1, upTo: 'failed' })
+
+    expect(offsets()).toEqual([0])
+  })
+
+  test('evicts the key of a completed job right after an eviction that found none', async () => {
+    partition = await SingleReplica.start()
+    const queue = new JobQueue(partition)
+    await queue.publish('-', [], true)
+    const eviction = new PartitionEviction(partition.replica.leader())
+    expect(await eviction.run({ sizeMax: 0, upTo: 'failed' })).toBe(1)
+
+    await queue.settle(ACK, await queue.lease())
+
+    expect(await eviction.run({ sizeMax: 0, upTo: 'completed' })).toBe(0)
+  })
+
+  test('ranks a job that has run again by its latest ending, also once that is only in the database', async () => {
+    partition = await SingleReplica.start()
+    const queue = new JobQueue(partition)
+    await queue.publish('---', [], true)
+    await fail(queue)
+    await fail(queue)
+    await queue.restart()
+    const eviction = () => new PartitionEviction(partition.replica.leader())
+    expect(await eviction().run({ sizeMax: 0, upTo: 'completed' })).toBe(3)
+
+    await queue.retry(1)
+    await queue.complete(await queue.lease(), 'result')
+    await fail(queue)
+    await queue.store()
+    await eviction().run({ sizeMax: 2, upTo: 'failed' })
+
+    expect(offsets()).toEqual([0, 2])
+  })
+
+  test('does not report a lack of completed jobs because keys were added during the eviction', async () => {
+    partition = await SingleReplica.start()
+    const queue = new JobQueue(partition)
+    await queue.publish('---', [], true)
+    await queue.settle(ACK, await queue.lease(3))
+
+    const evicting = new PartitionEviction(partition.replica.leader()).run({ sizeMax: 2, upTo: 'completed' })
+    await queue.publish('-', [], true)
+
+    expect([await evicting, offsets()]).toEqual([2, [1, 2, 3]])
   })
 
   test('sweeps less often the more keys of finished jobs it keeps', async () => {
@@ -113,6 +175,12 @@ describe('a broker at its limit', () => {
   ])('%s', async (_name, partitions, expected) => {
     expect(await makeRoom(partitions)).toBe(true)
     expect(partitions).toEqual(expected)
+  })
+
+  test('evicts no failed job while a partition without a leader may have completed ones', async () => {
+    const partitions: Keys[] = [{ failed: 500_000 }, { completed: 500_000, isDown: true }]
+    expect(await makeRoom(partitions)).toBe(false)
+    expect(partitions[0]).toEqual({ failed: 500_000 })
   })
 
   test('has no room if all jobs are unfinished', async () => {

@@ -544,6 +544,21 @@ test('invalid options throw at once, and an unknown one is named in one warning'
   warn.mockRestore()
 })
 
+test('an ack names an unknown option in a warning, and still acknowledges', async () => {
+  await start([range(1)])
+  const warn = jest.spyOn(process, 'emitWarning').mockReturnValue()
+  const stop = new AbortController()
+  await sluice.work('t', { signal: stop.signal }, (message) => {
+    stop.abort()
+    message.ack({ discrad: true } as object)
+  })
+  expect(warn.mock.calls.map(([text]) => text)).toEqual([
+    'message.ack() ignores the unknown option "discrad". Did you mean "discard"?',
+  ])
+  expect(idsOf('ack')).toEqual([0])
+  warn.mockRestore()
+})
+
 test('many workers share one listener of their signal, and remove it', async () => {
   await start([])
   const stop = new AbortController()

@@ -1,7 +1,7 @@
 import { hasTransaction } from '../../database/transaction-guard.js'
 import { parseRetryAfter } from '../../retry-after.js'
 import { shown } from '../../shown.js'
-import { warnOnce } from '../../unknown-options.js'
+import { checkUnknownOptions, warnOnce } from '../../unknown-options.js'
 import { checker, hintsFor, number, oneOf } from '../../value-checks.js'
 import type { ExtendOptions, NackOptions, ReleaseOptions } from '../message.js'
 
@@ -11,6 +11,8 @@ export const FALLBACK_DELAY_MS = 30_000
 /** The shortest delay for a `Retry-After` header, whose precision is one second. */
 const RETRY_AFTER_MS_MIN = 1000
 const USE_RETRY_AFTER = 'Pass a Retry-After header as "retryAfter".'
+
+const ACK_OPTIONS: ReadonlySet<string> = new Set(['result', 'discard'])
 
 const checkDelay = number(0, DAY_MS)
 const DELAY = { delayMs: undefined, retryAfter: undefined }
@@ -56,6 +58,15 @@ export function releaseDelayOf(options: ReleaseOptions): number {
 export function leaseMsOf(options: ExtendOptions): number {
   checkExtend(options)
   return Math.ceil(options.leaseMs ?? 0)
+}
+
+/**
+ * Warns of an ack's unknown options. Only a plain object counts as options, because released programs may use the method
+ * as a callback, which receives any value.
+ */
+export function checkAckOptions(method: string, options: object): void {
+  if (Object.getPrototypeOf(options) === Object.prototype)
+    checkUnknownOptions(options, { method, known: ACK_OPTIONS, hints: {} })
 }
 
 /** Validates the option `discard` of an ack. @throws TypeError */

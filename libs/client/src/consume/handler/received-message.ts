@@ -2,7 +2,14 @@ import { inspect } from 'node:util'
 import { SluiceError } from '../../sluice-error.js'
 import { markRejectedCall } from './failure.js'
 import type { ExtendOptions, Message, MessageHeader, NackOptions, ReleaseOptions } from '../message.js'
-import { checkNoTransaction, isDiscard, leaseMsOf, nackDelayOf, releaseDelayOf } from './message-options.js'
+import {
+  checkAckOptions,
+  checkNoTransaction,
+  isDiscard,
+  leaseMsOf,
+  nackDelayOf,
+  releaseDelayOf,
+} from './message-options.js'
 
 /** A message in a response of the API. */
 export interface MessageFields {
@@ -231,6 +238,7 @@ export class ReceivedMessage implements Message {
   #prepareAck(method: string, options: unknown): void {
     this.#checked('ack', () => checkNoTransaction(`message.${method}()`, options))
     if (typeof options !== 'object' || options === null) return
+    checkAckOptions(`message.${method}()`, options)
     if ('discard' in options && this.#checked('ack', () => isDiscard(options.discard))) {
       this.#requireJob(`message.${method}({ discard })`)
       this.#delivery.discards = true

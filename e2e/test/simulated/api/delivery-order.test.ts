@@ -167,6 +167,19 @@ test("a group's filter leaves out the other messages", async () => {
   ])
 })
 
+test('a count by priority has an overdue job until a worker reaches it', async () => {
+  await start()
+  await sluice.createTopic('mail', { partitions: 1 })
+  const member = await joinGroup(sluice, 'mail')
+  await sluice.publish('mail', 'overdue', { priority: -1, expiresInMs: 1000 })
+  await sluice.publish('mail', 'plain')
+  const counted = async () => (await sluice.countJobs('mail', { priorities: [-1] })).priorities[0]!.count
+  await delay(2000)
+  expect(await counted()).toBe(1)
+  expect(await member.take()).toMatchObject([{ message: 'plain' }])
+  expect(await counted()).toBe(0)
+})
+
 test('the jobs that a narrower successor has left behind come last, and have no priority', async () => {
   await start()
   await sluice.createTopic('mail', { partitions: 1 })

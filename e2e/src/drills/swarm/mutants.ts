@@ -313,8 +313,8 @@ export const SWARM_MUTANTS: readonly SwarmMutant[] = [
     changes: [
       {
         file: 'libs/read-manager/dist/jobs/ranked-selection.js',
-        find: 'isEarlier(job, boundary));',
-        replace: 'true);',
+        find: 'isEarlier(job, earliest)',
+        replace: 'true',
       },
     ],
     features: ['returnResult', 'trimCompletedJobs'],
@@ -326,8 +326,8 @@ export const SWARM_MUTANTS: readonly SwarmMutant[] = [
     changes: [
       {
         file: 'libs/read-manager/dist/jobs/ranked-selection.js',
-        find: 'countMax, cutoffAt, agesUnranked',
-        replace: 'countMax, agesUnranked',
+        find: 'countMax, cutoffAt, agesAcks',
+        replace: 'countMax, agesAcks',
       },
     ],
     features: ['returnResult', 'trimCompletedJobs'],

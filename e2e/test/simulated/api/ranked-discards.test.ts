@@ -91,7 +91,7 @@ test('keep counts only the jobs that match the search', async () => {
   expect(await listed(topic, { key: 'key-3' })).toHaveLength(2)
 })
 
-test('age counts from the finish time, or from the publish time after an ordinary ack', async () => {
+test('age counts from the finish time, also after an ordinary ack', async () => {
   const member = await joinGroup(sluice, topic, { lease_ms: 600_000 })
   const ack = async (value: string, more = {}, pauseMs = 0) => {
     await sluice.publish(topic, value)
@@ -101,11 +101,82 @@ test('age counts from the finish time, or from the publish time after an ordinar
     return jobs[0]!.job_id
   }
   const old = [await ack('old'), await ack('old result', { results: {} })]
+  await sluice.publish(topic, 'late')
+  const late = await member.take()
   await ack('late result', { results: {} }, 10_000)
+  await member.settle('ack', late)
   await ack('young')
 
   expect(idsOf((await discard({ states, olderThanMs: 5000, returnJobs: true })).jobs)).toEqual(old)
-  expect(await countOf('completed')).toBe(2)
+  expect(await countOf('completed')).toBe(3)
+  expect((await discard({ states, olderThanMs: 0 })).discarded).toBe(3)
+})
+
+test('after an ordinary ack, the timestamp of the message does not decide the age', async () => {
+  const member = await joinGroup(sluice, topic)
+  for (const timestamp of [1000, Date.now() + 600_000]) {
+    await sluice.publish(topic, 'job', { timestamp })
+    await member.settle('ack', await member.take())
+  }
+  expect((await discard({ states, finishedBy: Date.now() - 5000 })).discarded).toBe(0)
+  await delay(6000)
+  expect((await discard({ states, finishedBy: Date.now() - 5000 })).discarded).toBe(2)
+})
+
+test('after a restart, a job with an ordinary ack is not discarded early, but eventually', async () => {
+  await finish(6, () => 'acked')
+  const finishedBy = Date.now() - 5000
+  cluster.losePower()
+  await cluster.up()
+  await earliest()
+
+  expect((await discard({ states, finishedBy })).discarded).toBe(0)
+  await delay(10_000)
+  expect((await discard({ states, olderThanMs: 5000 })).discarded).toBe(6)
+})
+
+test('a successor ages the ordinary acks of the group that it has replaced', async () => {
+  await delay(10_000)
+  await finish(6, () => 'acked')
+  const queue = sluice.queue(topic, { group: 'successor' })
+  await queue.create({ from: { group: 'workers' } })
+
+  expect((await queue.discardJobs({ states, olderThanMs: 8000 })).discarded).toBe(0)
+  await delay(10_000)
+  expect((await queue.discardJobs({ states, olderThanMs: 8000 })).discarded).toBe(6)
+})
+
+test('a page by age does not discard a job that has had another ordinary ack since', async () => {
+  const member = await finish(6, () => 'acked')
+  await delay(10_000)
+  const { next: after } = await send({ older_than_ms: 5000 })
+  await sluice.request('POST', '/consumer/seek', { topic, consumer_id: member.consumer_id, to: 'earliest' })
+  for (let count = 0; count < 6;) {
+    const jobs = await member.take()
+    count += jobs.length
+    await member.settle('ack', jobs)
+  }
+
+  expect(await send({ older_than_ms: 5000, after })).toMatchObject({ discarded: 0 })
+})
+
+test.each<[string, (i: number) => number]>([
+  ['the last one is old', (i) => (i === 29 ? 1000 : Date.now())],
+  ['they descend', (i) => Date.now() - 1000 * i],
+  ['they are scattered', (i) => Date.now() - 1000 * ((i * 7) % 11)],
+])('keep spares exactly that many ordinary acks, whatever their timestamps: %s', async (_, timestampOf) => {
+  const member = await joinGroup(sluice, topic)
+  for (let i = 0; i < 30; i++) {
+    await sluice.publish(topic, String(i), { key: `key-${i % 10}`, timestamp: timestampOf(i) })
+    await member.settle('ack', await member.take())
+  }
+  const latest = async () => idsOf(await listed(topic, { order: 'finished' }))
+  const all = await latest()
+
+  for (const keep of [29, 25, 5]) {
+    await discard({ states, keep })
+    expect(await latest()).toEqual(all.slice(0, keep))
+  }
 })
 
 test.each(MIXES.slice(0, 2))(
@@ -127,12 +198,14 @@ test('a resent request reports the same jobs and discards no others, also after 
   const { next: after } = await send(body)
 
   const first = await send({ ...body, after })
-  const second = await send({ ...body, after })
+  // The removal of the dead letters can race with a resent request, which then fails with a retriable error.
+  const resend = () => eventually(() => send({ ...body, after }), WAIT_MS)
+  const second = await resend()
   cluster.losePower()
   await cluster.up()
   await earliest()
 
-  expect([second, await send({ ...body, after })]).toEqual([first, first])
+  expect([second, await resend()]).toEqual([first, first])
   expect([first['discarded'], (await earliest()).length]).toEqual([10, 18])
 })
 

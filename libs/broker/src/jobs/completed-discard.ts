@@ -26,7 +26,7 @@ export async function discardCompleted(
   request: DiscardCompletedRequest,
   task: Task,
 ): Promise<readonly CompletedDiscard[]> {
-  const { consumerId, jobs, tally } = request
+  const { consumerId, jobs, tally, cutoffAt = Infinity } = request
   requireFeature(leader.replica.featureLevel, 'completedDiscards', 'Discarding a completed job')
   await checkRemovable(leader.replica, consumerId, pagesAround(jobs))
   await awaitOutcomeRoom(leader, consumerId, 'acknowledge')
@@ -57,6 +57,8 @@ export async function discardCompleted(
         if (status.state === 'unknown') return 'unknown'
         // A seek that is not committed yet also counts as a removal.
         if (!isDiscardable(job, status) || leader.projection.removesOutcome(consumerId, offset))
+          return 'unchanged'
+        if (status.finishedAt === undefined && leader.replica.ackTimes.ackedBy(consumerId, offset) > cutoffAt)
           return 'unchanged'
         const hasOutcome = outcome !== undefined
         leader.openOutcomeLog(consumerId)

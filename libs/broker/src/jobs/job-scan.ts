@@ -116,7 +116,7 @@ export class JobScan {
         const match = typeof matching === 'boolean' ? matching : await task.run(matching)
         if (match === false || (this.#needsMatch && this.#messages.isFilteredOut(offset))) continue
         const job = await this.#jobAt(offset)
-        if ((match !== true && !match(job.status)) || !this.#isOldEnough(job.status)) continue
+        if ((match !== true && !match(job.status)) || !this.#isOldEnough(job)) continue
         if (this.#filter.isUnranked === true && rankTimeOf(job.status) !== undefined) continue
         if (isListed(job.status.state, this.#filter.states) && !visit(job)) return offset
       }
@@ -161,9 +161,11 @@ export class JobScan {
   }
 
   /** A job of unknown age is not: it has finished without a stored time, or a Kafka producer gave it no timestamp. */
-  #isOldEnough({ state, timestamp = 0, finishedAt }: JobStatus): boolean {
-    const { cutoffAt, isAgeFromPublish } = this.#filter
+  #isOldEnough({ offset, status: { state, timestamp = 0, finishedAt } }: FoundJob): boolean {
+    const { consumerId, cutoffAt, isAgeFromPublish, agesAcks } = this.#filter
     if (cutoffAt === undefined) return true
+    if (agesAcks === true && state === 'completed' && finishedAt === undefined)
+      return this.#leader.replica.ackTimes.ackedBy(consumerId, offset) <= cutoffAt
     const since =
       isAgeFromPublish !== true && isListed(state, FINAL_STATES)
         ? toClusterTime(finishedAt ?? 0, this.#leader.replica.appendLead)

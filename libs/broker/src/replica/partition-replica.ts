@@ -24,6 +24,7 @@ import {
 } from '@sluice/raft'
 import { backlogBytesMax, type EssentialWrite } from '../disk-budget.js'
 import { abortedTailOf } from './aborted-batches.js'
+import { AckTimes } from './ack-times.js'
 import { AppendClock, type AppendLead } from './append-clock.js'
 import { CommittedConsumers } from './committed-consumers.js'
 import { FlushedState } from './flushed-state.js'
@@ -75,6 +76,7 @@ export class PartitionReplica implements StateMachine {
   #state: PartitionState
   #recent: RecentBatches
   #pages: PartitionPages
+  #ackTimes: AckTimes
   readonly #snapshots: ReplicaSnapshots
   readonly #limits: ReplicaLimits
   readonly #owner: ReplicaOwner
@@ -108,6 +110,7 @@ export class PartitionReplica implements StateMachine {
     this.#appendClock = new AppendClock(parts.limits.clock)
     this.#recent = new RecentBatches(parts.limits.recent)
     this.#pages = new PartitionPages(parts.limits.pages)
+    this.#ackTimes = new AckTimes(parts.limits.clock)
     this.#owner = parts.owner
     this.#snapshots = parts.snapshots
     this.#flushedOffset = this.#state.nextOffset
@@ -474,6 +477,10 @@ export class PartitionReplica implements StateMachine {
     return restoring
   }
 
+  get ackTimes(): Pick<AckTimes, 'ackedBy'> {
+    return this.#ackTimes
+  }
+
   get restoreCount(): number {
     return this.#restoreCount
   }
@@ -497,6 +504,7 @@ export class PartitionReplica implements StateMachine {
     this.#recent = new RecentBatches(this.#limits.recent)
     this.#pages.close()
     this.#pages = new PartitionPages(this.#limits.pages)
+    this.#ackTimes = new AckTimes(this.#limits.clock)
     this.#flushedOffset = state.nextOffset
     this.#flushedIndex = state.appliedIndex
   }
@@ -515,6 +523,7 @@ export class PartitionReplica implements StateMachine {
       const applied = this.#state.apply(entry.index, entry.term, entry.data)
       this.#appendClock.noteLogged()
       if (applied.kind === 'appended') this.#appended(applied.batch)
+      else if (applied.kind === 'cursors') this.#ackTimes.applied(applied.operations)
       else if (applied.kind === 'compacted') this.compactedIndex = entry.index
       else if (applied.kind === 'trimmed') this.#recent.trim(applied.logStart)
       this.#leader?.applied(entry, applied)

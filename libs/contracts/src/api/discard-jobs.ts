@@ -44,7 +44,7 @@ export const discardJobs = defineOperation({
   retry: 'idempotent',
   summary: 'Discard many finished jobs',
   description:
-    'Discards all failed or completed jobs of a group, or those that match a search, with the effect and the scopes of discarding each one. Each request does a limited part of the work, so repeat it until the response has no `next`. After an error, send the same request again. A job that has completed without a finish time has the age of its message.',
+    'Discards all failed or completed jobs of a group, or those that match a search, with the effect and the scopes of discarding each one. Each request does a limited part of the work, so repeat it until the response has no `next`. After an error, send the same request again. The age of a job that has completed without a finish time is estimated, and is never too high.',
   request: validated(
     {
       params: topicParams,

@@ -137,6 +137,8 @@ const scanJobsRequest = json.object({
   cutoffAt: json.optional(json.natural),
   /** Compares `cutoffAt` with the publish time of finished jobs too. */
   isAgeFromPublish: json.optional(json.boolean),
+  /** Compares `cutoffAt` with an upper bound for the finish time of a job with an ordinary ack. It needs the feature `completedDiscards`. */
+  agesAcks: json.optional(json.boolean),
   /** Divides the limit on work, for a request that scans many partitions. */
   workDivisor: json.optional(json.positive),
   /** Also returns the jobs that cannot be compared with the search, because their message was deleted. */
@@ -301,6 +303,8 @@ const discardCompletedRequest = json.object({
   jobs: json.array(json.object({ ...JOB, finishedAt: json.optional(json.natural) })),
   /** The id under which the leader counts the discarded jobs, and the cluster time at which the caller has drawn it. */
   tally: json.optional(json.object({ id: json.natural, at: json.natural })),
+  /** A job stays if it may have had an ordinary ack after this cluster time. */
+  cutoffAt: json.optional(json.natural),
   includesHeaders: json.optional(json.boolean),
 })
 export type DiscardCompletedRequest = json.Of<typeof discardCompletedRequest>

@@ -22,7 +22,10 @@ export async function discardCompleted<Named extends Job>(
   {
     jobs,
     ...options
-  }: { readonly jobs: readonly Named[] } & Pick<DiscardCompletedRequest, 'tally' | 'includesHeaders'>,
+  }: { readonly jobs: readonly Named[] } & Pick<
+    DiscardCompletedRequest,
+    'tally' | 'cutoffAt' | 'includesHeaders'
+  >,
 ): Promise<ReadonlyMap<Named, CompletedDiscard>> {
   const all = new Map<Named, CompletedDiscard>()
   let left = jobs.toSorted((a, b) => a.offset - b.offset)

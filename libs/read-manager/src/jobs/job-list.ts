@@ -48,8 +48,8 @@ export interface JobListParts extends DelayedJobsParts {
 export interface SectionsRequest extends JobListRequest {
   /** Omits the jobs' strings. */
   readonly isBrief?: boolean
-  /** With `cutoffAt`: a job without a finish time has the age of its message. */
-  readonly agesUnranked?: boolean
+  /** With `cutoffAt`: includes the jobs with an ordinary ack that have certainly finished by then. */
+  readonly agesAcks?: boolean
   /** Lets the leaders omit the jobs that have finished after this time. */
   readonly rankedTo?: number | undefined
   /** Also lists the jobs that cannot be compared with the search, because their message was deleted. */
@@ -142,7 +142,7 @@ async function storedSections(
   owners: readonly JobOwner[],
 ): Promise<readonly Section[]> {
   const { topic, states: wanted, key, filter, dedupKey, text, search, cutoffAt, order, after } = request
-  const { isBrief, agesUnranked, rankedTo } = request
+  const { isBrief, agesAcks, rankedTo } = request
   const partitions = await parts.directory.freshPartitions(topic)
   const { consumer, predecessors } = owners[0]!
   const isWanted = (state: (typeof wanted)[number]): boolean => wanted.includes(state)
@@ -200,9 +200,9 @@ async function storedSections(
   }
   // A selection by age omits the section of the jobs without a finish time, because they have no age. The section stays
   // for a cursor that is already in it, which an older read manager can have returned.
-  if (cutoffAt !== undefined && after?.kind !== 'newest' && agesUnranked !== true) return [ranked]
+  if (cutoffAt !== undefined && after?.kind !== 'newest' && agesAcks !== true) return [ranked]
   const readUnranked: ReadPage = (partition, range) =>
-    read(partition, { ...range, isUnranked: true, isAgeFromPublish: agesUnranked })
+    read(partition, { ...range, isUnranked: true, agesAcks })
   return order === 'finished'
     ? [ranked, mergedSection('newest', partitions, readUnranked, task)]
     : [mergedSection('oldest', partitions, readUnranked, task, { prefersLast: true }), ranked]

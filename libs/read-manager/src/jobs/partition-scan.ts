@@ -19,7 +19,7 @@ export type ReadPage = (
   partition: PartitionInfo,
   range: Pick<
     ScanJobsRequest,
-    'from' | 'limit' | 'isReversed' | 'offsets' | 'isUnranked' | 'isAgeFromPublish' | 'workDivisor'
+    'from' | 'limit' | 'isReversed' | 'offsets' | 'isUnranked' | 'agesAcks' | 'workDivisor'
   >,
 ) => Promise<JobPage>
 

@@ -158,6 +158,7 @@ async function discardIn(
     const discarding = discardCompleted(parts, owner, partition.groupId, {
       jobs: owned,
       tally,
+      cutoffAt: walk.cutoffAt,
       includesHeaders: run.request.ranking?.returnsJobs,
     })
     const own = await walk.track(discarding, (all) =>

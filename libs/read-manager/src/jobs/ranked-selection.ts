@@ -7,6 +7,7 @@ import {
   RANKED_JOBS_MAX,
   type RankedCursor,
   type RankedJob,
+  type SparedOffsets,
 } from '@sluice/contracts'
 import { rankTimeOf } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
@@ -24,8 +25,8 @@ export interface Listed {
 }
 
 /**
- * Reads the next page of the newest finished jobs, which `keep` spares, and returns the advanced cursor. The earliest
- * spared job is the boundary of the selection. Every job from there on stays, so the operation keeps at least `keep`
+ * Reads the next page of the newest finished jobs, which `keep` spares, and returns the advanced cursor. The place
+ * that this list has reached is the boundary of the selection. Every job from there on stays, so the operation keeps at least `keep`
  * jobs, whatever finishes or is discarded meanwhile.
  * A job in doubt stays too, and is skipped instead of counted.
  * @returns no `next` if no job is left to select
@@ -39,19 +40,41 @@ export async function spareNewest(
     order: 'finished',
     after: cursor.list,
     countMax,
-    ...(run.request.ranking?.ignoresLater === true && { cutoffAt: run.walk.cutoffAt, agesUnranked: true }),
+    ...(run.request.ranking?.ignoresLater === true && { cutoffAt: run.walk.cutoffAt, agesAcks: true }),
     isBrief: true,
   })
-  let { boundary, spareCount } = cursor
+  let { spareCount } = cursor
   let skippedCount = 0
-  for (const { job, doubt } of listed) {
-    if (spareCount === 0) return { next: { spareCount, boundary }, skippedCount }
-    if (doubt === undefined) spareCount--
-    else skippedCount++
-    if (boundary === undefined || isEarlier(job, boundary)) boundary = job
+  for (const [i, { job, doubt }] of listed.entries()) {
+    if (doubt !== undefined) skippedCount++
+    else if (--spareCount === 0) {
+      const rest = listed.slice(i + 1)
+      if (rest.length === 0 && next === undefined) break
+      const boundary = job.finishedAt > 0 ? job : sparedOffsets(run, rest, next)
+      return { next: { spareCount, boundary }, skippedCount }
+    }
   }
-  if (next === undefined) return { skippedCount }
-  return { next: { spareCount, boundary, list: spareCount > 0 ? next : undefined }, skippedCount }
+  return { ...(next && { next: { spareCount, list: next } }), skippedCount }
+}
+
+/**
+ * Returns the boundary among the jobs without a finish time. Publish times need not ascend, so only offsets can separate
+ * the spared jobs from the others.
+ * @param rest the jobs of the page that are not spared
+ * @param next where the list continues after them
+ */
+function sparedOffsets(
+  { walk }: RankedRun,
+  rest: readonly Listed[],
+  next: JobCursor | undefined,
+): SparedOffsets {
+  const pageEnds = next?.kind === 'newest' ? next.offsets : []
+  const offsets = new Map<number, number>(
+    Array.from(walk.ends.keys(), ({ number }, i) => [number, pageEnds[i] ?? 0]),
+  )
+  for (const { job } of rest)
+    offsets.set(job.partition, Math.max(offsets.get(job.partition)!, job.offset + 1))
+  return { offsets: [...offsets.values()] }
 }
 
 /**
@@ -66,12 +89,17 @@ export async function selectEarliest(
   const { cutoffAt, left = Infinity, ends } = run.walk
   const countMax = Math.min(left, RANKED_JOBS_MAX)
   const order = 'earliest-finished'
-  const query = { order, after: list, countMax, cutoffAt, agesUnranked: true, isBrief } as const
-  const page = await listPage(run, { ...query, rankedTo: boundary?.finishedAt })
-  const endsByNumber = new Map(Array.from(ends, ([{ number }, end]) => [number, end]))
+  const query = { order, after: list, countMax, cutoffAt, agesAcks: true, isBrief } as const
+  const [sparedFrom, earliest] =
+    boundary !== undefined && 'offsets' in boundary ? [boundary.offsets, undefined] : [[], boundary]
+  const sparesRanked = sparedFrom.length > 0
+  const page = await listPage(run, { ...query, rankedTo: sparesRanked ? 0 : earliest?.finishedAt })
+  const endsByNumber = new Map(
+    Array.from(ends, ([{ number }, end], i) => [number, Math.min(end, sparedFrom[i] ?? end)]),
+  )
   const isSelected = ({ job }: Listed): boolean =>
     job.offset < (endsByNumber.get(job.partition) ?? 0) &&
-    (boundary === undefined || isEarlier(job, boundary))
+    (job.finishedAt === 0 || (!sparesRanked && (earliest === undefined || isEarlier(job, earliest))))
   const listed = page.listed.filter(isSelected)
   // The list ends at an unselected job that has a finish time, because all later jobs are spared too, or have finished
   // after the operation began. A job without a finish time does not end the list, because publish times need not
@@ -79,10 +107,10 @@ export async function selectEarliest(
   if (page.listed.some((one) => one.job.finishedAt > 0 && !isSelected(one)))
     return { listed, next: undefined }
   if (page.next?.kind !== 'oldest') return { listed, next: page.next }
-  // Each partition's list stops at the offset where the partition ended when the operation began. On a busy queue, the
-  // list would otherwise follow the new jobs forever.
+  // Each partition's list stops at its spared jobs, or where the partition ended when the operation began. On a busy
+  // queue, the list would otherwise follow the new jobs forever.
   const positions = page.next.offsets
-  const offsets = [...ends.values()].map((end, i) => {
+  const offsets = [...endsByNumber.values()].map((end, i) => {
     const offset = i < positions.length ? positions[i] : 0
     return offset !== undefined && offset < end ? offset : undefined
   })
@@ -94,7 +122,7 @@ async function listPage(
   run: RankedRun,
   query: Pick<
     SectionsRequest,
-    'order' | 'after' | 'countMax' | 'cutoffAt' | 'agesUnranked' | 'rankedTo' | 'isBrief'
+    'order' | 'after' | 'countMax' | 'cutoffAt' | 'agesAcks' | 'rankedTo' | 'isBrief'
   >,
 ): Promise<{ readonly listed: readonly Listed[]; readonly next: JobCursor | undefined }> {
   const { parts, request } = run
@@ -122,11 +150,7 @@ function rankedJobOf({ job_id, topic, state, started_at, finished_at }: JobView)
   }
 }
 
-/** Compares two jobs as the lists by finish time do. Those without a finish time are the earliest, by their publish times. */
+/** Compares two jobs with finish times as the lists by finish time do. */
 function isEarlier(a: RankedJob, b: RankedJob): boolean {
-  const difference =
-    a.finishedAt === 0 && b.finishedAt === 0
-      ? a.timestamp - b.timestamp || b.partition - a.partition || a.offset - b.offset
-      : a.finishedAt - b.finishedAt || a.offset - b.offset || a.partition - b.partition
-  return difference < 0
+  return (a.finishedAt - b.finishedAt || a.offset - b.offset || a.partition - b.partition) < 0
 }

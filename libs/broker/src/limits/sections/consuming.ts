@@ -22,6 +22,7 @@ import { REPLAY_GAPS_MAX, REPLAY_SEARCH_BYTES_MAX } from '../../delivery/reading
 import { MARK_KEPT_MS, MARKED_PAGES_MAX } from '../../jobs/mark-retention.js'
 import { CANCELLED_PAGES_MAX, DISCARDED_RESULTS_BYTES_MAX } from '../../jobs/outcome-retention.js'
 import { CANCELLABLE_SPAN, CANCELLED_AHEAD_MAX } from '../../jobs/job-cancellation.js'
+import { ACK_SPANS_MAX } from '../../replica/ack-times.js'
 import { COUNT_INDEX_IDLE_MS } from '../../replica/count-index.js'
 import { WATCHED_JOBS_MAX } from '../../replica/job-watchers.js'
 import type { PartitionReplica } from '../../replica/partition-replica.js'
@@ -143,6 +144,12 @@ export const CONSUMING: readonly Limit[] = [
     removedBy: `Retention of their messages, after ${MARK_KEPT_MS / 60_000} minutes, unless a replaced group has outcomes for them; or a seek that replays them`,
     atLimit:
       'The oldest are forgotten, and earlier jobs without a result become `unknown`, or get their status from a replaced group.',
+  },
+  {
+    what: 'Offset ranges with the time of their acks, per group and partition',
+    max: ACK_SPANS_MAX,
+    removedBy: 'Deleting the group, or restarting the broker',
+    atLimit: 'Ranges of similar age are joined, so a discard by age selects their older jobs later.',
   },
   {
     what: "Blocks of 32 offsets in a leader's index for job counts: with outcomes, per group and final state, or with deleted messages",

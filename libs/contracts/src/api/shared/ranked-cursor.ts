@@ -10,12 +10,17 @@ export interface RankedJob {
   readonly finishedAt: number
 }
 
+/** For each partition, the offset from which the jobs without a finish time are spared. Every job with one is spared too. */
+export interface SparedOffsets {
+  readonly offsets: readonly number[]
+}
+
 /** The position of a discard that follows the order of finish times. */
 export interface RankedCursor {
   /** How many more of the newest jobs are spared. The list runs backwards until that is 0. */
   readonly spareCount: number
-  /** The earliest of the jobs that were spared. */
-  readonly boundary?: RankedJob | undefined
+  /** The earliest of the jobs that were spared, or the offsets at which they begin if some have no finish time. */
+  readonly boundary?: RankedJob | SparedOffsets | undefined
   /** The cursor of the list. It is absent before the list has begun, and after it has ended. */
   readonly list?: JobCursor | undefined
   /** The jobs that the next request discards, with the id of their tally and the time at which they were named. */
@@ -26,11 +31,14 @@ export interface RankedCursor {
 
 export const RANKED_JOBS_MAX = 1000
 const JOB_NUMBERS = 4
+const OFFSETS_PREFIX = 'o'
 
 /** The result has no underscore, which separates the parts of a bulk cursor. */
 export function formatRankedCursor({ spareCount, boundary, list, page }: RankedCursor): string {
   return [
-    [spareCount, ...(boundary ? numbersOfJob(boundary) : [])].join('-'),
+    boundary && 'offsets' in boundary
+      ? `${spareCount}${OFFSETS_PREFIX}${boundary.offsets.join('-')}`
+      : [spareCount, ...(boundary ? numbersOfJob(boundary) : [])].join('-'),
     page ? [page.id, page.at, ...page.jobs.flatMap(numbersOfJob)].join('-') : '',
     list ? formatJobCursor(list).replaceAll('_', '.') : '',
   ].join('x')
@@ -39,13 +47,14 @@ export function formatRankedCursor({ spareCount, boundary, list, page }: RankedC
 /** @throws BrokerError INVALID_REQUEST */
 export function parseRankedCursor(text: string): RankedCursor {
   const [spared = '', page = '', list, ...others] = text.split('x')
-  if (list === undefined || others.length > 0) throw invalidCursor()
-  const [spareCount, ...boundary] = numbersOf(spared)
+  const [counted = '', offsets, ...extra] = spared.split(OFFSETS_PREFIX)
+  if (list === undefined || others.length + extra.length > 0) throw invalidCursor()
+  const [spareCount, ...boundary] = numbersOf(counted)
   const [id, at, ...jobs] = page === '' ? [] : numbersOf(page)
   if (id !== undefined && at === undefined) throw invalidCursor()
   return {
     spareCount: spareCount!,
-    boundary: jobsOf(boundary, 1)[0],
+    boundary: offsets === undefined ? jobsOf(boundary, 1)[0] : { offsets: numbersOf(offsets) },
     list: list === '' ? undefined : LIST_CURSOR.parse(list.replaceAll('.', '_'), 'after').position,
     page: id === undefined ? undefined : { id, at: at!, jobs: jobsOf(jobs, RANKED_JOBS_MAX) },
   }

@@ -334,6 +334,32 @@ export const SWARM_MUTANTS: readonly SwarmMutant[] = [
     caughtBy: ['wrong-discard'],
   },
   {
+    id: 'keep-counts-later-jobs',
+    bug: 'A bulk discard counts the jobs after `finished_by` towards `keep`, and so spares too few earlier ones.',
+    changes: [
+      {
+        file: 'libs/read-manager/dist/jobs/ranked-selection.js',
+        find: 'run.request.ranking?.ignoresLater === true',
+        replace: 'false',
+      },
+    ],
+    features: ['returnResult', 'trimCompletedJobs'],
+    caughtBy: ['wrong-discard'],
+  },
+  {
+    id: 'cancel-ignores-active',
+    bug: 'A cancellation with `active: false` also asks an active job to stop.',
+    changes: [
+      {
+        file: 'libs/broker/dist/jobs/partition-jobs.js',
+        find: 'job.sparesActive === true',
+        replace: 'false',
+      },
+    ],
+    features: ['cancelJob', 'keepRunning'],
+    caughtBy: ['job-state'],
+  },
+  {
     id: 'limit-takes-latest',
     bug: 'A bulk discard with a limit begins at the job that has finished last.',
     changes: [

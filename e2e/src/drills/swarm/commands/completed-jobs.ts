@@ -14,6 +14,7 @@ interface Trim {
   readonly keep: number
   readonly limit?: number
   readonly cutoff_at?: number
+  readonly finished_by?: number
 }
 
 /** Their scope is empty, because a completed job may become `unknown` at any time, and no other job may change. */
@@ -40,10 +41,12 @@ export const COMPLETED_JOB_COMMANDS: Commands = {
     if (!hasFeature(swarm.featureLevel, 'completedDiscards')) return undefined
     const address = { topic: topic.name, group: group.name }
     const ageMs = pick(swarm.random, [2000, 10_000])
+    const cutoffAt = Date.now() - ageMs
     const trim = {
       keep: swarm.random.below(3),
       ...(swarm.chance(0.5) && { order: 'earliest-finished', limit: 1 + swarm.random.below(2) }),
-      ...(swarm.chance(0.3) && { older_than_ms: ageMs, cutoff_at: Date.now() - ageMs }),
+      ...(swarm.chance(0.5) &&
+        (swarm.chance(0.5) ? { older_than_ms: ageMs, cutoff_at: cutoffAt } : { finished_by: cutoffAt })),
     }
     const request = { ...address, ...trim, states, return_jobs: true }
     const list = async (): Promise<readonly JobView[] | undefined> => {
@@ -74,18 +77,23 @@ export const COMPLETED_JOB_COMMANDS: Commands = {
 
 /** Compares the discarded ids with the completed jobs before and after, the latest first. Others may have expired meanwhile. */
 function problemOf(
-  { keep, limit = Infinity, cutoff_at: cutoffAt = Infinity }: Trim,
+  { keep, limit = Infinity, finished_by: finishedBy, cutoff_at: cutoffAt = finishedBy ?? Infinity }: Trim,
   { before, left, ids }: Record<'before' | 'left', readonly JobView[]> & { readonly ids: readonly string[] },
 ): string | undefined {
   const isDiscarded = ({ job_id }: JobView): boolean => ids.includes(job_id)
+  // A job with an ordinary ack has finished after its publish time.
   const isOld = (job: JobView): boolean => (job.finished_at ?? job.published_at!) <= cutoffAt
   const discarded = before.filter(isDiscarded)
   if (ids.length > limit || discarded.length < ids.length) return `has reported ${ids.join()}`
   if (left.some(isDiscarded)) return 'has left a job that it reports'
-  if (before.slice(0, keep).some(isDiscarded)) return 'has discarded one of the newest jobs'
+  const counted = (jobs: readonly JobView[]): readonly JobView[] =>
+    finishedBy === undefined ? jobs : jobs.filter(isOld)
+  if (counted(before).slice(0, keep).some(isDiscarded)) return 'has discarded one of the newest jobs'
   if (!discarded.every(isOld)) return 'has discarded a young job'
   // Publish times need not ascend, so only the jobs with a finish time have a strict order.
-  const missed = left.slice(keep).findLast((job) => job.finished_at !== undefined && isOld(job))
+  const missed = counted(left)
+    .slice(keep)
+    .findLast((job) => job.finished_at !== undefined && isOld(job))
   if (missed === undefined) return undefined
   const isOvertaken = discarded.some(({ finished_at: at = 0 }) => at > missed.finished_at!)
   return ids.length < limit || isOvertaken ? `has missed ${missed.job_id}` : undefined

@@ -37,6 +37,9 @@ export const JOB_COMMANDS: Commands = {
         const forces = hasFeature(swarm.featureLevel, 'forcedCancel') && message.position!.offset % 3 === 1
         const request = { ...fields, ...(spares && { active: false }), ...(forces && { force: true }) }
         const { job } = await swarm.send('cancelJob', request, { topic: topic.name, message: message.name })
+        const wasOpen = expectationOf(ownerOf(topic, group.id, message)!, message) === 'open'
+        if (spares && wasOpen && job.state === 'cancelling')
+          throw jobFinding('job-state', group, message, 'it is cancelling, although active jobs were spared')
         if (job.state !== 'failed' && !(spares && job.state === 'active'))
           recordCancellation(topic, group, message)
       },

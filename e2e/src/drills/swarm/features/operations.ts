@@ -109,10 +109,7 @@ export const USAGES: Readonly<Partial<Record<OperationId, Usage | string>>> = {
     sets: [...BULK_FIELDS, 'for_all_groups'],
   },
   retryJobs: { sets: BULK_FIELDS },
-  discardJobs: {
-    sets: [...BULK_FIELDS, 'keep', 'order', 'return_jobs'],
-    omits: { finished_by: 'The model does not know the finish times of jobs.' },
-  },
+  discardJobs: { sets: [...BULK_FIELDS, 'keep', 'finished_by', 'order', 'return_jobs'] },
   promoteJobs: { sets: BULK_FIELDS },
   redrive: { options: ['redrive'], sets: ['partition', 'offset'] },
   discard: { sets: ['partition', 'offset'] },

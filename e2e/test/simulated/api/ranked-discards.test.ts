@@ -197,15 +197,15 @@ test('a resent request reports the same jobs and discards no others, also after 
   const body = { states: ['completed', 'failed'], all: true, limit: 10, return_jobs: true }
   const { next: after } = await send(body)
 
-  const first = await send({ ...body, after })
-  // The removal of the dead letters can race with a resent request, which then fails with a retriable error.
-  const resend = () => eventually(() => send({ ...body, after }), WAIT_MS)
-  const second = await resend()
+  // The deletion of dead letters in the background can make a request fail with a retriable error.
+  const sendPage = () => eventually(() => send({ ...body, after }), WAIT_MS)
+  const first = await sendPage()
+  const second = await sendPage()
   cluster.losePower()
   await cluster.up()
   await earliest()
 
-  expect([second, await resend()]).toEqual([first, first])
+  expect([second, await sendPage()]).toEqual([first, first])
   expect([first['discarded'], (await earliest()).length]).toEqual([10, 18])
 })
 

@@ -154,8 +154,8 @@ export const MUTANTS: readonly (Omit<Mutant, 'faults'> & { readonly seed: number
     changes: [
       {
         file: 'libs/partition/dist/consumer/lease-table.js',
-        find: 'acknowledged(range, job,',
-        replace: 'acknowledged(range, { ...job, text: finished.jobs[0].text },',
+        find: 'add(acknowledged(range, job,',
+        replace: 'add(acknowledged(range, { ...job, text: finished.jobs[0].text },',
       },
     ],
     caughtBy: ['job-result'],

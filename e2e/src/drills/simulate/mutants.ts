@@ -49,6 +49,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   'forgets-own-limit': 2,
   'stall-uses-attempt': 2,
   'forgets-withheld-job': 2,
+  'keep-counts-later-jobs': 12,
 }
 
 /** A light load rarely reaches these bugs, so they need other faults or more episodes. */

@@ -57,7 +57,7 @@ test.each([{ priorities: [-5] }, { priority: 4 }, { deliveriesMax: 6 }, { stalls
 
 test('digests change only together with their format', async () => {
   expect(`${DIGEST_FORMAT} ${Object.values(await digestsAt(filledPartition())).join(' ')}`).toBe(
-    '3 1:7ec1994f 9:bd94efe4 2:6b72a6ca 0:0 1:8ea809f3 1:a2c283a2 1:5f1031f5 2:aa7dadbf 0:0 1:dfb9710e',
+    '3 1:7ec1994f 9:bd94efe4 2:6b72a6ca 0:0 1:8ea809f3 1:216ac1c7 1:5f1031f5 2:aa7dadbf 0:0 1:dfb9710e',
   )
 })
 

@@ -108,6 +108,27 @@ function stateContents(states: readonly string[]): ListContents {
   }
 }
 
+function discardedIn(states: readonly string[]): Content {
+  return {
+    async build(target, count) {
+      const topic = await target.jobs()
+      return {
+        params: { topic, job_id: await target.firstJobOf(topic) },
+        body: { states: times(count, (n) => states[n % states.length]) },
+      }
+    },
+  }
+}
+
+function counted(priority: (n: number) => string): Content {
+  return {
+    build: async (target, count) => ({
+      params: { topic: await target.jobs() },
+      query: { priorities: times(count, priority).join() },
+    }),
+  }
+}
+
 function otherTopics(topicCount: number): Content {
   return {
     build: async (target, count) => {
@@ -337,7 +358,21 @@ export const LIST_CONTENTS: Readonly<Record<string, ListContents>> = {
   'cancelJobs states': stateContents(['delayed', 'waiting', 'active', 'retrying']),
   'retryJobs states': stateContents(['retrying', 'failed']),
   'promoteJobs states': stateContents(['delayed', 'retrying']),
-  'discardJobs states': stateContents(['failed']),
+  'discardJobs states': stateContents(['failed', 'completed']),
+  'discardJob states': {
+    floodCount: 50_000,
+    responseBytesMax: 4 * KIB,
+    contents: { distinct: discardedIn(['failed', 'completed']), repeated: discardedIn(['failed']) },
+  },
+  'countJobs priorities': {
+    floodCount: 2000,
+    responseBytesMax: 16 * KIB,
+    contents: {
+      distinct: counted((n) => `${n}`),
+      repeated: counted(() => '0'),
+      wide: counted((n) => `-${n + 1}..${n}`),
+    },
+  },
   'acknowledge ack_ids': ackIdContents({}),
   'nack ack_ids': ackIdContents(
     { error: 'e'.repeat(200) },

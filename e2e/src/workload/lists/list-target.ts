@@ -89,6 +89,11 @@ export class ListTarget {
     return topic
   }
 
+  async firstJobOf(topic: string): Promise<string> {
+    const { jobs } = await this.#sluice.request('GET', `/topics/${topic}/jobs?limit=1`)
+    return (jobs as readonly [{ readonly job_id: string }])[0].job_id
+  }
+
   close(): Promise<void> {
     return this.#sluice.close()
   }

@@ -77,6 +77,45 @@ async function deleteGroup(): Promise<void> {
 }
 
 describe('with a key that lacks admin', () => {
+  test('a process adds duplicates to a new queue, and its own worker then starts at once', async () => {
+    await start()
+    recordWarnings()
+    const { key } = await sluice.request('POST', '/access-keys', {
+      scopes: ['publish:mail*', 'consume:mail*'],
+    })
+    setDefaultBackendFactory(sluiceBackend(connect({ key: key as string })))
+    const queue = new Queue('mail', { connection })
+    onCleanup(() => queue.close())
+    for (const opts of [{ jobId: 'a' }, { deduplication: { id: 'b' } }]) {
+      const { id } = await queue.add('send', 'first', opts)
+      await delay(100)
+      expect((await queue.add('send', 'second', opts)).id).toBe(id)
+      await queue.addBulk([1, 2].map((data) => ({ name: 'send', data, opts })))
+    }
+    const [ran, errors] = [[] as unknown[], [] as Error[]]
+    const worker = new Worker('mail', ({ data }) => Promise.resolve(ran.push(data)), { connection })
+    worker.on('error', (error) => errors.push(error))
+    onCleanup(() => worker.close())
+    await delay(2000)
+    expect([ran, errors]).toEqual([['first', 'first'], []])
+  })
+
+  test('obliterate() works without failed jobs, and otherwise removes nothing', async () => {
+    await start()
+    await application().queue().add('send', 'first')
+    const app = await applicationWith('publish:mail*', 'consume:mail*')
+    const queue = app.queue()
+    await queue.obliterate()
+    expect([await queue.getWaitingCount(), await queue.isPaused()]).toEqual([0, false])
+    await queue.add('send', 'bounce')
+    const worker = app.worker()
+    await eventually(async () => expect(await queue.getFailedCount()).toBe(1))
+    await worker.close()
+    await queue.add('send', 'second')
+    await expect(queue.obliterate()).rejects.toMatchObject({ code: 'FORBIDDEN' })
+    expect(await queue.getWaitingCount()).toBe(1)
+  })
+
   test('a missing queue works with a warning, and creating it later repairs it', async () => {
     await start()
     const warnings = recordWarnings()

@@ -5,6 +5,7 @@ import { firstOf } from '../first-of.js'
 import { nextRunOf } from '../next-run.js'
 import type { CleanRequest, Counts, JobStore } from '../queue/job-store.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
+import type { BriefStatus } from '../queue/statuses.js'
 import { envelopeOf } from '../rules/envelope.js'
 import { idOf, keyOf } from '../rules/ids.js'
 import { type FinalState, hasCount, isFinalState, type Keep, keepOf, keepsNothing } from '../rules/keep.js'
@@ -48,13 +49,14 @@ export class BrokerStore implements JobStore {
    * checked before its publish, because the bulk's later jobs would overtake one that has to be published again.
    */
   async isTaken(id: string, isInBulk: boolean): Promise<boolean> {
-    const status = isInBulk && (await this.#queue.statuses.read(`key:${keyOf(id)}`))
-    return status && isFinished(status) && !(await this.isFreed(status.job_id))
+    const status = isInBulk ? await this.#statusOf(`key:${keyOf(id)}`) : undefined
+    return status !== undefined && isFinished(status) && !(await this.isFreed(status.job_id))
   }
 
   async isFreed(id: string): Promise<boolean> {
     const queue = this.#queue
-    const before = await queue.statuses.read(id)
+    const before = await this.#statusOf(id)
+    if (before === undefined) return false
     const { state } = before
     if (!isFinalState(state)) return isGone(before) || state === 'cancelling'
     const job = queue.job(id)
@@ -172,6 +174,11 @@ export class BrokerStore implements JobStore {
       ...(isFinalState(type) && Number.isSafeInteger(end) && { limit: end - skip }),
     }
     return (await firstOf(this.#jobs(type, paging, isAscending), end - skip)).slice(start - skip)
+  }
+
+  /** Returns `undefined` if no worker has created the group yet, so that no job has finished. */
+  #statusOf(id: string): Promise<BriefStatus | undefined> {
+    return this.#queue.statuses.read(id).catch(ignoring('GROUP_NOT_FOUND'))
   }
 
   /** Lists the jobs of one of BullMQ's types in the order that they have on Redis. Delayed jobs are in no order. */

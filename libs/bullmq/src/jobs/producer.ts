@@ -118,10 +118,11 @@ export class Producer {
     const receipt = await this.#publisher.publish(data, options)
     const job = sluice.job(receipt)
     if (receipt.duplicate === true && opts.deduplication) {
-      const { receiptId } =
+      const original =
         opts.deduplication.reschedule && !opts.deduplication.replace
           ? await this.#rescheduling.run(async () => this.#reschedule(await job.status(), json))
-          : await job.status()
+          : await job.status().catch(ignoring('GROUP_NOT_FOUND'))
+      const receiptId = original?.receiptId ?? job.id
       // An application can pass a number, although BullMQ's type is a string.
       const id: unknown = opts.deduplication.id
       events.add('deduplicated', { jobId: receiptId, deduplicationId: String(id) })

@@ -48,10 +48,16 @@ export async function obliterate(queue: SharedQueue, force: boolean): Promise<vo
   const { native, notes, sluice, topic } = queue
   if (!force && (await native.countJobs()).active.count > 0)
     throw new Error('Cannot obliterate queue with active jobs')
+  // Discarding failed jobs needs the scope `admin`, so it comes first, and only if there are any.
+  const discardFailed = async (): Promise<number> => {
+    const [failed] = await firstOf(native.jobs({ state: 'failed', limit: 1 }))
+    return failed === undefined ? 0 : (await native.discardJobs({ all: true })).skipped
+  }
+  await discardFailed()
   await Promise.all((await sluice.schedules(topic)).map(({ id }) => sluice.unschedule(topic, id)))
   await native.cancelJobs({ all: true, forAllGroups: false })
   await queue.store.endCancelling?.()
-  const { skipped } = await native.discardJobs({ all: true })
+  const skipped = await discardFailed()
   if (skipped > 0) {
     const text = `obliterate() could not remove ${skipped} failed jobs of ${topic} yet. Call it again.`
     throw new SluiceError('OVERLOADED', text, { retriable: true, outcome: 'unknown' })

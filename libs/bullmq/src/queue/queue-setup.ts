@@ -132,7 +132,11 @@ export class QueueSetup {
 
   /** A summary of the queue's state, which changes whenever a rejected repair could have another result. */
   get #situation(): string {
-    return JSON.stringify([this.#identities, this.#lacksGroup, this.lacksTopic && this.addingCount > 0])
+    const [hasJob, hasWorker] = [
+      this.lacksTopic && this.addingCount > 0,
+      this.#lacksGroup && this.workers.size > 0,
+    ]
+    return JSON.stringify([this.#identities, this.#lacksGroup, hasJob, hasWorker])
   }
 
   #hazardOf(topic: ManagedTopic, what: string, when: string): SluiceError | undefined {

@@ -334,3 +334,23 @@ test.each([10, 11])(
     expect([idsOf(await queue.getFailed()), idsOf(await queue.getWaiting())]).toEqual(['a', 'b'])
   },
 )
+
+test.each([10, 11])('at level %i, a trim still runs after its job has been removed', async (featureLevel) => {
+  await start({ featureLevel })
+  const [queue, worker] = [openQueue(), work(null, { removeOnComplete: { count: 2 } })]
+  for (const jobId of 'abcde') await complete(queue, worker, { jobId })
+  await queue.remove('e')
+  await delay(3000)
+  expect(idsOf(await queue.getCompleted())).toMatch(/^dc?$/)
+})
+
+test("soon after the level is raised, a worker's new count of 0 spares the jobs that completed earlier", async () => {
+  await start({ featureLevel: 10 })
+  const [before, keeping] = [openQueue(), work(null)]
+  await complete(before, keeping, { jobId: 'a' })
+  await keeping.close()
+  await sluice.request('PATCH', '/settings', { feature_level: 11 })
+  const queue = openQueue()
+  await complete(queue, work(null, { removeOnComplete: { count: 0 } }), { jobId: 'b' })
+  expect(idsOf(await queue.getCompleted())).toBe('a')
+})

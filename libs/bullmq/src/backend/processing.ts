@@ -74,7 +74,7 @@ export class Processing {
     const lock = await claimLock(queue, id!, token, 'moveToFinished')
     const { discardsWithAck } = queue.store
     const completed = complete(queue, lock, value, discardsWithAck && keep.count === 0).then(async () => {
-      trimSoon(queue, { state: 'completed', keep, jobId: lock.message.jobId })
+      trimSoon(queue, { state: 'completed', keep, jobId: lock.message.jobId, finishedAt: Date.now() })
       // With an age of 0, the ack cannot discard the job, because applying the rule (a trim) needs the job's finish
       // time. The trim therefore runs at once, and removes this job too.
       if (discardsWithAck && keep.age === 0) await applyTrims(queue).catch(this.#onError)
@@ -94,7 +94,7 @@ export class Processing {
       queue.events.add('failed', { jobId, failedReason, prev: 'active' })
       if (attemptsMade >= (lock.job.opts.attempts ?? 0))
         queue.events.add('retries-exhausted', { jobId, attemptsMade })
-      trimSoon(queue, { state: 'failed', keep, jobId: lock.message.jobId })
+      trimSoon(queue, { state: 'failed', keep, jobId: lock.message.jobId, finishedAt: Date.now() })
       if (!keepsNothing(keep)) return
       // A trim reads its job's finish time, so it must run before that job is discarded.
       if (keep.count !== 0) await applyTrims(queue)

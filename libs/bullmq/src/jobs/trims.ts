@@ -32,10 +32,11 @@ export async function recordRule(queue: SharedQueue, state: FinalState, keep: Ke
   await queue.trimming.run(async () => {
     if (ruleNameOf(recorded()) === ruleNameOf(keep)) return
     if (state === 'completed') await queue.store.beforeRule?.(recorded(), keep)
-    const [latest] =
-      state === 'failed' && keep.count === 0
-        ? await firstOf(queue.native.jobs({ state, order: 'finished', limit: 1 }))
-        : []
+    // Below feature level 11, processes of version 0.9.0 would still hide the earlier completed jobs.
+    const sparesEarlier = keep.count === 0 && (state === 'failed' || queue.store.dedupUntil === 'removed')
+    const [latest] = sparesEarlier
+      ? await firstOf(queue.native.jobs({ state, order: 'finished', limit: 1 }))
+      : []
     await notes.set('keep', state, { ...keep, sparedTo: latest?.finishedAt })
     await notes.refresh()
   })
@@ -63,18 +64,21 @@ export async function trimRecent(queue: SharedQueue, state: FinalState): Promise
   const recent = await firstOf(
     queue.native.jobs({ state, order: 'finished', data: true, limit: RECENT_COUNT }),
   )
-  for (const job of recent.reverse())
-    trimSoon(queue, { state, keep: ruleOf(queue.notes, job, state), jobId: job.id })
+  for (const job of recent.reverse()) {
+    const { id: jobId, finishedAt } = job
+    if (finishedAt !== undefined)
+      trimSoon(queue, { state, keep: ruleOf(queue.notes, job, state), jobId, finishedAt })
+  }
   await applyTrims(queue)
 }
 
 /** Removes what Redis would have removed when the trim's job finished. Jobs that have finished since then do not count. */
-async function apply(queue: SharedQueue, { state, keep, jobId }: Trim): Promise<void> {
-  const [{ state: current, finishedAt }] = await Promise.all([
-    queue.job(jobId).status(),
-    queue.notes.refresh(),
-  ])
-  if (current !== state || finishedAt === undefined) return
-  const trimming = queue.store.trim(state, keep, finishedAt)
+async function apply(queue: SharedQueue, { state, keep, jobId, finishedAt }: Trim): Promise<void> {
+  const [job] = await Promise.all([queue.job(jobId).status(), queue.notes.refresh()])
+  const trimming = queue.store.trim(
+    state,
+    keep,
+    (job.state === state ? job.finishedAt : undefined) ?? finishedAt,
+  )
   await (state === 'failed' ? trimming.catch(queue.setup.keepFailedJobs) : trimming)
 }

@@ -9,7 +9,7 @@ export interface Keep {
 
 /** The rule of a queue's workers, as its note stores it. */
 export interface WorkersRule extends Keep {
-  /** The finish time of the last job that failed before a rule with a count of 0. That rule removes only later jobs. */
+  /** The finish time of the last job that finished before a rule with a count of 0. That rule removes only later jobs. */
   readonly sparedTo?: number | undefined
 }
 
@@ -23,6 +23,8 @@ export interface Trim {
   readonly state: FinalState
   readonly keep: Keep
   readonly jobId: string
+  /** When that job finished, as far as this process knows. It applies if the job is removed or retried before the trim. */
+  readonly finishedAt: number
 }
 
 export function isFinalState(state: string): state is FinalState {

@@ -37,3 +37,12 @@ test('a range is read from the end that its indexes count from', async () => {
   expect((await read(1, 2, true)).reads).toEqual([[true, 1, 3]])
   expect((await read(-2, -1, true)).reads).toEqual([[false, 0, 2]])
 })
+
+test('numeric strings are indexes too', async () => {
+  const reading = readRange({ start: '0', end: '1', isAscending: true }, (_, start, end) =>
+    Promise.resolve(IDS.slice(start, end)),
+  )
+  expect([await reading, rangeOf(IDS, '0', '1'), rangeOf(IDS, '2', '-1')].map((ids) => ids.join(''))).toEqual(
+    ['ab', 'ab', 'cd'],
+  )
+})

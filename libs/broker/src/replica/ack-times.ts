@@ -1,5 +1,4 @@
 import type { Clock } from '@sluice/foundation'
-import type { CursorOperation } from '@sluice/partition'
 
 /** The most spans that one consumer has in one partition. */
 export const ACK_SPANS_MAX = 128
@@ -32,10 +31,22 @@ export class AckTimes {
     this.#openedMs = clock.monotonic()
   }
 
-  applied(operations: readonly CursorOperation[]): void {
-    for (const operation of operations)
-      if (operation.kind === 'acknowledge') this.#record(operation.consumerId, operation.messages)
-      else if (operation.kind === 'forget') this.#spans.delete(operation.consumerId)
+  /** Records an ack that the replica has applied at the monotonic time `nowMs`. */
+  record(consumerId: number, ranges: readonly Pick<Span, 'from' | 'to'>[], nowMs: number): void {
+    let spans = this.#spans.get(consumerId)
+    if (spans === undefined) this.#spans.set(consumerId, (spans = []))
+    for (const { from, to } of ranges) {
+      const span = { from, to, firstMs: nowMs, lastMs: nowMs }
+      if (from >= (spans.at(-1)?.to ?? 0)) spans.push(span)
+      else overwrite(spans, span)
+      if (spans.length <= ACK_SPANS_MAX) continue
+      for (let tolerance = FIRST_TOLERANCE; spans.length > JOINED_SPANS_MAX; tolerance *= 2)
+        joinSimilar(spans, nowMs, tolerance)
+    }
+  }
+
+  forget(consumerId: number): void {
+    this.#spans.delete(consumerId)
   }
 
   /** Returns a cluster time by which a completed job had received its latest ack. */
@@ -44,18 +55,6 @@ export class AckTimes {
     const span = spans[firstEndingAfter(spans, offset)]
     const atMs = span !== undefined && span.from <= offset ? span.lastMs : this.#openedMs
     return Math.floor(this.#clock.now() - (this.#clock.monotonic() - atMs))
-  }
-
-  #record(consumerId: number, ranges: readonly Pick<Span, 'from' | 'to'>[]): void {
-    const nowMs = this.#clock.monotonic()
-    let spans = this.#spans.get(consumerId)
-    if (spans === undefined) this.#spans.set(consumerId, (spans = []))
-    for (const { from, to } of ranges) {
-      overwrite(spans, { from, to, firstMs: nowMs, lastMs: nowMs })
-      if (spans.length <= ACK_SPANS_MAX) continue
-      for (let tolerance = FIRST_TOLERANCE; spans.length > JOINED_SPANS_MAX; tolerance *= 2)
-        joinSimilar(spans, nowMs, tolerance)
-    }
   }
 }
 

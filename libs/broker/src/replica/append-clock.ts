@@ -72,9 +72,12 @@ export class AppendClock {
     return this.#lead
   }
 
-  /** Call it when the replica applies a command or a snapshot, either of which may start a lease or a window. */
-  noteLogged(): void {
-    this.#loggedAt = this.#clock.monotonic()
+  /**
+   * Call it when the replica applies a command or a snapshot, either of which may start a lease or a window.
+   * @returns the current monotonic time
+   */
+  noteLogged(): number {
+    return (this.#loggedAt = this.#clock.monotonic())
   }
 
   /**

@@ -521,11 +521,16 @@ export class PartitionReplica implements StateMachine {
   #applyEntry(entry: Entry): void {
     if (entry.kind === EntryKind.COMMAND) {
       const applied = this.#state.apply(entry.index, entry.term, entry.data)
-      this.#appendClock.noteLogged()
+      const nowMs = this.#appendClock.noteLogged()
       if (applied.kind === 'appended') this.#appended(applied.batch)
-      else if (applied.kind === 'cursors') this.#ackTimes.applied(applied.operations)
       else if (applied.kind === 'compacted') this.compactedIndex = entry.index
       else if (applied.kind === 'trimmed') this.#recent.trim(applied.logStart)
+      else if (applied.kind === 'cursors')
+        for (const operation of applied.operations) {
+          const { consumerId } = operation
+          if (operation.kind === 'acknowledge') this.#ackTimes.record(consumerId, operation.messages, nowMs)
+          else if (operation.kind === 'forget') this.#ackTimes.forget(consumerId)
+        }
       this.#leader?.applied(entry, applied)
       return
     }

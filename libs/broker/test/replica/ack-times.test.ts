@@ -8,8 +8,7 @@ function open() {
   const time = { elapsedMs: 0, jumpMs: 0 }
   const clock = { now: () => OPENED_AT + time.elapsedMs + time.jumpMs, monotonic: () => time.elapsedMs }
   const times = new AckTimes(clock)
-  const ack = (from: number, to = from + 1): void =>
-    times.applied([{ kind: 'acknowledge', consumerId: 1, messages: [{ requestId: '', from, to }] }])
+  const ack = (from: number, to = from + 1): void => times.record(1, [{ from, to }], time.elapsedMs)
   return { time, times, ack }
 }
 

@@ -106,6 +106,7 @@ def test_every_field_of_a_topic_and_a_schedule_is_an_option(options, route, meth
         "topic",
         "name",
         "retention_by_key",
+        "topic_purpose",  # Only a library that manages its own topics names one, as the BullMQ backend does.
         "message",
         "message_base64",
         "key_base64",

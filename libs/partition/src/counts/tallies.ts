@@ -159,7 +159,9 @@ function tallyOfLease(lease: Lease, [start, end]: OffsetRange, { gaps, now }: Co
     active: state === 'active' || state === 'cancelling' ? count : 0,
     retrying: state === 'retrying' ? count : 0,
     due: state === 'retrying' && isExpired(until, now) ? count : 0,
-    failed: state === 'failed' ? count : 0,
+    // A parked job counts even without its message, because it blocks its key until it is discarded.
+    failed:
+      lease.state === 'parked' ? Math.min(to, end) - Math.max(from, start) : state === 'failed' ? count : 0,
     sinceMs: changes.findLast((ms) => ms <= now) ?? -Infinity,
     untilMs: changes.find((ms) => ms > now) ?? Infinity,
   }

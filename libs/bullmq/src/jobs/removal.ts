@@ -8,7 +8,7 @@ import { dueRetries } from './lists.js'
 import { isInterrupted } from './lookup.js'
 
 /**
- * Removes a finished job, or cancels an unfinished one, and tries again if the job's state has changed meanwhile.
+ * Removes a finished job, or cancels an unfinished one, and retries if the job's state has changed meanwhile.
  * Returns whether the job is gone. A job that is active, or would still be on Redis, is not removed.
  */
 export async function removeJob(queue: SharedQueue, job: JobStatus): Promise<boolean> {

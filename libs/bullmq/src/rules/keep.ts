@@ -37,7 +37,7 @@ export function keepOf(option: boolean | number | KeepJobs | Keep | undefined): 
   if (typeof option === 'boolean') return option ? { count: 0 } : {}
   // Redis ignores a `null`, which is also what JSON makes of `Infinity` in a job's stored options.
   const { count, age }: Partial<Record<keyof Keep, number | null | undefined>> = option ?? {}
-  return { ...(count != null && { count }), ...(age != null && { age }) }
+  return { count: count ?? undefined, age: age ?? undefined }
 }
 
 /** Returns whether the rule removes a job as it finishes. */

@@ -88,9 +88,9 @@ function checkSupported({ metadata }: BulkParts, { dedupKey, text, limit }: Canc
 }
 
 /**
- * Takes the next step of a cancellation in the walk's current range. Under a limit, a request cancels only the jobs
- * that its cursor names, so that sending it again cancels no others.
- * @returns `undefined` once it has named the jobs for the next request
+ * Takes the next step of a cancellation in the walk's current range. If the operation has a `limit`, a request cancels
+ * only the jobs that the previous request has listed in the paging cursor, so that a resent request cancels no others.
+ * @returns `undefined` if the step has only listed the jobs that the next request cancels
  */
 async function cancelNext(run: Run): Promise<CancelledJobs | undefined> {
   const { request, owners, walk } = run
@@ -183,8 +183,8 @@ function isRunning({ state }: JobReport): boolean {
 }
 
 /**
- * Returns the states to cancel in the current range. A job that was selected as delayed is cancelled in whatever state
- * it has reached.
+ * Returns the states to cancel in the current range. In a range of jobs that were delayed when the operation began, and
+ * have become due since, those are all of `waiting`, `active` and `retrying`.
  */
 function statesOf({ request, walk }: Run): CancelRangeRequest['states'] {
   return (['waiting', 'active', 'retrying'] as const).filter(

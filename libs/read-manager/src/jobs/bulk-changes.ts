@@ -9,8 +9,8 @@ import type { FailureScope } from './failed-jobs.js'
 type Page = NonNullable<BulkWalk['page']>
 
 /**
- * What a bulk retry, discard or promotion does to the listed jobs. Repeating it is not safe, because a job can fail
- * again.
+ * What a bulk retry, discard or promotion does to the listed jobs. Applying it twice is not safe, because a job can
+ * fail again in between, and would then be changed twice.
  */
 export interface BulkChange {
   readonly states: readonly ('retrying' | 'failed')[]
@@ -35,15 +35,15 @@ export interface BulkChange {
 export type ChangeCounts = Record<'changed' | 'skipped', number>
 
 /**
- * The age up to which the number of a page's changed jobs is reconstructed after a failover has lost the leader's
- * count. For an older page, another operation may have changed the jobs instead.
+ * The maximum age of a page for which `countPage` reconstructs the number of changed jobs, after a failover has lost
+ * the leader's count. For an older page, another operation may have changed the jobs instead.
  */
 const FAILOVER_MS_MAX = 5 * 60_000
 
 /**
- * Changes the next selected jobs. A request changes only the page of jobs that its cursor describes, and then describes
- * the next page in the response's cursor. A resent request can therefore recognise the jobs that have run since its
- * first attempt, and leaves them alone.
+ * Changes the next selected jobs. Unless it has only a key and no bulk cursor, a request changes only the page of jobs
+ * that its cursor describes, and then describes the next page in the response's cursor. A resent request can therefore
+ * recognise the jobs that have run since its first attempt, and leaves them alone.
  */
 export async function changeJobs(run: BulkRun, sums: ChangeCounts, change: BulkChange): Promise<void> {
   const { request, walk } = run

@@ -17,7 +17,8 @@ import {
 type Run = BulkRun<CancelJobsRequest>
 
 /**
- * Cancels the next selected delayed jobs. The caller needs the scope `publish` only if a delayed message is removed.
+ * Cancels the next selected delayed jobs. The caller needs the scope `publish` only if such a job is found, and the
+ * cancellation is not for its own group alone.
  */
 export async function cancelDelayedJobs(run: Run, counts: CancelCounts): Promise<void> {
   const { parts, request, walk, checkScope } = run

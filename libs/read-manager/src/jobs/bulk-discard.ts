@@ -9,7 +9,7 @@ import { checkJobFilter } from './job-filter.js'
 import type { JobListParts } from './job-list.js'
 import { discardRanked } from './ranked-discard.js'
 
-/** Discards the next selected jobs. */
+/** Serves one request of a bulk discard: it discards the next jobs that the request selects. */
 export async function discardJobs(
   parts: BulkParts & JobListParts,
   request: DiscardJobsRequest,

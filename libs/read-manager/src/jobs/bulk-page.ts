@@ -18,7 +18,7 @@ export interface BulkParts extends BulkWalkParts {
   readonly partitions: PartitionClient
 }
 
-/** What the steps of one request share. */
+/** The state that the steps of one bulk request share. */
 export interface BulkRun<Request extends BulkJobsRequest = BulkJobsRequest> {
   readonly parts: BulkParts
   readonly request: Request
@@ -128,7 +128,7 @@ export async function commandEach<Result>(
   return results
 }
 
-/** Like `Promise.all`, but it fails only when all have settled. */
+/** Like `Promise.all`, but it waits for every promise to settle before it rejects. */
 export async function allEnded<Result>(results: readonly Promise<Result>[]): Promise<Result[]> {
   await Promise.allSettled(results)
   return Promise.all(results)

@@ -92,8 +92,8 @@ async function promoteDelayed(run: BulkRun, sums: ChangeCounts): Promise<void> {
         return { ...page, count: page.promoted }
       },
       add({ promoted, tally }) {
-        // The step counts the larger of `promoted` and the growth of `tally`, the leader's running count. The tally
-        // includes the attempts whose response was lost, but begins again with each leader.
+        // The step adds the larger of `promoted` and the growth of `tally`, the leader's running count of promoted
+        // jobs. The tally includes the jobs of attempts whose response was lost, but a new leader restarts it at 0.
         sums.changed += Math.max(promoted, tally - reported)
         reported = tally
         walk.delayed &&= { ...walk.delayed, tally: { id, count: tally } }

@@ -5,7 +5,7 @@ import { bulkResponse, checkTakeovers } from './bulk-response.js'
 import { checkFailureScopes, type CheckScope } from './job-commands.js'
 import { checkJobFilter } from './job-filter.js'
 
-/** Retries the next selected jobs. */
+/** Serves one request of a bulk retry: it retries the next jobs that the request selects. */
 export async function retryJobs(
   parts: BulkParts,
   request: RetryJobsRequest,

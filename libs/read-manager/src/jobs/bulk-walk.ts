@@ -22,7 +22,7 @@ export interface BulkWalkParts {
   readonly timeoutMs: number
 }
 
-/** The limits of one request. It starts no further step after reaching either. */
+/** The most steps and time of one request, which starts no further step after reaching either limit. */
 const REQUEST = { stepsMax: 32, msMax: 1000 } as const
 /**
  * The share of time that a bulk operation may take. It includes the waits for brokers, so that an operation slows down
@@ -50,9 +50,12 @@ export class BulkWalk {
   delayed: BulkCursor['delayed']
   page: BulkCursor['page']
   ranked: BulkCursor['ranked']
-  /** How many more jobs the operation may select, if it has a limit. A job counts once a cursor names it. */
+  /**
+   * How many more jobs the operation may select, if it has a limit. A job is subtracted when it is selected, which is
+   * before it is changed (see `take`).
+   */
   left: number | undefined
-  /** Called before each step, when the cursor and the counts agree. */
+  /** Called before each step, when the response's counts cover exactly the jobs that the walk has passed. */
   onStep: (() => void) | undefined
   protected ranges: JobRange[] = []
   protected readonly request: BulkJobsRequest
@@ -98,7 +101,10 @@ export class BulkWalk {
     return this.partitions.get(this.range!.partition)!
   }
 
-  /** For each partition, in the order of a merged list: the offset at which the operation ends. */
+  /**
+   * The offset at which the operation ends in each partition, or 0 if it has no range left there. The partitions are in
+   * the order in which a job list's cursor has their offsets.
+   */
   get ends(): ReadonlyMap<PartitionInfo, number> {
     const ends = new Map(this.ranges.map(({ partition, to }) => [partition, to]))
     return new Map(Array.from(this.partitions, ([number, partition]) => [partition, ends.get(number) ?? 0]))
@@ -108,7 +114,10 @@ export class BulkWalk {
     return this.request.cutoffAt
   }
 
-  /** The response's cursor, or the unused part of the limit once the operation has ended. */
+  /**
+   * The response's fields for the walk's position: the next request's cursor, or the unused part of any `limit` once
+   * the operation has ended. A selection by age also has its cutoff time.
+   */
   get rest(): { readonly next?: string; readonly limit_left?: number; readonly cutoff_at?: number } {
     const isDone = this.#hasReachedLimit || (this.delayed === undefined && this.range === undefined)
     const age = this.cutoffAt === undefined ? {} : { cutoff_at: this.cutoffAt }
@@ -133,7 +142,10 @@ export class BulkWalk {
     }
   }
 
-  /** Waits until the next step may start. Returns false if the request must end, but always allows one step. */
+  /**
+   * Waits until the next step may start. Returns false if the operation has reached its `limit`, or the request has
+   * used up its steps or its time. A request's first step is allowed however much time has passed.
+   */
   async pace(): Promise<boolean> {
     const { clock } = this.#parts
     if (this.#hasReachedLimit) return false
@@ -155,12 +167,18 @@ export class BulkWalk {
     return jobs.slice(0, count)
   }
 
-  /** Sets the page that the next request changes. Under a limit, that is only the given jobs, whatever others match by then. */
+  /**
+   * Sets the page that the next request changes. If the operation has a `limit`, the page has only the given jobs, even
+   * if other jobs in its range match by then.
+   */
   describe(jobs: readonly JobReport[], page: NonNullable<BulkCursor['page']>): void {
     this.page = this.left === undefined ? page : { ...page, offsets: jobs.map(({ offset }) => offset) }
   }
 
-  /** Moves to an offset of the current range, or else to the next range. */
+  /**
+   * Moves to the offset `from`, or to the next range if `from` is omitted or at or after the current range's end. It
+   * clears `page` once the walk has passed that page.
+   */
   advance(from = Infinity): void {
     const range = this.range!
     if (from >= Math.min(this.page?.to ?? 0, range.to)) this.page = undefined
@@ -168,7 +186,10 @@ export class BulkWalk {
     else this.ranges.shift()
   }
 
-  /** Ends an operation that does not visit its ranges. */
+  /**
+   * Ends the operation by dropping its ranges. A discard by finish time needs this, because it never advances through
+   * them.
+   */
   end(): void {
     this.ranges = []
   }

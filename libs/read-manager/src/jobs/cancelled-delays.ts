@@ -34,7 +34,10 @@ const rankOf = ([dueAt, sequence]: ScheduledKey): FinishRank => [
   SEQUENCE_END - sequence,
 ]
 
-/** The records of cancelled jobs up to the key `end`, which is `undefined` if no others follow. */
+/**
+ * A page of the records of cancelled jobs. It is complete up to the schedule log's position `end`, which is `undefined`
+ * if no other records follow.
+ */
 interface Records {
   readonly found: ScheduledPage['messages']
   readonly end: ScheduledKey | undefined

@@ -12,8 +12,9 @@ type Job = DiscardCompletedRequest['jobs'][number]
 
 /**
  * Discards completed jobs of one owner in one partition, and returns the result for each. A job that the owner does not
- * know is discarded in the newest predecessor that does, which is where its status comes from. The older predecessors
- * discard any earlier run, whose status would otherwise return when the newer group is deleted.
+ * know is discarded in the newest predecessor that does, which is where its status comes from. A discarded job is also
+ * discarded in all older predecessors, because the status of an earlier run there would otherwise reappear when the
+ * newer group is deleted.
  */
 export async function discardCompleted<Named extends Job>(
   parts: CompletedJobParts,

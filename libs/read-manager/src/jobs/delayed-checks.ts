@@ -5,14 +5,18 @@ interface Pauses {
 }
 
 /**
- * The most lookups of awaited delayed jobs per second in one topic. More would keep the topic's schedule log, which
- * holds its delayed messages, from serving reschedules and cancellations.
+ * The rate to which the lookups of one topic's awaited delayed jobs are slowed while those jobs are not due. More
+ * lookups would keep the topic's schedule log, which holds its delayed messages, from serving reschedules and
+ * cancellations.
  */
 const CHECKS_PER_SECOND = 500
 /** A long pause is recomputed at this interval, because other requests come and go. */
 const STEP_MS = 1000
 
-/** Spaces the checks of the delayed jobs that requests wait for. No leader can watch those, so each check is a lookup. */
+/**
+ * Paces the status checks of the delayed jobs that requests wait for. No leader can watch a delayed job, so each check
+ * is a lookup in the schedule log.
+ */
 export class DelayedChecks {
   readonly #clock: Pick<Clock, 'now' | 'monotonic'>
   readonly #pauses: Pauses
@@ -25,7 +29,8 @@ export class DelayedChecks {
   }
 
   /**
-   * Waits for a request's next check: for `minMs`, or longer while many jobs of its topic are awaited and none of its own is due.
+   * Waits for a request's next check: for `minMs`, or longer while many jobs of its topic are awaited and none of the
+   * request's own jobs is due.
    * @param leftMs returns how long the request may still wait
    */
   async pause(

@@ -50,7 +50,7 @@ export interface DelayedJobsParts {
   readonly timeoutMs: number
 }
 
-/** The most that one request reads from the schedule log. */
+/** The most pages that one search or count reads from the schedule log, and the most messages in each page. */
 const READ = { pagesMax: 8, messagesMax: 1000 } as const
 const KEY_BYTES_MAX = 1024
 
@@ -143,7 +143,10 @@ interface Search {
   readonly isCancelled?: boolean
   readonly wanted?: JobSearch
   readonly filters: readonly OptionalFilter[] | undefined
-  /** The jobs that these consumers have cancelled for themselves count as cancelled. */
+  /**
+   * The ids of the consumers whose cancellations apply. A job that one of them has cancelled for its own group is
+   * treated as cancelled.
+   */
   readonly lineage: readonly number[]
   readonly countMax: number
 }
@@ -196,8 +199,8 @@ export async function search(
 }
 
 /**
- * Makes a delayed message `unknown` if the group's filter rejects it. The result stays valid, because a replacement gets
- * another ticket.
+ * Returns the job, or an `unknown` one if it is delayed and no owner's filter matches its message. The result stays
+ * valid, because a message that replaces this one gets another ticket.
  * @throws BrokerError OVERLOADED
  */
 export async function applyFilter(
@@ -244,7 +247,10 @@ export async function delayedMessage(
   )
 }
 
-/** Adds the message's key and deadline to the status of a delayed job, and the id that it had before any move. */
+/**
+ * Completes the status of a delayed job from its message: the key, deadline, priority and maximum of deliveries, and
+ * the job id and receipt id, which a reschedule does not change.
+ */
 export async function withDelayedKey(parts: DelayedJobsParts, view: JobView): Promise<JobView> {
   if (view.state !== 'delayed') return view
   const message = await delayedMessage(parts, view.topic, delayedPositionOf(view))

@@ -11,11 +11,11 @@ interface DelayedPage extends Pick<CancelledSelection, 'checkedTo' | 'keys' | 'n
 
 interface DelayedChange<Page> {
   send(step: Step): Promise<Page>
-  /** Counts a page, once the walk has the position after it. */
+  /** Adds a page's jobs to the response's counts. It is called after the walk has advanced past the page. */
   add(page: Page, step: Step): void
 }
 
-/** The most delayed jobs that one cursor names. */
+/** The most delayed jobs that a paging cursor lists for the next request to change. */
 const NAMED_MAX = 500
 
 /**
@@ -29,7 +29,8 @@ export async function walkDelayed<Page extends DelayedPage>(
 ): Promise<void> {
   while (walk.delayed !== undefined && (await walk.pace())) {
     const { keys, tally, ...position } = walk.delayed
-    // Under a limit, a request changes only the jobs that its cursor names, so that sending it again changes no others.
+    // If the operation has a `limit`, a request changes only the jobs that its paging cursor lists, so that a resent
+    // request changes no others.
     const isNaming = walk.left !== undefined && keys === undefined && !isDryRun
     const countMax =
       keys === undefined && walk.left !== undefined

@@ -35,7 +35,10 @@ export interface FailedJobParts extends RedriveParts {
 /** @throws BrokerError FORBIDDEN */
 type CheckScope = (verb: 'consume' | 'admin', topic: string) => void
 
-/** The group that runs a job again, and the one that has its failure, which can be a predecessor. */
+/**
+ * The groups of a retry. `consumer` runs the job again, and `failedIn` records the job as failed. `failedIn` is
+ * `consumer` itself, or a group that `consumer` has replaced.
+ */
 export type RetryGroups = Readonly<Record<'consumer' | 'failedIn', ConsumerInfo>>
 
 interface DiscardGroups extends Pick<RetryGroups, 'failedIn'>, Pick<JobOwner, 'predecessors'> {
@@ -67,7 +70,10 @@ type FilteredLetter = Letter & { readonly filters: readonly FilterJson[] }
  * status.
  */
 const STACK_MS = 2000
-/** The most jobs in one batch. Fewer are described at once, because an error and its stack take several kilobytes. */
+/**
+ * The most jobs in one batch. A batch that reads errors for a status (`described`) is smaller, because an error and its
+ * stack take several kilobytes.
+ */
 const AT_ONCE = { retried: 500, described: 100 } as const
 
 /**
@@ -126,7 +132,8 @@ export class FailedJobs {
   }
 
   /**
-   * Adds what its dead letter records to the status of a failed job, unless the caller may not read that, or it is unavailable.
+   * Adds the error and stack from a failed job's dead letter to the job's status. The status is returned unchanged if
+   * the caller may not consume the dead-letter topic, or the dead letter cannot be looked up.
    * @returns `undefined` if the job is no longer failed
    */
   async withDeadLetter(group: JobGroup, view: JobView, checkScope: CheckScope): Promise<JobView | undefined> {
@@ -156,7 +163,8 @@ export class FailedJobs {
   }
 
   /**
-   * Redelivers a failed job, and then removes its dead letter. Returns false if the job is no longer failed.
+   * Redelivers a failed job, and then removes its dead letter. Returns false if the job is no longer failed, or has
+   * failed again after `attemptAtMax`.
    * @throws BrokerError FORBIDDEN, OFFSET_OUT_OF_RANGE, JOB_LIMIT
    */
   async retry(
@@ -189,16 +197,16 @@ export class FailedJobs {
         `in ${job.partition.name}, the group has reached its limit of unfinished jobs; let its workers finish some`,
         { outcome: 'no' },
       )
-    // `dropped` means that the leader has ended the job's failure because it found no dead letter. The dead letter is
-    // not removed then, because if it is stored after all, it restores the failure.
+    // `dropped` means that the leader has removed the job's failed outcome because it found no dead letter. The dead
+    // letter is not removed then, because if it is stored after all, it makes the job failed again.
     if (outcome === 'dropped') return false
     await afterChange(this.#removals.call(String(partition.groupId), letter))
     return outcome === 'done'
   }
 
   /**
-   * Records a failed job's discard, which unblocks its key or partition, and then removes its dead letter. Returns false if
-   * the job is no longer failed.
+   * Records a failed job's discard, which unblocks its key or partition, and then removes its dead letter. Returns
+   * false if the job is no longer failed, or has failed again after `attemptAtMax`.
    * @throws BrokerError FORBIDDEN, GROUP_MISMATCH, OVERLOADED
    */
   async discard(
@@ -220,7 +228,7 @@ export class FailedJobs {
     const outcome = await (this.#areRecorded ? discardRecorded : discardUnrecorded)(resolve, removeLetter)
     if (outcome === undefined) return false
     // The job would now show as failed if a group that this one has replaced still records the failure. A search for
-    // the removed dead letter in each such group ends the failure there too.
+    // the removed dead letter in each such group removes the failed outcome there too.
     for (const { id } of predecessors) {
       const inherited = { ...job, consumerId: id }
       await afterChange(this.#searches.call(keyOf(inherited), inherited))
@@ -297,7 +305,10 @@ function keyOf({ partition, consumerId }: Failure): string {
   return `${partition.groupId}/${consumerId}`
 }
 
-/** Tells whether each dead letter of one partition matches any of the same filters. A dead letter that is gone matches. */
+/**
+ * Returns for each dead letter whether it matches any of its filters, or is gone. All of the dead letters must have the
+ * same partition and filters.
+ */
 async function matchEach(
   parts: FailedJobParts,
   letters: readonly FilteredLetter[],

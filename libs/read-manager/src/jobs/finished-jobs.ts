@@ -78,7 +78,10 @@ export async function listByFinishTime(
   return { jobs, ...(next && { next: formatJobCursor({ ...cursor, ...next }) }) }
 }
 
-/** Returns every finished job after the cursor and up to `end`, in order. Without `end`, no others follow. */
+/**
+ * Returns the places of the next finished jobs after the list's cursor, in order. They are complete up to the returned
+ * `end`, which is `undefined` if no other jobs follow.
+ */
 async function rank(
   sources: readonly RankSource[],
   cursor: FinishCursor,

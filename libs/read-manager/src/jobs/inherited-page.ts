@@ -12,8 +12,8 @@ interface Parts {
 
 /**
  * Lists one partition's jobs across groups that have taken over from one another. Each job appears once, with the
- * status from the group that `ownerAmong` and `inheritedStatus` choose. Only the jobs of the `listed` groups are
- * included.
+ * status from the group that `ownerAmong` and `inheritedStatus` choose. Only the `listed` groups are scanned, and also
+ * the owners' predecessors if a final state is requested.
  */
 export async function inheritedPage(
   parts: Parts,

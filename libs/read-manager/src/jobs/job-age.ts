@@ -9,8 +9,9 @@ interface Parts {
 }
 
 /**
- * Fixes the cutoff of a selection by age in an operation's first request. Later requests have it from their cursor.
- * @throws BrokerError UNSUPPORTED_VERSION if a broker could ignore it, OVERLOADED
+ * Adds `cutoffAt`, the time that `olderThanMs` stands for, to the first request of a list or bulk operation. Later
+ * requests have that time from their paging cursor.
+ * @throws BrokerError UNSUPPORTED_VERSION if a broker could ignore the age, OVERLOADED
  */
 export async function withCutoff<Request extends AgeSelection & { readonly after: unknown }>(
   { metadata, clock }: Parts,

@@ -89,8 +89,8 @@ export async function checkDiscard(
 export class JobCommands {
   readonly #parts: JobCommandsParts
   /**
-   * Finds the consumers that keep a delayed message. That asks every group coordinator, so concurrent cancellations of
-   * one group share the search.
+   * Finds the other consumers for which a cancelled delayed message must stay. The search asks every group coordinator,
+   * so concurrent cancellations of one group share the search.
    */
   readonly #readers = new Batcher({
     name: 'job cancellation',
@@ -227,7 +227,7 @@ export class JobCommands {
 
   /**
    * Ends a retrying job's backoff, or redelivers a failed job.
-   * @throws BrokerError GROUP_MISMATCH if a replacement has left the job behind
+   * @throws BrokerError GROUP_MISMATCH if the job's group was replaced, and no successor has taken the job over
    */
   async retry(
     request: JobIdRequest,
@@ -274,7 +274,8 @@ export class JobCommands {
 
   /**
    * Discards a job in one of the request's states, and removes the dead letter of a failed one.
-   * @throws BrokerError OVERLOADED if the job's dead letter is not stored yet, GROUP_MISMATCH if it may be another group's
+   * @throws BrokerError OVERLOADED if the job's dead letter is not stored yet, GROUP_MISMATCH if the job may belong to
+   * another group
    */
   async discard(
     request: DiscardJobRequest,
@@ -317,7 +318,7 @@ export class JobCommands {
     const isDiscarded = await failedJobs.discard(groups, job, checkScope, scope)
     const { report: after } = await afterChange(statusOf())
     // The job can also count as discarded if its dead letter was already gone, because the search for that dead letter
-    // has then ended the failure.
+    // has then removed the job's failed outcome.
     const discarded =
       isDiscarded ||
       (after.state === 'unknown' &&
@@ -364,7 +365,7 @@ export class JobCommands {
 
   /**
    * Retries a failed job below the feature `storedFailures`, where a scan has to find its dead letter. The dead letter
-   * is removed last, so that a failure cannot lose the message.
+   * is removed last, so that an error midway cannot lose the message.
    */
   async #redriveAfterScan(consumer: ConsumerInfo, job: StoredJob): Promise<RetriedJob> {
     const { deadLetterTopic } = consumer.leases!

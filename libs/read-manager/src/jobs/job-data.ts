@@ -171,8 +171,8 @@ async function deadLetterData(
     throw notFound(lookup, `${reason}, and reading its dead letter needs the scope consume:${topic}`)
   const read = await new MessageReader(parts).read(letter.partition, letter.offset)
   if (read.kind === 'found') return { ...read.record, headers: messageHeaders(read.record) }
-  // The dead letter has left its offset since the lookup. A redrive moves the ones that it keeps to the end of their
-  // partition.
+  // The dead letter has left its offset since the lookup. A redrive moves the dead letters that it keeps to the end of
+  // their partition.
   throw new BrokerError('OVERLOADED', `the job's dead letter in ${topic} is being moved; retry the request`, {
     outcome: 'no',
   })

@@ -80,8 +80,8 @@ export class JobDirectory {
   }
 
   /**
-   * Returns the consumers that are taking over a group's jobs, and have not started yet. Call it for a change that
-   * would not take effect once one of them has started.
+   * Returns the consumers that are taking over a group's jobs, and have not started yet. Call it for a change to the
+   * group's jobs that would be lost if a successor had already started to run them.
    * @throws BrokerError OVERLOADED if one has started. The retried request goes to that group.
    */
   async pendingSuccessors(consumer: ConsumerInfo): Promise<readonly ConsumerInfo[]> {

@@ -120,8 +120,8 @@ export class JobKeys {
     const { featureLevel } = this.#parts.metadata.state.settings
     if (job.kind !== 'cancelled' || id.key === '' || !hasFeature(featureLevel, 'groupCancellations'))
       return job
-    // A cancelled job is looked up again by its ticket, because a unique job's dedup key counts as cancelled even if
-    // the job continues for other groups.
+    // A cancelled job is looked up again by its ticket, because a lookup by dedup key reports a unique job as cancelled
+    // even if the job continues for other groups.
     const key = [job.deliverAt, job.offset] as const
     const followed = await this.#follow(topic, { ticket: job.ticket, label: id.key, key })
     return followed.kind === 'delayed' || followed.kind === 'stored' ? followed : job
@@ -161,7 +161,8 @@ export class JobKeys {
   /**
    * Returns the base that a job's ticket adds to its offset in the schedule log. A lookup by dedup key gives only the
    * job's position, without that base. Returns `undefined` if the job has just been moved, or has become due.
-   * @param assumed the result for a cancelled job whose position is not its ticket, because it was moved before
+   * @param assumed the base to return for a cancelled job that no base finds. Such a job was rescheduled, so its ticket
+   * does not follow from its last position.
    */
   async #baseOf(topic: string, label: string, job: DelayedJob, assumed: number): Promise<number | undefined> {
     const bases = this.#bases(topic)
@@ -396,7 +397,10 @@ export class JobKeys {
     return new Map([...found, ...(await this.#storedTickets(topic, log, missing))])
   }
 
-  /** Reads the brokers' databases. A ticket in the topic comes last, so that it replaces the same one in the schedule log. */
+  /**
+   * Looks up ticket hashes in the brokers' databases. The topic's results come after the schedule log's, so that the
+   * topic's result wins if both have a ticket.
+   */
   async #storedTickets(
     topic: TopicInfo,
     log: PartitionInfo | undefined,

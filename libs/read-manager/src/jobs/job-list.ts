@@ -44,9 +44,9 @@ export interface JobListParts extends DelayedJobsParts {
   >
 }
 
-/** A list for the read manager's own use. */
+/** A job list's request, with options that only the read manager itself sets. */
 export interface SectionsRequest extends JobListRequest {
-  /** Omits the jobs' strings. */
+  /** Lets the leaders omit each job's string fields, except for its key. */
   readonly isBrief?: boolean
   /** With `cutoffAt`: includes the jobs with an ordinary ack that have certainly finished by then. */
   readonly agesAcks?: boolean
@@ -66,11 +66,14 @@ interface Section {
 const FINAL_STATES = ['completed', 'failed', 'cancelled'] as const
 const STORED_STATES = ['waiting', 'active', 'retrying', ...FINAL_STATES] as const
 
-/** A page ends after this many requests to leaders, even if it is not full. */
+/** A page in the order `partition` ends after this many reads of partitions, even if it is not full. */
 const CALLS_MAX = 128
-/** The most partitions that a merged list supports. Its cursor has an offset for each, and must fit into a URL. */
+/**
+ * The most partitions that a list supports in any order but `partition`. Its cursor has an offset for each partition,
+ * and must fit into a URL.
+ */
 export const MERGED_PARTITIONS_MAX = 1000
-/** The most jobs that one request skips and returns together. */
+/** The limit on the sum of the jobs that one request skips and the jobs that it returns. */
 const PASSED_MAX = 1000
 
 export async function listJobs(
@@ -97,7 +100,10 @@ export async function listJobs(
   }
 }
 
-/** Returns a page of a list whose cutoff is fixed, and that skips no job. */
+/**
+ * Returns a page of a job list, which may span several sections. Unlike `listJobs`, it ignores `skipCount`, and needs
+ * `cutoffAt` to be set already for a selection by age.
+ */
 export async function listSections(parts: JobListParts, request: SectionsRequest): Promise<JobViewPage> {
   const all = await sectionsOf(parts, request)
   const current = all.findIndex(({ start }) => start?.kind === request.after?.kind)

@@ -60,8 +60,8 @@ export function findOwners(
 }
 
 /**
- * Returns the owner of one job, which is the group whose filter matches it. Several can match, as all do once the
- * message is deleted, and then one that knows the job wins.
+ * Returns the owner of one job, which is the group whose filter matches it. If several owners match, as all do once the
+ * message is deleted, a running group that has a status for the job is preferred.
  */
 export async function ownerAmong(
   parts: JobOwnerParts,

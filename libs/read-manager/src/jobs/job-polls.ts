@@ -17,8 +17,8 @@ type Change = Promise<JobReport | undefined>
 
 const POLL_MS = 5000
 /**
- * The numbers of requests in flight at which long polls stop, and at which any further request is rejected. They leave
- * most of a broker connection's capacity to consume requests and acks.
+ * The numbers of status RPCs in flight at which no further long poll starts (`POLLS_MAX`), and at which any further RPC
+ * is rejected (`CALLS_MAX`). The limits leave most of a broker connection's capacity to consume requests and acks.
  */
 const POLLS_MAX = 1000
 const CALLS_MAX = 1500
@@ -26,7 +26,7 @@ const LOOKUPS_AT_ONCE = 100
 
 /**
  * Asks partition leaders for changed jobs. A client request ends at its first change, while its long polls at the other
- * partitions continue. The client's next request joins those, so that they do not accumulate.
+ * partitions continue. The client's next request reuses those polls, so that they do not accumulate.
  */
 export class JobPolls {
   readonly #partitions: Pick<PartitionClient, 'jobStatus'>
@@ -50,7 +50,10 @@ export class JobPolls {
     return this.#callCount >= POLLS_MAX
   }
 
-  /** Returns a promise for each job, which resolves with undefined if its leader has reported no change. */
+  /**
+   * Asks the leaders for the status of each job that has changed from its given version, and long-polls if `waits` is
+   * set. A job's promise resolves with `undefined` if its leader has reported no change.
+   */
   changes(
     consumerId: number,
     jobs: readonly PolledJob[],

@@ -26,16 +26,19 @@ type Report = ReturnType<JobPolls['changes']>[number]
 type TimeLeft = () => number
 
 const FINAL_STATES: readonly JobView['state'][] = ['completed', 'failed', 'cancelled', 'unknown']
-/** The bounds of the interval between checks of what no leader can watch, such as a missing group or a delayed message. */
+/**
+ * The first and the longest interval between checks of what no leader can watch, such as a missing group or a delayed
+ * message. `DelayedChecks` can lengthen the interval further.
+ */
 const CHECK_MS_MIN = 50
 const CHECK_MS_MAX = 1000
-/** How long an unavailable partition delays the changes of the others. */
+/** The longest that a request without a long poll waits for slow partitions, once another has reported a change. */
 const STRAGGLER_MS = 250
 
 /**
  * Reads the status of jobs, and waits for it to change. Each round locates the jobs, and compares their versions with
- * those that the caller has. If all are in their partitions, it long-polls the leaders. Otherwise it repeats the round
- * at growing intervals, because no leader can watch a job that is delayed or not found.
+ * those that the caller has. If all jobs are in their partitions, and `JobPolls` is not full, it long-polls the
+ * leaders. Otherwise it repeats the round at growing intervals. No leader can watch a job that is delayed or not found.
  */
 export class JobStatuses {
   readonly #parts: JobStatusesParts
@@ -97,8 +100,8 @@ export class JobStatuses {
       changes.push(...(await this.#storedChanges(request, owners, located, canPoll ? leftMs() : 0)))
       if (changes.length > 0 || leftMs() <= 0) return changes
       if (canPoll) continue
-      // Only a request without a job in a partition may pause for longer than `checkMs`, because such a job can finish
-      // at any time.
+      // Only a request without a job in a partition may pause for longer than `checkMs`, because a job in a partition
+      // can finish at any time.
       const dueTimes = located.some(({ kind }) => kind === 'stored')
         ? []
         : located.flatMap((job) => (job.kind === 'delayed' ? job.deliverAt : []))

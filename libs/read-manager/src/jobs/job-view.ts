@@ -100,7 +100,7 @@ export function unstoredJobView({ topic, group, id }: JobIdRequest, job: Unstore
   return { ...view, deliver_at: job.deliverAt, version: `delayed-${job.offset}.${job.deliverAt}` }
 }
 
-/** Returns where the job of a delayed status was waiting. */
+/** Returns a delayed job's position in the schedule log, as the job's status reports it. */
 export function delayedPositionOf({ version, deliver_at }: JobView): {
   readonly deliverAt: number
   readonly offset: number

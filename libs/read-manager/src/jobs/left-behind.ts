@@ -14,10 +14,13 @@ export interface LeftBehindParts {
   readonly clock: Clock
 }
 
-/** A count starts no further request after this time. */
+/** The time after which a count starts no further request to a partition. It is also the timeout of each request. */
 const COUNT_MS = 2000
 
-/** Counts the jobs of a replaced group that no successor has. Returns `undefined` if the filters can leave none. */
+/**
+ * Counts the jobs of a replaced group that no successor has. Returns `undefined` if the group has no successors, or
+ * their filters cover all of its messages.
+ */
 export async function countLeftBehind(
   { metadata: { state }, partitions, clock }: LeftBehindParts,
   consumer: ConsumerInfo,

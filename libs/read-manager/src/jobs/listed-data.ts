@@ -60,7 +60,7 @@ export async function withData(
   return jobs.map((job) => ({ ...job, ...fields.get(job) }))
 }
 
-/** Groups the jobs by partition, in offset order. A job that is in no partition is alone. */
+/** Groups the jobs by partition, in offset order. A job that is in no partition gets a group of its own. */
 function runsOf(jobs: readonly JobView[]): readonly (readonly WantedJob[])[] {
   const runs = new Map<number | JobView, WantedJob[]>()
   for (const job of jobs) {

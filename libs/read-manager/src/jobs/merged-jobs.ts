@@ -16,9 +16,10 @@ interface Source {
 }
 
 /**
- * Lists jobs by publish time, by merging a page from each partition, and refilling the page that runs out. A partition
- * that finds nothing within its limit on work holds up only the jobs beyond the time that it has reached. Of equal times, the
- * first partition's comes first, or the last one's with `prefersLast`.
+ * Lists jobs by publish time, by merging a page from each partition, and refilling the page that runs out. If a
+ * partition's scan reaches its work limit without finding a job, the other partitions' jobs are still listed up to the
+ * publish time that the scan has reached. Among jobs with equal times, the first partition's job comes first, or the
+ * last partition's with `prefersLast`.
  */
 export async function listByPublishTime(
   request: JobListRequest & { readonly order: 'oldest' | 'newest' },

@@ -11,7 +11,10 @@ import { endedWithin } from '@sluice/foundation'
 import { lineageOf, mayHaveLeftJobs, type MetadataState } from '@sluice/metadata'
 import { type JobOwner, lineageOfAll } from './job-owners.js'
 
-/** The timeout for refreshing the metadata, because a cancellation must stay available without a metadata leader. */
+/**
+ * The timeout for refreshing the metadata and finding the other consumers. It is short, because a cancellation must
+ * stay available without a metadata leader.
+ */
 const REFRESH_MS = 1000
 
 /** A cancelled delayed message. It is `undefined` if the broker has not reported it, so that any filter may match. */
@@ -80,7 +83,7 @@ export async function kafkaReaders(parts: ReaderParts, topic: string): Promise<r
 
 /**
  * Returns the consumers for which a delayed message must stay after these groups have cancelled it. They include a
- * replaced group whose remaining jobs a new group can still take over. If the lookup times out, the result is
+ * replaced group whose remaining jobs a new group can still take over. If the lookup fails or times out, the result is
  * `ANY_READER`, so every message stays.
  */
 export async function remainingReaders(

@@ -38,8 +38,10 @@ export function needsSearch(request: ScanJobsRequest): boolean {
 }
 
 /**
- * Reads some jobs of a partition. The leader reads in offset order and may stop early, but it always reads one job.
- * @returns a lookup of the reports. It gives `null` for a job that is not listed, and `undefined` for one that was not read.
+ * Reads the jobs at the given offsets of a partition. The leader reads in offset order, and may stop early, but not
+ * before it has read the first job.
+ * @returns a lookup of the reports. It gives `null` for a job that the list does not select, and `undefined` for one
+ * that was not read.
  */
 export async function readOffsets(
   read: ReadPage,

@@ -49,7 +49,10 @@ export async function discardRanked(
     discarded += names.length
     if (returnsJobs) jobs = [...jobs, ...names]
   }
-  /** Returns false if the request must end. */
+  /**
+   * Takes one step: it discards the cursor's page, passes jobs that `keep` spares, or selects the next page. Returns
+   * false if the request must end.
+   */
   const step = async (cursor: RankedCursor): Promise<boolean> => {
     const { page, boundary } = cursor
     if (page !== undefined) {
@@ -195,7 +198,7 @@ async function failedAmong(
   return failed
 }
 
-/** Returns the ids and the dedup key of a job, or nothing unless it was discarded. */
+/** Returns the response's entry for a discarded job (its ids, dedup key and headers), or no entry for any other job. */
 function namesOf(
   topic: RankedRun['request']['topic'],
   job: RankedJob,

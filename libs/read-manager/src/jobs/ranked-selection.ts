@@ -25,10 +25,10 @@ export interface Listed {
 }
 
 /**
- * Reads the next page of the newest finished jobs, which `keep` spares, and returns the advanced cursor. The place
- * that this list has reached is the boundary of the selection. Every job from there on stays, so the operation keeps at least `keep`
- * jobs, whatever finishes or is discarded meanwhile.
- * A job in doubt stays too, and is skipped instead of counted.
+ * Reads the next page of the newest finished jobs, which `keep` spares, and returns the advanced cursor. The place that
+ * this list has reached is the boundary of the selection. Every job from there on stays, so the operation keeps at
+ * least `keep` jobs, whatever finishes or is discarded meanwhile. A job with a `Doubt` stays too, but is counted as
+ * skipped, and not towards `keep`.
  * @returns no `next` if no job is left to select
  */
 export async function spareNewest(
@@ -78,8 +78,9 @@ function sparedOffsets(
 }
 
 /**
- * Lists the next jobs that are earlier than any boundary, and that existed when the operation began.
- * @returns them, and where the list continues, unless it has ended
+ * Lists the next jobs to discard, earliest finished first. It omits the jobs that `keep` spares (those from the
+ * cursor's `boundary` on), and those that were published after the operation began.
+ * @returns the jobs, and where the list continues, unless it has ended
  */
 export async function selectEarliest(
   run: RankedRun,
@@ -150,7 +151,7 @@ function rankedJobOf({ job_id, topic, state, started_at, finished_at }: JobView)
   }
 }
 
-/** Compares two jobs with finish times as the lists by finish time do. */
+/** Returns true if `a` finished before `b`. As in a list by finish time, ties go by offset, and then by partition. */
 function isEarlier(a: RankedJob, b: RankedJob): boolean {
   return (a.finishedAt - b.finishedAt || a.offset - b.offset || a.partition - b.partition) < 0
 }

@@ -14,8 +14,9 @@ const ATTEMPTS_MAX = 3
 const NONE: JobCount = { count: 0, accuracy: 'exact' }
 
 /**
- * Counts the schedule log before the partitions, so that no job is missed while it moves there. Such a job can be counted
- * twice instead, so the counts are repeated if the log has lost jobs meanwhile. If that continues, its counts are estimates.
+ * Counts a group's jobs in the schedule log, and then calls `countStored` for those in the partitions. That order
+ * misses no job that becomes due meanwhile, but can count it twice, so both counts are repeated if the log's count has
+ * fallen or is inexact. After `ATTEMPTS_MAX` attempts, such a count of the log is returned as an estimate.
  */
 export async function withScheduleCounts<Stored>(
   parts: DelayedJobsParts,

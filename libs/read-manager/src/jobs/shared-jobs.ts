@@ -22,7 +22,8 @@ export function sharedPredecessors(
 }
 
 /**
- * Returns true if nothing shows that an inherited job is its owner's.
+ * Returns true if a job may belong to another group: one of the `shared` predecessors has finished it, and no stored
+ * message shows that it matches the owner's filter.
  * @param own the job's status in its owner, which has `isSkipped` if the message matches the owner's filter
  * @param predecessor the group that has finished the job
  */
@@ -44,7 +45,8 @@ export async function sharedAmong(
   const found = new Set<JobView>()
   const shared = sharedPredecessors(group, owners)
   if (shared.length === 0) return found
-  // A completed job is looked up even if the list has its message, because the list has read that in the predecessor.
+  // A completed job is looked up even if the list has its message, because the list has compared that message only with
+  // the predecessor's filter.
   const jobs = views
     .filter((view) => view.state === 'completed' || (view.state === 'failed' && !listsMessage(view)))
     .map((view) => ({ view, ...positionOf(view) }))

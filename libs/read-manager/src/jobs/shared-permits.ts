@@ -29,8 +29,8 @@ export class SharedPermits {
     await confirmFeature(metadata, 'sharedRateLimits', { subject: 'a shared rate limit' })
     const consumerIds = [consumer.id]
     for (const topic of otherTopics) consumerIds.push((await this.#groupIn(topic, consumer)).id)
-    // Only a request that returns no permits is retried. Taking permits twice only delays messages, but returning them twice
-    // would exceed the limit.
+    // A request is retried only if it hands back no unused permits. Taking permits twice only delays messages, but
+    // handing them back twice would exceed the limit.
     const options = { timeoutMs: this.#timeoutMs, retriable: demand.unused === 0 }
     return metadata.callLeader(RPC.SHARED_PERMITS, { consumerIds, ...demand }, options)
   }

@@ -5,12 +5,13 @@ import type { StoredJob } from './job-directory.js'
 import { listsMessage, positionOf, sharedAmong, sharedPredecessors } from './shared-jobs.js'
 
 /**
- * Why a discard by finish time cannot tell whether it selects a listed job. It skips a job with `skipped`. With `dead-letter`, the job's
- * dead letter shows whose it is, and the discard of the failure reads that.
+ * How a discard by finish time treats a job whose message is deleted, so that it may not match the search or the
+ * group's filter. With `skipped`, the job stays. With `dead-letter`, the job has failed, and is discarded only if its
+ * dead letter matches the group's filter.
  */
 export type Doubt = 'skipped' | 'dead-letter'
 
-/** Returns false if `doubtsAbout` can find no job. */
+/** Returns false if `doubtsAbout` is certain to find no job for this request. */
 export function mayHaveDoubts({ request, owners }: BulkRun): boolean {
   return isSearch(request) || sharedPredecessors(request, owners).length > 0
 }

@@ -24,7 +24,7 @@ export interface WaitingSource {
 }
 
 interface Candidate extends DeliveryRank {
-  /** It is absent until the job has been read, and `null` if the job is not listed. */
+  /** The job's status. It is absent until the job has been read, and `null` if the list does not select the job. */
   report?: JobReport | null | undefined
 }
 
@@ -47,9 +47,9 @@ export function firstDeliveryCursor(kind: DeliveryCursor['kind'], now: number): 
 }
 
 /**
- * Lists waiting and retrying jobs in the order of their delivery, or in its reverse. It merges the leaders' ranks by urgency,
- * and reads the jobs, whose publish times decide between partitions. The cursor is an urgency and each source's offset
- * within it, so it does not depend on a leader.
+ * Lists waiting and retrying jobs in the order of their delivery, or in its reverse. It merges the leaders' ranks by
+ * urgency, and reads the jobs, whose publish times decide between partitions. The list's cursor is an urgency (a
+ * priority and a due time) and each source's last offset with that urgency, so it does not depend on a leader.
  */
 export async function listByDelivery(
   request: JobListRequest,
@@ -91,7 +91,8 @@ export async function listByDelivery(
     const { report } = queue.candidates.at(-1)!
     if (report === undefined) {
       if (++round > SCANS_MAX) break
-      // If no job has been passed by the last round, it reads only each queue's next one, so that the cursor advances.
+      // If the page has not advanced before the last round, that round reads only each queue's next job, so that the
+      // list's cursor moves.
       const isStuck = round === SCANS_MAX && last === undefined
       const batch = await readNext(queues, isStuck ? 0 : size, sign, task)
       // A leader that stops early may not have reached the most urgent jobs, so the next round asks for fewer.
@@ -113,7 +114,10 @@ export async function listByDelivery(
   return { jobs, next: formatJobCursor({ ...cursor, urgency, offsets }) }
 }
 
-/** Returns the queue with the next job. Among equally urgent jobs, one without a report comes first, because its time is unknown. */
+/**
+ * Returns the queue with the next job. Among equally urgent jobs, a job without a report comes first, because its
+ * publish time is unknown.
+ */
 function nextQueue(queues: readonly Queue[], sign: 1 | -1): Queue | undefined {
   const timeOf = ({ report }: Candidate): number => (report ? sign * report.timestamp! : -Number.MAX_VALUE)
   let best: Queue | undefined

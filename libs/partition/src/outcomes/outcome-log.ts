@@ -29,7 +29,10 @@ const REPLAYED_STATES = ['completed', 'failed'] as const
 
 /** The stored form of an `OutcomeLog`, apart from `knownFrom` and its pages. */
 export interface OutcomeSummary extends OutcomeWindow {
-  /** The sequence number after the latest removal, or 0. */
+  /**
+   * The sequence number after the latest removal, or 0. Backups and checks compare it to notice that an outcome was
+   * removed while they were reading.
+   */
   readonly removedTo: OutcomeSequence
   readonly segments: Readonly<Record<FinalState, readonly Segment[]>>
   /**
@@ -37,11 +40,14 @@ export interface OutcomeSummary extends OutcomeWindow {
    * they have an outcome. The ranges are disjoint, and in ascending order.
    */
   readonly skipped: readonly OffsetRange[]
-  /** Cancellations before this offset were forgotten while their messages were stored. */
+  /**
+   * Cancellations before this offset were forgotten while their messages were stored. A seek to an earlier offset would
+   * run those jobs, so it requires `clear_cancellations`.
+   */
   readonly forgottenTo: number
   /**
    * The end of the last gap in which a seek has kept the outcomes, because it found no messages to replay. Before this
-   * offset, a job can have an outcome although the cursor has not passed it.
+   * offset, a job can have an outcome although the cursor has not passed it, and a new outcome first removes that one.
    */
   readonly keptTo: number
   /** The leases that seeks have ended, until they expire or are settled. Their handlers may still be running. */
@@ -65,7 +71,7 @@ const EMPTY: OutcomeSummary = {
  * passes it to `record`, from where a flush stores it. It keeps only a summary, the cancelled offsets and the failure
  * marks. The summary groups the outcomes of each final state into segments, which tell where outcomes may be, and
  * expire as a whole. Nothing in the log depends on flushes, so all but `unmarkedTo` is the same on every replica.
- * `docs/internals/jobs.md` defines its watermarks.
+ * `docs/internals/jobs.md` says which events move its watermarks.
  */
 export class OutcomeLog implements TrackedOutcomes {
   readonly #record: (change: OutcomeChange) => void

@@ -30,7 +30,7 @@ export function createBackend(parts: BackendParts): IQueueBackend {
   const core = new BackendCore(parts)
   const settings = new QueueSettings(queue)
   // Wraps a part's methods, so that a call which finds a topic or the group missing repairs the queue and is retried
-  // once. That is safe, because these methods only read, or set a state.
+  // once. It is not retried if the failed request may have taken effect.
   const recovering = <Part extends object>(part: Part): Pick<Part, keyof Part> =>
     methodsOf(
       part,

@@ -17,7 +17,7 @@ import {
 /** How many of the latest finished jobs `trimRecent()` reads. Their workers may not have trimmed yet. */
 const RECENT_COUNT = 100
 
-/** Returns the job's own `removeOnComplete` or `removeOnFail`, or else the workers', unless that spares the job. */
+/** Returns the job's own `removeOnComplete` or `removeOnFail`, or else the workers' if it finished after their `sparedTo`. */
 export function ruleOf(notes: Notes, job: JobStatus, state: FinalState): Keep {
   const shared: WorkersRule | undefined = notes.get('keep', state)
   const isSpared = (job.finishedAt ?? Infinity) <= (shared?.sparedTo ?? -Infinity)

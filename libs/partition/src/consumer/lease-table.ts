@@ -195,8 +195,8 @@ export class LeaseTable extends LeaseRanges {
    * seek. An ack also rejects cancelled jobs. An extension also rejects messages that have no entry, or that
    * `maySettle` excludes.
    *
-   * `finished` has the messages for which a lookup by offset finds no entry, and the request's own for which
-   * `isDecided` is true.
+   * `finished` has the messages whose outcome this settlement cannot change: those that have left the table, and those
+   * that fail or are cancelled whatever the worker reports.
    */
   settle(settlement: LoggedSettlement, messages: readonly LeasedMessages[], logStart: number): Unsettled {
     const unsettled: Unsettled = { rejected: [], finished: [] }

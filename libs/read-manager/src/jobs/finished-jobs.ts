@@ -24,7 +24,10 @@ type Place = Pick<FinishCursor, 'rank' | 'partition'>
 interface Candidate extends Place {
   /** The job's partition. Absent for a job that was cancelled while delayed. */
   readonly source?: PartitionInfo
-  /** The job's status. It is absent until the job has been read, and `null` if the job is not listed at this place. */
+  /**
+   * The job's status. It is absent until the job has been read, and `null` if the list does not select the job, or if
+   * the job has finished again since it was ranked.
+   */
   view?: JobView | null
 }
 

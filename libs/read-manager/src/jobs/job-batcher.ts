@@ -1,7 +1,7 @@
 import { BrokerError } from '@sluice/domain'
 import { Batcher, type BatcherOptions } from '@sluice/foundation'
 
-/** The work, in steps of a `Task`, that a batcher charges for a call whose caller then sends an HTTP response. */
+/** The estimated cost of one HTTP response, in steps of a `Task`. A batcher counts it to decide when to yield. */
 export const RESPONSE_STEPS = 64
 
 /** Returns a serial batcher for one step of the commands on jobs. */

@@ -460,14 +460,14 @@ test('a cluster that cannot count jobs or order them by finish time still cancel
 })
 
 test('waiting jobs are listed in the order of their delivery, or by age if the cluster cannot do that', async () => {
-  await createQueue('urgent')
+  await createQueue('ranked')
   for (const [dedupKey, priority] of [
     ['low', -1],
     ['plain', 0],
     ['high', 5],
   ] as const)
-    await sluice.publish('urgent', 'v', { dedupKey, priority })
-  const page = await open('jobs/urgent/workers/waiting')
+    await sluice.publish('ranked', 'v', { dedupKey, priority })
+  const page = await open('jobs/ranked/workers/waiting')
   expect(await titlesOf(page)).toEqual(['high', 'plain', 'low'])
   await page.route(/order=delivery/, (route) =>
     route.fulfill({ status: 400, json: { code: 'UNSUPPORTED_VERSION' } }),

@@ -354,3 +354,75 @@ test("soon after the level is raised, a worker's new count of 0 spares the jobs 
   await complete(queue, work(null, { removeOnComplete: { count: 0 } }), { jobId: 'b' })
   expect(idsOf(await queue.getCompleted())).toBe('a')
 })
+
+/** Returns a client whose events arrive a third of a second late. */
+function clientWithLateEvents(): Sluice {
+  const client = connect()
+  const publish = client.publish.bind(client) as (topic: string, ...rest: unknown[]) => Promise<unknown>
+  const late: typeof publish = (topic, ...rest) =>
+    topic.endsWith('-events') ? delay(300).then(() => publish(topic, ...rest)) : publish(topic, ...rest)
+  return Object.assign(client, { publish: late })
+}
+
+/** Opens a queue and its events in one process, and records the results that the events report. */
+async function openWithEvents() {
+  const factory = sluiceBackend(sluice)
+  const [queue, events, results] = [openQueue(sluice, factory), await listen(factory), [] as unknown[]]
+  events.on('completed', (event) => results.push(event))
+  return { queue, events, results }
+}
+
+test.each([
+  ['at once', 0, false],
+  ['after a pause', 50, false],
+  ['beside a wait for the earlier job', 0, true],
+])(
+  'a wait that begins %s ignores the late event of an earlier job with its id',
+  async (_, pauseMs, awaitsBoth) => {
+    await start()
+    const { queue, events, results } = await openWithEvents()
+    const worker = work(null, {}, clientWithLateEvents())
+    const options = { jobId: 'a', removeOnComplete: true }
+    const first = await queue.add('send', 'old', options)
+    const earlier = awaitsBoth ? first.waitUntilFinished(events) : 'old'
+    await (await worker.getNextJob(TOKEN)).moveToCompleted('old', TOKEN, false)
+    const second = await queue.add('send', 'new', options)
+    if (pauseMs > 0) await delay(pauseMs)
+    const later = second.waitUntilFinished(events)
+    await delay(1000)
+    await (await worker.getNextJob(TOKEN)).moveToCompleted('new', TOKEN, false)
+    expect(await Promise.all([earlier, later])).toEqual(['old', 'new'])
+    await delay(3000)
+    const reported = ['new', 'old'].map((returnvalue) => ({ jobId: 'a', returnvalue, prev: 'active' }))
+    expect(awaitsBoth ? results.toReversed() : results).toEqual(reported)
+  },
+)
+
+test('a wait after a retry ignores the late event of the failure', async () => {
+  await start()
+  const { queue, events } = await openWithEvents()
+  const worker = work(null, {}, clientWithLateEvents())
+  const job = await queue.add('send', 1)
+  await (await worker.getNextJob(TOKEN)).moveToFailed(new Error('bounced'), TOKEN, false)
+  await job.retry()
+  const result = job.waitUntilFinished(events)
+  await delay(1000)
+  await (await worker.getNextJob(TOKEN)).moveToCompleted('sent', TOKEN, false)
+  expect(await result).toBe('sent')
+})
+
+test.each(['this', 'another'])(
+  'the removal of a job whose wait has timed out does not reject the wait for a job that %s process adds',
+  async (process) => {
+    await start()
+    const { queue, events } = await openWithEvents()
+    const first = await queue.add('send', 'old', { jobId: 'a', delay: 60_000 })
+    await expect(first.waitUntilFinished(events, 700)).rejects.toThrow('timed out')
+    await first.remove()
+    await (process === 'this' ? queue : openQueue()).add('send', 'new', { jobId: 'a' })
+    const result = (await queue.getJob('a'))!.waitUntilFinished(events)
+    await delay(3000)
+    work((job) => Promise.resolve(job.data))
+    expect(await result).toBe('new')
+  },
+)

@@ -73,7 +73,7 @@ class BackendCore extends EventEmitter {
       onError: (error) => this.emit('error', error),
     })
     this.#presence = new Presence(queue.notes)
-    this.#reader = new EventReader(queue, queue.events.topic, queue.earlyOutcomes)
+    this.#reader = new EventReader(queue, queue.events.topic)
     if (parts.isWorker && options.limiter) warnIfSpaced(queue.topic, options.limiter)
     if (parts.isWorker) queue.setup.workers.add(this)
     if (parts.readsEvents) queue.readers.add(this.#reader)

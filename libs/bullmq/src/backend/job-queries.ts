@@ -1,3 +1,4 @@
+import type { JobStatus } from '@sluice/client'
 import type { JobJson, JobState, JobType } from 'bullmq'
 import { missingJob } from '../errors.js'
 import { firstOf } from '../first-of.js'
@@ -10,7 +11,7 @@ import { applyTrims } from '../jobs/trims.js'
 import type { QueueEvent } from '../queue/event-writer.js'
 import { clientListOf } from '../queue/presence.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
-import { deduplicationKeyOf } from '../rules/ids.js'
+import { deduplicationKeyOf, parseTickId } from '../rules/ids.js'
 import { rangeOf } from '../rules/ranges.js'
 import { isFinished, isGone, stateOf, stateOfType } from '../rules/states.js'
 
@@ -106,21 +107,36 @@ export class JobQueries {
    */
   async #outcomeOf(id: string): Promise<[number, string]> {
     const queue = this.#queue
-    const isListening = (): boolean => queue.readers.size > 0
-    const wasListening = isListening()
-    const event = wasListening ? await queue.earlyOutcomes.lastEventOf(id) : undefined
-    if (event !== undefined) return outcomeOf(event)
-    // If the application has closed its `QueueEvents` meanwhile, no status is requested, because the request could keep
-    // the process from exiting.
-    if (wasListening && !isListening()) return [OUTCOMES.unfinished, '']
-    if ((await findNextTick(queue, id)) !== undefined) return [OUTCOMES.unfinished, '']
-    const status = await findStatus(queue, id)
-    const final = status ? finalEventOf(queue, id, status) : await removedEventOf(queue, id)
-    if (final !== undefined) return outcomeOf(final)
-    if (status === undefined) return [OUTCOMES.missing, missingJob(this.#toKey(id), 'isFinished').message]
-    for (const reader of queue.readers)
-      void reader.expect(id, (signal) => lastEventOf(queue, id, status, signal))
-    return [OUTCOMES.unfinished, '']
+    if (parseTickId(id) !== undefined && (await findNextTick(queue, id)) !== undefined)
+      return [OUTCOMES.unfinished, '']
+    const addedId = queue.earlyOutcomes.receiptIdOf(id)
+    let reading: Promise<JobStatus | undefined> | undefined
+    const read = (): Promise<JobStatus | undefined> => (reading ??= findStatus(queue, id))
+    const job =
+      addedId === undefined
+        ? read().then(
+            (status) => status?.receiptId,
+            () => undefined,
+          )
+        : Promise.resolve(addedId)
+    const waits = Array.from(queue.readers, ({ waits }) => waits.begin(id, job))
+    try {
+      const event =
+        waits.length > 0 && addedId !== undefined ? await queue.earlyOutcomes.lastEventOf(id) : undefined
+      if (event !== undefined) return outcomeOf(event)
+      // If the application has closed its `QueueEvents` meanwhile, no status is requested, because the request could keep
+      // the process from exiting.
+      if (waits.length > 0 && queue.readers.size === 0) return [OUTCOMES.unfinished, '']
+      const status = await read()
+      const final = status ? finalEventOf(queue, id, status) : await removedEventOf(queue, id)
+      if (final !== undefined) return outcomeOf(final)
+      if (status === undefined) return [OUTCOMES.missing, missingJob(this.#toKey(id), 'isFinished').message]
+      for (const wait of waits.splice(0))
+        wait.watch(status.receiptId, (signal) => lastEventOf(queue, id, status, signal))
+      return [OUTCOMES.unfinished, '']
+    } finally {
+      for (const wait of waits) wait.end()
+    }
   }
 }
 

@@ -1,6 +1,7 @@
 import type { KeepJobs, MoveToDelayedOpts, RetryJobOpts, WorkerOptions } from 'bullmq'
 import { ignoring } from '../errors.js'
 import { applyTrims, recordRule, trimSoon } from '../jobs/trims.js'
+import { idsOf } from '../queue/lock.js'
 import { limitedMsOf } from '../queue/rate-limit.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { DAY_MS } from '../queue/side-topic.js'
@@ -91,7 +92,7 @@ export class Processing {
     const fail = async (): Promise<void> => {
       await endAttempt(queue, lock, { kind: 'fail', command: 'moveToFinished', failure })
       const attemptsMade = lock.job.attemptsMade + 1
-      queue.events.add('failed', { jobId, failedReason, prev: 'active' })
+      queue.events.add('failed', { ...idsOf(lock), failedReason, prev: 'active' })
       if (attemptsMade >= (lock.job.opts.attempts ?? 0))
         queue.events.add('retries-exhausted', { jobId, attemptsMade })
       trimSoon(queue, { state: 'failed', keep, jobId: lock.message.jobId, finishedAt: Date.now() })

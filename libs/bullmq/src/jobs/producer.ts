@@ -97,12 +97,13 @@ export class Producer {
    * again.
    */
   async #claim(id: string, options: DelayOptions, data: string): Promise<string> {
-    const { sluice, store } = this.#queue
+    const { sluice, store, readers } = this.#queue
     const unique = { ...options, dedupKey: keyOf(id), dedupUntil: store.dedupUntil }
     for (let freed: string | undefined; ;) {
       const receipt = await this.#publisher.publish(data, unique)
-      if (receipt.duplicate !== true) return this.#added(id, options)
       const original = sluice.job(receipt).id
+      for (const { waits } of readers) await waits.outlast(id, original)
+      if (receipt.duplicate !== true) return this.#added(id, original, options)
       // The job counts as a duplicate if the same original still holds the key after its removal, as it can while
       // another group of the topic has that job.
       if (original === freed || store.isFreed === undefined) return this.#duplicated(id)
@@ -128,12 +129,12 @@ export class Producer {
       events.add('deduplicated', { jobId: receiptId, deduplicationId: String(id) })
       return receiptId
     }
-    return this.#added(job.id, options)
+    return this.#added(job.id, job.id, options)
   }
 
-  #added(jobId: string, options: DelayOptions): string {
+  #added(jobId: string, receiptId: string, options: DelayOptions): string {
     const { events } = this.#queue
-    this.#queue.earlyOutcomes.noteAdd(jobId)
+    this.#queue.earlyOutcomes.noteAdd(jobId, receiptId)
     events.add('added', { jobId, name: options.headers!['name']! })
     if (options.deliverAt !== undefined) events.add('delayed', { jobId, delay: Number(options.deliverAt) })
     else events.add('waiting', { jobId })

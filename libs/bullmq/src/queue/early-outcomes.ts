@@ -1,4 +1,5 @@
 import type { QueueEvent } from './event-writer.js'
+import { endedIdOf } from './waits.js'
 
 const JUST_ADDED_MS = 10
 const WAIT_MS = 250
@@ -8,25 +9,28 @@ const WAIT_MS = 250
  * requests would compete with the job's own, and they matter only if its last event has already passed, or is lost.
  */
 export class EarlyOutcomes {
-  /** The jobs that were added within `JUST_ADDED_MS` of `#addedSince`, and whose last event has not arrived. */
-  readonly #added = new Set<string>()
+  /** The receipt ids of the jobs that were added within `JUST_ADDED_MS` of `#addedSince`, and whose last event has not arrived. */
+  readonly #added = new Map<string, string>()
   readonly #waiting = new Map<string, (event?: QueueEvent) => void>()
   #addedSince = -Infinity
 
-  noteAdd(jobId: string): void {
+  noteAdd(jobId: string, receiptId: string): void {
     if (!this.#isRecent) {
       this.#added.clear()
       this.#addedSince = performance.now()
     }
-    this.#added.add(jobId)
+    this.#added.set(jobId, receiptId)
+  }
+
+  /** Returns the receipt id of a job that was just added. */
+  receiptIdOf(jobId: string): string | undefined {
+    return this.#isRecent ? this.#added.get(jobId) : undefined
   }
 
   /** Passes an event that a `QueueEvents` has read to the wait for its job, if it is that job's last event. */
   report(event: QueueEvent): void {
-    const name = String(event['event'])
-    const isRejection = name.startsWith('failed:')
-    if (!isRejection && name !== 'completed' && name !== 'failed') return
-    const jobId = isRejection ? name.slice('failed:'.length) : String(event['jobId'])
+    const jobId = endedIdOf(event)
+    if (jobId === undefined) return
     this.#added.delete(jobId)
     this.#waiting.get(jobId)?.(event)
   }

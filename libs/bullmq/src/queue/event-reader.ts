@@ -4,7 +4,9 @@ import { Wakeup } from '../wakeup.js'
 import type { EarlyOutcomes } from './early-outcomes.js'
 import type { QueueEvent } from './event-writer.js'
 import type { Owner, SideTopic } from './side-topic.js'
+import type { Statuses } from './statuses.js'
 import type { Verifier } from './verifier.js'
+import { Waits } from './waits.js'
 
 /**
  * An event in the form of a Redis stream entry. The id is `<offset>-<index in the message>`, and the fields alternate
@@ -12,10 +14,13 @@ import type { Verifier } from './verifier.js'
  */
 type Entry = [id: string, fields: string[]]
 
+type Queue = Owner & { readonly statuses: Statuses; readonly earlyOutcomes: EarlyOutcomes }
+
 const BUFFERED_MAX = 10_000
 
 /** Reads the events for one `QueueEvents`. */
 export class EventReader {
+  readonly waits: Waits
   readonly #sluice: Sluice
   readonly #verifier: Verifier
   readonly #topic: SideTopic
@@ -23,11 +28,6 @@ export class EventReader {
   readonly #closing = new AbortController()
   readonly #wakeup = new Wakeup()
   readonly #entries: Entry[] = []
-  /**
-   * A controller for each job that `waitUntilFinished()` awaits, by job id. It aborts when the job's last event
-   * arrives, or the reader closes.
-   */
-  readonly #awaited = new Map<string, AbortController>()
   #lastId: string | undefined
   /** The timestamp of the last message that was read, or at first that of the topic's newest message at `open()`. */
   #readUpTo = 0
@@ -37,7 +37,11 @@ export class EventReader {
   #following: Promise<void> | undefined
   #failure: Error | undefined
 
-  constructor({ sluice, verifier }: Owner, topic: SideTopic, earlyOutcomes: EarlyOutcomes) {
+  constructor({ sluice, verifier, statuses, earlyOutcomes }: Queue, topic: SideTopic) {
+    this.waits = new Waits(statuses, {
+      deliver: (event) => this.#push(event),
+      fail: (error) => this.#fail(error),
+    })
     this.#verifier = verifier
     this.#sluice = sluice
     this.#topic = topic
@@ -63,23 +67,6 @@ export class EventReader {
     return this.#entries.splice(0)
   }
 
-  /** Supplies a job's last event if none is published, as after a crash or from a native worker. */
-  async expect(jobId: string, lastEvent: (signal: AbortSignal) => Promise<QueueEvent>): Promise<void> {
-    if (this.#awaited.has(jobId)) return
-    const arrival = new AbortController()
-    this.#awaited.set(jobId, arrival)
-    try {
-      const event = await lastEvent(arrival.signal)
-      if (arrival.signal.aborted) return
-      this.#awaited.delete(jobId)
-      this.#push(event)
-    } catch (error) {
-      if (arrival.signal.aborted) return
-      this.#awaited.delete(jobId)
-      this.#fail(error)
-    }
-  }
-
   /**
    * Subscribes again after the topic has been created again or restored, because the old offsets no longer identify the
    * same events.
@@ -92,7 +79,7 @@ export class EventReader {
   async close(): Promise<void> {
     this.#closing.abort()
     this.#subscription.abort()
-    for (const arrival of this.#awaited.values()) arrival.abort()
+    this.waits.close()
     this.#wakeup.wakeAll()
     await this.#following
   }
@@ -118,10 +105,15 @@ export class EventReader {
         if (this.#isReplaced && message.timestamp <= this.#readUpTo) continue
         this.#isReplaced = false
         this.#readUpTo = message.timestamp
-        for (const [index, event] of message.json<QueueEvent[]>().entries()) {
+        const events = message.json<QueueEvent[]>()
+        // The checks start together, so that they share their requests.
+        const checks = events.map((event) => this.waits.isStale(event))
+        for (const [index, event] of events.entries()) {
           if (message.offset === offset && index < readCount) continue
+          const check = checks[index] === false ? this.waits.isStale(event) : checks[index]!
+          const isStale = check !== false && (await check)
           this.#lastId = `${message.offset}-${index + 1}`
-          this.#push(event)
+          this.waits.pass(event, isStale)
         }
         await this.#awaitRoom(signal)
       }
@@ -136,11 +128,7 @@ export class EventReader {
     while (this.#entries.length > BUFFERED_MAX && !signal.aborted) await this.#wakeup.wait(1000)
   }
 
-  #push(event: QueueEvent): void {
-    if (event['event'] === 'completed' || event['event'] === 'failed') {
-      this.#awaited.get(String(event['jobId']))?.abort()
-      this.#awaited.delete(String(event['jobId']))
-    }
+  #push({ receiptId: _, ...event }: QueueEvent): void {
     this.#earlyOutcomes.report(event)
     this.#entries.push([this.#lastId ?? '0-0', Object.entries(event).flat().map(String)])
     this.#wakeup.wakeAll()

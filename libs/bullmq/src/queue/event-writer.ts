@@ -126,7 +126,10 @@ function substitutesOf(event: QueueEvent): QueueEvent[] {
   if (event['event'] === 'completed') {
     const error = `Job ${jobId} completed, but its result ${tooLarge('returnvalue')}`
     // The event that rejects `waitUntilFinished()` comes first, so that no wait resolves with the placeholder result.
-    return [rejectionOf(jobId, error), { ...event, returnvalue: placeholderOf('INVALID_RESULT', error) }]
+    return [
+      { ...rejectionOf(jobId, error), receiptId: event['receiptId'] },
+      { ...event, returnvalue: placeholderOf('INVALID_RESULT', error) },
+    ]
   }
   if (event['event'] === 'progress') {
     const data = placeholderOf('INVALID_PROGRESS', `The progress of job ${jobId} ${tooLarge('data')}`)

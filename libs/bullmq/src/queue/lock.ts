@@ -1,6 +1,11 @@
 import type { Message } from '@sluice/client'
 import type { JobJson } from 'bullmq'
 
+/** Returns the fields that name a job in its last event. They have its receipt id, unless that is BullMQ's id too. */
+export function idsOf({ job, message }: Lock): { readonly jobId: string; readonly receiptId?: string } {
+  return { jobId: job.id, ...(message.receiptId !== job.id && { receiptId: message.receiptId }) }
+}
+
 /** BullMQ's lock on a job that runs in this process. The client library extends the lease until `end()`. */
 export interface Lock {
   readonly message: Message

@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { UnrecoverableError } from '@sluice/client'
 import { codeOf, isTooLarge, lockMismatch, missingJob, missingLock, notInState } from '../errors.js'
 import { findJob } from '../jobs/lookup.js'
-import type { Lock } from '../queue/lock.js'
+import { idsOf, type Lock } from '../queue/lock.js'
 import type { History } from '../queue/note-table.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { DAY_MS } from '../queue/side-topic.js'
@@ -86,7 +86,7 @@ export async function complete(
     // The cluster or a proxy can have stricter limits than `fitsJob()` assumes.
     if (status.result_error !== undefined && !needsNote) await noteResult(queue, lock, returnvalue)
   }
-  queue.events.add('completed', { jobId: job.id, returnvalue, prev: 'active' })
+  queue.events.add('completed', { ...idsOf(lock), returnvalue, prev: 'active' })
 }
 
 /**

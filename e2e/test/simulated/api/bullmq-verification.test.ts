@@ -100,6 +100,23 @@ describe('with a key that lacks admin', () => {
     expect([ran, errors]).toEqual([['first', 'first'], []])
   })
 
+  test('a wait can begin before the first worker, and rejects if the key may not read its job', async () => {
+    await start()
+    recordWarnings()
+    const app = await applicationWith('publish:mail*', 'consume:mail*')
+    const [job, events] = [await app.queue().add('send', 'first'), app.events()]
+    const result = job.waitUntilFinished(events)
+    await delay(NOTICE_MS)
+    app.worker()
+    expect(await result).toBe('first')
+    const unread = await (
+      await applicationWith('publish:mail*', 'consume:mail.*')
+    )
+      .queue()
+      .add('send', 'second', { delay: DAY })
+    await expect(unread.waitUntilFinished(events)).rejects.toThrow('Cannot wait for job')
+  })
+
   test('obliterate() works without failed jobs, and otherwise removes nothing', async () => {
     await start()
     await application().queue().add('send', 'first')

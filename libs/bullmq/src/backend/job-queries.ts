@@ -1,6 +1,6 @@
 import type { JobStatus } from '@sluice/client'
 import type { JobJson, JobState, JobType } from 'bullmq'
-import { missingJob } from '../errors.js'
+import { codeOf, missingJob } from '../errors.js'
 import { firstOf } from '../first-of.js'
 import { storedJson } from '../jobs/job-json.js'
 import { finalEventOf, lastEventOf, removedEventOf } from '../jobs/last-event.js'
@@ -48,8 +48,15 @@ export class JobQueries {
   }
 
   async isFinished(id: string, withValue = false): Promise<number | [number, string]> {
-    const outcome = await this.#outcomeOf(id)
-    return withValue ? outcome : outcome[0]
+    if (!withValue) return (await this.#outcomeOf(id))[0]
+    // BullMQ does not handle a rejection in `waitUntilFinished()`, which would end the process. Without a group, no job has run.
+    return this.#queue.verifier
+      .recovering(() => this.#outcomeOf(id))
+      .catch((error: unknown): [number, string] =>
+        codeOf(error) === 'GROUP_NOT_FOUND'
+          ? [OUTCOMES.unfinished, '']
+          : [OUTCOMES.missing, `Cannot wait for job ${id}: ${(error as Error).message}`],
+      )
   }
 
   async getDeduplicationJobId(id: string): Promise<string | null> {

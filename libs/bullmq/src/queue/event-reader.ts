@@ -128,9 +128,10 @@ export class EventReader {
     while (this.#entries.length > BUFFERED_MAX && !signal.aborted) await this.#wakeup.wait(1000)
   }
 
-  #push({ receiptId: _, ...event }: QueueEvent): void {
+  #push(event: QueueEvent): void {
     this.#earlyOutcomes.report(event)
-    this.#entries.push([this.#lastId ?? '0-0', Object.entries(event).flat().map(String)])
+    const fields = Object.entries(event).filter(([name]) => name !== 'receiptId')
+    this.#entries.push([this.#lastId ?? '0-0', fields.flat().map(String)])
     this.#wakeup.wakeAll()
   }
 

@@ -62,7 +62,10 @@ export class Waits {
     }
     const watch: Wait['watch'] = (receiptId, lastEvent) => {
       const { watched, ending } = awaited
-      if (ending.signal.aborted || watched.has(receiptId)) return end()
+      if (ending.signal.aborted || watched.has(receiptId)) {
+        end()
+        return
+      }
       watched.add(receiptId)
       void this.#supply(jobId, awaited, receiptId, lastEvent(ending.signal)).finally(() => {
         watched.delete(receiptId)

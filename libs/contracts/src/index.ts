@@ -18,12 +18,7 @@ export type { DiscardedState, DiscardJobRequest } from './api/discard-job.js'
 export type { DiscardJobsRequest } from './api/discard-jobs.js'
 export type { PromoteJobsRequest } from './api/promote-jobs.js'
 export type { RetryJobsRequest } from './api/retry-jobs.js'
-export {
-  RANKED_JOBS_MAX,
-  type RankedCursor,
-  type RankedJob,
-  type SparedOffsets,
-} from './api/shared/ranked-cursor.js'
+export { RANKED_JOBS_MAX, type RankedCursor, type RankedJob } from './api/shared/ranked-cursor.js'
 export { type BulkCursor, formatBulkCursor, type JobRange } from './api/shared/bulk-cursor.js'
 export type { BulkJobsRequest } from './api/shared/bulk-jobs.js'
 export {

@@ -313,7 +313,7 @@ export const SWARM_MUTANTS: readonly SwarmMutant[] = [
     changes: [
       {
         file: 'libs/read-manager/dist/jobs/ranked-selection.js',
-        find: 'isEarlier(job, earliest)',
+        find: 'isEarlier(job, boundary)',
         replace: 'true',
       },
     ],

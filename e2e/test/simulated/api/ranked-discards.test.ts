@@ -49,10 +49,7 @@ async function finish(count: number, endingOf: (batch: number) => Ending, batchS
 const MIXES: readonly [string, (batch: number) => Ending][] = [
   ['have results', () => 'stored'],
   ['have ordinary acks', () => 'acked'],
-  [
-    'have results, ordinary acks and failures',
-    (batch) => (['stored', 'acked', 'failed'] as const)[batch % 3]!,
-  ],
+  ['have results and failures', (batch) => (batch % 2 === 0 ? 'stored' : 'failed')],
 ]
 
 test.each(MIXES)(
@@ -76,6 +73,18 @@ test.each(MIXES)(
     expect([rest.discarded, rest.jobs![0]!.dedupKey]).toEqual([73, expect.stringMatching(/^job-/)])
     expect(await earliest()).toEqual(all.slice(88))
     expect(await discard({ ...both, keep: 12 })).toEqual({ discarded: 0, skipped: 0, jobs: [] })
+  },
+)
+
+test.each([3, 20, 40])(
+  'keep: %i spares that many ordinary acks beside the jobs with a finish time',
+  async (keep) => {
+    await finish(60, (batch) => (['stored', 'failed'] as const)[batch] ?? 'acked')
+    const all = await earliest()
+    const [acked, timed] = [all.slice(0, 46), all.slice(46)]
+    const { jobs } = await discard({ states: ['completed', 'failed'], keep, returnJobs: true })
+    expect(idsOf(jobs)).toEqual([...acked.slice(0, -keep), ...timed.slice(0, -keep)])
+    expect(await earliest()).toEqual([...acked.slice(-keep), ...timed.slice(-keep)])
   },
 )
 
@@ -235,10 +244,11 @@ test('a group discards the completed jobs of the group that it has replaced', as
   expect(await sluice.job(all[0]!, { group: 'successor' }).discard({ states })).toMatchObject({
     discarded: true,
   })
-  expect((await queue.discardJobs({ states, keep: 5 })).discarded).toBe(15)
-  expect(idsOf(await listed(topic, { group: 'successor', order: 'earliest-finished' }))).toEqual(
-    all.slice(16),
-  )
+  expect((await queue.discardJobs({ states, keep: 5 })).discarded).toBe(10)
+  expect(idsOf(await listed(topic, { group: 'successor', order: 'earliest-finished' }))).toEqual([
+    ...all.slice(2, 7),
+    ...all.slice(16),
+  ])
 })
 
 test('the CLI discards completed jobs by id, and beyond the newest after a confirmation', async () => {

@@ -52,7 +52,7 @@ export interface BulkDiscardOptions extends Omit<
 > {
   /** The states in which a job is discarded. `completed` needs feature level 11, like the next four options. Default: only `failed`. */
   readonly states?: readonly ('completed' | 'failed')[]
-  /** Spares this many of the matching jobs in each topic: those that have finished last, whatever their age. It needs no `all`. */
+  /** Spares this many of the matching jobs in each topic: those that have finished last, whatever their age. Jobs without a finish time count separately, in the order of the log. It needs no `all`. */
   readonly keep?: number
   /** Ignores the jobs that have finished after this time, in milliseconds since the epoch, also in the count of `keep`. It needs no `all`, and excludes `olderThanMs`. */
   readonly finishedBy?: number

@@ -53,7 +53,7 @@ export const discardJobs = defineOperation({
         states: discardedStatesField,
         keep: optional(
           integer({ min: 0, max: LIMIT_MAX }),
-          'Spares this many of the jobs that match the search, whatever their age: the first ones of a list with `order=finished`. It needs no `all`. Like the next three fields, it needs feature level 11.',
+          'Spares this many of the jobs that match the search, whatever their age: the first ones of a list with `order=finished`, and as many again of those without a finish time. It needs no `all`. Like the next three fields, it needs feature level 11.',
         ),
         finished_by: optional(
           integer({ min: 0, max: LIMIT_MAX }),

@@ -54,7 +54,7 @@ export async function discardRanked(
    * false if the request must end.
    */
   const step = async (cursor: RankedCursor): Promise<boolean> => {
-    const { page, boundary } = cursor
+    const { page, boundary, sparedFrom } = cursor
     if (page !== undefined) {
       const result = await discardPage(run, page)
       report(page.jobs.flatMap((job) => namesOf(request.topic, job, result.jobs.get(job))))
@@ -71,7 +71,7 @@ export async function discardRanked(
       const passed = walk.take(listed, isTarget)
       const taken = passed.filter(isTarget)
       skipped += passed.length - taken.length
-      const rest = { spareCount: 0, boundary, list: next }
+      const rest = { spareCount: 0, boundary, sparedFrom, list: next }
       if (request.isDryRun || taken.length === 0) {
         report(taken.map(({ view }) => listedNamesOf(view)))
         moveTo(run, next && rest)

@@ -7,7 +7,6 @@ import {
   RANKED_JOBS_MAX,
   type RankedCursor,
   type RankedJob,
-  type SparedOffsets,
 } from '@sluice/contracts'
 import { rankTimeOf } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
@@ -29,6 +28,9 @@ export interface Listed {
  * this list has reached is the boundary of the selection. Every job from there on stays, so the operation keeps at
  * least `keep` jobs, whatever finishes or is discarded meanwhile. A job with a `Doubt` stays too, but is counted as
  * skipped, and not towards `keep`.
+ *
+ * A job without a finish time can be newer than any job with one. So `keep` jobs of each kind are spared: first those
+ * with a finish time, and then the others.
  * @returns no `next` if no job is left to select
  */
 export async function spareNewest(
@@ -43,18 +45,32 @@ export async function spareNewest(
     ...(run.request.ranking?.ignoresLater === true && { cutoffAt: run.walk.cutoffAt, agesAcks: true }),
     isBrief: true,
   })
+  const hasTimes = cursor.list?.kind !== 'newest'
+  const { boundary } = cursor
+  const untimed = {
+    spareCount: run.request.ranking!.keepCount,
+    list: { kind: 'newest', offsets: [] },
+  } as const
   let { spareCount } = cursor
   let skippedCount = 0
   for (const [i, { job, doubt }] of listed.entries()) {
+    if (hasTimes && job.finishedAt === 0) continue
     if (doubt !== undefined) skippedCount++
     else if (--spareCount === 0) {
-      const rest = listed.slice(i + 1)
-      if (rest.length === 0 && next === undefined) break
-      const boundary = job.finishedAt > 0 ? job : sparedOffsets(run, rest, next)
-      return { next: { spareCount, boundary }, skippedCount }
+      if (hasTimes) return { next: { ...untimed, boundary: job }, skippedCount }
+      return {
+        next: { spareCount, boundary, sparedFrom: sparedOffsets(run, listed.slice(i + 1), next) },
+        skippedCount,
+      }
     }
   }
-  return { ...(next && { next: { spareCount, list: next } }), skippedCount }
+  if (hasTimes)
+    return { next: next?.kind === 'finished' ? { spareCount, list: next } : untimed, skippedCount }
+  if (next !== undefined) return { next: { spareCount, boundary, list: next }, skippedCount }
+  return {
+    ...(boundary && { next: { spareCount: 0, boundary, sparedFrom: sparedOffsets(run, [], next) } }),
+    skippedCount,
+  }
 }
 
 /**
@@ -67,40 +83,42 @@ function sparedOffsets(
   { walk }: RankedRun,
   rest: readonly Listed[],
   next: JobCursor | undefined,
-): SparedOffsets {
+): readonly number[] {
   const pageEnds = next?.kind === 'newest' ? next.offsets : []
   const offsets = new Map<number, number>(
     Array.from(walk.ends.keys(), ({ number }, i) => [number, pageEnds[i] ?? 0]),
   )
   for (const { job } of rest)
     offsets.set(job.partition, Math.max(offsets.get(job.partition)!, job.offset + 1))
-  return { offsets: [...offsets.values()] }
+  return [...offsets.values()]
 }
 
 /**
  * Lists the next jobs to discard, earliest finished first. It omits the jobs that `keep` spares (those from the
- * cursor's `boundary` on), and those that were published after the operation began.
+ * cursor's `boundary` or `sparedFrom` on), and those that were published after the operation began.
  * @returns the jobs, and where the list continues, unless it has ended
  */
 export async function selectEarliest(
   run: RankedRun,
-  { boundary, list }: RankedCursor,
+  { boundary, sparedFrom, list }: RankedCursor,
   { isBrief }: { readonly isBrief: boolean },
 ): Promise<{ readonly listed: readonly Listed[]; readonly next: JobCursor | undefined }> {
   const { cutoffAt, left = Infinity, ends } = run.walk
   const countMax = Math.min(left, RANKED_JOBS_MAX)
   const order = 'earliest-finished'
   const query = { order, after: list, countMax, cutoffAt, agesAcks: true, isBrief } as const
-  const [sparedFrom, earliest] =
-    boundary !== undefined && 'offsets' in boundary ? [boundary.offsets, undefined] : [[], boundary]
-  const sparesRanked = sparedFrom.length > 0
-  const page = await listPage(run, { ...query, rankedTo: sparesRanked ? 0 : earliest?.finishedAt })
-  const endsByNumber = new Map(
-    Array.from(ends, ([{ number }, end], i) => [number, Math.min(end, sparedFrom[i] ?? end)]),
+  const sparesRanked = sparedFrom !== undefined && boundary === undefined
+  const page = await listPage(run, { ...query, rankedTo: sparesRanked ? 0 : boundary?.finishedAt })
+  const endsByNumber = new Map(Array.from(ends, ([{ number }, end]) => [number, end]))
+  const untimedEnds = new Map(
+    Array.from(endsByNumber, ([number, end], i) => [number, Math.min(end, sparedFrom?.[i] ?? end)]),
   )
   const isSelected = ({ job }: Listed): boolean =>
-    job.offset < (endsByNumber.get(job.partition) ?? 0) &&
-    (job.finishedAt === 0 || (!sparesRanked && (earliest === undefined || isEarlier(job, earliest))))
+    job.finishedAt === 0
+      ? job.offset < (untimedEnds.get(job.partition) ?? 0)
+      : job.offset < (endsByNumber.get(job.partition) ?? 0) &&
+        !sparesRanked &&
+        (boundary === undefined || isEarlier(job, boundary))
   const listed = page.listed.filter(isSelected)
   // The list ends at an unselected job that has a finish time, because all later jobs are spared too, or have finished
   // after the operation began. A job without a finish time does not end the list, because publish times need not
@@ -111,7 +129,7 @@ export async function selectEarliest(
   // Each partition's list stops at its spared jobs, or where the partition ended when the operation began. On a busy
   // queue, the list would otherwise follow the new jobs forever.
   const positions = page.next.offsets
-  const offsets = [...endsByNumber.values()].map((end, i) => {
+  const offsets = [...untimedEnds.values()].map((end, i) => {
     const offset = i < positions.length ? positions[i] : 0
     return offset !== undefined && offset < end ? offset : undefined
   })

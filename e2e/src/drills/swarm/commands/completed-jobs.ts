@@ -88,7 +88,9 @@ function problemOf(
   if (left.some(isDiscarded)) return 'has left a job that it reports'
   const counted = (jobs: readonly JobView[]): readonly JobView[] =>
     finishedBy === undefined ? jobs : jobs.filter(isOld)
-  if (counted(before).slice(0, keep).some(isDiscarded)) return 'has discarded one of the newest jobs'
+  const untimed = before.filter((job) => job.finished_at === undefined)
+  if ([before, untimed].some((jobs) => counted(jobs).slice(0, keep).some(isDiscarded)))
+    return 'has discarded one of the newest jobs'
   if (!discarded.every(isOld)) return 'has discarded a young job'
   // Publish times need not ascend, so only the jobs with a finish time have a strict order.
   const missed = counted(left)

@@ -10,17 +10,14 @@ export interface RankedJob {
   readonly finishedAt: number
 }
 
-/** For each partition, the offset from which the jobs without a finish time are spared. Every job with one is spared too. */
-export interface SparedOffsets {
-  readonly offsets: readonly number[]
-}
-
 /** The position of a discard that follows the order of finish times. */
 export interface RankedCursor {
   /** How many more of the newest jobs are spared. The list runs backwards until that is 0. */
   readonly spareCount: number
-  /** The earliest of the jobs that were spared, or the offsets at which they begin if some have no finish time. */
-  readonly boundary?: RankedJob | SparedOffsets | undefined
+  /** The earliest spared job with a finish time. If it is absent beside `sparedFrom`, all such jobs are spared. */
+  readonly boundary?: RankedJob | undefined
+  /** For each partition, the offset from which the jobs without a finish time are spared. */
+  readonly sparedFrom?: readonly number[] | undefined
   /** The cursor of the list. It is absent before the list has begun, and after it has ended. */
   readonly list?: JobCursor | undefined
   /** The jobs that the next request discards, with the id of their tally and the time at which they were named. */
@@ -34,11 +31,10 @@ const JOB_NUMBERS = 4
 const OFFSETS_PREFIX = 'o'
 
 /** The result has no underscore, which separates the parts of a bulk cursor. */
-export function formatRankedCursor({ spareCount, boundary, list, page }: RankedCursor): string {
+export function formatRankedCursor({ spareCount, boundary, sparedFrom, list, page }: RankedCursor): string {
   return [
-    boundary && 'offsets' in boundary
-      ? `${spareCount}${OFFSETS_PREFIX}${boundary.offsets.join('-')}`
-      : [spareCount, ...(boundary ? numbersOfJob(boundary) : [])].join('-'),
+    [spareCount, ...(boundary ? numbersOfJob(boundary) : [])].join('-') +
+      (sparedFrom ? OFFSETS_PREFIX + sparedFrom.join('-') : ''),
     page ? [page.id, page.at, ...page.jobs.flatMap(numbersOfJob)].join('-') : '',
     list ? formatJobCursor(list).replaceAll('_', '.') : '',
   ].join('x')
@@ -54,7 +50,8 @@ export function parseRankedCursor(text: string): RankedCursor {
   if (id !== undefined && at === undefined) throw invalidCursor()
   return {
     spareCount: spareCount!,
-    boundary: offsets === undefined ? jobsOf(boundary, 1)[0] : { offsets: numbersOf(offsets) },
+    boundary: jobsOf(boundary, 1)[0],
+    sparedFrom: offsets === undefined ? undefined : numbersOf(offsets),
     list: list === '' ? undefined : LIST_CURSOR.parse(list.replaceAll('.', '_'), 'after').position,
     page: id === undefined ? undefined : { id, at: at!, jobs: jobsOf(jobs, RANKED_JOBS_MAX) },
   }

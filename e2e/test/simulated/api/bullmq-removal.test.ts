@@ -426,3 +426,11 @@ test.each(['this', 'another'])(
     expect(await result).toBe('new')
   },
 )
+
+test('the next add() does not replace a debounced job that has been promoted', async () => {
+  await start()
+  const queue = openQueue()
+  const options = { delay: 60_000, deduplication: { id: 'a', ttl: 60_000, extend: true, replace: true } }
+  for (const data of [1, 2, 3, 4, 5]) await (await queue.add('send', data, options)).promote()
+  expect((await queue.getWaiting()).map(({ data }) => data as number).sort()).toEqual([1, 2, 3, 4, 5])
+})

@@ -1,4 +1,5 @@
-import type { JobStatus } from '@sluice/client'
+import { setTimeout } from 'node:timers/promises'
+import { type JobStatus, SluiceError } from '@sluice/client'
 import type { JobProgress, RetryOptions } from 'bullmq'
 import { ignoring, notInState, unsupported } from '../errors.js'
 import { findJob, requireJob } from '../jobs/lookup.js'
@@ -17,6 +18,7 @@ export interface JobRef {
 
 const NO_HISTORY = { made: 0, started: 0, stalls: 0 }
 const RETRIED_AT_ONCE = 100
+const PROMOTION_MS = 30_000
 
 /**
  * The methods of `IQueueBackend` that change jobs without their locks. BullMQ repeats `promoteJobs()`,
@@ -96,7 +98,7 @@ export class JobEdits {
 
   async promote(jobId: string): Promise<void> {
     await rejectNextTick(this.#queue, jobId, 'promote()')
-    const { id, receiptId, state } = await requireJob(this.#queue, jobId, 'promote')
+    const { id, receiptId, state, data } = await requireJob(this.#queue, jobId, 'promote')
     const job = this.#queue.job(id)
     await this.#queue.notes.delete('dueAt', receiptId)
     const isPromoted =
@@ -104,6 +106,7 @@ export class JobEdits {
         ? (await job.retry()).retried
         : state === 'delayed' && (await job.promote().catch(ignoring('JOB_NOT_DELAYED'))) !== undefined
     if (!isPromoted) throw notInState(jobId, 'delayed', 'promote')
+    if (data.headers['bullmq-debounce'] !== undefined) await this.#awaitPublished(id, jobId)
     this.#queue.events.add('waiting', { jobId, prev: 'delayed' })
   }
 
@@ -168,6 +171,22 @@ export class JobEdits {
     await this.#settings.removeQueueMetaFields(this.#queue.notes.names('meta'))
     await this.#queue.native.resume()
     return 0
+  }
+
+  /** Waits until a promoted debounced job is in its topic, because the next `add()` would replace it until then. */
+  async #awaitPublished(id: string, jobId: string): Promise<void> {
+    const startedAt = performance.now()
+    for (;;) {
+      if ((await this.#queue.statuses.read(id)).state !== 'delayed') return
+      const elapsedMs = performance.now() - startedAt
+      if (elapsedMs > PROMOTION_MS)
+        throw new SluiceError(
+          'OVERLOADED',
+          `Job ${jobId} is due, but not waiting yet, so add() can still replace it.`,
+          { retriable: true, outcome: 'unknown' },
+        )
+      await setTimeout(Math.min(elapsedMs / 4, 250))
+    }
   }
 
   async #receiptOf(id: string, command: string): Promise<string> {

@@ -129,7 +129,7 @@ describe('with a key that lacks admin', () => {
     await eventually(async () => expect(await queue.getFailedCount()).toBe(1))
     await worker.close()
     await queue.add('send', 'second')
-    await expect(queue.obliterate()).rejects.toMatchObject({ code: 'FORBIDDEN' })
+    await expect(queue.obliterate()).rejects.toThrow(/has paused queue mail.*admin.*Call resume/)
     expect(await queue.getWaitingCount()).toBe(1)
   })
 
@@ -381,11 +381,12 @@ describe('with a key that lacks admin', () => {
     const failed: unknown[] = []
     app.worker().on('failed', (job) => failed.push(job?.name))
     const queue = app.queue()
-    await queue.add('removed', 'bounce', { removeOnFail: true })
+    await queue.add('removed', 'bounce', { removeOnFail: true, jobId: 'a' })
     await queue.add('trimmed', 'bounce', { removeOnFail: 1 })
     await delay(5000)
     expect({ failed, errors: app.errors }).toEqual({ failed: ['removed', 'trimmed'], errors: [] })
     expect(warnings()).toEqual([expect.stringMatching(/^SLUICE_BULLMQ_JOBS_KEPT: /)])
+    await expect(queue.add('again', 1, { jobId: 'a' })).rejects.toMatchObject({ code: 'FORBIDDEN' })
   })
 })
 

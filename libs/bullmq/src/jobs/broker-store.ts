@@ -65,9 +65,10 @@ export class BrokerStore implements JobStore {
     const found = { ...status, ...(data && { data }) }
     const isRemoved =
       state === 'completed' ? this.isHidden(found) : keepsNothing(ruleOf(queue.notes, found, state))
-    await (isRemoved ? job.discard({ states: [state] }) : this.#trimRecent[state]()).catch(
-      ignoring('FORBIDDEN'),
-    )
+    // If the access key may not discard a job that Redis has removed, `add()` fails, instead of dropping the new job.
+    await (isRemoved
+      ? job.discard({ states: [state] })
+      : this.#trimRecent[state]().catch(ignoring('FORBIDDEN')))
     return isGone(await queue.statuses.read(id))
   }
 

@@ -53,7 +53,11 @@ export async function obliterate(queue: SharedQueue, force: boolean): Promise<vo
     const [failed] = await firstOf(native.jobs({ state: 'failed', limit: 1 }))
     return failed === undefined ? 0 : (await native.discardJobs({ all: true })).skipped
   }
-  await discardFailed()
+  await discardFailed().catch((cause: unknown) => {
+    ignoring('FORBIDDEN')(cause)
+    const text = `obliterate() has paused queue ${topic}, but cannot remove its failed jobs: ${(cause as Error).message}. Call resume().`
+    throw new SluiceError('FORBIDDEN', text, { retriable: false, outcome: 'no', cause })
+  })
   await Promise.all((await sluice.schedules(topic)).map(({ id }) => sluice.unschedule(topic, id)))
   await native.cancelJobs({ all: true, forAllGroups: false })
   await queue.store.endCancelling?.()

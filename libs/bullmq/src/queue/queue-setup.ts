@@ -141,8 +141,11 @@ export class QueueSetup {
 
   #hazardOf(topic: ManagedTopic, what: string, when: string): SluiceError | undefined {
     if (!topic.isUnsafe) return undefined
-    const { name, defaultLimits } = topic
-    const text = `Queue ${this.#main.name} accepts no ${what}, because the cluster's default ${defaultLimits.join(' and ')} could delete them ${when}. ${this.#advice} Or set or remove that limit in topic ${name}.`
+    const { defaultLimits } = topic
+    const names = [this.#main, this.#sides.notes]
+      .filter(({ isUnsafe }) => isUnsafe)
+      .map(({ name }) => `topic ${name}`)
+    const text = `Queue ${this.#main.name} accepts no ${what}, because the cluster's default ${defaultLimits.join(' and ')} could delete them ${when}. ${this.#advice} Or set or remove that limit in ${names.join(' and ')}.`
     return new SluiceError('FORBIDDEN', text, { retriable: false, outcome: 'no' })
   }
 

@@ -393,8 +393,8 @@ test.each([
     await (await worker.getNextJob(TOKEN)).moveToCompleted('new', TOKEN, false)
     expect(await Promise.all([earlier, later])).toEqual(['old', 'new'])
     await delay(3000)
-    const reported = ['new', 'old'].map((returnvalue) => ({ jobId: 'a', returnvalue, prev: 'active' }))
-    expect(awaitsBoth ? results.toReversed() : results).toEqual(reported)
+    const reported = ['old', 'new'].map((returnvalue) => ({ jobId: 'a', returnvalue, prev: 'active' }))
+    expect(results).toEqual(reported)
   },
 )
 
@@ -409,6 +409,31 @@ test('a wait after a retry ignores the late event of the failure', async () => {
   await delay(1000)
   await (await worker.getNextJob(TOKEN)).moveToCompleted('sent', TOKEN, false)
   expect(await result).toBe('sent')
+})
+
+test('a wait that began before a failure rejects, although the job is retried before the event arrives', async () => {
+  await start()
+  const { queue, events } = await openWithEvents()
+  const worker = work(null, {}, clientWithLateEvents())
+  const job = await queue.add('send', 1)
+  const result = job.waitUntilFinished(events).catch((error: unknown) => error)
+  await (await worker.getNextJob(TOKEN)).moveToFailed(new Error('bounced'), TOKEN, false)
+  await job.retry()
+  expect(await result).toMatchObject({ message: 'bounced' })
+})
+
+test('a thousand waits for custom ids repeat no event', async () => {
+  await start()
+  const { queue, events, results } = await openWithEvents()
+  for (const emitter of [queue, events]) emitter.setMaxListeners(0)
+  const data = Array.from({ length: 1000 }, (_, index) => index)
+  const jobs = await queue.addBulk(
+    data.map((one) => ({ name: 'send', data: one, opts: { jobId: `id-${one}`, removeOnComplete: true } })),
+  )
+  work((job) => Promise.resolve(job.data), { concurrency: 100 }, clientWithLateEvents())
+  expect(await Promise.all(jobs.map((job) => job.waitUntilFinished(events)))).toEqual(data)
+  await delay(3000)
+  expect(results).toHaveLength(data.length)
 })
 
 test.each(['this', 'another'])(

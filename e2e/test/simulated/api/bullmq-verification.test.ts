@@ -373,6 +373,23 @@ describe('with a key that lacks admin', () => {
       await expect(queue.add('send', 'after')).rejects.toMatchObject({ code: 'FORBIDDEN' })
   })
 
+  test.each([{ count: 1 }, { age: 1 }])(
+    'add() fails for the id of a job that removeOnFail: %j has not kept',
+    async (removeOnFail) => {
+      await start()
+      recordWarnings()
+      await application().queue().waitUntilReady()
+      const app = await applicationWith('publish:mail*', 'consume:mail*')
+      const queue = app.queue()
+      app.worker()
+      for (const jobId of 'ab')
+        await queue.add('send', 'bounce', { jobId, removeOnFail }).then(() => delay(2000))
+      await expect(queue.add('send', 'again', { jobId: 'a' })).rejects.toMatchObject({ code: 'FORBIDDEN' })
+      await queue.add('send', 'again', { jobId: 'b' })
+      expect(await queue.getJobCounts('failed', 'waiting')).toMatchObject({ failed: 2, waiting: 0 })
+    },
+  )
+
   test('removeOnFail keeps the job with a warning, and the worker emits failed', async () => {
     await start()
     const warnings = recordWarnings()

@@ -73,7 +73,7 @@ class BackendCore extends EventEmitter {
       onError: (error) => this.emit('error', error),
     })
     this.#presence = new Presence(queue.notes)
-    this.#reader = new EventReader(queue, queue.events.topic)
+    this.#reader = new EventReader(queue, queue.events.topic, queue.waits)
     if (parts.isWorker && options.limiter) warnIfSpaced(queue.topic, options.limiter)
     if (parts.isWorker) queue.setup.workers.add(this)
     if (parts.readsEvents) queue.readers.add(this.#reader)
@@ -269,6 +269,7 @@ class BackendCore extends EventEmitter {
 
   async #close(): Promise<void> {
     this.#queue.readers.delete(this.#reader)
+    if (this.#queue.readers.size === 0) this.#queue.waits.endAll()
     this.#queue.setup.workers.delete(this)
     this.#queue.watchers.delete(this.#rejoin)
     await Promise.all([

@@ -1,11 +1,12 @@
 import { setTimeout } from 'node:timers/promises'
 import { type JobStatus, SluiceError } from '@sluice/client'
 import type { JobProgress, RetryOptions } from 'bullmq'
-import { ignoring, notInState, unsupported } from '../errors.js'
+import { ignoring, missingJob, notInState, unsupported } from '../errors.js'
 import { findJob, requireJob } from '../jobs/lookup.js'
 import { drain, obliterate, removeJob } from '../jobs/removal.js'
 import { rejectNextTick } from '../jobs/schedulers.js'
 import { applyTrims } from '../jobs/trims.js'
+import type { History } from '../queue/note-table.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { idOf } from '../rules/ids.js'
 import { fitsJob } from '../rules/job-values.js'
@@ -16,7 +17,7 @@ export interface JobRef {
   readonly id?: string | undefined
 }
 
-const NO_HISTORY = { made: 0, started: 0, stalls: 0 }
+const NO_HISTORY: History = { made: 0, started: 0, stalls: 0 }
 const RETRIED_AT_ONCE = 100
 const PROMOTION_MS = 30_000
 
@@ -173,11 +174,13 @@ export class JobEdits {
     return 0
   }
 
-  /** Waits until a promoted debounced job is in its topic, because the next `add()` would replace it until then. */
+  /** Waits until a promoted debounced job is in its topic, and throws if an `add()` has replaced it before that. */
   async #awaitPublished(id: string, jobId: string): Promise<void> {
     const startedAt = performance.now()
     for (;;) {
-      if ((await this.#queue.statuses.read(id)).state !== 'delayed') return
+      const { state, was_completed: wasCompleted } = await this.#queue.statuses.read(id)
+      if (state === 'unknown' && wasCompleted !== true) throw missingJob(jobId, 'promote')
+      if (state !== 'delayed') return
       const elapsedMs = performance.now() - startedAt
       if (elapsedMs > PROMOTION_MS)
         throw new SluiceError(
@@ -203,6 +206,7 @@ export class JobEdits {
       started: options.resetAttemptsStarted === true ? 0 : Math.max(history.started, attempts),
       failedReason: undefined,
       processedOn: undefined,
+      retries: (history.retries ?? 0) + 1,
     })
     const { retried } = await this.#queue.job(id).retry()
     if (retried) events.add('waiting', { jobId: idOf(receiptId, data?.headers), prev: 'failed' })

@@ -89,10 +89,11 @@ export class Processing {
     const queue = this.#queue
     const keep = await this.#ruleFor('failed', removal)
     const lock = await claimLock(queue, jobId!, token, 'moveToFinished')
+    const { retries = 0 } = queue.notes.get('history', lock.message.receiptId) ?? {}
     const fail = async (): Promise<void> => {
       await endAttempt(queue, lock, { kind: 'fail', command: 'moveToFinished', failure })
       const attemptsMade = lock.job.attemptsMade + 1
-      queue.events.add('failed', { ...idsOf(lock), failedReason, prev: 'active' })
+      queue.events.add('failed', { ...idsOf(lock), retries, failedReason, prev: 'active' })
       if (attemptsMade >= (lock.job.opts.attempts ?? 0))
         queue.events.add('retries-exhausted', { jobId, attemptsMade })
       trimSoon(queue, { state: 'failed', keep, jobId: lock.message.jobId, finishedAt: Date.now() })

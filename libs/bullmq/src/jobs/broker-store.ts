@@ -11,7 +11,7 @@ import { idOf, keyOf } from '../rules/ids.js'
 import { type FinalState, hasCount, isFinalState, type Keep, keepOf, keepsNothing } from '../rules/keep.js'
 import { isFinished, isGone, jobsUpTo, stateOf } from '../rules/states.js'
 import { removeJobs } from './removal.js'
-import { ruleOf, trimRecent } from './trims.js'
+import { isTrimmed, ruleOf, trimRecent } from './trims.js'
 
 /** The broker's limits for the `skip` of a list, and for the priorities of a count. */
 const SKIPPED_MAX = 10_000
@@ -65,10 +65,13 @@ export class BrokerStore implements JobStore {
     const found = { ...status, ...(data && { data }) }
     const isRemoved =
       state === 'completed' ? this.isHidden(found) : keepsNothing(ruleOf(queue.notes, found, state))
+    if (!isRemoved) await this.#trimRecent[state]()
     // If the access key may not discard a job that Redis has removed, `add()` fails, instead of dropping the new job.
-    await (isRemoved
-      ? job.discard({ states: [state] })
-      : this.#trimRecent[state]().catch(ignoring('FORBIDDEN')))
+    if (
+      isRemoved ||
+      (state === 'failed' && queue.setup.hasKeptFailedJobs && (await isTrimmed(queue, status)))
+    )
+      await job.discard({ states: [state] })
     return isGone(await queue.statuses.read(id))
   }
 

@@ -7,8 +7,8 @@ import { completionAmong } from '../rules/outcome-events.js'
 import { failedReasonOf, resultOf } from './job-json.js'
 
 /**
- * How long to wait for the worker to publish a finished job's event, before an event is built from the broker's status
- * instead.
+ * How long to wait for the worker to publish a finished job's event, so that the listeners of a `QueueEvents` run before
+ * the wait ends.
  */
 const GRACE_MS = 1000
 /** How long a worker's event can linger in its batch. */
@@ -30,7 +30,7 @@ export async function lastEventOf(
     )
   await delay(GRACE_MS, undefined, { signal })
   await queue.refresh()
-  const event = finalEventOf(queue, jobId, status) ?? (await removedEventOf(queue, jobId))
+  const event = finalEventOf(queue, jobId, status) ?? (await removedEventOf(queue, jobId, known.receiptId))
   return event ?? rejectionOf(jobId, `Job ${jobId} was removed.`)
 }
 
@@ -45,10 +45,19 @@ export function finalEventOf(
   return status.state === 'completed' ? completionOf(jobId, resultOf(notes, jobId, status)) : undefined
 }
 
-/** Returns the event of a completed job that has been removed: from the broker soon after its ack, or else from the events topic. */
-export async function removedEventOf(queue: SharedQueue, jobId: string): Promise<QueueEvent | undefined> {
+/**
+ * Returns the event of a completed job that has been removed: from the broker soon after its ack, or else from the events topic.
+ * @param knownId the job's receipt id. Without it, the latest job with BullMQ's id is meant.
+ */
+export async function removedEventOf(
+  queue: SharedQueue,
+  jobId: string,
+  knownId?: string,
+): Promise<QueueEvent | undefined> {
   if (jobId === '') return undefined
-  const status = await queue.statuses.read(isReceiptId(jobId, queue.topic) ? jobId : `key:${keyOf(jobId)}`)
+  const status = await queue.statuses.read(
+    knownId ?? (isReceiptId(jobId, queue.topic) ? jobId : `key:${keyOf(jobId)}`),
+  )
   if (status.state === 'cancelled') return undefined
   if (status.was_completed === true) {
     const { job_id: id, receipt_id: receiptId = id, result, result_error: resultError } = status

@@ -97,12 +97,11 @@ export class Producer {
    * again.
    */
   async #claim(id: string, options: DelayOptions, data: string): Promise<string> {
-    const { sluice, store, readers } = this.#queue
+    const { sluice, store } = this.#queue
     const unique = { ...options, dedupKey: keyOf(id), dedupUntil: store.dedupUntil }
     for (let freed: string | undefined; ;) {
       const receipt = await this.#publisher.publish(data, unique)
       const original = sluice.job(receipt).id
-      for (const { waits } of readers) await waits.outlast(id, original)
       if (receipt.duplicate !== true) return this.#added(id, original, options)
       // The job counts as a duplicate if the same original still holds the key after its removal, as it can while
       // another group of the topic has that job.
@@ -134,7 +133,7 @@ export class Producer {
 
   #added(jobId: string, receiptId: string, options: DelayOptions): string {
     const { events } = this.#queue
-    this.#queue.earlyOutcomes.noteAdd(jobId, receiptId)
+    this.#queue.waits.noteAdd(jobId, receiptId)
     events.add('added', { jobId, name: options.headers!['name']! })
     if (options.deliverAt !== undefined) events.add('delayed', { jobId, delay: Number(options.deliverAt) })
     else events.add('waiting', { jobId })

@@ -5,6 +5,7 @@ import type { SharedQueue } from '../queue/shared-queue.js'
 import { envelopeOf } from '../rules/envelope.js'
 import {
   type FinalState,
+  hasCount,
   type Keep,
   KEEP_OPTIONS,
   keepOf,
@@ -70,6 +71,22 @@ export async function trimRecent(queue: SharedQueue, state: FinalState): Promise
       trimSoon(queue, { state, keep: ruleOf(queue.notes, job, state), jobId, finishedAt })
   }
   await applyTrims(queue)
+}
+
+/** Returns whether the rule of the latest failed job removes an earlier one. Refresh the notes first. */
+export async function isTrimmed(
+  { native, notes }: SharedQueue,
+  { id, finishedAt = Infinity }: JobStatus,
+): Promise<boolean> {
+  const query = { state: 'failed', order: 'finished' } as const
+  const [latest] = await firstOf(native.jobs({ ...query, data: true, limit: 1 }))
+  const keep = latest === undefined ? {} : ruleOf(notes, latest, 'failed')
+  if (!needsTrim(keep) || finishedAt === Infinity) return false
+  if (finishedAt <= (latest!.finishedAt ?? 0) - (keep.age ?? Infinity) * 1000) return true
+  if (!hasCount(keep)) return false
+  for await (const job of native.jobs({ ...query, limit: Math.ceil(keep.count) }))
+    if (job.id === id) return false
+  return true
 }
 
 /** Removes what Redis would have removed when the trim's job finished. Jobs that have finished since then do not count. */

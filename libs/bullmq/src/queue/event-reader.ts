@@ -1,12 +1,10 @@
 import type { Sluice } from '@sluice/client'
 import { isMissing, unsupported } from '../errors.js'
 import { Wakeup } from '../wakeup.js'
-import type { EarlyOutcomes } from './early-outcomes.js'
 import type { QueueEvent } from './event-writer.js'
 import type { Owner, SideTopic } from './side-topic.js'
-import type { Statuses } from './statuses.js'
 import type { Verifier } from './verifier.js'
-import { Waits } from './waits.js'
+import type { Waits } from './waits.js'
 
 /**
  * An event in the form of a Redis stream entry. The id is `<offset>-<index in the message>`, and the fields alternate
@@ -14,17 +12,16 @@ import { Waits } from './waits.js'
  */
 type Entry = [id: string, fields: string[]]
 
-type Queue = Owner & { readonly statuses: Statuses; readonly earlyOutcomes: EarlyOutcomes }
-
 const BUFFERED_MAX = 10_000
+/** The fields with which a last event names its run. BullMQ's listeners do not receive them. */
+const RUN_FIELDS = ['receiptId', 'retries']
 
 /** Reads the events for one `QueueEvents`. */
 export class EventReader {
-  readonly waits: Waits
   readonly #sluice: Sluice
   readonly #verifier: Verifier
   readonly #topic: SideTopic
-  readonly #earlyOutcomes: EarlyOutcomes
+  readonly #waits: Waits
   readonly #closing = new AbortController()
   readonly #wakeup = new Wakeup()
   readonly #entries: Entry[] = []
@@ -37,15 +34,11 @@ export class EventReader {
   #following: Promise<void> | undefined
   #failure: Error | undefined
 
-  constructor({ sluice, verifier, statuses, earlyOutcomes }: Queue, topic: SideTopic) {
-    this.waits = new Waits(statuses, {
-      deliver: (event) => this.#push(event),
-      fail: (error) => this.#fail(error),
-    })
+  constructor({ sluice, verifier }: Owner, topic: SideTopic, waits: Waits) {
     this.#verifier = verifier
     this.#sluice = sluice
     this.#topic = topic
-    this.#earlyOutcomes = earlyOutcomes
+    this.#waits = waits
   }
 
   /** Fixes the position from which events are read, so that no later event is missed. */
@@ -79,7 +72,6 @@ export class EventReader {
   async close(): Promise<void> {
     this.#closing.abort()
     this.#subscription.abort()
-    this.waits.close()
     this.#wakeup.wakeAll()
     await this.#following
   }
@@ -105,15 +97,10 @@ export class EventReader {
         if (this.#isReplaced && message.timestamp <= this.#readUpTo) continue
         this.#isReplaced = false
         this.#readUpTo = message.timestamp
-        const events = message.json<QueueEvent[]>()
-        // The checks start together, so that they share their requests.
-        const checks = events.map((event) => this.waits.isStale(event))
-        for (const [index, event] of events.entries()) {
+        for (const [index, event] of message.json<QueueEvent[]>().entries()) {
           if (message.offset === offset && index < readCount) continue
-          const check = checks[index] === false ? this.waits.isStale(event) : checks[index]!
-          const isStale = check !== false && (await check)
           this.#lastId = `${message.offset}-${index + 1}`
-          this.waits.pass(event, isStale)
+          this.#waits.report(event, () => this.#push(event))
         }
         await this.#awaitRoom(signal)
       }
@@ -129,8 +116,7 @@ export class EventReader {
   }
 
   #push(event: QueueEvent): void {
-    this.#earlyOutcomes.report(event)
-    const fields = Object.entries(event).filter(([name]) => name !== 'receiptId')
+    const fields = Object.entries(event).filter(([name]) => !RUN_FIELDS.includes(name))
     this.#entries.push([this.#lastId ?? '0-0', fields.flat().map(String)])
     this.#wakeup.wakeAll()
   }

@@ -15,6 +15,8 @@ export interface History {
   readonly processedOn?: number | undefined
   /** The backoff after that attempt. */
   readonly delayMs?: number | undefined
+  /** How often `retry()` has been called for the job. Version 0.9.0 does not store it. */
+  readonly retries?: number | undefined
 }
 
 interface Client {

@@ -41,6 +41,8 @@ export class QueueSetup {
   readonly workers = new Set<object>()
   /** The number of calls that are waiting for the main topic in order to add a job. */
   addingCount = 0
+  /** Whether the access key has been denied the removal of failed jobs. */
+  hasKeptFailedJobs = false
   readonly #sluice: Sluice
   readonly #native: Queue
   readonly #main: ManagedTopic
@@ -107,6 +109,7 @@ export class QueueSetup {
   /** A rejection handler for `removeOnFail`, which must not fail the worker if the access key cannot discard jobs. */
   readonly keepFailedJobs = (error: unknown): void => {
     ignoring('FORBIDDEN')(error)
+    this.hasKeptFailedJobs = true
     this.#warnOnce(
       'SLUICE_BULLMQ_JOBS_KEPT',
       `Queue ${this.#main.name} keeps its failed jobs despite "removeOnFail": ${(error as Error).message}`,

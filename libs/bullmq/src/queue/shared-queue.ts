@@ -1,7 +1,6 @@
 import type { Job, Queue, Sluice } from '@sluice/client'
 import type { Trim } from '../rules/keep.js'
 import { Sequence } from '../sequence.js'
-import { EarlyOutcomes } from './early-outcomes.js'
 import type { EventReader } from './event-reader.js'
 import { EventWriter } from './event-writer.js'
 import { JobLogs } from './job-logs.js'
@@ -11,6 +10,7 @@ import { Notes } from './notes.js'
 import { type Group, type QueuePart, QueueSetup } from './queue-setup.js'
 import { Statuses } from './statuses.js'
 import { Verifier } from './verifier.js'
+import { Waits } from './waits.js'
 
 /** What the `Queue`, `Worker` and `QueueEvents` objects of one queue share within a process. */
 export class SharedQueue {
@@ -32,7 +32,7 @@ export class SharedQueue {
   readonly events: EventWriter
   readonly statuses: Statuses
   readonly readers = new Set<EventReader>()
-  readonly earlyOutcomes = new EarlyOutcomes()
+  readonly waits = new Waits()
   /** The locks of the jobs that run in this process, by BullMQ's job id. */
   readonly locks = new Map<string, Lock>()
   /** Sluice's ids of recently listed jobs, by BullMQ's id. BullMQ reads each listed job again. */

@@ -1,162 +1,159 @@
-import { Wakeup } from '../wakeup.js'
 import type { QueueEvent } from './event-writer.js'
-import type { Statuses } from './statuses.js'
+
+/** The job that a wait is for. One of BullMQ's ids can belong to several jobs in turn, and `retry()` runs a job again. */
+export interface Run {
+  readonly receiptId: string
+  /** How often `retry()` had been called for the job. */
+  readonly retries: number
+}
 
 /** A call of `waitUntilFinished()`. BullMQ does not report its timeout, so it lasts until its job has ended. */
-export interface Wait {
-  /**
-   * Keeps waiting after the caller has found the job unfinished.
-   * @param lastEvent supplies the job's last event if none is published, as after a crash or from a native worker
-   */
-  watch(receiptId: string, lastEvent: (signal: AbortSignal) => Promise<QueueEvent>): void
-  /** Ends the wait, which has got its outcome without an event. */
-  end(): void
+export class Wait {
+  /** Resolves to the job's last event, or to `undefined` if the wait ends without one. */
+  readonly event: Promise<QueueEvent | undefined>
+  readonly #ending = new AbortController()
+  #resolve!: (event?: QueueEvent) => void
+  /** It is undefined until the job has been found. */
+  run: Run | undefined
+  /** The job's outcome, once this wait watches the job. Later waits for the same run share it. */
+  outcome: Promise<QueueEvent | undefined> | undefined
+
+  constructor() {
+    this.event = new Promise((resolve) => (this.#resolve = resolve))
+  }
+
+  get signal(): AbortSignal {
+    return this.#ending.signal
+  }
+
+  finish(event?: QueueEvent): void {
+    this.#resolve(event)
+    this.#ending.abort()
+  }
 }
 
-/** The waits for one of BullMQ's ids, which can belong to several jobs in turn. */
+/** The waits for one id, and the last events for that id which have not been delivered yet, in their order. */
 interface Awaited {
-  /** The receipt id of each wait's job, or `undefined` if that job is gone. The waits that watch one job share an entry. */
-  readonly jobs: Set<Promise<string | undefined>>
-  readonly watched: Set<string>
-  /** The last events of other jobs and of earlier runs, which are delivered after the waits. */
-  readonly held: QueueEvent[]
-  readonly ending: AbortController
+  readonly waits: Set<Wait>
+  readonly held: { readonly event: QueueEvent; readonly deliver: () => void }[]
 }
 
-interface Reader {
-  readonly deliver: (event: QueueEvent) => void
-  readonly fail: (error: unknown) => void
-}
-
-/** How long `add()` waits for the waits of the job that had its id before. It exceeds their wait for a lost event. */
-const PREVIOUS_JOB_MS = 2000
+const JUST_ADDED_MS = 10
+/** The most events that are held back for one id. Beyond it, the oldest is lost. */
+const HELD_MAX = 10_000
 
 /**
- * Keeps `waitUntilFinished()` from receiving the outcome of another job with the same id, or of a run before a retry.
- * BullMQ ends all waits for an id at its next `completed` or `failed` event. An event is published after its change, so
- * it can arrive after the id has been reused. Such an event is held back until the waits have ended.
+ * Gives each `waitUntilFinished()` of this process the last event of its own job. BullMQ ends all waits for an id at its
+ * next `completed` or `failed` event. An event is published after its change, so it can arrive after the id has been
+ * reused, or the job retried. Such an event ends only its own waits, and BullMQ receives it when the others have ended.
  */
 export class Waits {
   readonly #byId = new Map<string, Awaited>()
-  readonly #statuses: Statuses
-  readonly #reader: Reader
-  readonly #ended = new Wakeup()
+  /** The receipt ids of the jobs that were added within `JUST_ADDED_MS` of `#addedSince`, until their last events arrive. */
+  readonly #added = new Map<string, string>()
+  #addedSince = -Infinity
 
-  constructor(statuses: Statuses, reader: Reader) {
-    this.#statuses = statuses
-    this.#reader = reader
+  noteAdd(jobId: string, receiptId: string): void {
+    if (!this.#isRecent) {
+      this.#added.clear()
+      this.#addedSince = performance.now()
+    }
+    this.#added.set(jobId, receiptId)
   }
 
-  /** @param job resolves to the receipt id of the job that has this id, and never rejects */
-  begin(jobId: string, job: Promise<string | undefined>): Wait {
-    const awaited = this.#byId.get(jobId) ?? {
-      jobs: new Set(),
-      watched: new Set(),
-      held: [],
-      ending: new AbortController(),
-    }
-    this.#byId.set(jobId, awaited)
-    awaited.jobs.add(job)
-    const end = (): void => {
-      if (awaited.jobs.delete(job) && awaited.jobs.size === 0) this.#end(jobId, awaited)
-    }
-    const watch: Wait['watch'] = (receiptId, lastEvent) => {
-      const { watched, ending } = awaited
-      if (ending.signal.aborted || watched.has(receiptId)) {
-        end()
-        return
-      }
-      watched.add(receiptId)
-      void this.#supply(jobId, awaited, receiptId, lastEvent(ending.signal)).finally(() => {
-        watched.delete(receiptId)
-        end()
-      })
-    }
-    return { watch, end }
+  /** Begins a wait. It already has its `run` if this process has just added the job. */
+  begin(jobId: string): Wait {
+    const wait = new Wait()
+    const receiptId = this.#isRecent ? this.#added.get(jobId) : undefined
+    if (receiptId !== undefined) wait.run = { receiptId, retries: 0 }
+    if (!this.#byId.has(jobId)) this.#byId.set(jobId, { waits: new Set(), held: [] })
+    this.#byId.get(jobId)!.waits.add(wait)
+    return wait
   }
 
-  /** Returns whether an event would end waits that are for another job or run. It never rejects. */
-  isStale(event: QueueEvent): false | Promise<boolean> {
+  /**
+   * Records the job that a wait has found. If an earlier wait watches the same run, it takes this wait's place, and its
+   * outcome is returned.
+   */
+  found(jobId: string, wait: Wait, run: Run): Wait['outcome'] {
+    wait.run = run
+    this.#pass(jobId)
+    const waits = this.#byId.get(jobId)?.waits ?? new Set()
+    const earlier = [...waits].find(
+      (one) =>
+        one.outcome !== undefined && one.run?.receiptId === run.receiptId && one.run.retries === run.retries,
+    )
+    if (earlier !== undefined) waits.delete(wait)
+    return earlier?.outcome
+  }
+
+  end(jobId: string, wait: Wait): void {
+    wait.finish()
+    this.#byId.get(jobId)?.waits.delete(wait)
+    this.#pass(jobId)
+  }
+
+  endAll(): void {
+    for (const [jobId, { waits }] of this.#byId) for (const wait of waits) this.end(jobId, wait)
+  }
+
+  /** Calls `deliver` for an event that a `QueueEvents` has read: at once, unless it would end a wait for another run. */
+  report(event: QueueEvent, deliver: () => void): void {
     const jobId = endedIdOf(event)
     const awaited = jobId === undefined ? undefined : this.#byId.get(jobId)
-    return awaited !== undefined && this.#isStale(event, awaited)
-  }
-
-  /** Delivers an event, or holds it back if it is stale. */
-  pass(event: QueueEvent, isStale: boolean): void {
-    const jobId = endedIdOf(event)
-    const awaited = jobId === undefined ? undefined : this.#byId.get(jobId)
-    if (awaited !== undefined && isStale) awaited.held.push(event)
+    if (jobId !== undefined) this.#added.delete(jobId)
+    if (awaited === undefined) deliver()
     else {
-      this.#reader.deliver(event)
-      if (awaited !== undefined) this.#end(jobId!, awaited)
+      if (awaited.held.push({ event, deliver }) > HELD_MAX) awaited.held.shift()
+      this.#pass(jobId!)
     }
   }
 
-  /** Waits until no wait for this id belongs to an earlier job, whose event would also end the waits for this one. */
-  async outlast(jobId: string, receiptId: string): Promise<void> {
+  get #isRecent(): boolean {
+    return performance.now() - this.#addedSince <= JUST_ADDED_MS
+  }
+
+  /** Ends the waits that have a held event, and delivers the events if no other wait is left. */
+  #pass(jobId: string): void {
     const awaited = this.#byId.get(jobId)
     if (awaited === undefined) return
-    const deadline = performance.now() + PREVIOUS_JOB_MS
-    if (await areAllFor(awaited, receiptId)) return
-    while (!awaited.ending.signal.aborted && performance.now() < deadline)
-      await this.#ended.wait(deadline - performance.now())
-  }
-
-  close(): void {
-    for (const [jobId, awaited] of this.#byId) this.#end(jobId, awaited)
-  }
-
-  async #isStale(event: QueueEvent, { jobs }: Awaited): Promise<boolean> {
-    const awaitedIds = await Promise.all(jobs)
-    // An event names no receipt id if that is its job id, or if a worker of version 0.9.0 has published it.
-    const receiptId = event['receiptId']?.toString() ?? awaitedIds.find((id) => id !== undefined)
-    if (receiptId === undefined || !awaitedIds.includes(receiptId)) return true
-    if (event['event'] !== 'failed') return false
-    // The job may have been retried since it failed.
-    const status = await this.#statuses.read(receiptId).catch(() => undefined)
-    return status !== undefined && !['failed', 'unknown', 'cancelled'].includes(status.state)
-  }
-
-  /** Delivers the event that stands in for a job's own, unless a wait for a later job would receive it too. */
-  async #supply(
-    jobId: string,
-    awaited: Awaited,
-    receiptId: string,
-    lastEvent: Promise<QueueEvent>,
-  ): Promise<void> {
-    const { signal } = awaited.ending
-    try {
-      const event = await lastEvent
-      if (!(await areAllFor(awaited, receiptId)) || signal.aborted) return
-      this.#reader.deliver(event)
-      this.#end(jobId, awaited)
-    } catch (error) {
-      if (!signal.aborted) this.#reader.fail(error)
+    const { waits, held } = awaited
+    const ended: [Wait, QueueEvent][] = []
+    for (const wait of held.length > 0 ? waits : []) {
+      const own = held.find(({ event }) => isEndOf(wait.run, event))
+      if (own !== undefined && waits.delete(wait)) ended.push([wait, own.event])
     }
-  }
-
-  #end(jobId: string, awaited: Awaited): void {
-    if (awaited.ending.signal.aborted) return
-    awaited.ending.abort()
-    this.#byId.delete(jobId)
-    this.#ended.wakeAll()
-    // BullMQ first removes the listeners of the waits that have ended.
-    if (awaited.held.length > 0) setImmediate(() => void this.#release(awaited.held))
-  }
-
-  /** Passes held events again, because further waits for their id may have begun. */
-  async #release(events: readonly QueueEvent[]): Promise<void> {
-    for (const event of events) this.pass(event, await this.isStale(event))
+    const finishWaits = (): void => {
+      for (const [wait, event] of ended) wait.finish(event)
+    }
+    if (waits.size === 0) this.#byId.delete(jobId)
+    if (waits.size === 0 && held.length === 1 && ended.length > 0) {
+      // Every wait is for this event, so BullMQ receives it first, and the listeners run before the waits end.
+      held[0]!.deliver()
+      setImmediate(finishWaits)
+      return
+    }
+    finishWaits()
+    // BullMQ must have removed the listeners of these waits. By then, further waits can have begun.
+    if (waits.size === 0 && held.length > 0)
+      setImmediate(() => {
+        for (const { event, deliver } of held) this.report(event, deliver)
+      })
   }
 }
 
-async function areAllFor({ jobs }: Awaited, receiptId: string): Promise<boolean> {
-  return (await Promise.all(jobs)).every((id) => id === receiptId || id === undefined)
+/**
+ * Returns whether an event ends a run. An event has no receipt id if that is its job id, or if a worker of version 0.9.0
+ * has published it. Such a worker reports no retries either.
+ */
+function isEndOf(run: Run | undefined, event: QueueEvent): boolean {
+  if (run === undefined) return false
+  const { receiptId = run.receiptId, retries = run.retries } = event
+  return receiptId === run.receiptId && Number(retries) >= run.retries
 }
 
 /** Returns the id whose waits an event ends, if it is a job's last event. */
-export function endedIdOf(event: QueueEvent): string | undefined {
+function endedIdOf(event: QueueEvent): string | undefined {
   const name = String(event['event'])
   if (name === 'completed' || name === 'failed') return String(event['jobId'])
   return name.startsWith('failed:') ? name.slice('failed:'.length) : undefined

@@ -161,6 +161,7 @@ async function record(
     stalls: job.stalledCounter + Number(kind === 'stall'),
     endedInStall: kind === 'stall',
     processedOn: job.processedOn,
+    retries: notes.get('history', receiptId)?.retries,
     delayMs,
   }
   // The message of a thrown value can have any type.

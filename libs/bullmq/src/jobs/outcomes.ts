@@ -1,0 +1,84 @@
+import { setTimeout as delay } from 'node:timers/promises'
+import { codeOf, missingJob } from '../errors.js'
+import type { QueueEvent } from '../queue/event-writer.js'
+import type { SharedQueue } from '../queue/shared-queue.js'
+import type { Wait } from '../queue/waits.js'
+import { parseTickId } from '../rules/ids.js'
+import { Wakeup } from '../wakeup.js'
+import { finalEventOf, lastEventOf, removedEventOf } from './last-event.js'
+import { findStatus } from './lookup.js'
+import { findNextTick } from './schedulers.js'
+
+/** The result of BullMQ's `isFinished()`: one of its `CODES`, with the job's result or error. */
+export type Outcome = [code: number, value: string]
+
+const CODES = { missing: -1, unfinished: 0, completed: 1, failed: 2 }
+/** How long a job that was just added is awaited without a request, which would compete with the job's own. */
+const EARLY_MS = 250
+const GROUP_CHECK_MS = 2000
+
+/**
+ * Returns the outcome for `waitUntilFinished()`. While this process has a `QueueEvents`, it waits for the job's end. It never
+ * rejects, because BullMQ would not handle that.
+ * @param key the job's name in BullMQ's error messages
+ */
+export async function awaitOutcome(queue: SharedQueue, id: string, key: string): Promise<Outcome> {
+  for (;;)
+    try {
+      return await queue.verifier.recovering(() => waitOnce(queue, id, key))
+    } catch (error) {
+      if (codeOf(error) !== 'GROUP_NOT_FOUND')
+        return [CODES.missing, `Cannot wait for job ${id}: ${(error as Error).message}`]
+      // No job has run before the first worker has created the group.
+      await delay(GROUP_CHECK_MS, undefined, { ref: false })
+      if (queue.readers.size === 0) return outcomeOf(undefined)
+    }
+}
+
+/**
+ * Returns a job's outcome, and with a `wait` watches an unfinished job until it has one. It also finds the result of a
+ * removed job, because `removeOnComplete` must not fail a wait that starts after the completion.
+ */
+export async function readOutcome(
+  queue: SharedQueue,
+  id: string,
+  key: string,
+  wait?: Wait,
+): Promise<Outcome> {
+  if (parseTickId(id) !== undefined && (await findNextTick(queue, id)) !== undefined)
+    return outcomeOf(undefined)
+  const known = wait?.run
+  const status = await findStatus(queue, known?.receiptId ?? id)
+  const final = status ? finalEventOf(queue, id, status) : await removedEventOf(queue, id, known?.receiptId)
+  if (final !== undefined) return outcomeOf(final)
+  if (status === undefined) return [CODES.missing, missingJob(key, 'isFinished').message]
+  if (wait === undefined) return outcomeOf(undefined)
+  const { receiptId } = status
+  const run = known ?? { receiptId, retries: queue.notes.get('history', receiptId)?.retries ?? 0 }
+  const shared = queue.waits.found(id, wait, run)
+  wait.outcome = shared ?? Promise.race([wait.event, lastEventOf(queue, id, status, wait.signal)])
+  return outcomeOf(await wait.outcome)
+}
+
+async function waitOnce(queue: SharedQueue, id: string, key: string): Promise<Outcome> {
+  if (queue.readers.size === 0) return readOutcome(queue, id, key)
+  const wait = queue.waits.begin(id)
+  try {
+    if (wait.run === undefined) return await readOutcome(queue, id, key, wait)
+    await new Wakeup().wait(EARLY_MS, wait.event)
+    const arrival = wait.event.then(outcomeOf)
+    return await (wait.signal.aborted ? arrival : Promise.race([arrival, readOutcome(queue, id, key, wait)]))
+  } finally {
+    queue.waits.end(id, wait)
+  }
+}
+
+/**
+ * Converts a job's last event to its outcome. A completed job whose result is unavailable counts as failed, because BullMQ
+ * rejects a wait only for a failed or missing job.
+ */
+function outcomeOf(last: QueueEvent | undefined): Outcome {
+  if (last === undefined) return [CODES.unfinished, '']
+  const { event, returnvalue, failedReason = '' } = last
+  return event === 'completed' ? [CODES.completed, String(returnvalue)] : [CODES.failed, String(failedReason)]
+}

@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { JobError, type JobStatus } from '@sluice/client'
 import { type QueueEvent, rejectionOf } from '../queue/event-writer.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
-import { isReceiptId, keyOf } from '../rules/ids.js'
+import type { BriefStatus } from '../queue/statuses.js'
 import { completionAmong } from '../rules/outcome-events.js'
 import { failedReasonOf, resultOf } from './job-json.js'
 
@@ -30,7 +30,9 @@ export async function lastEventOf(
     )
   await delay(GRACE_MS, undefined, { signal })
   await queue.refresh()
-  const event = finalEventOf(queue, jobId, status) ?? (await removedEventOf(queue, jobId, known.receiptId))
+  const event =
+    finalEventOf(queue, jobId, status) ??
+    (await removedEventOf(queue, jobId, await queue.statuses.read(known.receiptId)))
   return event ?? rejectionOf(jobId, `Job ${jobId} was removed.`)
 }
 
@@ -47,17 +49,13 @@ export function finalEventOf(
 
 /**
  * Returns the event of a completed job that has been removed: from the broker soon after its ack, or else from the events topic.
- * @param knownId the job's receipt id. Without it, the latest job with BullMQ's id is meant.
+ * @param status the job's status after its removal
  */
 export async function removedEventOf(
   queue: SharedQueue,
   jobId: string,
-  knownId?: string,
+  status: BriefStatus,
 ): Promise<QueueEvent | undefined> {
-  if (jobId === '') return undefined
-  const status = await queue.statuses.read(
-    knownId ?? (isReceiptId(jobId, queue.topic) ? jobId : `key:${keyOf(jobId)}`),
-  )
   if (status.state === 'cancelled') return undefined
   if (status.was_completed === true) {
     const { job_id: id, receipt_id: receiptId = id, result, result_error: resultError } = status

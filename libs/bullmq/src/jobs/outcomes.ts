@@ -3,7 +3,8 @@ import { codeOf, missingJob } from '../errors.js'
 import type { QueueEvent } from '../queue/event-writer.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import type { Wait } from '../queue/waits.js'
-import { parseTickId } from '../rules/ids.js'
+import { isReceiptId, keyOf, parseTickId } from '../rules/ids.js'
+import { isGone } from '../rules/states.js'
 import { Wakeup } from '../wakeup.js'
 import { finalEventOf, lastEventOf, removedEventOf } from './last-event.js'
 import { findStatus } from './lookup.js'
@@ -49,9 +50,16 @@ export async function readOutcome(
     return outcomeOf(undefined)
   const known = wait?.run
   const status = await findStatus(queue, known?.receiptId ?? id)
-  const final = status ? finalEventOf(queue, id, status) : await removedEventOf(queue, id, known?.receiptId)
+  if (status === undefined) {
+    const reference = known?.receiptId ?? (isReceiptId(id, queue.topic) ? id : `key:${keyOf(id)}`)
+    const latest = id === '' ? undefined : await queue.statuses.read(reference)
+    // A new job can have taken the id since the first read.
+    if (latest !== undefined && !isGone(latest)) return readOutcome(queue, id, key, wait)
+    const event = latest && (await removedEventOf(queue, id, latest))
+    return event === undefined ? [CODES.missing, missingJob(key, 'isFinished').message] : outcomeOf(event)
+  }
+  const final = finalEventOf(queue, id, status)
   if (final !== undefined) return outcomeOf(final)
-  if (status === undefined) return [CODES.missing, missingJob(key, 'isFinished').message]
   if (wait === undefined) return outcomeOf(undefined)
   const { receiptId } = status
   const run = known ?? { receiptId, retries: queue.notes.get('history', receiptId)?.retries ?? 0 }

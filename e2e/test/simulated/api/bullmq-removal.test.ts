@@ -365,9 +365,9 @@ function clientWithLateEvents(): Sluice {
 }
 
 /** Opens a queue and its events in one process, and records the results that the events report. */
-async function openWithEvents() {
-  const factory = sluiceBackend(sluice)
-  const [queue, events, results] = [openQueue(sluice, factory), await listen(factory), [] as unknown[]]
+async function openWithEvents(client = sluice) {
+  const factory = sluiceBackend(client)
+  const [queue, events, results] = [openQueue(client, factory), await listen(factory), [] as unknown[]]
   events.on('completed', (event) => results.push(event))
   return { queue, events, results }
 }
@@ -451,6 +451,85 @@ test.each(['this', 'another'])(
     expect(await result).toBe('new')
   },
 )
+
+test.each(['add', 'a duplicate add', 'getJob'])(
+  'a wait for a job from %s returns its result, although a new job has its id when the lookup arrives',
+  async (source) => {
+    await start()
+    const client = connect()
+    const { queue, events } = await openWithEvents(client)
+    const [other, worker] = [openQueue(), work(null)]
+    const options = { jobId: 'a', removeOnComplete: true }
+    if (source !== 'add') await other.add('send', 'old', options)
+    const job = source === 'getJob' ? (await queue.getJob('a'))! : await queue.add('send', 'old', options)
+    const running = await worker.getNextJob(TOKEN)
+    await delay(50)
+    const jobOf = client.job.bind(client)
+    jest.spyOn(client, 'job').mockImplementationOnce((reference) => {
+      const found = jobOf(reference)
+      const status = found.status.bind(found)
+      return Object.assign(found, { status: () => delay(500).then(() => status()) })
+    })
+    const result = job.waitUntilFinished(events, 5000)
+    await running.moveToCompleted('old', TOKEN, false)
+    await other.add('send', 'new', options)
+    expect(await result).toBe('old')
+  },
+)
+
+test.each([10, 11])(
+  'at level %i, a wait after a duplicate add() is not for the job that this process added earlier',
+  async (featureLevel) => {
+    await start({ featureLevel })
+    const { queue, events } = await openWithEvents()
+    const worker = work(null, {}, clientWithoutEvents())
+    const options = { jobId: 'a', removeOnComplete: true }
+    await complete(queue, worker, options, 'old')
+    await openQueue().add('send', 'new', options)
+    await delay(50)
+    const result = (await queue.add('send', 'duplicate', options)).waitUntilFinished(events)
+    await (await worker.getNextJob(TOKEN)).moveToCompleted('new', TOKEN, false)
+    expect(await result).toBe('new')
+  },
+)
+
+test('a wait passes from a removed job to the job that replaces it', async () => {
+  await start()
+  const { queue, events } = await openWithEvents()
+  const first = await queue.add('send', 'old', { jobId: 'a', delay: 60_000 })
+  const result = first.waitUntilFinished(events)
+  await delay(500)
+  await first.remove()
+  await queue.add('send', 'new', { jobId: 'a', delay: 3000 })
+  work((job) => Promise.resolve(job.data))
+  expect(await result).toBe('new')
+})
+
+test('the listeners receive the lost event of an awaited job', async () => {
+  await start()
+  const { queue, events, results } = await openWithEvents()
+  const result = (await queue.add('send', 'sent', { jobId: 'a' })).waitUntilFinished(events)
+  await delay(500)
+  work((job) => Promise.resolve(job.data), {}, clientWithoutEvents())
+  expect(await result).toBe('sent')
+  expect(results).toEqual([{ jobId: 'a', returnvalue: 'sent', prev: 'active' }])
+})
+
+test('an event that was held back keeps its id', async () => {
+  await start()
+  const { queue, events } = await openWithEvents()
+  const ids: string[] = []
+  events.on('completed', (_, id) => ids.push(id))
+  const worker = work(null, {}, clientWithLateEvents())
+  const options = { jobId: 'a', removeOnComplete: true }
+  await complete(queue, worker, options)
+  const result = (await queue.add('send', 'new', options)).waitUntilFinished(events)
+  await delay(1000)
+  await (await worker.getNextJob(TOKEN)).moveToCompleted('new', TOKEN, false)
+  await result
+  await delay(100)
+  expect(new Set(ids).size).toBe(2)
+})
 
 test('the next add() does not replace a debounced job that has been promoted', async () => {
   await start()

@@ -24,9 +24,11 @@ export class JobQueries {
   }
 
   async getJobData(id: string): Promise<JobJson | undefined> {
+    const noteSeen = this.#queue.waits.seen.expect(id)
     const tick = await findNextTick(this.#queue, id)
     const job = tick ? undefined : await findJob(this.#queue, id)
     if (job === undefined) return tick
+    noteSeen(job.receiptId)
     const json = storedJson(this.#queue.notes, job, job.data)
     return { ...json, progress: this.#queue.locks.get(id)?.job.progress ?? json.progress }
   }

@@ -14,13 +14,13 @@ const GRACE_MS = 1000
 /** How long a worker's event can linger in its batch. */
 const LINGER_MS = 250
 
-/** Waits until the broker reports a job's end, and returns the matching event. */
+/** Waits until the broker reports a job's end, and returns the matching event. A job that was removed without a result has none. */
 export async function lastEventOf(
   queue: SharedQueue,
   jobId: string,
   known: JobStatus,
   signal: AbortSignal,
-): Promise<QueueEvent> {
+): Promise<QueueEvent | undefined> {
   const status = await queue
     .job(known.id)
     .result({ signal })
@@ -30,10 +30,10 @@ export async function lastEventOf(
     )
   await delay(GRACE_MS, undefined, { signal })
   await queue.refresh()
-  const event =
+  return (
     finalEventOf(queue, jobId, status) ??
-    (await removedEventOf(queue, jobId, await queue.statuses.read(known.receiptId)))
-  return event ?? rejectionOf(jobId, `Job ${jobId} was removed.`)
+    removedEventOf(queue, jobId, await queue.statuses.read(known.receiptId))
+  )
 }
 
 /** Returns the event of a finished job. Refresh the notes first. */

@@ -1,8 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises'
+import type { JobStatus } from '@sluice/client'
 import { codeOf, missingJob } from '../errors.js'
-import type { QueueEvent } from '../queue/event-writer.js'
+import { type QueueEvent, rejectionOf } from '../queue/event-writer.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
-import type { Wait } from '../queue/waits.js'
+import type { Run, Wait } from '../queue/waits.js'
 import { isReceiptId, keyOf, parseTickId } from '../rules/ids.js'
 import { isGone } from '../rules/states.js'
 import { Wakeup } from '../wakeup.js'
@@ -39,43 +40,74 @@ export async function awaitOutcome(queue: SharedQueue, id: string, key: string):
 /**
  * Returns a job's outcome, and with a `wait` watches an unfinished job until it has one. It also finds the result of a
  * removed job, because `removeOnComplete` must not fail a wait that starts after the completion.
+ * @param receiptId the job that the caller means. If it has been removed without a result, the job with its id counts.
  */
 export async function readOutcome(
   queue: SharedQueue,
   id: string,
   key: string,
   wait?: Wait,
+  receiptId?: string,
 ): Promise<Outcome> {
   if (parseTickId(id) !== undefined && (await findNextTick(queue, id)) !== undefined)
     return outcomeOf(undefined)
-  const known = wait?.run
-  const status = await findStatus(queue, known?.receiptId ?? id)
+  const status = await findStatus(queue, receiptId ?? id)
   if (status === undefined) {
-    const reference = known?.receiptId ?? (isReceiptId(id, queue.topic) ? id : `key:${keyOf(id)}`)
+    const reference = receiptId ?? (isReceiptId(id, queue.topic) ? id : `key:${keyOf(id)}`)
     const latest = id === '' ? undefined : await queue.statuses.read(reference)
     // A new job can have taken the id since the first read.
-    if (latest !== undefined && !isGone(latest)) return readOutcome(queue, id, key, wait)
+    if (latest !== undefined && !isGone(latest)) return readOutcome(queue, id, key, wait, receiptId)
+    if (receiptId !== undefined && latest?.was_completed !== true) return readOutcome(queue, id, key, wait)
     const event = latest && (await removedEventOf(queue, id, latest))
     return event === undefined ? [CODES.missing, missingJob(key, 'isFinished').message] : outcomeOf(event)
   }
   const final = finalEventOf(queue, id, status)
-  if (final !== undefined) return outcomeOf(final)
-  if (wait === undefined) return outcomeOf(undefined)
-  const { receiptId } = status
-  const run = known ?? { receiptId, retries: queue.notes.get('history', receiptId)?.retries ?? 0 }
-  const shared = queue.waits.found(id, wait, run)
-  wait.outcome = shared ?? Promise.race([wait.event, lastEventOf(queue, id, status, wait.signal)])
+  if (final !== undefined || wait === undefined) return outcomeOf(final)
+  wait.outcome = queue.waits.found(id, wait, runOf(queue, wait, status)) ?? watch(queue, id, wait, status)
   return outcomeOf(await wait.outcome)
+}
+
+/** Returns the run of the job that a wait has found. A retry does not move a wait that already has its run. */
+function runOf({ notes }: SharedQueue, { run }: Wait, { receiptId }: JobStatus): Run {
+  if (run?.receiptId === receiptId) return run
+  return { receiptId, retries: notes.get('history', receiptId)?.retries ?? 0 }
+}
+
+/** Returns a wait's last event. If no worker publishes it, it is built from the job's status, and given to the listeners too. */
+function watch(
+  queue: SharedQueue,
+  id: string,
+  wait: Wait,
+  status: JobStatus,
+): Promise<QueueEvent | undefined> {
+  const follow = async (job: JobStatus): Promise<QueueEvent | undefined> => {
+    const event = await lastEventOf(queue, id, job, wait.signal)
+    // As on Redis, a wait passes from a removed job to the job that has taken its id.
+    const next = event === undefined ? await findStatus(queue, id) : undefined
+    if (wait.signal.aborted) return wait.event
+    if (next !== undefined) {
+      queue.waits.move(id, wait, runOf(queue, wait, next))
+      return follow(next)
+    }
+    const last = { ...(event ?? rejectionOf(id, `Job ${id} was removed.`)), ...wait.run }
+    for (const reader of queue.readers) reader.report(last)
+    return wait.event
+  }
+  return Promise.race([wait.event, follow(status)])
 }
 
 async function waitOnce(queue: SharedQueue, id: string, key: string): Promise<Outcome> {
   if (queue.readers.size === 0) return readOutcome(queue, id, key)
   const wait = queue.waits.begin(id)
   try {
-    if (wait.run === undefined) return await readOutcome(queue, id, key, wait)
+    if (wait.run === undefined) {
+      const seen = queue.locks.get(id)?.message.receiptId ?? queue.waits.seen.receiptIdOf(id)
+      return await readOutcome(queue, id, key, wait, seen)
+    }
     await new Wakeup().wait(EARLY_MS, wait.event)
     const arrival = wait.event.then(outcomeOf)
-    return await (wait.signal.aborted ? arrival : Promise.race([arrival, readOutcome(queue, id, key, wait)]))
+    if (wait.signal.aborted) return await arrival
+    return await Promise.race([arrival, readOutcome(queue, id, key, wait, wait.run.receiptId)])
   } finally {
     queue.waits.end(id, wait)
   }

@@ -71,7 +71,9 @@ export class Producer {
     await queue.readyFor('hazard')
     await queue.choice.prepare(options)
     const id = customIdOf(options)
-    return id !== undefined && queue.verifier.recovering(() => queue.store.isTaken(id, isInBulk))
+    if (id === undefined) return false
+    queue.waits.seen.forget(id)
+    return queue.verifier.recovering(() => queue.store.isTaken(id, isInBulk))
   }
 
   /**
@@ -97,11 +99,13 @@ export class Producer {
    * again.
    */
   async #claim(id: string, options: DelayOptions, data: string): Promise<string> {
-    const { sluice, store } = this.#queue
+    const { sluice, store, waits } = this.#queue
     const unique = { ...options, dedupKey: keyOf(id), dedupUntil: store.dedupUntil }
     for (let freed: string | undefined; ;) {
+      const noteSeen = waits.seen.expect(id)
       const receipt = await this.#publisher.publish(data, unique)
       const original = sluice.job(receipt).id
+      noteSeen(original)
       if (receipt.duplicate !== true) return this.#added(id, original, options)
       // The job counts as a duplicate if the same original still holds the key after its removal, as it can while
       // another group of the topic has that job.

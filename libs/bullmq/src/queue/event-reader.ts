@@ -60,6 +60,12 @@ export class EventReader {
     return this.#entries.splice(0)
   }
 
+  /** Passes an event to BullMQ, with the id of the last event that has been read. */
+  report(event: QueueEvent): void {
+    const id = this.#lastId ?? '0-0'
+    this.#waits.report(event, () => this.#push(id, event))
+  }
+
   /**
    * Subscribes again after the topic has been created again or restored, because the old offsets no longer identify the
    * same events.
@@ -100,7 +106,7 @@ export class EventReader {
         for (const [index, event] of message.json<QueueEvent[]>().entries()) {
           if (message.offset === offset && index < readCount) continue
           this.#lastId = `${message.offset}-${index + 1}`
-          this.#waits.report(event, () => this.#push(event))
+          this.report(event)
         }
         await this.#awaitRoom(signal)
       }
@@ -115,9 +121,9 @@ export class EventReader {
     while (this.#entries.length > BUFFERED_MAX && !signal.aborted) await this.#wakeup.wait(1000)
   }
 
-  #push(event: QueueEvent): void {
+  #push(id: string, event: QueueEvent): void {
     const fields = Object.entries(event).filter(([name]) => !RUN_FIELDS.includes(name))
-    this.#entries.push([this.#lastId ?? '0-0', fields.flat().map(String)])
+    this.#entries.push([id, fields.flat().map(String)])
     this.#wakeup.wakeAll()
   }
 

@@ -1,4 +1,5 @@
 import type { QueueEvent } from './event-writer.js'
+import { SeenJobs } from './seen-jobs.js'
 
 /** The job that a wait is for. One of BullMQ's ids can belong to several jobs in turn, and `retry()` runs a job again. */
 export interface Run {
@@ -52,6 +53,7 @@ export class Waits {
   /** The receipt ids of the jobs that were added within `JUST_ADDED_MS` of `#addedSince`, until their last events arrive. */
   readonly #added = new Map<string, string>()
   #addedSince = -Infinity
+  readonly seen = new SeenJobs()
 
   noteAdd(jobId: string, receiptId: string): void {
     if (!this.#isRecent) {
@@ -76,8 +78,7 @@ export class Waits {
    * outcome is returned.
    */
   found(jobId: string, wait: Wait, run: Run): Wait['outcome'] {
-    wait.run = run
-    this.#pass(jobId)
+    this.move(jobId, wait, run)
     const waits = this.#byId.get(jobId)?.waits ?? new Set()
     const earlier = [...waits].find(
       (one) =>
@@ -85,6 +86,12 @@ export class Waits {
     )
     if (earlier !== undefined) waits.delete(wait)
     return earlier?.outcome
+  }
+
+  /** Sets the run whose last event ends a wait. */
+  move(jobId: string, wait: Wait, run: Run): void {
+    wait.run = run
+    this.#pass(jobId)
   }
 
   end(jobId: string, wait: Wait): void {
@@ -101,7 +108,10 @@ export class Waits {
   report(event: QueueEvent, deliver: () => void): void {
     const jobId = endedIdOf(event)
     const awaited = jobId === undefined ? undefined : this.#byId.get(jobId)
-    if (jobId !== undefined) this.#added.delete(jobId)
+    if (jobId !== undefined) {
+      this.#added.delete(jobId)
+      this.seen.forget(jobId)
+    }
     if (awaited === undefined) deliver()
     else {
       if (awaited.held.push({ event, deliver }) > HELD_MAX) awaited.held.shift()

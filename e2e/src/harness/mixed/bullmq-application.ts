@@ -3,11 +3,8 @@
  *
  *     node bullmq-application.js <root of the build> <cluster URL> <write | read | finish>
  */
-import path from 'node:path'
-import { pathToFileURL } from 'node:url'
-import type * as Backend from '@sluice/bullmq'
-import type * as Client from '@sluice/client'
-import { type Job, type JobsOptions, Queue, setDefaultBackendFactory, Worker } from 'bullmq'
+import { type Job, type JobsOptions, Queue, Worker } from 'bullmq'
+import { switchToBuild } from './bullmq-build.js'
 
 const DAY_MS = 86_400_000
 const TOKEN = 'token'
@@ -17,11 +14,7 @@ const STATES = ['waiting', 'prioritized', 'delayed', 'active', 'completed', 'fai
 const REMOVED = ['cleaned', 'self-removed', 'removed-completed', 'removed-failed', 'removed-waiting']
 
 const [root, url, step] = process.argv.slice(2) as [string, string, 'write' | 'read' | 'finish']
-const load = <Module>(library: string): Promise<Module> =>
-  import(pathToFileURL(path.join(root, 'libs', library, 'dist/index.js')).href) as Promise<Module>
-
-const sluice = new (await load<typeof Client>('client')).Sluice(url)
-setDefaultBackendFactory((await load<typeof Backend>('bullmq')).sluiceBackend(sluice))
+const sluice = await switchToBuild(root, url)
 const queue = new Queue('mail', OPTIONS)
 const result = await { write, read, finish }[step]()
 await queue.close()

@@ -38,6 +38,7 @@ export type {
   CancelJobsOptions,
   CancelOptions,
   DiscardOptions,
+  JobRetryOptions,
   JobCounts,
   JobListOptions,
   JobOptions,

@@ -277,3 +277,18 @@ test('the CLI discards one job, and counts and asks before it discards many', as
   )
   expect(await peek(`${topic}.dead`)).toEqual(['job 4'])
 })
+
+test('a retry with states changes only a job in one of them', async () => {
+  const member = await join({ deliveries_max: 2, retry_delay_ms: 3_600_000 })
+  await add(['job'])
+  const [id] = await fail(member)
+  const job = sluice.job(id!)
+  expect(await job.retry({ states: ['failed'] })).toMatchObject({ retried: false, state: 'retrying' })
+  expect(await job.retry({ states: ['retrying'] })).toMatchObject({ retried: true })
+  await fail(member)
+  expect(await job.retry({ states: ['retrying'] })).toMatchObject({ retried: false, state: 'failed' })
+  await expect(job.retry({ states: ['completed' as never] })).rejects.toThrow(
+    'states must be retrying or failed',
+  )
+  expect(await job.retry({ states: ['failed'] })).toMatchObject({ retried: true })
+})

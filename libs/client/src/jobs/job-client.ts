@@ -45,6 +45,7 @@ import type { Job } from './job.js'
 import type {
   CancelOptions,
   DiscardOptions,
+  JobRetryOptions,
   JobCounts,
   JobOptions,
   JobQuery,
@@ -84,11 +85,10 @@ const checkJobCancelOptions = checker(
   { forAllGroups: oneOf(true, false), active: oneOf(true, false), force: oneOf(true, false) },
   {},
 )
-const checkJobDiscardOptions = checker(
-  'job.discard()',
-  { states: mustBe('an array of job states', Array.isArray) },
-  hintsFor({ '"states"': ['state'] }),
-)
+const STATES_CHECK = { states: mustBe('an array of job states', Array.isArray) }
+const STATES_HINTS = hintsFor({ '"states"': ['state'] })
+const checkJobDiscardOptions = checker('job.discard()', STATES_CHECK, STATES_HINTS)
+const checkJobRetryOptions = checker('job.retry()', STATES_CHECK, STATES_HINTS)
 const checkResultOptions = checker(
   'job.result()',
   { timeoutMs: number(0, TIMER_MS_MAX), signal: abortSignal, onProgress: ofType('function') },
@@ -165,8 +165,10 @@ export class JobClient {
         return decode(await cancelJob(requests, currentId, chosen, this.#options()))
       },
       retry: async (given?: unknown) => {
-        checkNoOptions('job.retry()', given)
-        const { job, retried } = await retryJob(requests, currentId, this.#options())
+        checkNoGroup('job.retry()', given)
+        const chosen: JobRetryOptions = typeof given === 'object' && given !== null ? given : {}
+        checkJobRetryOptions(chosen)
+        const { job, retried } = await retryJob(requests, currentId, chosen, this.#options())
         return { ...decode(job), retried }
       },
       discard: async (given?: unknown) => {

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { RequestOptions } from '../requests/cluster-requests.js'
 import { isCode } from '../sluice-error.js'
-import type { CancelOptions, DiscardOptions } from './job-options.js'
+import type { CancelOptions, DiscardOptions, JobRetryOptions } from './job-options.js'
 import { isKeyId, isOutboxId } from './job-reference.js'
 import type { JobRequests } from './job-requests.js'
 import { type JobFields, statusOf, unknownJobError } from './job-status.js'
@@ -31,11 +31,12 @@ export async function cancelJob(
 export async function retryJob(
   requests: JobRequests,
   id: string,
+  chosen: JobRetryOptions,
   options: RequestOptions,
 ): ReturnType<JobRequests['retry']> {
-  if (!isKeyId(id)) return requests.retry(id, options)
+  if (!isKeyId(id)) return requests.retry(id, chosen, options)
   const job = await requests.status(id, options)
-  return isIdentified(job) ? requests.retry(job.job_id, options) : { job, retried: false }
+  return isIdentified(job) ? requests.retry(job.job_id, chosen, options) : { job, retried: false }
 }
 
 export async function discardJob(

@@ -19,6 +19,12 @@ export interface CancelOptions {
   readonly force?: boolean | undefined
 }
 
+/** The options of `job.retry()`. */
+export interface JobRetryOptions {
+  /** The states in which the job is retried. Default: both. */
+  readonly states?: readonly ('retrying' | 'failed')[] | undefined
+}
+
 /** The options of `job.discard()`. */
 export interface DiscardOptions {
   /** The states in which the job is discarded. `completed` needs feature level 11. Default: only `failed`. */

@@ -6,6 +6,7 @@ import type { DataFields } from './job-data.js'
 import type {
   CancelOptions,
   DiscardOptions,
+  JobRetryOptions,
   JobCounts,
   PriorityCounts,
   PrioritySelector,
@@ -106,9 +107,17 @@ export class JobRequests {
    */
   async retry(
     id: string,
+    { states }: JobRetryOptions,
     options: RequestOptions,
   ): Promise<{ readonly job: JobFields; readonly retried: boolean }> {
-    const sent = this.#requests.request('POST', this.#path(id, 'retry'), { group: this.group }, options)
+    const body = { group: this.group, ...(Array.isArray(states) && { states }) }
+    const sent = this.#requests
+      .request('POST', this.#path(id, 'retry'), body, options)
+      .catch((cause: unknown) => {
+        if (!rejectsStates(cause)) throw cause
+        const text = 'The option "states" of job.retry() needs Sluice 0.10.0. Upgrade the cluster.'
+        throw new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause })
+      })
     return (await supported(sent)) as { job: JobFields; retried: boolean }
   }
 
@@ -125,8 +134,7 @@ export class JobRequests {
     const sent = this.#requests
       .request('POST', this.#path(id, 'discard'), body, options)
       .catch((cause: unknown) => {
-        const isRejected = cause instanceof SluiceError && cause.message.startsWith('unknown field "states"')
-        throw isRejected ? discardUnsupported('Discarding a completed job', cause) : cause
+        throw rejectsStates(cause) ? discardUnsupported('Discarding a completed job', cause) : cause
       })
     return (await recent('Discarding a job', sent, '0.8.0')) as { job: JobFields; discarded: boolean }
   }
@@ -254,6 +262,11 @@ export function jobsUnsupported(cause: unknown): SluiceError {
 export function discardUnsupported(subject: string, cause: unknown): SluiceError {
   const text = `${subject} needs Sluice 0.10.0 and feature level 11. Upgrade the cluster.`
   return new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause })
+}
+
+/** Returns whether an older cluster has rejected the field `states`. */
+function rejectsStates(error: unknown): boolean {
+  return error instanceof SluiceError && error.message.startsWith('unknown field "states"')
 }
 
 function supported(sent: Promise<Reply>): Promise<Reply> {

@@ -1,6 +1,6 @@
 import type { JobData } from './job-data.js'
 import type { RescheduleOptions } from './job-moves.js'
-import type { CancelOptions, DiscardOptions } from './job-options.js'
+import type { CancelOptions, DiscardOptions, JobRetryOptions } from './job-options.js'
 import type { JobStatus } from './job-status.js'
 import type { ResultOptions } from './result-wait.js'
 
@@ -44,6 +44,9 @@ export interface Job<Result = unknown, Data extends JobData = JobData> {
    * @returns the resulting status, in which `retried` is false if the job was in another state
    */
   retry(): Promise<JobStatus<Result> & { readonly retried: boolean }>
+  /** With `states`, it can end a backoff without the risk of redelivering a job that has just failed. */
+  // oxlint-disable-next-line typescript/unified-signatures -- a callback's argument must not be checked as options
+  retry(options?: JobRetryOptions): Promise<JobStatus<Result> & { readonly retried: boolean }>
   /**
    * Removes a failed job with its dead letter, so that it becomes `unknown`.
    * @returns the resulting status, in which `discarded` is false if the job was in another state

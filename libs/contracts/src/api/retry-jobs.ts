@@ -2,6 +2,7 @@ import Type from 'typebox'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import { BareSuccess, Count } from '../definition/response.js'
+import { RETRIED_STATES } from './retry-job.js'
 import { jobOperation } from './shared/job.js'
 import {
   bulkInput,
@@ -14,9 +15,7 @@ import {
 } from './shared/bulk-jobs.js'
 import { topicParams } from './shared/topic.js'
 
-const STATES = ['retrying', 'failed'] as const
-
-export type RetryJobsRequest = BulkJobsRequest<(typeof STATES)[number]>
+export type RetryJobsRequest = BulkJobsRequest<(typeof RETRIED_STATES)[number]>
 
 export const retryJobs = defineOperation({
   ...jobOperation,
@@ -29,10 +28,10 @@ export const retryJobs = defineOperation({
   request: validated(
     {
       params: topicParams,
-      body: { ...bulkJobsFields, states: statesField(STATES) },
+      body: { ...bulkJobsFields, states: statesField(RETRIED_STATES) },
       input: ({ body, query }) => bulkInput(query, body),
     },
-    (values): RetryJobsRequest => toBulkRequest(values, STATES),
+    (values): RetryJobsRequest => toBulkRequest(values, RETRIED_STATES),
   ),
   response: BareSuccess({
     retried: Count(

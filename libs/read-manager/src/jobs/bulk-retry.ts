@@ -42,7 +42,7 @@ export async function retryJobs(
 
 /** Retries the jobs of one step. It skips the jobs of a replaced group that no successor has taken over. */
 async function retryEach(
-  run: BulkRun,
+  run: BulkRun<RetryJobsRequest>,
   jobs: readonly JobReport[],
   scopeOf: Parameters<BulkChange['apply']>[1],
 ): ReturnType<BulkChange['apply']> {
@@ -65,7 +65,10 @@ async function retryEach(
   const others = await commandEach(
     run,
     jobs.filter((job) => !hasLetter(job)),
-    (request, job) => commands.retry(request, checkScope, scopeOf(job)).catch(ignoring('GROUP_MISMATCH')),
+    (request, job) =>
+      commands
+        .retry({ ...request, states: run.request.states }, checkScope, scopeOf(job))
+        .catch(ignoring('GROUP_MISMATCH')),
     (result) => result?.retried === true,
   )
   return [...redriven, ...others.map((result) => result?.retried)]

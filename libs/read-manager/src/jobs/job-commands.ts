@@ -4,6 +4,7 @@ import type {
   DiscardJobRequest,
   JobIdRequest,
   JobReport,
+  JobRetryRequest,
   JobView,
   RetriedJob,
   RetryJobRequest,
@@ -230,7 +231,7 @@ export class JobCommands {
    * @throws BrokerError GROUP_MISMATCH if the job's group was replaced, and no successor has taken the job over
    */
   async retry(
-    request: JobIdRequest,
+    request: JobRetryRequest,
     checkScope: CheckScope,
     scope: FailureScope = {},
   ): Promise<{ readonly retried: boolean; readonly job: JobView }> {
@@ -243,7 +244,7 @@ export class JobCommands {
     // The status is read first, so that a failed job skips the request that ends a backoff. Status reads are batched,
     // and that request is not.
     let outcome = { isRetried: false, job: await this.#statusIn(consumer, job) }
-    if (outcome.job.state !== 'failed')
+    if (outcome.job.state !== 'failed' && request.states.includes('retrying'))
       outcome = await this.#retry(consumer, job, { redrives: false, tallyId })
     if (owner.isReplaced && ['failed', 'retrying'].includes(outcome.job.state))
       throw new BrokerError('GROUP_MISMATCH', `The job ${leftBehindReason(consumer)}`, {
@@ -254,7 +255,7 @@ export class JobCommands {
     // fails with an error that says so.
     const status = await this.#orInherited({ ...outcome.job, isRejected: false }, owner, job)
     let { report } = status
-    if (!outcome.isRetried && report.state === 'failed') {
+    if (!outcome.isRetried && report.state === 'failed' && request.states.includes('failed')) {
       checkScope('publish', request.topic)
       if (outcome.job.isUnmoved === true) {
         checkScope('admin', consumer.leases!.deadLetterTopic)

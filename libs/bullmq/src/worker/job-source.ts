@@ -27,6 +27,10 @@ const DELIVERY_MS = 1000
 const IN_FLIGHT_MS = 10
 /** How long a worker counts as busy after it has seen a backlog. */
 const BUSY_MS = 100
+/** How long consecutive fetches of BullMQ's main loop wait in all. It starts their jobs only after an empty fetch. */
+const COLLECTING_MS = 100
+/** The form of the tokens of BullMQ's main loop: the worker's id and a counter. */
+const MAIN_LOOP_TOKEN = /^[\da-f-]{36}:\d+$/
 const ERROR_PAUSE_MS = 1000
 const STALLED_IDS_MAX = 10_000
 
@@ -55,6 +59,8 @@ export class JobSource {
   #hasFinishedJobs = false
   /** The last time at which a job was waiting when an attempt ended, in monotonic milliseconds. */
   #backloggedAt = -Infinity
+  /** How long the main loop's next fetch may wait. It is finite while that loop may hold jobs that it has not started. */
+  #collectingMs = Infinity
 
   constructor(queue: SharedQueue, options: WorkerOptions, report: (error: unknown) => void) {
     // A missing topic or group is created again, so only a failure of that is an error.
@@ -85,7 +91,11 @@ export class JobSource {
     return this.#feed.wanting(async () => {
       try {
         await ready
-        return await this.#queue.verifier.recovering(() => this.#fetch(token, isInterrupted))
+        return await this.#queue.verifier.recovering(() =>
+          MAIN_LOOP_TOKEN.test(token)
+            ? this.#collect(token, isInterrupted)
+            : this.#fetch(token, isInterrupted),
+        )
       } catch (error) {
         // BullMQ retries immediately, so the pause prevents a busy loop.
         const until = performance.now() + ERROR_PAUSE_MS
@@ -158,7 +168,20 @@ export class JobSource {
     return () => this.#isClosed || count !== this.#interruptionCount
   }
 
-  async #fetch(token: string, isInterrupted: () => boolean): Promise<NextJob> {
+  /**
+   * Fetches a job for BullMQ's main loop. That loop starts no job until a fetch is empty or its concurrency is reached, so
+   * steady deliveries would otherwise make it hold jobs whose locks it does not renew, and then start them in a burst.
+   */
+  async #collect(token: string, isInterrupted: () => boolean): Promise<NextJob> {
+    const endsAt = performance.now() + this.#collectingMs
+    this.#collectingMs = Infinity
+    const next = await this.#fetch(token, isInterrupted, endsAt)
+    if (next[0] !== undefined) this.#collectingMs = Math.min(endsAt - performance.now(), COLLECTING_MS)
+    return next
+  }
+
+  /** @param endsAt the monotonic time after which it takes only a ready message */
+  async #fetch(token: string, isInterrupted: () => boolean, endsAt = Infinity): Promise<NextJob> {
     const [feed, { notes }] = [this.#feed, this.#queue]
     if (limitedMsOf(notes) > 0) await notes.refresh()
     let deadline = performance.now() + DELIVERY_MS
@@ -171,9 +194,11 @@ export class JobSource {
       }
       const arrival = feed.take()
       if (arrival !== undefined) return this.#lock(arrival, token)
-      if (feed.hasArriving) await feed.wakeup.wait(DELIVERY_MS)
+      const leftMs = endsAt - performance.now()
+      if (leftMs <= 0) break
+      if (feed.hasArriving) await feed.wakeup.wait(Math.min(DELIVERY_MS, leftMs))
       else if (performance.now() >= deadline) break
-      else if (!(await this.#awaitDelivery())) deadline = 0
+      else if (!(await this.#awaitDelivery(endsAt))) deadline = 0
     }
     return []
   }
@@ -193,11 +218,12 @@ export class JobSource {
   }
 
   /** Waits briefly for a message. Returns false if the broker has none for this worker. */
-  async #awaitDelivery(): Promise<boolean> {
+  async #awaitDelivery(endsAt: number): Promise<boolean> {
     const feed = this.#feed
     const reading = this.#readBacklog()
-    await feed.wakeup.wait(DELIVERY_MS, reading)
-    if (feed.hasReady) return true
+    // A timer can fire up to a millisecond early.
+    await feed.wakeup.wait(Math.min(DELIVERY_MS, endsAt - performance.now() + 1), reading)
+    if (feed.hasReady || performance.now() >= endsAt) return true
     const backlog = await reading
     if (backlog !== 'none') await feed.wakeup.wait(IN_FLIGHT_MS)
     return backlog === 'waiting'

@@ -16,6 +16,15 @@ interface Scheduler {
   readonly isDue: boolean
 }
 
+interface TimingContext {
+  readonly stored: ScheduleInfo | undefined
+  /** Whether the stored schedule is deleted, because it has reached a limit. */
+  readonly restarts: boolean
+  readonly now: number
+  /** Decides the values of `H` in a pattern. */
+  readonly seed: string
+}
+
 /** The header of a schedule whose first job was published separately, because a schedule never ticks immediately. */
 const EXTRA_RUN = 'bullmq-extra-run'
 
@@ -29,11 +38,11 @@ export async function upsertScheduler(queue: SharedQueue, scheduler: Scheduler):
   await queue.readyFor('hazard')
   await queue.choice.prepare(jobOptions)
   const [stored] = await queue.sluice.schedules(queue.topic, { id })
-  const restarts = stored?.state === 'finished' && envelopeOf(stored.headers).opts.repeat?.limit !== undefined
+  const restarts = stored !== undefined && hasReachedLimit(stored, repeat)
   if (restarts) await queue.sluice.unschedule(queue.topic, id)
   const existing = restarts ? undefined : stored
   const now = Date.now()
-  const timing = timingOf(scheduler.repeat, { existing, now, seed: `${queue.topic}/${id}` })
+  const timing = timingOf(scheduler.repeat, { stored, restarts, now, seed: `${queue.topic}/${id}` })
   const runsNow = timing.every === undefined ? scheduler.isDue : timing.startAt === now
   const hasExtraRun = runsNow || existing?.headers?.[EXTRA_RUN] !== undefined
   const limit = repeat.limit === undefined ? undefined : repeat.limit - Number(hasExtraRun)
@@ -50,16 +59,26 @@ export async function upsertScheduler(queue: SharedQueue, scheduler: Scheduler):
     overlap: 'skip',
     value: data,
   })
-  const start = restarts ? `${stored.endAt}/${stored.lastRun?.publishedAt}` : nextRunAt
+  const start = restarts ? `${stored.nextRunAt ?? stored.endAt}/${stored.lastRun?.publishedAt}` : nextRunAt
   const isFirst = !startsNow || start === undefined || (await claimStart(queue, `${id}/${start}`))
   if (!runsNow || !isFirst) return nextRunAt ?? now
   const first = { ...message, headers: { ...message.headers, ...tickHeaders(id, now) } }
   return publishFirstJob(queue, scheduler, first, stored === undefined)
 }
 
+/** Returns whether a schedule has reached its own limit or the upsert's, so that the upsert must restart its count. */
+function hasReachedLimit(
+  stored: ScheduleInfo,
+  { limit = Infinity }: Pick<RepeatableOptions, 'limit'>,
+): boolean {
+  const { state, headers = {}, tickCount = 0 } = stored
+  const hasFinished = state === 'finished' && envelopeOf(headers).opts.repeat?.limit !== undefined
+  return hasFinished || tickCount + Number(EXTRA_RUN in headers) >= limit
+}
+
 /**
  * Publishes a scheduler's immediate first job, unless such a job is unfinished. Returns the time of the job that will run.
- * A new scheduler does not adopt a job with other content, which a removed scheduler with the same id has left.
+ * A job with other content is not adopted if it is running, or if a removed scheduler with the same id has left it.
  */
 async function publishFirstJob(
   { sluice, topic }: SharedQueue,
@@ -79,8 +98,10 @@ async function publishFirstJob(
     const isSame =
       Buffer.from(data).equals(original.bytes) &&
       ['name', 'bullmq'].every((name) => original.headers[name] === message.headers[name])
-    if (isSame || !isNew) return timeOf(original)
-    key = `repeat:${id}/${(await job.status()).receiptId}`
+    if (isSame) return timeOf(original)
+    const { state, receiptId } = await job.status()
+    if (!isNew && (state === 'waiting' || state === 'retrying')) return timeOf(original)
+    key = `repeat:${id}/${receiptId}`
   }
 }
 
@@ -105,12 +126,12 @@ async function claimStart({ sluice, events }: SharedQueue, start: string): Promi
 }
 
 /**
- * Returns a scheduler's cron pattern or interval, and its start. An unchanged interval keeps the start of the existing
- * schedule.
+ * Returns a scheduler's cron pattern or interval, and its start. As on Redis, an unchanged interval keeps its next tick,
+ * even if `startDate` has changed, or the count restarts.
  */
 function timingOf(
   repeat: RepeatableOptions,
-  { existing, now, seed }: { existing: ScheduleInfo | undefined; now: number; seed: string },
+  { stored, restarts, now, seed }: TimingContext,
 ): ScheduleOptions {
   const { pattern, every, tz, offset = 0, startDate } = repeat
   if (every === undefined)
@@ -119,9 +140,14 @@ function timingOf(
       timeZone: timeZoneOf(tz, new Intl.DateTimeFormat().resolvedOptions().timeZone),
       startAt: startDate,
     }
-  const previous = envelopeOf(existing?.headers).opts.repeat
-  const hasMoved = (previous?.offset ?? 0) !== (repeat.offset ?? 0) || (startDate ?? 0) > now
-  if (existing?.every === every && !hasMoved) return { every, startAt: existing.startAt }
+  const previous = envelopeOf(stored?.headers).opts.repeat
+  if (stored?.every === every && (previous?.offset ?? 0) === (repeat.offset ?? 0)) {
+    const isOver = stored.state === 'finished' && (startDate ?? 0) > now
+    if (!restarts && !isOver) return { every, startAt: stored.startAt }
+    // A schedule whose only job ran at once has ended at that time.
+    const nextAt = stored.nextRunAt ?? (stored.lastRun?.publishedAt ?? stored.endAt ?? -Infinity) + every
+    if (restarts && nextAt > now) return { every, startAt: nextAt }
+  }
   if (startDate !== undefined) return { every, startAt: Math.max(startDate, now) }
   return { every, startAt: offset > 0 ? now - (now % every) + offset : now }
 }

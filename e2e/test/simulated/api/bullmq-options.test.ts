@@ -165,3 +165,72 @@ test("a worker's limiter and a global rate limit warn if they space jobs by more
     expect.stringMatching(/^SLUICE_BULLMQ_NO_BURST: .* every 360 s/),
   ])
 })
+
+/** Starts a worker, and returns the data of the jobs that it has started. */
+function startedData(processor: (data: unknown) => unknown = () => undefined): unknown[] {
+  const started: unknown[] = []
+  const run = async ({ data }: { readonly data: unknown }) => {
+    started.push(data)
+    await processor(data)
+  }
+  const worker = new Worker(queue.name, run, { connection })
+  onCleanup(() => worker.close(true))
+  return started
+}
+
+test("an upsert with a new interval from a scheduler's first job starts the next job", async () => {
+  const upsert = (step: number) =>
+    queue.upsertJobScheduler('s', { every: HOUR + step, limit: 1 }, { data: step })
+  const started = startedData((step) => Number(step) < 3 && upsert(Number(step) + 1))
+  await upsert(0)
+  await eventually(() => expect(started).toEqual([0, 1, 2, 3]), WAIT_MS)
+})
+
+test('an upsert with a limit that the scheduler has already reached restarts its count', async () => {
+  const started = startedData()
+  await queue.upsertJobScheduler('s', { every: HOUR }, { data: 'first' })
+  await delay(2000)
+  await queue.upsertJobScheduler('s', { pattern: '* * * * * *', limit: 1 }, { data: 'second' })
+  await delay(5000)
+  expect(started).toEqual(['first', 'second'])
+})
+
+test('an upsert after the limit keeps the interval', async () => {
+  const started = startedData()
+  for (let count = 0; count < 3; count++) {
+    await queue.upsertJobScheduler('s', { every: 20_000, limit: 1 }, { data: count })
+    await delay(2000)
+  }
+  expect(started).toEqual([0])
+  await delay(40_000)
+  expect(started).toEqual([0, 2])
+})
+
+test('an upsert with a later startDate does not postpone the next job', async () => {
+  const upsert = async () => {
+    await queue.upsertJobScheduler('s', { every: HOUR, startDate: Date.now() + HOUR })
+    return (await queue.getJobScheduler('s'))!.next
+  }
+  const first = await upsert()
+  await delay(1000)
+  expect(await upsert()).toBe(first)
+})
+
+test('progress without JSON is stored as 0', async () => {
+  const { id } = await queue.add('send', {})
+  const job = await openWorker().getNextJob(TOKEN)
+  await job.updateProgress(undefined as never)
+  await job.moveToCompleted(null, TOKEN, false)
+  expect((await queue.getJob(id!))!.progress).toBe(0)
+})
+
+test('a worker with a high concurrency starts steady jobs as they arrive', async () => {
+  await queue.addBulk(Array.from({ length: 600 }, () => ({ name: 'send', data: {} })))
+  const startTimes: number[] = []
+  const options = { connection, concurrency: 500, lockDuration: 2000, limiter: { max: 200, duration: 1000 } }
+  const worker = new Worker(queue.name, () => Promise.resolve(startTimes.push(Date.now())), options)
+  onCleanup(() => worker.close(true))
+  await eventually(async () => expect(await queue.getCompletedCount()).toBe(600), WAIT_MS)
+  expect(startTimes).toHaveLength(600)
+  expect(Math.min(...startTimes.slice(100).map((time, i) => time - startTimes[i]!))).toBeGreaterThan(250)
+})

@@ -2,7 +2,7 @@ import { setTimeout } from 'node:timers/promises'
 import { type JobStatus, SluiceError } from '@sluice/client'
 import type { JobProgress, RetryOptions } from 'bullmq'
 import { ignoring, missingJob, notInState, unsupported } from '../errors.js'
-import { findJob, requireJob } from '../jobs/lookup.js'
+import { findJob, findVisible, requireJob } from '../jobs/lookup.js'
 import { drain, obliterate, removeJob } from '../jobs/removal.js'
 import { rejectNextTick } from '../jobs/schedulers.js'
 import { applyTrims } from '../jobs/trims.js'
@@ -43,7 +43,8 @@ export class JobEdits {
 
   async updateProgress(jobId: string, progress: JobProgress): Promise<void> {
     const { locks, notes, events } = this.#queue
-    const data = JSON.stringify(progress)
+    // Redis reads a value without JSON, such as `undefined`, as 0.
+    const data = (JSON.stringify(progress) as string | undefined) ?? '0'
     const lock = locks.get(jobId)
     const value = JSON.parse(data) as JobProgress
     const isNative = lock !== undefined && fitsJob('progress', data, value)
@@ -51,7 +52,7 @@ export class JobEdits {
     if (isNative) lock.message.progress(value)
     // An existing note overrides the broker's value, so it must be updated too.
     if (!isNative || notes.get('progress', lock.message.receiptId) !== undefined) {
-      await notes.set('progress', await this.#receiptOf(jobId, 'updateProgress'), progress)
+      await notes.set('progress', await this.#receiptOf(jobId, 'updateProgress'), value)
       await notes.refresh()
     }
     events.add('progress', { jobId, data })
@@ -104,7 +105,7 @@ export class JobEdits {
     await this.#queue.notes.delete('dueAt', receiptId)
     const isPromoted =
       state === 'retrying'
-        ? (await job.retry()).retried
+        ? await this.#retryIn('retrying', id)
         : state === 'delayed' && (await job.promote().catch(ignoring('JOB_NOT_DELAYED'))) !== undefined
     if (!isPromoted) throw notInState(jobId, 'delayed', 'promote')
     if (data.headers['bullmq-debounce'] !== undefined) await this.#awaitPublished(id, jobId)
@@ -141,7 +142,7 @@ export class JobEdits {
   async remove(jobId: string): Promise<number> {
     await rejectNextTick(this.#queue, jobId, 'remove()')
     await applyTrims(this.#queue)
-    const job = await findJob(this.#queue, jobId, true)
+    const job = await findVisible(this.#queue, jobId, true)
     if (job === undefined) return 1
     if (!(await removeJob(this.#queue, job))) return 0
     this.#queue.events.add('removed', { jobId, prev: stateOf(job).replace('waiting', 'wait') })
@@ -208,9 +209,16 @@ export class JobEdits {
       processedOn: undefined,
       retries: (history.retries ?? 0) + 1,
     })
-    const { retried } = await this.#queue.job(id).retry()
+    const retried = await this.#retryIn('failed', id)
     if (retried) events.add('waiting', { jobId: idOf(receiptId, data?.headers), prev: 'failed' })
     return retried
+  }
+
+  /** Retries a job only if it still has this state, and returns whether it did. A cluster before 0.10.0 cannot check that. */
+  async #retryIn(state: 'retrying' | 'failed', id: string): Promise<boolean> {
+    const job = this.#queue.job(id)
+    const checked = await job.retry({ states: [state] }).catch(ignoring('UNSUPPORTED_VERSION'))
+    return (checked ?? (await job.retry())).retried
   }
 }
 

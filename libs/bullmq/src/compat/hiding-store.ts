@@ -1,13 +1,13 @@
 import type { JobStatus } from '@sluice/client'
 import { ignoring } from '../errors.js'
 import { findJob } from '../jobs/lookup.js'
-import { removeJob, removeJobs } from '../jobs/removal.js'
+import { cleanable, removeJobs, removeListed } from '../jobs/removal.js'
 import { ruleOf, trimRecent } from '../jobs/trims.js'
 import { nextRunOf } from '../next-run.js'
 import type { CleanRequest, Counts, JobStore } from '../queue/job-store.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { idOf, keyOf } from '../rules/ids.js'
-import { type FinalState, type Keep, keepsNothing } from '../rules/keep.js'
+import { type FinalState, isFinalState, type Keep, keepsNothing } from '../rules/keep.js'
 import { isFinished, isGone, timeOf } from '../rules/states.js'
 import { planClean } from './cleaning.js'
 import type { Flags } from './flags.js'
@@ -78,11 +78,12 @@ export class HidingStore implements JobStore {
   async clean(request: CleanRequest): Promise<string[]> {
     const queue = this.#queue
     const { type } = request
-    const jobs = type === 'completed' ? completedJobs(queue, Infinity) : jobsOfType(queue, type)
+    const listed = type === 'completed' ? completedJobs(queue, Infinity) : jobsOfType(queue, type)
+    const jobs = isFinalState(type) ? listed : cleanable(queue, listed, request.time)
     const { selected, hiddenBefore } = await planClean(jobs, request)
     if (hiddenBefore !== undefined) await hideBefore(queue, hiddenBefore)
     const removed = await Promise.all(
-      selected.map(async (job) => timeOf(job) < (hiddenBefore ?? 0) || removeJob(queue, job)),
+      selected.map(async (job) => timeOf(job) < (hiddenBefore ?? 0) || removeListed(queue, job)),
     )
     return selected
       .filter((_, index) => removed[index] === true)
@@ -110,7 +111,7 @@ export class HidingStore implements JobStore {
     const job = await findJob(queue, id)
     if (job?.state !== 'completed' && job?.state !== 'failed') return job !== undefined
     const removing = keepsNothing(ruleOf(queue.notes, job, job.state))
-      ? removeJob(queue, job)
+      ? removeListed(queue, job)
       : this.#trimRecent[job.state]()
     await removing.catch(ignoring('FORBIDDEN'))
     return (await findJob(queue, id)) !== undefined

@@ -10,7 +10,7 @@ import { envelopeOf } from '../rules/envelope.js'
 import { idOf, keyOf } from '../rules/ids.js'
 import { type FinalState, hasCount, isFinalState, type Keep, keepOf, keepsNothing } from '../rules/keep.js'
 import { isFinished, isGone, jobsUpTo, stateOf } from '../rules/states.js'
-import { removeJobs } from './removal.js'
+import { cleanable, removeJobs } from './removal.js'
 import { isTrimmed, ruleOf, trimRecent } from './trims.js'
 
 /** The broker's limits for the `skip` of a list, and for the priorities of a count. */
@@ -63,8 +63,11 @@ export class BrokerStore implements JobStore {
     const [status, data] = await Promise.all([job.status(), job.data().catch(ignoring('JOB_DATA_NOT_FOUND'))])
     await queue.notes.refresh()
     const found = { ...status, ...(data && { data }) }
+    // A result can outlast its message. BullMQ no longer finds such a job, so it must not keep its id.
     const isRemoved =
-      state === 'completed' ? this.isHidden(found) : keepsNothing(ruleOf(queue.notes, found, state))
+      state === 'completed'
+        ? data === undefined || this.isHidden(found)
+        : keepsNothing(ruleOf(queue.notes, found, state))
     if (!isRemoved) await this.#trimRecent[state]()
     // If the access key may not discard a job that Redis has removed, `add()` fails, instead of dropping the new job.
     if (
@@ -115,7 +118,7 @@ export class BrokerStore implements JobStore {
       // Redis examines only the first `limit` jobs. Delayed jobs are not listed in its order, so all are examined.
       const jobs = this.#jobs(type, { data: true })
       const examined = type === 'delayed' ? jobs : await firstOf(jobs, limit)
-      return removeJobs(queue, await firstOf(jobsUpTo(time, examined), limit))
+      return removeJobs(queue, await firstOf(jobsUpTo(time, cleanable(queue, examined, time)), limit))
     }
     const { jobs = [] } = await queue.native.discardJobs({
       states: [type],

@@ -56,7 +56,7 @@ async function delayedJobs(queue: SharedQueue, count: number): Promise<{ id: str
   ])
   const jobs = [...delayed, ...retrying.filter((job) => stateOf(job) === 'delayed')].map((job) => ({
     id: remember(queue, job),
-    dueAt: job.retryAt ?? job.deliverAt ?? 0,
+    dueAt: Math.max(job.retryAt ?? job.deliverAt ?? 0, queue.notes.get('dueAt', job.receiptId) ?? 0),
   }))
   return [...jobs, ...ticks].sort((a, b) => a.dueAt - b.dueAt)
 }

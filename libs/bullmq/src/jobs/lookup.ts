@@ -37,20 +37,25 @@ export async function findStatus(
 }
 
 /**
- * Finds a job by BullMQ's id, with its data, unless the job is hidden. With `isRemoval`, it also scans the unfinished
- * jobs, so that a removal misses no job that will run.
+ * Finds a job by BullMQ's id, unless the job is hidden. It has its data unless retention has deleted its message. With
+ * `isRemoval`, it also scans the unfinished jobs, so that a removal misses no job that will run.
  */
-export async function findJob(
+export async function findVisible(
   queue: SharedQueue,
   id: string,
   isRemoval = false,
-): Promise<FoundJob | undefined> {
+): Promise<JobStatus | undefined> {
   // JavaScript programs also pass a number as the id.
   const status = await findStatus(queue, (id as string | number).toString(), isRemoval)
   const data = status && (await queue.job(status.id).data().catch(ignoring('JOB_DATA_NOT_FOUND')))
-  if (status === undefined || data === undefined) return undefined
-  const job = { ...status, data }
-  return queue.store.isHidden(job) ? undefined : job
+  const job = status && { ...status, ...(data && { data }) }
+  return job && queue.store.isHidden(job) ? undefined : job
+}
+
+/** Like `findVisible`, but finds only a job that has its data. */
+export async function findJob(queue: SharedQueue, id: string): Promise<FoundJob | undefined> {
+  const job = await findVisible(queue, id)
+  return job?.data && { ...job, data: job.data }
 }
 
 export async function requireJob(queue: SharedQueue, id: string, command: string): Promise<FoundJob> {

@@ -1,38 +1,75 @@
-import { type JobStatus, SluiceError } from '@sluice/client'
+import { type JobStatus, type ScheduleInfo, SluiceError } from '@sluice/client'
 import { ignoring } from '../errors.js'
 import { firstOf } from '../first-of.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { idOf } from '../rules/ids.js'
-import { isGone } from '../rules/states.js'
+import { isGone, stateOf } from '../rules/states.js'
 import { dueRetries } from './lists.js'
 import { isInterrupted } from './lookup.js'
+import { listSchedulers } from './schedulers.js'
+
+/** Selects the jobs that schedulers have created. */
+const TICKS = { 'schedule-id': { prefix: '' } }
+const OTHER_THAN_TICKS = { 'schedule-id': { not: { prefix: '' } } }
 
 /**
  * Removes a finished job, or cancels an unfinished one, and retries if the job's state has changed meanwhile.
  * Returns whether the job is gone. A job that is active, or would still be on Redis, is not removed.
  */
 export async function removeJob(queue: SharedQueue, job: JobStatus): Promise<boolean> {
-  const { state } = job
-  if (state === 'active' || state === 'cancelling' || isInterrupted(queue.notes, job)) return false
-  const after = await queue.store.remove(job).catch(ignoring('JOB_UNKNOWN'))
-  return after === undefined || isGone(after) || (after.state !== state && removeJob(queue, after))
+  const after = await tryRemove(queue, job)
+  return after === undefined || isGone(after) || (after.state !== job.state && removeJob(queue, after))
 }
 
-/** Removes the jobs, and returns BullMQ's ids of those that are gone. */
+/**
+ * Removes a job that a list has selected by its state, and returns whether it did so. It spares a job that has finished
+ * or been retried since, because the selection no longer applies to it.
+ */
+export async function removeListed(queue: SharedQueue, job: JobStatus): Promise<boolean> {
+  const after = await tryRemove(queue, job)
+  return after !== undefined && isGone(after)
+}
+
+/** Like `removeListed`, and returns BullMQ's ids of the removed jobs. */
 export async function removeJobs(queue: SharedQueue, jobs: readonly JobStatus[]): Promise<string[]> {
-  const removed = await Promise.all(jobs.map((job) => removeJob(queue, job)))
+  const removed = await Promise.all(jobs.map((job) => removeListed(queue, job)))
   return jobs.filter((_, index) => removed[index]).map((job) => idOf(job.receiptId, job.data?.headers))
 }
 
-/** Removes the waiting jobs, and with `includesDelayed` also the delayed jobs. */
+/**
+ * Omits the unfinished jobs that Redis spares in a `clean()` up to `time`: a job whose latest attempt began later, and
+ * the job of an existing scheduler that has not started yet.
+ * @param jobs with their data
+ */
+export async function* cleanable(
+  queue: SharedQueue,
+  jobs: AsyncIterable<JobStatus> | Iterable<JobStatus>,
+  time: number,
+): AsyncGenerator<JobStatus> {
+  let schedulers: readonly ScheduleInfo[] | undefined
+  for await (const job of jobs) {
+    const startedAt = job.startedAt ?? queue.notes.get('history', job.receiptId)?.processedOn ?? -Infinity
+    if (startedAt > time && stateOf(job) !== 'prioritized') continue
+    const schedulerId = job.state === 'waiting' ? job.data?.headers['schedule-id'] : undefined
+    if (schedulerId !== undefined) schedulers ??= await listSchedulers(queue)
+    if (schedulers?.some(({ id }) => id === schedulerId) !== true) yield job
+  }
+}
+
+/** Removes the waiting jobs, and with `includesDelayed` also the delayed jobs. As on Redis, each scheduler keeps its job. */
 export async function drain(queue: SharedQueue, includesDelayed: boolean): Promise<void> {
   const { native, notes } = queue
+  const hasSchedulers = (await listSchedulers(queue)).length > 0
   const cancel = (...states: ('waiting' | 'delayed' | 'retrying')[]): Promise<unknown> =>
-    native.cancelJobs({ all: true, forAllGroups: false, states })
+    native.cancelJobs({
+      ...(hasSchedulers ? { filter: { headers: OTHER_THAN_TICKS } } : { all: true }),
+      forAllGroups: false,
+      states,
+    })
   const mayHaveInterrupted = notes
     .names('history')
     .some((id) => notes.get('history', id)!.endedInStall === true)
-  if (includesDelayed && !mayHaveInterrupted) {
+  if (includesDelayed && !mayHaveInterrupted && !hasSchedulers) {
     await cancel('waiting', 'delayed', 'retrying')
     return
   }
@@ -40,7 +77,8 @@ export async function drain(queue: SharedQueue, includesDelayed: boolean): Promi
   const retries = await (includesDelayed
     ? firstOf(native.jobs({ state: 'retrying' }))
     : dueRetries(queue, Infinity))
-  await removeJobs(queue, retries)
+  const ticks = hasSchedulers ? native.jobs({ state: 'waiting', filter: { headers: TICKS }, data: true }) : []
+  await removeJobs(queue, [...retries, ...(await firstOf(cleanable(queue, ticks, Infinity)))])
 }
 
 /** Empties the queue. Its topics remain, because deleting them would stop the workers. */
@@ -68,4 +106,10 @@ export async function obliterate(queue: SharedQueue, force: boolean): Promise<vo
   }
   await queue.store.removeAllCompleted()
   await notes.delete('time', 'limitedUntil')
+}
+
+/** Returns the job's status after an attempt to remove it in its present state, or `undefined` if it had already gone. */
+async function tryRemove(queue: SharedQueue, job: JobStatus): Promise<JobStatus | undefined> {
+  if (job.state === 'active' || job.state === 'cancelling' || isInterrupted(queue.notes, job)) return job
+  return queue.store.remove(job).catch(ignoring('JOB_UNKNOWN'))
 }

@@ -32,7 +32,7 @@ export async function lastEventOf(
   await queue.refresh()
   return (
     finalEventOf(queue, jobId, status) ??
-    removedEventOf(queue, jobId, await queue.statuses.read(known.receiptId))
+    removedEventOf(queue, jobId, await queue.statuses.read(known.receiptId), known.receiptId)
   )
 }
 
@@ -50,11 +50,13 @@ export function finalEventOf(
 /**
  * Returns the event of a completed job that has been removed: from the broker soon after its ack, or else from the events topic.
  * @param status the job's status after its removal
+ * @param ownReceiptId if it is known, the recorded events of other jobs with this id do not count
  */
 export async function removedEventOf(
   queue: SharedQueue,
   jobId: string,
   status: BriefStatus,
+  ownReceiptId: string | undefined,
 ): Promise<QueueEvent | undefined> {
   if (status.state === 'cancelled') return undefined
   if (status.was_completed === true) {
@@ -62,7 +64,11 @@ export async function removedEventOf(
     await queue.refresh()
     return completionOf(jobId, resultOf(queue.notes, jobId, { receiptId, result, resultError }))
   }
-  return (await recordedEventOf(queue, jobId)) ?? delay(LINGER_MS).then(() => recordedEventOf(queue, jobId))
+  const event =
+    (await recordedEventOf(queue, jobId)) ??
+    (await delay(LINGER_MS).then(() => recordedEventOf(queue, jobId)))
+  const isOwn = ownReceiptId === undefined || (event?.['receiptId'] ?? ownReceiptId) === ownReceiptId
+  return isOwn ? event : undefined
 }
 
 async function recordedEventOf(

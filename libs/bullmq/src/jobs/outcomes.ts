@@ -3,6 +3,7 @@ import type { JobStatus } from '@sluice/client'
 import { codeOf, missingJob } from '../errors.js'
 import { type QueueEvent, rejectionOf } from '../queue/event-writer.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
+import type { BriefStatus } from '../queue/statuses.js'
 import type { Run, Wait } from '../queue/waits.js'
 import { isReceiptId, keyOf, parseTickId } from '../rules/ids.js'
 import { isGone } from '../rules/states.js'
@@ -25,9 +26,10 @@ const GROUP_CHECK_MS = 2000
  * @param key the job's name in BullMQ's error messages
  */
 export async function awaitOutcome(queue: SharedQueue, id: string, key: string): Promise<Outcome> {
+  const meant = { receiptId: queue.locks.get(id)?.message.receiptId ?? queue.waits.seen.receiptIdOf(id) }
   for (;;)
     try {
-      return await queue.verifier.recovering(() => waitOnce(queue, id, key))
+      return await queue.verifier.recovering(() => waitOnce(queue, id, key, meant))
     } catch (error) {
       if (codeOf(error) !== 'GROUP_NOT_FOUND')
         return [CODES.missing, `Cannot wait for job ${id}: ${(error as Error).message}`]
@@ -51,20 +53,29 @@ export async function readOutcome(
 ): Promise<Outcome> {
   if (parseTickId(id) !== undefined && (await findNextTick(queue, id)) !== undefined)
     return outcomeOf(undefined)
-  const status = await findStatus(queue, receiptId ?? id)
+  const own = receiptId === undefined ? undefined : await lookUp(queue, receiptId)
+  const { status, removed } = own?.status || own?.removed?.was_completed ? own : await lookUp(queue, id)
   if (status === undefined) {
-    const reference = receiptId ?? (isReceiptId(id, queue.topic) ? id : `key:${keyOf(id)}`)
-    const latest = id === '' ? undefined : await queue.statuses.read(reference)
-    // A new job can have taken the id since the first read.
-    if (latest !== undefined && !isGone(latest)) return readOutcome(queue, id, key, wait, receiptId)
-    if (receiptId !== undefined && latest?.was_completed !== true) return readOutcome(queue, id, key, wait)
-    const event = latest && (await removedEventOf(queue, id, latest))
+    const event = removed && (await removedEventOf(queue, id, removed, receiptId))
     return event === undefined ? [CODES.missing, missingJob(key, 'isFinished').message] : outcomeOf(event)
   }
   const final = finalEventOf(queue, id, status)
   if (final !== undefined || wait === undefined) return outcomeOf(final)
   wait.outcome = queue.waits.found(id, wait, runOf(queue, wait, status)) ?? watch(queue, id, wait, status)
   return outcomeOf(await wait.outcome)
+}
+
+/** Returns the status of the job with this id, or else what the broker still knows of the removed job. */
+async function lookUp(
+  queue: SharedQueue,
+  id: string,
+): Promise<{ readonly status?: JobStatus; readonly removed?: BriefStatus }> {
+  const status = await findStatus(queue, id)
+  if (status !== undefined) return { status }
+  if (id === '') return {}
+  const removed = await queue.statuses.read(isReceiptId(id, queue.topic) ? id : `key:${keyOf(id)}`)
+  // A new job can have taken the id since the first read.
+  return isGone(removed) ? { removed } : lookUp(queue, id)
 }
 
 /** Returns the run of the job that a wait has found. A retry does not move a wait that already has its run. */
@@ -96,19 +107,23 @@ function watch(
   return Promise.race([wait.event, follow(status)])
 }
 
-async function waitOnce(queue: SharedQueue, id: string, key: string): Promise<Outcome> {
+/** @param meant the job that the wait is for. It is updated, so that a wait that is repeated after an error keeps its job. */
+async function waitOnce(
+  queue: SharedQueue,
+  id: string,
+  key: string,
+  meant: { receiptId: string | undefined },
+): Promise<Outcome> {
   if (queue.readers.size === 0) return readOutcome(queue, id, key)
   const wait = queue.waits.begin(id)
   try {
-    if (wait.run === undefined) {
-      const seen = queue.locks.get(id)?.message.receiptId ?? queue.waits.seen.receiptIdOf(id)
-      return await readOutcome(queue, id, key, wait, seen)
-    }
+    if (wait.run === undefined) return await readOutcome(queue, id, key, wait, meant.receiptId)
     await new Wakeup().wait(EARLY_MS, wait.event)
     const arrival = wait.event.then(outcomeOf)
     if (wait.signal.aborted) return await arrival
     return await Promise.race([arrival, readOutcome(queue, id, key, wait, wait.run.receiptId)])
   } finally {
+    meant.receiptId = wait.run?.receiptId ?? meant.receiptId
     queue.waits.end(id, wait)
   }
 }

@@ -4,7 +4,7 @@ import { Wakeup } from '../wakeup.js'
 import type { QueueEvent } from './event-writer.js'
 import type { Owner, SideTopic } from './side-topic.js'
 import type { Verifier } from './verifier.js'
-import type { Waits } from './waits.js'
+import { type Waits, withoutRun } from './waits.js'
 
 /**
  * An event in the form of a Redis stream entry. The id is `<offset>-<index in the message>`, and the fields alternate
@@ -13,8 +13,6 @@ import type { Waits } from './waits.js'
 type Entry = [id: string, fields: string[]]
 
 const BUFFERED_MAX = 10_000
-/** The fields with which a last event names its run. BullMQ's listeners do not receive them. */
-const RUN_FIELDS = ['receiptId', 'retries']
 
 /** Reads the events for one `QueueEvents`. */
 export class EventReader {
@@ -122,8 +120,7 @@ export class EventReader {
   }
 
   #push(id: string, event: QueueEvent): void {
-    const fields = Object.entries(event).filter(([name]) => !RUN_FIELDS.includes(name))
-    this.#entries.push([id, fields.flat().map(String)])
+    this.#entries.push([id, Object.entries(withoutRun(event)).flat().map(String)])
     this.#wakeup.wakeAll()
   }
 

@@ -26,8 +26,4 @@ export class SeenJobs {
   forget(jobId: string): void {
     this.#byId.delete(jobId)
   }
-
-  clear(): void {
-    this.#byId.clear()
-  }
 }

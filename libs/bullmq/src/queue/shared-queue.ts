@@ -107,7 +107,6 @@ export class SharedQueue {
     const parts = await this.setup.verify()
     if (parts.includes('jobs')) {
       this.listed.clear()
-      this.waits.seen.clear()
       this.trims.clear()
     }
     // The reload is not awaited, because it can wait for this verification. If it fails, the next use of the notes

@@ -162,6 +162,12 @@ function isEndOf(run: Run | undefined, event: QueueEvent): boolean {
   return receiptId === run.receiptId && Number(retries) >= run.retries
 }
 
+/** Removes the fields with which a last event names its run. A custom event keeps fields with those names. */
+export function withoutRun(event: QueueEvent): QueueEvent {
+  const { receiptId: _receiptId, retries: _retries, ...others } = event
+  return endedIdOf(event) === undefined ? event : others
+}
+
 /** Returns the id whose waits an event ends, if it is a job's last event. */
 function endedIdOf(event: QueueEvent): string | undefined {
   const name = String(event['event'])

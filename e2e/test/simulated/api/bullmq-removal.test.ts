@@ -22,7 +22,10 @@ const LARGE = 'x'.repeat(70_000)
 /** Covers a routine verification. */
 const NOTICE_MS = 8000
 
-const start = useClusterPerTest({ brokers: 1, env: { SLUICE_ADMIN_KEY: 'a'.repeat(40) } })
+const start = useClusterPerTest({
+  brokers: 1,
+  env: { SLUICE_ADMIN_KEY: 'a'.repeat(40), BROKER_RETENTION_ACKED_MS_MIN: '1000' },
+})
 
 // As in separate processes, no two objects share any state.
 
@@ -537,4 +540,121 @@ test('the next add() does not replace a debounced job that has been promoted', a
   const options = { delay: 60_000, deduplication: { id: 'a', ttl: 60_000, extend: true, replace: true } }
   for (const data of [1, 2, 3, 4, 5]) await (await queue.add('send', data, options)).promote()
   expect((await queue.getWaiting()).map(({ data }) => data as number).sort()).toEqual([1, 2, 3, 4, 5])
+})
+
+test.each([
+  ['add()', 10],
+  ['add()', 11],
+  ['remove()', 11],
+])(
+  '%s at level %i frees the id of a job whose result has outlasted its message',
+  async (method, featureLevel) => {
+    await start({ featureLevel })
+    const [queue, worker] = [openQueue(), work(null)]
+    await queue.waitUntilReady()
+    await sluice.queue('mail').create({ retentionAckedMs: 1000 })
+    await complete(queue, worker, { jobId: 'a' })
+    await eventually(async () => {
+      await delay(10_000)
+      expect(await queue.getJob('a')).toBeUndefined()
+    }, 600_000)
+    if (method === 'remove()') await queue.remove('a')
+    expect(await storedCount()).toBe(method === 'remove()' ? 0 : 1)
+    await queue.add('send', 'second', { jobId: 'a' })
+    expect(await queue.getWaiting()).toMatchObject([{ data: 'second' }])
+  },
+)
+
+/** Returns a client that runs `action` before it first calls this method of a job. */
+function clientThatPausesAt(method: 'cancel' | 'retry', action: () => Promise<unknown>): Sluice {
+  const client = connect()
+  const jobOf = client.job.bind(client) as (...args: unknown[]) => Record<string, (given: unknown) => unknown>
+  let acting: Promise<unknown> | undefined
+  const job = (...args: unknown[]) => {
+    const handle = jobOf(...args)
+    const late = (given: unknown) => (acting ??= action()).then(() => handle[method]!(given))
+    return Object.create(handle, { [method]: { value: late } }) as unknown
+  }
+  return Object.assign(client, { job })
+}
+
+test.each([10, 11])(
+  'at level %i, clean() of waiting jobs spares those that finish meanwhile',
+  async (featureLevel) => {
+    await start({ featureLevel })
+    const worker = work(null)
+    const client = clientThatPausesAt('cancel', async () => {
+      await (await worker.getNextJob(TOKEN)).moveToCompleted('sent', TOKEN, false)
+      await (await worker.getNextJob(TOKEN)).moveToFailed(new Error('bounced'), TOKEN, false)
+      await worker.close()
+    })
+    const queue = openQueue(client)
+    await queue.addBulk(bulkOf('abc'))
+    expect(await queue.clean(0, 0, 'wait')).toEqual(['c'])
+    expect([await queue.getJobState('a'), await queue.getJobState('b')]).toEqual(['completed', 'failed'])
+  },
+)
+
+test('promote() does not redeliver a job that fails meanwhile', async () => {
+  await start()
+  const worker = work(null)
+  const fail = async () => (await worker.getNextJob(TOKEN)).moveToFailed(new Error('bounced'), TOKEN, false)
+  const queue = openQueue(clientThatPausesAt('retry', () => delay(6000).then(fail)))
+  const job = await queue.add('send', 1, { attempts: 2, backoff: 5000 })
+  await fail()
+  await expect(job.promote()).rejects.toThrow('is not in the delayed state')
+  expect(await job.getState()).toBe('failed')
+})
+
+test.each([10, 11])(
+  "at level %i, clean() counts a delayed job's age from its latest attempt",
+  async (featureLevel) => {
+    await start({ featureLevel })
+    const [queue, worker] = [openQueue(), work(null)]
+    await queue.addBulk(bulkOf('ab', { attempts: 2, backoff: 3_600_000 }))
+    await delay(60_000)
+    await (await worker.getNextJob(TOKEN)).moveToFailed(new Error('bounced'), TOKEN, false)
+    await (await worker.getNextJob(TOKEN)).moveToDelayed(Date.now() + 3_600_000, TOKEN)
+    expect(await queue.clean(30_000, 0, 'delayed')).toEqual([])
+    await delay(60_000)
+    expect(await queue.clean(30_000, 0, 'delayed')).toEqual(['a', 'b'])
+  },
+)
+
+test.each<[string, (queue: Queue) => Promise<unknown>]>([
+  ['drain()', (queue) => queue.drain()],
+  ['drain(true)', (queue) => queue.drain(true)],
+  ['clean()', (queue) => queue.clean(0, 0, 'wait')],
+])("%s spares a scheduler's waiting job, but not that of a removed scheduler", async (name, remove) => {
+  await start()
+  const queue = openQueue()
+  for (const id of ['kept', 'removed']) await queue.upsertJobScheduler(id, { every: 3_600_000 })
+  await queue.removeJobScheduler('removed')
+  await queue.add('send', 1)
+  await queue.add('send', 2, { delay: 60_000 })
+  await delay(10)
+  await remove(queue)
+  expect(await queue.getWaiting()).toMatchObject([{ name: 'kept' }])
+  expect(await queue.getDelayedCount()).toBe(name === 'drain(true)' ? 1 : 2)
+})
+
+test('a key with only consume counts and lists a queue with hidden jobs', async () => {
+  await start({ featureLevel: 10 })
+  const [queue, worker] = [openQueue(), work(null)]
+  await complete(queue, worker, { jobId: 'a', removeOnComplete: true })
+  for (const jobId of 'bc') await complete(queue, worker, { jobId })
+  await queue.remove('b')
+  await Promise.all([queue.close(), worker.close()])
+  await sluice.request('PATCH', '/settings', { feature_level: 11 })
+  const { key } = await sluice.request('POST', '/access-keys', { scopes: ['consume:mail*'] })
+  const monitor = openQueue(connect({ key: key as string }))
+  expect([await monitor.getCompletedCount(), idsOf(await monitor.getCompleted())]).toEqual([1, 'c'])
+})
+
+test("a custom event keeps the fields with which a job's last event names its run", async () => {
+  await start()
+  const [queue, events, received] = [openQueue(), await listen(), [] as unknown[]]
+  events.on('paid' as 'drained', (event) => received.push(event))
+  await queue.getBackend().publishEvent({ event: 'paid', receiptId: 'r-1', retries: 'none' }, 1000)
+  await eventually(() => expect(received).toEqual([{ receiptId: 'r-1', retries: 'none' }]))
 })

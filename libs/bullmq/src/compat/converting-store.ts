@@ -1,4 +1,5 @@
 import type { JobStatus } from '@sluice/client'
+import { ignoring } from '../errors.js'
 import { firstOf } from '../first-of.js'
 import { BrokerStore } from '../jobs/broker-store.js'
 import { ruleOf } from '../jobs/trims.js'
@@ -50,6 +51,8 @@ export class ConvertingStore extends BrokerStore {
   readonly #queue: SharedQueue
   /** The timestamp of the latest note or tombstone of a hiding client. */
   #clientAt = 0
+  /** The progress that this process could not store, because its access key lacks `publish`. */
+  #unstored: Converted | undefined
 
   constructor(queue: SharedQueue, flags: Flags) {
     super(queue)
@@ -126,7 +129,7 @@ export class ConvertingStore extends BrokerStore {
   }
 
   get #converted(): Converted {
-    return this.#queue.notes.get('converted', 'completed') ?? NOTHING
+    return this.#unstored ?? this.#queue.notes.get('converted', 'completed') ?? NOTHING
   }
 
   get #needsScan(): boolean {
@@ -145,7 +148,7 @@ export class ConvertingStore extends BrokerStore {
     for (const ids = notes.names('removed'); ids.length > 0;) {
       const discarding = ids.splice(0, BATCH_JOBS).map(async (id) => {
         await this.#discard(id)
-        await notes.delete('removed', id)
+        await notes.delete('removed', id).catch(ignoring('FORBIDDEN'))
       })
       await Promise.all(discarding)
       if (ids.length === 0) await notes.refresh()
@@ -183,7 +186,11 @@ export class ConvertingStore extends BrokerStore {
    */
   async #record(change: Partial<Converted>): Promise<void> {
     const { notes } = this.#queue
-    await notes.set('converted', 'completed', { ...this.#converted, ...change })
+    const converted = { ...this.#converted, ...change }
+    const isStored = await notes
+      .set('converted', 'completed', converted)
+      .then(() => true, ignoring('FORBIDDEN'))
+    this.#unstored = isStored ? undefined : converted
     await notes.refresh()
   }
 }

@@ -438,10 +438,11 @@ export class Sluice {
    * consuming. A library recognises its own topics by it. Topics record it from feature level 11 on. A queue
    * with several topics records a purpose only if they all have the same one.
    * @param purpose 1 to 32 lowercase letters, digits or hyphens
+   * @param onRequest called at the end of each request that names the purpose, after which the topic may be a new one
    * @returns a function that withdraws the declaration
    */
-  declareTopicPurpose(name: string, purpose: string): () => void {
-    return this.#requests.purposes.declare(name, purpose)
+  declareTopicPurpose(name: string, purpose: string, onRequest?: () => void): () => void {
+    return this.#requests.purposes.declare(name, purpose, onRequest)
   }
 
   /**

@@ -218,7 +218,7 @@ describe('with a key that lacks admin', () => {
       await expect(groupSettings()).rejects.toMatchObject({ code: 'GROUP_NOT_FOUND' })
       await application().queue().waitUntilReady()
       await queue.add('send', 'kept')
-      expect((await settings())[0]).not.toHaveProperty('retention_ms')
+      expect((await settings(['']))[0]).not.toHaveProperty('retention_ms')
       expect(await queue.getWaiting()).toMatchObject([{ data: 'kept' }])
     },
   )
@@ -244,7 +244,38 @@ describe('with a key that lacks admin', () => {
     },
   )
 
-  test('a queue gets its period after an operator has removed the default limit', async () => {
+  test.each([{ retentionAckedMs: null }, { retentionMs: 30 * DAY }])(
+    "a repair before the first worker adds no period to an operator's %j",
+    async (change) => {
+      await start()
+      recordWarnings()
+      await (await applicationWith('publish:mail*', 'consume:mail*')).queue().add('send', 'first')
+      await sluice.alterTopic('mail', change)
+      await application().queue().waitUntilReady()
+      expect((await settings())[0]).not.toHaveProperty('retention_acked_ms')
+    },
+  )
+
+  test.each([{ delay: 1000 }, {}])(
+    'add(%j) fails as soon as another process has created the topic again under a default limit',
+    async (options) => {
+      await start()
+      recordWarnings()
+      const owner = application().queue()
+      await owner.waitUntilReady()
+      await owner.close()
+      await setDefaultLimit()
+      const queue = (await applicationWith('publish:mail*', 'consume:mail*')).queue()
+      await queue.add('send', 'first')
+      await wipe([''])
+      const other = connect()
+      other.declareTopicPurpose('mail', 'bullmq')
+      await other.publishAll('mail', [{ value: 1 }, { value: 2 }])
+      await expect(queue.add('send', 'lost', options)).rejects.toMatchObject({ code: 'FORBIDDEN' })
+    },
+  )
+
+  test('a queue accepts jobs, and keeps everything, after an operator has removed the default limit', async () => {
     await start()
     recordWarnings()
     await setDefaultLimit()
@@ -253,7 +284,7 @@ describe('with a key that lacks admin', () => {
     await sluice.alterTopic('mail', { retentionMs: null })
     await queue.add('send', 'kept')
     await application().queue().waitUntilReady()
-    expect(await settings()).toEqual(COMPLETE)
+    expect(await settings()).toEqual([{ dedup_window_ms: DAY, partitions_max: 1 }, ...COMPLETE.slice(1)])
   })
 
   test('a repair adds no period once a worker has the group, and an operator keeps everything', async () => {
@@ -651,3 +682,39 @@ test.each(['older', 'newer'])(
     expect(app.errors.length).toBeLessThan(5)
   },
 )
+
+test("a wait for a job that a restore has lost does not return an earlier job's result", async () => {
+  await start({ env: { SLUICE_READ_MANAGER_COUNT: '1' } })
+  const backups = new SimulatedBackups(currentWorld(), cluster.simulated, '/simulated/waits')
+  const factory = sluiceBackend(connect())
+  const [queue, events] = [
+    new Queue('mail', { connection }, factory),
+    new QueueEvents('mail', { connection }, factory),
+  ]
+  onCleanup(() => Promise.all([queue.close(), events.close()]))
+  await events.on('error', () => undefined).waitUntilReady()
+  const add = (day: string) => queue.add('send', day, { jobId: 'a', removeOnComplete: true })
+  const worker = application().worker()
+  expect(await (await add('Monday')).waitUntilFinished(events)).toBe('Monday')
+  await worker.close()
+  const backup = await backups.take()
+  const job = await add('Tuesday')
+  const early = job.waitUntilFinished(events).catch((error: unknown) => error)
+  await delay(1000)
+  await backups.restore(backup)
+  expect(await early).toBeInstanceOf(Error)
+})
+
+test('a queue from below level 11 gets its logs topic with its first row, and causes no warning without it', async () => {
+  await start({ featureLevel: 10 })
+  const first = application().queue()
+  await first.waitUntilReady()
+  await first.close()
+  await wipe(['.bullmq-logs'])
+  const warnings = recordWarnings()
+  await (await applicationWith('publish:mail*', 'consume:mail*')).queue().add('send', 'first')
+  const job = await application().queue().add('send', 'second')
+  await expect(sluice.describeTopic('mail.bullmq-logs')).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' })
+  await job.log('sending')
+  expect([await settings(), warnings()]).toEqual([COMPLETE, []])
+})

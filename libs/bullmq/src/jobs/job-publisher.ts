@@ -22,6 +22,8 @@ export class JobPublisher {
   #recovery: Promise<void> | undefined
   #recheck: Promise<void> | undefined
   #sentCount = 0
+  /** `QueueSetup.creatingCount` at the latest receipt. */
+  #creatingCount: number | undefined
   /** The sequence number of the latest job that was stored. */
   #storedSequence = -1
 
@@ -30,7 +32,7 @@ export class JobPublisher {
   }
 
   async publish(data: string, options: DelayOptions): Promise<Receipt> {
-    const { sluice, topic, verifier } = this.#queue
+    const { sluice, topic, verifier, setup } = this.#queue
     if (this.#recovery !== undefined) await this.#recovery
     const sequence = this.#sentCount++
     const send = (): Promise<Receipt> => sluice.publish(topic, data, options)
@@ -38,11 +40,12 @@ export class JobPublisher {
       if (!isMissing(error)) throw error
       return this.#retry(sequence, error, send)
     })
-    const isFirst = this.#storedSequence < 0
+    const hasRegistered = this.#creatingCount !== setup.creatingCount
+    this.#creatingCount = setup.creatingCount
     this.#storedSequence = Math.max(this.#storedSequence, sequence)
-    // The queue is verified after an offset has gone back, and after the first publish. That publish registers a
-    // producer, which creates a missing topic without the queue's settings.
-    if (this.#hasRewound(receipt) || isFirst) {
+    // The queue is verified after an offset has gone back, and after a producer has registered. The client registers
+    // one for its first publish and after the topic's deletion, which creates a missing topic without its settings.
+    if (this.#hasRewound(receipt) || hasRegistered) {
       const recheck: Promise<void> = verifier.verify().finally(() => {
         if (this.#recheck === recheck) this.#recheck = undefined
       })
@@ -57,7 +60,7 @@ export class JobPublisher {
         cause,
       })
     })
-    const { hazard } = this.#queue.setup
+    const { hazard } = setup
     if (hazard === undefined) return receipt
     throw new SluiceError(hazard.code, hazard.message, { retriable: false, outcome: 'unknown' })
   }

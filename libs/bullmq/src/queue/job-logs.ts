@@ -1,4 +1,5 @@
 import { ignoring } from '../errors.js'
+import { nextRunOf } from '../next-run.js'
 import { DAY_MS, type Owner, SideTopic } from './side-topic.js'
 
 /** One message of the logs topic. It appends `row`, and then keeps only the newest `keep` rows. */
@@ -10,6 +11,8 @@ interface Edit {
 /** The rows of `job.log()`, by receipt id. */
 export class JobLogs {
   readonly topic: SideTopic
+  /** Without `admin`, it leaves the topic to the first publish, which creates it without its settings. */
+  readonly #create = nextRunOf(() => this.topic.managed.create().catch(ignoring('FORBIDDEN')))
 
   constructor(owner: Owner) {
     const settings = { retentionMs: 7 * DAY_MS, retentionBytes: 64 * 1024 * 1024 }
@@ -17,6 +20,7 @@ export class JobLogs {
   }
 
   async edit(receiptId: string, edit: Edit): Promise<void> {
+    if (this.topic.managed.isMissing) await this.#create()
     await this.topic.append(receiptId, JSON.stringify(edit))
   }
 

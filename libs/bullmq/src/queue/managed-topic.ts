@@ -25,6 +25,8 @@ const NO_LIMITS = { retentionMs: null, retentionBytes: null, retentionMessages: 
 export class ManagedTopic {
   readonly name: string
   readonly close: () => void
+  /** The number of the client's requests that could have created the topic, such as the registrations of its producer. */
+  creatingCount = 0
   readonly #sluice: Sluice
   readonly #settings: TopicChange
   /** A topic is `hidden` if the access key has no scope for it. */
@@ -36,7 +38,7 @@ export class ManagedTopic {
     this.name = name
     this.#sluice = sluice
     this.#settings = { ...NO_LIMITS, ...settings }
-    this.close = sluice.declareTopicPurpose(name, PURPOSE)
+    this.close = sluice.declareTopicPurpose(name, PURPOSE, () => this.creatingCount++)
   }
 
   get isMissing(): boolean {

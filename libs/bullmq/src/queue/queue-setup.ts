@@ -67,6 +67,11 @@ export class QueueSetup {
     return this.#main.isMissing
   }
 
+  /** A number that changes with each request of the client that could have created the main topic. */
+  get creatingCount(): number {
+    return this.#main.creatingCount
+  }
+
   /** The error for a new job, if a default limit of the cluster could delete the job while it waits. */
   get hazard(): SluiceError | undefined {
     return this.#hazardOf(this.#main, 'jobs', 'while they wait')
@@ -91,7 +96,7 @@ export class QueueSetup {
     const rejected = this.#rejected
     const isFutile = rejected?.situation === this.#situation && performance.now() < rejected.at + REJECTED_MS
     const isFlawed = (topic: ManagedTopic): boolean =>
-      topic.isMissing || (topic.isRecorded && topic.isIncomplete)
+      this.#lacks(topic) || (topic.isRecorded && topic.isIncomplete)
     const needsRepair = this.#lacksGroup || this.#main.acceptsPeriod || this.#topics.some(isFlawed)
     if (needsRepair && !isFutile) await this.#repair()
     if (this.#group !== 'missing') this.#openedLineage = this.#main.lineage
@@ -122,6 +127,12 @@ export class QueueSetup {
 
   get #topics(): ManagedTopic[] {
     return [this.#main, ...Object.values(this.#sides)]
+  }
+
+  /** Returns whether a topic must be created. An older queue gets its logs topic with its first row, which saves a partition. */
+  #lacks(topic: ManagedTopic): boolean {
+    const { logs, notes } = this.#sides
+    return topic.isMissing && (topic !== logs || this.#main.isRecorded || this.lacksTopic || notes.isMissing)
   }
 
   /** Whether this process is opening the main topic: for the first time, or after a deletion or a restore. */
@@ -185,6 +196,7 @@ export class QueueSetup {
       })
     }
     const { notes, events, logs } = this.#sides
+    const lacksLogs = this.#lacks(logs)
     await Promise.all([this.#main, notes, events].map(create))
     if (this.#lacksGroup) await this.#createGroup().catch(tolerate)
     await this.#main.inspect()
@@ -193,7 +205,7 @@ export class QueueSetup {
     await this.#main.repair(this.#main.acceptsPeriod ? DAY_MS : undefined).catch(tolerate)
     // Any failure to create the logs topic is tolerated, as at the partition limit, because jobs run without it. The
     // first log row creates the topic, and a missing one reads as empty.
-    if (logs.isMissing) await logs.create().catch((error: unknown) => void rejections.push(error))
+    if (lacksLogs) await logs.create().catch((error: unknown) => void rejections.push(error))
     await Promise.all([notes, events, logs].map((topic) => topic.repair().catch(tolerate)))
     await this.#inspect()
     this.#rejected = rejections.length > 0 ? { situation: this.#situation, at: performance.now() } : undefined
@@ -202,10 +214,12 @@ export class QueueSetup {
   /**
    * Creates the group with a retention period for completed jobs, which needs `admin`. Without that scope, a worker
    * creates the group with the native defaults. If the group replaces a deleted one, the broker gives it the deleted
-   * group's period.
+   * group's period. It gets none if an operator has chosen a retention for a topic that still lacks its settings.
    */
   async #createGroup(): Promise<void> {
-    const period = this.#isOpening && { retentionAckedMs: Math.max(this.#main.periodMs, DAY_MS) }
+    const { isRecorded, isIncomplete, acceptsPeriod, periodMs } = this.#main
+    const isChosen = isRecorded && isIncomplete && !acceptsPeriod && periodMs === 0
+    const period = this.#isOpening && !isChosen && { retentionAckedMs: Math.max(periodMs, DAY_MS) }
     await this.#createGroupWith({ ...GROUP_DEFAULTS, ...period }).catch((error: unknown) => {
       if (codeOf(error) !== 'FORBIDDEN' || this.workers.size === 0) throw error
       return this.#createGroupWith({})
@@ -226,7 +240,7 @@ export class QueueSetup {
   #warn(): void {
     const isRejected = this.#rejected !== undefined
     const names = this.#topics
-      .filter((topic) => topic.isIncomplete || (topic.isMissing && isRejected))
+      .filter((topic) => topic.isIncomplete || (this.#lacks(topic) && isRejected))
       .map(({ name }) => name)
     if (names.length > 0)
       this.#warnOnce(

@@ -251,6 +251,27 @@ test('with full notes, jobs still fail, postpone, complete, and can be retried a
   expect(await queue.getJob(failed.id!)).toBeUndefined()
 }, 120_000)
 
+test('the notes of removed jobs do not evict the result of a kept job', async () => {
+  const kept = await queue.add('parse', 100_000)
+  for (let count = 0; count < 45; count++) await queue.add('parse', 800_000, { removeOnComplete: true })
+  await run(20_000, (job) => 'x'.repeat(job.data as number))
+  expect(await queue.getWaitingCount()).toBe(0)
+  expect((await reread(kept)).returnvalue).toHaveLength(100_000)
+}, 120_000)
+
+test('a retry keeps its progress while the notes are crowded', async () => {
+  const filler = JSON.stringify('x'.repeat(1_000_000))
+  for (let index = 0; index < 36; index++)
+    await sluice.publish(`${queue.name}.bullmq-notes`, filler, { key: `filler/${index}` })
+  await queue.add('parse', {}, { attempts: 3 })
+  const seen: unknown[] = []
+  await run(5000, async (job) => {
+    await job.updateProgress(10 * seen.push(job.progress))
+    throw new Error('no paper')
+  })
+  expect(seen).toEqual([0, 10, 20])
+}, 120_000)
+
 describe('crashes', () => {
   /** Runs a worker whose processor never returns, and kills its process. Returns the names of the jobs that it had. */
   async function crash(options: Partial<WorkerOptions> = {}): Promise<string[]> {

@@ -53,8 +53,11 @@ export function needsTrim({ count, age }: Keep): boolean {
   return count !== 0 && (count ?? age) !== undefined
 }
 
+/** A larger count, such as `Number.MAX_SAFE_INTEGER`, keeps everything. */
+const COUNT_MAX = 1e12
+
 export function hasCount(keep: Keep): keep is Keep & { readonly count: number } {
-  return keep.count !== undefined && keep.count > 0 && keep.count < Number.MAX_SAFE_INTEGER
+  return keep.count !== undefined && keep.count > 0 && keep.count < COUNT_MAX
 }
 
 /** Returns a string that is the same for equal rules. */

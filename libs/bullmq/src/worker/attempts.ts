@@ -151,10 +151,10 @@ async function record(
   const { receiptId } = message
   const { kind, delayMs = 0, failure } = ending
   if (delayMs > DAY_MS) await notes.set('dueAt', receiptId, Date.now() + Math.ceil(delayMs))
+  if (job.progress !== 0) await wasStored(notes.set('progress', receiptId, job.progress))
   // While the notes use over half of their limit, a nack does not create a job's first history note, because the broker
   // counts that attempt too.
   if (isNack && notes.isCrowded && notes.get('history', receiptId) === undefined) return
-  if (job.progress !== 0) await wasStored(notes.set('progress', receiptId, job.progress))
   const counts = {
     made: job.attemptsMade + Number(kind === 'retry' || kind === 'fail'),
     started: job.attemptsStarted,

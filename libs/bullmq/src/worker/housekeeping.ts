@@ -4,6 +4,9 @@ import type { SharedQueue } from '../queue/shared-queue.js'
 import { isFinished, isGone } from '../rules/states.js'
 
 const TRIM_INTERVAL_MS = 1000
+/** A trim reads every job that its `count` keeps, so the pause after it is at least this multiple of its duration. */
+const TRIM_PAUSE_FACTOR = 5
+const TRIM_PAUSE_MS_MAX = 30_000
 const SWEEP_INTERVAL_MS = 30_000
 const SWEPT_JOBS_MAX = 10_000
 
@@ -12,7 +15,7 @@ export class Housekeeping {
   readonly #queue: SharedQueue
   readonly #onError: (error: unknown) => void
   #unswept: string[] = []
-  #ranAt = -Infinity
+  #dueAt = -Infinity
   #sweptAt = performance.now()
   #running: Promise<void> | undefined
 
@@ -22,12 +25,18 @@ export class Housekeeping {
   }
 
   tick(): void {
-    if (this.#running !== undefined || performance.now() - this.#ranAt < TRIM_INTERVAL_MS) return
+    const startedAt = performance.now()
+    if (this.#running !== undefined || startedAt < this.#dueAt) return
+    let trimMs = 0
     this.#running = applyTrims(this.#queue)
-      .then(() => this.#sweep())
+      .then(() => {
+        trimMs = performance.now() - startedAt
+        return this.#sweep()
+      })
       .catch(this.#onError)
       .finally(() => {
-        this.#ranAt = performance.now()
+        const pauseMs = Math.min(trimMs * TRIM_PAUSE_FACTOR, TRIM_PAUSE_MS_MAX)
+        this.#dueAt = performance.now() + Math.max(pauseMs, TRIM_INTERVAL_MS)
         this.#running = undefined
       })
   }
@@ -46,16 +55,19 @@ export class Housekeeping {
     await Promise.all(expired.map((id) => notes.delete('client', id)))
     if (this.#unswept.length === 0)
       this.#unswept = [...new Set(JOB_NOTES.flatMap((kind) => notes.names(kind)))]
-    const sweepJob = async (receiptId: string): Promise<void> => {
-      const status = await statuses.read(receiptId)
-      // The notes of a job that its ack has just discarded stay while there is room, because `waitUntilFinished()` can
-      // still need its result.
-      if (status.was_completed === true && !notes.isCrowded) return
-      // A failed job keeps its data for a retry, and a completed job keeps the note that hides it.
-      const kept = status.state === 'failed' ? 'data' : 'removed'
-      const evicted = notes.isCrowded && isFinished(status) ? JOB_NOTES.filter((kind) => kind !== kept) : []
-      await Promise.all((isGone(status) ? JOB_NOTES : evicted).map((kind) => notes.delete(kind, receiptId)))
-    }
-    await Promise.all(this.#unswept.splice(0, SWEPT_JOBS_MAX).map(sweepJob))
+    const ids = this.#unswept.splice(0, SWEPT_JOBS_MAX)
+    const jobs = await Promise.all(ids.map(async (id) => ({ id, ...(await statuses.read(id)) })))
+    // The notes of a job that its ack has just discarded stay while there is room, because `waitUntilFinished()` can
+    // still need its result.
+    const removed = jobs.filter((job) => isGone(job) && (job.was_completed !== true || notes.isCrowded))
+    await Promise.all(removed.flatMap(({ id }) => JOB_NOTES.map((kind) => notes.delete(kind, id))))
+    if (notes.isCrowded) await notes.refresh()
+    if (!notes.isCrowded) return
+    // A failed job keeps its data for a retry, and a completed job keeps the note that hides it.
+    const evict = ({ id, state }: (typeof jobs)[number]): Promise<unknown>[] =>
+      JOB_NOTES.filter((kind) => kind !== (state === 'failed' ? 'data' : 'removed')).map((kind) =>
+        notes.delete(kind, id),
+      )
+    await Promise.all(jobs.filter(isFinished).flatMap(evict))
   }
 }

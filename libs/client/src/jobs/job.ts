@@ -44,7 +44,7 @@ export interface Job<Result = unknown, Data extends JobData = JobData> {
    * @returns the resulting status, in which `retried` is false if the job was in another state
    */
   retry(): Promise<JobStatus<Result> & { readonly retried: boolean }>
-  /** With `states`, it can end a backoff without the risk of redelivering a job that has just failed. */
+  /** With `states`, it changes only a job in one of those states. */
   // oxlint-disable-next-line typescript/unified-signatures -- a callback's argument must not be checked as options
   retry(options?: JobRetryOptions): Promise<JobStatus<Result> & { readonly retried: boolean }>
   /**

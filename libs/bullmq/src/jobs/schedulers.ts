@@ -1,6 +1,6 @@
 import type { PublishOptions, ScheduleInfo, ScheduleOptions } from '@sluice/client'
 import type { JobJson, JobsOptions, RepeatableOptions } from 'bullmq'
-import { unsupported } from '../errors.js'
+import { ignoring, unsupported } from '../errors.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { envelopeOf, messageOptionsOf, uniqueJob } from '../rules/envelope.js'
 import { keyOf, parseTickId, tickHeaders, tickId } from '../rules/ids.js'
@@ -39,10 +39,12 @@ export async function upsertScheduler(queue: SharedQueue, scheduler: Scheduler):
   await queue.choice.prepare(jobOptions)
   const [stored] = await queue.sluice.schedules(queue.topic, { id })
   const restarts = stored !== undefined && hasReachedLimit(stored, repeat)
+  // If the stored schedule's only job has not started, the new schedule starts now, and adopts that job.
+  const previous = restarts && (await isOnlyJobWaiting(queue, stored)) ? undefined : stored
   if (restarts) await queue.sluice.unschedule(queue.topic, id)
   const existing = restarts ? undefined : stored
   const now = Date.now()
-  const timing = timingOf(scheduler.repeat, { stored, restarts, now, seed: `${queue.topic}/${id}` })
+  const timing = timingOf(scheduler.repeat, { stored: previous, restarts, now, seed: `${queue.topic}/${id}` })
   const runsNow = timing.every === undefined ? scheduler.isDue : timing.startAt === now
   const hasExtraRun = runsNow || existing?.headers?.[EXTRA_RUN] !== undefined
   const limit = repeat.limit === undefined ? undefined : repeat.limit - Number(hasExtraRun)
@@ -74,6 +76,18 @@ function hasReachedLimit(
   const { state, headers = {}, tickCount = 0 } = stored
   const hasFinished = state === 'finished' && envelopeOf(headers).opts.repeat?.limit !== undefined
   return hasFinished || tickCount + Number(EXTRA_RUN in headers) >= limit
+}
+
+/** Returns whether a schedule never ticks, and its immediate first job has not started. */
+async function isOnlyJobWaiting(
+  { statuses }: SharedQueue,
+  { id, nextRunAt, lastRun }: ScheduleInfo,
+): Promise<boolean> {
+  if (nextRunAt !== undefined || lastRun !== undefined) return false
+  const reading = statuses.read(`key:${keyOf(`repeat:${id}`)}`)
+  // No job has started before a worker has created the group. A key without `consume` cannot tell.
+  const status = await reading.catch(ignoring('GROUP_NOT_FOUND', 'FORBIDDEN'))
+  return status === undefined || status.state === 'waiting'
 }
 
 /**

@@ -1,4 +1,5 @@
 import { expect, test } from '@jest/globals'
+import { delay } from '@sluice/foundation'
 import { sluice, useClusterPerTest } from '../fixture.js'
 import { joinGroup } from './group-member.js'
 
@@ -37,7 +38,24 @@ test('a forced cancellation ends the lease of a running job, frees its dedup key
   expect(await member.drain()).toEqual([['again']])
 })
 
-test.each([{ active: false }, { force: true }])(
+test('a cancellation with ready: false cancels only a job that is delayed or backs off', async () => {
+  await start()
+  await sluice.queue('mail').create({ maxDeliveries: 2, retryDelayMs: 3_600_000 })
+  const jobs = [
+    sluice.job(await sluice.publish('mail', 'backs off')),
+    sluice.job(await sluice.publish('mail', 'due')),
+  ]
+  const worker = sluice.work('mail', { onError: () => undefined }, () => Promise.reject(new Error('down')))
+  await delay(2000)
+  await worker.close()
+  await jobs[1]!.retry()
+  for (const options of [{}, { delayMs: 3_600_000 }])
+    jobs.push(sluice.job(await sluice.publish('mail', 'new', options)))
+  const statuses = await Promise.all(jobs.map((job) => job.cancel({ ready: false })))
+  expect(statuses.map(({ state }) => state)).toEqual(['cancelled', 'retrying', 'waiting', 'cancelled'])
+})
+
+test.each([{ active: false }, { ready: false }, { force: true }])(
   'below feature level 11, %j fails and changes nothing',
   async (options) => {
     await start({ featureLevel: 10 })

@@ -102,8 +102,12 @@ export class PartitionJobs {
     if (job.includesSkipped === true && message !== undefined) await this.#cancelSkipped(job, message)
     const leases = this.#leader.proposedLeases(consumerId)
     // A job with an outcome is finished.
-    const { state } = jobStatusOf(leases, job, message, undefined)
-    const isSpared = state === 'unknown' || (state === 'active' && job.sparesActive === true)
+    const { state, retryAt } = jobStatusOf(leases, job, message, undefined)
+    const isReady = state === 'waiting' || (state === 'retrying' && retryAt === undefined)
+    const isSpared =
+      state === 'unknown' ||
+      (state === 'active' && job.sparesActive === true) ||
+      (isReady && job.sparesReady === true)
     const operation =
       message === undefined || isSpared ? undefined : cancellationOf(this.#leader, job, message)
     if (operation === undefined || job.endsLease !== true) return this.#reportAfter(operation, job, message)

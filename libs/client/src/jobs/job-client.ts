@@ -82,7 +82,12 @@ const checkCountOptions = checker(
 )
 const checkJobCancelOptions = checker(
   'job.cancel()',
-  { forAllGroups: oneOf(true, false), active: oneOf(true, false), force: oneOf(true, false) },
+  {
+    forAllGroups: oneOf(true, false),
+    active: oneOf(true, false),
+    ready: oneOf(true, false),
+    force: oneOf(true, false),
+  },
   {},
 )
 const STATES_CHECK = { states: mustBe('an array of job states', Array.isArray) }

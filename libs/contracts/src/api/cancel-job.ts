@@ -19,6 +19,7 @@ export interface CancelJobRequest extends JobIdRequest {
   /** Default: true. */
   readonly isForAllGroups?: boolean
   readonly sparesActive?: boolean
+  readonly sparesReady?: boolean
   readonly endsLease?: boolean
 }
 
@@ -45,6 +46,11 @@ export const cancelJob = defineOperation({
           true,
           'Whether an active job is cancelled too. With `false`, it stays `active`, which needs feature level 11.',
         ),
+        ready: withDefault(
+          BOOLEAN,
+          true,
+          'Whether a job that could start now is cancelled too. With `false`, it stays `waiting` or `retrying`, which needs feature level 11.',
+        ),
         force: withDefault(
           BOOLEAN,
           false,
@@ -53,10 +59,18 @@ export const cancelJob = defineOperation({
       },
       input: ({ body, query }) => mergedInput(query, body),
     },
-    ({ topic, group, job_id, for_all_groups: isForAllGroups, active, force }): CancelJobRequest => {
+    ({ topic, group, job_id, for_all_groups: isForAllGroups, active, ready, force }): CancelJobRequest => {
       if (force && !active) throw invalidField('force', 'cannot be true if active is false')
       const id = parseJobId(job_id, topic)
-      return { topic, group, id, isForAllGroups, sparesActive: !active, endsLease: force }
+      return {
+        topic,
+        group,
+        id,
+        isForAllGroups,
+        sparesActive: !active,
+        sparesReady: !ready,
+        endsLease: force,
+      }
     },
   ),
   response: BareSuccess({ job: Job }),

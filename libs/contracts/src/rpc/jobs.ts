@@ -20,6 +20,8 @@ const cancelJobRequest = json.object({
   includesSkipped: json.optional(json.boolean),
   /** Leaves an active job unchanged. It needs the feature `sparingCancel`. */
   sparesActive: json.optional(json.boolean),
+  /** Leaves a job unchanged that is waiting, or whose backoff has ended. It needs the feature `sparingCancel`. */
+  sparesReady: json.optional(json.boolean),
   /** Ends the lease of a running job. It needs the feature `forcedCancel`. */
   endsLease: json.optional(json.boolean),
 })

@@ -130,7 +130,12 @@ export class JobCommands {
 
   async cancel(request: CancelJobRequest, checkScope: CheckScope): Promise<JobView> {
     const { jobDirectory } = this.#parts
-    const { topic, id, sparesActive = false, endsLease = false } = request
+    const { topic, id, sparesActive = false, sparesReady = false, endsLease = false } = request
+    if (sparesReady)
+      await confirmFeature(this.#parts.metadata, 'sparingCancel', {
+        subject: 'Sparing a ready job',
+        field: 'ready',
+      })
     if (sparesActive)
       await confirmFeature(this.#parts.metadata, 'sparingCancel', {
         subject: 'Sparing an active job',
@@ -141,7 +146,11 @@ export class JobCommands {
         subject: 'A forced cancellation',
         field: 'force',
       })
-    const ifActive = { ...(sparesActive && { sparesActive }), ...(endsLease && { endsLease }) }
+    const conditions = {
+      ...(sparesActive && { sparesActive }),
+      ...(sparesReady && { sparesReady }),
+      ...(endsLease && { endsLease }),
+    }
     const owners = await jobDirectory.owners(request)
     let job = await this.#locate(owners, request)
     if (job.kind === 'delayed' && id.kind === 'key' && request.isForAllGroups === false)
@@ -163,13 +172,15 @@ export class JobCommands {
     if (job.kind !== 'stored') return unstoredJobView(request, job)
     const { partition } = job
     const owner = await this.#ownerOf(owners, job)
-    const report = await this.#cancelIn(owner.consumer, job, ifActive)
+    const report = await this.#cancelIn(owner.consumer, job, conditions)
     // The job is also cancelled in the other groups that have taken over from the request's group, because one of them
     // may have a wider filter, or be replaced by a group that has one.
     if (report.state === 'cancelled' || report.state === 'cancelling')
       for (const { consumer } of owners.filter((one) => one !== owner && !one.isReplaced))
         await afterChange<unknown>(
-          owner.isReplaced ? this.#cancelLeftBehind(consumer, job) : this.#cancelIn(consumer, job, ifActive),
+          owner.isReplaced
+            ? this.#cancelLeftBehind(consumer, job)
+            : this.#cancelIn(consumer, job, conditions),
         )
     return storedJobView(request, partition, (await this.#orInherited(report, owner, job)).report)
   }
@@ -212,11 +223,11 @@ export class JobCommands {
   async #cancelIn(
     consumer: ConsumerInfo,
     { partition, position }: StoredJob,
-    ifActive: Pick<CancelJobRequest, 'sparesActive' | 'endsLease'>,
+    conditions: Pick<CancelJobRequest, 'sparesActive' | 'sparesReady' | 'endsLease'>,
   ): Promise<JobReport> {
     const { jobDirectory, partitions } = this.#parts
     const cancelIn = ({ id: consumerId }: ConsumerInfo): Promise<JobReport> =>
-      partitions.cancelJob(partition.groupId, { consumerId, ...position, ...ifActive }, this.#parts)
+      partitions.cancelJob(partition.groupId, { consumerId, ...position, ...conditions }, this.#parts)
     let report = await cancelIn(consumer)
     if (report.state === 'cancelled')
       for (const successor of await afterChange(jobDirectory.successors(consumer))) {

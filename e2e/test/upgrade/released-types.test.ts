@@ -1,5 +1,6 @@
 import { fileURLToPath } from 'node:url'
 import { beforeAll, describe, expect, test } from '@jest/globals'
+import type { JobCounts, Queue, Sluice } from '@sluice/client'
 import { releasedContract } from '../../src/checks/surface/contract.js'
 import { declarationsOf } from '../../src/checks/surface/declarations.js'
 import { typeBreaks } from '../../src/checks/surface/type-breaks.js'
@@ -151,4 +152,13 @@ describe('the comparison of types', () => {
   test('it reports a released type that it cannot resolve', () => {
     expect(findings).toContain('released/apps/cli/src/test-broker/index.ts has an unresolved type')
   })
+})
+
+test('a stub of countJobs() needs only the counts of version 0.9.0, despite the overload for priorities', async () => {
+  const counts = {} as JobCounts
+  // `npm run types` checks this assignment.
+  const stub: Pick<Queue, 'countJobs'> & Pick<Sluice, 'countJobs'> = {
+    countJobs: () => Promise.resolve(counts),
+  }
+  expect(await stub.countJobs()).toBe(counts)
 })

@@ -68,7 +68,7 @@ function priorityCases(topic: string, priorityOf: (n: number, jobs: number) => n
     async run({ sluice, jobs }) {
       const middle = -Math.floor(jobs / 2)
       const selectors = [0, { min: middle, max: -1 }, { max: middle - 1 }]
-      const { priorities } = await sluice.countJobs(topic, { priorities: selectors })
+      const { priorities = [] } = await sluice.countJobs(topic, { priorities: selectors })
       const isExact = priorities.every(({ accuracy }) => accuracy === 'exact')
       return isExact && priorities.reduce((sum, one) => sum + one.count, 0) === jobs
     },

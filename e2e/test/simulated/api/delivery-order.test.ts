@@ -173,7 +173,7 @@ test('a count by priority has an overdue job until a worker reaches it', async (
   const member = await joinGroup(sluice, 'mail')
   await sluice.publish('mail', 'overdue', { priority: -1, expiresInMs: 1000 })
   await sluice.publish('mail', 'plain')
-  const counted = async () => (await sluice.countJobs('mail', { priorities: [-1] })).priorities[0]!.count
+  const counted = async () => (await sluice.countJobs('mail', { priorities: [-1] })).priorities![0]!.count
   await delay(2000)
   expect(await counted()).toBe(1)
   expect(await member.take()).toMatchObject([{ message: 'plain' }])

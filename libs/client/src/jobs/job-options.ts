@@ -12,6 +12,8 @@ export interface CancelOptions {
   readonly forAllGroups?: boolean | undefined
   /** Whether an active job is cancelled too. With `false`, it stays `active`, which needs feature level 11. Default: true. */
   readonly active?: boolean | undefined
+  /** Whether a job that could start now is cancelled too. With `false`, it stays, which needs feature level 11. Default: true. */
+  readonly ready?: boolean | undefined
   /**
    * Whether a running job is `cancelled` at once. Its ack is then rejected, although its handler may still run. It needs
    * feature level 11. Default: false.
@@ -101,8 +103,11 @@ export interface PriorityCountOptions extends JobOptions {
 
 /** The number of jobs in each state, and with each of the requested priorities. */
 export type PriorityCounts = JobCounts & {
-  /** For each entry of the option: the jobs that could start now, because they are waiting, or their backoff has ended. */
-  readonly priorities: readonly JobCounts['waiting'][]
+  /**
+   * For each entry of the option: the jobs that could start now, because they are waiting, or their backoff has ended.
+   * It is always present, and optional only so that a stub of `countJobs()` need not have it.
+   */
+  readonly priorities?: readonly JobCounts['waiting'][]
 }
 
 /** The options of `retryJobs()` for a key. */

@@ -79,22 +79,24 @@ export class JobRequests {
   /** Cancels a job. An option is sent only if it differs from its default, because an older cluster rejects its field. */
   async cancel(
     id: string,
-    { forAllGroups, active, force }: CancelOptions,
+    { forAllGroups, active, ready, force }: CancelOptions,
     options: RequestOptions,
   ): Promise<JobFields> {
     const body = {
       group: this.group,
       ...(forAllGroups === false && { for_all_groups: false }),
       ...(active === false && { active }),
+      ...(ready === false && { ready }),
       ...(force === true && { force }),
     }
     const sent = this.#requests.post(this.#path(id, 'cancel'), body, options).catch((cause: unknown) => {
       const isRejected =
-        cause instanceof SluiceError && /^unknown field "(for_all_groups|active|force)"/.test(cause.message)
+        cause instanceof SluiceError &&
+        /^unknown field "(for_all_groups|active|ready|force)"/.test(cause.message)
       if (!isRejected) throw cause
       const text =
-        active === false || force === true
-          ? 'A cancellation with "active" or "force" needs Sluice 0.10.0. Upgrade the cluster.'
+        active === false || ready === false || force === true
+          ? 'A cancellation with "active", "ready" or "force" needs Sluice 0.10.0. Upgrade the cluster.'
           : 'Cancelling a delayed job for one group needs Sluice 0.8.0. Upgrade the cluster.'
       throw new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause })
     })
@@ -156,7 +158,7 @@ export class JobRequests {
   async count(
     selectors: readonly PrioritySelector[],
     options: RequestOptions,
-  ): Promise<Pick<PriorityCounts, 'priorities'> & { readonly states: JobCounts }> {
+  ): Promise<Required<Pick<PriorityCounts, 'priorities'>> & { readonly states: JobCounts }> {
     const ranges = selectors.map(formatPrioritySelector).join()
     const query = `group=${encodeURIComponent(this.group)}${ranges && `&priorities=${ranges}`}`
     const sent = this.#requests.request(

@@ -86,7 +86,10 @@ export async function countJobs(
   const textOf = ({ accuracy, count }: JobCounts['waiting']): string => `${prefixes[accuracy]}${count}`
   const rows = LISTED_STATES.map((state): string[] => [state, textOf(counts[state])])
   for (const [i, { min, max }] of priorities?.entries() ?? [])
-    rows.push([`ready, priority ${min === max ? min : `${min}..${max}`}`, textOf(byPriority!.priorities[i]!)])
+    rows.push([
+      `ready, priority ${min === max ? min : `${min}..${max}`}`,
+      textOf(byPriority!.priorities![i]!),
+    ])
   printRows(context, flags, { rows: [['state', 'jobs'], ...rows], response: counts })
 }
 

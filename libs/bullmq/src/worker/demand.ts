@@ -10,9 +10,11 @@ export class Demand {
   /** The most jobs that the worker has held at once, or its option `concurrency` if that is higher. */
   #expectedCount: number
   #fetchCount = 0
+  readonly #configuredCount: number
 
   constructor(concurrency: number) {
-    this.#expectedCount = Math.ceil(concurrency)
+    this.#configuredCount = Math.ceil(concurrency)
+    this.#expectedCount = this.#configuredCount
   }
 
   /** The number of BullMQ's calls that are waiting for a job. */
@@ -31,6 +33,16 @@ export class Demand {
 
   raiseTo(takenCount: number): void {
     this.#expectedCount = Math.max(this.#expectedCount, takenCount)
+  }
+
+  /**
+   * Doubles the estimate if the worker holds that many jobs, and asks for another. It would otherwise grow by only one job
+   * per delivery. It stops once at the option `concurrency`.
+   */
+  growBeyond(takenCount: number): void {
+    if (takenCount < this.#expectedCount) return
+    const limit = takenCount < this.#configuredCount ? this.#configuredCount : Infinity
+    this.#expectedCount = Math.min(2 * takenCount, limit)
   }
 
   /** Lowers the estimate after BullMQ has left a message unclaimed. */

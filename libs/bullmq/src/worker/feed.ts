@@ -133,6 +133,11 @@ export class Feed {
     return { message: delivery.message, end }
   }
 
+  /** Raises the demand ahead of a worker that is filling its concurrency. */
+  expectMore(): void {
+    this.#demand.growBeyond(this.takenCount)
+  }
+
   /** Stops the native worker if BullMQ has left a message unclaimed, as after a pause or with a lower concurrency. */
   releaseUnclaimed(): void {
     const readyAt = this.#deliveries.ready[this.#demand.fetchCount]?.readyAt ?? Infinity

@@ -1,3 +1,4 @@
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { JobJson, WorkerOptions } from 'bullmq'
 import { codeOf, isMissing, STALLED_TOO_OFTEN } from '../errors.js'
 import { firstOf } from '../first-of.js'
@@ -27,8 +28,8 @@ const DELIVERY_MS = 1000
 const IN_FLIGHT_MS = 10
 /** How long a worker counts as busy after it has seen a backlog. */
 const BUSY_MS = 100
-/** How long consecutive fetches of BullMQ's main loop wait in all. It starts their jobs only after an empty fetch. */
-const COLLECTING_MS = 100
+/** How long BullMQ's main loop may collect jobs before it starts them: as they are published, and from a backlog. */
+const COLLECTING_MS = { steady: 100, backlog: 3000 }
 /** The form of the tokens of BullMQ's main loop: the worker's id and a counter. */
 const MAIN_LOOP_TOKEN = /^[\da-f-]{36}:\d+$/
 const ERROR_PAUSE_MS = 1000
@@ -59,8 +60,9 @@ export class JobSource {
   #hasFinishedJobs = false
   /** The last time at which a job was waiting when an attempt ended, in monotonic milliseconds. */
   #backloggedAt = -Infinity
-  /** How long the main loop's next fetch may wait. It is finite while that loop may hold jobs that it has not started. */
-  #collectingMs = Infinity
+  /** When the main loop received the first of the jobs that it has not started, in monotonic milliseconds. */
+  #collectingSince: number | undefined
+  #collectionEnd: NodeJS.Immediate | undefined
 
   constructor(queue: SharedQueue, options: WorkerOptions, report: (error: unknown) => void) {
     // A missing topic or group is created again, so only a failure of that is an error.
@@ -126,7 +128,9 @@ export class JobSource {
     return this.#feed.wanting(async () => {
       // BullMQ keeps calling after `disconnect()`, so the pause prevents a busy loop.
       if (this.#isClosed) await this.#feed.wakeup.wait(TICK_MS)
-      else if (!this.#feed.hasReady && limitedMsOf(this.#queue.notes) === 0) {
+      // BullMQ starts the jobs that it has collected only while it waits.
+      else if (this.#feed.hasReady) await nextTurn()
+      else if (limitedMsOf(this.#queue.notes) === 0) {
         if (this.#startFeed()) await this.#feed.wakeup.wait(timeoutMs)
       }
       return !isInterrupted()
@@ -173,15 +177,28 @@ export class JobSource {
    * steady deliveries would otherwise make it hold jobs whose locks it does not renew, and then start them in a burst.
    */
   async #collect(token: string, isInterrupted: () => boolean): Promise<NextJob> {
-    const endsAt = performance.now() + this.#collectingMs
-    this.#collectingMs = Infinity
-    const next = await this.#fetch(token, isInterrupted, endsAt)
-    if (next[0] !== undefined) this.#collectingMs = Math.min(endsAt - performance.now(), COLLECTING_MS)
+    const since = this.#collectingSince
+    this.#collectingSince = undefined
+    clearImmediate(this.#collectionEnd)
+    if (since !== undefined) this.#feed.expectMore()
+    if (since !== undefined && !this.#feed.hasReady && (await this.#hasCollectedEnough(since))) return []
+    const next = await this.#fetch(token, isInterrupted)
+    if (next[0] === undefined) return next
+    this.#collectingSince = since ?? performance.now()
+    // The loop has started its jobs unless it fetches again in this turn.
+    this.#collectionEnd = setImmediate(() => (this.#collectingSince = undefined))
     return next
   }
 
-  /** @param endsAt the monotonic time after which it takes only a ready message */
-  async #fetch(token: string, isInterrupted: () => boolean, endsAt = Infinity): Promise<NextJob> {
+  /** Returns whether the main loop should start its jobs. It collects a backlog for longer, because an empty fetch emits `drained`. */
+  async #hasCollectedEnough(since: number): Promise<boolean> {
+    const elapsedMs = performance.now() - since
+    if (elapsedMs < COLLECTING_MS.steady) return false
+    if (elapsedMs > Math.min(COLLECTING_MS.backlog, lockMsOf(this.#options) / 4)) return true
+    return (await this.#readBacklog()) !== 'waiting'
+  }
+
+  async #fetch(token: string, isInterrupted: () => boolean): Promise<NextJob> {
     const [feed, { notes }] = [this.#feed, this.#queue]
     if (limitedMsOf(notes) > 0) await notes.refresh()
     let deadline = performance.now() + DELIVERY_MS
@@ -194,11 +211,9 @@ export class JobSource {
       }
       const arrival = feed.take()
       if (arrival !== undefined) return this.#lock(arrival, token)
-      const leftMs = endsAt - performance.now()
-      if (leftMs <= 0) break
-      if (feed.hasArriving) await feed.wakeup.wait(Math.min(DELIVERY_MS, leftMs))
+      if (feed.hasArriving) await feed.wakeup.wait(DELIVERY_MS)
       else if (performance.now() >= deadline) break
-      else if (!(await this.#awaitDelivery(endsAt))) deadline = 0
+      else if (!(await this.#awaitDelivery())) deadline = 0
     }
     return []
   }
@@ -218,12 +233,11 @@ export class JobSource {
   }
 
   /** Waits briefly for a message. Returns false if the broker has none for this worker. */
-  async #awaitDelivery(endsAt: number): Promise<boolean> {
+  async #awaitDelivery(): Promise<boolean> {
     const feed = this.#feed
     const reading = this.#readBacklog()
-    // A timer can fire up to a millisecond early.
-    await feed.wakeup.wait(Math.min(DELIVERY_MS, endsAt - performance.now() + 1), reading)
-    if (feed.hasReady || performance.now() >= endsAt) return true
+    await feed.wakeup.wait(DELIVERY_MS, reading)
+    if (feed.hasReady) return true
     const backlog = await reading
     if (backlog !== 'none') await feed.wakeup.wait(IN_FLIGHT_MS)
     return backlog === 'waiting'
@@ -245,7 +259,7 @@ export class JobSource {
     const { lag = 0, leased = 0, backing_off: backingOff = 0 } = response as Record<string, number>
     const hasWaiting =
       lag > leased + backingOff || (backingOff > 0 && (await dueRetries(this.#queue, 100)).length > 0)
-    if (!hasWaiting && leased === 0 && this.#hasFinishedJobs) {
+    if (!hasWaiting && leased + backingOff === 0 && this.#hasFinishedJobs) {
       this.#hasFinishedJobs = false
       events.add('drained')
     }

@@ -275,6 +275,18 @@ describe('with a key that lacks admin', () => {
     },
   )
 
+  test('a scheduler that is created again before the first worker runs its new first job', async () => {
+    await start()
+    recordWarnings()
+    const app = await applicationWith('publish:mail*', 'consume:mail*')
+    const queue = app.queue()
+    await queue.upsertJobScheduler('s', { every: DAY }, { data: 'old' })
+    await queue.removeJobScheduler('s')
+    await queue.upsertJobScheduler('s', { every: DAY }, { data: 'new' })
+    app.worker()
+    await eventually(() => expect(app.ran).toEqual(['old', 'new']))
+  })
+
   test('a queue accepts jobs, and keeps everything, after an operator has removed the default limit', async () => {
     await start()
     recordWarnings()

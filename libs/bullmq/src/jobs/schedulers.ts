@@ -1,4 +1,4 @@
-import type { PublishOptions, ScheduleInfo, ScheduleOptions } from '@sluice/client'
+import type { JobStatus, PublishOptions, ScheduleInfo, ScheduleOptions } from '@sluice/client'
 import type { JobJson, JobsOptions, RepeatableOptions } from 'bullmq'
 import { ignoring, unsupported } from '../errors.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
@@ -27,6 +27,8 @@ interface TimingContext {
 
 /** The header of a schedule whose first job was published separately, because a schedule never ticks immediately. */
 const EXTRA_RUN = 'bullmq-extra-run'
+/** Equal upserts within this period share their immediate first job, even if it is already running. */
+const CONCURRENT_MS = 1000
 
 /** Stores a job scheduler as a schedule. Returns the time of its next job. */
 export async function upsertScheduler(queue: SharedQueue, scheduler: Scheduler): Promise<number> {
@@ -41,7 +43,6 @@ export async function upsertScheduler(queue: SharedQueue, scheduler: Scheduler):
   const restarts = stored !== undefined && hasReachedLimit(stored, repeat)
   // If the stored schedule's only job has not started, the new schedule starts now, and adopts that job.
   const previous = restarts && (await isOnlyJobWaiting(queue, stored)) ? undefined : stored
-  if (restarts) await queue.sluice.unschedule(queue.topic, id)
   const existing = restarts ? undefined : stored
   const now = Date.now()
   const timing = timingOf(scheduler.repeat, { stored: previous, restarts, now, seed: `${queue.topic}/${id}` })
@@ -53,14 +54,18 @@ export async function upsertScheduler(queue: SharedQueue, scheduler: Scheduler):
   // concurrent upserts store the same schedule.
   const startAt = startsNow ? undefined : timing.startAt
   const neverTicks = limit === 0 || Number(startsNow ? now + timing.every : startAt) > Number(repeat.endDate)
-  const { nextRunAt } = await queue.sluice.schedule(queue.topic, id, {
+  const options: ScheduleOptions = {
     ...message,
     ...timing,
     ...(neverTicks ? { startAt: undefined, endAt: now } : { startAt, limit, endAt: repeat.endDate }),
     headers: { ...message.headers, ...(hasExtraRun && { [EXTRA_RUN]: 'true' }) },
     overlap: 'skip',
     value: data,
-  })
+  }
+  // An active schedule is deleted only once the broker has accepted its replacement.
+  if (restarts && stored.state !== 'finished') await queue.sluice.schedule(queue.topic, id, options)
+  if (restarts) await queue.sluice.unschedule(queue.topic, id)
+  const { nextRunAt } = await queue.sluice.schedule(queue.topic, id, options)
   const start = restarts ? `${stored.nextRunAt ?? stored.endAt}/${stored.lastRun?.publishedAt}` : nextRunAt
   const isFirst = !startsNow || start === undefined || (await claimStart(queue, `${id}/${start}`))
   if (!runsNow || !isFirst) return nextRunAt ?? now
@@ -91,8 +96,9 @@ async function isOnlyJobWaiting(
 }
 
 /**
- * Publishes a scheduler's immediate first job, unless such a job is unfinished. Returns the time of the job that will run.
- * A job with other content is not adopted if it is running, or if a removed scheduler with the same id has left it.
+ * Publishes a scheduler's immediate first job, and returns the time of the job that will run. It adopts such a job instead
+ * if that is still waiting, or if a concurrent upsert has published it. A new scheduler adopts no job with other content,
+ * which a removed scheduler with the same id has left.
  */
 async function publishFirstJob(
   { sluice, topic }: SharedQueue,
@@ -108,14 +114,18 @@ async function publishFirstJob(
     const receipt = await sluice.publish(topic, data, { ...message, ...uniqueJob(keyOf(key)) })
     if (receipt.duplicate !== true) return timeOf(message)
     const job = sluice.job(receipt)
-    const original = await job.data()
-    const isSame =
-      Buffer.from(data).equals(original.bytes) &&
-      ['name', 'bullmq'].every((name) => original.headers[name] === message.headers[name])
-    if (isSame) return timeOf(original)
-    const { state, receiptId } = await job.status()
-    if (!isNew && (state === 'waiting' || state === 'retrying')) return timeOf(original)
-    key = `repeat:${id}/${receiptId}`
+    const found = await Promise.all([job.data(), job.status()]).catch(ignoring('GROUP_NOT_FOUND'))
+    // Before a worker has created the group, the job is waiting, but cannot be read.
+    if (found === undefined && !isNew) return timeOf(message)
+    if (found !== undefined) {
+      const [original, { state }] = found
+      const isSame =
+        Buffer.from(data).equals(original.bytes) &&
+        ['name', 'bullmq'].every((name) => original.headers[name] === message.headers[name])
+      const isConcurrent = isSame && timeOf(original) > timeOf(message) - CONCURRENT_MS
+      if (isConcurrent || (state === 'waiting' && (isSame || !isNew))) return timeOf(original)
+    }
+    key = `repeat:${id}/${job.id}`
   }
 }
 
@@ -171,6 +181,11 @@ export async function listSchedulers(queue: SharedQueue, id?: string | number): 
   await queue.ready()
   const schedules = await queue.sluice.schedules(queue.topic, id === undefined ? {} : { id: String(id) })
   return schedules.sort((a, b) => a.deliverAt - b.deliverAt)
+}
+
+/** Returns whether a job with a scheduler's id is that scheduler's latest tick, or else its immediate first job. */
+export function isLatestJob({ lastRun, headers = {} }: ScheduleInfo, job: JobStatus): boolean {
+  return lastRun === undefined ? EXTRA_RUN in headers : lastRun.jobId === job.id
 }
 
 export function nextTimeOf({ nextRunAt, lastRun }: ScheduleInfo): string {

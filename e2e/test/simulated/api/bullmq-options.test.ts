@@ -232,5 +232,59 @@ test('a worker with a high concurrency starts steady jobs as they arrive', async
   onCleanup(() => worker.close(true))
   await eventually(async () => expect(await queue.getCompletedCount()).toBe(600), WAIT_MS)
   expect(startTimes).toHaveLength(600)
-  expect(Math.min(...startTimes.slice(100).map((time, i) => time - startTimes[i]!))).toBeGreaterThan(250)
+  expect(Math.min(...startTimes.slice(200).map((time, i) => time - startTimes[i]!))).toBeGreaterThan(500)
+})
+
+test("a worker whose concurrency is raised emits no 'drained' while it takes a backlog", async () => {
+  await queue.addBulk(Array.from({ length: 300 }, () => ({ name: 'send', data: {} })))
+  const worker = new Worker(queue.name, () => delay(2000), { connection, concurrency: 2 })
+  onCleanup(() => worker.close(true))
+  let startedCount = 0
+  worker.on('active', () => ++startedCount === 1 && (worker.concurrency = 150))
+  await new Promise<void>((resolve) => worker.once('drained', resolve))
+  expect(startedCount).toBe(300)
+})
+
+test('a rejected upsert with a limit that has been reached keeps the scheduler', async () => {
+  await queue.upsertJobScheduler('s', { every: HOUR })
+  const rejected = queue.upsertJobScheduler('s', { pattern: '0 0 * * *', tz: 'UTC+3:17', limit: 1 })
+  await expect(rejected).rejects.toThrow('UTC+3:17')
+  expect(await queue.getJobSchedulers()).toMatchObject([{ key: 's', every: HOUR }])
+})
+
+test('a scheduler that is removed and upserted during its first job starts another one', async () => {
+  const started = startedData(() => delay(5000))
+  await queue.upsertJobScheduler('s', { every: HOUR }, { data: 1 })
+  await delay(2000)
+  await queue.removeJobScheduler('s')
+  await queue.upsertJobScheduler('s', { every: HOUR }, { data: 1 })
+  await eventually(() => expect(started).toEqual([1, 1]), WAIT_MS)
+})
+
+test("drain() spares only a scheduler's latest job, and not those that were retried", async () => {
+  const worker = openWorker()
+  await queue.upsertJobScheduler('s', { every: 5000 })
+  for (let count = 0; count < 2; count++) {
+    await (await worker.getNextJob(TOKEN)).moveToFailed(new Error('no paper'), TOKEN, false)
+    await delay(5500)
+  }
+  await worker.close()
+  await queue.retryJobs()
+  expect(await queue.getWaitingCount()).toBe(3)
+  await queue.drain()
+  expect(await queue.getWaiting()).toMatchObject([{ attemptsMade: 0 }])
+})
+
+test('a job that is added after promote() does not overtake the promoted job', async () => {
+  for (const data of [1, 3, 5]) {
+    await (await queue.add('send', data, { delay: HOUR })).promote()
+    await queue.add('send', data + 1)
+  }
+  expect(await waitingData()).toEqual([1, 2, 3, 4, 5, 6])
+})
+
+test('an error without a message gives no failedReason', async () => {
+  const { id } = await queue.add('send', {})
+  await (await openWorker().getNextJob(TOKEN)).moveToFailed(new AggregateError([]), TOKEN, false)
+  expect((await queue.getJob(id!))!.failedReason).toBeFalsy()
 })

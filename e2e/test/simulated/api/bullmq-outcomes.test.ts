@@ -308,6 +308,18 @@ describe('crashes', () => {
     expect(await run(2000, () => 'done')).toBe(1)
   })
 
+  test('a job that is put back after a crash has stalled only once', async () => {
+    await queue.add('a', {})
+    await crash()
+    const worker = work(null)
+    for (let count = 0; count < 3; count++) {
+      await delay(100)
+      const job = await worker.getNextJob('token')
+      expect(job.stalledCounter).toBe(1)
+      await job.moveToWait('token')
+    }
+  })
+
   test("forced closes do not fail a scheduler's job", async () => {
     await queue.upsertJobScheduler('report', { every: 3_600_000 })
     for (let i = 0; i < 2; i++) {

@@ -1,7 +1,7 @@
 // From feature level 11, the broker decides about BullMQ's ids, removals, counts and lists.
 import { expect, jest, test } from '@jest/globals'
 import { sluiceBackend } from '@sluice/bullmq'
-import type { Sluice } from '@sluice/client'
+import { type Message, type Sluice, SluiceError } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import {
@@ -657,4 +657,125 @@ test("a custom event keeps the fields with which a job's last event names its ru
   events.on('paid' as 'drained', (event) => received.push(event))
   await queue.getBackend().publishEvent({ event: 'paid', receiptId: 'r-1', retries: 'none' }, 1000)
   await eventually(() => expect(received).toEqual([{ receiptId: 'r-1', retries: 'none' }]))
+})
+
+test('a job that is postponed by more than a day stays delayed without a worker', async () => {
+  await start()
+  const [queue, worker] = [openQueue(), work(null)]
+  const { id } = await queue.add('send', 1)
+  const job = await worker.getNextJob(TOKEN)
+  await job.moveToDelayed(Date.now() + 1000, TOKEN)
+  await worker.close()
+  // This is the state after the first day: the broker's part of the delay has ended, and the note has the rest.
+  await sluice.publish('mail.bullmq-notes', String(Date.now() + 86_400_000), { key: `dueAt/${id}` })
+  await delay(2000)
+  await queue.drain()
+  expect([await queue.clean(0, 0, 'wait'), await job.getState()]).toEqual([[], 'delayed'])
+  expect(await queue.clean(0, 0, 'delayed')).toEqual([id])
+})
+
+test('a failed job keeps its id and its updated data after the broker has forgotten its ticket', async () => {
+  await start()
+  const client = connect()
+  const [request, jobOf] = [client.request.bind(client), client.job.bind(client)]
+  let isForgotten = false
+  const forget = <Value>(value: Value): Value =>
+    isForgotten ? (JSON.parse(JSON.stringify(value).replaceAll(/ticket:\d+/g, 'ticket:1')) as Value) : value
+  Object.assign(client, {
+    request: (method: 'POST', path: string, body?: object) =>
+      request(method, path, path.endsWith('/job-changes') ? forget(body) : body),
+    job: (reference: { topic: string; id: string }) => jobOf(forget(reference)),
+  })
+  const [queue, worker] = [openQueue(client), work(null, {}, client)]
+  const { id } = await queue.add('send', 'first', { delay: 100 })
+  await delay(1000)
+  const job = await worker.getNextJob(TOKEN)
+  await job.updateData('second')
+  await job.moveToFailed(new Error('bounced'), TOKEN, false)
+  isForgotten = true
+  await delay(70_000)
+  expect(await queue.getJob(id!)).toMatchObject({ id, data: 'second', failedReason: 'bounced' })
+})
+
+test('remove() of an unknown id does not scan the waiting jobs', async () => {
+  await start()
+  const [client, states] = [connect(), [] as unknown[]]
+  const native = client.queue('mail')
+  const jobs: typeof native.jobs = (query) => (states.push(query?.state), native.jobs(query))
+  const queue = openQueue(Object.assign(client, { queue: () => ({ ...native, jobs }) }))
+  await queue.addBulk(bulkOf('abc'))
+  expect(await queue.remove('d')).toBe(1)
+  expect(states).toEqual([['failed', 'active', 'retrying']])
+})
+
+test('an attempt that fails during an outage keeps its outcome while its lock lasts', async () => {
+  await start()
+  const client = connect()
+  const request = client.request.bind(client)
+  let endsAt = 0
+  const lost = new SluiceError('MANAGER_UNAVAILABLE', 'No response.', { retriable: true, outcome: 'unknown' })
+  const unreliable: typeof request = (...args) =>
+    Date.now() < endsAt ? Promise.reject(lost) : request(...args)
+  const [queue, worker] = [
+    openQueue(),
+    work(null, { lockDuration: 300_000 }, Object.assign(client, { request: unreliable })),
+  ]
+  worker.on('error', () => undefined)
+  await queue.add('send', 1)
+  const job = await worker.getNextJob(TOKEN)
+  endsAt = Date.now() + 45_000
+  await job.moveToFailed(new Error('bounced'), TOKEN, false)
+  expect(await queue.getFailedCount()).toBe(1)
+})
+
+test('clean() of delayed jobs spares those that are promoted meanwhile', async () => {
+  await start()
+  const [other, worker] = [openQueue(), work(null)]
+  const retried = await other.add('send', 1, { jobId: 'a', attempts: 2, backoff: 3_600_000 })
+  await (await worker.getNextJob(TOKEN)).moveToFailed(new Error('bounced'), TOKEN, false)
+  await worker.close()
+  const [delayed] = await other.addBulk(bulkOf('bc', { delay: 3_600_000 }))
+  const queue = openQueue(
+    clientThatPausesAt('cancel', () => Promise.all([retried.promote(), delayed!.promote()])),
+  )
+  await delay(10)
+  expect(await queue.clean(0, 0, 'delayed')).toEqual(['c'])
+  expect(await queue.getWaitingCount()).toBe(2)
+})
+
+test.each([{ delay: 3_600_000 }, { attempts: 2, backoff: 3_600_000 }])(
+  'remove() follows a job with %j that is promoted meanwhile',
+  async (options) => {
+    await start()
+    const [other, worker] = [openQueue(), work(null)]
+    const job = await other.add('send', 1, { jobId: 'a', ...options })
+    if ('backoff' in options)
+      await (await worker.getNextJob(TOKEN)).moveToFailed(new Error('bounced'), TOKEN, false)
+    await worker.close()
+    expect(await openQueue(clientThatPausesAt('cancel', () => job.promote())).remove('a')).toBe(1)
+    expect(await job.getState()).toBe('unknown')
+  },
+)
+
+test('a job completes although a restarted broker has forgotten the discarding ack whose response was lost', async () => {
+  await start()
+  const client = connect()
+  const [request, nativeWork] = [client.request.bind(client), client.work.bind(client)]
+  const forgetful = async (...args: Parameters<typeof request>) =>
+    JSON.parse(
+      JSON.stringify(await request(...args), (name, value: unknown) =>
+        name === 'was_completed' ? undefined : value,
+      ),
+    ) as unknown
+  const lossy = (topic: string, options: object, handle: (message: Message) => unknown) =>
+    nativeWork(topic, options, (message) => {
+      const ackAndWait = message.ackAndWait.bind(message)
+      return handle(
+        Object.assign(message, { ackAndWait: (given: object) => ackAndWait(given).then(() => false) }),
+      )
+    })
+  const worker = work(null, {}, Object.assign(client, { request: forgetful, work: lossy }))
+  const { queue, results } = await openWithEvents()
+  await complete(queue, worker, { jobId: 'a', removeOnComplete: true }, 'sent')
+  await eventually(() => expect(results).toMatchObject([{ jobId: 'a', returnvalue: 'sent' }]))
 })

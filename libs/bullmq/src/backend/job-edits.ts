@@ -108,7 +108,7 @@ export class JobEdits {
         ? await this.#retryIn('retrying', id)
         : state === 'delayed' && (await job.promote().catch(ignoring('JOB_NOT_DELAYED'))) !== undefined
     if (!isPromoted) throw notInState(jobId, 'delayed', 'promote')
-    if (data.headers['bullmq-debounce'] !== undefined) await this.#awaitPublished(id, jobId)
+    if (state === 'delayed') await this.#awaitPublished(id, jobId, 'bullmq-debounce' in data.headers)
     this.#queue.events.add('waiting', { jobId, prev: 'delayed' })
   }
 
@@ -145,7 +145,10 @@ export class JobEdits {
     const job = await findVisible(this.#queue, jobId, true)
     if (job === undefined) return 1
     if (!(await removeJob(this.#queue, job))) return 0
-    this.#queue.events.add('removed', { jobId, prev: stateOf(job).replace('waiting', 'wait') })
+    this.#queue.events.add('removed', {
+      jobId,
+      prev: stateOf(this.#queue.notes, job).replace('waiting', 'wait'),
+    })
     return 1
   }
 
@@ -175,20 +178,23 @@ export class JobEdits {
     return 0
   }
 
-  /** Waits until a promoted debounced job is in its topic, and throws if an `add()` has replaced it before that. */
-  async #awaitPublished(id: string, jobId: string): Promise<void> {
+  /**
+   * Waits until a promoted job is in its topic, so that no later job overtakes it. It throws if the job was removed before
+   * that, or if an `add()` has replaced a debounced one.
+   */
+  async #awaitPublished(id: string, jobId: string, isDebounced: boolean): Promise<void> {
     const startedAt = performance.now()
     for (;;) {
       const { state, was_completed: wasCompleted } = await this.#queue.statuses.read(id)
-      if (state === 'unknown' && wasCompleted !== true) throw missingJob(jobId, 'promote')
+      const isReplaced = isDebounced && state === 'unknown' && wasCompleted !== true
+      if (isReplaced || state === 'cancelled') throw missingJob(jobId, 'promote')
       if (state !== 'delayed') return
       const elapsedMs = performance.now() - startedAt
       if (elapsedMs > PROMOTION_MS)
-        throw new SluiceError(
-          'OVERLOADED',
-          `Job ${jobId} is due, but not waiting yet, so add() can still replace it.`,
-          { retriable: true, outcome: 'unknown' },
-        )
+        throw new SluiceError('OVERLOADED', `Job ${jobId} is due, but not waiting yet.`, {
+          retriable: true,
+          outcome: 'unknown',
+        })
       await setTimeout(Math.min(elapsedMs / 4, 250))
     }
   }

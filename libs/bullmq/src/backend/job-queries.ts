@@ -36,7 +36,7 @@ export class JobQueries {
   async getState(id: string): Promise<JobState | 'unknown'> {
     if ((await findNextTick(this.#queue, id)) !== undefined) return 'delayed'
     const job = await findJob(this.#queue, id)
-    return job ? stateOf(job) : 'unknown'
+    return job ? stateOf(this.#queue.notes, job) : 'unknown'
   }
 
   async isJobInState(state: string, id: string): Promise<boolean> {

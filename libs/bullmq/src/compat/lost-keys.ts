@@ -10,10 +10,18 @@ import { keyOf } from '../rules/ids.js'
  * @param includesRetried whether to scan the unfinished jobs too, because such a job may have been retried
  */
 export async function findByLostKey(
-  { native }: SharedQueue,
+  { native, notes }: SharedQueue,
   id: string,
   includesRetried: boolean,
 ): Promise<JobStatus | undefined> {
-  const state = includesRetried ? (['failed', 'waiting', 'active', 'retrying'] as const) : 'failed'
+  const state: ('failed' | 'waiting' | 'active' | 'retrying')[] = includesRetried
+    ? ['failed', 'active', 'retrying']
+    : ['failed']
+  if (includesRetried) {
+    // The waiting jobs can be very many, so they are scanned only if `retry()` has cleared the failure of some job.
+    await notes.refresh()
+    if (notes.names('history').some((one) => notes.get('history', one)!.failedReason === undefined))
+      state.push('waiting')
+  }
   return (await firstOf(native.jobs({ state, dedupKey: keyOf(id), order: 'newest', limit: 1 })))[0]
 }

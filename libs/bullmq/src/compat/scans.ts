@@ -23,7 +23,7 @@ export async function* jobsOfType(queue: SharedQueue, type: string): AsyncGenera
       state: [type === 'delayed' ? 'delayed' : 'waiting', 'retrying'],
       data: true,
     }))
-      if (stateOf(job) === type) yield job
+      if (stateOf(queue.notes, job) === type) yield job
 }
 
 /** Lists the visible completed jobs, with the latest first. The list ends after `hiddenMax` hidden jobs. */
@@ -75,13 +75,13 @@ export async function scanCounts(queue: SharedQueue, types: readonly string[]): 
 }
 
 export async function scanPriorities(
-  { native }: SharedQueue,
+  { native, notes }: SharedQueue,
   priorities: readonly number[],
 ): Promise<number[]> {
   const counts = new Map<number, number>()
   for await (const job of native.jobs({ state: ['waiting', 'retrying'] })) {
     const priority = -(job.priority ?? 0)
-    if (stateOf(job) !== 'delayed') counts.set(priority, (counts.get(priority) ?? 0) + 1)
+    if (stateOf(notes, job) !== 'delayed') counts.set(priority, (counts.get(priority) ?? 0) + 1)
   }
   return priorities.map((priority) => counts.get(priority) ?? 0)
 }
@@ -90,7 +90,7 @@ export async function scanPriorities(
 async function prioritizedJobs({ native, notes }: SharedQueue, data: boolean): Promise<JobStatus[]> {
   if (notes.get('flag', 'priorities') === undefined) return []
   const jobs = await firstOf(native.jobs({ state: ['waiting', 'retrying'], limit: SCANNED_MAX, data }))
-  return jobs.filter((job) => stateOf(job) === 'prioritized').sort(byPriority)
+  return jobs.filter((job) => stateOf(notes, job) === 'prioritized').sort(byPriority)
 }
 
 async function* waitingJobs(queue: SharedQueue, isAscending: boolean): AsyncGenerator<JobStatus> {
@@ -100,7 +100,7 @@ async function* waitingJobs(queue: SharedQueue, isAscending: boolean): AsyncGene
     order: isAscending ? 'oldest' : 'newest',
     data: true,
   }))
-    if (!prioritized.has(job.id) && stateOf(job) !== 'delayed') yield job
+    if (!prioritized.has(job.id) && stateOf(queue.notes, job) !== 'delayed') yield job
 }
 
 async function countCompleted(queue: SharedQueue, storedCount: number): Promise<number> {

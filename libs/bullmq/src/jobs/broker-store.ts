@@ -86,9 +86,10 @@ export class BrokerStore implements JobStore {
     return state === 'completed' && keepsNothing(keepOf(envelopeOf(data?.headers).opts.removeOnComplete))
   }
 
-  async remove({ id, state }: JobStatus): Promise<JobStatus> {
+  async remove({ id, state, retryAt }: JobStatus): Promise<JobStatus> {
     const job = this.#queue.job(id)
-    return isFinalState(state) ? job.discard({ states: [state] }) : job.cancel({ active: false })
+    const ready = state !== 'delayed' && retryAt === undefined
+    return isFinalState(state) ? job.discard({ states: [state] }) : job.cancel({ active: false, ready })
   }
 
   async endCancelling(): Promise<void> {
@@ -139,7 +140,7 @@ export class BrokerStore implements JobStore {
     const split = await native.countJobs({ priorities: [0] }).catch(ignoring(IGNORES_PRIORITIES))
     const found = split ?? (await native.countJobs())
     const { waiting, retrying, delayed, active, completed, failed } = found
-    const [due, plain] = [retrying.due ?? 0, split?.priorities[0] ?? waiting]
+    const [due, plain] = [retrying.due ?? 0, split?.priorities![0] ?? waiting]
     const prioritized = split ? Math.max(waiting.count + due - plain.count, 0) : 0
     const counts = {
       waiting: waiting.count + due - prioritized,
@@ -165,9 +166,9 @@ export class BrokerStore implements JobStore {
     for (const left = priorities.map((priority) => 0 - priority); left.length > 0;) {
       const selection = { priorities: left.splice(0, PRIORITIES_MAX) }
       const found = await this.#queue.native.countJobs(selection).catch(ignoring(IGNORES_PRIORITIES))
-      if (found === undefined || found.priorities.some(isLowerBound))
+      if (found === undefined || found.priorities!.some(isLowerBound))
         return scanPriorities(this.#queue, priorities)
-      counts.push(...found.priorities)
+      counts.push(...found.priorities!)
     }
     return counts.map(({ count }) => count)
   }
@@ -194,7 +195,7 @@ export class BrokerStore implements JobStore {
     if (isFinalState(type))
       yield* list({ state: type, order: isAscending ? 'earliest-finished' : 'finished' })
     else if (type === 'active') yield* list({ state: type, order: isAscending ? 'oldest' : 'newest' })
-    else if (type === 'delayed') yield* withState(true, list({ state: ['delayed', 'retrying'] }))
+    else if (type === 'delayed') yield* this.#withState(true, list({ state: ['delayed', 'retrying'] }))
     else {
       const ready = {
         state: ['waiting', 'retrying'],
@@ -203,17 +204,17 @@ export class BrokerStore implements JobStore {
       const selectors = PRIORITIES.get(type) ?? []
       try {
         for (const priority of isAscending ? selectors : selectors.toReversed())
-          yield* withState(false, list({ ...ready, priority }))
+          yield* this.#withState(false, list({ ...ready, priority }))
       } catch (error) {
         ignoring(IGNORES_PRIORITIES)(error)
-        if (type === 'waiting') yield* withState(false, list(ready))
+        if (type === 'waiting') yield* this.#withState(false, list(ready))
       }
     }
   }
-}
 
-async function* withState(isDelayed: boolean, jobs: AsyncIterable<JobStatus>): AsyncGenerator<JobStatus> {
-  for await (const job of jobs) if ((stateOf(job) === 'delayed') === isDelayed) yield job
+  async *#withState(isDelayed: boolean, jobs: AsyncIterable<JobStatus>): AsyncGenerator<JobStatus> {
+    for await (const job of jobs) if ((stateOf(this.#queue.notes, job) === 'delayed') === isDelayed) yield job
+  }
 }
 
 function isLowerBound({ accuracy }: JobCounts['waiting']): boolean {

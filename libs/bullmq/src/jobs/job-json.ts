@@ -105,6 +105,8 @@ export function failedReasonOf(notes: Notes, { receiptId, error = STALLED_TOO_OF
   // Version 0.9.0 also stored reasons that are not strings.
   const stored: unknown = notes.get('history', receiptId)?.failedReason ?? ''
   const whole = String(stored)
+  // The broker stores the name of an error that has no message.
+  if (whole === '' && error === 'UnrecoverableError') return ''
   // The broker's cut can split a surrogate pair.
   return whole.toWellFormed().startsWith(error.toWellFormed().replace(/\uFFFD…?$/u, '')) ? whole : error
 }

@@ -11,6 +11,8 @@ import { failedReasonOf, resultOf } from './job-json.js'
  * the wait ends.
  */
 const GRACE_MS = 1000
+/** How long to wait for the event of a job that may have completed, although a restarted broker no longer knows that. */
+const FORGOTTEN_MS = 10_000
 /** How long a worker's event can linger in its batch. */
 const LINGER_MS = 250
 
@@ -30,10 +32,13 @@ export async function lastEventOf(
     )
   await delay(GRACE_MS, undefined, { signal })
   await queue.refresh()
-  return (
-    finalEventOf(queue, jobId, status) ??
-    removedEventOf(queue, jobId, await queue.statuses.read(known.receiptId), known.receiptId)
-  )
+  const final = finalEventOf(queue, jobId, status)
+  if (final !== undefined) return final
+  const removed = await queue.statuses.read(known.receiptId)
+  const event = await removedEventOf(queue, jobId, removed, known.receiptId)
+  // The worker's own event ends the wait meanwhile.
+  if (event === undefined && removed.state === 'unknown') await delay(FORGOTTEN_MS, undefined, { signal })
+  return event
 }
 
 /** Returns the event of a finished job. Refresh the notes first. */

@@ -10,9 +10,9 @@ import { nextTicks } from './schedulers.js'
 const REMEMBERED_MAX = 100_000
 
 /** Returns the jobs whose backoff has ended, among the first `limit` retrying jobs. BullMQ counts these jobs as waiting. */
-export async function dueRetries({ native }: SharedQueue, limit: number): Promise<JobStatus[]> {
-  return (await firstOf(native.jobs({ state: 'retrying' }), limit)).filter(
-    (job) => stateOf(job) !== 'delayed',
+export async function dueRetries(queue: SharedQueue, limit: number): Promise<JobStatus[]> {
+  return (await firstOf(queue.native.jobs({ state: 'retrying' }), limit)).filter(
+    (job) => stateOf(queue.notes, job) !== 'delayed',
   )
 }
 
@@ -54,10 +54,12 @@ async function delayedJobs(queue: SharedQueue, count: number): Promise<{ id: str
     firstOf(queue.native.jobs({ state: 'retrying', data: true })),
     nextTicks(queue),
   ])
-  const jobs = [...delayed, ...retrying.filter((job) => stateOf(job) === 'delayed')].map((job) => ({
-    id: remember(queue, job),
-    dueAt: Math.max(job.retryAt ?? job.deliverAt ?? 0, queue.notes.get('dueAt', job.receiptId) ?? 0),
-  }))
+  const jobs = [...delayed, ...retrying.filter((job) => stateOf(queue.notes, job) === 'delayed')].map(
+    (job) => ({
+      id: remember(queue, job),
+      dueAt: Math.max(job.retryAt ?? job.deliverAt ?? 0, queue.notes.get('dueAt', job.receiptId) ?? 0),
+    }),
+  )
   return [...jobs, ...ticks].sort((a, b) => a.dueAt - b.dueAt)
 }
 

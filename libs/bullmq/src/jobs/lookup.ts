@@ -14,7 +14,7 @@ export type FoundJob = JobStatus & { readonly data: JobData }
  * expired. On Redis, such a job is still active.
  */
 export function isInterrupted(notes: Notes, job: JobStatus): boolean {
-  return stateOf(job) === 'delayed' && notes.get('history', job.receiptId)?.endedInStall === true
+  return stateOf(notes, job) === 'delayed' && notes.get('history', job.receiptId)?.endedInStall === true
 }
 
 /** Finds a job by BullMQ's id, even if it is hidden, and refreshes the notes. */
@@ -33,6 +33,8 @@ export async function findStatus(
   }
   if (!isReceipt && id !== '') found ??= await (findTick(queue, id) ?? findByLostKey(queue, id, isRemoval))
   await queue.notes.refresh()
+  const position = found === undefined ? queue.notes.get('history', id)?.position : undefined
+  if (position !== undefined) found = await queue.job(position).status()
   return found === undefined || isGone(found) ? undefined : found
 }
 
@@ -45,8 +47,9 @@ export async function findVisible(
   id: string,
   isRemoval = false,
 ): Promise<JobStatus | undefined> {
-  // JavaScript programs also pass a number as the id.
-  const status = await findStatus(queue, (id as string | number).toString(), isRemoval)
+  // JavaScript programs also pass a number, or no id at all.
+  const given: unknown = id
+  const status = await findStatus(queue, String(given), isRemoval)
   const data = status && (await queue.job(status.id).data().catch(ignoring('JOB_DATA_NOT_FOUND')))
   const job = status && { ...status, ...(data && { data }) }
   return job && queue.store.isHidden(job) ? undefined : job

@@ -147,7 +147,7 @@ export class Producer {
   /** Gives a delayed job the due time of its duplicate. As on Redis, a job that is no longer delayed stays as it is. */
   async #reschedule(original: JobStatus, duplicate: JobJson): Promise<JobStatus> {
     const { id, receiptId, state } = original
-    if (stateOf(original) !== 'delayed') return original
+    if (stateOf(this.#queue.notes, original) !== 'delayed') return original
     if (state === 'retrying')
       throw unsupported(
         `"deduplication.reschedule" for a job that has already run (${receiptId})`,

@@ -6,7 +6,7 @@ import { idOf } from '../rules/ids.js'
 import { isGone, stateOf } from '../rules/states.js'
 import { dueRetries } from './lists.js'
 import { isInterrupted } from './lookup.js'
-import { listSchedulers } from './schedulers.js'
+import { isLatestJob, listSchedulers } from './schedulers.js'
 
 /** Selects the jobs that schedulers have created. */
 const TICKS = { 'schedule-id': { prefix: '' } }
@@ -18,12 +18,13 @@ const OTHER_THAN_TICKS = { 'schedule-id': { not: { prefix: '' } } }
  */
 export async function removeJob(queue: SharedQueue, job: JobStatus): Promise<boolean> {
   const after = await tryRemove(queue, job)
-  return after === undefined || isGone(after) || (after.state !== job.state && removeJob(queue, after))
+  if (after === undefined || isGone(after)) return true
+  return (after.state !== job.state || after.retryAt !== job.retryAt) && removeJob(queue, after)
 }
 
 /**
- * Removes a job that a list has selected by its state, and returns whether it did so. It spares a job that has finished
- * or been retried since, because the selection no longer applies to it.
+ * Removes a job that a list has selected by its state, and returns whether it did so. It spares a job that has finished,
+ * been retried or become due since, because the selection no longer applies to it.
  */
 export async function removeListed(queue: SharedQueue, job: JobStatus): Promise<boolean> {
   const after = await tryRemove(queue, job)
@@ -38,7 +39,7 @@ export async function removeJobs(queue: SharedQueue, jobs: readonly JobStatus[])
 
 /**
  * Omits the unfinished jobs that Redis spares in a `clean()` up to `time`: a job whose latest attempt began later, and
- * the job of an existing scheduler that has not started yet.
+ * a scheduler's latest job if it has never started.
  * @param jobs with their data
  */
 export async function* cleanable(
@@ -49,10 +50,12 @@ export async function* cleanable(
   let schedulers: readonly ScheduleInfo[] | undefined
   for await (const job of jobs) {
     const startedAt = job.startedAt ?? queue.notes.get('history', job.receiptId)?.processedOn ?? -Infinity
-    if (startedAt > time && stateOf(job) !== 'prioritized') continue
+    if (startedAt > time && stateOf(queue.notes, job) !== 'prioritized') continue
     const schedulerId = job.state === 'waiting' ? job.data?.headers['schedule-id'] : undefined
     if (schedulerId !== undefined) schedulers ??= await listSchedulers(queue)
-    if (schedulers?.some(({ id }) => id === schedulerId) !== true) yield job
+    const scheduler = schedulers?.find(({ id }) => id === schedulerId)
+    const hasRun = queue.notes.get('history', job.receiptId) !== undefined
+    if (scheduler === undefined || hasRun || !isLatestJob(scheduler, job)) yield job
   }
 }
 

@@ -75,10 +75,14 @@ export class Statuses {
           'changes'
         ] as Change[]
       } catch (error) {
-        const { retriable, outcome, code } = error as SluiceError
-        if ((!retriable && outcome !== 'unknown') || code === 'CLOSED' || performance.now() > deadline)
-          throw error
+        if (!isTransient(error) || performance.now() > deadline) throw error
         await delay(100)
       }
   }
+}
+
+/** Returns whether a failed read may succeed if it is retried. */
+export function isTransient(error: unknown): boolean {
+  const { retriable, outcome, code } = error as SluiceError
+  return (retriable || outcome === 'unknown') && code !== 'CLOSED'
 }

@@ -1,11 +1,19 @@
 import type { JobStatus } from '@sluice/client'
 import type { JobState } from 'bullmq'
+import type { Notes } from '../queue/notes.js'
 import { envelopeOf } from './envelope.js'
 import { isFinalState } from './keep.js'
 
-/** Returns BullMQ's state for a job. The broker keeps a job `retrying` after its backoff, when BullMQ calls it waiting. */
-export function stateOf({ state, priority = 0, retryAt = 0 }: JobStatus): JobState | 'unknown' {
-  if (state === 'retrying' && retryAt > Date.now()) return 'delayed'
+/**
+ * Returns BullMQ's state for a job. The broker keeps a job `retrying` after its backoff, when BullMQ calls it waiting. A
+ * backoff of over a day ends at the time in its note.
+ */
+export function stateOf(
+  notes: Notes,
+  { state, receiptId, priority = 0, retryAt = 0 }: JobStatus,
+): JobState | 'unknown' {
+  if (state === 'retrying' && Math.max(retryAt, notes.get('dueAt', receiptId) ?? 0) > Date.now())
+    return 'delayed'
   if (state === 'waiting' || state === 'retrying') return priority === 0 ? 'waiting' : 'prioritized'
   if (state === 'cancelling') return 'active'
   return state === 'cancelled' ? 'unknown' : state

@@ -6,7 +6,7 @@ import { idsOf, type Lock } from '../queue/lock.js'
 import type { History } from '../queue/note-table.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { DAY_MS } from '../queue/side-topic.js'
-import type { BriefStatus } from '../queue/statuses.js'
+import { type BriefStatus, isTransient } from '../queue/statuses.js'
 import { fitsJob, shortened } from '../rules/job-values.js'
 import { isGone, stateOf } from '../rules/states.js'
 
@@ -40,7 +40,7 @@ export async function claimLock(
   if (lock === undefined) {
     const job = await findJob(queue, id)
     if (job === undefined) throw missingJob(id, command)
-    throw skipsCheck && stateOf(job) !== 'active'
+    throw skipsCheck && stateOf(queue.notes, job) !== 'active'
       ? notInState(id, 'active', command)
       : missingLock(id, command)
   }
@@ -82,7 +82,7 @@ export async function complete(
   }
   lock.end()
   if (!(await acked)) {
-    const status = await ownCompletion(queue, lock, returnvalue)
+    const status = await ownCompletion(queue, lock, returnvalue, discard)
     // The cluster or a proxy can have stricter limits than `fitsJob()` assumes.
     if (status.result_error !== undefined && !needsNote) await noteResult(queue, lock, returnvalue)
   }
@@ -104,10 +104,17 @@ async function noteResult({ notes }: SharedQueue, { message }: Lock, json: strin
  * Returns the job's status, and throws unless this attempt has completed the job. An ack whose response was late or lost may
  * still have succeeded, and so has one whose result was rejected.
  */
-async function ownCompletion(queue: SharedQueue, lock: Lock, resultJson: string): Promise<BriefStatus> {
+async function ownCompletion(
+  queue: SharedQueue,
+  lock: Lock,
+  resultJson: string,
+  discards: boolean,
+): Promise<BriefStatus> {
   const { message, job } = lock
   const status = await statusAfter(queue, lock)
   const isCompleted = status.state === 'completed' || status.was_completed === true
+  // A restarted broker has forgotten which acks have discarded their jobs. A job that was removed otherwise is `cancelled`.
+  if (discards && status.state === 'unknown' && !isCompleted) return status
   if (isGone(status) && !isCompleted) throw missingJob(job.id, 'moveToFinished')
   // A completed job does not name its worker, so the attempt number and the result identify the completion.
   const isOwn =
@@ -122,7 +129,7 @@ export async function endAttempt(queue: SharedQueue, lock: Lock, ending: Ending)
   const { message, job } = lock
   const { kind, command } = ending
   try {
-    const before = await queue.statuses.read(message.jobId)
+    const before = await statusWhileLocked(queue, lock, kind === 'stall' ? 0 : lock.expiresAt)
     if (isGone(before) || before.state === 'cancelling') throw missingJob(job.id, command)
     if (!isRunning(before, lock)) throw missingLock(job.id, command)
     // BullMQ allows more attempts than the broker, so a retry after the broker's last attempt is a release.
@@ -132,13 +139,31 @@ export async function endAttempt(queue: SharedQueue, lock: Lock, ending: Ending)
       await record(queue, lock, ending, isNack)
     } finally {
       if (isNack) message.nack({ error: errorOf(ending), delayMs })
-      else message.release({ delayMs })
+      // A release without a delay would keep `previousLeaseExpired`, so the next attempt would count that stall again.
+      else message.release({ delayMs: Math.max(delayMs, Number(message.previousLeaseExpired)) })
     }
     const after = await statusAfter(queue, lock, before)
     if (kind === 'fail' && after.state !== 'failed' && !isGone(after)) throw missingLock(job.id, command)
   } finally {
     lock.end()
   }
+}
+
+/**
+ * Reads a job's status, and outlasts an outage until `endsAt`, in monotonic milliseconds. Giving up releases the job, which
+ * then runs again whatever its attempt's outcome was.
+ */
+async function statusWhileLocked(
+  queue: SharedQueue,
+  { message }: Lock,
+  endsAt: number,
+): Promise<BriefStatus> {
+  for (;;)
+    try {
+      return await queue.statuses.read(message.jobId)
+    } catch (error) {
+      if (!isTransient(error) || message.signal.aborted || performance.now() > endsAt) throw error
+    }
 }
 
 /** Stores what the next attempt and readers need to know about this attempt. */
@@ -163,6 +188,7 @@ async function record(
     processedOn: job.processedOn,
     retries: notes.get('history', receiptId)?.retries,
     delayMs,
+    ...(message.jobId !== receiptId && { position: message.jobId }),
   }
   // The message of a thrown value can have any type.
   const reason: unknown = failure?.failedReason ?? job.failedReason

@@ -56,7 +56,11 @@ export class Housekeeping {
     if (this.#unswept.length === 0)
       this.#unswept = [...new Set(JOB_NOTES.flatMap((kind) => notes.names(kind)))]
     const ids = this.#unswept.splice(0, SWEPT_JOBS_MAX)
-    const jobs = await Promise.all(ids.map(async (id) => ({ id, ...(await statuses.read(id)) })))
+    const read = async (id: string) => ({
+      id,
+      ...(await statuses.read(notes.get('history', id)?.position ?? id)),
+    })
+    const jobs = await Promise.all(ids.map(read))
     // The notes of a job that its ack has just discarded stay while there is room, because `waitUntilFinished()` can
     // still need its result.
     const removed = jobs.filter((job) => isGone(job) && (job.was_completed !== true || notes.isCrowded))

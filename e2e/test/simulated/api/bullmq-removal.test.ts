@@ -568,7 +568,9 @@ test.each([
 /** Returns a client that runs `action` before it first calls this method of a job. */
 function clientThatPausesAt(method: 'cancel' | 'retry', action: () => Promise<unknown>): Sluice {
   const client = connect()
-  const jobOf = client.job.bind(client) as (...args: unknown[]) => Record<string, (given: unknown) => unknown>
+  const jobOf = client.job.bind(client) as unknown as (
+    ...args: unknown[]
+  ) => Record<string, (given: unknown) => unknown>
   let acting: Promise<unknown> | undefined
   const job = (...args: unknown[]) => {
     const handle = jobOf(...args)

@@ -150,7 +150,7 @@ test('the topics of a queue are merged by priority and then by age', async () =>
   }
   expect((await list(topics)).join('')).toBe('250134')
   expect((await list(topics, { order: 'reverse-delivery' })).join('')).toBe('431052')
-  const { priorities } = await sluice.countJobs(topics, { priorities: [5, { max: 0 }] })
+  const { priorities = [] } = await sluice.countJobs(topics, { priorities: [5, { max: 0 }] })
   expect(priorities.map(({ count }) => count)).toEqual([2, 4])
 })
 

@@ -3,7 +3,7 @@ import type { Queue } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { FEATURES } from '@sluice/metadata'
 import { sluice as command } from '../command.js'
-import { cluster, sluice, useClusterPerTest } from '../fixture.js'
+import { connect, cluster, sluice, useClusterPerTest } from '../fixture.js'
 import { joinGroup } from './group-member.js'
 import { recordWarnings } from './process-warnings.js'
 
@@ -377,6 +377,14 @@ test('ifMissing applies the settings only where the group is new, and shortens n
   expect(await Promise.all(topics.map(retentionsOf))).toEqual([2, 3, 1].map((n) => [undefined, n * HOUR]))
   await expect(sluice.describeTopic('known.dead')).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' })
   expect(await retentionsOf('new.dead')).toEqual([HOUR, undefined])
+})
+
+test("concurrent calls with ifMissing on an existing topic leave the dead letters' retention visible", async () => {
+  await start()
+  await sluice.createTopic('bare')
+  const defaults = { deadLetterRetentionMs: HOUR, ifMissing: true }
+  await Promise.all([sluice, connect(), connect()].map((client) => client.queue('bare').create(defaults)))
+  expect(await retentionsOf('bare.dead')).toEqual([HOUR, undefined])
 })
 
 test('ifMissing is rejected below feature level 11, and creates nothing', async () => {

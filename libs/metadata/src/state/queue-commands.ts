@@ -82,6 +82,11 @@ export function createQueue(tables: ClusterTables, command: Creation): MetadataO
   const retain = (some: readonly ConsumerInfo[], periods: GroupPeriods): Change =>
     retentionRulesOf(tables).groupsRequested(tables, some, periods, { keepsOwn: ifMissing })
   const retained = [retain(groups, command.change)]
+  // The prepared consumer of a request that has lost a race is removed, and may have lifted the dead letters' retention.
+  const lost = topics.filter(
+    ({ topic, preparedId }) => preparedId !== undefined && !requested.includes(topic),
+  )
+  for (const { topic } of lost) retained.push(retain([consumers.ofGroup(topic, groupName)!], {}))
   for (const [i, retentionAckedMs] of leftPeriodsMs.entries())
     if (retentionAckedMs > (command.change.retentionAckedMs ?? 0))
       retained.push(retain([groups[i]!], { retentionAckedMs }))

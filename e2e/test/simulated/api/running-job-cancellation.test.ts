@@ -38,7 +38,10 @@ test('a forced cancellation ends the lease of a running job, frees its dedup key
   expect(await member.drain()).toEqual([['again']])
 })
 
-test('a cancellation with ready: false cancels only a job that is delayed or backs off', async () => {
+test.each([
+  [{ ready: false }, ['cancelled', 'retrying', 'waiting', 'cancelled']],
+  [{ delayed: false }, ['retrying', 'cancelled', 'cancelled', 'delayed']],
+])('a cancellation with %j spares those jobs, and cancels the others', async (spared, states) => {
   await start()
   await sluice.queue('mail').create({ maxDeliveries: 2, retryDelayMs: 3_600_000 })
   const jobs = [
@@ -51,11 +54,11 @@ test('a cancellation with ready: false cancels only a job that is delayed or bac
   await jobs[1]!.retry()
   for (const options of [{}, { delayMs: 3_600_000 }])
     jobs.push(sluice.job(await sluice.publish('mail', 'new', options)))
-  const statuses = await Promise.all(jobs.map((job) => job.cancel({ ready: false })))
-  expect(statuses.map(({ state }) => state)).toEqual(['cancelled', 'retrying', 'waiting', 'cancelled'])
+  const statuses = await Promise.all(jobs.map((job) => job.cancel(spared)))
+  expect(statuses.map(({ state }) => state)).toEqual(states)
 })
 
-test.each([{ active: false }, { ready: false }, { force: true }])(
+test.each([{ active: false }, { ready: false }, { delayed: false }, { force: true }])(
   'below feature level 11, %j fails and changes nothing',
   async (options) => {
     await start({ featureLevel: 10 })

@@ -107,7 +107,8 @@ export class PartitionJobs {
     const isSpared =
       state === 'unknown' ||
       (state === 'active' && job.sparesActive === true) ||
-      (isReady && job.sparesReady === true)
+      (isReady && job.sparesReady === true) ||
+      (retryAt !== undefined && job.sparesDelayed === true)
     const operation =
       message === undefined || isSpared ? undefined : cancellationOf(this.#leader, job, message)
     if (operation === undefined || job.endsLease !== true) return this.#reportAfter(operation, job, message)

@@ -86,6 +86,7 @@ const checkJobCancelOptions = checker(
     forAllGroups: oneOf(true, false),
     active: oneOf(true, false),
     ready: oneOf(true, false),
+    delayed: oneOf(true, false),
     force: oneOf(true, false),
   },
   {},

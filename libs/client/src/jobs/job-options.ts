@@ -14,6 +14,8 @@ export interface CancelOptions {
   readonly active?: boolean | undefined
   /** Whether a job that could start now is cancelled too. With `false`, it stays, which needs feature level 11. Default: true. */
   readonly ready?: boolean | undefined
+  /** Whether a job that is delayed or backs off is cancelled too. With `false`, it stays, which needs feature level 11. Default: true. */
+  readonly delayed?: boolean | undefined
   /**
    * Whether a running job is `cancelled` at once. Its ack is then rejected, although its handler may still run. It needs
    * feature level 11. Default: false.

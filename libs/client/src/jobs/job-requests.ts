@@ -79,7 +79,7 @@ export class JobRequests {
   /** Cancels a job. An option is sent only if it differs from its default, because an older cluster rejects its field. */
   async cancel(
     id: string,
-    { forAllGroups, active, ready, force }: CancelOptions,
+    { forAllGroups, active, ready, delayed, force }: CancelOptions,
     options: RequestOptions,
   ): Promise<JobFields> {
     const body = {
@@ -87,16 +87,17 @@ export class JobRequests {
       ...(forAllGroups === false && { for_all_groups: false }),
       ...(active === false && { active }),
       ...(ready === false && { ready }),
+      ...(delayed === false && { delayed }),
       ...(force === true && { force }),
     }
     const sent = this.#requests.post(this.#path(id, 'cancel'), body, options).catch((cause: unknown) => {
       const isRejected =
         cause instanceof SluiceError &&
-        /^unknown field "(for_all_groups|active|ready|force)"/.test(cause.message)
+        /^unknown field "(for_all_groups|active|ready|delayed|force)"/.test(cause.message)
       if (!isRejected) throw cause
       const text =
-        active === false || ready === false || force === true
-          ? 'A cancellation with "active", "ready" or "force" needs Sluice 0.10.0. Upgrade the cluster.'
+        [active, ready, delayed].includes(false) || force === true
+          ? 'A cancellation with "active", "ready", "delayed" or "force" needs Sluice 0.10.0. Upgrade the cluster.'
           : 'Cancelling a delayed job for one group needs Sluice 0.8.0. Upgrade the cluster.'
       throw new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause })
     })

@@ -20,6 +20,7 @@ export interface CancelJobRequest extends JobIdRequest {
   readonly isForAllGroups?: boolean
   readonly sparesActive?: boolean
   readonly sparesReady?: boolean
+  readonly sparesDelayed?: boolean
   readonly endsLease?: boolean
 }
 
@@ -51,6 +52,11 @@ export const cancelJob = defineOperation({
           true,
           'Whether a job that could start now is cancelled too. With `false`, it stays `waiting` or `retrying`, which needs feature level 11.',
         ),
+        delayed: withDefault(
+          BOOLEAN,
+          true,
+          'Whether a job that is delayed or backs off is cancelled too. With `false`, it stays, which needs feature level 11.',
+        ),
         force: withDefault(
           BOOLEAN,
           false,
@@ -59,7 +65,16 @@ export const cancelJob = defineOperation({
       },
       input: ({ body, query }) => mergedInput(query, body),
     },
-    ({ topic, group, job_id, for_all_groups: isForAllGroups, active, ready, force }): CancelJobRequest => {
+    ({
+      topic,
+      group,
+      job_id,
+      for_all_groups: isForAllGroups,
+      active,
+      ready,
+      delayed,
+      force,
+    }): CancelJobRequest => {
       if (force && !active) throw invalidField('force', 'cannot be true if active is false')
       const id = parseJobId(job_id, topic)
       return {
@@ -69,6 +84,7 @@ export const cancelJob = defineOperation({
         isForAllGroups,
         sparesActive: !active,
         sparesReady: !ready,
+        sparesDelayed: !delayed,
         endsLease: force,
       }
     },

@@ -22,6 +22,8 @@ const cancelJobRequest = json.object({
   sparesActive: json.optional(json.boolean),
   /** Leaves a job unchanged that is waiting, or whose backoff has ended. It needs the feature `sparingCancel`. */
   sparesReady: json.optional(json.boolean),
+  /** Leaves a job unchanged that backs off. It needs the feature `sparingCancel`. */
+  sparesDelayed: json.optional(json.boolean),
   /** Ends the lease of a running job. It needs the feature `forcedCancel`. */
   endsLease: json.optional(json.boolean),
 })

@@ -130,17 +130,24 @@ export class JobCommands {
 
   async cancel(request: CancelJobRequest, checkScope: CheckScope): Promise<JobView> {
     const { jobDirectory } = this.#parts
-    const { topic, id, sparesActive = false, sparesReady = false, endsLease = false } = request
-    if (sparesReady)
-      await confirmFeature(this.#parts.metadata, 'sparingCancel', {
-        subject: 'Sparing a ready job',
-        field: 'ready',
-      })
-    if (sparesActive)
-      await confirmFeature(this.#parts.metadata, 'sparingCancel', {
-        subject: 'Sparing an active job',
-        field: 'active',
-      })
+    const {
+      topic,
+      id,
+      sparesActive = false,
+      sparesReady = false,
+      sparesDelayed = false,
+      endsLease = false,
+    } = request
+    for (const [field, spares] of Object.entries({
+      active: sparesActive,
+      ready: sparesReady,
+      delayed: sparesDelayed,
+    }))
+      if (spares)
+        await confirmFeature(this.#parts.metadata, 'sparingCancel', {
+          subject: `Sparing a job that is ${field}`,
+          field,
+        })
     if (endsLease)
       await confirmFeature(this.#parts.metadata, 'forcedCancel', {
         subject: 'A forced cancellation',
@@ -149,10 +156,13 @@ export class JobCommands {
     const conditions = {
       ...(sparesActive && { sparesActive }),
       ...(sparesReady && { sparesReady }),
+      ...(sparesDelayed && { sparesDelayed }),
       ...(endsLease && { endsLease }),
     }
     const owners = await jobDirectory.owners(request)
     let job = await this.#locate(owners, request)
+    if (job.kind === 'delayed' && sparesDelayed)
+      return unstoredJobView(request, applyCancellations(owners, job) as typeof job)
     if (job.kind === 'delayed' && id.kind === 'key' && request.isForAllGroups === false)
       job = await this.#cancelForGroup(owners, { key: id.key, job }, checkScope)
     else if (job.kind === 'delayed' && id.kind === 'key') {
@@ -223,7 +233,7 @@ export class JobCommands {
   async #cancelIn(
     consumer: ConsumerInfo,
     { partition, position }: StoredJob,
-    conditions: Pick<CancelJobRequest, 'sparesActive' | 'sparesReady' | 'endsLease'>,
+    conditions: Pick<CancelJobRequest, 'sparesActive' | 'sparesReady' | 'sparesDelayed' | 'endsLease'>,
   ): Promise<JobReport> {
     const { jobDirectory, partitions } = this.#parts
     const cancelIn = ({ id: consumerId }: ConsumerInfo): Promise<JobReport> =>

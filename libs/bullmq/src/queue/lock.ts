@@ -14,6 +14,8 @@ export interface Lock {
   readonly workerName: string
   /** The time at which the lock expires unless BullMQ renews it, in monotonic milliseconds. */
   expiresAt: number
+  /** The time until which the lease lasts even if no extension succeeds, in monotonic milliseconds. */
+  readonly leasedUntil: number
   /** The number of the job's log rows. It is undefined until the rows of earlier attempts have been counted. */
   logCount: number | undefined
   /** Frees the handler, and releases the message unless it is settled. */

@@ -13,6 +13,7 @@ export interface BriefStatus {
    */
   readonly was_completed?: boolean
   readonly attempts: number
+  readonly stalls?: number
   readonly worker?: string
   readonly result?: unknown
   readonly result_error?: string

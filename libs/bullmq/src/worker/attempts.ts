@@ -113,12 +113,15 @@ async function ownCompletion(
   const { message, job } = lock
   const status = await statusAfter(queue, lock)
   const isCompleted = status.state === 'completed' || status.was_completed === true
-  // A restarted broker has forgotten which acks have discarded their jobs. A job that was removed otherwise is `cancelled`.
-  if (discards && status.state === 'unknown' && !isCompleted) return status
+  // A restarted broker has forgotten which acks have discarded their jobs. Within the lease, no other attempt can have
+  // finished the job, and a removal would have left it `cancelled`.
+  const isLeased = performance.now() < lock.leasedUntil
+  if (discards && isLeased && status.state === 'unknown' && !isCompleted) return status
   if (isGone(status) && !isCompleted) throw missingJob(job.id, 'moveToFinished')
-  // A completed job does not name its worker, so the attempt number and the result identify the completion.
+  // A completed job does not name its worker, so the attempt's number, start and result identify the completion.
   const isOwn =
     status.attempts === message.deliveryCount &&
+    !startsAfterLease(status, lock) &&
     (status.result_error !== undefined || JSON.stringify(status.result ?? null) === resultJson)
   if (!isCompleted || !isOwn) throw missingLock(job.id, 'moveToFinished')
   return status
@@ -178,8 +181,9 @@ async function record(
   if (delayMs > DAY_MS) await notes.set('dueAt', receiptId, Date.now() + Math.ceil(delayMs))
   if (job.progress !== 0) await wasStored(notes.set('progress', receiptId, job.progress))
   // While the notes use over half of their limit, a nack does not create a job's first history note, because the broker
-  // counts that attempt too.
-  if (isNack && notes.isCrowded && notes.get('history', receiptId) === undefined) return
+  // counts that attempt too. A job with a ticket needs the note for its position.
+  const isRedundant = message.jobId === receiptId && notes.get('history', receiptId) === undefined
+  if (isNack && notes.isCrowded && isRedundant) return
   const counts = {
     made: job.attemptsMade + Number(kind === 'retry' || kind === 'fail'),
     started: job.attemptsStarted,
@@ -227,12 +231,26 @@ function errorOf({ kind, failure }: Ending): Error {
   return error
 }
 
-function isRunning({ state, worker, attempts }: BriefStatus, { workerName, message }: Lock): boolean {
+function isRunning(status: BriefStatus, lock: Lock): boolean {
+  const { state, worker, attempts, stalls = 0 } = status
   return (
     (state === 'active' || state === 'cancelling') &&
-    worker === workerName &&
-    attempts === message.deliveryCount
+    worker === lock.workerName &&
+    attempts === lock.message.deliveryCount &&
+    !(stalls > 0 && startsAfterLease(status, lock))
   )
+}
+
+/**
+ * Returns whether the status shows an attempt that began after this lock's lease could have expired. A redelivery after a
+ * stall has the same attempt number, and can go to the same worker.
+ */
+function startsAfterLease(
+  { started_at: startedAt = -Infinity }: BriefStatus,
+  { leasedUntil }: Lock,
+): boolean {
+  const overdueMs = performance.now() - leasedUntil
+  return overdueMs > 0 && startedAt > Date.now() - overdueMs
 }
 
 /**

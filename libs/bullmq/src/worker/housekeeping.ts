@@ -1,6 +1,7 @@
 import { applyTrims } from '../jobs/trims.js'
 import { JOB_NOTES } from '../queue/note-table.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
+import type { BriefStatus } from '../queue/statuses.js'
 import { isFinished, isGone } from '../rules/states.js'
 
 const TRIM_INTERVAL_MS = 1000
@@ -9,6 +10,8 @@ const TRIM_PAUSE_FACTOR = 5
 const TRIM_PAUSE_MS_MAX = 30_000
 const SWEEP_INTERVAL_MS = 30_000
 const SWEPT_JOBS_MAX = 10_000
+/** The broker's limit for the tickets of a partition. */
+const TICKETS_MAX = 1_000_000
 
 /** Trims the finished jobs, and deletes the notes that are no longer needed. */
 export class Housekeeping {
@@ -63,7 +66,12 @@ export class Housekeeping {
     const jobs = await Promise.all(ids.map(read))
     // The notes of a job that its ack has just discarded stay while there is room, because `waitUntilFinished()` can
     // still need its result.
-    const removed = jobs.filter((job) => isGone(job) && (job.was_completed !== true || notes.isCrowded))
+    const gone = jobs.filter((job) => isGone(job) && (job.was_completed !== true || notes.isCrowded))
+    // An unknown ticket does not prove a removal if the broker may have evicted it.
+    const isDoubtful = ({ job_id: id, state }: BriefStatus): boolean =>
+      state === 'unknown' && id.startsWith('ticket:')
+    const mayBeEvicted = !notes.isCrowded && gone.some(isDoubtful) && (await this.#exceedsTicketLimit())
+    const removed = mayBeEvicted ? gone.filter((job) => !isDoubtful(job)) : gone
     await Promise.all(removed.flatMap(({ id }) => JOB_NOTES.map((kind) => notes.delete(kind, id))))
     if (notes.isCrowded) await notes.refresh()
     if (!notes.isCrowded) return
@@ -73,5 +81,10 @@ export class Housekeeping {
         notes.delete(kind, id),
       )
     await Promise.all(jobs.filter(isFinished).flatMap(evict))
+  }
+
+  async #exceedsTicketLimit(): Promise<boolean> {
+    const partitions = await this.#queue.sluice.listOffsets(this.#queue.topic)
+    return partitions.some(({ start, end }) => end - start > TICKETS_MAX)
   }
 }

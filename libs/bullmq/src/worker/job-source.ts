@@ -11,7 +11,7 @@ import type { SharedQueue } from '../queue/shared-queue.js'
 import { endAttempt } from './attempts.js'
 import { type Arrival, Feed } from './feed.js'
 import { Housekeeping } from './housekeeping.js'
-import { crashesMaxOf, groupOptionsOf, lockMsOf, workerNameOf } from './worker-options.js'
+import { crashesMaxOf, groupOptionsOf, leaseMsOf, lockMsOf, workerNameOf } from './worker-options.js'
 
 /** The result of a fetch, in the form that BullMQ expects. It is empty if there is no job. */
 export type NextJob = [
@@ -180,7 +180,8 @@ export class JobSource {
     const since = this.#collectingSince
     this.#collectingSince = undefined
     clearImmediate(this.#collectionEnd)
-    if (since !== undefined) this.#feed.expectMore()
+    // Without stalls, a crash would also fail the jobs that were fetched ahead.
+    if (since !== undefined && crashesMaxOf(this.#options) > 0) this.#feed.expectMore()
     if (since !== undefined && !this.#feed.hasReady && (await this.#hasCollectedEnough(since))) return []
     const next = await this.#fetch(token, isInterrupted)
     if (next[0] === undefined) return next
@@ -300,6 +301,8 @@ export class JobSource {
       token,
       workerName: this.#workerName,
       expiresAt: performance.now() + lockMsOf(this.#options),
+      // The client library extends a lease well before half of it has passed.
+      leasedUntil: performance.now() + leaseMsOf(this.#options) / 2,
       logCount: job.attemptsStarted === 1 ? 0 : undefined,
     })
     events.add('active', { jobId: job.id, prev: 'waiting' })

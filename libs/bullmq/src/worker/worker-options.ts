@@ -16,6 +16,10 @@ export function lockMsOf({ lockDuration = 30_000 }: WorkerOptions): number {
   return lockDuration
 }
 
+export function leaseMsOf(options: WorkerOptions): number {
+  return Math.min(Math.max(Math.ceil(lockMsOf(options)), 1000), DAY_MS)
+}
+
 /**
  * Returns how many crashes a job survives: one more than `maxStalledCount`, unless that is 0. The broker runs a job
  * alone once it has no stall left, so that it cannot fail because of another job. With the extra stall, the runs that
@@ -28,7 +32,7 @@ export function crashesMaxOf({ maxStalledCount = 1 }: WorkerOptions): number {
 export function groupOptionsOf(options: WorkerOptions, notes: Notes): WorkOptions {
   const { concurrency = 1, maxStalledCount = 1, limiter } = options
   return {
-    leaseMs: Math.min(Math.max(Math.ceil(lockMsOf(options)), 1000), DAY_MS),
+    leaseMs: leaseMsOf(options),
     maxStalls: Math.min(crashesMaxOf(options), 100),
     // The prefetch is capped, because the extra stall of `crashesMaxOf()` would otherwise let it grow. A busy worker
     // has up to two native handlers for each of its own.

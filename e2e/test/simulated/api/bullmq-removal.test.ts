@@ -781,3 +781,85 @@ test('a job completes although a restarted broker has forgotten the discarding a
   await complete(queue, worker, { jobId: 'a', removeOnComplete: true }, 'sent')
   await eventually(() => expect(results).toMatchObject([{ jobId: 'a', returnvalue: 'sent' }]))
 })
+
+test('clean() of waiting jobs spares one that runs and is postponed meanwhile', async () => {
+  await start()
+  const worker = work(null)
+  const postpone = async () => (await worker.getNextJob(TOKEN)).moveToDelayed(Date.now() + 3_600_000, TOKEN)
+  const queue = openQueue(clientThatPausesAt('cancel', postpone))
+  const job = await queue.add('send', 1)
+  await delay(10)
+  expect([await queue.clean(0, 0, 'wait'), await job.getState()]).toEqual([[], 'delayed'])
+})
+
+test("drain(true) removes a scheduler's earlier job although its backoff ends meanwhile", async () => {
+  await start()
+  const [queue, worker] = [openQueue(clientThatPausesAt('cancel', () => delay(6000))), work(null)]
+  await queue.upsertJobScheduler('report', { every: 3_600_000 })
+  const job = await worker.getNextJob(TOKEN)
+  await job.moveToDelayed(Date.now() + 5000, TOKEN)
+  await worker.close()
+  await queue.drain(true)
+  expect(await queue.getWaitingCount()).toBe(0)
+})
+
+test('a worker whose lease has expired does not complete a job that has failed and been removed', async () => {
+  await start()
+  const client = connect()
+  const nativeWork = client.work.bind(client)
+  const options = { jobId: 'a', removeOnComplete: true, removeOnFail: true }
+  // The ack is lost, and the job returns to the queue as it would at the end of its lease.
+  const lose = async (message: Message) => {
+    message.release()
+    await delay(31_000)
+    await (await work(null).getNextJob(TOKEN)).moveToFailed(new Error('bounced'), TOKEN, false)
+    return false
+  }
+  const lossy = (topic: string, given: object, handle: (message: Message) => unknown) =>
+    nativeWork(topic, given, (message) => handle(Object.assign(message, { ackAndWait: () => lose(message) })))
+  const worker = work(null, {}, Object.assign(client, { work: lossy }))
+  await expect(complete(openQueue(), worker, options)).rejects.toThrow('Missing key for job')
+})
+
+test('remove() finds a job that has lost its key at level 10, after a native retry', async () => {
+  await start({ featureLevel: 10 })
+  const [queue, worker] = [openQueue(), work(null)]
+  await queue.add('send', 1, { jobId: 'a' })
+  await sluice.alterTopic('mail', { dedupWindowMs: 1000 })
+  await (await worker.getNextJob(TOKEN)).moveToFailed(new Error('bounced'), TOKEN, false)
+  await worker.close()
+  await eventually(async () => {
+    await delay(10_000)
+    expect((await sluice.job({ topic: 'mail', id: 'key:a' }).status()).state).toBe('unknown')
+  }, 600_000)
+  await sluice.queue('mail').retryJobs({ all: true })
+  expect([await queue.remove('a'), await queue.getWaitingCount()]).toEqual([1, 0])
+})
+
+test('the notes of an unknown ticket stay while the topic has more jobs than the broker keeps tickets', async () => {
+  await start()
+  const client = connect()
+  let end = 1_000_001
+  work(null, {}, Object.assign(client, { listOffsets: () => Promise.resolve([{ start: 0, end }]) }))
+    .getNextJob(TOKEN)
+    .catch(() => undefined)
+  await openQueue().waitUntilReady()
+  await sluice.publish('mail.bullmq-notes', '"1"', { key: 'data/ticket:100000000000000.1:' })
+  const isKept = async () => {
+    await delay(70_000)
+    const page = await sluice.request(
+      'GET',
+      '/topics/mail.bullmq-notes/messages?key=data/ticket:100000000000000.1:',
+    )
+    return (page['messages'] as { tombstone?: true }[]).every(({ tombstone }) => tombstone === undefined)
+  }
+  expect(await isKept()).toBe(true)
+  end = 1
+  expect(await isKept()).toBe(false)
+})
+
+test('a string as removeOnComplete removes the job, as on Redis', async () => {
+  await start()
+  await complete(openQueue(), work(null), { removeOnComplete: 'true' as never })
+  expect(await storedCount()).toBe(0)
+})

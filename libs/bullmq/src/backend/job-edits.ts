@@ -102,7 +102,7 @@ export class JobEdits {
     await rejectNextTick(this.#queue, jobId, 'promote()')
     const { id, receiptId, state, data } = await requireJob(this.#queue, jobId, 'promote')
     const job = this.#queue.job(id)
-    await this.#queue.notes.delete('dueAt', receiptId)
+    if (state === 'retrying') await this.#queue.notes.delete('dueAt', receiptId)
     const isPromoted =
       state === 'retrying'
         ? await this.#retryIn('retrying', id)
@@ -200,7 +200,9 @@ export class JobEdits {
   }
 
   async #receiptOf(id: string, command: string): Promise<string> {
-    return (this.#queue.locks.get(id)?.message ?? (await requireJob(this.#queue, id, command))).receiptId
+    const lock = this.#queue.locks.get(id)
+    if (lock === undefined) await rejectNextTick(this.#queue, id, 'a change')
+    return (lock?.message ?? (await requireJob(this.#queue, id, command))).receiptId
   }
 
   /** Retries a failed job, and returns whether the broker did so. A note keeps the job's attempts, which the broker resets. */

@@ -89,7 +89,9 @@ export class BrokerStore implements JobStore {
   async remove({ id, state, retryAt }: JobStatus): Promise<JobStatus> {
     const job = this.#queue.job(id)
     const ready = state !== 'delayed' && retryAt === undefined
-    return isFinalState(state) ? job.discard({ states: [state] }) : job.cancel({ active: false, ready })
+    return isFinalState(state)
+      ? job.discard({ states: [state] })
+      : job.cancel({ active: false, ready, delayed: !ready })
   }
 
   async endCancelling(): Promise<void> {

@@ -66,7 +66,7 @@ async function delayedJobs(queue: SharedQueue, count: number): Promise<{ id: str
 /** Returns BullMQ's id of a listed job, and remembers Sluice's id for the lookup that follows. */
 function remember({ listed }: SharedQueue, job: JobStatus): string {
   const id = idOf(job.receiptId, job.data?.headers)
-  if (id !== job.receiptId) listed.set(id, job.id)
+  if (id !== job.id) listed.set(id, job.id)
   if (listed.size > REMEMBERED_MAX) listed.delete(listed.keys().next().value!)
   return id
 }

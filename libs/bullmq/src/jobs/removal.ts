@@ -3,7 +3,7 @@ import { ignoring } from '../errors.js'
 import { firstOf } from '../first-of.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { idOf } from '../rules/ids.js'
-import { isGone, stateOf } from '../rules/states.js'
+import { isFinished, isGone, stateOf } from '../rules/states.js'
 import { dueRetries } from './lists.js'
 import { isInterrupted } from './lookup.js'
 import { isLatestJob, listSchedulers } from './schedulers.js'
@@ -15,11 +15,17 @@ const OTHER_THAN_TICKS = { 'schedule-id': { not: { prefix: '' } } }
 /**
  * Removes a finished job, or cancels an unfinished one, and retries if the job's state has changed meanwhile.
  * Returns whether the job is gone. A job that is active, or would still be on Redis, is not removed.
+ * @param isSelected tells whether the job is still to be removed in its new state
  */
-export async function removeJob(queue: SharedQueue, job: JobStatus): Promise<boolean> {
+export async function removeJob(
+  queue: SharedQueue,
+  job: JobStatus,
+  isSelected: (job: JobStatus) => boolean = () => true,
+): Promise<boolean> {
   const after = await tryRemove(queue, job)
   if (after === undefined || isGone(after)) return true
-  return (after.state !== job.state || after.retryAt !== job.retryAt) && removeJob(queue, after)
+  const hasChanged = after.state !== job.state || after.retryAt !== job.retryAt
+  return hasChanged && isSelected(after) && removeJob(queue, after, isSelected)
 }
 
 /**
@@ -62,26 +68,23 @@ export async function* cleanable(
 /** Removes the waiting jobs, and with `includesDelayed` also the delayed jobs. As on Redis, each scheduler keeps its job. */
 export async function drain(queue: SharedQueue, includesDelayed: boolean): Promise<void> {
   const { native, notes } = queue
-  const hasSchedulers = (await listSchedulers(queue)).length > 0
-  const cancel = (...states: ('waiting' | 'delayed' | 'retrying')[]): Promise<unknown> =>
-    native.cancelJobs({
-      ...(hasSchedulers ? { filter: { headers: OTHER_THAN_TICKS } } : { all: true }),
-      forAllGroups: false,
-      states,
-    })
   const mayHaveInterrupted = notes
     .names('history')
     .some((id) => notes.get('history', id)!.endedInStall === true)
-  if (includesDelayed && !mayHaveInterrupted && !hasSchedulers) {
-    await cancel('waiting', 'delayed', 'retrying')
-    return
-  }
-  await (includesDelayed ? cancel('waiting', 'delayed') : cancel('waiting'))
+  const delayedStates = mayHaveInterrupted ? (['delayed'] as const) : (['delayed', 'retrying'] as const)
+  await native.cancelJobs({
+    filter: { headers: OTHER_THAN_TICKS },
+    forAllGroups: false,
+    states: ['waiting', ...(includesDelayed ? delayedStates : [])],
+  })
   const retries = await (includesDelayed
     ? firstOf(native.jobs({ state: 'retrying' }))
     : dueRetries(queue, Infinity))
-  const ticks = hasSchedulers ? native.jobs({ state: 'waiting', filter: { headers: TICKS }, data: true }) : []
-  await removeJobs(queue, [...retries, ...(await firstOf(cleanable(queue, ticks, Infinity)))])
+  const ticks = native.jobs({ state: 'waiting', filter: { headers: TICKS }, data: true })
+  const jobs = [...retries, ...(await firstOf(cleanable(queue, ticks, Infinity)))]
+  await Promise.all(
+    jobs.map((job) => removeJob(queue, job, (changed) => includesDelayed && !isFinished(changed))),
+  )
 }
 
 /** Empties the queue. Its topics remain, because deleting them would stop the workers. */

@@ -35,7 +35,10 @@ export async function upsertScheduler(queue: SharedQueue, scheduler: Scheduler):
   const { id, data, jobOptions } = scheduler
   const { name, ...repeat } = scheduler.repeat
   if (jobOptions.deduplication)
-    throw unsupported('"deduplication" in a job scheduler', 'Omit it, because its jobs never overlap.')
+    throw unsupported(
+      '"deduplication" in a job scheduler',
+      'Omit it, because a tick is dropped while the previous job is unfinished.',
+    )
   const message = messageOptionsOf(name, { opts: { ...jobOptions, repeat } })
   await queue.readyFor('hazard')
   await queue.choice.prepare(jobOptions)

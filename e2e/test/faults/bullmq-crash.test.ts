@@ -87,3 +87,35 @@ test("every job that BullMQ's add() confirmed runs, although a leader and a work
     failed: { count: 0 },
   })
 }, 300_000)
+
+/** Its first attempt blocks the event loop beyond its lock, so the job is redelivered to the same worker. */
+const BLOCKING_WORKER = `
+  import { setTimeout } from 'node:timers/promises'
+  import { Queue, Worker } from 'bullmq'
+
+  const connection = { path: process.env.REDIS_SOCKET }
+  let count = 0
+  async function ship() {
+    if (++count > 1) return
+    await setTimeout(400)
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 4000)
+  }
+  const queue = new Queue('orders', { connection })
+  await queue.add('first', {})
+  const worker = new Worker('orders', ship, { connection, lockDuration: 1000, maxStalledCount: 5, concurrency: 3 })
+  worker.on('error', () => undefined).on('completed', ({ name }) => console.log('completed', name))
+  await new Promise((resolve) => worker.once('completed', resolve))
+  await worker.close()
+  await queue.close()`
+
+test('a worker that was blocked beyond its lock completes its job only once', async () => {
+  const cluster = await LocalCluster.start({ single: true, brokers: 1 })
+  closers.add('cluster', () => cluster.destroy())
+  const project = await BullmqProject.create(
+    `http://127.0.0.1:${cluster.port}`,
+    { 'worker.js': BLOCKING_WORKER },
+    closers,
+  )
+  const worker = project.start('worker.js')
+  expect([await worker.exited(), worker.linesOf('completed')]).toEqual([0, ['first']])
+}, 120_000)

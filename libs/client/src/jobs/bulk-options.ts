@@ -46,10 +46,10 @@ export interface BulkCancelOptions extends BulkJobsOptions<
 export type BulkRetryOptions = BulkJobsOptions<'retrying' | 'failed', RetriedJobs>
 
 /** The options of `discardJobs()`. */
-export interface BulkDiscardOptions extends Omit<
+export type BulkDiscardOptions = Omit<
   BulkJobsOptions<'completed' | 'failed', DiscardedJobs>,
-  'group'
-> {
+  'group' | 'states'
+> & {
   /** The states in which a job is discarded. `completed` needs feature level 11, like the next four options. Default: only `failed`. */
   readonly states?: readonly ('completed' | 'failed')[]
   /** Spares this many of the matching jobs in each topic: those that have finished last, whatever their age. Jobs without a finish time count separately, in the order of the log. It needs no `all`. */

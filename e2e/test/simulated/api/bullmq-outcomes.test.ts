@@ -320,6 +320,15 @@ describe('crashes', () => {
     }
   })
 
+  test('a job that runs alone starts before its short lock expires, although other jobs wait', async () => {
+    const job = await queue.add('a', {})
+    expect([await crash(), await crash()]).toEqual([['a'], ['a']])
+    await queue.addBulk(['b', 'c'].map((name) => ({ name, data: {} })))
+    work(() => delay(300), { concurrency: 5, lockDuration: 1000, stalledInterval: 500 })
+    await delay(10_000)
+    expect([await job.getState(), await queue.getCompletedCount()]).toEqual(['completed', 3])
+  })
+
   test("forced closes do not fail a scheduler's job", async () => {
     await queue.upsertJobScheduler('report', { every: 3_600_000 })
     for (let i = 0; i < 2; i++) {

@@ -16,8 +16,21 @@ export interface Lock {
   expiresAt: number
   /** The time until which the lease lasts even if no extension succeeds, in monotonic milliseconds. */
   readonly leasedUntil: number
+  /**
+   * The time by which the worker's timer must run again, in monotonic milliseconds. If it is missed, the event loop was
+   * blocked for so long that the lease may have expired, and it is no longer advanced.
+   */
+  tickDueAt: number
+  /** Whether the lease may have expired during the attempt. It is set by `unlock()`. */
+  mayHaveExpired?: boolean
   /** The number of the job's log rows. It is undefined until the rows of earlier attempts have been counted. */
   logCount: number | undefined
   /** Frees the handler, and releases the message unless it is settled. */
   end(): void
+}
+
+/** Removes a lock, because its attempt ends. */
+export function unlock(locks: Map<string, Lock>, lock: Lock): void {
+  locks.delete(lock.job.id)
+  lock.mayHaveExpired = performance.now() > lock.tickDueAt || lock.message.signal.aborted
 }

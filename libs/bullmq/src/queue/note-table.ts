@@ -21,7 +21,7 @@ export interface History {
    * The job's id in its topic, if its receipt id is a ticket. The broker forgets the oldest tickets at their limit, even
    * those of failed jobs. Version 0.9.0 does not store it.
    */
-  readonly position?: string
+  readonly position?: string | undefined
 }
 
 interface Client {

@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { UnrecoverableError } from '@sluice/client'
 import { codeOf, isTooLarge, lockMismatch, missingJob, missingLock, notInState } from '../errors.js'
 import { findJob } from '../jobs/lookup.js'
-import { idsOf, type Lock } from '../queue/lock.js'
+import { idsOf, type Lock, unlock } from '../queue/lock.js'
 import type { History } from '../queue/note-table.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { DAY_MS } from '../queue/side-topic.js'
@@ -21,6 +21,7 @@ export interface Ending {
 
 /** What a history note keeps of a failure that is too large for a message. */
 const SHORTENED = { characters: 4000, traceCount: 10 }
+const SMALL_PROGRESS_CHARACTERS = 40
 const CONFIRMATION_MS = 60_000
 /** The token with which BullMQ skips the check of a lock. */
 const ANY_TOKEN = '0'
@@ -45,7 +46,7 @@ export async function claimLock(
       : missingLock(id, command)
   }
   if (!skipsCheck && token !== lock.token) throw lockMismatch(id, command)
-  queue.locks.delete(id)
+  unlock(queue.locks, lock)
   return lock
 }
 
@@ -179,11 +180,12 @@ async function record(
   const { receiptId } = message
   const { kind, delayMs = 0, failure } = ending
   if (delayMs > DAY_MS) await notes.set('dueAt', receiptId, Date.now() + Math.ceil(delayMs))
-  if (job.progress !== 0) await wasStored(notes.set('progress', receiptId, job.progress))
   // While the notes use over half of their limit, a nack does not create a job's first history note, because the broker
-  // counts that attempt too. A job with a ticket needs the note for its position.
-  const isRedundant = message.jobId === receiptId && notes.get('history', receiptId) === undefined
-  if (isNack && notes.isCrowded && isRedundant) return
+  // counts that attempt too. It keeps only a small progress.
+  const isSparing = isNack && notes.isCrowded && notes.get('history', receiptId) === undefined
+  const keepsProgress = !isSparing || JSON.stringify(job.progress).length <= SMALL_PROGRESS_CHARACTERS
+  if (job.progress !== 0 && keepsProgress) await wasStored(notes.set('progress', receiptId, job.progress))
+  if (isSparing) return
   const counts = {
     made: job.attemptsMade + Number(kind === 'retry' || kind === 'fail'),
     started: job.attemptsStarted,
@@ -192,14 +194,14 @@ async function record(
     processedOn: job.processedOn,
     retries: notes.get('history', receiptId)?.retries,
     delayMs,
-    ...(message.jobId !== receiptId && { position: message.jobId }),
   }
+  const position = message.jobId === receiptId ? undefined : message.jobId
   // The message of a thrown value can have any type.
   const reason: unknown = failure?.failedReason ?? job.failedReason
   const failedReason = String(reason)
   const stacktrace = failure?.stacktrace ?? job.stacktrace ?? '[]'
   const store = (texts: Ending['failure']): Promise<void> =>
-    notes.set('history', receiptId, { ...counts, ...texts })
+    notes.set('history', receiptId, { ...counts, ...(texts && { ...texts, position }) })
   // The counts decide about retries, so they are stored even if the texts do not fit.
   if (await wasStored(store({ failedReason, stacktrace }))) return
   if (!(await wasStored(store(shortFailureOf(failedReason, stacktrace))))) await store(undefined)
@@ -247,10 +249,11 @@ function isRunning(status: BriefStatus, lock: Lock): boolean {
  */
 function startsAfterLease(
   { started_at: startedAt = -Infinity }: BriefStatus,
-  { leasedUntil }: Lock,
+  { leasedUntil, mayHaveExpired }: Lock,
 ): boolean {
   const overdueMs = performance.now() - leasedUntil
-  return overdueMs > 0 && startedAt > Date.now() - overdueMs
+  // This compares the clocks of two machines, so it applies only if something else suggests an expiry.
+  return mayHaveExpired === true && overdueMs > 0 && startedAt > Date.now() - overdueMs
 }
 
 /**

@@ -5,7 +5,7 @@ import { firstOf } from '../first-of.js'
 import { startedJson } from '../jobs/job-json.js'
 import { dueRetries } from '../jobs/lists.js'
 import { nextRunOf } from '../next-run.js'
-import type { Lock } from '../queue/lock.js'
+import { type Lock, unlock } from '../queue/lock.js'
 import { limitedMsOf } from '../queue/rate-limit.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { endAttempt } from './attempts.js'
@@ -183,7 +183,7 @@ export class JobSource {
     // Without stalls, a crash would also fail the jobs that were fetched ahead.
     if (since !== undefined && crashesMaxOf(this.#options) > 0) this.#feed.expectMore()
     if (since !== undefined && !this.#feed.hasReady && (await this.#hasCollectedEnough(since))) return []
-    const next = await this.#fetch(token, isInterrupted)
+    const next = await this.#fetch(token, isInterrupted, (since ?? Infinity) + this.#collectingMsMax)
     if (next[0] === undefined) return next
     this.#collectingSince = since ?? performance.now()
     // The loop has started its jobs unless it fetches again in this turn.
@@ -195,14 +195,20 @@ export class JobSource {
   async #hasCollectedEnough(since: number): Promise<boolean> {
     const elapsedMs = performance.now() - since
     if (elapsedMs < COLLECTING_MS.steady) return false
-    if (elapsedMs > Math.min(COLLECTING_MS.backlog, lockMsOf(this.#options) / 4)) return true
+    if (elapsedMs > this.#collectingMsMax) return true
     return (await this.#readBacklog()) !== 'waiting'
   }
 
-  async #fetch(token: string, isInterrupted: () => boolean): Promise<NextJob> {
+  /** BullMQ does not renew the locks of the jobs that it has not started. */
+  get #collectingMsMax(): number {
+    return Math.min(COLLECTING_MS.backlog, lockMsOf(this.#options) / 4)
+  }
+
+  /** @param endsAt the monotonic time after which it expects no further delivery */
+  async #fetch(token: string, isInterrupted: () => boolean, endsAt = Infinity): Promise<NextJob> {
     const [feed, { notes }] = [this.#feed, this.#queue]
     if (limitedMsOf(notes) > 0) await notes.refresh()
-    let deadline = performance.now() + DELIVERY_MS
+    let deadline = Math.min(performance.now() + DELIVERY_MS, endsAt)
     while (!isInterrupted()) {
       if (limitedMsOf(notes) > 0) return [undefined, undefined, limitedMsOf(notes)]
       this.#timer ??= setInterval(() => this.#tick(), TICK_MS).unref()
@@ -295,14 +301,15 @@ export class JobSource {
     }
     // If this process still has a lock for the job, that earlier attempt has lost its lease, and is ended.
     locks.get(job.id)?.end()
+    const leasedUntil = this.#leasedUntil
     locks.set(job.id, {
       ...arrival,
       job,
       token,
       workerName: this.#workerName,
       expiresAt: performance.now() + lockMsOf(this.#options),
-      // The client library extends a lease well before half of it has passed.
-      leasedUntil: performance.now() + leaseMsOf(this.#options) / 2,
+      leasedUntil,
+      tickDueAt: leasedUntil,
       logCount: job.attemptsStarted === 1 ? 0 : undefined,
     })
     events.add('active', { jobId: job.id, prev: 'waiting' })
@@ -312,7 +319,16 @@ export class JobSource {
   #tick(): void {
     this.#feed.releaseUnclaimed()
     this.#housekeeping.tick()
-    for (const lock of this.#ownLocks()) if (lock.expiresAt < performance.now()) void this.#stall(lock)
+    const [now, dueAt] = [performance.now(), this.#leasedUntil]
+    for (const lock of this.#ownLocks()) {
+      if (now <= lock.tickDueAt) lock.tickDueAt = dueAt
+      if (lock.expiresAt < now) void this.#stall(lock)
+    }
+  }
+
+  /** The time until which a valid lease lasts. The client library extends it well before half of it has passed. */
+  get #leasedUntil(): number {
+    return performance.now() + leaseMsOf(this.#options) / 2
   }
 
   #ownLocks(): Lock[] {
@@ -321,7 +337,7 @@ export class JobSource {
 
   /** Ends an attempt whose lock BullMQ no longer renews. Otherwise, the client library would extend the lease forever. */
   async #stall(lock: Lock): Promise<void> {
-    this.#queue.locks.delete(lock.job.id)
+    unlock(this.#queue.locks, lock)
     const delayMs = Math.max(lock.expiresAt - performance.now(), 0)
     await endAttempt(this.#queue, lock, { kind: 'stall', command: 'moveStalledJobsToWait', delayMs }).catch(
       this.#onError,

@@ -858,8 +858,54 @@ test('the notes of an unknown ticket stay while the topic has more jobs than the
   expect(await isKept()).toBe(false)
 })
 
-test('a string as removeOnComplete removes the job, as on Redis', async () => {
+test('drain() spares a job that a stopping worker has released between the days of its delay', async () => {
   await start()
-  await complete(openQueue(), work(null), { removeOnComplete: 'true' as never })
-  expect(await storedCount()).toBe(0)
+  const queue = openQueue()
+  const [job] = await queue.addBulk([1, 2].map((data) => ({ name: 'send', data })))
+  await sluice.publish('mail.bullmq-notes', String(Date.now() + 86_400_000), { key: `dueAt/${job!.id}` })
+  await queue.drain()
+  expect([await job!.getState(), await queue.getWaiting()]).toEqual(['delayed', []])
+  await job!.promote()
+  expect(await queue.getWaiting()).toMatchObject([{ data: 1 }])
+})
+
+test('a wait passes to a replacement that has already completed and been removed', async () => {
+  await start()
+  const { queue, events, results } = await openWithEvents()
+  const options = { jobId: 'a', removeOnComplete: true }
+  const first = await queue.add('send', 'old', options)
+  const result = first.waitUntilFinished(events)
+  await delay(500)
+  await first.remove()
+  await complete(openQueue(), work(null), options, 'new')
+  expect(await result).toBe('new')
+  await delay(3000)
+  expect(results).toHaveLength(1)
+})
+
+test('updateData() reaches the job that has taken the id of an obliterated, running one', async () => {
+  await start()
+  const factory = sluiceBackend(sluice)
+  const [queue, worker] = [openQueue(sluice, factory), new Worker('mail', null, { connection })]
+  onCleanup(() => worker.on('error', () => undefined).close(true))
+  await queue.add('send', 'old', { jobId: 'a' })
+  await worker.getNextJob(TOKEN)
+  await queue.obliterate({ force: true })
+  await (await queue.add('send', 'new', { jobId: 'a', delay: 60_000 })).updateData('updated')
+  expect(await queue.getJob('a')).toMatchObject({ data: 'updated' })
+})
+
+test("the rule of a worker that has come and gone during an attempt does not free that job's id", async () => {
+  await start()
+  const [queue, keeping] = [openQueue(), work(null)]
+  await queue.add('send', 'first', { jobId: 'a' })
+  const job = await keeping.getNextJob(TOKEN)
+  const removing = work(null, { removeOnFail: { count: 0 } })
+  await queue.add('send', 1)
+  await (await removing.getNextJob(TOKEN)).moveToFailed(new Error('bounced'), TOKEN, false)
+  await removing.close()
+  await delay(200)
+  await job.moveToFailed(new Error('bounced'), TOKEN, false)
+  await queue.add('send', 'second', { jobId: 'a' })
+  expect(await queue.getJob('a')).toMatchObject({ data: 'first', failedReason: 'bounced' })
 })

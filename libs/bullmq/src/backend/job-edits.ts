@@ -6,6 +6,7 @@ import { findJob, findVisible, requireJob } from '../jobs/lookup.js'
 import { drain, obliterate, removeJob } from '../jobs/removal.js'
 import { rejectNextTick } from '../jobs/schedulers.js'
 import { applyTrims } from '../jobs/trims.js'
+import type { Lock } from '../queue/lock.js'
 import type { History } from '../queue/note-table.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { idOf } from '../rules/ids.js'
@@ -42,10 +43,10 @@ export class JobEdits {
   }
 
   async updateProgress(jobId: string, progress: JobProgress): Promise<void> {
-    const { locks, notes, events } = this.#queue
+    const { notes, events } = this.#queue
     // Redis reads a value without JSON, such as `undefined`, as 0.
     const data = (JSON.stringify(progress) as string | undefined) ?? '0'
-    const lock = locks.get(jobId)
+    const lock = this.#lockOf(jobId)
     const value = JSON.parse(data) as JobProgress
     const isNative = lock !== undefined && fitsJob('progress', data, value)
     if (lock !== undefined) lock.job.progress = value
@@ -59,8 +60,8 @@ export class JobEdits {
   }
 
   async addLog(id: string, row: string, keepCount = 0): Promise<number> {
-    const { locks, logs } = this.#queue
-    const lock = locks.get(id)
+    const { logs } = this.#queue
+    const lock = this.#lockOf(id)
     const receiptId = await this.#receiptOf(id, 'addLog')
     const keep = keepCount > 0 ? keepCount : undefined
     await logs.edit(receiptId, { row, keep })
@@ -100,14 +101,16 @@ export class JobEdits {
 
   async promote(jobId: string): Promise<void> {
     await rejectNextTick(this.#queue, jobId, 'promote()')
-    const { id, receiptId, state, data } = await requireJob(this.#queue, jobId, 'promote')
+    const found = await requireJob(this.#queue, jobId, 'promote')
+    const { id, receiptId, state, data } = found
     const job = this.#queue.job(id)
-    if (state === 'retrying') await this.#queue.notes.delete('dueAt', receiptId)
+    const isPostponed = state === 'waiting' && stateOf(this.#queue.notes, found) === 'delayed'
+    if (state === 'retrying' || isPostponed) await this.#queue.notes.delete('dueAt', receiptId)
     const isPromoted =
       state === 'retrying'
         ? await this.#retryIn('retrying', id)
         : state === 'delayed' && (await job.promote().catch(ignoring('JOB_NOT_DELAYED'))) !== undefined
-    if (!isPromoted) throw notInState(jobId, 'delayed', 'promote')
+    if (!isPromoted && !isPostponed) throw notInState(jobId, 'delayed', 'promote')
     if (state === 'delayed') await this.#awaitPublished(id, jobId, 'bullmq-debounce' in data.headers)
     this.#queue.events.add('waiting', { jobId, prev: 'delayed' })
   }
@@ -199,10 +202,18 @@ export class JobEdits {
     }
   }
 
-  async #receiptOf(id: string, command: string): Promise<string> {
+  /** Returns the lock of a job that runs in this process, unless a new job has taken its id, as after `obliterate()`. */
+  #lockOf(id: string): Lock | undefined {
     const lock = this.#queue.locks.get(id)
-    if (lock === undefined) await rejectNextTick(this.#queue, id, 'a change')
-    return (lock?.message ?? (await requireJob(this.#queue, id, command))).receiptId
+    const seen = this.#queue.waits.seen.receiptIdOf(id)
+    return seen === undefined || seen === lock?.message.receiptId ? lock : undefined
+  }
+
+  async #receiptOf(id: string, command: string): Promise<string> {
+    const lock = this.#lockOf(id)
+    if (lock !== undefined) return lock.message.receiptId
+    await rejectNextTick(this.#queue, id, 'a change')
+    return (await requireJob(this.#queue, id, command)).receiptId
   }
 
   /** Retries a failed job, and returns whether the broker did so. A note keeps the job's attempts, which the broker resets. */

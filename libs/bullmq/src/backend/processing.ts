@@ -6,6 +6,7 @@ import { limitedMsOf } from '../queue/rate-limit.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { DAY_MS } from '../queue/side-topic.js'
 import { type FinalState, type Keep, KEEP_OPTIONS, keepOf, keepsNothing } from '../rules/keep.js'
+import { Wakeup } from '../wakeup.js'
 import { claimLock, complete, endAttempt, type Ending } from '../worker/attempts.js'
 import { JobSource, type NextJob } from '../worker/job-source.js'
 import type { JobRef } from './job-edits.js'
@@ -30,6 +31,9 @@ interface Finished {
   readonly result: NextJob | undefined
   readonly finishedOn: number
 }
+
+/** How long the notes from an attempt's start count as current, and how long the attempt's end waits for newer ones. */
+const RULE_MS = { trusted: 100, awaited: 1000 }
 
 /** The methods of `IQueueBackend` that start and end attempts. */
 export class Processing {
@@ -71,7 +75,7 @@ export class Processing {
 
   async moveToCompleted(...[{ id }, value, removal, token, fetchNext]: Finish<unknown>): Promise<Finished> {
     const queue = this.#queue
-    const keep = await this.#ruleFor('completed', removal)
+    const keep = await this.#ruleFor('completed', removal, id!)
     const lock = await claimLock(queue, id!, token, 'moveToFinished')
     const { discardsWithAck } = queue.store
     const completed = complete(queue, lock, value, discardsWithAck && keep.count === 0).then(async () => {
@@ -87,7 +91,7 @@ export class Processing {
     ...[{ id: jobId }, failedReason, removal, token, fetchNext, failure]: Finish<string>
   ): Promise<Finished> {
     const queue = this.#queue
-    const keep = await this.#ruleFor('failed', removal)
+    const keep = await this.#ruleFor('failed', removal, jobId!)
     const lock = await claimLock(queue, jobId!, token, 'moveToFinished')
     const { retries = 0 } = queue.notes.get('history', lock.message.receiptId) ?? {}
     const fail = async (): Promise<void> => {
@@ -160,9 +164,14 @@ export class Processing {
   }
 
   /** Returns the rule for keeping a finished job. If the job has no rule of its own, the worker's rule is recorded first. */
-  async #ruleFor(state: FinalState, own: Finish<unknown>[2]): Promise<Keep> {
+  async #ruleFor(state: FinalState, own: Finish<unknown>[2], id: string): Promise<Keep> {
     const keep = keepOf(own ?? this.#options[KEEP_OPTIONS[state]])
-    if ((own ?? undefined) === undefined && this.#isWorker) await recordRule(this.#queue, state, keep)
+    if ((own ?? undefined) !== undefined || !this.#isWorker) return keep
+    // Another worker may have recorded its rule during the attempt, and readers would apply that one to this job.
+    const { locks, notes } = this.#queue
+    if (Date.now() - (locks.get(id)?.job.processedOn ?? Infinity) > RULE_MS.trusted)
+      await new Wakeup().wait(RULE_MS.awaited, notes.refresh())
+    await recordRule(this.#queue, state, keep)
     return keep
   }
 

@@ -78,6 +78,14 @@ async function lookUp(
   return isGone(removed) ? { removed } : lookUp(queue, id)
 }
 
+/** Returns the job that has taken the id of a removed one, even if its ack has already discarded it. */
+async function replacementOf(queue: SharedQueue, id: string, job: JobStatus): Promise<JobStatus | undefined> {
+  const { status, removed } = await lookUp(queue, id)
+  if (removed?.was_completed !== true) return status
+  const receiptId = removed.receipt_id ?? removed.job_id
+  return receiptId === job.receiptId ? undefined : { ...job, id: removed.job_id, receiptId }
+}
+
 /** Returns the run of the job that a wait has found. A retry does not move a wait that already has its run. */
 function runOf({ notes }: SharedQueue, { run }: Wait, { receiptId }: JobStatus): Run {
   if (run?.receiptId === receiptId) return run
@@ -94,7 +102,7 @@ function watch(
   const follow = async (job: JobStatus): Promise<QueueEvent | undefined> => {
     const event = await lastEventOf(queue, id, job, wait.signal)
     // As on Redis, a wait passes from a removed job to the job that has taken its id.
-    const next = event === undefined ? await findStatus(queue, id) : undefined
+    const next = event === undefined ? await replacementOf(queue, id, job) : undefined
     if (wait.signal.aborted) return wait.event
     if (next !== undefined) {
       queue.waits.move(id, wait, runOf(queue, wait, next))

@@ -72,18 +72,30 @@ export async function drain(queue: SharedQueue, includesDelayed: boolean): Promi
     .names('history')
     .some((id) => notes.get('history', id)!.endedInStall === true)
   const delayedStates = mayHaveInterrupted ? (['delayed'] as const) : (['delayed', 'retrying'] as const)
-  await native.cancelJobs({
-    filter: { headers: OTHER_THAN_TICKS },
-    forAllGroups: false,
-    states: ['waiting', ...(includesDelayed ? delayedStates : [])],
-  })
+  // A worker that stops can release a job between the days of a long backoff, which makes it waiting for the broker.
+  const isListed = !includesDelayed && (await hasPostponedWaiting(queue))
+  if (!isListed)
+    await native.cancelJobs({
+      filter: { headers: OTHER_THAN_TICKS },
+      forAllGroups: false,
+      states: ['waiting', ...(includesDelayed ? delayedStates : [])],
+    })
   const retries = await (includesDelayed
     ? firstOf(native.jobs({ state: 'retrying' }))
     : dueRetries(queue, Infinity))
-  const ticks = native.jobs({ state: 'waiting', filter: { headers: TICKS }, data: true })
-  const jobs = [...retries, ...(await firstOf(cleanable(queue, ticks, Infinity)))]
+  const left = native.jobs({ state: 'waiting', ...(!isListed && { filter: { headers: TICKS } }), data: true })
+  const jobs = [...retries, ...(await firstOf(cleanable(queue, left, Infinity)))].filter(
+    (job) => includesDelayed || stateOf(notes, job) !== 'delayed',
+  )
   await Promise.all(
     jobs.map((job) => removeJob(queue, job, (changed) => includesDelayed && !isFinished(changed))),
+  )
+}
+
+async function hasPostponedWaiting({ notes, statuses }: SharedQueue): Promise<boolean> {
+  const postponed = notes.names('dueAt').filter((id) => notes.get('dueAt', id)! > Date.now())
+  return (await Promise.all(postponed.map((id) => statuses.read(id)))).some(
+    ({ state }) => state === 'waiting',
   )
 }
 

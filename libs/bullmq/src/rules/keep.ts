@@ -32,10 +32,9 @@ export function isFinalState(state: string): state is FinalState {
 }
 
 /** Normalises `removeOnComplete` or `removeOnFail`. */
-export function keepOf(option: boolean | number | KeepJobs | Keep | null | undefined): Keep {
+export function keepOf(option: boolean | number | KeepJobs | Keep | undefined): Keep {
   if (typeof option === 'number') return { count: option }
-  // Redis also reads any other value that is not an object, such as a string, as a boolean.
-  if (typeof option !== 'object') return option ? { count: 0 } : {}
+  if (typeof option === 'boolean') return option ? { count: 0 } : {}
   // Redis ignores a `null`, which is also what JSON makes of `Infinity` in a job's stored options.
   const { count, age }: Partial<Record<keyof Keep, number | null | undefined>> = option ?? {}
   return { count: count ?? undefined, age: age ?? undefined }

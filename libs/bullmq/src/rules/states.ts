@@ -12,9 +12,9 @@ export function stateOf(
   notes: Notes,
   { state, receiptId, priority = 0, retryAt = 0 }: JobStatus,
 ): JobState | 'unknown' {
-  if (state === 'retrying' && Math.max(retryAt, notes.get('dueAt', receiptId) ?? 0) > Date.now())
-    return 'delayed'
-  if (state === 'waiting' || state === 'retrying') return priority === 0 ? 'waiting' : 'prioritized'
+  const isUnstarted = state === 'waiting' || state === 'retrying'
+  if (isUnstarted && Math.max(retryAt, notes.get('dueAt', receiptId) ?? 0) > Date.now()) return 'delayed'
+  if (isUnstarted) return priority === 0 ? 'waiting' : 'prioritized'
   if (state === 'cancelling') return 'active'
   return state === 'cancelled' ? 'unknown' : state
 }

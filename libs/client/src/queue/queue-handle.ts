@@ -69,8 +69,7 @@ export function queueHandle(
         return consumerGroup.setPaused(false)
       },
       isPaused: () => consumerGroup.isPaused(),
-      countJobs: (async (options: object = {}) =>
-        jobs.count(target, inGroup('countJobs', options))) as Queue['countJobs'],
+      countJobs: async (options: object = {}) => jobs.count(target, inGroup('countJobs', options)),
       jobs: (options = {}) => jobs.list(target, inGroup('jobs', options)),
       cancelJobs: async (options) => jobs.cancelMany(target, inGroup('cancelJobs', options)),
       retryJobs: async (options) => jobs.retryMany(target, inGroup('retryJobs', options)),

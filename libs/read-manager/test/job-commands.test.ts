@@ -20,7 +20,9 @@ function retry(lookupsMax: number, isRetried: boolean): Promise<unknown> {
     failedJobs: { areIndexed: true, retry: () => Promise.resolve(isRetried) },
   } as unknown as ConstructorParameters<typeof JobCommands>[0])
   return commands.retry(
-    { topic: 't', id: { kind: 'stored' } } as Parameters<JobCommands['retry']>[0],
+    { topic: 't', id: { kind: 'stored' }, states: ['retrying', 'failed'] } as unknown as Parameters<
+      JobCommands['retry']
+    >[0],
     () => undefined,
   )
 }

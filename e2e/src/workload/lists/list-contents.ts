@@ -108,7 +108,7 @@ function stateContents(states: readonly string[]): ListContents {
   }
 }
 
-function discardedIn(states: readonly string[]): Content {
+function jobStates(states: readonly string[]): Content {
   return {
     async build(target, count) {
       const topic = await target.jobs()
@@ -362,7 +362,12 @@ export const LIST_CONTENTS: Readonly<Record<string, ListContents>> = {
   'discardJob states': {
     floodCount: 50_000,
     responseBytesMax: 4 * KIB,
-    contents: { distinct: discardedIn(['failed', 'completed']), repeated: discardedIn(['failed']) },
+    contents: { distinct: jobStates(['failed', 'completed']), repeated: jobStates(['failed']) },
+  },
+  'retryJob states': {
+    floodCount: 50_000,
+    responseBytesMax: 4 * KIB,
+    contents: { distinct: jobStates(['failed', 'retrying']), repeated: jobStates(['failed']) },
   },
   'countJobs priorities': {
     floodCount: 2000,

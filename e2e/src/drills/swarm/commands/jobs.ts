@@ -23,6 +23,8 @@ import type { Action, Commands, Target } from './command.js'
 
 /** A job that is due sooner may be released during a command. */
 const RELEASE_MARGIN_MS = 3000
+/** The fields with which a cancellation spares an unstarted job, by the job's offset modulo 9. */
+const SPARED_UNSTARTED: Partial<Record<number, Fields>> = { 2: { ready: false }, 5: { delayed: false } }
 
 export const JOB_COMMANDS: Commands = {
   cancelJob(swarm, target) {
@@ -35,13 +37,22 @@ export const JOB_COMMANDS: Commands = {
         const fields = { topic: topic.name, group: group.name, job_id: jobIdOf(message.position!) }
         const spares = hasFeature(swarm.featureLevel, 'sparingCancel') && message.position!.offset % 3 === 0
         const forces = hasFeature(swarm.featureLevel, 'forcedCancel') && message.position!.offset % 3 === 1
-        const request = { ...fields, ...(spares && { active: false }), ...(forces && { force: true }) }
+        const unstarted =
+          hasFeature(swarm.featureLevel, 'sparingCancel') && SPARED_UNSTARTED[message.position!.offset % 9]
+        const request = {
+          ...fields,
+          ...(spares && { active: false }),
+          ...(forces && { force: true }),
+          ...unstarted,
+        }
         const { job } = await swarm.send('cancelJob', request, { topic: topic.name, message: message.name })
         const wasOpen = expectationOf(ownerOf(topic, group.id, message)!, message) === 'open'
         if (spares && wasOpen && job.state === 'cancelling')
           throw jobFinding('job-state', group, message, 'it is cancelling, although active jobs were spared')
-        if (job.state !== 'failed' && !(spares && job.state === 'active'))
-          recordCancellation(topic, group, message)
+        const isSpared = spares
+          ? job.state === 'active'
+          : Boolean(unstarted) && ['waiting', 'retrying'].includes(job.state)
+        if (job.state !== 'failed' && !isSpared) recordCancellation(topic, group, message)
       },
     }
   },
@@ -167,7 +178,11 @@ export function retry(swarm: Swarm, topic: Topic, group: Group, message: Message
     async run() {
       const fields = { topic: topic.name, group: group.name, job_id: jobIdOf(message.position!) }
       message.wasRetried = true
-      await swarm.send('retryJob', fields, { topic: topic.name, message: message.name })
+      const send = (more: Fields) =>
+        swarm.send('retryJob', { ...fields, ...more }, { topic: topic.name, message: message.name })
+      // Some retries first apply only to a backoff. The cluster accepts `states` from the version that spares jobs.
+      const isStaged = hasFeature(swarm.featureLevel, 'sparingCancel') && message.position!.offset % 4 === 0
+      if (!isStaged || !(await send({ states: ['retrying'] })).retried) await send({})
       recordRetry(topic, owner, message)
     },
   }

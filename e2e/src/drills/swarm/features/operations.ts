@@ -99,10 +99,10 @@ export const USAGES: Readonly<Partial<Record<OperationId, Usage | string>>> = {
   resumeQueue: QUEUES,
   getQueueStatus: NO_JOBS,
   watchJobs: { sets: ['group', 'jobs'], omits: { wait_ms: NO_JOBS } },
-  cancelJob: { sets: ['group', 'for_all_groups', 'active', 'force'] },
+  cancelJob: { sets: ['group', 'for_all_groups', 'active', 'ready', 'delayed', 'force'] },
   promoteJob: { sets: ['group'] },
   rescheduleJob: { sets: ['group', 'delay_ms', 'deliver_at'] },
-  retryJob: { sets: ['group'] },
+  retryJob: { sets: ['group', 'states'] },
   discardJob: { sets: ['group', 'states'] },
   cancelJobs: {
     options: ['cancelJobs'],

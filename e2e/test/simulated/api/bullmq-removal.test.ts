@@ -909,3 +909,19 @@ test("the rule of a worker that has come and gone during an attempt does not fre
   await queue.add('send', 'second', { jobId: 'a' })
   expect(await queue.getJob('a')).toMatchObject({ data: 'first', failedReason: 'bounced' })
 })
+
+test('a running job keeps its progress for its retry, although its process adds a duplicate', async () => {
+  await start()
+  const [queue, worker] = [openQueue(), new Worker('mail', null, { connection })]
+  onCleanup(() => worker.close(true))
+  const add = () => queue.add('send', 1, { jobId: 'a', delay: 100, attempts: 5 })
+  await add()
+  for (const progress of [0, 10, 20]) {
+    await delay(1000)
+    const job = await worker.getNextJob(TOKEN)
+    expect(job.progress).toBe(progress)
+    await add()
+    await job.updateProgress(progress + 10)
+    await job.moveToFailed(new Error('bounced'), TOKEN, false)
+  }
+})

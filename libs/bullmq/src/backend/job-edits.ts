@@ -6,7 +6,7 @@ import { findJob, findVisible, requireJob } from '../jobs/lookup.js'
 import { drain, obliterate, removeJob } from '../jobs/removal.js'
 import { rejectNextTick } from '../jobs/schedulers.js'
 import { applyTrims } from '../jobs/trims.js'
-import type { Lock } from '../queue/lock.js'
+import { currentLockOf } from '../queue/lock.js'
 import type { History } from '../queue/note-table.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { idOf } from '../rules/ids.js'
@@ -46,7 +46,7 @@ export class JobEdits {
     const { notes, events } = this.#queue
     // Redis reads a value without JSON, such as `undefined`, as 0.
     const data = (JSON.stringify(progress) as string | undefined) ?? '0'
-    const lock = this.#lockOf(jobId)
+    const lock = currentLockOf(this.#queue.locks, jobId)
     const value = JSON.parse(data) as JobProgress
     const isNative = lock !== undefined && fitsJob('progress', data, value)
     if (lock !== undefined) lock.job.progress = value
@@ -61,7 +61,7 @@ export class JobEdits {
 
   async addLog(id: string, row: string, keepCount = 0): Promise<number> {
     const { logs } = this.#queue
-    const lock = this.#lockOf(id)
+    const lock = currentLockOf(this.#queue.locks, id)
     const receiptId = await this.#receiptOf(id, 'addLog')
     const keep = keepCount > 0 ? keepCount : undefined
     await logs.edit(receiptId, { row, keep })
@@ -202,15 +202,8 @@ export class JobEdits {
     }
   }
 
-  /** Returns the lock of a job that runs in this process, unless a new job has taken its id, as after `obliterate()`. */
-  #lockOf(id: string): Lock | undefined {
-    const lock = this.#queue.locks.get(id)
-    const seen = this.#queue.waits.seen.receiptIdOf(id)
-    return seen === undefined || seen === lock?.message.receiptId ? lock : undefined
-  }
-
   async #receiptOf(id: string, command: string): Promise<string> {
-    const lock = this.#lockOf(id)
+    const lock = currentLockOf(this.#queue.locks, id)
     if (lock !== undefined) return lock.message.receiptId
     await rejectNextTick(this.#queue, id, 'a change')
     return (await requireJob(this.#queue, id, command)).receiptId

@@ -168,9 +168,11 @@ export class Processing {
     const keep = keepOf(own ?? this.#options[KEEP_OPTIONS[state]])
     if ((own ?? undefined) !== undefined || !this.#isWorker) return keep
     // Another worker may have recorded its rule during the attempt, and readers would apply that one to this job.
-    const { locks, notes } = this.#queue
-    if (Date.now() - (locks.get(id)?.job.processedOn ?? Infinity) > RULE_MS.trusted)
-      await new Wakeup().wait(RULE_MS.awaited, notes.refresh())
+    // The notes are not read if the lock could expire meanwhile.
+    const lock = this.#queue.locks.get(id)
+    const hasTime = lock !== undefined && lock.expiresAt - performance.now() > 2 * RULE_MS.awaited
+    if (hasTime && Date.now() - lock.job.processedOn! > RULE_MS.trusted)
+      await new Wakeup().wait(RULE_MS.awaited, this.#queue.notes.refresh())
     await recordRule(this.#queue, state, keep)
     return keep
   }

@@ -23,6 +23,8 @@ export interface Lock {
   tickDueAt: number
   /** Whether the lease may have expired during the attempt. It is set by `unlock()`. */
   mayHaveExpired?: boolean
+  /** Whether this process has since added another job with the id, as it can after `obliterate()`. */
+  isReplaced?: boolean
   /** The number of the job's log rows. It is undefined until the rows of earlier attempts have been counted. */
   logCount: number | undefined
   /** Frees the handler, and releases the message unless it is settled. */
@@ -33,4 +35,10 @@ export interface Lock {
 export function unlock(locks: Map<string, Lock>, lock: Lock): void {
   locks.delete(lock.job.id)
   lock.mayHaveExpired = performance.now() > lock.tickDueAt || lock.message.signal.aborted
+}
+
+/** Returns the lock of the job that has this id, if that job runs in this process. */
+export function currentLockOf(locks: ReadonlyMap<string, Lock>, id: string): Lock | undefined {
+  const lock = locks.get(id)
+  return lock?.isReplaced === true ? undefined : lock
 }

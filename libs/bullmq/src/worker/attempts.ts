@@ -249,11 +249,15 @@ function isRunning(status: BriefStatus, lock: Lock): boolean {
  */
 function startsAfterLease(
   { started_at: startedAt = -Infinity }: BriefStatus,
-  { leasedUntil, mayHaveExpired }: Lock,
+  { leasedUntil, mayHaveExpired, tickDueAt }: Lock,
 ): boolean {
   const overdueMs = performance.now() - leasedUntil
   // This compares the clocks of two machines, so it applies only if something else suggests an expiry.
-  return mayHaveExpired === true && overdueMs > 0 && startedAt > Date.now() - overdueMs
+  return (
+    (mayHaveExpired === true || performance.now() > tickDueAt) &&
+    overdueMs > 0 &&
+    startedAt > Date.now() - overdueMs
+  )
 }
 
 /**

@@ -10,6 +10,8 @@ export type EvictionRequest = RpcRequest<'EVICT_HELD_KEYS'>['request']
 /** A search that found few free keys is repeated after this pause, or after this multiple of its duration. */
 const PAUSE_MS = 1000
 const SEARCH_GAP_FACTOR = 20
+/** The longest such pause. A search takes seconds on a busy broker, and a full table rejects new keys until the next one. */
+const SEARCH_GAP_MS_MAX = 10_000
 /** A search or a scan that finds this share of the keys is repeated without a pause. */
 const WORTHWHILE_SHARE = 0.025
 const READ_AT_ONCE = 2000
@@ -91,7 +93,7 @@ export class PartitionEviction {
       if (holds.rankOf(row) === 'free') free.push(row)
     }
     const endedMs = clock.monotonic()
-    const gapMs = Math.max(PAUSE_MS, SEARCH_GAP_FACTOR * (endedMs - startedMs))
+    const gapMs = Math.min(Math.max(PAUSE_MS, SEARCH_GAP_FACTOR * (endedMs - startedMs)), SEARCH_GAP_MS_MAX)
     this.#searchAt = free.length >= heldKeys.size * WORTHWHILE_SHARE ? 0 : endedMs + gapMs
     await this.#remove(free, 'free', task)
   }

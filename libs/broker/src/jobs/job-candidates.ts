@@ -143,14 +143,20 @@ function unmarkedIn(
   if (from >= last) return { offsets: [], next: query.to }
   const unended: number[] = []
   let next = marks?.nextUnended(from) ?? from
-  for (; next < last && unended.length < query.countMax; next = marks?.nextUnended(next + 1) ?? next + 1)
-    unended.push(next)
+  const ranked: number[] = []
+  // The window ends where a run of excluded offsets begins, because the next call skips that run as a whole.
+  for (let runLength = 0; next < last && unended.length < query.countMax && runLength < RUN_MIN;) {
+    const offset = next
+    unended.push(offset)
+    runLength = excluded.some((index) => index.has(offset)) ? runLength + 1 : 0
+    if (runLength > 0) ranked.push(offset)
+    next = marks?.nextUnended(offset + 1) ?? offset + 1
+  }
   const window = { ...query, from, to: Math.min(next, last), countMax: EXCLUDED_MAX }
   const parts = [amongLeases(leases, { ...window, states: LEASED_STATES }), cancelledIn(leases, window)]
   const to = Math.min(...parts.map((part) => part?.next ?? window.to))
   const marked = new Set(parts.flatMap((part) => part?.offsets ?? []))
-  for (const index of excluded)
-    for (const offset of unended) if (offset < to && index.has(offset)) marked.add(offset)
+  for (const offset of ranked) if (offset < to) marked.add(offset)
   return {
     offsets: unended.filter((offset) => offset < to && !marked.has(offset)),
     next: to < last ? to : query.to,

@@ -57,9 +57,12 @@ test.each(SHAPES.map((shape) => [shape.name, shape] as const))(
 /** Waits for the end of background work that takes many steps, such as the check of a queue's dead letters. */
 async function awaitIdle(meter: WorkMeter): Promise<void> {
   await eventually(async () => {
-    const { rpcBytes, readBytes } = await meter.during(cluster.simulated.brokers[0]!, () => delay(IDLE_MS))
+    const { rpcBytes, readBytes, taskSteps } = await meter.during(cluster.simulated.brokers[0]!, () =>
+      delay(IDLE_MS),
+    )
     expect(rpcBytes).toBeLessThan(WORK_MIN.rpcBytes)
     expect(readBytes).toBeLessThan(WORK_MIN.readBytes)
+    expect(taskSteps).toBeLessThan(WORK_MIN.taskSteps)
   }, 60_000)
 }
 

@@ -63,12 +63,15 @@ function lease(fields: Partial<LeaseRequest>): Promise<LeaseResponse> {
   })
 }
 
-/** Repeats an unfinished search, as a read manager does, and returns the first offsets of the response's parts. */
+/** Repeats an unfinished search, as a read manager does. A request waits only briefly for priorities to be indexed. */
+async function finishSearch(fields: Partial<LeaseRequest>): Promise<LeaseResponse> {
+  const response = await lease(fields)
+  return response.hasMore === true ? finishSearch(fields) : response
+}
+
+/** Returns the first offsets of the parts that a search finds. */
 async function search(fields: Partial<LeaseRequest>): Promise<readonly number[]> {
-  for (;;) {
-    const { parts, hasMore } = await lease(fields)
-    if (hasMore !== true) return parts.map(({ from }) => from)
-  }
+  return (await finishSearch(fields)).parts.map(({ from }) => from)
 }
 
 test.each([
@@ -105,7 +108,7 @@ test('one request reads only a part of the large jobs that it must skip', async 
 
 test.each([0, 5])('a skipped job of priority %i still expires at its deadline', async (priority) => {
   await publish(3, { ...ONCE, priority, expiresInMs: 5000 })
-  expect(await lease(DEFERRING)).toMatchObject({ parts: [], lastWaits: true })
+  expect(await finishSearch(DEFERRING)).toMatchObject({ parts: [], lastWaits: true })
   expect(partition.replica.leader().proposedLeases(1).hasExpiredJobs).toBe(false)
   partition.clock.advance(5001)
   expect(await lease(DEFERRING)).toMatchObject({ lastWaits: false })

@@ -14,7 +14,7 @@ import {
   Worker,
   type WorkerOptions,
 } from 'bullmq'
-import { connect, onCleanup, sluice, useClusterPerTest } from '../fixture.js'
+import { cluster, connect, onCleanup, sluice, useClusterPerTest } from '../fixture.js'
 
 const connection = {}
 const TOKEN = 'token'
@@ -676,28 +676,75 @@ test('a job that is postponed by more than a day stays delayed without a worker'
   expect(await queue.clean(0, 0, 'delayed')).toEqual([id])
 })
 
-test('a failed job keeps its id and its updated data after the broker has forgotten its ticket', async () => {
-  await start()
-  const client = connect()
-  const [request, jobOf] = [client.request.bind(client), client.job.bind(client)]
-  let isForgotten = false
-  const forget = <Value>(value: Value): Value =>
-    isForgotten ? (JSON.parse(JSON.stringify(value).replaceAll(/ticket:\d+/g, 'ticket:1')) as Value) : value
+/** Returns a client that finds this many further messages in every partition, and counts the jobs that it lists. */
+function clientAfter(laterCount: number): { readonly client: Sluice; readonly listed: string[] } {
+  const [client, listed] = [connect(), [] as string[]]
+  const [listOffsets, native] = [client.listOffsets.bind(client), client.queue('mail')]
+  async function* jobs(query: Parameters<typeof native.jobs>[0]) {
+    for await (const job of native.jobs(query)) yield (listed.push(job.id), job)
+  }
   Object.assign(client, {
-    request: (method: 'POST', path: string, body?: object) =>
-      request(method, path, path.endsWith('/job-changes') ? forget(body) : body),
-    job: (reference: { topic: string; id: string }) => jobOf(forget(reference)),
+    listOffsets: async (topic: string) =>
+      (await listOffsets(topic)).map((one) => ({ ...one, end: one.end + laterCount })),
+    queue: () => ({ ...native, jobs }),
   })
-  const [queue, worker] = [openQueue(client), work(null, {}, client)]
-  const { id } = await queue.add('send', 'first', { delay: 100 })
-  await delay(1000)
-  const job = await worker.getNextJob(TOKEN)
-  await job.updateData('second')
-  await job.moveToFailed(new Error('bounced'), TOKEN, false)
-  isForgotten = true
+  return { client, listed }
+}
+
+/** Deletes the queue's stored tickets, as the broker does with those beyond its limit. */
+async function evictTickets(): Promise<void> {
+  await delay(10_000)
+  const { database } = cluster.simulated.brokers[0]!
+  const { groupId } = database.partitions().find(({ topic }) => topic === 'mail')!
+  const expiry = { now: 0, unfinishedFrom: 0, before: 0, countMax: 0, hasOutcome: () => true }
+  await database.stores().tickets.expire(groupId, expiry, new AbortController().signal)
+}
+
+test('unfinished and failed jobs keep their ids and their updated data after the broker has evicted their tickets', async () => {
+  await start()
+  const { client } = clientAfter(1_000_000)
+  const [queue, worker] = [openQueue(client), work(null, { lockDuration: 300_000 }, client)]
+  const ids: string[] = []
+  for (const state of ['failed', 'delayed', 'active', 'waiting']) {
+    const { id } = await queue.add('send', 'first', { delay: 100 })
+    await delay(1000)
+    const job = state === 'waiting' ? (await queue.getJob(id!))! : await worker.getNextJob(TOKEN)
+    await job.updateData(state)
+    if (state === 'failed') await job.moveToFailed(new Error('bounced'), TOKEN, false)
+    if (state === 'delayed') await job.moveToDelayed(Date.now() + 3_600_000, TOKEN)
+    if (state === 'active') await queue.pause()
+    ids.push(id!)
+  }
+  await evictTickets()
+  for (const id of ids) expect((await sluice.job({ topic: 'mail', id }).status()).state).toBe('unknown')
   await delay(70_000)
-  expect(await queue.getJob(id!)).toMatchObject({ id, data: 'second', failedReason: 'bounced' })
+  for (const job of await Promise.all(ids.map((id) => queue.getJob(id))))
+    expect(await job!.getState()).toBe(job!.data)
+  expect(await Promise.all(ids.map((id) => queue.remove(id)))).toEqual([1, 1, 0, 1])
+  expect(await queue.getJobCounts('failed', 'delayed', 'active', 'waiting')).toMatchObject({
+    failed: 0,
+    delayed: 0,
+    active: 1,
+    waiting: 0,
+  })
 })
+
+test.each([
+  { laterCount: 0, listedCount: 0 },
+  { laterCount: 499_993, listedCount: 4 },
+])(
+  'concurrent lookups of unknown tickets share a scan of $listedCount old jobs after $laterCount later ones',
+  async ({ laterCount, listedCount }) => {
+    await start()
+    const { client, listed } = clientAfter(laterCount)
+    const queue = openQueue(client)
+    await queue.addBulk(bulkOf('abcdefghij'))
+    const ids = Array.from({ length: 1000 }, (_, index) => `ticket:100000000000000.${index}:`)
+    expect(new Set(await Promise.all(ids.map((id) => queue.getJob(id))))).toEqual(new Set([undefined]))
+    expect(new Set(listed).size).toBe(listedCount)
+    expect(listed.length).toBeLessThanOrEqual(50 * listedCount)
+  },
+)
 
 test('remove() of an unknown id does not scan the waiting jobs', async () => {
   await start()
@@ -834,28 +881,6 @@ test('remove() finds a job that has lost its key at level 10, after a native ret
   }, 600_000)
   await sluice.queue('mail').retryJobs({ all: true })
   expect([await queue.remove('a'), await queue.getWaitingCount()]).toEqual([1, 0])
-})
-
-test('the notes of an unknown ticket stay while the topic has more jobs than the broker keeps tickets', async () => {
-  await start()
-  const client = connect()
-  let end = 1_000_001
-  work(null, {}, Object.assign(client, { listOffsets: () => Promise.resolve([{ start: 0, end }]) }))
-    .getNextJob(TOKEN)
-    .catch(() => undefined)
-  await openQueue().waitUntilReady()
-  await sluice.publish('mail.bullmq-notes', '"1"', { key: 'data/ticket:100000000000000.1:' })
-  const isKept = async () => {
-    await delay(70_000)
-    const page = await sluice.request(
-      'GET',
-      '/topics/mail.bullmq-notes/messages?key=data/ticket:100000000000000.1:',
-    )
-    return (page['messages'] as { tombstone?: true }[]).every(({ tombstone }) => tombstone === undefined)
-  }
-  expect(await isKept()).toBe(true)
-  end = 1
-  expect(await isKept()).toBe(false)
 })
 
 test('drain() spares a job that a stopping worker has released between the days of its delay', async () => {

@@ -27,6 +27,6 @@ async function mayHaveRetried({ notes, statuses }: SharedQueue): Promise<boolean
   await notes.refresh()
   const ids = notes.names('history')
   if (ids.length > CHECKED_MAX || notes.isCrowded) return true
-  const jobs = await Promise.all(ids.map((id) => statuses.read(notes.get('history', id)?.position ?? id)))
+  const jobs = await Promise.all(ids.map((id) => statuses.read(id)))
   return jobs.some(({ state }) => state === 'waiting')
 }

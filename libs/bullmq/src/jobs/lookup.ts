@@ -28,13 +28,11 @@ export async function findStatus(
   let found: JobStatus | undefined
   for (const candidate of [isReceipt ? id : undefined, `key:${keyOf(id)}`, queue.listed.get(id)]) {
     if (candidate === undefined || candidate === 'key:' || found !== undefined) continue
-    const status = await queue.job(candidate).status()
+    const status = await statusOf(queue, candidate)
     if (status.state !== 'unknown') found = status
   }
   if (!isReceipt && id !== '') found ??= await (findTick(queue, id) ?? findByLostKey(queue, id, isRemoval))
   await queue.notes.refresh()
-  const position = found === undefined ? queue.notes.get('history', id)?.position : undefined
-  if (position !== undefined) found = await queue.job(position).status()
   return found === undefined || isGone(found) ? undefined : found
 }
 
@@ -65,6 +63,12 @@ export async function requireJob(queue: SharedQueue, id: string, command: string
   const job = await findJob(queue, id)
   if (job === undefined) throw missingJob(id, command)
   return job
+}
+
+async function statusOf(queue: SharedQueue, id: string): Promise<JobStatus> {
+  const status = await queue.job(id).status()
+  const position = await queue.evicted.find(status.id, status.state)
+  return position === undefined ? status : queue.job(position).status()
 }
 
 /** Scans for a scheduler's tick, which has no dedup key. Returns undefined at once for another kind of id. */

@@ -17,11 +17,6 @@ export interface History {
   readonly delayMs?: number | undefined
   /** How often `retry()` has been called for the job. Version 0.9.0 does not store it. */
   readonly retries?: number | undefined
-  /**
-   * The job's id in its topic, if its receipt id is a ticket. The broker forgets the oldest tickets at their limit, even
-   * those of failed jobs. Version 0.9.0 does not store it.
-   */
-  readonly position?: string | undefined
 }
 
 interface Client {

@@ -3,6 +3,7 @@ import type { Trim } from '../rules/keep.js'
 import { Sequence } from '../sequence.js'
 import type { EventReader } from './event-reader.js'
 import { EventWriter } from './event-writer.js'
+import { EvictedTickets } from './evicted-tickets.js'
 import { JobLogs } from './job-logs.js'
 import type { JobStore, StoreChoice } from './job-store.js'
 import type { Lock } from './lock.js'
@@ -30,6 +31,7 @@ export class SharedQueue {
   readonly notes: Notes
   readonly logs: JobLogs
   readonly events: EventWriter
+  readonly evicted: EvictedTickets
   readonly statuses: Statuses
   readonly readers = new Set<EventReader>()
   readonly waits = new Waits()
@@ -50,7 +52,8 @@ export class SharedQueue {
     this.notes = new Notes(this)
     this.logs = new JobLogs(this)
     this.events = new EventWriter(this)
-    this.statuses = new Statuses(sluice, topic)
+    this.evicted = new EvictedTickets(sluice, this.native, topic)
+    this.statuses = new Statuses(sluice, topic, this.evicted)
     this.setup = new QueueSetup(sluice, this.native, {
       notes: this.notes.topic.managed,
       events: this.events.topic.managed,

@@ -1,6 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { JobState, Sluice, SluiceError } from '@sluice/client'
 import { nextRunOf } from '../next-run.js'
+import type { EvictedTickets } from './evicted-tickets.js'
 
 /** The part of a job's status in the HTTP API that identifies its attempt. */
 export interface BriefStatus {
@@ -32,12 +33,14 @@ const RETRY_MS = 30_000
 export class Statuses {
   readonly #sluice: Sluice
   readonly #topic: string
+  readonly #evicted: EvictedTickets
   readonly #wanted = new Set<string>()
   readonly #readWanted = nextRunOf(() => this.#readAll())
 
-  constructor(sluice: Sluice, topic: string) {
+  constructor(sluice: Sluice, topic: string, evicted: EvictedTickets) {
     this.#sluice = sluice
     this.#topic = topic
+    this.#evicted = evicted
   }
 
   /**
@@ -49,7 +52,9 @@ export class Statuses {
       this.#wanted.add(id)
       // A response can omit jobs, so the read repeats until it has this job.
       const status = (await this.#readWanted()).get(id)
-      if (status !== undefined) return status
+      if (status === undefined) continue
+      const position = await this.#evicted.find(status.job_id, status.state)
+      return position === undefined ? status : this.read(position)
     }
   }
 

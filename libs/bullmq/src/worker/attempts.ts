@@ -195,13 +195,12 @@ async function record(
     retries: notes.get('history', receiptId)?.retries,
     delayMs,
   }
-  const position = message.jobId === receiptId ? undefined : message.jobId
   // The message of a thrown value can have any type.
   const reason: unknown = failure?.failedReason ?? job.failedReason
   const failedReason = String(reason)
   const stacktrace = failure?.stacktrace ?? job.stacktrace ?? '[]'
   const store = (texts: Ending['failure']): Promise<void> =>
-    notes.set('history', receiptId, { ...counts, ...(texts && { ...texts, position }) })
+    notes.set('history', receiptId, { ...counts, ...texts })
   // The counts decide about retries, so they are stored even if the texts do not fit.
   if (await wasStored(store({ failedReason, stacktrace }))) return
   if (!(await wasStored(store(shortFailureOf(failedReason, stacktrace))))) await store(undefined)

@@ -1,7 +1,6 @@
 import { applyTrims } from '../jobs/trims.js'
 import { JOB_NOTES } from '../queue/note-table.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
-import type { BriefStatus } from '../queue/statuses.js'
 import { isFinished, isGone } from '../rules/states.js'
 
 const TRIM_INTERVAL_MS = 1000
@@ -10,8 +9,6 @@ const TRIM_PAUSE_FACTOR = 5
 const TRIM_PAUSE_MS_MAX = 30_000
 const SWEEP_INTERVAL_MS = 30_000
 const SWEPT_JOBS_MAX = 10_000
-/** The broker's limit for the tickets of a partition. */
-const TICKETS_MAX = 1_000_000
 
 /** Trims the finished jobs, and deletes the notes that are no longer needed. */
 export class Housekeeping {
@@ -59,20 +56,11 @@ export class Housekeeping {
     if (this.#unswept.length === 0)
       this.#unswept = [...new Set(JOB_NOTES.flatMap((kind) => notes.names(kind)))]
     const ids = this.#unswept.splice(0, SWEPT_JOBS_MAX)
-    const read = async (id: string) => ({
-      id,
-      ...(await statuses.read(notes.get('history', id)?.position ?? id)),
-    })
-    const jobs = await Promise.all(ids.map(read))
+    const jobs = await Promise.all(ids.map(async (id) => ({ id, ...(await statuses.read(id)) })))
     // The notes of a job that its ack has just discarded stay while there is room, because `waitUntilFinished()` can
     // still need its result.
     const gone = jobs.filter((job) => isGone(job) && (job.was_completed !== true || notes.isCrowded))
-    // An unknown ticket does not prove a removal if the broker may have evicted it.
-    const isDoubtful = ({ job_id: id, state }: BriefStatus): boolean =>
-      state === 'unknown' && id.startsWith('ticket:')
-    const mayBeEvicted = !notes.isCrowded && gone.some(isDoubtful) && (await this.#exceedsTicketLimit())
-    const removed = mayBeEvicted ? gone.filter((job) => !isDoubtful(job)) : gone
-    await Promise.all(removed.flatMap(({ id }) => JOB_NOTES.map((kind) => notes.delete(kind, id))))
+    await Promise.all(gone.flatMap(({ id }) => JOB_NOTES.map((kind) => notes.delete(kind, id))))
     if (notes.isCrowded) await notes.refresh()
     if (!notes.isCrowded) return
     // A failed job keeps its data for a retry, and a completed job keeps the note that hides it.
@@ -81,10 +69,5 @@ export class Housekeeping {
         notes.delete(kind, id),
       )
     await Promise.all(jobs.filter(isFinished).flatMap(evict))
-  }
-
-  async #exceedsTicketLimit(): Promise<boolean> {
-    const partitions = await this.#queue.sluice.listOffsets(this.#queue.topic)
-    return partitions.some(({ start, end }) => end - start > TICKETS_MAX)
   }
 }

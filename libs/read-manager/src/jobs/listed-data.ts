@@ -31,11 +31,15 @@ export async function withData(
   const task = new Task('job list', { owner: topic })
   const deadline = parts.clock.monotonic() + RESPONSE.msMax
   let bytesLeft = RESPONSE.bytesMax
+  let hasRead = false
   const read = async ({ job, id }: WantedJob, reader: MessageReader): Promise<DataFields> => {
     // The task yields before the limits are checked, or all jobs that remain after the deadline would be omitted in one
     // turn.
     if (task.isDue()) await task.yield()
-    if ((job.message_bytes ?? 0) >= bytesLeft || parts.clock.monotonic() > deadline) return OMITTED
+    // The first read ignores the deadline, because on a busy manager that yield alone can outlast it.
+    const isLate = hasRead && parts.clock.monotonic() > deadline
+    if ((job.message_bytes ?? 0) >= bytesLeft || isLate) return OMITTED
+    hasRead = true
     const record = await readJobData(parts, { topic, group, id }, checkScope, reader)
     if (task.isDue(Math.ceil(sizeOfRecord(record) / 64))) await task.yield()
     const json = sizeOfRecord(record) > bytesLeft ? undefined : MessageJson.contentResponse(record)

@@ -360,6 +360,50 @@ export const SWARM_MUTANTS: readonly SwarmMutant[] = [
     caughtBy: ['job-state'],
   },
   {
+    id: 'cancel-ignores-ready',
+    bug: 'A cancellation with `ready: false` also cancels a waiting job.',
+    changes: [
+      { file: 'libs/broker/dist/jobs/partition-jobs.js', find: 'job.sparesReady === true', replace: 'false' },
+    ],
+    features: ['cancelJob'],
+    caughtBy: ['job-state'],
+  },
+  {
+    id: 'cancel-ignores-delayed',
+    bug: 'A cancellation with `delayed: false` also cancels a job in its backoff.',
+    changes: [
+      {
+        file: 'libs/broker/dist/jobs/partition-jobs.js',
+        find: 'job.sparesDelayed === true',
+        replace: 'false',
+      },
+    ],
+    features: ['cancelJob', 'postpone', 'release.delay_ms'],
+    caughtBy: ['job-state'],
+  },
+  {
+    id: 'cancel-ignores-force',
+    bug: 'A forced cancellation leaves an active job to its worker.',
+    changes: [
+      { file: 'libs/broker/dist/jobs/partition-jobs.js', find: 'job.endsLease !== true', replace: 'true' },
+    ],
+    features: ['cancelJob', 'keepRunning'],
+    caughtBy: ['job-state'],
+  },
+  {
+    id: 'retry-ignores-states',
+    bug: 'A retry that is meant only for a backoff also retries a failed job.',
+    changes: [
+      {
+        file: 'libs/read-manager/dist/jobs/job-commands.js',
+        find: "request.states.includes('failed')",
+        replace: 'true',
+      },
+    ],
+    features: ['deadLetterAndRetry'],
+    caughtBy: ['job-state'],
+  },
+  {
     id: 'limit-takes-latest',
     bug: 'A bulk discard with a limit begins at the job that has finished last.',
     changes: [

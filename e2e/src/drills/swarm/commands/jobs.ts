@@ -23,8 +23,13 @@ import type { Action, Commands, Target } from './command.js'
 
 /** A job that is due sooner may be released during a command. */
 const RELEASE_MARGIN_MS = 3000
+const ALL_UNSTARTED: Fields = { ready: false, delayed: false }
 /** The fields with which a cancellation spares an unstarted job, by the job's offset modulo 9. */
-const SPARED_UNSTARTED: Partial<Record<number, Fields>> = { 2: { ready: false }, 5: { delayed: false } }
+const SPARED_UNSTARTED: Partial<Record<number, Fields>> = {
+  2: { ready: false },
+  3: ALL_UNSTARTED,
+  5: { delayed: false },
+}
 
 export const JOB_COMMANDS: Commands = {
   cancelJob(swarm, target) {
@@ -49,9 +54,16 @@ export const JOB_COMMANDS: Commands = {
         const wasOpen = expectationOf(ownerOf(topic, group.id, message)!, message) === 'open'
         if (spares && wasOpen && job.state === 'cancelling')
           throw jobFinding('job-state', group, message, 'it is cancelling, although active jobs were spared')
-        const isSpared = spares
-          ? job.state === 'active'
-          : Boolean(unstarted) && ['waiting', 'retrying'].includes(job.state)
+        if (unstarted === ALL_UNSTARTED && wasOpen && job.state === 'cancelled')
+          throw jobFinding('job-state', group, message, 'it is cancelled, although every state was spared')
+        const isHeld = swarm.leases.some(
+          (lease) => lease.group === group && lease.message === message && lease.validUntil > Date.now(),
+        )
+        if (forces && wasOpen && isHeld && job.state === 'cancelling')
+          throw jobFinding('job-state', group, message, 'a forced cancellation has left its lease')
+        const isSpared =
+          (spares && job.state === 'active') ||
+          (Boolean(unstarted) && ['waiting', 'retrying'].includes(job.state))
         if (job.state !== 'failed' && !isSpared) recordCancellation(topic, group, message)
       },
     }
@@ -182,7 +194,10 @@ export function retry(swarm: Swarm, topic: Topic, group: Group, message: Message
         swarm.send('retryJob', { ...fields, ...more }, { topic: topic.name, message: message.name })
       // Some retries first apply only to a backoff. The cluster accepts `states` from the version that spares jobs.
       const isStaged = hasFeature(swarm.featureLevel, 'sparingCancel') && message.position!.offset % 4 === 0
+      const hasFailed = isStaged && (await swarm.request('getJob', fields)).job.state === 'failed'
       if (!isStaged || !(await send({ states: ['retrying'] })).retried) await send({})
+      else if (hasFailed)
+        throw jobFinding('job-state', group, message, 'a retry of backoffs has retried its failure')
       recordRetry(topic, owner, message)
     },
   }

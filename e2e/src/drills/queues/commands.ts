@@ -76,11 +76,17 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
     const isOwn = own !== undefined && run.chance(0.7)
     const topic = isOwn ? own : `${source}.dead`
     const body = { group: service.group, rate: pick(run.random, [undefined, 4, 10]), max_messages: 15 }
+    const topics = isOwn ? run.topics : [source]
+    const mayHaveOrphans = topics.some((one) => run.deletedTopics.has(one))
     const intent: Intent = {
       ...intentOf(service, 'retry', `redrive of ${topic} at the rate ${body.rate ?? 'of the cluster'}`),
-      topics: isOwn ? run.topics : [source],
+      topics,
       names: () => true,
-      rejections: ['TOPIC_NOT_FOUND', 'GROUP_NOT_FOUND'],
+      rejections: [
+        'TOPIC_NOT_FOUND',
+        'GROUP_NOT_FOUND',
+        ...(mayHaveOrphans ? (['CONSUMER_NOT_FOUND'] as const) : []),
+      ],
     }
     return run.send(intent, () => run.client.request('POST', `/topics/${topic}/redrive`, body))
   },

@@ -43,6 +43,7 @@ async function deleteTopic(run: QueueRun): Promise<void> {
   run.journal.add({}, `${topic} is deleted`)
   await run.connected(() => run.client.request('DELETE', `/topics/${topic}`))
   run.newTopics.add(topic)
+  run.deletedTopics.add(topic)
   erase(
     run,
     [...run.jobs.values()].filter((job) => job.topic === topic),

@@ -23,6 +23,8 @@ export class QueueRun {
   readonly topics = ['urgent', 'bulk']
   /** The topics in which a group may be missing, until the next observation. */
   readonly newTopics = new Set(this.topics)
+  /** The topics that have ever been deleted. Their dead letters remain, but have lost their consumers. */
+  readonly deletedTopics = new Set<string>()
   /** The jobs that the cluster should know, by name. */
   readonly jobs = new Map<string, Job>()
   /** The jobs that were removed with their topic, or by a restore. */

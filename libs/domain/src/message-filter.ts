@@ -19,14 +19,20 @@ export const FILTER_LIMITS = { fieldsMax: 8, valuesMax: 64, bytesMax: 2048 } as 
 const PATTERN_FORMS = 'a string, {"prefix": string}, or a list of those'
 const LONE_SURROGATE = /\p{Surrogate}/u
 
-/** @throws BrokerError INVALID_REQUEST */
-export function toFilterJson(value: unknown): FilterJson {
+/**
+ * @param ownHeader one of Sluice's own headers that this filter may name
+ * @throws BrokerError INVALID_REQUEST
+ */
+export function toFilterJson(
+  value: unknown,
+  { ownHeader }: { readonly ownHeader?: string } = {},
+): FilterJson {
   const entries = entriesOf(value)
   if (entries.length === 0 || entries.some(([name]) => name !== 'headers' && name !== 'key'))
     throw invalid('filter', 'must be an object with "headers", "key" or both, and no other field')
   const { headers, key } = value as Record<string, unknown>
   const filter: MessageFilter = {
-    ...(headers !== undefined && { headers: toHeaders(headers) }),
+    ...(headers !== undefined && { headers: toHeaders(headers, ownHeader) }),
     ...(key !== undefined && { key: toField(key, 'filter.key') }),
   }
   const fields = fieldsOf(filter)
@@ -58,7 +64,7 @@ export function fieldsOf({ headers = {}, key }: MessageFilter): readonly FilterF
   })
 }
 
-function toHeaders(value: unknown): Record<string, FieldFilter> {
+function toHeaders(value: unknown, ownHeader: string | undefined): Record<string, FieldFilter> {
   const entries = entriesOf(value)
   if (entries.length === 0) throw invalid('filter.headers', 'must be an object with at least one header')
   checkLimit(entries.length, FILTER_LIMITS.fieldsMax, 'fields')
@@ -66,7 +72,7 @@ function toHeaders(value: unknown): Record<string, FieldFilter> {
     entries.sort(byFirst).map(([name, field]) => {
       const path = `filter.headers[${JSON.stringify(name.slice(0, 100))}]`
       if (name === '' || LONE_SURROGATE.test(name)) throw invalid(path, 'is not a valid header name')
-      if (name.startsWith(OWN_HEADER_PREFIX))
+      if (name.startsWith(OWN_HEADER_PREFIX) && name !== ownHeader)
         throw invalid(path, `cannot be filtered, because Sluice reserves the prefix "${OWN_HEADER_PREFIX}"`)
       return [name, toField(field, path)]
     }),

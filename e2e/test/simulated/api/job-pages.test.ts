@@ -92,6 +92,21 @@ test('a response has at most 2 MiB of data, and the client fetches the rest', as
   expect((await listed(topic, { data: true })).map(({ data }) => data?.text)).toEqual(values)
 })
 
+test('a list can filter by receipt id, but a bulk operation and a group cannot', async () => {
+  await addAll(['plain'])
+  const [, wanted] = await Promise.all(
+    ['other', 'wanted'].map((value) => sluice.publish(topic, value, { delayMs: 100 })),
+  )
+  await sluice.publish(topic, 'later', { delayMs: 60_000 })
+  await delay(1000)
+  const filter = { headers: { 'sluice.receipt': sluice.job(wanted!).id } }
+  expect(await find({ filter })).toEqual(['wanted'])
+  await expect(sluice.queue(topic).cancelJobs({ filter })).rejects.toThrow('reserves the prefix')
+  await expect(sluice.queue(topic, { group: 'other' }).create({ filter })).rejects.toThrow(
+    'reserves the prefix',
+  )
+})
+
 test('invalid selections are rejected', async () => {
   for (const query of [
     'states=',

@@ -98,7 +98,7 @@ export const listJobs = defineOperation({
         key: optional(JOB_KEY, 'Returns only the jobs whose message has this key.'),
         filter: optional(
           FILTER_TEXT,
-          'A filter on headers and the key as JSON, such as `{"headers":{"name":"welcome"}}`.',
+          'A filter on headers and the key as JSON, such as `{"headers":{"name":"welcome"}}`. Once a delayed or outbox job is in its topic, the header `sluice.receipt` has its `receipt_id`.',
         ),
         dedup_key: optional(JOB_DEDUP_KEY, 'Returns only the jobs with this dedup key.'),
         text: optional(

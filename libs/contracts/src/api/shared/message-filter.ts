@@ -1,4 +1,4 @@
-import { FILTER_LIMITS, type FilterJson, toFilterJson } from '@sluice/domain'
+import { FILTER_LIMITS, type FilterJson, RECEIPT_HEADER, toFilterJson } from '@sluice/domain'
 import { converted, type JsonSchema, STRING, type ValueType } from '../../definition/value-types.js'
 import { invalidField, shown } from '../../request-fields.js'
 
@@ -29,13 +29,13 @@ export const FILTER: ValueType<FilterJson> = {
     minProperties: 1,
     additionalProperties: false,
   },
-  parse: toFilterJson,
+  parse: (value) => toFilterJson(value),
 }
 
-/** A filter in a query string. */
+/** The filter of a job list, in a query string. It can select by receipt id, which finds a job whose ticket was evicted. */
 export const FILTER_TEXT = converted(STRING, (text, field) => {
   try {
-    return toFilterJson(JSON.parse(text))
+    return toFilterJson(JSON.parse(text), { ownHeader: RECEIPT_HEADER })
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error
     throw invalidField(field, `must be JSON such as {"headers":{"name":"welcome"}}, not ${shown(text)}`)

@@ -1,4 +1,5 @@
 import type { JobStatus, Queue, Sluice } from '@sluice/client'
+import { ignoring } from '../errors.js'
 import { nextRunOf } from '../next-run.js'
 
 /**
@@ -6,6 +7,9 @@ import { nextRunOf } from '../next-run.js'
  * because a duplicate adds a ticket without a message.
  */
 const TICKETED_MESSAGES = 500_000
+const TICKET = 'ticket:'
+/** The most tickets that fit into a filter. */
+const FILTERED_MAX = 32
 const SCANNED_STATES = ['waiting', 'active', 'retrying', 'failed'] as const
 
 /**
@@ -30,26 +34,30 @@ export class EvictedTickets {
    * @param id the id in that status, which is a position if the broker has found the ticket
    */
   async find(id: string, state: JobStatus['state']): Promise<string | undefined> {
-    if (state !== 'unknown' || !id.startsWith('ticket:')) return undefined
+    if (state !== 'unknown' || !id.startsWith(TICKET)) return undefined
     this.#wanted.add(id)
-    return (await this.#findWanted()).get(id)
+    // A cluster before 0.10.0 rejects the filter.
+    return (await this.#findWanted().catch(ignoring('INVALID_REQUEST')))?.get(id)
   }
 
-  /** Scans the old jobs that are unfinished or failed. Most queues have few or none. */
+  /** Lets the broker scan the unfinished and failed jobs, if the topic is large enough to have lost a ticket. */
   async #findAll(): Promise<ReadonlyMap<string, string>> {
     const wanted = this.#wanted
     this.#wanted = new Set()
     const found = new Map<string, string>()
     const partitions = await this.#sluice.listOffsets(this.#topic)
-    const last = partitions.findLast(({ start, end }) => end - start > TICKETED_MESSAGES)
-    if (last === undefined) return found
-    const later = new Set(partitions.slice(partitions.indexOf(last) + 1).map(({ partition }) => partition))
-    for await (const { id, receiptId } of this.#native.jobs({ state: SCANNED_STATES, order: 'partition' })) {
+    if (partitions.every(({ start, end }) => end - start <= TICKETED_MESSAGES)) return found
+    const prefixes = wanted.size > FILTERED_MAX ? [TICKET] : [...wanted].map(withoutLabel)
+    const filter = { headers: { 'sluice.receipt': prefixes.map((prefix) => ({ prefix })) } }
+    for await (const { id, receiptId } of this.#native.jobs({ state: SCANNED_STATES, filter })) {
       if (wanted.has(receiptId)) found.set(receiptId, id)
-      const [partition = '', offset] = id.split(':')
-      const isRecent = partition === last.partition && Number(offset) >= last.end - TICKETED_MESSAGES
-      if (found.size === wanted.size || isRecent || later.has(partition)) break
+      if (found.size === wanted.size) break
     }
     return found
   }
+}
+
+/** Removes the dedup key or schedule id from the end of a ticket, because a filter has little room. */
+function withoutLabel(ticket: string): string {
+  return ticket.slice(0, ticket.indexOf(':', TICKET.length) + 1)
 }

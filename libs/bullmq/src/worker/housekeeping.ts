@@ -17,7 +17,8 @@ export class Housekeeping {
   #unswept: string[] = []
   #dueAt = -Infinity
   #sweptAt = performance.now()
-  #running: Promise<void> | undefined
+  #isRunning = false
+  #isClosed = false
 
   constructor(queue: SharedQueue, onError: (error: unknown) => void) {
     this.#queue = queue
@@ -26,23 +27,27 @@ export class Housekeeping {
 
   tick(): void {
     const startedAt = performance.now()
-    if (this.#running !== undefined || startedAt < this.#dueAt) return
+    if (this.#isRunning || startedAt < this.#dueAt) return
     let trimMs = 0
-    this.#running = applyTrims(this.#queue)
+    this.#isRunning = true
+    void applyTrims(this.#queue)
       .then(() => {
         trimMs = performance.now() - startedAt
-        return this.#sweep()
+        return this.#isClosed ? undefined : this.#sweep()
       })
-      .catch(this.#onError)
+      .catch((error: unknown) => {
+        if (!this.#isClosed) this.#onError(error)
+      })
       .finally(() => {
         const pauseMs = Math.min(trimMs * TRIM_PAUSE_FACTOR, TRIM_PAUSE_MS_MAX)
         this.#dueAt = performance.now() + Math.max(pauseMs, TRIM_INTERVAL_MS)
-        this.#running = undefined
+        this.#isRunning = false
       })
   }
 
+  /** Applies the remaining trims. It does not wait for a sweep, which can take long, and which any worker repeats. */
   async close(): Promise<void> {
-    await this.#running
+    this.#isClosed = true
     await applyTrims(this.#queue).catch(this.#onError)
   }
 

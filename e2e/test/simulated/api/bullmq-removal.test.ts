@@ -676,7 +676,7 @@ test('a job that is postponed by more than a day stays delayed without a worker'
   expect(await queue.clean(0, 0, 'delayed')).toEqual([id])
 })
 
-/** Returns a client that finds this many further messages in every partition, and counts the jobs that it lists. */
+/** Returns a client that finds this many further messages in every partition, and records the jobs that it lists. */
 function clientAfter(laterCount: number): { readonly client: Sluice; readonly listed: string[] } {
   const [client, listed] = [connect(), [] as string[]]
   const [listOffsets, native] = [client.listOffsets.bind(client), client.queue('mail')]
@@ -729,22 +729,33 @@ test('unfinished and failed jobs keep their ids and their updated data after the
   })
 })
 
-test.each([
-  { laterCount: 0, listedCount: 0 },
-  { laterCount: 499_993, listedCount: 4 },
-])(
-  'concurrent lookups of unknown tickets share a scan of $listedCount old jobs after $laterCount later ones',
-  async ({ laterCount, listedCount }) => {
+test.each([1, 32, 1000])(
+  '%i concurrent lookups of unknown tickets find an evicted one, and download no job without a ticket',
+  async (count) => {
     await start()
-    const { client, listed } = clientAfter(laterCount)
+    const { client, listed } = clientAfter(1_000_000)
     const queue = openQueue(client)
     await queue.addBulk(bulkOf('abcdefghij'))
-    const ids = Array.from({ length: 1000 }, (_, index) => `ticket:100000000000000.${index}:`)
-    expect(new Set(await Promise.all(ids.map((id) => queue.getJob(id))))).toEqual(new Set([undefined]))
-    expect(new Set(listed).size).toBe(listedCount)
-    expect(listed.length).toBeLessThanOrEqual(50 * listedCount)
+    const deduplication = { id: '"'.repeat(150), ttl: 100, extend: true, replace: true }
+    const { id } = await queue.add('send', 'evicted', { delay: 100, deduplication })
+    await evictTickets()
+    const others = Array.from({ length: count - 1 }, (_, index) => id!.replace(/\.\d+/, `.${1e14 + index}`))
+    const jobs = await Promise.all([...others, id!].map((one) => queue.getJob(one)))
+    expect(jobs.flatMap((job) => job?.data ?? [])).toEqual(['evicted'])
+    expect(new Set(listed).size).toBe(1)
   },
 )
+
+test('a lookup of an unknown ticket scans nothing in a queue that is too small to have lost it', async () => {
+  await start()
+  const { client, listed } = clientAfter(0)
+  const queue = openQueue(client)
+  await queue.add('send', 1, { delay: 100 })
+  await delay(1000)
+  const ids = Array.from({ length: 1000 }, (_, index) => `ticket:100000000000000.${index}:`)
+  expect(new Set(await Promise.all(ids.map((id) => queue.getJob(id))))).toEqual(new Set([undefined]))
+  expect(listed).toEqual([])
+})
 
 test('remove() of an unknown id does not scan the waiting jobs', async () => {
   await start()
@@ -908,32 +919,43 @@ test('a wait passes to a replacement that has already completed and been removed
   expect(results).toHaveLength(1)
 })
 
-test('updateData() reaches the job that has taken the id of an obliterated, running one', async () => {
-  await start()
-  const factory = sluiceBackend(sluice)
-  const [queue, worker] = [openQueue(sluice, factory), new Worker('mail', null, { connection })]
-  onCleanup(() => worker.on('error', () => undefined).close(true))
-  await queue.add('send', 'old', { jobId: 'a' })
-  await worker.getNextJob(TOKEN)
-  await queue.obliterate({ force: true })
-  await (await queue.add('send', 'new', { jobId: 'a', delay: 60_000 })).updateData('updated')
-  expect(await queue.getJob('a')).toMatchObject({ data: 'updated' })
-})
+test.each(['this', 'another'])(
+  'edits reach the job that %s process has added with the id of an obliterated, running one',
+  async (adder) => {
+    await start()
+    const [queue, worker] = [openQueue(), new Worker('mail', null, { connection })]
+    onCleanup(() => worker.on('error', () => undefined).close(true))
+    const other = adder === 'this' ? queue : openQueue()
+    await queue.add('send', 'old', { jobId: 'a' })
+    await (await worker.getNextJob(TOKEN)).updateProgress(77)
+    await other.obliterate({ force: true })
+    await other.add('send', 'new', { jobId: 'a', delay: 60_000 })
+    await queue.addJobLog('a', 'row')
+    const job = (await queue.getJob('a'))!
+    expect(job.progress).toBe(0)
+    await Promise.all([job.updateData('updated'), job.updateProgress(5)])
+    expect(await other.getJob('a')).toMatchObject({ data: 'updated', progress: 5 })
+    expect(await other.getJobLogs('a')).toEqual({ logs: ['row'], count: 1 })
+  },
+)
 
-test("the rule of a worker that has come and gone during an attempt does not free that job's id", async () => {
-  await start()
-  const [queue, keeping] = [openQueue(), work(null)]
-  await queue.add('send', 'first', { jobId: 'a' })
-  const job = await keeping.getNextJob(TOKEN)
-  const removing = work(null, { removeOnFail: { count: 0 } })
-  await queue.add('send', 1)
-  await (await removing.getNextJob(TOKEN)).moveToFailed(new Error('bounced'), TOKEN, false)
-  await removing.close()
-  await delay(200)
-  await job.moveToFailed(new Error('bounced'), TOKEN, false)
-  await queue.add('send', 'second', { jobId: 'a' })
-  expect(await queue.getJob('a')).toMatchObject({ data: 'first', failedReason: 'bounced' })
-})
+test.each([30_000, 2000])(
+  "the rule of a worker that has come and gone during an attempt does not free that job's id, with a lock of %i ms",
+  async (lockDuration) => {
+    await start()
+    const [queue, keeping] = [openQueue(), work(null, { lockDuration })]
+    await queue.add('send', 'first', { jobId: 'a' })
+    const job = await keeping.getNextJob(TOKEN)
+    const removing = work(null, { removeOnFail: { count: 0 } })
+    await queue.add('send', 1)
+    await (await removing.getNextJob(TOKEN)).moveToFailed(new Error('bounced'), TOKEN, false)
+    await removing.close()
+    await delay(200)
+    await job.moveToFailed(new Error('bounced'), TOKEN, false)
+    await queue.add('send', 'second', { jobId: 'a' })
+    expect(await queue.getJob('a')).toMatchObject({ data: 'first', failedReason: 'bounced' })
+  },
+)
 
 test('a running job keeps its progress for its retry, although its process adds a duplicate', async () => {
   await start()

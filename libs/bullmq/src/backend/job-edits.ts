@@ -6,7 +6,7 @@ import { findJob, findVisible, requireJob } from '../jobs/lookup.js'
 import { drain, obliterate, removeJob } from '../jobs/removal.js'
 import { rejectNextTick } from '../jobs/schedulers.js'
 import { applyTrims } from '../jobs/trims.js'
-import { currentLockOf } from '../queue/lock.js'
+import { type Lock, lockOf } from '../queue/lock.js'
 import type { History } from '../queue/note-table.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { idOf } from '../rules/ids.js'
@@ -16,6 +16,12 @@ import type { QueueSettings } from './queue-settings.js'
 
 export interface JobRef {
   readonly id?: string | undefined
+}
+
+/** The job that an edit changes, with its lock if it runs in this process. */
+interface EditedJob {
+  readonly receiptId: string
+  readonly lock: Lock | undefined
 }
 
 const NO_HISTORY: History = { made: 0, started: 0, stalls: 0 }
@@ -29,15 +35,17 @@ const PROMOTION_MS = 30_000
 export class JobEdits {
   readonly #queue: SharedQueue
   readonly #settings: QueueSettings
+  readonly #isWorker: boolean
 
-  constructor(queue: SharedQueue, settings: QueueSettings) {
+  constructor(queue: SharedQueue, settings: QueueSettings, isWorker: boolean) {
+    this.#isWorker = isWorker
     this.#queue = queue
     this.#settings = settings
   }
 
   async updateData({ id }: JobRef, data: unknown = {}): Promise<void> {
     const json = JSON.stringify(data)
-    const receiptId = await this.#receiptOf(id!, 'updateData')
+    const { receiptId } = this.#running(id!) ?? (await this.#find(id!, 'updateData'))
     await this.#queue.readyFor('dataHazard')
     await this.#queue.notes.set('data', receiptId, json)
   }
@@ -46,14 +54,14 @@ export class JobEdits {
     const { notes, events } = this.#queue
     // Redis reads a value without JSON, such as `undefined`, as 0.
     const data = (JSON.stringify(progress) as string | undefined) ?? '0'
-    const lock = currentLockOf(this.#queue.locks, jobId)
+    const { receiptId, lock } = this.#running(jobId) ?? (await this.#find(jobId, 'updateProgress'))
     const value = JSON.parse(data) as JobProgress
     const isNative = lock !== undefined && fitsJob('progress', data, value)
     if (lock !== undefined) lock.job.progress = value
     if (isNative) lock.message.progress(value)
     // An existing note overrides the broker's value, so it must be updated too.
-    if (!isNative || notes.get('progress', lock.message.receiptId) !== undefined) {
-      await notes.set('progress', await this.#receiptOf(jobId, 'updateProgress'), value)
+    if (!isNative || notes.get('progress', receiptId) !== undefined) {
+      await notes.set('progress', receiptId, value)
       await notes.refresh()
     }
     events.add('progress', { jobId, data })
@@ -61,8 +69,7 @@ export class JobEdits {
 
   async addLog(id: string, row: string, keepCount = 0): Promise<number> {
     const { logs } = this.#queue
-    const lock = currentLockOf(this.#queue.locks, id)
-    const receiptId = await this.#receiptOf(id, 'addLog')
+    const { receiptId, lock } = this.#running(id) ?? (await this.#find(id, 'addLog'))
     const keep = keepCount > 0 ? keepCount : undefined
     await logs.edit(receiptId, { row, keep })
     const count =
@@ -202,11 +209,20 @@ export class JobEdits {
     }
   }
 
-  async #receiptOf(id: string, command: string): Promise<string> {
-    const lock = currentLockOf(this.#queue.locks, id)
-    if (lock !== undefined) return lock.message.receiptId
+  /**
+   * Returns a job that runs in this process and needs no lookup. A processor edits its own job, whereas a `Queue` edits the
+   * job that has the id now, and `obliterate()` frees the custom id of a running job.
+   */
+  #running(id: string): EditedJob | undefined {
+    const { locks } = this.#queue
+    const lock = this.#isWorker ? locks.get(id) : lockOf(locks, id, id)
+    return lock && { receiptId: lock.message.receiptId, lock }
+  }
+
+  async #find(id: string, command: string): Promise<EditedJob> {
     await rejectNextTick(this.#queue, id, 'a change')
-    return (await requireJob(this.#queue, id, command)).receiptId
+    const { receiptId } = await requireJob(this.#queue, id, command)
+    return { receiptId, lock: lockOf(this.#queue.locks, id, receiptId) }
   }
 
   /** Retries a failed job, and returns whether the broker did so. A note keeps the job's attempts, which the broker resets. */

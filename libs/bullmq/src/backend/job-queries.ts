@@ -7,7 +7,7 @@ import { awaitOutcome, type Outcome, readOutcome } from '../jobs/outcomes.js'
 import { findNextTick } from '../jobs/schedulers.js'
 import { applyTrims } from '../jobs/trims.js'
 import { clientListOf } from '../queue/presence.js'
-import { currentLockOf } from '../queue/lock.js'
+import { lockOf } from '../queue/lock.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { deduplicationKeyOf } from '../rules/ids.js'
 import { rangeOf } from '../rules/ranges.js'
@@ -31,7 +31,7 @@ export class JobQueries {
     if (job === undefined) return tick
     noteSeen(job.receiptId)
     const json = storedJson(this.#queue.notes, job, job.data)
-    return { ...json, progress: currentLockOf(this.#queue.locks, id)?.job.progress ?? json.progress }
+    return { ...json, progress: lockOf(this.#queue.locks, id, job.receiptId)?.job.progress ?? json.progress }
   }
 
   async getState(id: string): Promise<JobState | 'unknown'> {

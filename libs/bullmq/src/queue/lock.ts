@@ -23,8 +23,6 @@ export interface Lock {
   tickDueAt: number
   /** Whether the lease may have expired during the attempt. It is set by `unlock()`. */
   mayHaveExpired?: boolean
-  /** Whether this process has since added another job with the id, as it can after `obliterate()`. */
-  isReplaced?: boolean
   /** The number of the job's log rows. It is undefined until the rows of earlier attempts have been counted. */
   logCount: number | undefined
   /** Frees the handler, and releases the message unless it is settled. */
@@ -37,8 +35,8 @@ export function unlock(locks: Map<string, Lock>, lock: Lock): void {
   lock.mayHaveExpired = performance.now() > lock.tickDueAt || lock.message.signal.aborted
 }
 
-/** Returns the lock of the job that has this id, if that job runs in this process. */
-export function currentLockOf(locks: ReadonlyMap<string, Lock>, id: string): Lock | undefined {
+/** Returns a job's lock, if it runs in this process. After `obliterate()`, the lock under its id can be an earlier job's. */
+export function lockOf(locks: ReadonlyMap<string, Lock>, id: string, receiptId: string): Lock | undefined {
   const lock = locks.get(id)
-  return lock?.isReplaced === true ? undefined : lock
+  return lock?.message.receiptId === receiptId ? lock : undefined
 }

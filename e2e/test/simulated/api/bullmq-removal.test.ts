@@ -741,7 +741,7 @@ test.each([1, 32, 1000])(
     await evictTickets()
     const others = Array.from({ length: count - 1 }, (_, index) => id!.replace(/\.\d+/, `.${1e14 + index}`))
     const jobs = await Promise.all([...others, id!].map((one) => queue.getJob(one)))
-    expect(jobs.flatMap((job) => job?.data ?? [])).toEqual(['evicted'])
+    expect(jobs.filter(Boolean)).toMatchObject([{ id, data: 'evicted' }])
     expect(new Set(listed).size).toBe(1)
   },
 )

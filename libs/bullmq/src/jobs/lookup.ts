@@ -26,11 +26,15 @@ export async function findStatus(
   await queue.ready()
   const isReceipt = isReceiptId(id, queue.topic)
   let found: JobStatus | undefined
+  let own: JobStatus | undefined
   for (const candidate of [isReceipt ? id : undefined, `key:${keyOf(id)}`, queue.listed.get(id)]) {
     if (candidate === undefined || candidate === 'key:' || found !== undefined) continue
-    const status = await statusOf(queue, candidate)
+    const status = await queue.job(candidate).status()
+    if (candidate === id) own = status
     if (status.state !== 'unknown') found = status
   }
+  const position = own && found === undefined ? await queue.evicted.find(own.id, own.state) : undefined
+  if (position !== undefined) found = await queue.job(position).status()
   if (!isReceipt && id !== '') found ??= await (findTick(queue, id) ?? findByLostKey(queue, id, isRemoval))
   await queue.notes.refresh()
   return found === undefined || isGone(found) ? undefined : found
@@ -63,12 +67,6 @@ export async function requireJob(queue: SharedQueue, id: string, command: string
   const job = await findJob(queue, id)
   if (job === undefined) throw missingJob(id, command)
   return job
-}
-
-async function statusOf(queue: SharedQueue, id: string): Promise<JobStatus> {
-  const status = await queue.job(id).status()
-  const position = await queue.evicted.find(status.id, status.state)
-  return position === undefined ? status : queue.job(position).status()
 }
 
 /** Scans for a scheduler's tick, which has no dedup key. Returns undefined at once for another kind of id. */

@@ -2,11 +2,8 @@ import type { JobStatus, Queue, Sluice } from '@sluice/client'
 import { ignoring } from '../errors.js'
 import { nextRunOf } from '../next-run.js'
 
-/**
- * The newest messages of a partition, whose jobs still have their tickets. It is half of the broker's limit for tickets,
- * because a duplicate adds a ticket without a message.
- */
-const TICKETED_MESSAGES = 500_000
+/** The broker's limit for the tickets of a partition. */
+const TICKETS_MAX = 1_000_000
 const TICKET = 'ticket:'
 /** The most tickets that fit into a filter. */
 const FILTERED_MAX = 32
@@ -40,13 +37,12 @@ export class EvictedTickets {
     return (await this.#findWanted().catch(ignoring('INVALID_REQUEST')))?.get(id)
   }
 
-  /** Lets the broker scan the unfinished and failed jobs, if the topic is large enough to have lost a ticket. */
+  /** Lets the broker scan the unfinished and failed jobs. */
   async #findAll(): Promise<ReadonlyMap<string, string>> {
     const wanted = this.#wanted
     this.#wanted = new Set()
     const found = new Map<string, string>()
-    const partitions = await this.#sluice.listOffsets(this.#topic)
-    if (partitions.every(({ start, end }) => end - start <= TICKETED_MESSAGES)) return found
+    if (!(await this.#mayBeEvicted([...wanted]))) return found
     const prefixes = wanted.size > FILTERED_MAX ? [TICKET] : [...wanted].map(withoutLabel)
     const filter = { headers: { 'sluice.receipt': prefixes.map((prefix) => ({ prefix })) } }
     for await (const { id, receiptId } of this.#native.jobs({ state: SCANNED_STATES, filter })) {
@@ -54,6 +50,13 @@ export class EvictedTickets {
       if (found.size === wanted.size) break
     }
     return found
+  }
+
+  /** Only further messages evict a ticket without a dedup key. Duplicates can evict the others even in a small topic. */
+  async #mayBeEvicted(tickets: readonly string[]): Promise<boolean> {
+    if (tickets.some((ticket) => ticket !== withoutLabel(ticket))) return true
+    const partitions = await this.#sluice.listOffsets(this.#topic)
+    return partitions.some(({ start, end }) => end - start > TICKETS_MAX)
   }
 }
 

@@ -730,10 +730,10 @@ test('unfinished and failed jobs keep their ids and their updated data after the
 })
 
 test.each([1, 32, 1000])(
-  '%i concurrent lookups of unknown tickets find an evicted one, and download no job without a ticket',
+  '%i concurrent lookups of tickets with a key find an evicted one in a small queue, and download no other job',
   async (count) => {
     await start()
-    const { client, listed } = clientAfter(1_000_000)
+    const { client, listed } = clientAfter(0)
     const queue = openQueue(client)
     await queue.addBulk(bulkOf('abcdefghij'))
     const deduplication = { id: '"'.repeat(150), ttl: 100, extend: true, replace: true }
@@ -746,7 +746,7 @@ test.each([1, 32, 1000])(
   },
 )
 
-test('a lookup of an unknown ticket scans nothing in a queue that is too small to have lost it', async () => {
+test('a lookup of an unknown ticket without a key scans nothing in a queue that is too small to have lost it', async () => {
   await start()
   const { client, listed } = clientAfter(0)
   const queue = openQueue(client)
@@ -756,6 +756,63 @@ test('a lookup of an unknown ticket scans nothing in a queue that is too small t
   expect(new Set(await Promise.all(ids.map((id) => queue.getJob(id))))).toEqual(new Set([undefined]))
   expect(listed).toEqual([])
 })
+
+test('a list of completed jobs whose tickets were evicted scans no waiting job, and remove() finds them', async () => {
+  await start()
+  const { client, listed } = clientAfter(1_000_000)
+  const [queue, worker] = [openQueue(client), work(null)]
+  const add = () =>
+    queue.addBulk(Array.from({ length: 40 }, () => ({ name: 'send', data: 1, opts: { delay: 100 } })))
+  await add()
+  await delay(1000)
+  for (let count = 0; count < 40; count++)
+    await (await worker.getNextJob(TOKEN)).moveToCompleted(1, TOKEN, false)
+  await worker.close()
+  await add()
+  await evictTickets()
+  const jobs = await queue.getCompleted()
+  expect([jobs.length, new Set(listed).size]).toEqual([40, 40])
+  await jobs[0]!.remove()
+  expect(await queue.getCompletedCount()).toBe(39)
+})
+
+test.each(['running', 'waiting'])(
+  'concurrent edits of a %s job with a custom id take effect in call order',
+  async (state) => {
+    await start()
+    const client = connect()
+    const [request, jobOf] = [client.request.bind(client), client.job.bind(client)]
+    // Each lookup is faster than the one before it.
+    let latencyMs = 0
+    const slowly = async <Result>(result: Promise<Result>): Promise<Result> => {
+      await delay((latencyMs = Math.max(latencyMs - 10, 0)))
+      return result
+    }
+    Object.assign(client, {
+      request: (method: 'POST', path: string, body?: object) =>
+        path.endsWith('/job-changes') ? slowly(request(method, path, body)) : request(method, path, body),
+      job(reference: { topic: string; id: string }) {
+        const job = jobOf(reference)
+        const status = job.status.bind(job)
+        return Object.assign(job, { status: () => slowly(status()) })
+      },
+    })
+    const [queue, worker] = [openQueue(client), new Worker('mail', null, { connection, autorun: false })]
+    onCleanup(() => worker.close(true))
+    const job = await queue.add('send', 0, { jobId: 'a' })
+    const own = state === 'running' ? await worker.getNextJob(TOKEN) : job
+    latencyMs = 600
+    const steps = Array.from({ length: 20 }, (_, index) => index + 1)
+    const edits = steps.flatMap((step) => [
+      job.updateData(step),
+      job.updateProgress(step),
+      job.log(String(step)),
+    ])
+    await Promise.all([...edits, own.updateProgress(100)])
+    expect(await queue.getJob('a')).toMatchObject({ data: 20, progress: 100 })
+    expect((await queue.getJobLogs('a')).logs).toEqual(steps.map(String))
+  },
+)
 
 test('remove() of an unknown id does not scan the waiting jobs', async () => {
   await start()

@@ -2,11 +2,11 @@ import { setTimeout } from 'node:timers/promises'
 import { type JobStatus, SluiceError } from '@sluice/client'
 import type { JobProgress, RetryOptions } from 'bullmq'
 import { ignoring, missingJob, notInState, unsupported } from '../errors.js'
+import { findEditedJob, ownJob } from '../jobs/edited-job.js'
 import { findJob, findVisible, requireJob } from '../jobs/lookup.js'
 import { drain, obliterate, removeJob } from '../jobs/removal.js'
 import { rejectNextTick } from '../jobs/schedulers.js'
 import { applyTrims } from '../jobs/trims.js'
-import { type Lock, lockOf } from '../queue/lock.js'
 import type { History } from '../queue/note-table.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { idOf } from '../rules/ids.js'
@@ -16,12 +16,6 @@ import type { QueueSettings } from './queue-settings.js'
 
 export interface JobRef {
   readonly id?: string | undefined
-}
-
-/** The job that an edit changes, with its lock if it runs in this process. */
-interface EditedJob {
-  readonly receiptId: string
-  readonly lock: Lock | undefined
 }
 
 const NO_HISTORY: History = { made: 0, started: 0, stalls: 0 }
@@ -45,7 +39,8 @@ export class JobEdits {
 
   async updateData({ id }: JobRef, data: unknown = {}): Promise<void> {
     const json = JSON.stringify(data)
-    const { receiptId } = this.#running(id!) ?? (await this.#find(id!, 'updateData'))
+    const { receiptId } =
+      ownJob(this.#queue, id!, this.#isWorker) ?? (await findEditedJob(this.#queue, id!, 'updateData'))
     await this.#queue.readyFor('dataHazard')
     await this.#queue.notes.set('data', receiptId, json)
   }
@@ -54,7 +49,9 @@ export class JobEdits {
     const { notes, events } = this.#queue
     // Redis reads a value without JSON, such as `undefined`, as 0.
     const data = (JSON.stringify(progress) as string | undefined) ?? '0'
-    const { receiptId, lock } = this.#running(jobId) ?? (await this.#find(jobId, 'updateProgress'))
+    const { receiptId, lock } =
+      ownJob(this.#queue, jobId, this.#isWorker) ??
+      (await findEditedJob(this.#queue, jobId, 'updateProgress'))
     const value = JSON.parse(data) as JobProgress
     const isNative = lock !== undefined && fitsJob('progress', data, value)
     if (lock !== undefined) lock.job.progress = value
@@ -69,7 +66,8 @@ export class JobEdits {
 
   async addLog(id: string, row: string, keepCount = 0): Promise<number> {
     const { logs } = this.#queue
-    const { receiptId, lock } = this.#running(id) ?? (await this.#find(id, 'addLog'))
+    const { receiptId, lock } =
+      ownJob(this.#queue, id, this.#isWorker) ?? (await findEditedJob(this.#queue, id, 'addLog'))
     const keep = keepCount > 0 ? keepCount : undefined
     await logs.edit(receiptId, { row, keep })
     const count =
@@ -207,22 +205,6 @@ export class JobEdits {
         })
       await setTimeout(Math.min(elapsedMs / 4, 250))
     }
-  }
-
-  /**
-   * Returns a job that runs in this process and needs no lookup. A processor edits its own job, whereas a `Queue` edits the
-   * job that has the id now, and `obliterate()` frees the custom id of a running job.
-   */
-  #running(id: string): EditedJob | undefined {
-    const { locks } = this.#queue
-    const lock = this.#isWorker ? locks.get(id) : lockOf(locks, id, id)
-    return lock && { receiptId: lock.message.receiptId, lock }
-  }
-
-  async #find(id: string, command: string): Promise<EditedJob> {
-    await rejectNextTick(this.#queue, id, 'a change')
-    const { receiptId } = await requireJob(this.#queue, id, command)
-    return { receiptId, lock: lockOf(this.#queue.locks, id, receiptId) }
   }
 
   /** Retries a failed job, and returns whether the broker did so. A note keeps the job's attempts, which the broker resets. */

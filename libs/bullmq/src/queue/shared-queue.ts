@@ -37,6 +37,8 @@ export class SharedQueue {
   readonly waits = new Waits()
   /** The locks of the jobs that run in this process, by BullMQ's job id. */
   readonly locks = new Map<string, Lock>()
+  /** The lookup of the latest edit that has not found its job yet, by BullMQ's job id. */
+  readonly editLookups = new Map<string, Promise<unknown>>()
   /** Sluice's ids of recently listed jobs, by BullMQ's id. BullMQ reads each listed job again. */
   readonly listed = new Map<string, string>()
   /** The latest pending trim for each state and rule. */

@@ -5,7 +5,7 @@ import { type Message, type Sluice, SluiceError } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import {
-  type Job,
+  Job,
   type JobsOptions,
   type Processor,
   Queue,
@@ -995,6 +995,39 @@ test.each(['this', 'another'])(
     expect(await other.getJobLogs('a')).toEqual({ logs: ['row'], count: 1 })
   },
 )
+
+test('edits of a job that is read through a worker reach it, although an obliterated job with its id runs there', async () => {
+  await start()
+  const [other, worker] = [openQueue(), work(null)]
+  worker.on('error', () => undefined)
+  await other.add('send', 'old', { jobId: 'a' })
+  await worker.getNextJob(TOKEN)
+  await other.obliterate({ force: true })
+  await other.add('send', 'new', { jobId: 'a', delay: 60_000 })
+  await (await Job.fromId(worker, 'a'))!.updateData('updated')
+  expect(await other.getJob('a')).toMatchObject({ data: 'updated' })
+})
+
+test("a processor's edits keep their order, and do not wait for a pending edit of a Queue", async () => {
+  await start()
+  const client = connect()
+  const request = client.request.bind(client)
+  const slow: typeof request = async (...args) => {
+    if (args[1].endsWith('/job-changes')) await delay(10_000)
+    return request(...args)
+  }
+  const queue = openQueue(Object.assign(client, { request: slow }))
+  const worker = new Worker('mail', null, { connection })
+  onCleanup(() => worker.close(true))
+  await queue.add('send', 1, { jobId: 'a' })
+  const job = await worker.getNextJob(TOKEN)
+  let isPending = true
+  const pending = queue.addJobLog('a', 'old').then(() => (isPending = false))
+  await Promise.all([job.updateProgress(50), job.clearLogs(), job.log('new')])
+  expect(isPending).toBe(true)
+  await pending
+  expect((await queue.getJobLogs('a')).logs).toEqual(['new'])
+})
 
 test.each([30_000, 2000])(
   "the rule of a worker that has come and gone during an attempt does not free that job's id, with a lock of %i ms",

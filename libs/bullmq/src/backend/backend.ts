@@ -12,7 +12,7 @@ import { JobEdits } from './job-edits.js'
 import { JobQueries } from './job-queries.js'
 import { JobSchedulers } from './job-schedulers.js'
 import { methodsOf } from './methods.js'
-import { isWorker, Processing } from './processing.js'
+import { Processing } from './processing.js'
 import { QueueSettings } from './queue-settings.js'
 
 interface BackendParts {
@@ -41,7 +41,7 @@ export function createBackend(parts: BackendParts): IQueueBackend {
   return Object.assign(core, {
     ...methodsOf(core.processing),
     ...recovering(new JobQueries(queue, (id) => core.toKey(id))),
-    ...recovering(new JobEdits(queue, settings, isWorker(options))),
+    ...recovering(new JobEdits(queue, settings, parts.isWorker)),
     ...recovering(settings),
     ...recovering(new JobSchedulers(queue, options)),
   })

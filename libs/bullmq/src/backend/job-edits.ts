@@ -2,8 +2,8 @@ import { setTimeout } from 'node:timers/promises'
 import { type JobStatus, SluiceError } from '@sluice/client'
 import type { JobProgress, RetryOptions } from 'bullmq'
 import { ignoring, missingJob, notInState, unsupported } from '../errors.js'
-import { findEditedJob, ownJob } from '../jobs/edited-job.js'
-import { findJob, findVisible, requireJob } from '../jobs/lookup.js'
+import { type EditedJob, editJob } from '../jobs/edited-job.js'
+import { findVisible, requireJob } from '../jobs/lookup.js'
 import { drain, obliterate, removeJob } from '../jobs/removal.js'
 import { rejectNextTick } from '../jobs/schedulers.js'
 import { applyTrims } from '../jobs/trims.js'
@@ -39,50 +39,49 @@ export class JobEdits {
 
   async updateData({ id }: JobRef, data: unknown = {}): Promise<void> {
     const json = JSON.stringify(data)
-    const { receiptId } =
-      ownJob(this.#queue, id!, this.#isWorker) ?? (await findEditedJob(this.#queue, id!, 'updateData'))
-    await this.#queue.readyFor('dataHazard')
-    await this.#queue.notes.set('data', receiptId, json)
+    await this.#edit(id!, 'updateData', async ({ receiptId }) => {
+      await this.#queue.readyFor('dataHazard')
+      await this.#queue.notes.set('data', receiptId, json)
+    })
   }
 
   async updateProgress(jobId: string, progress: JobProgress): Promise<void> {
     const { notes, events } = this.#queue
     // Redis reads a value without JSON, such as `undefined`, as 0.
     const data = (JSON.stringify(progress) as string | undefined) ?? '0'
-    const { receiptId, lock } =
-      ownJob(this.#queue, jobId, this.#isWorker) ??
-      (await findEditedJob(this.#queue, jobId, 'updateProgress'))
     const value = JSON.parse(data) as JobProgress
-    const isNative = lock !== undefined && fitsJob('progress', data, value)
-    if (lock !== undefined) lock.job.progress = value
-    if (isNative) lock.message.progress(value)
-    // An existing note overrides the broker's value, so it must be updated too.
-    if (!isNative || notes.get('progress', receiptId) !== undefined) {
-      await notes.set('progress', receiptId, value)
-      await notes.refresh()
-    }
-    events.add('progress', { jobId, data })
+    await this.#edit(jobId, 'updateProgress', async ({ receiptId, lock }) => {
+      const isNative = lock !== undefined && fitsJob('progress', data, value)
+      if (lock !== undefined) lock.job.progress = value
+      if (isNative) lock.message.progress(value)
+      // An existing note overrides the broker's value, so it must be updated too.
+      if (!isNative || notes.get('progress', receiptId) !== undefined) {
+        await notes.set('progress', receiptId, value)
+        await notes.refresh()
+      }
+      events.add('progress', { jobId, data })
+    })
   }
 
-  async addLog(id: string, row: string, keepCount = 0): Promise<number> {
+  addLog(id: string, row: string, keepCount = 0): Promise<number> {
     const { logs } = this.#queue
-    const { receiptId, lock } =
-      ownJob(this.#queue, id, this.#isWorker) ?? (await findEditedJob(this.#queue, id, 'addLog'))
     const keep = keepCount > 0 ? keepCount : undefined
-    await logs.edit(receiptId, { row, keep })
-    const count =
-      lock?.logCount === undefined
-        ? (await logs.read(receiptId)).length
-        : Math.min(lock.logCount + 1, keep ?? Infinity)
-    if (lock !== undefined) lock.logCount = count
-    return count
+    return this.#edit(id, 'addLog', async ({ receiptId, lock }) => {
+      await logs.edit(receiptId, { row, keep })
+      const count =
+        lock?.logCount === undefined
+          ? (await logs.read(receiptId)).length
+          : Math.min(lock.logCount + 1, keep ?? Infinity)
+      if (lock !== undefined) lock.logCount = count
+      return count
+    })
   }
 
-  async clearLogs(id: string, keep = 0): Promise<void> {
-    const job = await findJob(this.#queue, id)
-    if (job !== undefined) await this.#queue.logs.edit(job.receiptId, { keep })
-    const lock = this.#queue.locks.get(id)
-    if (lock !== undefined) lock.logCount = undefined
+  clearLogs(id: string, keep = 0): Promise<void> {
+    return editJob(this.#queue, { id, isWorker: this.#isWorker }, async (job) => {
+      if (job !== undefined) await this.#queue.logs.edit(job.receiptId, { keep })
+      if (job?.lock !== undefined) job.lock.logCount = undefined
+    })
   }
 
   async changeDelay(jobId: string, delay: number): Promise<void> {
@@ -205,6 +204,15 @@ export class JobEdits {
         })
       await setTimeout(Math.min(elapsedMs / 4, 250))
     }
+  }
+
+  /** Like `editJob`, but rejects if no job has the id. */
+  #edit<Result>(id: string, command: string, edit: (job: EditedJob) => Promise<Result>): Promise<Result> {
+    return editJob(this.#queue, { id, isWorker: this.#isWorker }, async (job) => {
+      if (job !== undefined) return edit(job)
+      await rejectNextTick(this.#queue, id, 'a change')
+      throw missingJob(id, command)
+    })
   }
 
   /** Retries a failed job, and returns whether the broker did so. A note keeps the job's attempts, which the broker resets. */

@@ -35,14 +35,6 @@ interface Finished {
 /** How long the notes from an attempt's start count as current, and how long the attempt's end waits for newer ones. */
 const RULE_MS = { trusted: 100, awaited: 1000 }
 
-/**
- * Returns whether a backend belongs to a `Worker`. A `Queue` has no worker settings, so it must neither record them nor join
- * the group.
- */
-export function isWorker({ lockDuration }: { readonly lockDuration?: number | undefined }): boolean {
-  return lockDuration !== undefined
-}
-
 /** The methods of `IQueueBackend` that start and end attempts. */
 export class Processing {
   readonly #queue: SharedQueue
@@ -174,7 +166,7 @@ export class Processing {
   /** Returns the rule for keeping a finished job. If the job has no rule of its own, the worker's rule is recorded first. */
   async #ruleFor(state: FinalState, own: Finish<unknown>[2], id: string): Promise<Keep> {
     const keep = keepOf(own ?? this.#options[KEEP_OPTIONS[state]])
-    if ((own ?? undefined) !== undefined || !isWorker(this.#options)) return keep
+    if ((own ?? undefined) !== undefined || !this.#isWorker) return keep
     // Another worker may have recorded its rule during the attempt, and readers would apply that one to this job.
     // The notes get at most half of the lock's remaining time, so that the lock cannot expire meanwhile.
     const lock = this.#queue.locks.get(id)
@@ -185,14 +177,21 @@ export class Processing {
     return keep
   }
 
+  /**
+   * Whether the backend belongs to a `Worker`. A `Queue` has no worker settings, so it must neither record them nor join the
+   * group.
+   */
+  get #isWorker(): boolean {
+    return this.#options.lockDuration !== undefined
+  }
+
   async #end(id: string, token: string | undefined, ending: Ending): Promise<void> {
     await endAttempt(this.#queue, await claimLock(this.#queue, id, token, ending.command), ending)
   }
 
   async #finish(ending: Promise<void>, token: string, fetchNext: boolean): Promise<Finished> {
     const finishedOn = Date.now()
-    if (fetchNext && isWorker(this.#options))
-      return { result: await this.source.nextAfter(token, ending), finishedOn }
+    if (fetchNext && this.#isWorker) return { result: await this.source.nextAfter(token, ending), finishedOn }
     await ending
     return { result: undefined, finishedOn }
   }

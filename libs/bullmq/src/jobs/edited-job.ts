@@ -1,7 +1,6 @@
 import { type Lock, lockOf } from '../queue/lock.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
-import { requireJob } from './lookup.js'
-import { rejectNextTick } from './schedulers.js'
+import { findJob, findStatus } from './lookup.js'
 
 /** The job whose data, progress or log an edit changes, with its lock if it runs in this process. */
 export interface EditedJob {
@@ -10,23 +9,42 @@ export interface EditedJob {
 }
 
 /**
- * Returns a running job that an edit can change at once. A processor edits its own job, and a generated id is never reused.
- * It returns `undefined` while an earlier edit of the id waits for its lookup.
+ * Applies an edit to the job that has this id. A job that runs in this process is edited at once, so that the edit
+ * precedes the job's end, and a processor needs no broker for its progress. A `Queue` then checks that the job still has its
+ * id, and otherwise repeats the edit for its replacement.
+ * @param edit receives `undefined` if no job has the id
  */
-export function ownJob(queue: SharedQueue, id: string, isWorker: boolean): EditedJob | undefined {
-  const lock = isWorker ? queue.locks.get(id) : lockOf(queue.locks, id, id)
-  return lock === undefined || queue.editLookups.has(id)
-    ? undefined
-    : { receiptId: lock.message.receiptId, lock }
+export async function editJob<Result>(
+  queue: SharedQueue,
+  { id, isWorker }: { readonly id: string; readonly isWorker: boolean },
+  edit: (job: EditedJob | undefined) => Promise<Result>,
+): Promise<Result> {
+  const lock = queue.locks.get(id)
+  if (lock !== undefined && lock.isReplaced !== true && (isWorker || !queue.editLookups.has(id))) {
+    const editing = edit({ receiptId: lock.message.receiptId, lock })
+    const [result, isReplaced] = await Promise.all([editing, !isWorker && checkReplaced(queue, lock)])
+    if (!isReplaced) return result
+  }
+  return edit(await findInOrder(queue, id))
 }
 
-/** Finds the job that has this id. Lookups run concurrently, but those of one id end in call order, so the last edit wins. */
-export function findEditedJob(queue: SharedQueue, id: string, command: string): Promise<EditedJob> {
+/** Returns and records whether another job has taken a running job's custom id, which `obliterate()` frees. */
+export async function checkReplaced(queue: SharedQueue, lock: Lock): Promise<boolean> {
+  const { job, message } = lock
+  if (job.id === message.receiptId) return false
+  const { state } = await queue.statuses.read(message.jobId)
+  if (state !== 'cancelled' && state !== 'cancelling') return false
+  const holder = await findStatus(queue, job.id)
+  return (lock.isReplaced ||= holder !== undefined && holder.receiptId !== message.receiptId)
+}
+
+/** Looks a job up. Lookups run concurrently, but those of one id end in call order, so that the last edit wins. */
+function findInOrder(queue: SharedQueue, id: string): Promise<EditedJob | undefined> {
   const { editLookups, locks } = queue
-  const finding = receiptIdOf(queue, id, command)
+  const finding = findJob(queue, id)
   const turn = Promise.allSettled([editLookups.get(id), finding]).then(async () => {
-    const receiptId = await finding
-    return { receiptId, lock: lockOf(locks, id, receiptId) }
+    const job = await finding
+    return job && { receiptId: job.receiptId, lock: lockOf(locks, id, job.receiptId) }
   })
   const forget = (): void => {
     if (editLookups.get(id) === turn) editLookups.delete(id)
@@ -34,15 +52,4 @@ export function findEditedJob(queue: SharedQueue, id: string, command: string): 
   editLookups.set(id, turn)
   turn.then(forget, forget)
   return turn
-}
-
-async function receiptIdOf(queue: SharedQueue, id: string, command: string): Promise<string> {
-  const running = queue.locks.get(id)?.message
-  if (running !== undefined) {
-    // `obliterate()` cancels a running job, which frees its id for another job.
-    const { state } = await queue.statuses.read(running.jobId)
-    if (state !== 'cancelled' && state !== 'cancelling') return running.receiptId
-  }
-  await rejectNextTick(queue, id, 'a change')
-  return (await requireJob(queue, id, command)).receiptId
 }

@@ -23,6 +23,8 @@ export interface Lock {
   tickDueAt: number
   /** Whether the lease may have expired during the attempt. It is set by `unlock()`. */
   mayHaveExpired?: boolean
+  /** Whether this process has learnt that another job has taken the id, as it can after `obliterate()`. */
+  isReplaced?: boolean
   /** The number of the job's log rows. It is undefined until the rows of earlier attempts have been counted. */
   logCount: number | undefined
   /** Frees the handler, and releases the message unless it is settled. */

@@ -1029,6 +1029,43 @@ test("a processor's edits keep their order, and do not wait for a pending edit o
   expect((await queue.getJobLogs('a')).logs).toEqual(['new'])
 })
 
+test("progress through a Queue does not wait for an outage, and reaches an obliterated job's replacement afterwards", async () => {
+  await start()
+  const client = connect()
+  const request = client.request.bind(client)
+  let isDown = false
+  const lost = new SluiceError('UNREACHABLE', 'No response.', { retriable: true, outcome: 'no' })
+  const unreliable: typeof request = (...args) => (isDown ? Promise.reject(lost) : request(...args))
+  const [other, queue] = [openQueue(), openQueue(Object.assign(client, { request: unreliable }))]
+  const worker = new Worker('mail', null, { connection, lockDuration: 300_000 }).on('error', () => undefined)
+  onCleanup(() => worker.close(true))
+  await queue.add('send', 'old', { jobId: 'a' })
+  await worker.getNextJob(TOKEN)
+  isDown = true
+  await queue.updateJobProgress('a', 50)
+  await delay(35_000)
+  isDown = false
+  expect(await other.getJob('a')).toMatchObject({ progress: 50 })
+  await other.obliterate({ force: true })
+  await other.add('send', 'new', { jobId: 'a', delay: 60_000 })
+  await Promise.all([1, 2, 3].map((progress) => queue.updateJobProgress('a', progress)))
+  await eventually(async () => expect(await other.getJob('a')).toMatchObject({ data: 'new', progress: 3 }))
+})
+
+test('edits by id reach a new job after the topic of a running job with that id was deleted', async () => {
+  await start()
+  const [other, queue, worker] = [openQueue(), openQueue(), new Worker('mail', null, { connection })]
+  onCleanup(() => worker.on('error', () => undefined).close(true))
+  await queue.add('send', 'old', { jobId: 'a' })
+  await worker.getNextJob(TOKEN)
+  await sluice.request('DELETE', '/topics/mail')
+  await delay(NOTICE_MS)
+  await other.add('send', 'new', { jobId: 'a', delay: 60_000 })
+  const rows = Array.from({ length: 30 }, (_, index) => String(index))
+  await Promise.all(rows.map((row, index) => delay(index * 5).then(() => queue.addJobLog('a', row))))
+  expect((await other.getJobLogs('a')).logs).toEqual(rows)
+})
+
 test.each([30_000, 2000])(
   "the rule of a worker that has come and gone during an attempt does not free that job's id, with a lock of %i ms",
   async (lockDuration) => {

@@ -208,11 +208,15 @@ export class JobEdits {
 
   /** Like `editJob`, but rejects if no job has the id. */
   #edit<Result>(id: string, command: string, edit: (job: EditedJob) => Promise<Result>): Promise<Result> {
-    return editJob(this.#queue, { id, isWorker: this.#isWorker }, async (job) => {
-      if (job !== undefined) return edit(job)
-      await rejectNextTick(this.#queue, id, 'a change')
-      throw missingJob(id, command)
-    })
+    return editJob(
+      this.#queue,
+      { id, isWorker: this.#isWorker, isLocal: command === 'updateProgress' },
+      async (job) => {
+        if (job !== undefined) return edit(job)
+        await rejectNextTick(this.#queue, id, 'a change')
+        throw missingJob(id, command)
+      },
+    )
   }
 
   /** Retries a failed job, and returns whether the broker did so. A note keeps the job's attempts, which the broker resets. */

@@ -1,6 +1,6 @@
 import type { JobJson, JobState, JobType } from 'bullmq'
 import { firstOf } from '../first-of.js'
-import { checkReplaced } from '../jobs/edited-job.js'
+import { findReplacement } from '../jobs/edited-job.js'
 import { storedJson } from '../jobs/job-json.js'
 import { countJobs, listIds } from '../jobs/lists.js'
 import { findJob } from '../jobs/lookup.js'
@@ -34,7 +34,7 @@ export class JobQueries {
     // A job that is read through a worker is edited like the processor's own.
     const running = this.#queue.locks.get(id)
     if (running !== undefined && running.message.receiptId !== job.receiptId)
-      await checkReplaced(this.#queue, running)
+      await findReplacement(this.#queue, running)
     const json = storedJson(this.#queue.notes, job, job.data)
     return { ...json, progress: lockOf(this.#queue.locks, id, job.receiptId)?.job.progress ?? json.progress }
   }

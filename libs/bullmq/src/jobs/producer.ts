@@ -99,13 +99,15 @@ export class Producer {
    * again.
    */
   async #claim(id: string, options: DelayOptions, data: string): Promise<string> {
-    const { sluice, store, waits } = this.#queue
+    const { locks, sluice, store, waits } = this.#queue
     const unique = { ...options, dedupKey: keyOf(id), dedupUntil: store.dedupUntil }
     for (let freed: string | undefined; ;) {
       const noteSeen = waits.seen.expect(id)
+      const running = locks.get(id)
       const receipt = await this.#publisher.publish(data, unique)
       const original = sluice.job(receipt).id
       noteSeen(original)
+      if (receipt.duplicate !== true && running !== undefined) running.isReplaced = true
       if (receipt.duplicate !== true) return this.#added(id, original, options)
       // The job counts as a duplicate if the same original still holds the key after its removal, as it can while
       // another group of the topic has that job.

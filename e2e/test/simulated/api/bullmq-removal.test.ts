@@ -987,8 +987,8 @@ test.each(['this', 'another'])(
     await (await worker.getNextJob(TOKEN)).updateProgress(77)
     await other.obliterate({ force: true })
     await other.add('send', 'new', { jobId: 'a', delay: 60_000 })
-    await queue.addJobLog('a', 'row')
     const job = (await queue.getJob('a'))!
+    await queue.addJobLog('a', 'row')
     expect(job.progress).toBe(0)
     await Promise.all([job.updateData('updated'), job.updateProgress(5)])
     expect(await other.getJob('a')).toMatchObject({ data: 'updated', progress: 5 })
@@ -1008,62 +1008,58 @@ test('edits of a job that is read through a worker reach it, although an obliter
   expect(await other.getJob('a')).toMatchObject({ data: 'updated' })
 })
 
-test("a processor's edits keep their order, and do not wait for a pending edit of a Queue", async () => {
-  await start()
-  const client = connect()
-  const request = client.request.bind(client)
-  const slow: typeof request = async (...args) => {
-    if (args[1].endsWith('/job-changes')) await delay(10_000)
-    return request(...args)
-  }
-  const queue = openQueue(Object.assign(client, { request: slow }))
-  const worker = new Worker('mail', null, { connection })
-  onCleanup(() => worker.close(true))
-  await queue.add('send', 1, { jobId: 'a' })
-  const job = await worker.getNextJob(TOKEN)
-  let isPending = true
-  const pending = queue.addJobLog('a', 'old').then(() => (isPending = false))
-  await Promise.all([job.updateProgress(50), job.clearLogs(), job.log('new')])
-  expect(isPending).toBe(true)
-  await pending
-  expect((await queue.getJobLogs('a')).logs).toEqual(['new'])
-})
-
-test("progress through a Queue does not wait for an outage, and reaches an obliterated job's replacement afterwards", async () => {
-  await start()
-  const client = connect()
-  const request = client.request.bind(client)
-  let isDown = false
-  const lost = new SluiceError('UNREACHABLE', 'No response.', { retriable: true, outcome: 'no' })
-  const unreliable: typeof request = (...args) => (isDown ? Promise.reject(lost) : request(...args))
-  const [other, queue] = [openQueue(), openQueue(Object.assign(client, { request: unreliable }))]
-  const worker = new Worker('mail', null, { connection, lockDuration: 300_000 }).on('error', () => undefined)
-  onCleanup(() => worker.close(true))
-  await queue.add('send', 'old', { jobId: 'a' })
-  await worker.getNextJob(TOKEN)
-  isDown = true
-  await queue.updateJobProgress('a', 50)
-  await delay(35_000)
-  isDown = false
-  expect(await other.getJob('a')).toMatchObject({ progress: 50 })
-  await other.obliterate({ force: true })
-  await other.add('send', 'new', { jobId: 'a', delay: 60_000 })
-  await Promise.all([1, 2, 3].map((progress) => queue.updateJobProgress('a', progress)))
-  await eventually(async () => expect(await other.getJob('a')).toMatchObject({ data: 'new', progress: 3 }))
-})
-
-test('edits by id reach a new job after the topic of a running job with that id was deleted', async () => {
+test('edits after a duplicate add() reach the job that has replaced an obliterated, running one', async () => {
   await start()
   const [other, queue, worker] = [openQueue(), openQueue(), new Worker('mail', null, { connection })]
   onCleanup(() => worker.on('error', () => undefined).close(true))
   await queue.add('send', 'old', { jobId: 'a' })
   await worker.getNextJob(TOKEN)
-  await sluice.request('DELETE', '/topics/mail')
-  await delay(NOTICE_MS)
+  await other.obliterate({ force: true })
   await other.add('send', 'new', { jobId: 'a', delay: 60_000 })
-  const rows = Array.from({ length: 30 }, (_, index) => String(index))
-  await Promise.all(rows.map((row, index) => delay(index * 5).then(() => queue.addJobLog('a', row))))
-  expect((await other.getJobLogs('a')).logs).toEqual(rows)
+  await (await queue.add('send', 'duplicate', { jobId: 'a' })).updateData('updated')
+  expect(await other.getJob('a')).toMatchObject({ data: 'updated' })
+})
+
+test('edits of a job that runs in this process read no status, and keep their order', async () => {
+  await start()
+  const client = connect()
+  const [queue, worker] = [openQueue(client), new Worker('mail', null, { connection })]
+  onCleanup(() => worker.close(true))
+  await queue.add('send', 1, { jobId: 'a' })
+  const job = await worker.getNextJob(TOKEN)
+  const [request, jobOf] = [jest.spyOn(client, 'request'), jest.spyOn(client, 'job')]
+  await Promise.all([
+    queue.updateJobProgress('a', 50),
+    queue.addJobLog('a', 'old'),
+    job.clearLogs(),
+    job.log('new'),
+  ])
+  expect([
+    ...jobOf.mock.calls,
+    ...request.mock.calls.filter(([, path]) => path.endsWith('/job-changes')),
+  ]).toEqual([])
+  expect((await queue.getJobLogs('a')).logs).toEqual(['new'])
+})
+
+test("an edit in a listener of `failed` does not overwrite the next attempt's", async () => {
+  await start()
+  const client = connect()
+  const jobOf = client.job.bind(client)
+  const slowJob = (reference: { topic: string; id: string }) => {
+    const job = jobOf(reference)
+    const status = job.status.bind(job)
+    return Object.assign(job, { status: () => delay(500).then(() => status()) })
+  }
+  const [queue, edits] = [openQueue(), [] as Promise<void>[]]
+  const attempt = (job: Job) =>
+    job.attemptsMade === 0 ? Promise.reject(new Error('bounced')) : job.updateData('second')
+  work(attempt, {}, Object.assign(client, { job: slowJob })).on('failed', (job) =>
+    edits.push(job!.updateData('failed')),
+  )
+  const { id } = await queue.add('send', 'first', { attempts: 2 })
+  await eventually(async () => expect(await queue.getCompletedCount()).toBe(1))
+  expect(await Promise.all(edits)).toHaveLength(1)
+  expect(await queue.getJob(id!)).toMatchObject({ data: 'second' })
 })
 
 test.each([30_000, 2000])(

@@ -41,7 +41,7 @@ export function createBackend(parts: BackendParts): IQueueBackend {
   return Object.assign(core, {
     ...methodsOf(core.processing),
     ...recovering(new JobQueries(queue, (id) => core.toKey(id))),
-    ...recovering(new JobEdits(queue, settings, parts.isWorker)),
+    ...recovering(new JobEdits(queue, settings)),
     ...recovering(settings),
     ...recovering(new JobSchedulers(queue, options)),
   })

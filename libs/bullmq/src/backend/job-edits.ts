@@ -29,10 +29,8 @@ const PROMOTION_MS = 30_000
 export class JobEdits {
   readonly #queue: SharedQueue
   readonly #settings: QueueSettings
-  readonly #isWorker: boolean
 
-  constructor(queue: SharedQueue, settings: QueueSettings, isWorker: boolean) {
-    this.#isWorker = isWorker
+  constructor(queue: SharedQueue, settings: QueueSettings) {
     this.#queue = queue
     this.#settings = settings
   }
@@ -78,7 +76,7 @@ export class JobEdits {
   }
 
   clearLogs(id: string, keep = 0): Promise<void> {
-    return editJob(this.#queue, { id, isWorker: this.#isWorker }, async (job) => {
+    return editJob(this.#queue, id, async (job) => {
       if (job !== undefined) await this.#queue.logs.edit(job.receiptId, { keep })
       if (job?.lock !== undefined) job.lock.logCount = undefined
     })
@@ -208,15 +206,11 @@ export class JobEdits {
 
   /** Like `editJob`, but rejects if no job has the id. */
   #edit<Result>(id: string, command: string, edit: (job: EditedJob) => Promise<Result>): Promise<Result> {
-    return editJob(
-      this.#queue,
-      { id, isWorker: this.#isWorker, isLocal: command === 'updateProgress' },
-      async (job) => {
-        if (job !== undefined) return edit(job)
-        await rejectNextTick(this.#queue, id, 'a change')
-        throw missingJob(id, command)
-      },
-    )
+    return editJob(this.#queue, id, async (job) => {
+      if (job !== undefined) return edit(job)
+      await rejectNextTick(this.#queue, id, 'a change')
+      throw missingJob(id, command)
+    })
   }
 
   /** Retries a failed job, and returns whether the broker did so. A note keeps the job's attempts, which the broker resets. */

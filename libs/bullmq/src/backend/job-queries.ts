@@ -1,6 +1,6 @@
 import type { JobJson, JobState, JobType } from 'bullmq'
 import { firstOf } from '../first-of.js'
-import { findReplacement } from '../jobs/edited-job.js'
+import { noteHolder } from '../jobs/edited-job.js'
 import { storedJson } from '../jobs/job-json.js'
 import { countJobs, listIds } from '../jobs/lists.js'
 import { findJob } from '../jobs/lookup.js'
@@ -31,10 +31,7 @@ export class JobQueries {
     const job = tick ? undefined : await findJob(this.#queue, id)
     if (job === undefined) return tick
     noteSeen(job.receiptId)
-    // A job that is read through a worker is edited like the processor's own.
-    const running = this.#queue.locks.get(id)
-    if (running !== undefined && running.message.receiptId !== job.receiptId)
-      await findReplacement(this.#queue, running)
+    await noteHolder(this.#queue, id, job.receiptId)
     const json = storedJson(this.#queue.notes, job, job.data)
     return { ...json, progress: lockOf(this.#queue.locks, id, job.receiptId)?.job.progress ?? json.progress }
   }

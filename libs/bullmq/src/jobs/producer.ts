@@ -7,6 +7,7 @@ import { customIdOf, deduplicationKeyOf, keyOf } from '../rules/ids.js'
 import { isDebounced } from '../rules/option-table.js'
 import { stateOf } from '../rules/states.js'
 import { Sequence } from '../sequence.js'
+import { noteHolder } from './edited-job.js'
 import { JobPublisher } from './job-publisher.js'
 
 /**
@@ -109,12 +110,14 @@ export class Producer {
       noteSeen(original)
       if (receipt.duplicate !== true && running !== undefined) running.isReplaced = true
       if (receipt.duplicate !== true) return this.#added(id, original, options)
+      const duplicated = (): Promise<string> =>
+        noteHolder(this.#queue, id, original).then(() => this.#duplicated(id))
       // The job counts as a duplicate if the same original still holds the key after its removal, as it can while
       // another group of the topic has that job.
-      if (original === freed || store.isFreed === undefined) return this.#duplicated(id)
+      if (original === freed || store.isFreed === undefined) return duplicated()
       const isFreed = store.isFreed((freed = original))
       await Promise.all([isFreed, this.#republishing.run(() => isFreed)])
-      if (!(await isFreed)) return this.#duplicated(id)
+      if (!(await isFreed)) return duplicated()
     }
   }
 

@@ -8,6 +8,9 @@ const TRIM_INTERVAL_MS = 1000
 const TRIM_PAUSE_FACTOR = 5
 const TRIM_PAUSE_MS_MAX = 30_000
 const SWEEP_INTERVAL_MS = 30_000
+/** A sweep can scan the backlog for evicted tickets, so the pause after it is at least this multiple of its reads. */
+const SWEEP_PAUSE_FACTOR = 20
+const SWEEP_PAUSE_MS_MAX = 600_000
 const SWEPT_JOBS_MAX = 10_000
 
 /** Trims the finished jobs, and deletes the notes that are no longer needed. */
@@ -16,7 +19,7 @@ export class Housekeeping {
   readonly #onError: (error: unknown) => void
   #unswept: string[] = []
   #dueAt = -Infinity
-  #sweptAt = performance.now()
+  #sweepDueAt = performance.now() + SWEEP_INTERVAL_MS
   #isRunning = false
   #isClosed = false
 
@@ -53,15 +56,18 @@ export class Housekeeping {
 
   async #sweep(): Promise<void> {
     const { notes, statuses, store } = this.#queue
-    if (!notes.isCrowded && performance.now() - this.#sweptAt < SWEEP_INTERVAL_MS) return
-    this.#sweptAt = performance.now()
+    if (!notes.isCrowded && performance.now() < this.#sweepDueAt) return
+    this.#sweepDueAt = performance.now() + SWEEP_INTERVAL_MS
     await Promise.all([notes.refresh(), store.maintain?.()])
     const expired = notes.names('client').filter((id) => notes.get('client', id)!.expiresAt < Date.now())
     await Promise.all(expired.map((id) => notes.delete('client', id)))
     if (this.#unswept.length === 0)
       this.#unswept = [...new Set(JOB_NOTES.flatMap((kind) => notes.names(kind)))]
     const ids = this.#unswept.splice(0, SWEPT_JOBS_MAX)
+    const readAt = performance.now()
     const jobs = await Promise.all(ids.map(async (id) => ({ id, ...(await statuses.read(id)) })))
+    const pauseMs = Math.min((performance.now() - readAt) * SWEEP_PAUSE_FACTOR, SWEEP_PAUSE_MS_MAX)
+    this.#sweepDueAt = Math.max(this.#sweepDueAt, readAt + pauseMs)
     // The notes of a job that its ack has just discarded stay while there is room, because `waitUntilFinished()` can
     // still need its result.
     const gone = jobs.filter((job) => isGone(job) && (job.was_completed !== true || notes.isCrowded))

@@ -119,3 +119,43 @@ test('a worker that was blocked beyond its lock completes its job only once', as
   const worker = project.start('worker.js')
   expect([await worker.exited(), worker.linesOf('completed')]).toEqual([0, ['first']])
 }, 120_000)
+
+/** The first job returns in time. The second then blocks the event loop beyond the first one's lock, but within its own. */
+const NEIGHBOURS = `
+  import { setTimeout } from 'node:timers/promises'
+  import { Queue, Worker } from 'bullmq'
+
+  const connection = { path: process.env.REDIS_SOCKET }
+  const queue = new Queue('orders', { connection })
+  let endFirst
+  async function ship({ name, attemptsStarted }) {
+    console.log('ran', name)
+    if (attemptsStarted > 1) return
+    if (name === 'first') {
+      await setTimeout(600)
+      return new Promise((resolve) => ((endFirst = resolve), queue.add('second', {})))
+    }
+    endFirst()
+    await setTimeout(1)
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 7600)
+  }
+  await queue.add('first', {})
+  const worker = new Worker('orders', ship, { connection, lockDuration: 8000, concurrency: 2 })
+  worker.on('error', () => undefined)
+  while ((await queue.getCompletedCount()) < 2) await setTimeout(100)
+  await worker.close()
+  await queue.close()`
+
+test('a job that has returned does not run again because another job blocks the event loop', async () => {
+  const cluster = await LocalCluster.start({ single: true, brokers: 1 })
+  closers.add('cluster', () => cluster.destroy())
+  const project = await BullmqProject.create(
+    `http://127.0.0.1:${cluster.port}`,
+    { 'worker.js': NEIGHBOURS },
+    closers,
+  )
+  const worker = project.start('worker.js')
+  expect(await worker.exited()).toBe(0)
+  // On a busy machine, the second job's own lock can expire.
+  expect(worker.linesOf('ran').filter((name) => name === 'first')).toEqual(['first'])
+}, 120_000)

@@ -1062,6 +1062,16 @@ test("an edit in a listener of `failed` does not overwrite the next attempt's", 
   expect(await queue.getJob(id!)).toMatchObject({ data: 'second' })
 })
 
+test('a small progress replaces a large one that is still being stored', async () => {
+  await start()
+  const [queue, worker] = [openQueue(), work(null)]
+  const { id } = await queue.add('send', 1)
+  const job = await worker.getNextJob(TOKEN)
+  await Promise.all([job.updateProgress({ text: LARGE }), job.updateProgress(100)])
+  await job.moveToCompleted(1, TOKEN, false)
+  expect((await queue.getJob(id!))!.progress).toBe(100)
+})
+
 test.each([30_000, 2000])(
   "the rule of a worker that has come and gone during an attempt does not free that job's id, with a lock of %i ms",
   async (lockDuration) => {

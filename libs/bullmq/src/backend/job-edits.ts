@@ -53,7 +53,8 @@ export class JobEdits {
       if (lock !== undefined) lock.job.progress = value
       if (isNative) lock.message.progress(value)
       // An existing note overrides the broker's value, so it must be updated too.
-      if (!isNative || notes.get('progress', receiptId) !== undefined) {
+      if (!isNative || lock.hasProgressNote === true || notes.get('progress', receiptId) !== undefined) {
+        if (lock !== undefined) lock.hasProgressNote = true
         await notes.set('progress', receiptId, value)
         await notes.refresh()
       }

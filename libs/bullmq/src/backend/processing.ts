@@ -1,7 +1,7 @@
 import type { KeepJobs, MoveToDelayedOpts, RetryJobOpts, WorkerOptions } from 'bullmq'
 import { ignoring } from '../errors.js'
 import { applyTrims, recordRule, trimSoon } from '../jobs/trims.js'
-import { idsOf } from '../queue/lock.js'
+import { idsOf, type Lock } from '../queue/lock.js'
 import { limitedMsOf } from '../queue/rate-limit.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { DAY_MS } from '../queue/side-topic.js'
@@ -168,13 +168,22 @@ export class Processing {
     const keep = keepOf(own ?? this.#options[KEEP_OPTIONS[state]])
     if ((own ?? undefined) !== undefined || !this.#isWorker) return keep
     // Another worker may have recorded its rule during the attempt, and readers would apply that one to this job.
-    // The notes get at most half of the lock's remaining time, so that the lock cannot expire meanwhile.
     const lock = this.#queue.locks.get(id)
-    const waitMs = Math.min(RULE_MS.awaited, ((lock?.expiresAt ?? 0) - performance.now()) / 2)
-    if (waitMs > 0 && Date.now() - lock!.job.processedOn! > RULE_MS.trusted)
-      await new Wakeup().wait(waitMs, this.#queue.notes.refresh())
+    if (lock !== undefined && Date.now() - lock.job.processedOn! > RULE_MS.trusted)
+      await this.#awaitNotes(lock)
     await recordRule(this.#queue, state, keep)
     return keep
+  }
+
+  /** Refreshes the notes for an attempt that has ended. They get at most half of its lock's remaining time. */
+  async #awaitNotes(lock: Lock): Promise<void> {
+    const waitMs = Math.min(RULE_MS.awaited, (lock.expiresAt - performance.now()) / 2)
+    if (waitMs <= 0) return
+    lock.isFinishing = true
+    await new Wakeup().wait(waitMs, this.#queue.notes.refresh())
+    lock.isFinishing = false
+    // Another job may have blocked the event loop meanwhile, which must not cost this one its lock.
+    lock.expiresAt = Math.max(lock.expiresAt, performance.now() + 2 * waitMs)
   }
 
   /**

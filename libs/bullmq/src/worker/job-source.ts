@@ -322,7 +322,7 @@ export class JobSource {
     const [now, dueAt] = [performance.now(), this.#leasedUntil]
     for (const lock of this.#ownLocks()) {
       if (now <= lock.tickDueAt) lock.tickDueAt = dueAt
-      if (lock.expiresAt < now) void this.#stall(lock)
+      if (lock.expiresAt < now && lock.isFinishing !== true) void this.#stall(lock)
     }
   }
 

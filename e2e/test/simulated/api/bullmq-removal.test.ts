@@ -1072,6 +1072,26 @@ test('a small progress replaces a large one that is still being stored', async (
   expect((await queue.getJob(id!))!.progress).toBe(100)
 })
 
+test('a job that has returned is acknowledged without waiting for the notes, so a forced close does not repeat it', async () => {
+  await start()
+  const client = connect()
+  const request = client.request.bind(client)
+  let isSlow = false
+  const slow: typeof request = async (...args) => {
+    if (isSlow && args[1].includes('bullmq-notes')) await delay(5000)
+    return request(...args)
+  }
+  const [queue, worker] = [openQueue(), work(null, {}, Object.assign(client, { request: slow }))]
+  await queue.add('send', 1)
+  const job = await worker.getNextJob(TOKEN)
+  await delay(200)
+  isSlow = true
+  const completing = job.moveToCompleted(1, TOKEN, false)
+  await delay(1)
+  await Promise.all([completing, worker.close(true)])
+  expect(await queue.getCompletedCount()).toBe(1)
+})
+
 test.each([30_000, 2000])(
   "the rule of a worker that has come and gone during an attempt does not free that job's id, with a lock of %i ms",
   async (lockDuration) => {

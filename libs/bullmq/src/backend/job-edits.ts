@@ -53,10 +53,14 @@ export class JobEdits {
       if (lock !== undefined) lock.job.progress = value
       if (isNative) lock.message.progress(value)
       // An existing note overrides the broker's value, so it must be updated too.
-      if (!isNative || lock.hasProgressNote === true || notes.get('progress', receiptId) !== undefined) {
-        if (lock !== undefined) lock.hasProgressNote = true
-        await notes.set('progress', receiptId, value)
-        await notes.refresh()
+      if (!isNative || lock.progressWriteCount > 0 || notes.get('progress', receiptId) !== undefined) {
+        if (lock !== undefined) lock.progressWriteCount++
+        try {
+          await notes.set('progress', receiptId, value)
+          await notes.refresh()
+        } finally {
+          if (lock !== undefined) lock.progressWriteCount--
+        }
       }
       events.add('progress', { jobId, data })
     })

@@ -75,7 +75,7 @@ export class Processing {
 
   async moveToCompleted(...[{ id }, value, removal, token, fetchNext]: Finish<unknown>): Promise<Finished> {
     const queue = this.#queue
-    const keep = await this.#ruleFor('completed', removal, id!)
+    const keep = await this.#ruleFor('completed', removal)
     const lock = await claimLock(queue, id!, token, 'moveToFinished')
     const { discardsWithAck } = queue.store
     const completed = complete(queue, lock, value, discardsWithAck && keep.count === 0).then(async () => {
@@ -84,18 +84,26 @@ export class Processing {
       // time. The trim therefore runs at once, and removes this job too.
       if (discardsWithAck && keep.age === 0) await applyTrims(queue).catch(this.#onError)
     })
-    return this.#finish(completed, token, fetchNext)
+    const restored = this.#restoreRule('completed', removal, keep, lock)
+    return this.#finish(
+      completed.then(() => restored),
+      token,
+      fetchNext,
+    )
   }
 
   async moveToFailed(
     ...[{ id: jobId }, failedReason, removal, token, fetchNext, failure]: Finish<string>
   ): Promise<Finished> {
     const queue = this.#queue
-    const keep = await this.#ruleFor('failed', removal, jobId!)
+    const keep = await this.#ruleFor('failed', removal)
     const lock = await claimLock(queue, jobId!, token, 'moveToFinished')
     const { retries = 0 } = queue.notes.get('history', lock.message.receiptId) ?? {}
     const fail = async (): Promise<void> => {
-      await endAttempt(queue, lock, { kind: 'fail', command: 'moveToFinished', failure })
+      await Promise.all([
+        endAttempt(queue, lock, { kind: 'fail', command: 'moveToFinished', failure }),
+        this.#restoreRule('failed', removal, keep, lock),
+      ])
       const attemptsMade = lock.job.attemptsMade + 1
       queue.events.add('failed', { ...idsOf(lock), retries, failedReason, prev: 'active' })
       if (attemptsMade >= (lock.job.opts.attempts ?? 0))
@@ -164,26 +172,24 @@ export class Processing {
   }
 
   /** Returns the rule for keeping a finished job. If the job has no rule of its own, the worker's rule is recorded first. */
-  async #ruleFor(state: FinalState, own: Finish<unknown>[2], id: string): Promise<Keep> {
+  async #ruleFor(state: FinalState, own: Finish<unknown>[2]): Promise<Keep> {
     const keep = keepOf(own ?? this.#options[KEEP_OPTIONS[state]])
-    if ((own ?? undefined) !== undefined || !this.#isWorker) return keep
-    // Another worker may have recorded its rule during the attempt, and readers would apply that one to this job.
-    const lock = this.#queue.locks.get(id)
-    if (lock !== undefined && Date.now() - lock.job.processedOn! > RULE_MS.trusted)
-      await this.#awaitNotes(lock)
-    await recordRule(this.#queue, state, keep)
+    if (this.#usesWorkerRule(own)) await recordRule(this.#queue, state, keep)
     return keep
   }
 
-  /** Refreshes the notes for an attempt that has ended. They get at most half of its lock's remaining time. */
-  async #awaitNotes(lock: Lock): Promise<void> {
-    const waitMs = Math.min(RULE_MS.awaited, (lock.expiresAt - performance.now()) / 2)
-    if (waitMs <= 0) return
-    lock.isFinishing = true
-    await new Wakeup().wait(waitMs, this.#queue.notes.refresh())
-    lock.isFinishing = false
-    // Another job may have blocked the event loop meanwhile, which must not cost this one its lock.
-    lock.expiresAt = Math.max(lock.expiresAt, performance.now() + 2 * waitMs)
+  /**
+   * Records the worker's rule again if another worker has recorded its own during the attempt, because readers would apply
+   * that one to this job. It runs beside the attempt's end, which must not wait for it and risk its lease.
+   */
+  async #restoreRule(state: FinalState, own: Finish<unknown>[2], keep: Keep, { job }: Lock): Promise<void> {
+    if (!this.#usesWorkerRule(own) || Date.now() - job.processedOn! <= RULE_MS.trusted) return
+    const restoring = this.#queue.notes.refresh().then(() => recordRule(this.#queue, state, keep))
+    await new Wakeup().wait(RULE_MS.awaited, restoring)
+  }
+
+  #usesWorkerRule(own: Finish<unknown>[2]): boolean {
+    return (own ?? undefined) === undefined && this.#isWorker
   }
 
   /**

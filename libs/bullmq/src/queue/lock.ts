@@ -25,10 +25,8 @@ export interface Lock {
   mayHaveExpired?: boolean
   /** Whether this process has learnt that another job has taken the id, as it can after `obliterate()`. */
   isReplaced?: boolean
-  /** Whether the attempt has ended in time, and only waits for the notes. The lock does not expire meanwhile. */
-  isFinishing?: boolean
-  /** Whether the attempt has begun to store its progress as a note. */
-  hasProgressNote?: boolean
+  /** The number of progress notes that are being stored, which `Notes` does not show yet. */
+  progressWriteCount: number
   /** The number of the job's log rows. It is undefined until the rows of earlier attempts have been counted. */
   logCount: number | undefined
   /** Frees the handler, and releases the message unless it is settled. */

@@ -310,6 +310,7 @@ export class JobSource {
       expiresAt: performance.now() + lockMsOf(this.#options),
       leasedUntil,
       tickDueAt: leasedUntil,
+      progressWriteCount: 0,
       logCount: job.attemptsStarted === 1 ? 0 : undefined,
     })
     events.add('active', { jobId: job.id, prev: 'waiting' })
@@ -322,7 +323,7 @@ export class JobSource {
     const [now, dueAt] = [performance.now(), this.#leasedUntil]
     for (const lock of this.#ownLocks()) {
       if (now <= lock.tickDueAt) lock.tickDueAt = dueAt
-      if (lock.expiresAt < now && lock.isFinishing !== true) void this.#stall(lock)
+      if (lock.expiresAt < now) void this.#stall(lock)
     }
   }
 

@@ -28,6 +28,8 @@ export class OutgoingTransfers {
 
   /** The order rotates with each call, so that the transfers share the bandwidth fairly. */
   all(): readonly Outgoing[] {
+    // Every tick calls this, and nearly always without a transfer.
+    if (this.#byGroup.size === 0) return []
     const all = [...this.#byGroup.values()].flatMap((peers) => [...peers.values()])
     const start = all.length === 0 ? 0 : this.#turn++ % all.length
     return [...all.slice(start), ...all.slice(0, start)]

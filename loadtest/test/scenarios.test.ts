@@ -50,7 +50,7 @@ describe('a scenario', () => {
   })
 
   test('that produces fails when acknowledged messages are missing', async () => {
-    cluster.loseEvery = 3
+    cluster.loseEvery = 1
     const outcome = await produceScenario.run(context())
     expect(outcome.faults.join()).toMatch(/\d+ acknowledged messages are missing/)
   })

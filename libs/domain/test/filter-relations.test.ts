@@ -8,7 +8,7 @@ const FILTERS = [
   ...[
     ...FIELDS.flatMap((field) => [{ key: field }, { key: field, headers: { type: 'a' } }]),
     { headers: { type: { not: 'a' } } },
-  ].map(toFilterJson),
+  ].map((filter) => toFilterJson(filter)),
 ]
 const MESSAGES = [null, '', 'a', 'ab', 'abc', 'ac', 'b', 'c'].flatMap((key) =>
   ['a', 'b'].map((type) => ({ key: key === null ? null : Buffer.from(key), headers: { type } })),

@@ -776,6 +776,27 @@ test('a list of completed jobs whose tickets were evicted scans no waiting job, 
   expect(await queue.getCompletedCount()).toBe(39)
 })
 
+test.each([1, 40])(
+  'remove() of %i completed jobs whose tickets were evicted works in a process that has not listed them',
+  async (count) => {
+    await start()
+    const [queue, worker] = [openQueue(clientAfter(1_000_000).client), work(null)]
+    const jobs = await queue.addBulk(
+      Array.from({ length: 41 }, () => ({ name: 'send', data: 1, opts: { delay: 100 } })),
+    )
+    await delay(1000)
+    for (let left = jobs.length; left > 0; left--)
+      await (await worker.getNextJob(TOKEN)).moveToCompleted(1, TOKEN, false)
+    await evictTickets()
+    const ids = jobs.map(({ id }) => id!)
+    expect((await sluice.job({ topic: 'mail', id: ids[0]! }).status()).state).toBe('unknown')
+    expect(new Set(await Promise.all(ids.splice(0, count).map((id) => queue.remove(id))))).toEqual(
+      new Set([1]),
+    )
+    expect((await queue.getCompleted()).map(({ id }) => id).sort()).toEqual(ids.sort())
+  },
+)
+
 test.each(['running', 'waiting'])(
   'concurrent edits of a %s job with a custom id take effect in call order',
   async (state) => {

@@ -33,7 +33,8 @@ export async function findStatus(
     if (candidate === id) own = status
     if (status.state !== 'unknown') found = status
   }
-  const position = own && found === undefined ? await queue.evicted.find(own.id, own.state) : undefined
+  const position =
+    own && found === undefined ? await queue.evicted.find(own.id, own.state, isRemoval) : undefined
   if (position !== undefined) found = await queue.job(position).status()
   if (!isReceipt && id !== '') found ??= await (findTick(queue, id) ?? findByLostKey(queue, id, isRemoval))
   await queue.notes.refresh()
@@ -42,7 +43,7 @@ export async function findStatus(
 
 /**
  * Finds a job by BullMQ's id, unless the job is hidden. It has its data unless retention has deleted its message. With
- * `isRemoval`, it also scans the unfinished jobs, so that a removal misses no job that will run.
+ * `isRemoval`, it scans more jobs for a lost key or an evicted ticket, so that the removal does not miss its job.
  */
 export async function findVisible(
   queue: SharedQueue,

@@ -7,17 +7,18 @@ const TICKETS_MAX = 1_000_000
 const TICKET = 'ticket:'
 /** The most tickets that fit into a filter. */
 const FILTERED_MAX = 32
-const SCANNED_STATES = ['waiting', 'active', 'retrying', 'failed'] as const
+const RUNNABLE_STATES = ['waiting', 'active', 'retrying', 'failed'] as const
 
 /**
- * Finds the jobs that can still run although the broker has evicted their tickets. A ticket is BullMQ's id of a delayed
- * job and the name of its notes, so such a job would otherwise count as removed.
+ * Finds the jobs whose tickets the broker has evicted. A ticket is BullMQ's id of a delayed job and the name of its
+ * notes, so such a job would otherwise count as removed.
  */
 export class EvictedTickets {
   readonly #sluice: Sluice
   readonly #native: Queue
   readonly #topic: string
   #wanted = new Set<string>()
+  #wantsCompleted = false
   readonly #findWanted = nextRunOf(() => this.#findAll())
 
   constructor(sluice: Sluice, native: Queue, topic: string) {
@@ -29,26 +30,31 @@ export class EvictedTickets {
   /**
    * Returns the position of a job whose status is `unknown` only because its ticket was evicted.
    * @param id the id in that status, which is a position if the broker has found the ticket
+   * @param isRemoval also scans the completed jobs, which can be millions, because a removal must not miss its job
    */
-  async find(id: string, state: JobStatus['state']): Promise<string | undefined> {
+  async find(id: string, state: JobStatus['state'], isRemoval = false): Promise<string | undefined> {
     if (state !== 'unknown' || !id.startsWith(TICKET)) return undefined
     this.#wanted.add(id)
+    this.#wantsCompleted ||= isRemoval
     // A cluster before 0.10.0 rejects the filter.
     return (await this.#findWanted().catch(ignoring('INVALID_REQUEST')))?.get(id)
   }
 
-  /** Lets the broker scan the unfinished and failed jobs. */
+  /** Lets the broker scan the jobs for the wanted tickets. */
   async #findAll(): Promise<ReadonlyMap<string, string>> {
     const wanted = this.#wanted
+    const scans = this.#wantsCompleted ? [RUNNABLE_STATES, 'completed' as const] : [RUNNABLE_STATES]
     this.#wanted = new Set()
+    this.#wantsCompleted = false
     const found = new Map<string, string>()
     if (!(await this.#mayBeEvicted([...wanted]))) return found
     const prefixes = wanted.size > FILTERED_MAX ? [TICKET] : [...wanted].map(withoutLabel)
     const filter = { headers: { 'sluice.receipt': prefixes.map((prefix) => ({ prefix })) } }
-    for await (const { id, receiptId } of this.#native.jobs({ state: SCANNED_STATES, filter })) {
-      if (wanted.has(receiptId)) found.set(receiptId, id)
-      if (found.size === wanted.size) break
-    }
+    for (const state of scans)
+      for await (const { id, receiptId } of this.#native.jobs({ state, filter })) {
+        if (wanted.has(receiptId)) found.set(receiptId, id)
+        if (found.size === wanted.size) return found
+      }
     return found
   }
 

@@ -797,6 +797,25 @@ test.each([1, 40])(
   },
 )
 
+test('a completed job whose ticket was evicted stays removed at level 10, after a sweep, and at level 11', async () => {
+  await start({ featureLevel: 10 })
+  const { client } = clientAfter(1_000_000)
+  const [queue, worker] = [openQueue(client), work(null, {}, client)]
+  const jobs = await queue.addBulk([1, 2].map((data) => ({ name: 'send', data, opts: { delay: 100 } })))
+  await delay(1000)
+  for (let left = jobs.length; left > 0; left--)
+    await (await worker.getNextJob(TOKEN)).moveToCompleted(1, TOKEN, false)
+  await evictTickets()
+  expect((await sluice.job({ topic: 'mail', id: jobs[0]!.id! }).status()).state).toBe('unknown')
+  await jobs[0]!.remove()
+  await delay(70_000)
+  expect(await queue.getCompleted()).toMatchObject([{ data: 2 }])
+  await sluice.request('PATCH', '/settings', { feature_level: 11 })
+  await delay(NOTICE_MS)
+  expect(await openQueue(client).getCompleted()).toMatchObject([{ data: 2 }])
+  expect(await storedCount()).toBe(1)
+})
+
 test.each(['running', 'waiting'])(
   'concurrent edits of a %s job with a custom id take effect in call order',
   async (state) => {

@@ -139,7 +139,7 @@ export class ConvertingStore extends BrokerStore {
   }
 
   async #run(): Promise<void> {
-    const { notes, native } = this.#queue
+    const { notes, native, statuses } = this.#queue
     const cleanedBefore = notes.get('time', 'cleanedBefore') ?? 0
     if (cleanedBefore > this.#converted.cleanedBefore) {
       await native.discardJobs({ states: ['completed'], finishedBy: Math.ceil(cleanedBefore) - 1 })
@@ -147,7 +147,7 @@ export class ConvertingStore extends BrokerStore {
     }
     for (const ids = notes.names('removed'); ids.length > 0;) {
       const discarding = ids.splice(0, BATCH_JOBS).map(async (id) => {
-        await this.#discard(id)
+        await this.#discard((await statuses.read(id, true)).job_id)
         await notes.delete('removed', id).catch(ignoring('FORBIDDEN'))
       })
       await Promise.all(discarding)

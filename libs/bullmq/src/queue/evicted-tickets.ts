@@ -1,6 +1,8 @@
-import type { JobStatus, Queue, Sluice } from '@sluice/client'
+import type { JobQuery, JobStatus, Queue, Sluice } from '@sluice/client'
 import { ignoring } from '../errors.js'
 import { nextRunOf } from '../next-run.js'
+
+type States = NonNullable<JobQuery['state']>
 
 /** The broker's limit for the tickets of a partition. */
 const TICKETS_MAX = 1_000_000
@@ -17,9 +19,9 @@ export class EvictedTickets {
   readonly #sluice: Sluice
   readonly #native: Queue
   readonly #topic: string
-  #wanted = new Set<string>()
-  #wantsCompleted = false
-  readonly #findWanted = nextRunOf(() => this.#findAll())
+  readonly #findRunnable = this.#sharedScan([RUNNABLE_STATES])
+  /** It has its own runs, so that other lookups do not wait for the completed jobs, which can be millions. */
+  readonly #findAny = this.#sharedScan([RUNNABLE_STATES, ['completed']])
 
   constructor(sluice: Sluice, native: Queue, topic: string) {
     this.#sluice = sluice
@@ -30,27 +32,30 @@ export class EvictedTickets {
   /**
    * Returns the position of a job whose status is `unknown` only because its ticket was evicted.
    * @param id the id in that status, which is a position if the broker has found the ticket
-   * @param isRemoval also scans the completed jobs, which can be millions, because a removal must not miss its job
+   * @param isRemoval also finds a completed job
    */
   async find(id: string, state: JobStatus['state'], isRemoval = false): Promise<string | undefined> {
     if (state !== 'unknown' || !id.startsWith(TICKET)) return undefined
-    this.#wanted.add(id)
-    this.#wantsCompleted ||= isRemoval
     // A cluster before 0.10.0 rejects the filter.
-    return (await this.#findWanted().catch(ignoring('INVALID_REQUEST')))?.get(id)
+    return (isRemoval ? this.#findAny(id) : this.#findRunnable(id)).catch(ignoring('INVALID_REQUEST'))
   }
 
-  /** Lets the broker scan the jobs for the wanted tickets. */
-  async #findAll(): Promise<ReadonlyMap<string, string>> {
-    const wanted = this.#wanted
-    const scans = this.#wantsCompleted ? [RUNNABLE_STATES, 'completed' as const] : [RUNNABLE_STATES]
-    this.#wanted = new Set()
-    this.#wantsCompleted = false
+  /** Returns a function that finds a ticket's job in these lists. Its concurrent callers share one scan. */
+  #sharedScan(lists: readonly States[]): (ticket: string) => Promise<string | undefined> {
+    const wanted: string[] = []
+    const scan = nextRunOf(() => this.#scan(new Set(wanted.splice(0)), lists))
+    return async (ticket) => {
+      wanted.push(ticket)
+      return (await scan()).get(ticket)
+    }
+  }
+
+  async #scan(wanted: ReadonlySet<string>, lists: readonly States[]): Promise<ReadonlyMap<string, string>> {
     const found = new Map<string, string>()
     if (!(await this.#mayBeEvicted([...wanted]))) return found
     const prefixes = wanted.size > FILTERED_MAX ? [TICKET] : [...wanted].map(withoutLabel)
     const filter = { headers: { 'sluice.receipt': prefixes.map((prefix) => ({ prefix })) } }
-    for (const state of scans)
+    for (const state of lists)
       for await (const { id, receiptId } of this.#native.jobs({ state, filter })) {
         if (wanted.has(receiptId)) found.set(receiptId, id)
         if (found.size === wanted.size) return found

@@ -46,14 +46,15 @@ export class Statuses {
   /**
    * Returns a job's status, from a request that starts after this call. A malformed id also fails the other reads in that
    * request.
+   * @param isRemoval also finds a completed job whose ticket was evicted
    */
-  async read(id: string): Promise<BriefStatus> {
+  async read(id: string, isRemoval = false): Promise<BriefStatus> {
     for (;;) {
       this.#wanted.add(id)
       // A response can omit jobs, so the read repeats until it has this job.
       const status = (await this.#readWanted()).get(id)
       if (status === undefined) continue
-      const position = await this.#evicted.find(status.job_id, status.state)
+      const position = await this.#evicted.find(status.job_id, status.state, isRemoval)
       return position === undefined ? status : this.read(position)
     }
   }

@@ -65,7 +65,10 @@ export class Housekeeping {
       this.#unswept = [...new Set(JOB_NOTES.flatMap((kind) => notes.names(kind)))]
     const ids = this.#unswept.splice(0, SWEPT_JOBS_MAX)
     const readAt = performance.now()
-    const jobs = await Promise.all(ids.map(async (id) => ({ id, ...(await statuses.read(id)) })))
+    const isHidden = (id: string): boolean => notes.get('removed', id) === true
+    const jobs = await Promise.all(
+      ids.map(async (id) => ({ id, ...(await statuses.read(id, isHidden(id))) })),
+    )
     const pauseMs = Math.min((performance.now() - readAt) * SWEEP_PAUSE_FACTOR, SWEEP_PAUSE_MS_MAX)
     this.#sweepDueAt = Math.max(this.#sweepDueAt, readAt + pauseMs)
     // The notes of a job that its ack has just discarded stay while there is room, because `waitUntilFinished()` can

@@ -165,6 +165,10 @@ describe('the invariants of concurrent calls', () => {
       'after its worker had reported the outcome',
       { attempts: [...attempt('a', 0), ...attempt('a', 100)], hasKills: true },
     ],
+    [
+      'counted an attempt that had not failed',
+      { attempts: attempt('a', 0).map((report) => ({ ...report, attemptsMade: 1 })) },
+    ],
     ['are not listed exactly once', { finished: { completed: ['x', 'x'], failed: [] } }],
     ['under their outcome', { finished: { completed: [], failed: ['x'] } }],
     ['do not have one "added" event', { events: valid.events.slice(1) }],

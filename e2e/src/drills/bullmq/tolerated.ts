@@ -55,6 +55,11 @@ export const TOLERATED: readonly ToleratedDifference[] = [
   },
   {
     page: EDGE_CASES,
+    row: 'Counting stalls',
+    allowance: 'A stalled attempt may count in `attemptsMade`, but only if its processor has thrown.',
+  },
+  {
+    page: EDGE_CASES,
     row: 'Deduplication',
     allowance: 'No failed job with a deduplication id is retried.',
   },

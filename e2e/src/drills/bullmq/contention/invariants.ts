@@ -37,6 +37,12 @@ const INVARIANTS: Readonly<Record<string, (trail: Trail, hasKills: boolean) => b
     stageOf(trail, 'confirmed').every(({ name, at }) =>
       stageOf(trail, 'started').every((start) => start.name !== name || start.at <= at),
     ),
+  'counted an attempt that had not failed': (trail) =>
+    stageOf(trail, 'started').every(({ name, at, attemptsMade }) => {
+      const ended = stageOf(trail, 'ended').filter((end) => end.name === name && end.at <= at)
+      const hasFailures = trail.jobs.some((job) => outcomeOf(job) === 'failed')
+      return attemptsMade <= (hasFailures ? ended.length : 0)
+    }),
   'are not listed exactly once, under their outcome': ({ jobs, lists }) =>
     lists.join() === (jobs[0] === undefined ? '' : outcomeOf(jobs[0])),
   'do not have one "added" event for each job': (trail) => {

@@ -19,6 +19,9 @@ export interface Contention {
 
 const DEDUPLICATION_ID_COUNT = 5
 const KILL_COUNT = 3
+const STALLS_MAX = 50
+/** A job that stalls just after a failure runs again, and must fail again. */
+const FAILURES = Array.from({ length: STALLS_MAX + 1 }, () => 'fail' as const)
 
 export function contentionOf(random: Random, hasKills: boolean): Contention {
   const idCount = hasKills ? 200 + random.below(100) : 400 + random.below(400)
@@ -37,7 +40,7 @@ export function contentionOf(random: Random, hasKills: boolean): Contention {
   const jobOf = (index: number): NewJob =>
     newJob(
       { jobId: `id-${index}` },
-      { outcomes: [index % 25 === 0 ? 'fail' : 'complete'], killsWorker: killers.has(index) },
+      { outcomes: index % 25 === 0 ? FAILURES : ['complete'], killsWorker: killers.has(index) },
     )
   const removable = new Set(indexes.filter((index) => random.below(40) === 0 && !killers.has(index)))
 
@@ -61,7 +64,7 @@ export function contentionOf(random: Random, hasKills: boolean): Contention {
     laneOf(lane === 0 ? [idCount] : [1, 1, 10, 200]),
   )
   const locks = hasKills
-    ? { lockDuration: 2000, stalledInterval: 500, maxStalledCount: 50 }
+    ? { lockDuration: 2000, stalledInterval: 500, maxStalledCount: STALLS_MAX }
     : { lockDuration: 600_000 }
   const worker = { ...locks, concurrency: pick(random, [5, 20, 50]) }
   return { lanes, closing: [...removable].map(jobOf), worker, hasKills }

@@ -816,6 +816,32 @@ test('a completed job whose ticket was evicted stays removed at level 10, after 
   expect(await storedCount()).toBe(1)
 })
 
+test('a completed job whose ticket was evicted stays removed at level 10, although a sweep has just read it', async () => {
+  await start({ featureLevel: 10 })
+  const { client } = clientAfter(1_000_000)
+  const queue = openQueue(client)
+  const worker = new Worker('mail', null, { connection })
+  onCleanup(() => worker.close(true))
+  const { id } = await queue.add('send', 1, { delay: 100 })
+  await delay(1000)
+  const job = await worker.getNextJob(TOKEN)
+  await job.updateData(2)
+  await job.moveToCompleted(1, TOKEN, false)
+  await evictTickets()
+  const [request, results] = [client.request.bind(client), [] as number[]]
+  Object.assign(client, {
+    async request(method: 'POST', path: string, body?: object) {
+      const response = await request(method, path, body)
+      if (!path.endsWith('/job-changes')) return response
+      Object.assign(client, { request })
+      results.push(await queue.remove(id!), await queue.getCompletedCount())
+      return response
+    },
+  })
+  await delay(70_000)
+  expect([results, await openQueue().getCompleted()]).toEqual([[1, 0], []])
+})
+
 test.each(['running', 'waiting'])(
   'concurrent edits of a %s job with a custom id take effect in call order',
   async (state) => {

@@ -65,16 +65,19 @@ export class Housekeeping {
       this.#unswept = [...new Set(JOB_NOTES.flatMap((kind) => notes.names(kind)))]
     const ids = this.#unswept.splice(0, SWEPT_JOBS_MAX)
     const readAt = performance.now()
-    const isHidden = (id: string): boolean => notes.get('removed', id) === true
+    const hidden = new Set(notes.names('removed'))
     const jobs = await Promise.all(
-      ids.map(async (id) => ({ id, ...(await statuses.read(id, isHidden(id))) })),
+      ids.map(async (id) => ({ id, ...(await statuses.read(id, hidden.has(id))) })),
     )
     const pauseMs = Math.min((performance.now() - readAt) * SWEEP_PAUSE_FACTOR, SWEEP_PAUSE_MS_MAX)
     this.#sweepDueAt = Math.max(this.#sweepDueAt, readAt + pauseMs)
     // The notes of a job that its ack has just discarded stay while there is room, because `waitUntilFinished()` can
     // still need its result.
     const gone = jobs.filter((job) => isGone(job) && (job.was_completed !== true || notes.isCrowded))
-    await Promise.all(gone.flatMap(({ id }) => JOB_NOTES.map((kind) => notes.delete(kind, id))))
+    // A job that was hidden after its read may still exist, so the next sweep decides about that note.
+    const forget = ({ id }: (typeof jobs)[number]): Promise<unknown>[] =>
+      JOB_NOTES.filter((kind) => kind !== 'removed' || hidden.has(id)).map((kind) => notes.delete(kind, id))
+    await Promise.all(gone.flatMap(forget))
     if (notes.isCrowded) await notes.refresh()
     if (!notes.isCrowded) return
     // A failed job keeps its data for a retry, and a completed job keeps the note that hides it.

@@ -422,6 +422,8 @@ test('a whole queue is counted first, and its cancellation resumes after a stop 
   expect(await dialog.innerText()).not.toContain('audit')
   await dialog.getByLabel('for every group').check()
   await dialog.getByText('also affects: audit').waitFor()
+  // The group is named during the count, whose requests the route below must not intercept.
+  await dialog.getByText('Found 101 jobs.').waitFor()
   expect(await call('GET', '/topics/flood/job-counts')).toMatchObject({
     waiting: { count: 100 },
     delayed: { count: 1 },

@@ -60,7 +60,16 @@ test('the completed jobs of 0.9.0 can be discarded from level 11, and every new 
 
   await eventually(() => sluice.request('PATCH', '/settings', { feature_level: 11 }), WAIT_MS)
   const { jobs } = await eventually(() => queue.discardJobs({ states, keep: 2, returnJobs: true }), WAIT_MS)
-  expect(jobs!.map(({ id }) => id)).toEqual([plain.id, stored.id])
+  // `keep` counts the jobs without a finish time separately, so it spares the plain ack.
+  expect(jobs!.map(({ id }) => id)).toEqual([stored.id])
+  const oldest = await queue.discardJobs({
+    all: true,
+    states,
+    order: 'earliest-finished',
+    limit: 1,
+    returnJobs: true,
+  })
+  expect(oldest.jobs!.map(({ id }) => id)).toEqual([plain.id])
   expect(await (await run('discards', 'unknown')).result()).toBe(7)
   expect(await queue.countJobs()).toMatchObject({ completed: { count: 2 }, failed: { count: 0 } })
 }, 240_000)

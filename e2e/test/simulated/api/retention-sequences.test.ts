@@ -263,4 +263,4 @@ test("no message is deleted before the longer of its topic's own period and its 
     expect(sequences.filter(({ deletedCounts }) => deletedCounts[state] > 0).length).toBeGreaterThan(
       SEQUENCE_COUNT / 4,
     )
-}, 240_000)
+})

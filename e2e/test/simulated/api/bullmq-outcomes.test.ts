@@ -249,7 +249,7 @@ test('with full notes, jobs still fail, postpone, complete, and can be retried a
   expect((await reread(failed)).returnvalue).toMatchObject({ code: 'INVALID_RESULT' })
   await failed.remove()
   expect(await queue.getJob(failed.id!)).toBeUndefined()
-}, 120_000)
+})
 
 test('the notes of removed jobs do not evict the result of a kept job', async () => {
   const kept = await queue.add('parse', 100_000)
@@ -257,7 +257,7 @@ test('the notes of removed jobs do not evict the result of a kept job', async ()
   await run(20_000, (job) => 'x'.repeat(job.data as number))
   expect(await queue.getWaitingCount()).toBe(0)
   expect((await reread(kept)).returnvalue).toHaveLength(100_000)
-}, 120_000)
+})
 
 test('a retry keeps its progress while the notes are crowded', async () => {
   const filler = JSON.stringify('x'.repeat(1_000_000))
@@ -270,7 +270,7 @@ test('a retry keeps its progress while the notes are crowded', async () => {
     throw new Error('no paper')
   })
   expect(seen).toEqual([0, 10, 20])
-}, 120_000)
+})
 
 describe('crashes', () => {
   /** Runs a worker whose processor never returns, and kills its process. Returns the names of the jobs that it had. */

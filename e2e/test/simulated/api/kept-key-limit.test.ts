@@ -58,7 +58,7 @@ test('at the limit, the oldest completed jobs lose their keys, and a restart and
   const backups = new SimulatedBackups(currentWorld(), cluster.simulated)
   await backups.restore(await backups.take())
   await expectKeys()
-}, 600_000)
+})
 
 test('the replicas agree on the kept keys, and each leader knows them', async () => {
   await startCluster({ brokers: 3 })

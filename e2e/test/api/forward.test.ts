@@ -586,6 +586,9 @@ test('an outage with 500 keeps the attempts and the key order of a backlog, thro
     return forwarder
   }
   expect(await (await startAndFailEveryKey()).stop()).toBe(0)
+  // The successor needs five different messages to recognise the outage. If the others were still postponed, the first
+  // ones would use up their attempts at once, because there is no retry delay.
+  await sluice.queue('restarted').promoteJobs({ all: true, states: ['retrying'] })
   const successor = await startAndFailEveryKey()
   status = 200
   await finished(successor, 'restarted', messages.length)

@@ -9,7 +9,8 @@ import { digestsOf } from '../../src/verification/part-digests.js'
 import { ACK, JobQueue } from '../jobs/job-queue.js'
 import { batchOf, INFO, LIMITS, SingleReplica } from '../single-replica.js'
 
-const TIMEOUT_MS = 280_000
+/** Only catches a hang. Ten million jobs take over two minutes of CPU time on a slow core. */
+const TIMEOUT_MS = 900_000
 const BATCH_JOBS = 10_000
 const ROOMY = { ...LIMITS, unflushedBytesMax: 2 ** 30 }
 

@@ -1,10 +1,10 @@
 import { expect, test } from '@jest/globals'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { histogramOf } from '../src/histogram.js'
 
-test('a histogram counts every value once, in the bucket that holds it', () => {
+test('a histogram counts every value once, in the bucket that holds it', async () => {
   const times = fc.array(fc.double({ min: 0.001, max: 60_000, noNaN: true }), { minLength: 1 })
-  fc.assert(
+  await fc.assert(
     fc.property(times, (values) => {
       for (const { fromMs, toMs, count } of histogramOf(values))
         expect(values.filter((value) => value >= fromMs && value < toMs)).toHaveLength(count)

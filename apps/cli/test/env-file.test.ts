@@ -2,7 +2,7 @@ import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { decodeText } from '@sluice/foundation'
 import { loadEnvFile } from '../src/settings/env-file.js'
 import { savedAs } from './saved-text.js'
@@ -126,7 +126,7 @@ describe('a settings file', () => {
     expect(loadEnvFile(unreadable, {}).failure).toMatch(/^The settings in .* cannot be read: [\w ]+$/)
   })
 
-  test('gives the same settings in whatever way it is saved', () => {
+  test('gives the same settings in whatever way it is saved', async () => {
     const name = fc.stringMatching(/^[A-Z][A-Z0-9_]{0,12}$/)
     const value = fc.stringMatching(/^[a-zäß€中0-9 :/@.?&%#=$\\-]{0,20}$/u)
     const encode = [
@@ -135,7 +135,7 @@ describe('a settings file', () => {
       (text: string) => Buffer.from(`\ufeff${text}`, 'utf16le'),
       (text: string) => swapped(`\ufeff${text}`),
     ]
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.dictionary(name, value, { noNullPrototype: true }),
         fc.constantFrom('\n', '\r\n', '\r'),
@@ -150,8 +150,8 @@ describe('a settings file', () => {
     )
   })
 
-  test('is decoded without failing, whatever its bytes are', () => {
-    fc.assert(
+  test('is decoded without failing, whatever its bytes are', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 50 }), (bytes) => {
         expect(typeof decodeText(bytes)).toBe('string')
       }),

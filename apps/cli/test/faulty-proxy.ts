@@ -56,7 +56,7 @@ export class FaultyProxy {
       client.end()
       server.end()
     }
-    client.on('data', (chunk) => {
+    client.on('data', (chunk: Buffer) => {
       const [method, path = ''] = chunk.toString('latin1', 0, 100).split(' ')
       if (!isUpgraded && method === 'POST') this.posts.push(path)
       if (!isUpgraded && path === '/connection') {
@@ -67,7 +67,7 @@ export class FaultyProxy {
       }
       pass('requests', chunk, server)
     })
-    server.on('data', (chunk) => pass('responses', chunk, client))
+    server.on('data', (chunk: Buffer) => pass('responses', chunk, client))
     for (const [socket, other] of [
       [client, server],
       [server, client],

@@ -1,11 +1,11 @@
 import { describe, expect, test } from '@jest/globals'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { FrameError, FrameReader, framed } from '../src/frame-stream.js'
 import { CommandKind, decodeCommand, encodeCommand, entryId } from '../src/log-command.js'
 
 describe('frames between nodes', () => {
-  test('round-trip with any chunk boundaries', () => {
-    fc.assert(
+  test('round-trip with any chunk boundaries', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.uint8Array({ maxLength: 50 }), { maxLength: 6 }),
         fc.array(fc.integer({ min: 1, max: 20 }), { minLength: 1 }),
@@ -45,10 +45,12 @@ describe('commands', () => {
     })
   })
 
-  test('random bytes decode to a command or to undefined', () => {
-    const noise = fc
-      .sample(fc.tuple(fc.nat(3), fc.uint8Array({ maxLength: 40, size: 'max' })), { seed: 1, numRuns: 500 })
-      .map(([kind, rest]) => Uint8Array.of(kind, ...rest))
+  test('random bytes decode to a command or to undefined', async () => {
+    const samples = await fc.sample(fc.tuple(fc.nat(3), fc.uint8Array({ maxLength: 40, size: 'max' })), {
+      seed: 1,
+      numRuns: 500,
+    })
+    const noise = samples.map(([kind, rest]) => Uint8Array.of(kind, ...rest))
     const accepted = noise.filter((bytes) => decodeCommand(bytes) !== undefined)
     expect(accepted.length).toBeGreaterThan(0)
     expect(accepted.length).toBeLessThan(noise.length / 2)

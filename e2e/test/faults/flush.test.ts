@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { eventually } from '@sluice/foundation/testing'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { databaseUrl, inDatabase } from '../../src/harness/in-database.js'
 import { LocalCluster } from '../../src/index.js'
 import { type ApiDocument, operationsOf } from '../../src/drills/requests/api-document.js'
@@ -108,7 +108,7 @@ test(`seed ${SEED}: every string field of the API rejects awkward strings or sto
   let seed = SEED
 
   const check = async (field: string, request: (text: string) => Promise<{ status: number; body: Json }>) => {
-    for (const text of ['a\0b', ...fc.sample(awkwardString, { seed: seed++, numRuns: 5 })]) {
+    for (const text of ['a\0b', ...(await fc.sample(awkwardString, { seed: seed++, numRuns: 5 }))]) {
       const { status, body } = await request(text)
       expect({ field, text, isServerError: status >= 500, body }).toMatchObject({
         field,

@@ -1,5 +1,6 @@
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals'
-import { Connection, findCoordinatorV4, metadataV12, offsetFetchV8 } from '@platformatic/kafka'
+import { Connection } from '@platformatic/kafka'
+import { findCoordinatorV4, metadataV12, offsetFetchV8 } from '@platformatic/kafka/apis'
 import { eventually, until } from '@sluice/foundation/testing'
 import { FAULT_SETTINGS } from '../../src/harness/fault-settings.js'
 import { LocalCluster } from '../../src/index.js'

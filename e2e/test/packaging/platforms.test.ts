@@ -55,7 +55,7 @@ describe.each([
 
   function node(...args: readonly string[]): SpawnSyncReturns<string> {
     const env = { PATH: project, HOME: project, SLUICE_URL: `http://127.0.0.1:${cluster.port}` }
-    return spawnSync(process.execPath, ['--import', './preload.js', ...args], {
+    return spawnSync(process.execPath, ['--import', path.join(project, 'preload.js'), ...args], {
       cwd: project,
       env,
       encoding: 'utf8',

@@ -15,6 +15,6 @@ export async function serve(env: NodeJS.ProcessEnv): Promise<void> {
   } finally {
     await server.close()
     // The channel to the parent would keep this process alive.
-    if (process.connected) process.disconnect()
+    if (process.connected) process.disconnect?.()
   }
 }

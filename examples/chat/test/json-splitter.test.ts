@@ -1,11 +1,11 @@
 import { expect, test } from '@jest/globals'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { JsonSplitter } from '../src/tcp/json-splitter.js'
 
 const tricky = fc.string({ unit: fc.constantFrom('{', '}', '"', '\\', ' ', 'a', 'é', 'ශ', '😀') })
 const object = fc.dictionary(tricky, fc.oneof(tricky, fc.jsonValue({ maxDepth: 2 })), { maxKeys: 4 })
 
-test('the objects are the same wherever the chunks end, also inside a character', () => {
+test('the objects are the same wherever the chunks end, also inside a character', async () => {
   const objects = fc.array(fc.tuple(object, fc.constantFrom('', ' ', '\r\n')), { maxLength: 5 })
   const chunkSizes = fc.array(fc.integer({ min: 1, max: 60 }), { minLength: 1 })
   const property = fc.property(objects, chunkSizes, (sent, sizes) => {
@@ -19,7 +19,7 @@ test('the objects are the same wherever the chunks end, also inside a character'
     }
     expect(received.map(String)).toEqual(sent.map(([value]) => JSON.stringify(value)))
   })
-  fc.assert(property, { seed: 1, numRuns: 300 })
+  await fc.assert(property, { seed: 1, numRuns: 300 })
 })
 
 test('the size limit applies to each object, before it is complete', () => {

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { BlockSummary } from '../src/block-summary.js'
 import { type Level, LEVELS } from '../src/level.js'
 import { type LogRecord, matches } from '../src/record.js'
@@ -20,7 +20,7 @@ function summaryOf(records: readonly LogRecord[]): BlockSummary {
   return summary
 }
 
-test('a block with a matching record is never skipped', () => {
+test('a block with a matching record is never skipped', async () => {
   const time = fc.integer({ min: 0, max: 5 })
   const level = fc.constantFrom(...LEVELS)
   const service = fc.constantFrom('', 'pay', 'Payments', 'search')
@@ -31,7 +31,7 @@ test('a block with a matching record is never skipped', () => {
     fc.pre(records.some((stored) => matches(wanted, stored)))
     expect(summaryOf(records).mayMatch(wanted)).toBe(true)
   })
-  fc.assert(property, { seed: 34, numRuns: 1000 })
+  await fc.assert(property, { seed: 34, numRuns: 1000 })
 })
 
 test.each([{ from: 6 }, { until: 5 }, { level: 'warn' as const }, { service: 'search' }])(

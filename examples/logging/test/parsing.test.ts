@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { clusterAddress } from '../src/cluster-address.js'
 import { LEVELS, parseLevel } from '../src/level.js'
 import { parseFilter, parseRecords } from '../src/record.js'
@@ -80,7 +80,7 @@ test.each([
   expect(() => parseFilter({ until: String(timestamp) })).toThrow(/2026-12-26 03:12:18/)
 })
 
-test('every form of a time means the same instant, also in a URL whose plus sign is not escaped', () => {
+test('every form of a time means the same instant, also in a URL whose plus sign is not escaped', async () => {
   const instant = fc.integer({ min: Date.UTC(1980, 0), max: Date.UTC(2100, 0) })
   const zoneMinutes = fc.integer({ min: -12 * 60, max: 14 * 60 })
   const style = fc.tuple(fc.constantFrom('T', ' '), fc.constantFrom('', ' '), fc.constantFrom('', ':'))
@@ -91,12 +91,12 @@ test('every form of a time means the same instant, also in a URL whose plus sign
     expect([text, ms, ms / 1000, String(ms / 1000)].map(parseTime)).toEqual([ms, ms, ms, ms])
     expect(parseFilter(Object.fromEntries(new URLSearchParams(`from=${text}`))).from).toBe(ms)
   })
-  fc.assert(property, SEEDED)
+  await fc.assert(property, SEEDED)
 })
 
-test('a level is read in any mix of cases', () => {
+test('a level is read in any mix of cases', async () => {
   const name = fc.mixedCase(fc.constantFrom(...LEVELS))
-  fc.assert(
+  await fc.assert(
     fc.property(name, (text) => {
       expect(parseLevel(text)).toBe(text.toLowerCase())
     }),

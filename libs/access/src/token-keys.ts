@@ -2,12 +2,15 @@ import {
   createHash,
   createPublicKey,
   createSecretKey,
-  type JsonWebKey,
   type KeyObject,
+  type webcrypto,
   X509Certificate,
 } from 'node:crypto'
 import { decodeText, hasByteOrderMark } from '@sluice/foundation'
 import { algorithmsOf } from './key-algorithms.js'
+
+/** A parsed JWK, whose fields are not checked yet. */
+type JsonWebKey = webcrypto.JsonWebKey & { readonly kid?: unknown }
 import { hasSignsOfDer, hasSignsOfPublicKey } from './public-key-signs.js'
 
 /** A key that verifies tokens. The key determines the algorithms, so a public key is never used as an HMAC secret. */
@@ -112,10 +115,10 @@ function keysOfJson(json: object): KeySet {
   const jwk = json as JsonWebKey
   if (jwk.kty === 'oct' && typeof jwk.k === 'string') {
     const secret = Buffer.from(jwk.k, 'base64url')
-    return { keys: [secretKey(secret, secret.length, jwk['alg'])] }
+    return { keys: [secretKey(secret, secret.length, jwk.alg)] }
   }
   const key = attempt(() => createPublicKey({ key: jwk, format: 'jwk' }))
-  if (key !== undefined) return { keys: [publicKey(key, jwk['alg'])] }
+  if (key !== undefined) return { keys: [publicKey(key, jwk.alg)] }
   const keys = keysOfSet(json)
   if (keys === undefined) throw new KeyFileError('it is JSON, but neither a JWKS nor a JWK')
   return keys
@@ -127,7 +130,7 @@ function keysOfSet({ keys: entries }: { readonly keys?: unknown }): KeySet | und
   const keys: TokenKey[] = []
   const ignored: IgnoredKey[] = []
   for (const jwk of entries as readonly (JsonWebKey | null)[]) {
-    const id = typeof jwk?.['kid'] === 'string' ? jwk['kid'] : undefined
+    const id = typeof jwk?.kid === 'string' ? jwk.kid : undefined
     try {
       keys.push({ ...keyOfEntry(jwk ?? {}), id })
     } catch (error) {

@@ -16,7 +16,7 @@ const rsa = { publicKey: certificate.publicKey, privateKey: createPrivateKey(mad
 const ec = generateKeyPairSync('ec', { namedCurve: 'P-256' })
 
 const derOf = (key: KeyObject): Buffer => key.export({ type: 'spki', format: 'der' })
-const pemOf = (key: KeyObject): string => String(key.export({ type: 'spki', format: 'pem' }))
+const pemOf = (key: KeyObject): string => key.export({ type: 'spki', format: 'pem' })
 const base64Of = (content: string | Buffer): string => Buffer.from(content).toString('base64')
 const pem = pemOf(rsa.publicKey)
 const base64 = base64Of(derOf(rsa.publicKey))

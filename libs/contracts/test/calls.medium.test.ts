@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals'
 import { decodeJson, type Rpc, RPC, type SeekTarget, type Settlement } from '@sluice/contracts'
 import { thrownErrors } from '@sluice/foundation/testing'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 const u32 = fc.integer({ min: 0, max: 2 ** 32 - 1 })
 const natural = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
@@ -15,8 +15,8 @@ const earlierRun = fc.oneof(
   fc.record({ kind: fc.constant('fenced' as const) }),
 )
 
-function roundTrip<T>(arbitrary: fc.Arbitrary<NoInfer<T>>, codec: Rpc<T>['request']): void {
-  fc.assert(fc.property(arbitrary, (value) => expect(codec.decode(codec.encode(value))).toEqual(value)))
+async function roundTrip<T>(arbitrary: fc.Arbitrary<NoInfer<T>>, codec: Rpc<T>['request']): Promise<void> {
+  await fc.assert(fc.property(arbitrary, (value) => expect(codec.decode(codec.encode(value))).toEqual(value)))
 }
 
 function toPartition<T>(request: fc.Arbitrary<T>): fc.Arbitrary<{ raftGroupId: number; request: T }> {
@@ -24,8 +24,8 @@ function toPartition<T>(request: fc.Arbitrary<T>): fc.Arbitrary<{ raftGroupId: n
 }
 
 describe('RPC payloads are decoded as they were encoded', () => {
-  test('produce', () => {
-    roundTrip(toPartition(bytes), RPC.PRODUCE.request)
+  test('produce', async () => {
+    await roundTrip(toPartition(bytes), RPC.PRODUCE.request)
     const kept = fc.constantFrom(
       { duplicate: false, durability: 'quorum' as const },
       { duplicate: true, durability: 'quorum' as const },
@@ -35,21 +35,21 @@ describe('RPC payloads are decoded as they were encoded', () => {
     const response = fc
       .tuple(fc.record({ baseOffset: natural, endOffset: natural }), kept)
       .map(([offsets, how]) => ({ ...offsets, ...how }))
-    roundTrip(response, RPC.PRODUCE.response)
+    await roundTrip(response, RPC.PRODUCE.response)
     const repeated = fc
       .array(fc.tuple(u32, earlierRun), { maxLength: 5 })
       .map((entries) => ({ repeated: new Map(entries) }))
-    roundTrip(repeated, RPC.PRODUCE.response)
+    await roundTrip(repeated, RPC.PRODUCE.response)
   })
 
-  test('resolve keys', () => {
+  test('resolve keys', async () => {
     const call = fc.array(requestId, { maxLength: 5 })
-    roundTrip(toPartition(call), RPC.RESOLVE_KEYS.request)
+    await roundTrip(toPartition(call), RPC.RESOLVE_KEYS.request)
     const response = fc.array(earlierRun, { maxLength: 5 })
-    roundTrip(response, RPC.RESOLVE_KEYS.response)
+    await roundTrip(response, RPC.RESOLVE_KEYS.response)
   })
 
-  test('fetch', () => {
+  test('fetch', async () => {
     const call = fc.record({
       consumerId: u32,
       requestId,
@@ -60,7 +60,7 @@ describe('RPC payloads are decoded as they were encoded', () => {
       lookupOnly: fc.boolean(),
       skipDeleted: fc.boolean(),
     })
-    roundTrip(toPartition(call), RPC.FETCH.request)
+    await roundTrip(toPartition(call), RPC.FETCH.request)
     const response = fc.record({
       from: natural,
       to: natural,
@@ -71,10 +71,10 @@ describe('RPC payloads are decoded as they were encoded', () => {
       skipped: natural,
       batches: fc.array(bytes, { maxLength: 4 }),
     })
-    roundTrip(response, RPC.FETCH.response)
+    await roundTrip(response, RPC.FETCH.response)
   })
 
-  test('requeue', () => {
+  test('requeue', async () => {
     const call = fc.record({
       consumerId: u32,
       requestId,
@@ -82,12 +82,12 @@ describe('RPC payloads are decoded as they were encoded', () => {
       attempt: natural,
       orEarlier: fc.boolean(),
     })
-    roundTrip(toPartition(call), RPC.REQUEUE.request)
+    await roundTrip(toPartition(call), RPC.REQUEUE.request)
   })
 
-  test('arrivals and chosen leases', () => {
+  test('arrivals and chosen leases', async () => {
     const consumer = { consumerId: u32, requestId, attempt: natural }
-    roundTrip(
+    await roundTrip(
       toPartition(
         fc.record({
           ...consumer,
@@ -100,7 +100,7 @@ describe('RPC payloads are decoded as they were encoded', () => {
       RPC.ARRIVALS.request,
     )
     const arrival = { offset: natural, appendedAt: natural, time: natural, deliveries: fc.nat(), size: u32 }
-    roundTrip(
+    await roundTrip(
       fc.record({
         arrivals: fc.array(fc.record(arrival), { maxLength: 4 }),
         completeTo: natural,
@@ -110,7 +110,7 @@ describe('RPC payloads are decoded as they were encoded', () => {
       RPC.ARRIVALS.response,
     )
     const ranges = fc.array(fc.record({ from: natural, to: natural }), { maxLength: 4 })
-    roundTrip(
+    await roundTrip(
       toPartition(
         fc.record({
           ...consumer,
@@ -125,7 +125,7 @@ describe('RPC payloads are decoded as they were encoded', () => {
     )
   })
 
-  test('leases, settlements, member heartbeats and trims', () => {
+  test('leases, settlements, member heartbeats and trims', async () => {
     const call = fc.record({
       consumerId: u32,
       requestId,
@@ -139,7 +139,7 @@ describe('RPC payloads are decoded as they were encoded', () => {
       hasOthers: fc.boolean(),
       order: fc.constantFrom('any', 'key', 'partition'),
     })
-    roundTrip(toPartition(call), RPC.LEASE.request)
+    await roundTrip(toPartition(call), RPC.LEASE.request)
     const part = fc.record({
       from: natural,
       to: natural,
@@ -154,7 +154,7 @@ describe('RPC payloads are decoded as they were encoded', () => {
       lastWaits: fc.boolean(),
       batches: fc.array(bytes, { maxLength: 4 }),
     })
-    roundTrip(response, RPC.LEASE.response)
+    await roundTrip(response, RPC.LEASE.response)
     const settlement: fc.Arbitrary<Settlement> = fc.oneof(
       fc.record({ kind: fc.constant('acknowledge' as const) }),
       fc.record({ kind: fc.constant('extend' as const), forMs: u32 }),
@@ -166,43 +166,43 @@ describe('RPC payloads are decoded as they were encoded', () => {
       }),
     )
     const messages = fc.array(fc.record({ requestId, from: natural, to: natural }), { maxLength: 4 })
-    roundTrip(toPartition(fc.record({ consumerId: u32, settlement, messages })), RPC.SETTLE.request)
-    roundTrip(fc.record({ rejected: messages, finished: messages }), RPC.SETTLE.response)
-    roundTrip(
+    await roundTrip(toPartition(fc.record({ consumerId: u32, settlement, messages })), RPC.SETTLE.request)
+    await roundTrip(fc.record({ rejected: messages, finished: messages }), RPC.SETTLE.response)
+    await roundTrip(
       toPartition(fc.record({ consumerId: u32, waitMs: u32, isOrdered: fc.boolean() })),
       RPC.AWAIT_LEASE.request,
     )
-    roundTrip(
+    await roundTrip(
       toPartition(fc.record({ consumerId: u32, isLeased: fc.boolean(), skipDeleted: fc.boolean() })),
       RPC.IS_EMPTY.request,
     )
-    roundTrip(fc.record({ isEmpty: fc.boolean(), end: natural }), RPC.IS_EMPTY.response)
+    await roundTrip(fc.record({ isEmpty: fc.boolean(), end: natural }), RPC.IS_EMPTY.response)
     const member = fc.record({
       consumerId: u32,
       silenceMs: u32,
       had: fc.array(u32, { maxLength: 4 }),
       member: fc.string({ unit: 'grapheme' }),
     })
-    roundTrip(toPartition(member), RPC.MEMBER.request)
-    roundTrip(toPartition(natural), RPC.TRIM.request)
+    await roundTrip(toPartition(member), RPC.MEMBER.request)
+    await roundTrip(toPartition(natural), RPC.TRIM.request)
   })
 
-  test('offsets, seek, await and positions', () => {
-    roundTrip(toPartition(u32), RPC.OFFSETS.request)
+  test('offsets, seek, await and positions', async () => {
+    await roundTrip(toPartition(u32), RPC.OFFSETS.request)
     const offsets = fc.record({ logStart: natural, end: natural, cursor: natural })
-    roundTrip(offsets, RPC.OFFSETS.response)
+    await roundTrip(offsets, RPC.OFFSETS.response)
     const target: fc.Arbitrary<SeekTarget> = fc.oneof(
       fc.record({ kind: fc.constantFrom('offset' as const, 'acknowledge' as const), offset: natural }),
       fc.record({ kind: fc.constantFrom('earliest' as const, 'latest' as const) }),
       fc.record({ kind: fc.constant('time' as const), ms: natural }),
     )
-    roundTrip(toPartition(fc.record({ consumerId: u32, requestId, target })), RPC.SEEK.request)
-    roundTrip(toPartition(fc.record({ offset: natural, waitMs: u32 })), RPC.AWAIT.request)
-    roundTrip(natural, RPC.SEEK.response)
+    await roundTrip(toPartition(fc.record({ consumerId: u32, requestId, target })), RPC.SEEK.request)
+    await roundTrip(toPartition(fc.record({ offset: natural, waitMs: u32 })), RPC.AWAIT.request)
+    await roundTrip(natural, RPC.SEEK.response)
   })
 })
 
-test('random bytes are either decoded or rejected with INVALID_REQUEST', () => {
+test('random bytes are either decoded or rejected with INVALID_REQUEST', async () => {
   const decoders = [
     RPC.PRODUCE.request,
     RPC.PRODUCE.response,
@@ -223,7 +223,7 @@ test('random bytes are either decoded or rejected with INVALID_REQUEST', () => {
     RPC.TRIM.request,
     { decode: decodeJson },
   ]
-  const noise = fc.sample(fc.uint8Array({ maxLength: 120, size: 'max' }), { seed: 1, numRuns: 500 })
+  const noise = await fc.sample(fc.uint8Array({ maxLength: 120, size: 'max' }), { seed: 1, numRuns: 500 })
   for (const [index, codec] of decoders.entries()) {
     const errors = thrownErrors<Uint8Array>(noise, (payload) => codec.decode(payload))
     expect([index, errors.length]).not.toEqual([index, 0])

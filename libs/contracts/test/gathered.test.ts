@@ -1,11 +1,11 @@
 import { expect, test } from '@jest/globals'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { RPC } from '../src/index.js'
 
-test('a lease response in parts has the same bytes, and does not copy its batches', () => {
+test('a lease response in parts has the same bytes, and does not copy its batches', async () => {
   const codec = RPC.SUBSCRIBE.response
   const death = fc.option(fc.record({ attempts: fc.nat(), stack: fc.string() }), { nil: undefined })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.uint8Array()), fc.array(death), (batches, deaths) => {
       const parts = deaths.map((one, from) => ({
         from,

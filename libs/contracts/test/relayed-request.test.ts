@@ -7,7 +7,7 @@ import {
   encodeRelayedResponse,
 } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 const TRACE = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01'
 const id = fc.stringMatching(/^[0-9a-f]{32}$/)
@@ -59,8 +59,8 @@ test.each([
   ],
 ])(
   '%s is read as it was written, and cut short it is rejected or shorter',
-  (_name, arbitrary, encode, decode) => {
-    fc.assert(
+  async (_name, arbitrary, encode, decode) => {
+    await fc.assert(
       fc.property(arbitrary as fc.Arbitrary<never>, fc.nat(), (value, cut) => {
         const written = Buffer.concat([encode(value)].flat())
         expect(decode(new Uint8Array(written))).toEqual(value)
@@ -75,15 +75,15 @@ test.each([
   },
 )
 
-test('a traced request has the layout that older managers read, with the trace as a parameter of the content type', () => {
-  const [sample] = fc.sample(request, 1)
+test('a traced request has the layout that older managers read, with the trace as a parameter of the content type', async () => {
+  const [sample] = await fc.sample(request, { numRuns: 1 })
   const traced = { ...sample!, contentType: 'application/json', traceparent: TRACE }
   const older = { ...traced, contentType: `application/json; sluice-trace=${TRACE}`, traceparent: undefined }
   expect(encodeRelayedRequest(traced)).toEqual(encodeRelayedRequest(older))
 })
 
-test('a tracestate is relayed unchanged, and does not hide the traceparent from older managers', () => {
-  const [sample] = fc.sample(request, 1)
+test('a tracestate is relayed unchanged, and does not hide the traceparent from older managers', async () => {
+  const [sample] = await fc.sample(request, { numRuns: 1 })
   const trace = { contentType: 'application/json', traceparent: TRACE, tracestate: 'ot=th:8;rv:1,shop=a "b"' }
   const bytes = Buffer.concat(encodeRelayedRequest({ ...sample!, ...trace }))
   expect(decodeRelayedRequest(bytes)).toMatchObject(trace)

@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals'
 import { RPC } from '@sluice/contracts'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 const SEEDED = { seed: 29 }
 const u32 = fc.integer({ min: 0, max: 2 ** 32 - 1 })
@@ -50,33 +50,33 @@ const leased = fc.record({
 })
 
 describe('the encoding of subscriptions', () => {
-  test('a subscribe request is decoded as it was encoded', () => {
+  test('a subscribe request is decoded as it was encoded', async () => {
     const survives = fc.property(call, (value) => {
       expect(RPC.SUBSCRIBE.request.decode(RPC.SUBSCRIBE.request.encode(value))).toMatchObject(value)
     })
-    fc.assert(survives, SEEDED)
+    await fc.assert(survives, SEEDED)
   })
 
-  test('a response is decoded as it was encoded', () => {
+  test('a response is decoded as it was encoded', async () => {
     const survives = fc.property(fc.oneof(ended, leased), (value) => {
       expect(RPC.SUBSCRIBE.response.decode(RPC.SUBSCRIBE.response.encode(value))).toEqual(value)
     })
-    fc.assert(survives, SEEDED)
+    await fc.assert(survives, SEEDED)
   })
 
-  test('an unsubscribe request is decoded as it was encoded', () => {
+  test('an unsubscribe request is decoded as it was encoded', async () => {
     const survives = fc.property(fc.record(id), (value) => {
       expect(RPC.UNSUBSCRIBE.request.decode(RPC.UNSUBSCRIBE.request.encode(value))).toEqual(value)
     })
-    fc.assert(survives, SEEDED)
+    await fc.assert(survives, SEEDED)
   })
 
-  test('a truncated request or list of partitions is rejected', () => {
+  test('a truncated request or list of partitions is rejected', async () => {
     const cut = (bytes: Uint8Array, at: number): Uint8Array => bytes.subarray(0, at % bytes.length)
     const isRejected = fc.property(call, ended, u32, (request, response, at) => {
       expect(() => RPC.SUBSCRIBE.request.decode(cut(RPC.SUBSCRIBE.request.encode(request), at))).toThrow()
       expect(() => RPC.SUBSCRIBE.response.decode(cut(RPC.SUBSCRIBE.response.encode(response), at))).toThrow()
     })
-    fc.assert(isRejected, SEEDED)
+    await fc.assert(isRejected, SEEDED)
   })
 })

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   appendTimeOf,
   BrokerError,
@@ -39,8 +39,8 @@ const store = (batch: Uint8Array, records = openClientBatch(batch).records) =>
   toStoredBatch(batch, records, RULES, NOW)
 const hex = (batch: Uint8Array) => Buffer.from(batch).toString('hex')
 
-test('a consumer receives the bytes that the producer sent, except for its id', () => {
-  fc.assert(
+test('a consumer receives the bytes that the producer sent, except for its id', async () => {
+  await fc.assert(
     fc.property(recordsWith(userNames), (records) => {
       const stored = store(encodeRecordBatch({ records, producerId: 5n, producerEpoch: 1, baseSequence: 9 }))
       stampAppendTime(stored, NOW + 1)
@@ -60,14 +60,14 @@ test('a batch without a producer id keeps its epoch and sequence number', () => 
   expect(hex(toClientBatch(store(sent)))).toBe(hex(sent))
 })
 
-test('internal headers are removed from every record, also of a compacted batch', () => {
+test('internal headers are removed from every record, also of a compacted batch', async () => {
   const sparse = (records: readonly RecordData[]) =>
     encodeSparseBatch({
       records: records.map((record, i) => ({ delta: 2 * i, record })),
       offsetCount: 20,
       maxTimestamp: NOW,
     })
-  fc.assert(
+  await fc.assert(
     fc.property(recordsWith(fc.oneof(userNames, fc.constant('sluice.origin'))), (records) => {
       const visible = records.map((one) => ({
         ...one,
@@ -80,8 +80,8 @@ test('internal headers are removed from every record, also of a compacted batch'
   expect(hex(toClientBatch(sparse([])))).toBe(hex(sparse([])))
 })
 
-test('damaged records are rejected with a typed error, or remain readable', () => {
-  fc.assert(
+test('damaged records are rejected with a typed error, or remain readable', async () => {
+  await fc.assert(
     fc.property(recordsWith(userNames), fc.nat(), fc.nat(255), (records, place, byte) => {
       const batch = encodeRecordBatch({ records })
       const plain = openClientBatch(batch).records

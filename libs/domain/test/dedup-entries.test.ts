@@ -11,7 +11,7 @@ import {
   withDedupEntries,
 } from '@sluice/domain'
 import { thrownErrors } from '@sluice/foundation/testing'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 const record = (value: string): RecordData => ({
   timestamp: 1000,
@@ -36,12 +36,12 @@ test('dedup entries keep a batch valid and its records unchanged', () => {
   expect(readDedupEntries(encodeRecordBatch({ records: withDedupEntries(records, []) }))).toEqual([])
 })
 
-test('dedup entries that are damaged, or not within the records, are a typed error', () => {
+test('dedup entries that are damaged, or not within the records, are a typed error', async () => {
   const entries = [{ id: id(1), at: 5, first: 1, count: 2 }]
   const packed = packedDedupEntries(encodeRecordBatch({ records: withDedupEntries([record('a')], entries) }))!
   expect(() => decodeDedupEntries(packed, 1)).toThrow('invalid record range')
   expect(decodeDedupEntries(packed, 3)).toEqual(entries)
-  const noise = fc.sample(fc.uint8Array({ maxLength: 80, size: 'max' }), { seed: 1, numRuns: 100 })
+  const noise = await fc.sample(fc.uint8Array({ maxLength: 80, size: 'max' }), { seed: 1, numRuns: 100 })
   const errors = thrownErrors(noise, (bytes) => decodeDedupEntries(bytes, 10))
   expect(errors.length).toBeGreaterThan(noise.length / 2)
   for (const error of errors) expect(error).toMatchObject({ code: 'CORRUPT_BATCH' })

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import * as fixed from '../src/fixed-width.js'
 
 const nearSafeLimit = fc
@@ -11,8 +11,8 @@ const int64 = fc.oneof(
   nearSafeLimit,
 )
 
-test('fixed-width numbers are read and written as Buffer does it', () => {
-  fc.assert(
+test('fixed-width numbers are read and written as Buffer does it', async () => {
+  await fc.assert(
     fc.property(int64, (value) => {
       const bytes = Buffer.alloc(9)
       bytes.writeBigInt64BE(value, 1)

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals'
 import { crc32c } from '@node-rs/crc32'
 import { encodeSparseBatch, keyHashes } from '@sluice/domain'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 /** For each offset of a batch: a key, `null` for a record without a key, or `undefined` for a compacted record. */
 const keysArbitrary = fc.array(
@@ -9,8 +9,8 @@ const keysArbitrary = fc.array(
   { minLength: 1, maxLength: 20 },
 )
 
-test('the hash at each offset is the CRC-32C of the key at that offset, for short and long keys', () => {
-  fc.assert(
+test('the hash at each offset is the CRC-32C of the key at that offset, for short and long keys', async () => {
+  await fc.assert(
     fc.property(keysArbitrary, (keys) => {
       const records = keys.flatMap((key, delta) =>
         key === undefined

@@ -11,7 +11,7 @@ import {
   verifyRecordBatch,
 } from '@sluice/domain'
 import { thrownErrors } from '@sluice/foundation/testing'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 const text = (value: string): Uint8Array => new TextEncoder().encode(value)
 const hex = (value: string): Uint8Array => new Uint8Array(Buffer.from(value, 'hex'))
@@ -90,8 +90,8 @@ const recordArbitrary: fc.Arbitrary<RecordData> = fc.record({
 })
 const recordsArbitrary = fc.array(recordArbitrary, { minLength: 1, maxLength: 20 })
 
-test('arbitrary records round-trip', () => {
-  fc.assert(
+test('arbitrary records round-trip', async () => {
+  await fc.assert(
     fc.property(recordsArbitrary, fc.integer({ min: 0, max: 2 ** 40 }), (records, base) => {
       const bytes = encodeRecordBatch({ records, producerId: 5n, producerEpoch: 1, baseSequence: 7 })
       stampBatch(bytes, toOffset(base), 3)
@@ -107,8 +107,8 @@ test('header names that resemble the common internal ones round-trip', () => {
   expect(decodeRecords(encodeRecordBatch({ records }))[0]!.headers).toEqual(records[0]!.headers)
 })
 
-test('positions cut out the same keys, values and times as decoding does', () => {
-  fc.assert(
+test('positions cut out the same keys, values and times as decoding does', async () => {
+  await fc.assert(
     fc.property(recordsArbitrary, (records) => {
       const bytes = encodeRecordBatch({ records })
       const positions = recordPositions(bytes)
@@ -182,8 +182,11 @@ describe('corruption', () => {
       )
   })
 
-  test('random bytes give CORRUPT_BATCH and nothing else', () => {
-    const noises = fc.sample(fc.uint8Array({ minLength: 61, maxLength: 300 }), { seed: 1, numRuns: 2000 })
+  test('random bytes give CORRUPT_BATCH and nothing else', async () => {
+    const noises = await fc.sample(fc.uint8Array({ minLength: 61, maxLength: 300 }), {
+      seed: 1,
+      numRuns: 2000,
+    })
     const batches = noises.map((noise) => {
       const bytes = noise.slice()
       // A valid header, so that the record lengths are tested.
@@ -222,8 +225,8 @@ describe('corruption', () => {
     expect(rejected).toBeGreaterThan(0)
   })
 
-  test('verification and decoding agree on any bytes with a valid header and checksum', () => {
-    fc.assert(
+  test('verification and decoding agree on any bytes with a valid header and checksum', async () => {
+    await fc.assert(
       fc.property(
         fc.uint8Array({ minLength: 7, maxLength: 60 }),
         fc.integer({ min: 1, max: 3 }),

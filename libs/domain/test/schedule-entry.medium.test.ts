@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   decodeRecords,
   encodeRecordBatch,
@@ -15,7 +15,7 @@ const text = fc.string({ unit: 'binary' })
 const bytes = fc.uint8Array()
 const hex = (value: Uint8Array | null) => value && Buffer.from(value).toString('hex')
 
-test('a scheduled message survives its log record', () => {
+test('a scheduled message survives its log record', async () => {
   const message = fc.record({
     dueAt: fc.maxSafeNat(),
     name: fc.option(text, { nil: undefined }),
@@ -26,7 +26,7 @@ test('a scheduled message survives its log record', () => {
       { requiredKeys: [], noNullPrototype: true },
     ),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(message, (given) => {
       const batch = encodeRecordBatch({ records: [scheduleRecord({ kind: 'add', message: given }, 0)] })
       const { message: read } = scheduleEntryOf(decodeRecords(batch)[0]!) as { message: typeof given }
@@ -40,8 +40,8 @@ test('a scheduled message survives its log record', () => {
   )
 })
 
-test('a source position survives its batch, and consumers do not see it', () => {
-  fc.assert(
+test('a source position survives its batch, and consumers do not see it', async () => {
+  await fc.assert(
     fc.property(fc.record({ id: text, position: fc.maxSafeNat(), token: text }), (source) => {
       const batch = encodeSourceBatch([{ timestamp: 1, key: null, value: null, headers: [] }], source, 1)
       expect(sourcePositionOf(batch)).toEqual(source)

@@ -13,7 +13,7 @@ import {
   toOffset,
   verifyRecordBatch,
 } from '@sluice/domain'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 const BASE = 1000
 
@@ -41,8 +41,8 @@ const batchArbitrary = fc
       .map((places) => ({ places: places.toSorted((a, b) => a - b), offsetCount })),
   )
 
-test('the messages of a batch that was compacted keep their offsets, from wherever it is read', () => {
-  fc.assert(
+test('the messages of a batch that was compacted keep their offsets, from wherever it is read', async () => {
+  await fc.assert(
     fc.property(
       batchArbitrary,
       fc.nat({ max: 45 }),

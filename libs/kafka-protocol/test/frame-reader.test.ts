@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { FrameReader, ProtocolError } from '../src/index.js'
 
 function prefix(sizeBytes: number): Buffer {
@@ -14,10 +14,10 @@ function drain(reader: FrameReader): Buffer[] {
   return frames
 }
 
-test('frames survive any split of the stream, whenever they are read', () => {
+test('frames survive any split of the stream, whenever they are read', async () => {
   const frame = fc.oneof(fc.nat(8), fc.nat(3000)).map((size) => Buffer.alloc(size, `frame of ${size}`))
   const step = fc.record({ size: fc.oneof(fc.nat(6), fc.nat(1500)), drains: fc.boolean() })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(frame), fc.array(step, { maxLength: 80, size: 'max' }), (frames, steps) => {
       const stream = Buffer.concat(frames.flatMap((bytes) => [prefix(bytes.length), bytes]))
       const reader = new FrameReader(() => 3000)

@@ -4,7 +4,7 @@
  * for ten minutes.
  */
 import { expect, test } from '@jest/globals'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   assignedPartitions,
   decodeResponse,
@@ -63,8 +63,8 @@ test(
     let seed = 0
     do {
       seed++
-      for (const [index, { name, input, decode }] of targets(seed).entries())
-        for (const edits of fc.sample(mutation, {
+      for (const [index, { name, input, decode }] of (await targets(seed)).entries())
+        for (const edits of await fc.sample(mutation, {
           seed: seed * 1000 + index,
           numRuns: MUTATIONS_PER_INPUT,
         })) {
@@ -87,23 +87,28 @@ test(
   DURATION_MS + HANG_TIMEOUT_MS,
 )
 
-function targets(seed: number): Target[] {
-  const sample = <Value>(arbitrary: fc.Arbitrary<Value>): Value =>
-    fc.sample(arbitrary, { seed, numRuns: 1 })[0]!
-  const messages = APIS.flatMap((api) =>
-    versionsOf(api).flatMap((version): Target[] => [
-      {
-        name: `${api.name} request ${version}`,
-        input: frameOf(encodeRequest(api, version, {}, sample(arbitraryMessage(api.request, version)))),
-        decode: (frame) => decodeAnyRequest(api, frame),
-      },
-      {
-        name: `${api.name} response ${version}`,
-        input: frameOf(encodeResponse(api, version, 1, sample(arbitraryMessage(api.response, version)))),
-        decode: (frame) => decodeResponse(api, version, frame),
-      },
-    ]),
-  )
+async function targets(seed: number): Promise<Target[]> {
+  const sample = async <Value>(arbitrary: fc.Arbitrary<Value>): Promise<Value> =>
+    (await fc.sample(arbitrary, { seed, numRuns: 1 }))[0]!
+  const messages: Target[] = []
+  for (const api of APIS)
+    for (const version of versionsOf(api))
+      messages.push(
+        {
+          name: `${api.name} request ${version}`,
+          input: frameOf(
+            encodeRequest(api, version, {}, await sample(arbitraryMessage(api.request, version))),
+          ),
+          decode: (frame) => decodeAnyRequest(api, frame),
+        },
+        {
+          name: `${api.name} response ${version}`,
+          input: frameOf(
+            encodeResponse(api, version, 1, await sample(arbitraryMessage(api.response, version))),
+          ),
+          decode: (frame) => decodeResponse(api, version, frame),
+        },
+      )
   const compressed = COMPRESSED_ORDERS.map(({ name, codec, bytes }): Target => ({
     name,
     input: bytes,

@@ -1,5 +1,5 @@
 /** Messages for any API and version, generated from the tables. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { FieldLayout, ScalarKind, Table } from '../src/field.js'
 import * as protocol from '../src/index.js'
 

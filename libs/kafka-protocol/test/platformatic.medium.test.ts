@@ -1,6 +1,7 @@
 /** Compares the codec with that of `@platformatic/kafka`, which speaks the flexible versions. */
 import { describe, expect, test } from '@jest/globals'
 import * as client from '@platformatic/kafka'
+import * as clientApis from '@platformatic/kafka/apis'
 import * as protocol from '../src/index.js'
 import { CODECS, ORDERS } from './compressed-samples.js'
 import { APIS, decodeAnyRequest, frameOf, sampleMessage, scalarsOf, versionsOf } from './messages.js'
@@ -22,6 +23,7 @@ interface ClientModule {
 const HEADER = { correlationId: 7, clientId: 'shop' }
 const TOKEN = Buffer.from('token')
 const TOPIC_ID = '0123456789abcdef0123456789abcdef'
+const DASHED_TOPIC_ID = '01234567-89ab-cdef-0123-456789abcdef'
 const OFFSET = 2 ** 40 + 1
 const member = { groupId: 'billing', generationId: 3, memberId: 'm-1', groupInstanceId: 'host-1' }
 const producer = { transactionalId: 'checkout', producerId: 2n ** 62n + 1n, producerEpoch: 3 }
@@ -46,7 +48,7 @@ function withBigInts(value: unknown): unknown {
   return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, withBigInts(field)]))
 }
 
-/** Unless an example says otherwise, the client's arguments are the request's fields in the order given. */
+/** Unless an example says otherwise, the client's arguments are the request's fields in the order given. The fields of older versions come last, because the client derives them. */
 const EXAMPLES = [
   example(protocol.API_VERSIONS, { clientSoftwareName: 'shop', clientSoftwareVersion: '1.0' }),
   example(
@@ -101,6 +103,7 @@ const EXAMPLES = [
     sessionEpoch: 4,
     topics: [
       {
+        topic: TOPIC_ID,
         topicId: TOPIC_ID,
         partitions: [
           {
@@ -123,7 +126,7 @@ const EXAMPLES = [
       { name: 'orders', partitions: [{ partitionIndex: 5, currentLeaderEpoch: 6, timestamp: OFFSET }] },
     ],
   }),
-  example(protocol.FIND_COORDINATOR, { keyType: 1, coordinatorKeys: ['a', 'b'] }),
+  example(protocol.FIND_COORDINATOR, { keyType: 1, coordinatorKeys: ['a', 'b'], key: 'a' }),
   example(protocol.JOIN_GROUP, {
     groupId: 'billing',
     sessionTimeoutMs: 30,
@@ -140,7 +143,7 @@ const EXAMPLES = [
     assignments: [{ memberId: 'm-2', assignment: TOKEN }],
   }),
   example(protocol.HEARTBEAT, member),
-  example(protocol.LEAVE_GROUP, { groupId: 'billing', members: [member] }),
+  example(protocol.LEAVE_GROUP, { groupId: 'billing', members: [member], memberId: member.memberId }),
   example(protocol.CONSUMER_GROUP_HEARTBEAT, {
     groupId: 'billing',
     memberId: 'm-1',
@@ -173,6 +176,8 @@ const EXAMPLES = [
       { groupId: 'b', memberId: null, memberEpoch: -1, topics: null },
     ],
     requireStable: true,
+    groupId: 'a',
+    topics: [{ name: 'orders', partitionIndexes: [5] }],
   }),
   example(protocol.INIT_PRODUCER_ID, {
     transactionalId: null,
@@ -193,7 +198,11 @@ const EXAMPLES = [
     timeoutMs: 60,
     validateOnly: true,
   }),
-  example(protocol.DELETE_TOPICS, { topics: [{ name: null, topicId: TOPIC_ID }], timeoutMs: 60 }),
+  example(
+    protocol.DELETE_TOPICS,
+    { topics: [{ name: 'orders', topicId: TOPIC_ID }], timeoutMs: 60, topicNames: ['orders'] },
+    () => [[{ name: 'orders', topicId: DASHED_TOPIC_ID }], 60],
+  ),
   example(protocol.CREATE_PARTITIONS, {
     topics: [{ name: 'orders', count: 4, assignments: [{ brokerIds: [1, 2] }] }],
     timeoutMs: 60,
@@ -265,27 +274,16 @@ const EXAMPLES = [
   example(protocol.SASL_AUTHENTICATE, { authBytes: TOKEN }),
 ]
 
-/**
- * Versions in which the client departs from Kafka's message definitions. It does not use them with a broker that
- * offers the next version.
- */
-const CLIENT_DEFECTS = new Set([
-  'DescribeConfigs 2', // has the fields of version 3
-  'Fetch 12', // forgets topics by id instead of by name
-  'Metadata 9', // ignores the cluster's authorized operations
-  'Metadata 10', // likewise
-  'Metadata 11', // has the request of version 10
-])
+/** The fields of responses that the client reads, but does not return. */
+const DROPPED_FIELDS = /^(oldStyleOffsets|isDefault),/
 
 function clientModuleOf({ name }: protocol.Api, version: number): ClientModule | undefined {
-  const modules = client as unknown as Record<string, ClientModule | undefined>
+  const modules = clientApis as unknown as Record<string, ClientModule | undefined>
   return modules[`${name[0]!.toLowerCase()}${name.slice(1)}V${version}`]
 }
 
 function sharedVersions(api: protocol.Api): number[] {
-  return versionsOf(api).filter(
-    (version) => clientModuleOf(api, version) !== undefined && !CLIENT_DEFECTS.has(`${api.name} ${version}`),
-  )
+  return versionsOf(api).filter((version) => clientModuleOf(api, version) !== undefined)
 }
 
 function captureSend(api: protocol.Api, version: number, input: unknown[]): Send {
@@ -328,23 +326,22 @@ describe.each(EXAMPLES)('$api.name', ({ api, request, input }) => {
   })
 })
 
-// In OffsetForLeaderEpoch, the client reads the partition and the error code in the wrong order. In
-// ConsumerGroupDescribe, it reads the list of subscribed topics as a string.
-describe.each(
-  EXAMPLES.filter(
-    ({ api }) => api !== protocol.OFFSET_FOR_LEADER_EPOCH && api !== protocol.CONSUMER_GROUP_DESCRIBE,
-  ),
-)('$api.name', ({ api, input }) => {
+describe.each(EXAMPLES)('$api.name', ({ api, input }) => {
   test.each(sharedVersions(api))('the client finds every field of a response of version %i', (version) => {
     const response = sampleMessage(api.response, version)
+    // The client reads nothing after an error of ApiVersions.
+    if (api === protocol.API_VERSIONS) response['errorCode'] = 0
     const frame = frameOf(protocol.encodeResponse(api, version, 7, response))
     const found = scalarsOf(decodeWithClient(captureSend(api, version, input), frame)).map((scalar) =>
-      String(scalar).replace('resourcePatternType', 'patternType').replace('partitionErrorCode', 'errorCode'),
+      String(scalar)
+        .replace('resourcePatternType', 'patternType')
+        .replace('partitionErrorCode', 'errorCode')
+        .replace(/^topicId(?=,é)/, 'topic'),
     )
     expect(
       scalarsOf(response)
         .map(String)
-        .filter((scalar) => !found.includes(scalar)),
+        .filter((scalar) => !found.includes(scalar) && !DROPPED_FIELDS.test(scalar)),
     ).toEqual([])
   })
 })

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   decodeRequest,
   decodeResponse,
@@ -17,9 +17,9 @@ test('there are 40 APIs with 192 versions', () => {
 })
 
 describe.each(APIS)('$name', (api) => {
-  test.each(versionsOf(api))('a request of version %i decodes to what was encoded', (apiVersion) => {
+  test.each(versionsOf(api))('a request of version %i decodes to what was encoded', async (apiVersion) => {
     const header = fc.record({ correlationId: fc.integer(), clientId: fc.option(fc.string()) })
-    fc.assert(
+    await fc.assert(
       fc.property(header, arbitraryMessage(api.request, apiVersion), (sent, request) => {
         const frame = frameOf(encodeRequest(api, apiVersion, sent, request))
         const received = readRequestHeader(frame)
@@ -30,8 +30,8 @@ describe.each(APIS)('$name', (api) => {
     )
   })
 
-  test.each(versionsOf(api))('a response of version %i decodes to what was encoded', (version) => {
-    fc.assert(
+  test.each(versionsOf(api))('a response of version %i decodes to what was encoded', async (version) => {
+    await fc.assert(
       fc.property(fc.integer(), arbitraryMessage(api.response, version), (correlationId, response) => {
         const bytes = Buffer.concat(encodeResponse(api, version, correlationId, response))
         expect([bytes.readInt32BE(0), bytes.readInt32BE(4)]).toEqual([bytes.length - 4, correlationId])

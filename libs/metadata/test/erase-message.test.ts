@@ -6,7 +6,7 @@ import {
   erasedOf,
   MetadataState,
 } from '@sluice/metadata'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 function withTopic() {
   const state = new MetadataState()
@@ -45,13 +45,13 @@ test('erased offsets survive a move of the replicas, but not a forced recovery',
 
 const range = (from: number, to: number) => Array.from({ length: Math.max(to - from, 0) }, (_, i) => from + i)
 
-test('runs hold exactly the erased offsets, including those that were listed before, and survive a snapshot', () => {
+test('runs hold exactly the erased offsets, including those that were listed before, and survive a snapshot', async () => {
   const offset = fc.nat(200)
   const offsets = fc.oneof(
     fc.array(offset),
     fc.tuple(offset, offset).map(([from, to]) => range(from, to)),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(offsets, { minLength: 1 }), offset, offset, (steps, from, to) => {
       const { state, erase, eraseAll } = withTopic()
       erase(3)

@@ -1,5 +1,5 @@
 import { expect, jest, test } from '@jest/globals'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { jsonPieces, LargeJsonParser } from '../src/transfer/large-json.js'
 
 const SEED = { seed: 44, numRuns: 500 }
@@ -13,8 +13,8 @@ function parse(bytes: Buffer, step: number): unknown {
   return parser.end()
 }
 
-test('the pieces of an object are the text of JSON.stringify', () => {
-  fc.assert(
+test('the pieces of an object are the text of JSON.stringify', async () => {
+  await fc.assert(
     fc.property(object, fc.integer({ min: 1, max: 50 }), (given, length) => {
       expect([...jsonPieces(given, length)].join('')).toBe(JSON.stringify(given))
     }),
@@ -27,8 +27,8 @@ test('a piece exceeds its length by at most one element', () => {
   expect(Math.max(...lengths)).toBeLessThan(108)
 })
 
-test('bytes that are split anywhere parse as JSON.parse parses them', () => {
-  fc.assert(
+test('bytes that are split anywhere parse as JSON.parse parses them', async () => {
+  await fc.assert(
     fc.property(object, fc.integer({ min: 1, max: 200 }), fc.nat(2), (given, step, indent) => {
       const json = JSON.stringify(given, undefined, indent)
       expect(JSON.stringify(parse(Buffer.from(json), step))).toBe(JSON.stringify(given))
@@ -49,8 +49,8 @@ test('an element with a long array is written and parsed in pieces too', () => {
   parses.mockRestore()
 })
 
-test('truncated text is rejected', () => {
-  fc.assert(
+test('truncated text is rejected', async () => {
+  await fc.assert(
     fc.property(object, fc.nat(), (given, cut) => {
       const bytes = Buffer.from(JSON.stringify(given))
       expect(() => parse(bytes.subarray(0, cut % bytes.length), 7)).toThrow(/JSON/)

@@ -7,7 +7,7 @@ import {
   placeReplicas,
 } from '@sluice/metadata'
 import type { BrokerId } from '@sluice/domain'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 const AT = 1_700_000_000_000
 
@@ -339,8 +339,8 @@ const commandArbitrary: fc.Arbitrary<MetadataCommand> = fc.oneof(
   }),
 )
 
-test('the same commands give the same state, through JSON and through a snapshot taken anywhere', () => {
-  fc.assert(
+test('the same commands give the same state, through JSON and through a snapshot taken anywhere', async () => {
+  await fc.assert(
     fc.property(fc.array(commandArbitrary, { maxLength: 40 }), fc.nat(40), (commands, cut) => {
       const straight = founded()
       let other = founded()

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { PackedRows, type Packing } from '../src/state/packed-rows.js'
 import { healthPacking, registrationPacking } from '../src/state/row-packings.js'
 
@@ -25,9 +25,9 @@ test.each<[string, () => Packing<Row, unknown>, fc.Arbitrary<Row>]>([
     () => healthPacking('producer'),
     fc.record({ type: fc.constant('producer'), id, lastSeenAt: time, status, since: time, reason }),
   ],
-])('packed %s behave like a sorted map, and their snapshots never change', (_name, packing, row) => {
+])('packed %s behave like a sorted map, and their snapshots never change', async (_name, packing, row) => {
   const steps = fc.array(fc.tuple(fc.oneof(row, id), id, fc.boolean()), { minLength: 40, maxLength: 60 })
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (changes) => {
       const [rows, model] = [new PackedRows(packing()), new Map<number, Row>()]
       const [snapshots, expected]: [Iterable<Row>[], Row[][]] = [[], []]

@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals'
 import type { BrokerId } from '@sluice/domain'
 import { planChanges, type PlanBroker, type PlannedChange, type PlanPartition } from '@sluice/metadata'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 type BrokerFields = Partial<Omit<PlanBroker, 'id'>>
 const broker = (id: number, fields: BrokerFields = {}): PlanBroker => ({
@@ -178,7 +178,7 @@ describe('a plan', () => {
   })
 })
 
-test('balances any cluster to within one, with complete and distinct replicas', () => {
+test('balances any cluster to within one, with complete and distinct replicas', async () => {
   const cluster = fc.record({
     brokerCount: fc.integer({ min: 3, max: 8 }),
     layout: fc.array(fc.uniqueArray(fc.integer({ min: 1, max: 8 }), { minLength: 1, maxLength: 3 }), {
@@ -186,7 +186,7 @@ test('balances any cluster to within one, with complete and distinct replicas', 
       maxLength: 60,
     }),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(cluster, ({ brokerCount, layout }) => {
       // The last brokers still have replicas, and must be drained.
       const brokers = Array.from({ length: 8 }, (_, i) =>

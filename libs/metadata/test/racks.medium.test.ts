@@ -9,7 +9,7 @@ import {
   parseMetadataCommand,
   type PartitionInfo,
 } from '@sluice/metadata'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 const AT = 1_700_000_000_000
 const NINE = Array.from('aaabbbccc')
@@ -231,7 +231,7 @@ function bestRackSizes(racks: readonly string[], count: number): readonly number
   return taken.filter((size) => size > 0)
 }
 
-test('in any cluster, creation and automatic repair reach the best spread over racks, and then nothing moves', () => {
+test('in any cluster, creation and automatic repair reach the best spread over racks, and then nothing moves', async () => {
   const rack = fc.constantFrom('', 'a', 'a', 'b', 'b', 'c', 'd')
   const broker = fc.record({
     first: rack,
@@ -243,7 +243,7 @@ test('in any cluster, creation and automatic repair reach the best spread over r
     replicas: fc.integer({ min: 1, max: 5 }),
   })
   const brokersArbitrary = fc.array(broker, { minLength: 5, maxLength: 12 })
-  fc.assert(
+  await fc.assert(
     fc.property(brokersArbitrary, fc.array(topic, { minLength: 1, maxLength: 3 }), (brokers, topics) => {
       const firstRacks = brokers.map(({ first }) => first)
       const cluster = new Cluster(firstRacks)

@@ -6,7 +6,7 @@ import {
   MetadataState,
   type PartitionInfo,
 } from '@sluice/metadata'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 const AT = 1_700_000_000_000
 
@@ -150,7 +150,7 @@ describe('a move of replicas', () => {
   })
 })
 
-test('after any sequence of commands, a broker with log entries is a replica, joining or departing', () => {
+test('after any sequence of commands, a broker with log entries is a replica, joining or departing', async () => {
   const step = fc.oneof(
     fc.record({
       kind: fc.constant('move' as const),
@@ -161,7 +161,7 @@ test('after any sequence of commands, a broker with log entries is a replica, jo
     fc.record({ kind: fc.constant('settled' as const) }),
     fc.record({ kind: fc.constant('dropped' as const), broker: fc.integer({ min: 1, max: 5 }) }),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
       const cluster = new Cluster()
       const withLog = new Set([1, 2, 3])

@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals'
 import { ArrivalMarks } from '@sluice/partition'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 const AGE_MS = 1000
 
@@ -33,9 +33,9 @@ describe('the marks of a partition', () => {
     expect(marks.bounds(2000, AGE_MS)).toEqual({ olderBefore: 40, youngerFrom: Infinity })
   })
 
-  test('never report a message as older or younger than it is', () => {
+  test('never report a message as older or younger than it is', async () => {
     const step = fc.record({ afterMs: fc.nat({ max: 700 }), messages: fc.nat({ max: 3 }) })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), fc.integer({ min: 1, max: 3000 }), (steps, ageMs) => {
         const marks = new ArrivalMarks()
         const arrivals: number[] = []

@@ -14,7 +14,7 @@ import {
 } from '@sluice/domain'
 import { runAtOnce } from '@sluice/foundation/testing'
 import { arrivalOf, BatchCompactor, NewestOfKeys } from '@sluice/partition'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 interface Message {
   readonly key: string | null
@@ -141,8 +141,8 @@ test('a deleted value in a batch that cannot be encoded again is reported, so th
   expect(compactor.report.blockedFrom).toBe(4)
 })
 
-test('whatever is written, and whenever it is compacted, the newest message of every key stays where it is', () => {
-  fc.assert(
+test('whatever is written, and whenever it is compacted, the newest message of every key stays where it is', async () => {
+  await fc.assert(
     fc.property(fc.array(stepArbitrary, { maxLength: 30 }), (steps) => {
       const log = new Log()
       const written: Kept[] = []

@@ -26,7 +26,7 @@ import {
   joinCompactCursors,
   type PartitionCommand,
 } from '@sluice/partition'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { LEASE_FORMS } from '../src/entries/lease-forms.js'
 
 const ids = { consumerId: 3, requestId: '00112233445566778899aabbccddeeff' }
@@ -656,8 +656,8 @@ test('lease operations that are truncated, have trailing bytes or are in the wro
 })
 
 describe('compact cursor operations', () => {
-  test('decode like fixed-width ones, whatever the numbers', () => {
-    fc.assert(
+  test('decode like fixed-width ones, whatever the numbers', async () => {
+    await fc.assert(
       fc.property(fc.array(operation, { maxLength: 20 }), (operations) => {
         const compact = decodePartitionCommand(encodeCompactCursors(operations))
         expect(compact).toEqual({ kind: 'cursors', operations })
@@ -666,8 +666,8 @@ describe('compact cursor operations', () => {
     )
   })
 
-  test('that are truncated or have trailing bytes are CORRUPT_BATCH, never other operations', () => {
-    fc.assert(
+  test('that are truncated or have trailing bytes are CORRUPT_BATCH, never other operations', async () => {
+    await fc.assert(
       fc.property(fc.array(operation, { minLength: 1, maxLength: 5 }), fc.nat(), (operations, n) => {
         const whole = encodeCompactCursors(operations)
         const cut = whole.subarray(0, 1 + (n % (whole.length - 1)))
@@ -703,8 +703,8 @@ describe('compact cursor operations', () => {
   })
 })
 
-test('joining single-operation entries equals encoding the operations together', () => {
-  fc.assert(
+test('joining single-operation entries equals encoding the operations together', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.constantFrom(...OPERATIONS), { minLength: 1, maxLength: 300, size: 'max' }),
       (operations) => {

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { FirstCursorOperation } from '../src/consumer/cursor-operation.js'
 import { blankCursor, deliveryOf, moveCursor, unreadOf } from '../src/consumer/cursor.js'
 import type { CursorRow } from '../src/rows.js'
@@ -38,12 +38,12 @@ test('a row is stored without its hashes, and an operation does not mutate the p
   expect([deliveryOf(row, idOf(0))?.from, deliveryOf(row, idOf(64))]).toEqual([0, undefined])
 })
 
-test('a replica that restarts before every operation decides the same as one that never does', () => {
+test('a replica that restarts before every operation decides the same as one that never does', async () => {
   const step = fc.record({
     kind: fc.constantFrom('new', 'new', 'new', 'new', 'repeat', 'requeue', 'hold', 'seek', 'trim'),
     back: fc.nat(80),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(70), fc.array(step, { maxLength: 150, size: 'max' }), (before, steps) => {
       let row = afterDeliveries(before)
       let next = before

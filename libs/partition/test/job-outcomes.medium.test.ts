@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { JobOutcomes } from '../src/compat/job-outcomes.js'
 import type { JobOutcome } from '../src/consumer/outcome-line.js'
 
@@ -18,7 +18,7 @@ const outcome: fc.Arbitrary<JobOutcome> = fc.record({
 const outcomes = fc.uniqueArray(outcome, { selector: ({ offset }) => offset, size: 'medium' })
 const limits = fc.record({ before: fc.nat(10), bytesMax: fc.nat(20_000) })
 
-test('outcomes keep any text, and a copy and a reloaded replica evict the same ones, oldest first', () => {
+test('outcomes keep any text, and a copy and a reloaded replica evict the same ones, oldest first', async () => {
   const property = fc.property(outcomes, limits, (all, eviction) => {
     const [original, reloaded] = [new JobOutcomes(), new JobOutcomes()]
     for (const one of all) original.add(one)
@@ -44,7 +44,7 @@ test('outcomes keep any text, and a copy and a reloaded replica evict the same o
     expect(copy.knownFrom).toBe(Math.max(0, ...evicted.map(({ offset }) => offset + 1)))
     expect([...copy.startingAt(0)]).toMatchObject(kept.toSorted((a, b) => a.offset - b.offset))
   })
-  fc.assert(property, { seed: 1 })
+  await fc.assert(property, { seed: 1 })
 })
 
 test.each([

@@ -1,13 +1,13 @@
 import { expect, test } from '@jest/globals'
 import { OUTCOME_SEQUENCES_END } from '@sluice/domain'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { CancelledOffsets } from '../src/outcomes/cancelled-offsets.js'
 import { OutcomeLog, type OutcomeSummary } from '../src/outcomes/outcome-log.js'
 import { byState } from '../src/outcomes/outcome-window.js'
 
 const DAY_MS = 86_400_000
 
-test('cancelled offsets behave like a set, also after a reload', () => {
+test('cancelled offsets behave like a set, also after a reload', async () => {
   const offset = fc.nat(130).map((n) => 2 ** 40 + n)
   const property = fc.property(fc.uniqueArray(offset), offset, offset, (added, a, b) => {
     const [from, to] = [Math.min(a, b), Math.max(a, b)]
@@ -24,7 +24,7 @@ test('cancelled offsets behave like a set, also after a reload', () => {
       added.filter((one) => one < from || one >= to).sort((x, y) => x - y),
     )
   })
-  fc.assert(property, { seed: 1 })
+  await fc.assert(property, { seed: 1 })
 })
 
 test('a run of cancelled offsets ends at the first other offset', () => {

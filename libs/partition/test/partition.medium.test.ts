@@ -16,7 +16,7 @@ import {
   resident,
 } from '@sluice/partition'
 import { thrownErrors } from '@sluice/foundation/testing'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 const text = new TextEncoder()
 
@@ -104,8 +104,8 @@ describe('commands', () => {
     expect(batchOf(command)).toEqual(before)
   })
 
-  test('random bytes give a typed error or a command, never anything else', () => {
-    const noise = fc.sample(fc.uint8Array({ maxLength: 120 }), { seed: 1, numRuns: 1000 })
+  test('random bytes give a typed error or a command, never anything else', async () => {
+    const noise = await fc.sample(fc.uint8Array({ maxLength: 120 }), { seed: 1, numRuns: 1000 })
     const errors = thrownErrors(noise, decodePartitionCommand)
     expect(errors.length).toBeGreaterThan(noise.length / 2)
     for (const error of errors)
@@ -405,7 +405,7 @@ describe('undelivered messages', () => {
   })
 })
 
-test('what a leader projects is what every replica applies, whatever the mix', () => {
+test('what a leader projects is what every replica applies, whatever the mix', async () => {
   const step = fc.oneof(
     fc.record({
       kind: fc.constant('append' as const),
@@ -429,7 +429,7 @@ test('what a leader projects is what every replica applies, whatever the mix', (
     fc.record({ kind: fc.constant('trim' as const), behind: fc.integer({ min: 0, max: 9 }) }),
     fc.record({ kind: fc.constant('apply' as const), upTo: fc.integer({ min: 1, max: 6 }) }),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const leader = new PartitionState()
       const follower = new PartitionState()
@@ -595,14 +595,14 @@ describe('recent batches', () => {
     expect(batches[19]!.bytes).toBeDefined()
   })
 
-  test('always keep to both limits, and never lose an unflushed batch', () => {
+  test('always keep to both limits, and never lose an unflushed batch', async () => {
     const SIZE = 10
     const step = fc.record({
       owner: fc.nat({ max: 2 }),
       kind: fc.constantFrom('add', 'release', 'trim', 'enforce', 'replace'),
       part: fc.double({ min: 0, max: 1, noNaN: true }),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(step, { maxLength: 40, size: 'max' }),
         fc.nat({ max: 6 }),

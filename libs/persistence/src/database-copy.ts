@@ -177,7 +177,7 @@ async function copyIn(
 function databaseOn(session: pg.Client): Database {
   session.setTypeParser(pg.types.builtins.INT8, Number)
   const client = Object.assign(session, { release: () => undefined }) as unknown as PostgresPoolClient
-  const pool = { connect: () => Promise.resolve(client), end: () => session.end() }
+  const pool = { options: {}, connect: () => Promise.resolve(client), end: () => session.end() }
   return new Kysely<Tables>({ dialect: new PostgresDialect({ pool }) })
 }
 

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, test } from '@jest/globals'
 import { systemClock } from '@sluice/foundation'
 import { DEFAULT_SETTINGS, MetadataState, parseMetadataCommand } from '@sluice/metadata'
 import { CRASH_SAFETY_SETTINGS, type Database, migrate, openDatabase } from '@sluice/persistence'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { sql } from 'kysely'
 import { delta } from './delta.js'
 import { MetadataStore } from '../src/metadata/metadata-store.js'
@@ -52,7 +52,7 @@ describe.each(['UTF8', 'LATIN1', 'SQL_ASCII'])('in a database with the encoding 
 
   test("a handler's error is loaded exactly as it was flushed", async () => {
     await fc.assert(
-      fc.asyncProperty(TEXT, async (error) => {
+      fc.property(TEXT, async (error) => {
         await flushError(error)
         expect(await loadDeliveries()).toEqual(deliveriesWith(error))
       }),
@@ -83,7 +83,7 @@ describe.each(['UTF8', 'LATIN1', 'SQL_ASCII'])('in a database with the encoding 
       }),
     )
     await fc.assert(
-      fc.asyncProperty(TEXT, async (by) => {
+      fc.property(TEXT, async (by) => {
         const command = parseMetadataCommand({
           kind: 'create-topic',
           at: 1,

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals'
 import { type StoredRecord, toOffset } from '@sluice/domain'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { MessageJson } from '../src/consume/message-json.js'
 
 const record = (fields: Partial<StoredRecord>): StoredRecord => ({
@@ -13,10 +13,10 @@ const record = (fields: Partial<StoredRecord>): StoredRecord => ({
 })
 const read = (json: MessageJson): unknown => JSON.parse(`[${json.bytes.toString()}]`)
 
-test('any string survives a round trip, also in keys and headers', () => {
+test('any string survives a round trip, also in keys and headers', async () => {
   const text = fc.string({ unit: 'binary', maxLength: 60 })
   const message = fc.record({ value: text, key: fc.option(text), header: fc.option(text) })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(message, { maxLength: 20 }), (messages) => {
       const json = new MessageJson()
       for (const { value, key, header } of messages)
@@ -86,13 +86,13 @@ test.each<[string, StoredRecord['headers'], unknown]>([
 
 const bytesOf = (text: string): Uint8Array => Buffer.from(text)
 
-test('offsets and timestamps of every size come out as they are', () => {
+test('offsets and timestamps of every size come out as they are', async () => {
   const edge = fc.constantFrom(0, 9, 10, 99, 100, 1e9 - 1, 1e9, 2 ** 31 - 1, 2 ** 31)
   const place = fc.record({
     offset: fc.oneof(edge, fc.nat(), fc.maxSafeNat()).map(toOffset),
     timestamp: fc.oneof(fc.constant(5), fc.maxSafeInteger()),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(place, { maxLength: 40 }), (places) => {
       const json = new MessageJson()
       for (const one of places) json.add('orders.1', record(one))

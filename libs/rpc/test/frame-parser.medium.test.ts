@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals'
 import { type Frame, FrameKind, FrameParser } from '@sluice/rpc'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { frameSizeBytes, packFrames } from '../src/frame.js'
 import { PROTOCOL_VERSIONS } from '../src/protocol.js'
 
@@ -18,8 +18,8 @@ const frameArbitrary: fc.Arbitrary<Frame> = fc.record({
 })
 
 describe('a stream of frames', () => {
-  test('is parsed the same at any chunk boundaries', () => {
-    fc.assert(
+  test('is parsed the same at any chunk boundaries', async () => {
+    await fc.assert(
       fc.property(
         fc.array(frameArbitrary, { maxLength: 8 }),
         fc.array(fc.integer({ min: 1, max: 40 })),
@@ -41,8 +41,8 @@ describe('a stream of frames', () => {
     )
   })
 
-  test("is parsed the same when its bytes are written into the parser's room", () => {
-    fc.assert(
+  test("is parsed the same when its bytes are written into the parser's room", async () => {
+    await fc.assert(
       fc.property(
         fc.array(frameArbitrary, { maxLength: 8 }),
         fc.integer({ min: 1, max: 40 }),
@@ -84,7 +84,7 @@ describe('a stream of frames', () => {
     expect(got).toEqual(frames)
   })
 
-  test('is rejected with PROTOCOL at a length out of range or an unknown kind, after the frames before it', () => {
+  test('is rejected with PROTOCOL at a length out of range or an unknown kind, after the frames before it', async () => {
     const frameBytesMax = 68
     // The length alone is enough: the parser must not wait for the bytes that it announces.
     const wrongLength = fc
@@ -101,7 +101,7 @@ describe('a stream of frames', () => {
     const wrongKind = fc
       .tuple(frameArbitrary, fc.oneof(fc.constant(0), fc.integer({ min: FrameKind.PONG + 1, max: 255 })))
       .map(([frame, kind]) => encode([{ ...frame, kind: kind as FrameKind }]))
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(frameArbitrary, { maxLength: 4 }),
         fc.oneof(wrongLength, wrongKind),

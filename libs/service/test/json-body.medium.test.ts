@@ -1,6 +1,6 @@
 import { afterAll, describe, expect, test } from '@jest/globals'
 import { createHttpService, createLogger, Metrics } from '@sluice/service'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 const logger = createLogger({ component: 'test', level: 'fatal' })
 const app = createHttpService({
@@ -88,7 +88,7 @@ describe('text is taken as it was written', () => {
   test('whatever it is, written out or escaped', async () => {
     const written = fc.string({ unit: 'binary', maxLength: 40 })
     await fc.assert(
-      fc.asyncProperty(fc.dictionary(written, written, { noNullPrototype: true }), async (headers) => {
+      fc.property(fc.dictionary(written, written, { noNullPrototype: true }), async (headers) => {
         const plain = JSON.stringify({ headers })
         const escaped = plain.replace(
           /[^ -~]/g,
@@ -124,7 +124,7 @@ describe('structure is limited before parsing', () => {
       maxLength: 12,
     })
     await fc.assert(
-      fc.asyncProperty(awkward, async (string) => {
+      fc.property(awkward, async (string) => {
         const literal = JSON.stringify(string)
         const withDepth = (depth: number): string => `[${literal},${nested(depth - 1, literal)}]`
         expect(await echo(withDepth(64))).toMatchObject({ status: 200 })

@@ -5,7 +5,7 @@ import { RpcMethod } from '@sluice/contracts'
 import { BrokerError, FEATURE_LEVELS, toTopicName } from '@sluice/domain'
 import { eventually } from '@sluice/foundation/testing'
 import { FEATURES } from '@sluice/metadata'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { jumpHash } from '../src/produce/partition-hash.js'
 import { type Running, runWriteManager } from './running-write-manager.js'
 
@@ -249,7 +249,7 @@ describe("a request with the client's idempotency key", () => {
       fc.array(fc.oneof(plain, kinds), { minLength: 2 }),
       fc.array(fc.oneof(plain, fc.constant({ message_id: '' })), { minLength: 2 }),
     )
-    const requests = fc.sample(shapes, { seed: 26, numRuns: 60 }).map((shape, n) => ({
+    const requests = (await fc.sample(shapes, { seed: 26, numRuns: 60 })).map((shape, n) => ({
       headers: {
         'x-request-id': (Math.imul(n + 1, 0x9e3779b1) >>> 0).toString(16).padEnd(32, '0'),
         ...CLIENTS,

@@ -1,4 +1,5 @@
-import { Connection, fetchV12, produceV9 } from '@platformatic/kafka'
+import { Connection } from '@platformatic/kafka'
+import { fetchV12, produceV9 } from '@platformatic/kafka/apis'
 import { messageOf } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { withBrokerMemory } from '../behind/broker-memory.js'

@@ -6,12 +6,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import fs from 'node:fs'
 import { createRequire, syncBuiltinESMExports } from 'node:module'
 import { createServer } from 'node:net'
-import {
-  constants,
-  type NodeGCPerformanceDetail,
-  type PerformanceEntry,
-  PerformanceObserver,
-} from 'node:perf_hooks'
+import { constants, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks'
 import { isMainThread } from 'node:worker_threads'
 import type * as Foundation from '@sluice/foundation'
 import type pg from 'pg'
@@ -27,7 +22,7 @@ const WRITE_MS = { slow: 3, stalled: 200 }
 /** Threads that write the log never use this share of a sample. */
 const OTHER_THREADS = { sampleMs: 15, shareMin: 0.25 }
 
-type Collection = PerformanceEntry & { readonly detail: NodeGCPerformanceDetail }
+type Collection = PerformanceEntry & { readonly detail: { readonly kind: number } }
 
 let spans: Span[] = []
 /** The activity that started the running code, also after an `await`. */

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { visitPlaces } from '../../src/behind/response-places.js'
 import { Received } from '../../src/behind/received.js'
 
@@ -28,8 +28,8 @@ describe('what a consumer received', () => {
     expect(received(0, 2, 1, 3).check()).toEqual({ distinct: 4, gaps: 0, doubled: 0, disordered: 1 })
   })
 
-  test('adds up for any messages in any order', () => {
-    fc.assert(
+  test('adds up for any messages in any order', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(30), { minLength: 1 }), (offsets) => {
         const { distinct, gaps, doubled } = received(...offsets).check()
         const different = new Set(offsets).size
@@ -52,14 +52,14 @@ describe('the offsets in a response', () => {
     return places
   }
 
-  test('match its parsed JSON', () => {
+  test('match its parsed JSON', async () => {
     const message = fc.record({
       partition: fc.stringMatching(/^[a-z-]{1,9}\.\d$/),
       offset: fc.maxSafeNat(),
       timestamp: fc.nat(),
       message: fc.stringMatching(/^x*$/),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(message), (messages) => {
         const response = JSON.stringify({ status: 'success', count: messages.length, messages })
         expect(placesOf(response)).toEqual(messages.map(({ partition, offset }) => [partition, offset]))

@@ -1,4 +1,8 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
+import { xorshift128plus } from 'pure-rand/generator/xorshift128plus'
+
+/** Half of the values come from the edges of their range. */
+const BIAS_FACTOR = 2
 
 export class Draw {
   #seed: number
@@ -9,7 +13,7 @@ export class Draw {
 
   of<T>(values: fc.Arbitrary<T>): T {
     this.#seed = (Math.imul(this.#seed, 1_664_525) + 1_013_904_223) | 0
-    return fc.sample(values, { seed: this.#seed, numRuns: 1 })[0]!
+    return values.generate(new fc.Random(xorshift128plus(this.#seed)), BIAS_FACTOR).value
   }
 
   chance(share: number): boolean {

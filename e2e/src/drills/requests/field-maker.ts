@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Operation, Schema } from './api-document.js'
 import { type CarefulValues, carefulValues } from './careful-values.js'
 import type { Draw } from './draw.js'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Operation } from './api-document.js'
 import { Draw } from './draw.js'
 import { exampleOf, type Fields, FieldMaker, type FieldMakerParts } from './field-maker.js'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Schema } from './api-document.js'
 
 /** Strings that commonly break parsers. None has a lone surrogate, which cannot be encoded as UTF-8. */

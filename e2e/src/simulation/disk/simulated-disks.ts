@@ -90,7 +90,9 @@ export class SimulatedDisks {
         : passOn(),
     )
     intercept(fs, 'createReadStream', ([path, options], passOn) =>
-      isSimulated(path) ? Readable.from([fs.readFileSync(path, options as ReadOptions)]) : passOn(),
+      isSimulated(path)
+        ? Readable.from([fs.readFileSync(path, options as fs.ObjectEncodingOptions)])
+        : passOn(),
     )
     intercept(fs, 'existsSync', ([path], passOn) =>
       isSimulated(path) ? (this.#diskAt(path)?.tree.has(resolve(path)) ?? false) : passOn(),

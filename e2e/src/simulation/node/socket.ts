@@ -40,11 +40,11 @@ export class SimulatedSocket extends Socket {
   declare timeout: number
   declare private endpoint: Endpoint | undefined
   declare private idleTimer: NodeJS.Timeout | undefined
-  declare private receivedBytes: number
+  declare protected receivedBytes: number
 
   static {
     const getters: Record<string, (socket: SimulatedSocket) => unknown> = {
-      bytesRead: ({ receivedBytes }) => receivedBytes,
+      bytesRead: (socket) => socket.receivedBytes,
       pending: ({ endpoint }) => endpoint === undefined,
     }
     for (const [name, get] of Object.entries(getters))

@@ -1,14 +1,14 @@
 import { expect, test } from '@jest/globals'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { RateLimits } from '../../src/delivery/groups/rate-limits.js'
 
-test('no interval has more deliveries than the rate allows, plus one and those of 50 ms', () => {
+test('no interval has more deliveries than the rate allows, plus one and those of 50 ms', async () => {
   const request = fc.record({
     afterMs: fc.nat(300),
     count: fc.integer({ min: 1, max: 50 }),
     unused: fc.nat(50),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom(0.5, 7, 100),
       fc.array(request, { maxLength: 60, size: 'max' }),

@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals'
 import type { Configuration, NodeId } from '@sluice/raft'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   type MemberCandidate,
   type MembersStep,
@@ -100,13 +100,13 @@ describe('the metadata group', () => {
     expect(step(members([1, 2, 4, 5, 7], [3, 6, 8, 9]), nine)).toEqual(change([1, 2, 4, 5, 8], [3, 6, 7, 9]))
   })
 
-  test('converges after any sequence of joins, removals and failures', () => {
+  test('converges after any sequence of joins, removals and failures', async () => {
     const candidate = fc.record({
       isFit: fc.boolean(),
       isGoing: fc.boolean(),
       rack: fc.constantFrom('', 'a', 'b', 'c'),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(candidate, { minLength: 3, maxLength: 9 }), (fields) => {
         const brokers = fields.map((it, i) => broker(i + 1, i === 0 ? {} : it))
         let configuration = members([1, 2, 3])

@@ -10,7 +10,7 @@ import {
   parseMetadataCommand,
 } from '@sluice/metadata'
 import type { RpcLink } from '@sluice/rpc'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { FollowingSource, type MetadataSource, VotingSource } from '../../src/metadata/metadata-source.js'
 
 const AT = 1_700_000_000_000
@@ -76,13 +76,13 @@ function sourceOf(follower: Copy, replica: Copy): FollowingSource {
 
 const namesIn = (state: MetadataState): string[] => Array.from(state.partitions(), ({ name }) => name)
 
-test('a following broker uses the newer of its two copies, and reports each change once', () => {
+test('a following broker uses the newer of its two copies, and reports each change once', async () => {
   const step = fc.record({
     who: fc.constantFrom('follower', 'replica'),
     count: fc.integer({ min: 1, max: 4 }),
     asSnapshot: fc.boolean(),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(step, { size: 'max', maxLength: 20 }),
       fc.integer({ min: 0, max: 3 }),

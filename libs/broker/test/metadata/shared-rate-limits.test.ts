@@ -1,10 +1,10 @@
 import { expect, test } from '@jest/globals'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { SharedRateLimits } from '../../src/metadata/shared-rate-limits.js'
 
 const CALL = { consumerIds: [1, 2], perSecond: 10, count: 100, batchSize: 100, unused: 0 }
 
-test('workers with a topic in common never exceed the rate by more than one batch and 50 ms', () => {
+test('workers with a topic in common never exceed the rate by more than one batch and 50 ms', async () => {
   const request = fc.record({
     afterMs: fc.nat(300),
     consumerIds: fc.constantFrom([1], [1, 2], [3, 1, 1]),
@@ -12,7 +12,7 @@ test('workers with a topic in common never exceed the rate by more than one batc
     spare: fc.nat(30),
   })
   const requests = fc.array(request, { maxLength: 60, size: 'max' })
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom(0.5, 7, 900),
       fc.constantFrom(1, 20),

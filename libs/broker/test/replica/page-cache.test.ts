@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type HeldBatch, PageCache, PartitionPages } from '../../src/replica/page-cache.js'
 
 /** Batches of `size` messages from offset `from` on, a byte for each message. */
@@ -127,7 +127,7 @@ describe('the memory for pages', () => {
   test('accounts for exactly the cached pages, without duplicates, however loads overlap', async () => {
     const load = fc.record({ from: fc.nat(40), count: fc.integer({ min: 1, max: 12 }) })
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(load, { maxLength: 30 }),
         fc.integer({ min: 1, max: 600 }),
         async (loads, bytesMax) => {

@@ -23,7 +23,7 @@ import type {
 import { noFlows, unsupported } from '../errors.js'
 
 /** The BullMQ whose types these tables cover, and with which the tests run. */
-export const TESTED_VERSION = '6.9.0'
+export const TESTED_VERSION = '6.9.14'
 
 type Decision<Options> =
   /** BullMQ applies the option itself, or turns it into a call of the backend. */

@@ -145,7 +145,7 @@ class SettingConnection implements DatabaseConnection {
     return needsTransaction ? this.#executeAlone(query) : this.plain.executeQuery(query)
   }
 
-  streamQuery<R>(query: CompiledQuery, chunkSize?: number): AsyncIterableIterator<QueryResult<R>> {
+  streamQuery<R>(query: CompiledQuery, chunkSize: number): AsyncIterableIterator<QueryResult<R>> {
     return this.plain.streamQuery(query, chunkSize)
   }
 

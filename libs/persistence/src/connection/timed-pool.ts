@@ -17,6 +17,7 @@ type OnFailure = ((error: unknown) => void) | undefined
  */
 export function timedPool(pool: pg.Pool, settings: SessionSettings, onFailure?: OnFailure): PostgresPool {
   return {
+    options: pool.options,
     // Kysely's client type also supports cursors, which are not used.
     connect: async () =>
       new TimedConnection(await pool.connect(), settings, onFailure) as unknown as PostgresPoolClient,
@@ -67,9 +68,9 @@ class TimedConnection {
     }
   }
 
-  /** Returns the connection to the pool, or closes it if it has timed out. */
-  release(): void {
-    this.#client.release(this.#failure)
+  /** Returns the connection to the pool, or closes it if it has timed out or its rollback has failed. */
+  release(hasFailedRollback?: boolean): void {
+    this.#client.release(this.#failure ?? hasFailedRollback)
   }
 
   async #send(text: string, parameters: readonly unknown[]): Promise<unknown> {

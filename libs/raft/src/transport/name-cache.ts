@@ -24,7 +24,7 @@ interface Resolution {
 
 const NAMES_MAX = 1024
 
-export const systemLookup: LookupFunction = (host) => dns.lookup(host, { all: true, verbatim: true })
+export const systemLookup: LookupFunction = (host) => dns.lookup(host, { all: true, order: 'verbatim' })
 
 /**
  * A DNS cache. A name that stops resolving keeps its last addresses, so that a DNS outage does not partition the

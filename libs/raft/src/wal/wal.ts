@@ -136,8 +136,6 @@ function rejectLostEnd(
   })
 }
 
-export type { WalOptions }
-
 /** The write-ahead log that all Raft groups of a process share. Use `openWal` to open one. */
 export class Wal implements LogStore {
   /** Statistics of the write-ahead log's recovery at startup. */

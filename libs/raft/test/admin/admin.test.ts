@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { AdminUsageError, parseAdminArguments } from '../../src/admin/admin-command-line.js'
 import {
   ADMIN_REQUEST_BYTES_MAX,
@@ -60,8 +60,8 @@ describe('the admin protocol', () => {
     expect(() => decodeAdminResponse(bytesOf(value))).toThrow(AdminProtocolError)
   })
 
-  test('throws only its own error for random bytes', () => {
-    fc.assert(
+  test('throws only its own error for random bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         expect(() => decodeAdminRequest(bytes)).toThrow(AdminProtocolError)
         expect(() => decodeAdminResponse(bytes)).toThrow(AdminProtocolError)

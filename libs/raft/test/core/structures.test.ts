@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { InflightWindow } from '../../src/core/inflight-window.js'
 import { majorityValue, quorumSize, tally } from '../../src/core/quorum.js'
 import { simpleConfiguration } from '../../src/core/configuration.js'
@@ -24,8 +24,8 @@ describe('quorums', () => {
     }
   })
 
-  test('the majority value is the highest that a majority reached', () => {
-    fc.assert(
+  test('the majority value is the highest that a majority reached', async () => {
+    await fc.assert(
       fc.property(indexes, (values) => {
         const reached = (value: number): boolean =>
           values.filter((other) => other >= value).length * 2 > values.length
@@ -35,9 +35,9 @@ describe('quorums', () => {
     )
   })
 
-  test('an election is decided exactly when the missing votes cannot change it', () => {
+  test('an election is decided exactly when the missing votes cannot change it', async () => {
     const responses = fc.array(fc.constantFrom(true, false, undefined), { minLength: 1, maxLength: 7 })
-    fc.assert(
+    await fc.assert(
       fc.property(responses, (votes) => {
         const granted = votes.filter((vote) => vote === true).length
         const rejected = votes.filter((vote) => vote === false).length
@@ -51,8 +51,8 @@ describe('quorums', () => {
 })
 
 describe('backing off', () => {
-  test('finds the last position whose term is not above the other’s', () => {
-    fc.assert(
+  test('finds the last position whose term is not above the other’s', async () => {
+    await fc.assert(
       fc.property(terms, fc.nat(14), fc.nat(6), fc.nat(12), (all, index, term, compacted) => {
         const view = MemoryLog.of(entriesOfTerms(all))
         view.compact(Math.min(compacted, all.length))
@@ -64,8 +64,8 @@ describe('backing off', () => {
     )
   })
 
-  test('never goes below what two logs have in common', () => {
-    fc.assert(
+  test('never goes below what two logs have in common', async () => {
+    await fc.assert(
       fc.property(terms, terms, terms, (common, left, right) => {
         const base = common.length === 0 ? 0 : common.at(-1)!
         const extend = (tail: readonly number[], shift: number): RaftLog => {
@@ -84,9 +84,9 @@ describe('backing off', () => {
 })
 
 describe('the window of appends in flight', () => {
-  test('counts messages and bytes like a plain list', () => {
+  test('counts messages and bytes like a plain list', async () => {
     const operation = fc.record({ free: fc.boolean(), bytes: fc.nat(50) })
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(operation, { maxLength: 60 }),
         fc.integer({ min: 1, max: 9 }),

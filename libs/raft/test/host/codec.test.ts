@@ -1,7 +1,7 @@
 import { BUILD_VERSION, SeededRandom } from '@sluice/foundation'
 import { withPoisonedMemory } from '@sluice/foundation/testing'
 import { describe, expect, test } from '@jest/globals'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { BLANK } from '../../src/core/message.js'
 import { EntryKind, MessageKind, type RaftGroupId } from '../../src/core/types.js'
 import {
@@ -59,8 +59,8 @@ function decoded(bytes: Uint8Array): readonly RoutedMessage[] | undefined {
 }
 
 describe('frames between hosts', () => {
-  test('survive a round trip', () => {
-    fc.assert(
+  test('survive a round trip', async () => {
+    await fc.assert(
       fc.property(fc.array(routed, { maxLength: 5 }), fc.nat({ max: 0xffff_ffff }), (messages, epoch) => {
         const frame = encodeFrame(messages, epoch)
         expect(epochOf(frame)).toBe(epoch)
@@ -69,7 +69,7 @@ describe('frames between hosts', () => {
     )
   })
 
-  test('have the same bytes in parts, which share the large entries and expose no unwritten memory', () => {
+  test('have the same bytes in parts, which share the large entries and expose no unwritten memory', async () => {
     const data = new Uint8Array(5000).fill(1)
     const message = { ...BLANK, ...LINK, kind: MessageKind.APPEND, count: 1 }
     const large = {
@@ -79,7 +79,7 @@ describe('frames between hosts', () => {
       entries: [{ index: 1, term: 1, kind: EntryKind.COMMAND, data }],
     }
     const frames = fc.array(fc.oneof(routed, fc.constant(large)), { maxLength: 6 })
-    fc.assert(
+    await fc.assert(
       fc.property(frames, fc.constantFrom(1, 20, 5000, 5001), (messages, sharedBytesMin) => {
         const parts = withPoisonedMemory(() => encodeFrameParts(messages, 4, sharedBytesMin))
         const frame = new Uint8Array(Buffer.concat(parts))
@@ -89,8 +89,8 @@ describe('frames between hosts', () => {
     )
   })
 
-  test('keep their bytes while later frames are encoded', () => {
-    const batches = fc.sample(fc.array(routed, { maxLength: 5 }), { seed: 1, numRuns: 500 })
+  test('keep their bytes while later frames are encoded', async () => {
+    const batches = await fc.sample(fc.array(routed, { maxLength: 5 }), { seed: 1, numRuns: 500 })
     const frames = batches.map((messages) => encodeFrameParts(messages, 4, 5000)[0]!)
     expect(new Set(frames.map(({ buffer }) => buffer)).size).toBeGreaterThan(1)
     expect(frames.map(decoded)).toEqual(batches)

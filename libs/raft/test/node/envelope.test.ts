@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals'
 import { thrownErrors } from '@sluice/foundation/testing'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { RaftGroupId } from '../../src/core/types.js'
 import {
   decodeEnvelope,
@@ -21,8 +21,8 @@ const u48 = fc.integer({ min: 0, max: U48 - 1 })
 const payload = fc.uint8Array({ maxLength: 50 })
 
 describe('a command envelope', () => {
-  test('survives a round trip', () => {
-    fc.assert(
+  test('survives a round trip', async () => {
+    await fc.assert(
       fc.property(fc.record({ instance: u48, sequence: u48, timeMs: u48, payload }), (envelope) => {
         expect(decodeEnvelope(encodeEnvelope(envelope))).toEqual(envelope)
       }),
@@ -40,8 +40,8 @@ describe('a command envelope', () => {
 describe('forwarded commands', () => {
   const commands = fc.array(fc.record({ sequence: u48, payload }), { maxLength: 10 })
 
-  test('survive a round trip', () => {
-    fc.assert(
+  test('survive a round trip', async () => {
+    await fc.assert(
       fc.property(fc.record({ instance: u48, term: u48, commands }), (forwarded) => {
         expect(decodeForwarded(encodeForwarded(forwarded))).toEqual(forwarded)
       }),
@@ -68,8 +68,8 @@ describe('forwarded commands', () => {
     expect(() => decodeForwarded(bytes)).toThrow(EnvelopeError)
   })
 
-  test('of random bytes throw only EnvelopeError', () => {
-    const noise = fc.sample(fc.uint8Array({ maxLength: 100, size: 'max' }), { seed: 1, numRuns: 1000 })
+  test('of random bytes throw only EnvelopeError', async () => {
+    const noise = await fc.sample(fc.uint8Array({ maxLength: 100, size: 'max' }), { seed: 1, numRuns: 1000 })
     const errors = thrownErrors(noise, decodeForwarded)
     expect(errors).toHaveLength(noise.length)
     for (const error of errors) expect(error).toBeInstanceOf(EnvelopeError)

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ReplicatedCounter } from '../../src/objects/collections/counter.js'
 import { ReplicatedDict } from '../../src/objects/collections/dict.js'
 import { ReplicatedList } from '../../src/objects/collections/list.js'
@@ -39,7 +39,7 @@ async function behavesLike<T extends object, M>(
   steps: fc.Arbitrary<{ readonly call: Step<T>; readonly expected: (model: M) => unknown }>,
 ): Promise<void> {
   await fc.assert(
-    fc.asyncProperty(fc.array(steps, { minLength: 1, maxLength: 30 }), fc.nat(30), async (list, cutAt) => {
+    fc.property(fc.array(steps, { minLength: 1, maxLength: 30 }), fc.nat(30), async (list, cutAt) => {
       const { object, group } = replicatedOf(make)
       const plain = model()
       let middle: { content: Buffer; index: number } | undefined

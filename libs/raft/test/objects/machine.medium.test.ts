@@ -1,7 +1,7 @@
 import { getEventListeners } from 'node:events'
 import { describe, expect, jest, test } from '@jest/globals'
 import { thrownErrors } from '@sluice/foundation/testing'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { CommandFailedError } from '../../src/node/errors.js'
 import { applyContext } from '../../src/objects/apply-context.js'
 import { decodeCommand, encodeCommand, type ReplicatedCommand } from '../../src/objects/command.js'
@@ -528,8 +528,8 @@ describe('bytes', () => {
     for (const command of commands) expect(decodeCommand(encodeCommand(command))).toEqual(command)
   })
 
-  test('random ones give decode errors, or values, and nothing else', () => {
-    const noise = fc.sample(fc.uint8Array({ maxLength: 60 }), { seed: 1, numRuns: 2000 })
+  test('random ones give decode errors, or values, and nothing else', async () => {
+    const noise = await fc.sample(fc.uint8Array({ maxLength: 60 }), { seed: 1, numRuns: 2000 })
     for (const decode of [decodeValue, decodeCommand]) {
       const errors = thrownErrors<Uint8Array>(noise, decode)
       expect(errors.length).toBeGreaterThan(noise.length / 2)

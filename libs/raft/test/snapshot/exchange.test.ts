@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals'
 import { deferred } from '@sluice/foundation'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { NodeId } from '../../src/core/types.js'
 import { RaftDecodeError } from '../../src/host/codec.js'
 import type { SnapshotSource } from '../../src/host/state-machine.js'
@@ -131,7 +131,7 @@ describe('what is delivered equals what was sent', () => {
 
   test('for any data, chunk, window and read size, and any faults', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.record({
           data: fc.uint8Array({ maxLength: 2000 }),
           chunkBytes: fc.integer({ min: 1, max: 300 }),

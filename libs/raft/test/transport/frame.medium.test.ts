@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { describe, expect, test } from '@jest/globals'
 import { SeededRandom } from '@sluice/foundation'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ClusterKey, transcriptOf } from '../../src/transport/cluster-key.js'
 import {
   encodeFrames,
@@ -49,8 +49,8 @@ function thrownBy(run: () => unknown): unknown {
 }
 
 describe('frames', () => {
-  test('frames survive a round trip, wherever the stream is split', () => {
-    fc.assert(
+  test('frames survive a round trip, wherever the stream is split', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.nat({ max: 70_000 }), { minLength: 1, maxLength: 6 }),
         fc.array(fc.integer({ min: 1, max: 50_000 }), { minLength: 1, maxLength: 8 }),
@@ -212,10 +212,10 @@ describe('hello', () => {
     expect(decodeRejection(Uint8Array.of(250, 0x1b, 0x5b)).message).toBe('?[')
   })
 
-  test('a remote failure of any shape is encoded and decoded', () => {
+  test('a remote failure of any shape is encoded and decoded', async () => {
     for (const thrown of [new Error('x'), 'text', undefined, null, { code: 5 }, { code: 'c'.repeat(500) }])
       expect(decodeRemoteFailure(encodeRemoteFailure(thrown)).code).toBe('REMOTE')
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 80 }), (bytes) => {
         expect(decodeRemoteFailure(bytes).code).toBe('REMOTE')
       }),

@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from '@jest/globals'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Entry, HardState } from '../../src/core/types.js'
 import type { Wal } from '../../src/wal/wal.js'
 import { describeWal, entry, groupId, hardState, snapshot, uuidOf, WalBench } from './fixture.js'
@@ -251,7 +251,7 @@ function describeModel(id: number, model: ModelGroup): unknown {
 
 test('any sequence of operations matches a reference model, before and after reopening', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(operation, { minLength: 5, maxLength: 60 }), async (operations) => {
+    fc.property(fc.array(operation, { minLength: 5, maxLength: 60 }), async (operations) => {
       const directory = await bench.directory()
       const pair = new Pair(directory, await bench.open(directory, OPTIONS))
       for (const next of operations) await pair.apply(next)

@@ -12,13 +12,15 @@ import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-http'
 import {
   defaultResource,
   detectResources,
-  envDetector,
   type Resource,
+  resourceAttributesEnvDetector,
   resourceFromAttributes,
+  serviceNameEnvDetector,
 } from '@opentelemetry/resources'
-import { BasicTracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace-base'
+import { BatchSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace'
 import type { TraceContext } from '@sluice/contracts'
 import { BUILD_VERSION, messageOf, systemClock } from '@sluice/foundation'
+import { readBatching, readSampler, readSpanLimits } from './sdk-settings.js'
 import type { SpanAttributes, StepOptions, TracedStep, Tracing, TracingParts } from './tracing.js'
 
 const CLOSE_MS = 1000
@@ -30,14 +32,16 @@ const COMPLAINT_MS = 60_000
  * Spans are dropped when the queue is full, so a request never waits for the collector.
  */
 export class OpenTelemetry implements Tracing {
-  readonly #provider: BasicTracerProvider
+  readonly #provider: TracerProvider
   readonly #tracer
   readonly #steps = new AsyncLocalStorage<TracedStep>()
+  /** Whether the name of a span ends with its topic, as the messaging conventions recommend. */
   readonly #namesTopics: boolean
 
-  /** @param namesTopics whether the name of a span ends with its topic, as the messaging conventions recommend */
-  constructor({ component, logger }: TracingParts, { namesTopics }: { readonly namesTopics: boolean }) {
-    this.#namesTopics = namesTopics
+  /** @param env has no empty variables */
+  constructor({ component, logger }: TracingParts, env: NodeJS.ProcessEnv) {
+    const optIns = (env['OTEL_SEMCONV_STABILITY_OPT_IN'] ?? '').split(',').map((name) => name.trim())
+    this.#namesTopics = optIns.includes('messaging')
     let complainedAt = -Infinity
     setGlobalErrorHandler((error) => {
       const now = systemClock.monotonic()
@@ -46,9 +50,11 @@ export class OpenTelemetry implements Tracing {
       const reason = error instanceof Error || typeof error === 'string' ? messageOf(error) : error.message
       logger.warn({ reason }, 'traces cannot be sent to the collector; requests are not affected')
     })
-    this.#provider = new BasicTracerProvider({
+    this.#provider = new TracerProvider({
       resource: resourceOf(component),
-      spanProcessors: [new BatchSpanProcessor(new OTLPTraceExporter())],
+      sampler: readSampler(env, logger),
+      spanLimits: readSpanLimits(env),
+      spanProcessors: [new BatchSpanProcessor({ exporter: new OTLPTraceExporter(), ...readBatching(env) })],
     })
     this.#tracer = this.#provider.getTracer('sluice', BUILD_VERSION)
   }
@@ -131,5 +137,5 @@ function resourceOf(component: string): Resource {
   const own = { 'service.name': 'sluice', 'service.version': BUILD_VERSION, 'sluice.component': component }
   return defaultResource()
     .merge(resourceFromAttributes(own))
-    .merge(detectResources({ detectors: [envDetector] }))
+    .merge(detectResources({ detectors: [resourceAttributesEnvDetector, serviceNameEnvDetector] }))
 }

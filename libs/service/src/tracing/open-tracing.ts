@@ -14,11 +14,10 @@ export async function openTracing(
   const isOff = env['OTEL_SDK_DISABLED']?.toLowerCase() === 'true' || env['OTEL_TRACES_EXPORTER'] === 'none'
   if (endpoint === undefined || isOff) return undefined
   warnOfProtocol(env, parts)
-  const optIns = (env['OTEL_SEMCONV_STABILITY_OPT_IN'] ?? '').split(',').map((name) => name.trim())
   try {
     const { OpenTelemetry } = await import('./open-telemetry.js')
     parts.logger.info({ endpoint: withoutSecrets(endpoint) }, 'tracing is enabled')
-    return new OpenTelemetry(parts, { namesTopics: optIns.includes('messaging') })
+    return new OpenTelemetry(parts, env)
   } catch (error) {
     // The process runs without tracing rather than failing to start.
     parts.logger.error(

@@ -1,4 +1,4 @@
-import PgBoss from 'pg-boss'
+import { PgBoss } from 'pg-boss'
 import type { Deployment } from '../system.js'
 import { CONCURRENCY } from '../workloads.js'
 import type { Driver, Worker, WorkerOptions } from './driver.js'
@@ -19,7 +19,11 @@ export async function openDriver({ address: url }: Deployment): Promise<Driver> 
       await boss.createQueue(name)
       return {
         publish: (body) => boss.send(name, { body }),
-        insert: (bodies) => boss.insert(bodies.map((body) => ({ name, data: { body } }))),
+        insert: (bodies) =>
+          boss.insert(
+            name,
+            bodies.map((body) => ({ data: { body } })),
+          ),
         startWorker: (options) => startWorker(boss, name, options),
       }
     },
@@ -37,10 +41,17 @@ async function startWorker(boss: PgBoss, name: string, { handle, onError }: Work
   return {
     async stop() {
       await boss.offWork(name)
-      await untilAcknowledged(() => boss.getQueueSize(name, { before: 'completed' }))
+      await untilAcknowledged(() => countUnfinished(boss, name))
       boss.off('error', onError)
     },
   }
+}
+
+/** Counts in the database, because pg-boss caches its own counts. */
+async function countUnfinished(boss: PgBoss, queue: string): Promise<number> {
+  const query = "SELECT count(*)::int AS count FROM pgboss.job WHERE name = $1 AND state < 'completed'"
+  const { rows } = await boss.getDb().executeSql(query, [queue])
+  return (rows as [{ readonly count: number }])[0].count
 }
 
 /**
@@ -49,9 +60,7 @@ async function startWorker(boss: PgBoss, name: string, { handle, onError }: Work
  */
 async function analyze(boss: PgBoss, queue: string): Promise<void> {
   const database = boss.getDb()
-  const { rows } = await database.executeSql('SELECT partition_name FROM pgboss.queue WHERE name = $1', [
-    queue,
-  ])
-  const [{ partition_name: table }] = rows as [{ readonly partition_name: string }]
+  const { rows } = await database.executeSql('SELECT table_name FROM pgboss.queue WHERE name = $1', [queue])
+  const [{ table_name: table }] = rows as [{ readonly table_name: string }]
   await database.executeSql(`ANALYZE pgboss.${table}`, [])
 }

@@ -74,7 +74,7 @@ export class SimulatedDatabases implements ChaosDatabases {
         .filter(({ offset }) => offset >= logStart && offset < stableOffset)
       messages.set(
         `${topic}.${number}`,
-        records.map(({ offset, value }) => ({ offset, value: decoder.decode(value) })),
+        records.map(({ offset, value }) => ({ offset, value: decoder.decode(value ?? undefined) })),
       )
     }
     return Promise.resolve(messages)

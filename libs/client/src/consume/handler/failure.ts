@@ -1,4 +1,4 @@
-import { inspect, types } from 'node:util'
+import { inspect } from 'node:util'
 
 /**
  * The property that marks an `UnrecoverableError`. `instanceof` would fail in a process that loads both the ES module
@@ -56,7 +56,7 @@ export function failureOf(thrown: unknown): Failure {
 
 /** Returns whether a value is an `Error`, including one from another JavaScript realm, as under Jest. */
 export function isError(value: unknown): value is Error {
-  return value instanceof Error || types.isNativeError(value)
+  return value instanceof Error || Error.isError(value)
 }
 
 /**

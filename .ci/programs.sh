@@ -53,12 +53,6 @@ install_to_path() {
   install_conda_package "$1" "$2"
 }
 
-# The package's smoke test also runs on Node 24, the version of the Docker image.
-install_node_24() {
-  export SLUICE_TEST_OTHER_NODE=$cache/node/bin/node
-  install_conda_package nodejs=24 node && "$SLUICE_TEST_OTHER_NODE" --version | grep '^v24\.'
-}
-
 install_confluent_kafka() {
   export SLUICE_TEST_PYTHON=$cache/python/bin/python
   install_conda_package python-confluent-kafka=2.14 python

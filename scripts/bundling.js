@@ -9,7 +9,7 @@ export const common = {
   absWorkingDir: root,
   bundle: true,
   platform: 'node',
-  target: 'node20.19',
+  target: 'node26',
   legalComments: 'none',
   metafile: true,
   logLevel: 'warning',

@@ -1,7 +1,6 @@
 // Both bundles load this file first. It is CommonJS, because an ES module cannot catch a failed import.
 const NEEDED = 'sluice/bullmq needs BullMQ 6. Install it: npm install bullmq@6'
 
-// If this file threw while it loads, Node 20 would end even a process that catches the failed import.
 module.exports = () => {
   let bullmq
   try {

@@ -1,4 +1,3 @@
-import { AsyncLocalStorage } from 'node:async_hooks'
 import { runInContext } from 'node:vm'
 import { TestEnvironment } from 'jest-environment-node'
 import { shareCompiledDependencies } from './shared-scripts.js'
@@ -35,22 +34,6 @@ const GLOBALS = [
 const SHARED_CLASSES = [Error, AggregateError, RangeError, SyntaxError, TypeError, Map, Set]
 
 /**
- * Jest creates an AsyncLocalStorage for each test file and never disables it. Node 20 visits every enabled one for each new
- * promise, so a worker would get slower with every file that it runs.
- */
-const usedStorages = new Set()
-const { run } = AsyncLocalStorage.prototype
-AsyncLocalStorage.prototype.run = function (...args) {
-  usedStorages.add(this)
-  return run.apply(this, args)
-}
-
-export function disableAsyncStorages() {
-  for (const storage of usedStorages) storage.disable()
-  usedStorages.clear()
-}
-
-/**
  * In Jest's VM context, every access to a global such as `Math` calls into Node's C++ code. This environment redeclares
  * the hot ones as constants, which removes that cost.
  */
@@ -64,15 +47,5 @@ export default class Environment extends TestEnvironment {
     if (config.projectConfig.testEnvironmentOptions.sharesClasses)
       for (const shared of SHARED_CLASSES) share(shared.name, shared)
     runInContext(`const { ${GLOBALS.join(', ')} } = globalThis`, this.context)
-  }
-
-  /** Only concurrent tests need Jest's storage, and it slows down every promise. */
-  handleTestEvent({ name, test }) {
-    if (name === 'test_fn_start' && !test.concurrent) disableAsyncStorages()
-  }
-
-  async teardown() {
-    await super.teardown()
-    disableAsyncStorages()
   }
 }

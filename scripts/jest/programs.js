@@ -1,7 +1,7 @@
 /**
  * Builds the programs that cluster tests start. A test run starts hundreds of short-lived processes, which would spend
- * much of their CPU time compiling the same code. Node 20 can cache the bytecode of a script but not of an ES module, so
- * the npm package's modules are linked into one script, which `program-loader.js` runs.
+ * much of their CPU time compiling the same code. The npm package's modules are therefore linked into one script, whose
+ * bytecode is cached, and which `program-loader.js` runs.
  */
 import { execFileSync } from 'node:child_process'
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -54,7 +54,7 @@ async function scriptOf(folder, names, options) {
   const body = outputFiles[0].text
     // A single process saves memory with frequent garbage collection, which would take a third of its CPU time in tests.
     .replace(/--heap-growing-percent=\d+(?= --expose-gc)/, '--heap-growing-percent=120')
-    // In Node 20, `import()` fails in a script that was loaded from a code cache.
+    // A script has no `import()` of its own.
     .replaceAll(/\bimport\(/g, 'importModule(')
     // A single character outside ASCII would double the size of the source in memory.
     .replaceAll(/[\u0080-\uffff]/g, (text) => `\\u${text.charCodeAt(0).toString(16).padStart(4, '0')}`)

@@ -1,5 +1,5 @@
 import { relative } from 'node:path'
-import Environment, { disableAsyncStorages } from './environment.js'
+import Environment from './environment.js'
 
 /** The globals that the simulation replaces, and of which Jest's sandbox has its own copies. */
 const SIMULATED_GLOBALS = [
@@ -61,7 +61,6 @@ export default class SimulationEnvironment extends Environment {
   }
 
   async #run(body) {
-    disableAsyncStorages()
     if (this.#hasOwnWorlds) return body()
     if (this.#isRunning) this.#world.fail(new Error('An earlier test of this file timed out.'))
     this.#isRunning = true

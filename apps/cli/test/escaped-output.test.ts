@@ -11,7 +11,7 @@ const TEXT = 'é\u001b[2J\r\u009b\u202e\\x41'
 function printed(print: (terminal: Terminal, screen: Screen) => void): string {
   const out = Object.assign(new PassThrough(), { columns: 80, rows: 24 })
   print(new Terminal(out, systemClock, { colour: false }), new Screen(out, { colour: false }))
-  return String(out.read())
+  return String(out.read(out.readableLength))
 }
 
 test('every kind of output escapes control characters', () => {

@@ -7,7 +7,7 @@ async function confirm(topics: readonly string[], typed: string, isTTY = true): 
   const stdin = Object.assign(new PassThrough().end(typed), { isTTY })
   const stdout = Object.assign(new PassThrough(), { isTTY: true })
   await confirmDeletion('workers', topics, { stdin, stdout })
-  return String(stdout.read() ?? '')
+  return String(stdout.read(stdout.readableLength) ?? '')
 }
 
 test('a user can confirm the deletion of a group in several topics', async () => {

@@ -10,7 +10,6 @@ import { installBullmq5, installBullmqPackages } from '../../src/harness/drivers
 import { LocalCluster } from '../../src/harness/local-cluster.js'
 import { projectWithPackage } from './packed-package.js'
 
-const NODES = [process.execPath, process.env['SLUICE_TEST_OTHER_NODE'] ?? []].flat()
 const PRELOAD = '--require sluice/bullmq/register'
 const ADMIN_KEY = 'the-admin-key-of-the-preload-tests'
 
@@ -133,7 +132,7 @@ function outcomeOf(program: string, args: readonly string[], env: NodeJS.Process
 
 const quietly = (stdout: string): Outcome => ({ hasFailed: false, stdout, stderr: '' })
 
-describe.each(NODES)('on %s,', (node) => {
+describe('as a preload,', () => {
   beforeEach(() => {
     redisConnectionCount = 0
   })
@@ -141,7 +140,7 @@ describe.each(NODES)('on %s,', (node) => {
   test.each([PRELOAD, '--import sluice/bullmq/register'])(
     "NODE_OPTIONS=%s moves a queue at import, both sandboxes and a dependency's BullMQ, and the program exits",
     async (NODE_OPTIONS) => {
-      expect(await outcomeOf(node, ['main.js'], { NODE_OPTIONS })).toEqual(
+      expect(await outcomeOf(process.execPath, ['main.js'], { NODE_OPTIONS })).toEqual(
         quietly('dependency fork module thread\n'),
       )
       expect(redisConnectionCount).toBe(0)
@@ -149,9 +148,9 @@ describe.each(NODES)('on %s,', (node) => {
   )
 
   test('a flag on the command line reaches both sandboxes too', async () => {
-    expect(await outcomeOf(node, [...PRELOAD.split(' '), 'main.js'], { NODE_OPTIONS: '' })).toEqual(
-      quietly('dependency fork module thread\n'),
-    )
+    expect(
+      await outcomeOf(process.execPath, [...PRELOAD.split(' '), 'main.js'], { NODE_OPTIONS: '' }),
+    ).toEqual(quietly('dependency fork module thread\n'))
     expect(redisConnectionCount).toBe(0)
   })
 
@@ -161,18 +160,22 @@ describe.each(NODES)('on %s,', (node) => {
     async (NODE_OPTIONS) => {
       const isRedis =
         "(bullmq => bullmq.getDefaultBackendFactory() === bullmq.createRedisBackend)(require('bullmq'))"
-      expect(await outcomeOf(node, ['-p', isRedis], { NODE_OPTIONS })).toEqual(quietly('false\n'))
+      expect(await outcomeOf(process.execPath, ['-p', isRedis], { NODE_OPTIONS })).toEqual(quietly('false\n'))
     },
   )
 
   test('a BullMQ that a custom loader has loaded is switched too', async () => {
-    expect(await outcomeOf(node, ['--import', './loader.js', 'add.cjs'])).toEqual(quietly('added\n'))
+    expect(await outcomeOf(process.execPath, ['--import', './loader.js', 'add.cjs'])).toEqual(
+      quietly('added\n'),
+    )
     expect(redisConnectionCount).toBe(0)
   })
 
   test('a program without BullMQ needs no settings, and loads only the preload', async () => {
     const list = "Object.keys(require.cache).map((file) => path.basename(file)).join(' ')"
-    expect(await outcomeOf(node, ['-p', list], { SLUICE_URL: undefined })).toEqual(quietly('register.js\n'))
+    expect(await outcomeOf(process.execPath, ['-p', list], { SLUICE_URL: undefined })).toEqual(
+      quietly('register.js\n'),
+    )
   })
 })
 

@@ -14,12 +14,13 @@ const PROGRAMS = [
 
 /** Makes this Node look like Node 18 to a program: by its version, and by what its `node:zlib` and globals lack. */
 const DISGUISE = `
-  import { register } from 'node:module'
+  import { registerHooks } from 'node:module'
   Object.defineProperty(process, 'versions', { value: { ...process.versions, node: '18.20.8' } })
   delete globalThis.File
-  const hooks = \`export const resolve = (name, context, next) =>
-    name === 'node:zlib' ? { url: 'data:text/javascript,export default {}', shortCircuit: true } : next(name, context)\`
-  register('data:text/javascript,' + encodeURIComponent(hooks))
+  registerHooks({
+    resolve: (name, context, next) =>
+      name === 'node:zlib' ? { url: 'data:text/javascript,export default {}', shortCircuit: true } : next(name, context),
+  })
 `
 
 test.each(PROGRAMS)('%s says which Node it needs when it is started with an older one', (program) => {
@@ -32,8 +33,6 @@ test.each(PROGRAMS)('%s says which Node it needs when it is started with an olde
     ],
     { encoding: 'utf8', env: {} },
   )
-  expect(stderr).toBe(
-    `Sluice requires Node 20.19 or a later 20.x, or Node 22.2 or later. ${process.execPath} is Node 18.20.8.\n`,
-  )
+  expect(stderr).toBe(`Sluice requires Node 26 or later. ${process.execPath} is Node 18.20.8.\n`)
   expect(status).toBe(1)
 })

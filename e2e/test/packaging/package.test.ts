@@ -40,9 +40,6 @@ async function roundTrip(topic) {
 }
 `
 
-/** The Node binaries that run the smoke test. `.ci/run` adds Node 24. */
-const NODES = [process.execPath, process.env['SLUICE_TEST_OTHER_NODE'] ?? []].flat()
-
 let tarball: string
 let project: string
 beforeAll(async () => {
@@ -50,26 +47,18 @@ beforeAll(async () => {
   project = await projectWithPackage()
 })
 
-test.each(NODES)('the packed package runs a cluster and a program on %s', async (binary) => {
+test('the packed package runs a cluster and a program', async () => {
   const project = await projectWithPackage()
-  const npx = [`PATH=${path.dirname(binary)}:${process.env['PATH']!}`, 'npx']
-  expect(await run(project, 'env', ...npx, '-c', 'node --version')).toBe(
-    await run(project, binary, '--version'),
-  )
   // The settings of the program that shares the folder.
   writeFileSync(path.join(project, '.env'), 'DATABASE_URL=mysql://127.0.0.1:1/shop\nBROKER_PORT=1883\n')
-  expect(await run(project, 'env', ...npx, 'sluice', '--help')).toContain('start')
+  expect(await run(project, 'npx', 'sluice', '--help')).toContain('start')
 
   const port = await freePort()
   const url = `http://127.0.0.1:${port}`
-  const cluster = spawn(
-    'env',
-    [...npx, 'sluice', 'start', '--port', String(port), '--inner-ports', '29700-29799'],
-    {
-      cwd: project,
-      stdio: ['ignore', 'pipe', 'inherit'],
-    },
-  )
+  const cluster = spawn('npx', ['sluice', 'start', '--port', String(port), '--inner-ports', '29700-29799'], {
+    cwd: project,
+    stdio: ['ignore', 'pipe', 'inherit'],
+  })
   const ended = once(cluster, 'exit')
   try {
     let said = ''
@@ -85,11 +74,11 @@ test.each(NODES)('the packed package runs a cluster and a program on %s', async 
     expect(outside.map(({ kind }) => kind).sort()).toEqual(['load-balancer', 'supervisor'])
     expect(readFileSync(path.join(project, '.sluice/.gitignore'), 'utf8')).toMatch(/^\*$/m)
     writeFileSync(path.join(project, 'program.js'), PROGRAM)
-    expect(await run(project, 'env', `SLUICE_URL=${url}`, binary, 'program.js')).toBe(
+    expect(await run(project, 'env', `SLUICE_URL=${url}`, process.execPath, 'program.js')).toBe(
       'customer-7 { id: 7 }\n',
     )
     const node = (...args: string[]): Promise<string> =>
-      run(project, 'env', `SLUICE_URL=${url}`, binary, ...args)
+      run(project, 'env', `SLUICE_URL=${url}`, process.execPath, ...args)
 
     writeFileSync(
       path.join(project, 'program.cjs'),
@@ -129,7 +118,7 @@ test.each(NODES)('the packed package runs a cluster and a program on %s', async 
       success: true,
     })
   } finally {
-    await run(project, 'env', ...npx, 'sluice', 'stop')
+    await run(project, 'npx', 'sluice', 'stop')
     await ended
   }
 })
@@ -155,14 +144,7 @@ test('`require` and `import` give the same classes, so that `instanceof` works a
   const script =
     "import('sluice').then((imported) => console.log(imported.SluiceError === require('sluice').SluiceError))"
   writeFileSync(path.join(project, 'both.cjs'), script)
-  // Older versions of Node 22 cannot require an ES module, and get the CommonJS copy.
-  const canRequireModules = await run(
-    project,
-    process.execPath,
-    '-p',
-    'process.features.require_module === true',
-  )
-  expect(await run(project, process.execPath, 'both.cjs')).toBe(canRequireModules)
+  expect(await run(project, process.execPath, 'both.cjs')).toBe('true\n')
 })
 
 test.each(['commonjs', 'node16'])('a CommonJS program compiles with `module: %s`', async (module) => {

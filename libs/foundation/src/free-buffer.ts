@@ -1,6 +1,4 @@
-import { MessageChannel } from 'node:worker_threads'
-
-/** A smaller buffer is not worth the cost of a message channel. */
+/** Smaller buffers are left to the garbage collector. */
 const FREED_BYTES_MIN = 2 * 1024 * 1024
 
 /**
@@ -9,12 +7,8 @@ const FREED_BYTES_MIN = 2 * 1024 * 1024
  */
 export function freeBuffer({ buffer, length }: Uint8Array): void {
   if (length < FREED_BYTES_MIN || length !== buffer.byteLength) return
-  // Node 20 has no ArrayBuffer.transfer(). A closed port detaches what it is sent, and drops it.
-  const { port1, port2 } = new MessageChannel()
-  port2.close()
-  port1.close()
   try {
-    port1.postMessage(undefined, [buffer as ArrayBuffer])
+    ;(buffer as ArrayBuffer).transfer(0)
   } catch {
     // Memory that a native library owns cannot be transferred, and is left to the garbage collector.
   }

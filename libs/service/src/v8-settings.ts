@@ -11,15 +11,8 @@ const EARLY_MAGLEV = [
   '--invocation-count-for-turbofan=20000',
 ]
 
-/**
- * Starts a young collection after 32 MiB of new buffers, as in Node 20 and 22. Node 24 would wait for 128 MiB, so that a
- * process that relays large messages frees them only in full collections. Set after startup, it resizes no space.
- */
-const EARLY_SCAVENGE = '--scavenger-max-new-space-capacity-mb=8'
-
 /** V8's flags change between versions, so a Node version that is not listed keeps its defaults (ADR 75). */
 const FLAGS_BY_NODE_MAJOR: Readonly<Record<number, readonly string[]>> = {
-  24: [...EARLY_MAGLEV, EARLY_SCAVENGE],
   26: EARLY_MAGLEV,
 }
 

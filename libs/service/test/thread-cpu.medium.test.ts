@@ -2,7 +2,6 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { expect, test } from '@jest/globals'
 
-const NODES = [...new Set([process.execPath, process.env['SLUICE_TEST_OTHER_NODE'] ?? process.execPath])]
 const MODULE = new URL('../dist/stalls/stall-watch.js', import.meta.url)
 
 /** Prints the number of stalls after work in the thread pool, and after work in the event loop. */
@@ -28,14 +27,21 @@ for (let rounds = 100_000, tookMs = 0; tookMs < 200; rounds *= 2) {
 }
 const afterPool = await sampled()
 for (const end = cpuMs() + 300; cpuMs() < end; );
-console.log(JSON.stringify({ afterPool, afterLoop: await sampled(), hasClock: 'function' === typeof process.threadCpuUsage }))
+console.log(JSON.stringify({ afterPool, afterLoop: await sampled() }))
 `
 
-test.each(NODES.flatMap((node) => ['with', 'without'].map((variant) => [variant, node] as const)))(
-  'without schedstat, work in the thread pool is no stall, %s the threadCpuUsage of %s',
-  async (variant, node) => {
-    const { stdout } = await promisify(execFile)(node, ['--input-type=module', '-e', PROGRAM, variant])
-    const { hasClock, ...counts } = JSON.parse(stdout) as Record<string, unknown>
-    expect(counts).toEqual({ afterPool: 0, afterLoop: hasClock === true ? 1 : 0 })
+test.each([
+  ['with', 1],
+  ['without', 0],
+])(
+  'without schedstat, work in the thread pool is no stall, %s threadCpuUsage',
+  async (variant, afterLoop) => {
+    const { stdout } = await promisify(execFile)(process.execPath, [
+      '--input-type=module',
+      '-e',
+      PROGRAM,
+      variant,
+    ])
+    expect(JSON.parse(stdout)).toEqual({ afterPool: 0, afterLoop })
   },
 )

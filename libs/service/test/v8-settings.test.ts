@@ -1,12 +1,10 @@
-import { execFileSync, spawnSync } from 'node:child_process'
+import { spawnSync } from 'node:child_process'
 import { expect, jest, test } from '@jest/globals'
 import { changeV8Flags, v8Flags } from '../src/v8-settings.js'
 
-const NODES = [...new Set([process.execPath, process.env['SLUICE_TEST_OTHER_NODE'] ?? process.execPath])]
-
-test.each(NODES)('%s accepts its flags', (node) => {
-  const flags = v8Flags(execFileSync(node, ['--print', 'process.versions.node'], { encoding: 'utf8' }), [])
-  const started = spawnSync(node, [...flags, '--eval', ''], { encoding: 'utf8' })
+test('Node accepts its flags', () => {
+  const flags = v8Flags(process.versions.node, [])
+  const started = spawnSync(process.execPath, [...flags, '--eval', ''], { encoding: 'utf8' })
   expect(started).toMatchObject({ status: 0, stderr: '' })
 })
 
@@ -16,8 +14,8 @@ test('an unknown Node version keeps its defaults', () => {
 
 test('a flag on the command line takes precedence', () => {
   const flag = '--invocation-count-for-maglev=100'
-  expect(v8Flags('24.16.0', ['--max-semi-space-size=8'])).toContain(flag)
-  expect(v8Flags('24.16.0', ['--invocation_count_for_maglev=1000'])).not.toContain(flag)
+  expect(v8Flags('26.15.1', ['--max-semi-space-size=8'])).toContain(flag)
+  expect(v8Flags('26.15.1', ['--invocation_count_for_maglev=1000'])).not.toContain(flag)
 })
 
 test('a failure to set a flag is logged, and not thrown', () => {

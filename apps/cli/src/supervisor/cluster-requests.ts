@@ -40,18 +40,14 @@ export async function addBroker(
   const endMs = systemClock.monotonic() + timeoutMs
   for (;;) {
     let problem: string
-    // On Node 20, `AbortSignal.timeout` inside `AbortSignal.any` can be garbage-collected before it fires.
-    const timeout = new AbortController()
-    const timer = systemClock.setTimeout(
-      () => timeout.abort(new DOMException('The operation was aborted due to timeout', 'TimeoutError')),
-      Math.min(Math.max(endMs - systemClock.monotonic(), 0), REQUEST_TIMEOUT_MS),
-    )
+    const leftMs = Math.max(Math.ceil(endMs - systemClock.monotonic()), 0)
+    const timeout = systemClock.timeoutSignal(Math.min(leftMs, REQUEST_TIMEOUT_MS))
     try {
       const response = await fetch(`${httpAddress(manager.host, manager.port)}/broker`, {
         method: 'POST',
         headers: { 'content-type': 'application/json', ...authorization(manager) },
         body: JSON.stringify({ host: manager.host, port }),
-        signal: AbortSignal.any([signal, timeout.signal]),
+        signal: AbortSignal.any([signal, timeout]),
       })
       const reply = (await response.json()) as Reply
       if (response.ok && typeof reply.broker_id === 'number') return reply.broker_id
@@ -61,8 +57,6 @@ export async function addBroker(
       signal.throwIfAborted()
       if (error instanceof AddRejectedError) throw error
       problem = networkReason(error)
-    } finally {
-      systemClock.clearTimeout(timer)
     }
     if (systemClock.monotonic() + RETRY_MS >= endMs) throw new Error(problem)
     await delay(RETRY_MS, signal)

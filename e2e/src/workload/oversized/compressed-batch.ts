@@ -18,7 +18,7 @@ export function compressedBatch(plain: Uint8Array, codec: keyof typeof CODECS, c
   return batch
 }
 
-/** Writes a frame of raw and run-length blocks that does not declare its size (RFC 8878). Node.js 20 has no zstd. */
+/** Writes a frame of raw and run-length blocks that does not declare its size (RFC 8878). */
 function runLengthZstd(bytes: Uint8Array): Uint8Array {
   const blockBytes = 2048
   const parts: Uint8Array[] = [Buffer.from('28b52ffd0038', 'hex')]

@@ -26,12 +26,8 @@ export interface AdmissionCheckParts {
  */
 export async function checkAdmission(parts: AdmissionCheckParts): Promise<void> {
   await withOthers(parts, async (ask, signal) => {
-    // Not timeoutSignal(): inside AbortSignal.any(), Node 20 may collect it as garbage before it fires.
-    const timeout = new AbortController()
-    const timer = systemClock.setTimeout(() => timeout.abort(), WAIT_MS)
-    const end = AbortSignal.any([signal, timeout.signal])
+    const end = AbortSignal.any([signal, systemClock.timeoutSignal(WAIT_MS)])
     await Promise.all(parts.others.map(({ id }) => ask(id, end).catch(() => undefined)))
-    systemClock.clearTimeout(timer)
   })
 }
 

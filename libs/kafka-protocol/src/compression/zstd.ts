@@ -1,6 +1,6 @@
 /**
- * Node 20 has no zstd, so this uses the reference decoder compiled to WebAssembly, which runs on the event loop.
- * It decodes in one pass into a buffer of fixed size, and therefore never allocates the window that a frame declares.
+ * Uses the reference decoder compiled to WebAssembly, which runs on the event loop. It decodes in one pass into a buffer
+ * of fixed size. Unlike the streaming decoder of `node:zlib`, it therefore never allocates the window that a frame declares.
  */
 import type * as Zstd from '@bokuweb/zstd-wasm'
 import { corruptData, DecompressedTooLarge } from './output.js'

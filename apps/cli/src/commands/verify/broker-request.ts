@@ -1,4 +1,4 @@
-import { onAbort, systemClock } from '@sluice/foundation'
+import { systemClock } from '@sluice/foundation'
 import type { BrokerFetch } from '../broker-fetch.js'
 
 /** A broker's address, such as `127.0.0.1:7001`. */
@@ -33,31 +33,19 @@ export async function request(
   body?: object,
 ): Promise<Record<string, unknown>> {
   signal.throwIfAborted()
-  // On Node 20, a timeout inside `AbortSignal.any` can be garbage-collected before it fires.
-  const ended = new AbortController()
   const timeoutMs = body === undefined ? STATUS_TIMEOUT_MS : VERIFY_TIMEOUT_MS
-  const timer = systemClock.setTimeout(
-    () => ended.abort(new DOMException('The operation was aborted due to timeout', 'TimeoutError')),
-    timeoutMs,
-  )
-  const stopListening = onAbort(signal, () => ended.abort(signal.reason))
-  try {
-    const response = await fetchBroker(address, path, {
-      signal: ended.signal,
-      ...(body && {
-        method: 'POST',
-        headers: { 'content-type': 'application/json' },
-        body: JSON.stringify(body),
-      }),
-    })
-    const reply = (await response.json()) as Record<string, unknown>
-    if (response.ok) return reply
-    const { message, code } = reply
-    if (response.status === 404 && path.startsWith('/verify/'))
-      throw new Rejection("its leader's version cannot compare state", code)
-    throw new Rejection(typeof message === 'string' ? message : `HTTP ${response.status}`, code)
-  } finally {
-    systemClock.clearTimeout(timer)
-    stopListening()
-  }
+  const response = await fetchBroker(address, path, {
+    signal: AbortSignal.any([signal, systemClock.timeoutSignal(timeoutMs)]),
+    ...(body && {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify(body),
+    }),
+  })
+  const reply = (await response.json()) as Record<string, unknown>
+  if (response.ok) return reply
+  const { message, code } = reply
+  if (response.status === 404 && path.startsWith('/verify/'))
+    throw new Rejection("its leader's version cannot compare state", code)
+  throw new Rejection(typeof message === 'string' ? message : `HTTP ${response.status}`, code)
 }

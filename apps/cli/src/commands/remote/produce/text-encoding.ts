@@ -45,15 +45,11 @@ const UTF_16BE: TextEncoding = {
   faultAt: (bytes) => UTF_16LE.faultAt(swapped(bytes)),
 }
 
-/** Bytes 0x80 to 0x9f, with `?` for the unassigned ones. Node 20's `TextDecoder` decodes them as Latin-1. */
-const WINDOWS_CHARACTERS = '€?‚ƒ„…†‡ˆ‰Š‹Œ?Ž??‘’“”•–—˜™š›œ?žŸ'
+const windowsDecoder = new TextDecoder('windows-1252')
 
 const WINDOWS_1252: TextEncoding = {
   name: 'Windows-1252',
-  decode: (bytes) =>
-    bytes
-      .toString('latin1')
-      .replace(/[\x80-\x9f]/g, (byte) => WINDOWS_CHARACTERS[byte.charCodeAt(0) - 0x80]!),
+  decode: (bytes) => windowsDecoder.decode(bytes),
   byteLength: (text) => text.length,
   completeLength: (bytes) => bytes.length,
   faultAt: (bytes) => /[\x81\x8d\x8f\x90\x9d]/.exec(bytes.toString('latin1'))?.index ?? bytes.length,

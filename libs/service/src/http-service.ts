@@ -1,3 +1,4 @@
+import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import { OPEN_PATHS, readRequestFacts } from '@sluice/contracts'
 import { BrokerError, type Component } from '@sluice/domain'
@@ -26,6 +27,8 @@ export interface HttpServiceOptions {
   readonly tracing?: Tracing | undefined
   /** Returns true, or the reason why this process is not ready. @throws BrokerError SHUTTING_DOWN during shutdown */
   readonly ready: (request: FastifyRequest) => true | string | Promise<true | string>
+  /** Selects the offers of another protocol that cause an `upgrade` event. The others are served as plain HTTP. */
+  readonly acceptsUpgrade?: (request: IncomingMessage) => boolean
 }
 
 /**
@@ -52,8 +55,9 @@ const NO_COMPILERS = {
  * Creates a Fastify server with the error handling, body parsing, health checks and metrics that all processes share.
  */
 export function createHttpService(options: HttpServiceOptions): FastifyInstance {
-  const { component, logger } = options
+  const { component, logger, acceptsUpgrade } = options
   const app = Fastify({
+    http: { shouldUpgradeCallback: acceptsUpgrade },
     loggerInstance: logger,
     logController: new LogController({ disableRequestLogging: true }),
     bodyLimit: options.bodyLimitBytes,

@@ -26,10 +26,13 @@ import { givenRequestId, type RequestIds } from '../forwarding/request-id.js'
 import { ROUTES, type RouteRule, rulesByPath } from '../forwarding/routes.js'
 import { type ScrapeParts, scrapeTargets } from '../managers/scrape-targets.js'
 import type { StreamForwarder } from '../forwarding/stream-forwarder.js'
-import { serveWithoutUpgrade } from '../managers/upgrade.js'
 
 /** Limits the requests that can wait, because reading and queueing a thousand of them would delay the others. */
 const WAITABLE_READS_PER_TURN = 64
+const WEB_SOCKET_PATHS = new Set([
+  CONNECTION.path,
+  ...ROUTES.filter(({ isStream }) => isStream).map(({ path }) => path),
+])
 
 export interface HttpParts {
   readonly logger: Logger
@@ -60,6 +63,7 @@ export function buildHttp(parts: HttpParts): FastifyInstance {
     bodyLimitBytes: bodyBytesMax,
     metrics,
     ready: (request) => readiness(parts, request),
+    acceptsUpgrade: (request) => opensWebSocket(request) && !parts.stopping(),
   })
   app.removeAllContentTypeParsers()
   // Disables Fastify's body parsing: the route handlers read request bodies themselves.
@@ -194,26 +198,32 @@ function serveDirectly(
 }
 
 /**
- * Accepts WebSocket upgrades on the stream routes, and for the client library's connection. Any other upgrade is
- * ignored, and the request is served as plain HTTP.
+ * True for a WebSocket upgrade on a stream route, or for the client library's connection. Any other upgrade, such as
+ * `h2c`, is ignored (RFC 9110 §7.8).
  */
+function opensWebSocket(request: IncomingMessage): boolean {
+  const { method, headers } = request
+  return (
+    method === 'GET' &&
+    headers.upgrade?.toLowerCase() === 'websocket' &&
+    WEB_SOCKET_PATHS.has(pathOf(request))
+  )
+}
+
+function pathOf({ url = '/' }: IncomingMessage): string {
+  return url.split('?')[0]!.replace(/\/$/, '')
+}
+
 function serveWebSockets(app: FastifyInstance, parts: HttpParts): void {
-  const { streams, connections, readManagers, browsers, requestIds, stopping } = parts
-  const paths = new Set(ROUTES.filter(({ isStream }) => isStream).map(({ path }) => path))
+  const { streams, connections, readManagers, browsers, requestIds } = parts
   app.server.on('upgrade', (request, socket, head) => {
-    // A TCP server always passes a `Socket`, but the declared type allows other streams.
+    // Node passes another stream for a request with a body, which a WebSocket handshake does not have.
     if (!(socket instanceof Socket)) {
       socket.destroy()
       return
     }
-    const { url = '/', headers } = request
-    const path = url.split('?')[0]!.replace(/\/$/, '')
-    const isServed =
-      (paths.has(path) || path === CONNECTION.path) && headers.upgrade?.toLowerCase() === 'websocket'
-    if (!isServed || request.method !== 'GET' || stopping()) {
-      serveWithoutUpgrade(app.server, request, socket, head)
-      return
-    }
+    const { headers } = request
+    const path = pathOf(request)
     socket.on('error', () => socket.destroy())
     const id = givenRequestId(headers['x-request-id']) ?? requestIds.next()
     const response = responseOn(request, socket)

@@ -1,4 +1,4 @@
-import { type IncomingMessage, request as sendRequest, type Server } from 'node:http'
+import { type IncomingMessage, request as sendRequest } from 'node:http'
 import type { Socket } from 'node:net'
 import { connect as connectSecurely, type SecureContext } from 'node:tls'
 import { systemClock } from '@sluice/foundation'
@@ -55,37 +55,4 @@ export function headOf(firstLine: string, headers: readonly string[]): string {
   const lines = [firstLine]
   for (let i = 0; i < headers.length; i += 2) lines.push(`${headers[i]!}: ${headers[i + 1]!}`)
   return `${lines.join('\r\n')}\r\n\r\n`
-}
-
-/**
- * Serves a request that offers an unsupported protocol upgrade, such as `h2c`, as if it had no `Upgrade` header (RFC
- * 9110 §7.8).
- * @param head the bytes received after the request headers
- */
-export function serveWithoutUpgrade(
-  server: Server,
-  request: IncomingMessage,
-  socket: Socket,
-  head: Buffer,
-): void {
-  const { method, url, httpVersion, rawHeaders } = request
-  const kept: string[] = []
-  for (let i = 0; i < rawHeaders.length; i += 2) {
-    const name = rawHeaders[i]!.toLowerCase()
-    if (name === 'upgrade') continue
-    const value = name === 'connection' ? withoutUpgrade(rawHeaders[i + 1]!) : rawHeaders[i + 1]!
-    if (name !== 'connection' || value !== '') kept.push(rawHeaders[i]!, value)
-  }
-  const text = headOf(`${method ?? 'GET'} ${url ?? '/'} HTTP/${httpVersion}`, kept)
-  // Node.js decodes headers as Latin-1, so the same encoding restores the original bytes.
-  socket.unshift(Buffer.concat([Buffer.from(text, 'latin1'), head]))
-  server.emit('connection', socket)
-}
-
-function withoutUpgrade(connection: string): string {
-  return connection
-    .split(',')
-    .map((option) => option.trim())
-    .filter((option) => option.toLowerCase() !== 'upgrade')
-    .join(', ')
 }

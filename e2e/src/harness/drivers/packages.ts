@@ -17,7 +17,7 @@ const GENERATIONS = ['current', 'previous'] as const
 
 export type Generation = (typeof GENERATIONS)[number]
 
-type PackageName = Generation | 'recipes' | 'endpoints' | 'bullmq' | 'bullmq-5'
+type PackageName = Generation | 'recipes' | 'endpoints' | 'bullmq' | 'bullmq-5' | 'released'
 
 /**
  * Installs the packages of the drivers in `e2e/drivers` into `node_modules/.cache` on first use. To change a
@@ -51,6 +51,12 @@ export async function installBullmqPackages(): Promise<string> {
 export async function installBullmq5(): Promise<string> {
   await install('bullmq-5')
   return path.join(folderOf('bullmq-5'), 'node_modules')
+}
+
+/** Installs the libraries that the released builds were made with, and returns their `node_modules` folder. */
+export async function installReleasedLibraries(): Promise<string> {
+  await install('released')
+  return path.join(folderOf('released'), 'node_modules')
 }
 
 /** Returns a `require` for installed packages. It is Node's own, because Jest's cannot load ES modules. */

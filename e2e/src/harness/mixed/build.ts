@@ -18,10 +18,7 @@ import { FEATURES } from '@sluice/metadata'
 import { CLI } from '../cli-program.js'
 
 const ROOT = fileURLToPath(new URL('../../../../', import.meta.url))
-/**
- * Builds are unpacked under node_modules, so that their code can resolve the dependencies. This package lists those that
- * only released builds need, such as sorted-btree.
- */
+/** Builds are unpacked under node_modules, so that they find the native modules and BullMQ, which they share with this one. */
 const UNPACKED = path.join(ROOT, 'node_modules/.cache/sluice-builds')
 
 /** Every release, oldest first. `scripts/pack-build.js` archives each in `e2e/fixtures`. */

@@ -4,6 +4,7 @@ import path from 'node:path'
 import { promisify } from 'node:util'
 import { describe, expect, test } from '@jest/globals'
 import { messageOf } from '@sluice/foundation'
+import { linkReleasedLibraries } from '../../src/harness/drivers/packages.js'
 import { ROOT } from '../packaging/documented-code.js'
 import { releasedSources } from './released-sources.js'
 
@@ -26,6 +27,7 @@ interface Report {
 const root = releasedSources(['examples', 'tsconfig.base.json'])
 // The examples' projects refer to the client library by this path.
 symlinkSync(path.join(ROOT, 'libs'), path.join(root, 'libs'))
+await linkReleasedLibraries(root)
 const files = readdirSync(path.join(root, 'examples'), { recursive: true, encoding: 'utf8' })
 /** django-example.test.ts runs the one example that is not an npm package. */
 const examples = files

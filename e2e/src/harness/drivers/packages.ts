@@ -1,6 +1,16 @@
 import { execFile } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+} from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
@@ -53,10 +63,15 @@ export async function installBullmq5(): Promise<string> {
   return path.join(folderOf('bullmq-5'), 'node_modules')
 }
 
-/** Installs the libraries that the released builds were made with, and returns their `node_modules` folder. */
-export async function installReleasedLibraries(): Promise<string> {
+/** Installs the libraries that the releases were made with, and links them into the `node_modules` of a release's folder. */
+export async function linkReleasedLibraries(folder: string): Promise<void> {
   await install('released')
-  return path.join(folderOf('released'), 'node_modules')
+  const [installed, linked] = [
+    path.join(folderOf('released'), 'node_modules'),
+    path.join(folder, 'node_modules'),
+  ]
+  mkdirSync(linked, { recursive: true })
+  for (const name of readdirSync(installed)) symlinkSync(path.join(installed, name), path.join(linked, name))
 }
 
 /** Returns a `require` for installed packages. It is Node's own, because Jest's cannot load ES modules. */

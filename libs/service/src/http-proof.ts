@@ -115,7 +115,7 @@ async function transportTo(
 ): Promise<{ readonly url: string; readonly fetch: typeof fetch; readonly dispatcher?: Dispatcher }> {
   if (tls?.isMutual !== true) return { url: address, fetch }
   const { Agent, fetch: undiciFetch } = await loadUndici()
-  const dispatcher = new Agent({ connect: { secureContext: tls.context }, pipelining: 0 })
+  const dispatcher = new Agent({ connect: { secureContext: tls.context }, pipelining: 0, allowH2: false })
   return {
     url: address.replace(/^http:/, 'https:'),
     dispatcher,

@@ -47,7 +47,8 @@ export function parseProxy(text: string | URL = ''): ProxyAddress | undefined {
 }
 
 export function connectorFor({ proxy, ...options }: ConnectOptions): buildConnector.connector {
-  const connect = buildConnector(options)
+  // The checks of liveness write HTTP/1.1, and a lost connection must not take every request with it.
+  const connect = buildConnector({ ...options, allowH2: false })
   if (proxy === undefined) return connect
   return (target, callback) => {
     const isSecure = target.protocol === 'https:'

@@ -35,6 +35,7 @@ export class HttpPool {
     this.#base = base
     this.#connect = connectorFor(options)
     this.#agent = new Agent({
+      allowH2: false,
       keepAliveMaxTimeout: KEEP_ALIVE_MS,
       connect: (target, callback) =>
         this.#connect(target, (...result) => {

@@ -468,12 +468,12 @@ function secureContextOf(tls: ClusterTls): SecureContext | undefined {
 }
 
 /** Uses the current certificate for each new connection. Returns `undefined` without mutual TLS. */
-function secureConnector(
-  tls: ClusterTls,
-  timeout: number,
-): { readonly connect: buildConnector.connector } | undefined {
+function secureConnector(tls: ClusterTls, timeout: number): Pool.Options | undefined {
   if (tls?.isMutual !== true) return undefined
   return {
-    connect: (options, done) => buildConnector({ secureContext: tls.context, timeout })(options, done),
+    // Managers speak only HTTP/1.1. A pool that may use HTTP/2 would hold its requests until a first connection is open.
+    allowH2: false,
+    connect: (options, done) =>
+      buildConnector({ secureContext: tls.context, timeout, allowH2: false })(options, done),
   }
 }

@@ -216,6 +216,8 @@ export const FEATURE_LEVELS = {
   completedDiscards: 11,
   /** A topic records the purpose that the request which created it has named. */
   topicPurpose: 11,
+  /** A schedule's time zone can be an offset, such as `+02:00`. An earlier version may run on Node 20, which rejects those. */
+  offsetTimeZones: 11,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

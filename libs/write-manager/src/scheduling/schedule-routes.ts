@@ -63,6 +63,11 @@ export function addScheduleRoutes(app: FastifyInstance, parts: ScheduleRoutePart
     // The local metadata may still show a topic that has since been deleted, or its previous size limit.
     await metadata.refresh()
     await confirmFeature(metadata, 'sources', { field: 'cron' })
+    if (/^[+-]/.test(recurrence.timeZone))
+      await confirmFeature(metadata, 'offsetTimeZones', {
+        field: 'time_zone',
+        subject: 'An offset as a time zone',
+      })
     if (message.value === null) await confirmFeature(metadata, 'delayedTombstones', { field: 'tombstone' })
     if (message.expiry !== undefined) await confirmFeature(metadata, 'jobExpiry', { field: 'expires_in_ms' })
     for (const { key, field, feature } of JOB_OPTIONS)

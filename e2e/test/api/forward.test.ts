@@ -195,10 +195,11 @@ describe('during the rotation of a secret', () => {
   })
 
   test('a Cloudflare worker verifies and handles a raw binary message', async () => {
-    const { Miniflare } = requireOf('endpoints')('miniflare') as {
+    const { convertV4MiniflareOptions, Miniflare } = requireOf('endpoints')('miniflare') as {
+      convertV4MiniflareOptions: (options: object) => object
       Miniflare: new (options: object) => { ready: Promise<URL>; dispose(): Promise<void> }
     }
-    const worker = new Miniflare({
+    const options = convertV4MiniflareOptions({
       cf: false,
       host: '127.0.0.1',
       modules: true,
@@ -219,6 +220,7 @@ describe('during the rotation of a secret', () => {
           },
         }`,
     })
+    const worker = new Miniflare(options)
     closers.push(() => worker.dispose())
     const [id] = await fill('edge', [{ value: BINARY, headers: { 'content-type': 'image/png' } }])
     const args = ['--to', (await worker.ready).href, '--raw', '--results']

@@ -164,10 +164,11 @@ describe('as a preload,', () => {
     },
   )
 
+  // Node has deprecated `register()`, but loaders still use it.
   test('a BullMQ that a custom loader has loaded is switched too', async () => {
-    expect(await outcomeOf(process.execPath, ['--import', './loader.js', 'add.cjs'])).toEqual(
-      quietly('added\n'),
-    )
+    expect(
+      await outcomeOf(process.execPath, ['--disable-warning=DEP0205', '--import', './loader.js', 'add.cjs']),
+    ).toEqual(quietly('added\n'))
     expect(redisConnectionCount).toBe(0)
   })
 

@@ -29,7 +29,7 @@ describe('the example of docs/guides/testing.md passes under', () => {
   test.each([
     ['node:test', 'mjs', ['--test', '--test-reporter=tap'], '# pass 1\n'],
     ['Jest', 'cjs', [jest, '--json'], '"numPassedTests":1,'],
-    ['Vitest', 'ts', ['node_modules/vitest/vitest.mjs', 'run', '--reporter=json'], '"numPassedTests":1,'],
+    ['Vitest', 'ts', ['node_modules/vitest/vitest.mjs', 'run', '--reporter=tap-flat'], '1..1\nok 1 '],
   ])('%s', async (_runner, language, args, passed) => {
     const { text } = examplesOf('docs/guides/testing.md').find((example) => example.language === language)!
     const file = /^\/\/ ([\w.]+),/.exec(text)![1]!

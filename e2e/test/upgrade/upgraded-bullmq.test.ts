@@ -21,12 +21,12 @@ const WRITTEN = {
     deduplicated: { state: 'waiting', deduplicationId: 'once' },
     urgent: { state: 'prioritized', priority: 1 },
     routine: { state: 'prioritized', priority: 9 },
-    delayed: { state: 'delayed', delay: 2 * DAY_MS },
+    postponed: { state: 'delayed', delay: 2 * DAY_MS },
     retrying: { state: 'delayed', attemptsMade: 1, delay: 3 * DAY_MS },
     report: { state: 'delayed', data: { pages: 2 } },
-    completed: { state: 'completed', returnvalue: { sent: true }, logs: ['first', 'second'] },
+    sent: { state: 'completed', returnvalue: { sent: true }, logs: ['first', 'second'] },
     large: { state: 'completed', returnvalue: 'x'.repeat(70_000) },
-    failed: {
+    jammed: {
       state: 'failed',
       failedReason: 'no paper',
       progress: { page: 3 },
@@ -77,8 +77,8 @@ test.each(WITH_BULLMQ)(
     ])
     expect(received.sort()).toEqual([
       ['deduplicated', {}, 0],
-      ['delayed', { to: 'delayed' }, 0],
-      ['failed', { to: 'failed' }, 1],
+      ['jammed', { to: 'jammed' }, 1],
+      ['postponed', { to: 'postponed' }, 0],
       ['retrying', { to: 'retrying' }, 1],
       ['updated', { to: 'another' }, 0],
       ['waiting', {}, 0],

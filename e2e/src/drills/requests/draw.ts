@@ -13,7 +13,10 @@ export class Draw {
 
   of<T>(values: fc.Arbitrary<T>): T {
     this.#seed = (Math.imul(this.#seed, 1_664_525) + 1_013_904_223) | 0
-    return values.generate(new fc.Random(xorshift128plus(this.#seed)), BIAS_FACTOR).value
+    const generator = xorshift128plus(this.#seed)
+    // Its first numbers would follow the seed too closely.
+    generator.jump()
+    return values.generate(new fc.Random(generator), BIAS_FACTOR).value
   }
 
   chance(share: number): boolean {

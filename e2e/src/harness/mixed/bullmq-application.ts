@@ -41,7 +41,7 @@ async function write(): Promise<void> {
   await add('urgent', { priority: 1 })
   await add('routine', { priority: 9 })
   await (await add('removed-waiting')).remove()
-  await (await add('delayed', { delay: DAY_MS })).changeDelay(2 * DAY_MS)
+  await (await add('postponed', { delay: DAY_MS })).changeDelay(2 * DAY_MS)
   await queue.add('deduplicated', {}, { deduplication: { id: 'once' } })
   const template = { name: 'report', data: { pages: 2 }, opts: { attempts: 3 } }
   await queue.upsertJobScheduler('monthly', { every: 30 * DAY_MS, startDate: Date.now() + DAY_MS }, template)
@@ -64,10 +64,10 @@ async function writeAttempts(): Promise<void> {
   await fail(await start('removed-failed'))
   for (const id of ['removed-completed', 'removed-failed']) await queue.remove(id)
   await complete(await start('large'), 'x'.repeat(70_000))
-  const completed = await start('completed')
+  const completed = await start('sent')
   for (const row of ['first', 'second']) await completed.log(row)
   await complete(completed, { sent: true })
-  const failed = await start('failed')
+  const failed = await start('jammed')
   await failed.updateProgress({ page: 3 })
   await fail(failed)
   await fail(await start('retrying', { attempts: 2, backoff: 3 * DAY_MS }))
@@ -98,10 +98,9 @@ async function read(): Promise<object> {
 
 /** Adds duplicates, runs every unfinished or failed job, and returns what the worker has received. */
 async function finish(): Promise<unknown[]> {
-  for (const id of ['completed', 'failed', 'updated', 'delayed'])
-    await queue.add('duplicate', {}, { jobId: id })
+  for (const id of ['sent', 'jammed', 'updated', 'postponed']) await queue.add('duplicate', {}, { jobId: id })
   await queue.add('duplicate', {}, { deduplication: { id: 'once' } })
-  await (await queue.getJob('failed'))!.retry()
+  await (await queue.getJob('jammed'))!.retry()
   await queue.promoteJobs()
   await queue.resume()
   const worker = new Worker(queue.name, null, OPTIONS)

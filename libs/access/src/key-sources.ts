@@ -1,6 +1,8 @@
 import { readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
-import { messageOf, systemClock } from '@sluice/foundation'
+import { get as getPlainly, type IncomingMessage } from 'node:http'
+import { get as getSecurely } from 'node:https'
+import { networkReason, systemClock } from '@sluice/foundation'
 import type { KeySource } from './signing-keys.js'
 import { KeyFileError, type KeySet, parseJwks, parseTokenKeys } from './token-keys.js'
 
@@ -9,6 +11,8 @@ const DOWNLOAD_MS = 3000
 const JWKS_BYTES_MAX = 1024 * 1024
 /** How long downloaded keys outlast an outage of the identity provider. */
 const TRUSTED_MS = 3_600_000
+/** Some firewalls reject a request without these. */
+const HEADERS = { accept: '*/*', 'user-agent': 'node' }
 const LOOPBACK_NAME = /^(?:localhost|127(?:\.\d+){3}|\[::1\])$/
 
 /**
@@ -45,10 +49,7 @@ export function jwksUrlSource(text: string, timeoutMs = DOWNLOAD_MS): KeySource 
   const load = async (): Promise<KeySet> => {
     const signal = systemClock.timeoutSignal(timeoutMs)
     const body = await download(url, signal).catch((cause: unknown) => {
-      // `fetch` reports every network failure as "fetch failed", with the details in its cause.
-      const reason = signal.aborted
-        ? `no response within ${timeoutMs} ms`
-        : messageOf((cause as Error).cause ?? cause)
+      const reason = signal.aborted ? `no response within ${timeoutMs} ms` : networkReason(cause)
       throw new Error(reason, { cause })
     })
     return parseJwks(body)
@@ -56,12 +57,18 @@ export function jwksUrlSource(text: string, timeoutMs = DOWNLOAD_MS): KeySource 
   return { setting: 'SLUICE_JWT_JWKS_URL', trustedMs: TRUSTED_MS, load }
 }
 
+/**
+ * Follows no redirect, which could lead to plain HTTP. It avoids `fetch`, which prefers HTTP/2, and keeps using a
+ * connection of that protocol after a timeout.
+ */
 async function download(url: URL, signal: AbortSignal): Promise<string> {
-  // A redirect could lead to plain HTTP.
-  const { status, body } = await fetch(url, { signal, redirect: 'manual' })
-  if (status !== 200 || body === null) {
-    await body?.cancel()
-    throw new Error(`it responded with HTTP status ${status}`)
+  const get = url.protocol === 'https:' ? getSecurely : getPlainly
+  const body = await new Promise<IncomingMessage>((resolve, reject) =>
+    get(url, { signal, headers: HEADERS }, resolve).on('error', reject),
+  )
+  if (body.statusCode !== 200) {
+    body.destroy()
+    throw new Error(`it responded with HTTP status ${body.statusCode}`)
   }
   const chunks: Uint8Array[] = []
   let bytes = 0

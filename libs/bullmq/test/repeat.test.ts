@@ -40,3 +40,7 @@ test.each([
 ])('the tz %s is the time zone %s', (tz, timeZone) => {
   expect(timeZoneOf(tz, 'Europe/Oslo')).toBe(timeZone)
 })
+
+test('the local zone GMT, which Node reports as an offset, is UTC', () => {
+  expect(timeZoneOf(undefined, '+00:00')).toBe('UTC')
+})

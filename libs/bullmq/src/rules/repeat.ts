@@ -92,7 +92,9 @@ function fieldOf(text: string, field: Field, hash: number): string {
 
 /** Returns the broker's time zone for BullMQ's `tz`, which can also be an offset such as `UTC+3`. */
 export function timeZoneOf(tz: string | undefined, localZone: string): string {
-  if (tz === undefined || /^(?:local|system|default)$/i.test(tz)) return localZone
+  // Node reports the local zone GMT as an offset.
+  if (tz === undefined || /^(?:local|system|default)$/i.test(tz))
+    return localZone === '+00:00' ? 'UTC' : localZone
   const [, sign, hours, minutes = '00'] = FIXED_OFFSET.exec(tz) ?? []
   if (hours === undefined) return tz
   // The IANA names invert the sign, and exist only for whole hours.

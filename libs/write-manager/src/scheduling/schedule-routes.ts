@@ -63,7 +63,8 @@ export function addScheduleRoutes(app: FastifyInstance, parts: ScheduleRoutePart
     // The local metadata may still show a topic that has since been deleted, or its previous size limit.
     await metadata.refresh()
     await confirmFeature(metadata, 'sources', { field: 'cron' })
-    if (/^[+-]/.test(recurrence.timeZone))
+    // An IANA name begins with a letter. The sign of an offset need not be ASCII.
+    if (!/^[a-z]/i.test(recurrence.timeZone))
       await confirmFeature(metadata, 'offsetTimeZones', {
         field: 'time_zone',
         subject: 'An offset as a time zone',

@@ -123,9 +123,11 @@ async function completeSearch<T>(
   groupId: number,
   search: () => Promise<SearchedRange & { readonly result: T }>,
 ): Promise<T> {
+  // A repair may close the replica and empty its tables between two attempts.
+  const flushedOffset = replicas.get(groupId)?.flushedOffset
   for (let attempt = 1; attempt <= SEARCHES_MAX; attempt++) {
     const { result, ...searched } = await search()
-    const offset = await stores.batches.gapInSearch(groupId, searched)
+    const offset = await stores.batches.gapInSearch(groupId, { ...searched, flushedOffset })
     if (offset === undefined) {
       // A repair may have filled a gap before the check, or a salvage opened one after it.
       if (isDeepStrictEqual((await search()).result, result)) return result

@@ -186,7 +186,9 @@ const reads = () =>
     stores,
     repair,
     others,
-    replicas: new Map([[2, { info: INFO } as unknown as PartitionReplica]]),
+    replicas: new Map([
+      [2, { info: INFO, flushedOffset: ends.get(2)?.nextOffset } as unknown as PartitionReplica],
+    ]),
   })
 
 describe('record batches', () => {
@@ -363,6 +365,19 @@ describe.each([
       return undefined
     })
     expect(await search(TIME + 3)).toBe(3)
+  })
+
+  test.each([
+    ['lost', 'DELETE FROM partition_state'],
+    [
+      'outdated',
+      'UPDATE partition_state SET next_offset = 10; DELETE FROM record_batches WHERE base_offset >= 10',
+    ],
+  ])('does not report the end of a partition whose state is %s', async (_, damage) => {
+    await write(2, 30)
+    await query(damage)
+    const found = await search(TIME + 25).catch((error: unknown) => (error as { readonly code: string }).code)
+    expect([25, 'STORAGE_FAILED']).toContain(found)
   })
 
   test('finds the batches that an older index page lacks', async () => {

@@ -10,6 +10,8 @@ export interface SearchedRange {
   readonly from: number
   readonly to: number
   readonly timestampMin: number
+  /** The database must have every batch before this offset. Its own record of its end may be lost or outdated. */
+  readonly flushedOffset?: number | undefined
 }
 
 interface SearchedBatch {
@@ -26,6 +28,8 @@ const PAGE_MAX = 8192
 export class SearchCheck {
   readonly #from: number
   readonly #timestampMin: number
+  /** The first searched offset that is flushed, although the stored state does not have it. */
+  readonly #forgotten: number | undefined
   #end: number
   #gapFrom = 0
 
@@ -35,6 +39,8 @@ export class SearchCheck {
   ) {
     this.#from = Math.max(range.from, stored?.log_start ?? 0)
     this.#end = Math.min(range.to, stored?.next_offset ?? 0)
+    const beyond = Math.max(this.#from, this.#end)
+    this.#forgotten = beyond < Math.min(range.to, range.flushedOffset ?? 0) ? beyond : undefined
     this.#timestampMin = range.timestampMin
   }
 
@@ -45,7 +51,7 @@ export class SearchCheck {
 
   /** Once no older batch can be added, the first offset of the gap at which the check has stopped. */
   get gap(): number | undefined {
-    return this.unchecked === undefined ? undefined : Math.max(this.#from, this.#gapFrom)
+    return this.unchecked === undefined ? this.#forgotten : Math.max(this.#from, this.#gapFrom)
   }
 
   /** Returns false if the check is complete, or has found a gap. */

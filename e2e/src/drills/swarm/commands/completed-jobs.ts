@@ -91,7 +91,9 @@ function problemOf(
   const untimed = before.filter((job) => job.finished_at === undefined)
   if ([before, untimed].some((jobs) => counted(jobs).slice(0, keep).some(isDiscarded)))
     return 'has discarded one of the newest jobs'
-  if (!discarded.every(isOld)) return 'has discarded a young job'
+  // A producer's timestamp that lies in the future says nothing about the end of its job.
+  const isUndated = (job: JobView): boolean => job.finished_at === undefined && job.published_at! > Date.now()
+  if (!discarded.every((job) => isOld(job) || isUndated(job))) return 'has discarded a young job'
   // Publish times need not ascend, so only the jobs with a finish time have a strict order.
   const missed = counted(left)
     .slice(keep)

@@ -1,8 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
-import { get as getPlainly, type IncomingMessage } from 'node:http'
-import { get as getSecurely } from 'node:https'
-import { networkReason, systemClock } from '@sluice/foundation'
+import { messageOf, systemClock } from '@sluice/foundation'
+import type Undici from 'undici'
 import type { KeySource } from './signing-keys.js'
 import { KeyFileError, type KeySet, parseJwks, parseTokenKeys } from './token-keys.js'
 
@@ -11,8 +10,6 @@ const DOWNLOAD_MS = 3000
 const JWKS_BYTES_MAX = 1024 * 1024
 /** How long downloaded keys outlast an outage of the identity provider. */
 const TRUSTED_MS = 3_600_000
-/** Some firewalls reject a request without these. */
-const HEADERS = { accept: '*/*', 'user-agent': 'node' }
 const LOOPBACK_NAME = /^(?:localhost|127(?:\.\d+){3}|\[::1\])$/
 
 /**
@@ -47,9 +44,14 @@ export function jwksUrlSource(text: string, timeoutMs = DOWNLOAD_MS): KeySource 
   if (url === undefined || !isSecure || url.username !== '' || url.password !== '')
     throw new Error('it must be an https URL, or an http URL on loopback, without a user name or password')
   const load = async (): Promise<KeySet> => {
+    // Loaded on demand, to keep it out of every start. In the package's bundle, it has only a default export.
+    const { default: undici } = await import('undici')
     const signal = systemClock.timeoutSignal(timeoutMs)
-    const body = await download(url, signal).catch((cause: unknown) => {
-      const reason = signal.aborted ? `no response within ${timeoutMs} ms` : networkReason(cause)
+    const body = await download(undici, url, signal).catch((cause: unknown) => {
+      // `fetch` reports every network failure as "fetch failed", with the details in its cause.
+      const reason = signal.aborted
+        ? `no response within ${timeoutMs} ms`
+        : messageOf((cause as Error).cause ?? cause)
       throw new Error(reason, { cause })
     })
     return parseJwks(body)
@@ -57,18 +59,18 @@ export function jwksUrlSource(text: string, timeoutMs = DOWNLOAD_MS): KeySource 
   return { setting: 'SLUICE_JWT_JWKS_URL', trustedMs: TRUSTED_MS, load }
 }
 
-/**
- * Follows no redirect, which could lead to plain HTTP. It avoids `fetch`, which prefers HTTP/2, and keeps using a
- * connection of that protocol after a timeout.
- */
-async function download(url: URL, signal: AbortSignal): Promise<string> {
-  const get = url.protocol === 'https:' ? getSecurely : getPlainly
-  const body = await new Promise<IncomingMessage>((resolve, reject) =>
-    get(url, { signal, headers: HEADERS }, resolve).on('error', reject),
-  )
-  if (body.statusCode !== 200) {
-    body.destroy()
-    throw new Error(`it responded with HTTP status ${body.statusCode}`)
+async function download(undici: typeof Undici, url: URL, signal: AbortSignal): Promise<string> {
+  // An HTTP/2 connection would stay in use after a timeout, although it may be dead.
+  const dispatcher = undici
+    .getGlobalDispatcher()
+    .compose(
+      (dispatch) => (options, handler) => dispatch({ ...options, allowH2: false } as typeof options, handler),
+    )
+  // A redirect could lead to plain HTTP.
+  const { status, body } = await undici.fetch(url, { dispatcher, signal, redirect: 'manual' })
+  if (status !== 200 || body === null) {
+    await body?.cancel()
+    throw new Error(`it responded with HTTP status ${status}`)
   }
   const chunks: Uint8Array[] = []
   let bytes = 0

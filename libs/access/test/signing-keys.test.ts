@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import type { ServerResponse } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { gzipSync } from 'node:zlib'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import { eventually, ManualClock } from '@sluice/foundation/testing'
 import { jwksUrlSource, keyFileSource } from '../src/key-sources.js'
@@ -93,6 +94,13 @@ describe('a JWKS URL', () => {
     start(jwksUrlSource(provider.url, MINUTE_MS))
     await expect(accepts(first)).rejects.toMatchObject(UNAVAILABLE)
     expect(warnings).toEqual([expect.stringContaining(reason)])
+  })
+
+  test('may be compressed', async () => {
+    provider.fault = (response) =>
+      response.setHeader('content-encoding', 'gzip').end(gzipSync(JSON.stringify({ keys: [first.jwk] })))
+    start(jwksUrlSource(provider.url))
+    expect(await accepts(first)).toBe(true)
   })
 
   test('gives up on a response that never ends', async () => {

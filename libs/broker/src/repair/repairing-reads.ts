@@ -124,10 +124,11 @@ async function completeSearch<T>(
   search: () => Promise<SearchedRange & { readonly result: T }>,
 ): Promise<T> {
   // A repair may close the replica and empty its tables between two attempts.
-  const flushedOffset = replicas.get(groupId)?.flushedOffset
+  const searchedReplica = replicas.get(groupId)
   for (let attempt = 1; attempt <= SEARCHES_MAX; attempt++) {
+    const flushed = searchedReplica && { from: searchedReplica.logStart, to: searchedReplica.flushedOffset }
     const { result, ...searched } = await search()
-    const offset = await stores.batches.gapInSearch(groupId, { ...searched, flushedOffset })
+    const offset = await stores.batches.gapInSearch(groupId, { ...searched, flushed })
     if (offset === undefined) {
       // A repair may have filled a gap before the check, or a salvage opened one after it.
       if (isDeepStrictEqual((await search()).result, result)) return result

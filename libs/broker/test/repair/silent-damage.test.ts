@@ -187,7 +187,7 @@ const reads = () =>
     repair,
     others,
     replicas: new Map([
-      [2, { info: INFO, flushedOffset: ends.get(2)?.nextOffset } as unknown as PartitionReplica],
+      [2, { info: INFO, logStart: 0, flushedOffset: ends.get(2)?.nextOffset } as unknown as PartitionReplica],
     ]),
   })
 
@@ -369,11 +369,12 @@ describe.each([
 
   test.each([
     ['lost', 'DELETE FROM partition_state'],
+    ['altered', 'UPDATE partition_state SET log_start = 28'],
     [
       'outdated',
       'UPDATE partition_state SET next_offset = 10; DELETE FROM record_batches WHERE base_offset >= 10',
     ],
-  ])('does not report the end of a partition whose state is %s', async (_, damage) => {
+  ])('skips no message of a partition whose state is %s', async (_, damage) => {
     await write(2, 30)
     await query(damage)
     const found = await search(TIME + 25).catch((error: unknown) => (error as { readonly code: string }).code)

@@ -10,8 +10,8 @@ export interface SearchedRange {
   readonly from: number
   readonly to: number
   readonly timestampMin: number
-  /** The database must have every batch before this offset. Its own record of its end may be lost or outdated. */
-  readonly flushedOffset?: number | undefined
+  /** The offsets [from, to) that the replica has flushed. The database's own record of them may be lost or wrong. */
+  readonly flushed?: { readonly from: number; readonly to: number } | undefined
 }
 
 interface SearchedBatch {
@@ -39,8 +39,10 @@ export class SearchCheck {
   ) {
     this.#from = Math.max(range.from, stored?.log_start ?? 0)
     this.#end = Math.min(range.to, stored?.next_offset ?? 0)
-    const beyond = Math.max(this.#from, this.#end)
-    this.#forgotten = beyond < Math.min(range.to, range.flushedOffset ?? 0) ? beyond : undefined
+    const { flushed = { from: 0, to: 0 } } = range
+    const first = Math.max(range.from, flushed.from)
+    const forgotten = first < this.#from ? first : Math.max(first, this.#end)
+    this.#forgotten = forgotten < Math.min(range.to, flushed.to) ? forgotten : undefined
     this.#timestampMin = range.timestampMin
   }
 

@@ -6,6 +6,8 @@ const schedule = (timeZone: string) => sluice.schedule('reports', 'daily', { cro
 
 test('an offset is rejected as a time zone while an earlier version may have to read it', async () => {
   await start({ featureLevel: 10 })
+  await schedule('+00:00')
+  expect(await sluice.schedules('reports')).toMatchObject([{ timeZone: 'UTC' }])
   await schedule('Etc/GMT-2')
   for (const offset of ['+02:00', '-05', '\u221202:00'])
     await expect(schedule(offset)).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })

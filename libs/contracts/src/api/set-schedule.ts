@@ -60,7 +60,9 @@ function recurrenceOf(
   { cron, time_zone, every_ms, start_at, end_at, limit }: ValuesOf<typeof timingFields>,
   missed: Recurrence['missed'],
 ): Recurrence {
-  const common = { timeZone: time_zone, missed, startAt: start_at, endAt: end_at, limit }
+  // Node reports the local zone GMT as this offset, and older client libraries pass that on.
+  const timeZone = time_zone === '+00:00' ? 'UTC' : time_zone
+  const common = { timeZone, missed, startAt: start_at, endAt: end_at, limit }
   // A listed interval has both fields, or only `cron` in an older client, and may be set again.
   const cronMs = parseInterval(cron?.trim() ?? '')
   if (cronMs === undefined && isIntervalText(cron?.trim() ?? ''))

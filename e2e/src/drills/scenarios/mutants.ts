@@ -71,7 +71,13 @@ export const REGRESSIONS: readonly (Omit<Mutant, 'faults'> & { readonly scenario
   {
     id: 'limits-shared-signals',
     bug: 'Node warns of a leak when many requeues wait on the signal that closes them.',
-    changes: [{ file: 'libs/foundation/dist/on-abort.js', find: 'setMaxListeners(0, signal);', replace: '' }],
+    changes: [
+      {
+        file: 'libs/foundation/dist/on-abort.js',
+        find: 'setMaxListeners(0, signal);',
+        replace: 'setMaxListeners(10, signal);',
+      },
+    ],
     scenario: 'consume-retries',
     caughtBy: ['listener-leak'],
   },

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { messageOf, systemClock } from '@sluice/foundation'
+import { loadUndici } from '@sluice/service'
 import type Undici from 'undici'
 import type { KeySource } from './signing-keys.js'
 import { KeyFileError, type KeySet, parseJwks, parseTokenKeys } from './token-keys.js'
@@ -44,8 +45,7 @@ export function jwksUrlSource(text: string, timeoutMs = DOWNLOAD_MS): KeySource 
   if (url === undefined || !isSecure || url.username !== '' || url.password !== '')
     throw new Error('it must be an https URL, or an http URL on loopback, without a user name or password')
   const load = async (): Promise<KeySet> => {
-    // Loaded on demand, to keep it out of every start. In the package's bundle, it has only a default export.
-    const { default: undici } = await import('undici')
+    const undici = await loadUndici()
     const signal = systemClock.timeoutSignal(timeoutMs)
     const body = await download(undici, url, signal).catch((cause: unknown) => {
       // `fetch` reports every network failure as "fetch failed", with the details in its cause.

@@ -103,7 +103,7 @@ export async function fetchWithProof(
 }
 
 /** Loaded on demand, because it would add a tenth of a second to the start of every process. */
-async function loadUndici(): Promise<typeof Undici> {
+export async function loadUndici(): Promise<typeof Undici> {
   // In the package's bundle, this CommonJS module has only a default export.
   return (await import('undici')).default
 }

@@ -8,10 +8,10 @@ import {
 } from 'node:crypto'
 import { decodeText, hasByteOrderMark } from '@sluice/foundation'
 import { algorithmsOf } from './key-algorithms.js'
+import { hasSignsOfDer, hasSignsOfPublicKey } from './public-key-signs.js'
 
 /** A parsed JWK, whose fields are not checked yet. */
 type JsonWebKey = webcrypto.JsonWebKey & { readonly kid?: unknown }
-import { hasSignsOfDer, hasSignsOfPublicKey } from './public-key-signs.js'
 
 /** A key that verifies tokens. The key determines the algorithms, so a public key is never used as an HMAC secret. */
 export interface TokenKey {

@@ -66,6 +66,13 @@ async function listen(name: 'completed' | 'failed' | 'progress') {
   return { events, seen }
 }
 
+/** Adds notes that stay, because only a job's notes are ever evicted. */
+async function fillNotes(megabytes: number): Promise<void> {
+  const filler = JSON.stringify('x'.repeat(1_000_000))
+  for (let index = 0; index < megabytes; index++)
+    await sluice.publish(`${queue.name}.bullmq-notes`, filler, { key: `filler/${index}` })
+}
+
 const reread = async ({ id }: Job): Promise<Job> => (await queue.getJob(id!))!
 
 describe('results', () => {
@@ -231,10 +238,7 @@ describe('failures and progress', () => {
 
 test('with full notes, jobs still fail, postpone, complete, and can be retried and removed', async () => {
   const failed = await queue.add('parse', {})
-  const filler = JSON.stringify('x'.repeat(1_000_000))
-  // Only a job's notes are ever evicted.
-  for (let index = 0; index < 68; index++)
-    await sluice.publish(`${queue.name}.bullmq-notes`, filler, { key: `filler/${index}` })
+  await fillNotes(68)
   await run(3000, (job) => job.updateData('x'.repeat(1000)))
   expect((await reread(failed)).failedReason).toMatch('holds 64 MiB')
 
@@ -259,17 +263,34 @@ test('the notes of removed jobs do not evict the result of a kept job', async ()
   expect((await reread(kept)).returnvalue).toHaveLength(100_000)
 })
 
-test('a retry keeps its progress while the notes are crowded', async () => {
-  const filler = JSON.stringify('x'.repeat(1_000_000))
-  for (let index = 0; index < 36; index++)
-    await sluice.publish(`${queue.name}.bullmq-notes`, filler, { key: `filler/${index}` })
-  await queue.add('parse', {}, { attempts: 3 })
-  const seen: unknown[] = []
-  await run(5000, async (job) => {
-    await job.updateProgress(10 * seen.push(job.progress))
-    throw new Error('no paper')
+describe('while the notes are crowded', () => {
+  beforeEach(() => fillNotes(36))
+
+  test('a retry keeps its progress', async () => {
+    await queue.add('parse', {}, { attempts: 3 })
+    const seen: unknown[] = []
+    await run(5000, async (job) => {
+      await job.updateProgress(10 * seen.push(job.progress))
+      throw new Error('no paper')
+    })
+    expect(seen).toEqual([0, 10, 20])
   })
-  expect(seen).toEqual([0, 10, 20])
+
+  test.each([0, 100])('the first retry of a job with a delay of %i ms adds no note', async (delayMs) => {
+    const job = await queue.add('parse', {}, { delay: delayMs, attempts: 2, backoff: 60_000 })
+    const notes = `${queue.name}.bullmq-notes`
+    const { offset } = await sluice.publish(notes, '0', { key: 'filler/last' })
+    await run(3000, async (running) => {
+      await running.updateProgress({ step: 'x'.repeat(100) })
+      throw new Error('no paper')
+    })
+    const path = `/topics/${notes}/messages?partition=1&offset=${offset}`
+    const { messages } = await sluice.request('GET', path)
+    const keys = (messages as { key: string }[]).map(({ key }) => key)
+    expect(keys.filter((key) => /^(filler|history|progress)\//.test(key))).toEqual(['filler/last'])
+    expect(await job.getState()).toBe('delayed')
+    expect(await reread(job)).toMatchObject({ attemptsMade: 1 })
+  })
 })
 
 describe('crashes', () => {
@@ -297,6 +318,29 @@ describe('crashes', () => {
     expect(await queue.getFailed()).toMatchObject([
       { name: 'a', failedReason: 'job stalled more than allowable limit' },
     ])
+  })
+
+  test('after a crash, a worker whose clock is behind fails a long job once', async () => {
+    const job = await queue.add('a', {})
+    await crash()
+    const host = currentWorld().spawn('worker')
+    host.clockOffsetMs = -3_600_000
+    let runCount = 0
+    await host.run(async () => {
+      const fail: Processor = async () => {
+        runCount++
+        await delay(10_000)
+        throw new Error('no paper')
+      }
+      const client = new Sluice(cluster.simulated.url)
+      const worker = new Worker(queue.name, fail, { connection, lockDuration: 2000 }, sluiceBackend(client))
+      worker.on('error', (error) => errors.push(error))
+      await delay(30_000)
+      await worker.close()
+      await client.close()
+    })
+    expect({ runCount, errors }).toEqual({ runCount: 1, errors: [] })
+    expect(await queue.getFailed()).toMatchObject([{ id: job.id, failedReason: 'no paper' }])
   })
 
   test("a job that has survived a crash and an error does not fail in another job's crash", async () => {

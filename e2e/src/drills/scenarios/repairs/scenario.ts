@@ -104,19 +104,22 @@ async function moveClocks(play: Play): Promise<readonly Violation[]> {
   const { topic, pair, intact, random, note } = play
   const ticketCount = (brokers: readonly SimulatedBroker[]): number =>
     [...storedRows(brokers, topic)].filter((row) => row.startsWith('job_tickets')).length
-  for (const broker of pair) restart(play, broker)
-  await delay(TICKET_ROUND_MS / 10)
-  restart(play, intact)
   // The first round records that the jobs have finished.
   await delay(1.2 * TICKET_ROUND_MS)
   const count = ticketCount(pair)
   const offsetMs = (2 + random.below(10)) * DAY_MS
+  const awaitExpiry = async (): Promise<void> => {
+    for (let ms = 0; ms < TICKET_ROUND_MS && ticketCount(pair) === count; ms += 1000) await delay(1000)
+  }
+  for (const broker of pair) broker.clockOffsetMs = offsetMs
+  await awaitExpiry()
   // A clock that has stayed prevents the expiry, so it follows the others after one round.
-  for (const moved of [pair, [intact]])
-    for (let ms = 0; ms < TICKET_ROUND_MS && ticketCount(pair) === count; ms += 1000) {
-      for (const broker of moved) broker.clockOffsetMs = offsetMs
-      await delay(1000)
-    }
+  intact.clockOffsetMs = offsetMs
+  // A restart postpones the broker's next round by a whole interval. Two put it clearly after the next rounds of the pair.
+  restart(play, intact)
+  await delay(TICKET_ROUND_MS / 10)
+  restart(play, intact)
+  await awaitExpiry()
   for (const broker of [...pair, intact]) broker.clockOffsetMs = 0
   note('the clocks are corrected')
   invariant(ticketCount([intact]) > ticketCount(pair), 'some tickets remain on only one replica')

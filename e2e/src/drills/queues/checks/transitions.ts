@@ -28,7 +28,10 @@ export function checkTransition(run: QueueRun, track: Track, state: JobState): v
   const isPublished = before !== 'delayed' || job.dueAt! <= Date.now() || track.promotedAt < Infinity
   const mayBe = {
     completed: before === 'completed' || attempts.some(({ succeeds }) => succeeds),
-    cancelled: before === 'cancelled' || before === 'cancelling' || (wasOpen && isCommanded('cancel')),
+    cancelled:
+      before === 'cancelled' ||
+      before === 'cancelling' ||
+      (wasOpen && (isCommanded('cancel') || wasCancelledBeforeGroup(run, track))),
     failed: before === 'failed' || (wasOpen && mayHaveFailed(run, track)),
   }
   if (state === 'completed' || state === 'failed') {
@@ -52,4 +55,20 @@ function mayHaveFailed(run: QueueRun, { job, attempts, state }: Track): boolean 
     run.crashedAt < Infinity ||
     state === 'active'
   )
+}
+
+/** A cancellation for one group removes a delayed message that no other group would receive, so a later group misses it too. */
+function wasCancelledBeforeGroup({ calls, newTopics }: QueueRun, track: Track): boolean {
+  const { job, service } = track
+  const creations = calls.filter(
+    (call) =>
+      call.effect === 'create' &&
+      call.outcome === 'confirmed' &&
+      call.service === service &&
+      call.topics.includes(job.topic),
+  )
+  const createdAt = Math.min(...creations.map(({ endedAt }) => endedAt))
+  const early = calls.filter(({ startedAt }) => startedAt <= createdAt)
+  const forAllGroups = early.map((call) => ({ ...call, isForAllGroups: true }))
+  return newTopics.has(job.topic) && firstAt(forAllGroups, 'cancel', track) < Infinity
 }

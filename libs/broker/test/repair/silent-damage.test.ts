@@ -381,6 +381,12 @@ describe.each([
     expect([25, 'STORAGE_FAILED']).toContain(found)
   })
 
+  test('finds the intact messages after a stored end that is too early', async () => {
+    await write(2, 30)
+    await query('UPDATE partition_state SET next_offset = 5')
+    expect(await search(TIME + 25)).toBe(25)
+  })
+
   test('finds the batches that an older index page lacks', async () => {
     await write(2, 10)
     const revert = await remember(`${SLICE}_group_id_latest%`)

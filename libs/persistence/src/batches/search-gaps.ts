@@ -28,7 +28,7 @@ const PAGE_MAX = 8192
 export class SearchCheck {
   readonly #from: number
   readonly #timestampMin: number
-  /** The first searched offset that is flushed, although the stored state does not have it. */
+  /** The first searched offset that is flushed, although the stored state is missing or starts after it. */
   readonly #forgotten: number | undefined
   #end: number
   #gapFrom = 0
@@ -37,12 +37,12 @@ export class SearchCheck {
     range: SearchedRange,
     stored: { readonly log_start: number; readonly next_offset: number } | undefined,
   ) {
-    this.#from = Math.max(range.from, stored?.log_start ?? 0)
-    this.#end = Math.min(range.to, stored?.next_offset ?? 0)
     const { flushed = { from: 0, to: 0 } } = range
+    this.#from = Math.max(range.from, stored?.log_start ?? Infinity)
+    // A search does not use the stored end, so it also sees the batches after one that is too early.
+    this.#end = Math.min(range.to, Math.max(stored?.next_offset ?? 0, flushed.to))
     const first = Math.max(range.from, flushed.from)
-    const forgotten = first < this.#from ? first : Math.max(first, this.#end)
-    this.#forgotten = forgotten < Math.min(range.to, flushed.to) ? forgotten : undefined
+    this.#forgotten = first < Math.min(this.#from, range.to, flushed.to) ? first : undefined
     this.#timestampMin = range.timestampMin
   }
 

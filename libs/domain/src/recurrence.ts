@@ -21,9 +21,11 @@ export interface Recurrence {
 
 const START_AT_MAX = Date.UTC(3000, 0)
 
-/** Returns whether a time zone is one of the IANA names of UTC, such as `Etc/UTC` or `GMT`. */
+/** Returns whether a time zone is `+00:00` or one of the IANA names of UTC, such as `Etc/UTC` or `GMT`. */
 export function isUtc(timeZone: string): boolean {
-  return /^(?:Etc\/)?(?:UTC|UCT|Universal|Zulu|Greenwich|GMT(?:[+-]?0)?)$/i.test(timeZone)
+  return (
+    timeZone === '+00:00' || /^(?:Etc\/)?(?:UTC|UCT|Universal|Zulu|Greenwich|GMT(?:[+-]?0)?)$/i.test(timeZone)
+  )
 }
 
 /** Five or six fields, or a name such as `@daily`. The cron library also accepts a year or a date, which do not recur. */

@@ -14,6 +14,12 @@ test('an offset is rejected as a time zone while an earlier version may have to 
   expect(await sluice.schedules('reports')).toMatchObject([{ timeZone: 'Etc/GMT-2' }])
 })
 
+test('an interval accepts the zone +00:00, like UTC', async () => {
+  await start({ featureLevel: 10 })
+  await sluice.schedule('reports', 'poll', { every: 60_000, timeZone: '+00:00' }, 'x')
+  expect(await sluice.schedules('reports')).toMatchObject([{ every: 60_000 }])
+})
+
 test('an offset is a time zone from feature level 11 on', async () => {
   await start()
   await schedule('+02:00')

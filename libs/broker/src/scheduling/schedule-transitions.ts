@@ -1,5 +1,6 @@
 import {
   hasNextTick,
+  isUtc,
   type LastRun,
   type ScheduledMessage,
   tickAfter,
@@ -24,7 +25,7 @@ export function redefined(
 ): ScheduledMessage {
   const { recurrence: before, progress } = known?.details ?? {}
   const { cron, timeZone, startAt, everyMs } = wanted.details.recurrence!
-  const hasSamePattern = before?.cron === cron && before.timeZone === timeZone
+  const hasSamePattern = before?.cron === cron && isSameZone(before.timeZone, timeZone)
   const keepsTick = hasSamePattern && before.startAt === startAt && hasNextTick(known!)
   if ((progress ?? wanted.details.progress) === undefined)
     return keepsTick ? { ...wanted, dueAt: known!.dueAt } : wanted
@@ -34,6 +35,11 @@ export function redefined(
   if (known === undefined && everyMs === undefined) return withNextTick(schedule, wanted.dueAt)
   const anchorAt = everyMs && (startAt ?? (hasSamePattern ? progress?.anchorAt : now))
   return plannedFrom(withProgress(schedule, { anchorAt }), now)
+}
+
+/** Earlier versions stored the zone `+00:00`, which now arrives as `UTC`. */
+function isSameZone(first: string, second: string): boolean {
+  return first === second || (isUtc(first) && isUtc(second))
 }
 
 /** Returns the schedule itself if nothing changes. The ticks of a pause are dropped. */

@@ -1,0 +1,29 @@
+import { expect, test } from '@jest/globals'
+import type { ScheduledMessage } from '@sluice/domain'
+import { redefined } from '../../src/scheduling/schedule-transitions.js'
+
+const NOW = Date.UTC(2030, 0, 7, 12, 30)
+const OVERDUE_AT = Date.UTC(2030, 0, 7, 9)
+const NEXT_AT = Date.UTC(2030, 0, 7, 13)
+
+const hourly = (timeZone: string, dueAt: number): ScheduledMessage => ({
+  dueAt,
+  name: 'hourly',
+  key: null,
+  value: new Uint8Array(),
+  details: { recurrence: { cron: '0 * * * *', timeZone, missed: 'all' }, progress: {} },
+})
+
+test.each([
+  ['+00:00', 'UTC'],
+  ['UTC', '+00:00'],
+])(
+  'a schedule that was stored with the zone %s keeps its overdue tick if it is set with %s',
+  (before, after) => {
+    expect(redefined(hourly(before, OVERDUE_AT), hourly(after, NEXT_AT), NOW).dueAt).toBe(OVERDUE_AT)
+  },
+)
+
+test('a schedule in another zone is planned from now', () => {
+  expect(redefined(hourly('UTC', OVERDUE_AT), hourly('Asia/Tokyo', NEXT_AT), NOW).dueAt).toBe(NEXT_AT)
+})

@@ -38,9 +38,15 @@ test.each([
   ['utc-08:00', 'Etc/GMT+8'],
   ['UTC+5:30', 'Asia/Kolkata'],
 ])('the tz %s is the time zone %s', (tz, timeZone) => {
-  expect(timeZoneOf(tz, 'Europe/Oslo')).toBe(timeZone)
+  expect(timeZoneOf(tz, { name: 'Europe/Oslo', offsetMinutes: -60 })).toBe(timeZone)
 })
 
-test('the local zone GMT, which Node reports as an offset, is UTC', () => {
-  expect(timeZoneOf(undefined, '+00:00')).toBe('UTC')
+test.each([
+  ['GMT', '+00:00', 0, 'UTC'],
+  ['', 'Etc/Unknown', 0, 'UTC'],
+  ['GMT+2', '+02:00', 120, 'Etc/GMT+2'],
+  ['JST-9', undefined, -540, 'Etc/GMT-9'],
+  [':/usr/share/zoneinfo/Asia/Kolkata', undefined, -330, 'Asia/Kolkata'],
+])('with TZ=%s, the local zone is the one that Date applies', (_, name, offsetMinutes, timeZone) => {
+  expect(timeZoneOf(undefined, { name, offsetMinutes })).toBe(timeZone)
 })

@@ -4,7 +4,7 @@ import { ignoring, unsupported } from '../errors.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { envelopeOf, messageOptionsOf, uniqueJob } from '../rules/envelope.js'
 import { keyOf, parseTickId, tickHeaders, tickId } from '../rules/ids.js'
-import { cronOf, timeZoneOf } from '../rules/repeat.js'
+import { cronOf, localZone, timeZoneOf } from '../rules/repeat.js'
 import { baseJson } from './job-json.js'
 
 interface Scheduler {
@@ -164,7 +164,7 @@ function timingOf(
   if (every === undefined)
     return {
       cron: cronOf(pattern!, seed),
-      timeZone: timeZoneOf(tz, new Intl.DateTimeFormat().resolvedOptions().timeZone),
+      timeZone: timeZoneOf(tz, localZone()),
       startAt: startDate,
     }
   const previous = envelopeOf(stored?.headers).opts.repeat

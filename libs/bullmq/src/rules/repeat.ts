@@ -90,14 +90,37 @@ function fieldOf(text: string, field: Field, hash: number): string {
   })
 }
 
+/** The process's time zone, as `Intl` names it and as `Date` applies it. */
+interface LocalZone {
+  readonly name: string | undefined
+  /** The result of `getTimezoneOffset()`, which is positive west of UTC. */
+  readonly offsetMinutes: number
+}
+
+export function localZone(): LocalZone {
+  const name = new Intl.DateTimeFormat().resolvedOptions().timeZone
+  return { name, offsetMinutes: new Date().getTimezoneOffset() }
+}
+
 /** Returns the broker's time zone for BullMQ's `tz`, which can also be an offset such as `UTC+3`. */
-export function timeZoneOf(tz: string | undefined, localZone: string): string {
-  // Node reports the local zone GMT as an offset.
-  if (tz === undefined || /^(?:local|system|default)$/i.test(tz))
-    return localZone === '+00:00' ? 'UTC' : localZone
+export function timeZoneOf(tz: string | undefined, local: LocalZone): string {
+  if (tz === undefined || /^(?:local|system|default)$/i.test(tz)) return localTimeZoneOf(local)
   const [, sign, hours, minutes = '00'] = FIXED_OFFSET.exec(tz) ?? []
   if (hours === undefined) return tz
   // The IANA names invert the sign, and exist only for whole hours.
   if (minutes === '00') return `Etc/GMT${sign === '+' ? '-' : '+'}${Number(hours)}`
   return ZONES_BY_OFFSET.get(`${sign}${Number(hours)}:${minutes}`) ?? tz
+}
+
+/**
+ * BullMQ follows `Date`. If `TZ` is not an IANA name, such as `JST-9`, `GMT+2` or a path, `Date` applies a fixed offset,
+ * and `Intl` reports no name, or the offset with the opposite sign.
+ */
+function localTimeZoneOf(local: LocalZone): string {
+  const { name = '', offsetMinutes } = local
+  if (/^[a-z]/i.test(name) && name !== 'Etc/Unknown') return name
+  if (offsetMinutes === 0) return 'UTC'
+  const hours = Math.floor(Math.abs(offsetMinutes) / 60)
+  const minutes = String(Math.abs(offsetMinutes) % 60).padStart(2, '0')
+  return timeZoneOf(`UTC${offsetMinutes > 0 ? '-' : '+'}${hours}:${minutes}`, local)
 }

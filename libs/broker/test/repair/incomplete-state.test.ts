@@ -237,6 +237,12 @@ test.each([
   },
 )
 
+test('an altered ticket fails a copy of its partition, but not the opening of its replica', async () => {
+  await psql.query('UPDATE job_tickets SET message_at = message_at + 1 WHERE group_id = 2')
+  expect(await damagedTable()).toBe('none')
+  expect(await stores.partitions.loadCopies([2]).catch(damagedRelationOf)).toBe('job_tickets')
+})
+
 test('a complete log repairs the state', async () => {
   await stores.removals.remove([2])
   await stores.leftovers.deleteOf([2])

@@ -97,6 +97,7 @@ function loadAll(
   isWanted: typeof isResident = isResident,
 ): ReadonlyMap<number, StoredPartition> {
   checkProofs(tables, { tables: LOADED_TABLES, scopes: groupIds })
+  if (isWanted('storedTickets')) checkProofs(tables, { tables: ['job_tickets'], scopes: groupIds })
   const partitions = groupIds.flatMap((groupId) => readable(tables.partitions.get(groupId)) ?? [])
   return new Map(
     partitions.map((rows) => {

@@ -1,0 +1,25 @@
+import { beforeEach, expect, test } from '@jest/globals'
+import { SeededRandom } from '@sluice/foundation'
+import { ticketPagesOf } from '@sluice/partition'
+import { damagedRelationOf, type Stores } from '@sluice/persistence'
+import { MemoryDatabase } from '@sluice/persistence/testing'
+import { delta } from './delta.js'
+
+// The simulation relies on these behaviours of PostgreSQL's stores, which `libs/broker/test/repair` tests.
+
+let database: MemoryDatabase
+let stores: Stores
+
+beforeEach(async () => {
+  database = new MemoryDatabase()
+  stores = await database.open()
+  const cursors = [{ consumerId: 1, cursor: 0, grants: [] }]
+  const storedTickets = ticketPagesOf([{ hash: 'c'.repeat(32), offset: 0, at: 1 }])
+  await stores.partitions.flush([delta({ nextOffset: 1, cursors, storedTickets })])
+})
+
+test('an altered ticket fails a copy of its partition, but not the opening of its replica', async () => {
+  database.damageRandomRow('alter', new SeededRandom(1), 'job_tickets')
+  expect((await stores.partitions.loadAll([2])).size).toBe(1)
+  expect(await stores.partitions.loadCopies([2]).catch(damagedRelationOf)).toBe('job_tickets')
+})

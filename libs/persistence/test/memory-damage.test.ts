@@ -7,6 +7,8 @@ import { delta } from './delta.js'
 
 // The simulation relies on these behaviours of PostgreSQL's stores, which `libs/broker/test/repair` tests.
 
+const ALONE = { groupIds: () => [2], isReplaceable: () => Promise.resolve(false) }
+
 let database: MemoryDatabase
 let stores: Stores
 
@@ -22,4 +24,13 @@ test('an altered ticket fails a copy of its partition, but not the opening of it
   database.damageRandomRow('alter', new SeededRandom(1), 'job_tickets')
   expect((await stores.partitions.loadAll([2])).size).toBe(1)
   expect(await stores.partitions.loadCopies([2]).catch(damagedRelationOf)).toBe('job_tickets')
+})
+
+test('a salvage corrects an altered Raft group id', async () => {
+  const tables = database.snapshot()
+  Object.assign(tables.partitions.get(2)!.state, { group_id: 3 })
+  const difference = { table: 'partition_state', scope: 2, bucket: 0, count: 0, digest: 1 } as const
+  database.restore({ ...tables, proofDifferences: [difference] })
+  await stores.damage.salvage({ ...ALONE, isReplaceable: () => Promise.resolve(true) })
+  expect(await stores.partitions.load(2)).toMatchObject({ isRestoring: true })
 })

@@ -243,6 +243,19 @@ test('an altered ticket fails a copy of its partition, but not the opening of it
   expect(await stores.partitions.loadCopies([2]).catch(damagedRelationOf)).toBe('job_tickets')
 })
 
+test('a partition whose Raft group id is altered is discarded, and can be restored', async () => {
+  const state = (await stores.partitions.load(2))!
+  await psql.query('UPDATE partition_state SET group_id = 4 WHERE group_id = 2')
+  expect(await damagedTable()).toBe('partition_state')
+  await stores.damage.salvage({ ...owner, isReplaceable: () => Promise.resolve(true) })
+  expect(await stores.partitions.load(2)).toMatchObject({ isRestoring: true })
+  await stores.snapshots.restore(
+    { groupId: 2, topic: 'orders', number: 2, state, configuration: new Uint8Array(1) },
+    { keepTo: state.nextOffset, batches: stores.copied.read({ groupId: 2, from: 0, to: 0 }) },
+  )
+  expect(await loaded()).toEqual(await loaded(3))
+})
+
 test('a complete log repairs the state', async () => {
   await stores.removals.remove([2])
   await stores.leftovers.deleteOf([2])

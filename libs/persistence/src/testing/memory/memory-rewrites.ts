@@ -47,6 +47,7 @@ export function memoryRewrites(transact: Transact, clock: Clock): Stores['rewrit
           return false
         if ((extentOf(transaction.tables, groupId)?.to ?? 0) > state.nextOffset) return false
         transaction.update(rows.state, {
+          group_id: groupId,
           ...name,
           ...positionColumns(state),
           closed: state.isClosed === true,
@@ -105,7 +106,7 @@ export function memoryRewrites(transact: Transact, clock: Clock): Stores['rewrit
         const last = batchesOf(transaction.tables, groupId).at(-1)
         if (last !== undefined && !isSamePosition(positionOf(rows), state))
           transaction.update(rows.state, { latest_timestamp: last.latestTimestamp, end_bytes: last.endBytes })
-        transaction.update(rows.state, { topic, number, ...positionColumns(state) })
+        transaction.update(rows.state, { group_id: groupId, topic, number, ...positionColumns(state) })
         if (state.storedTickets !== undefined) emptyParts(transaction, rows, ['job_tickets'])
         replaceParts(transaction, rows, state)
         reseal(transaction, PROVEN_STATE_TABLES, [groupId])
@@ -159,7 +160,8 @@ function dropUnreadable(transaction: Transaction, groupId: number): void {
 function discard(transaction: Transaction, table: ProvenTable, groupId: number): void {
   const rows = rowsOrPlaceholder(transaction, groupId)
   const { from = 0, to = 0 } = extentOf(transaction.tables, groupId) ?? {}
-  if (table === 'partition_state') transaction.update(rows.state, { log_start: from, next_offset: to })
+  if (table === 'partition_state')
+    transaction.update(rows.state, { group_id: groupId, log_start: from, next_offset: to })
   else if (table in rows.parts) emptyParts(transaction, rows, [table])
   else deletePartitionOutcomes(transaction, groupId)
   transaction.update(rows.state, { applied_index: RESTORING_INDEX, configuration: null })

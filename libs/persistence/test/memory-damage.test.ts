@@ -34,3 +34,13 @@ test('a salvage corrects an altered Raft group id', async () => {
   await stores.damage.salvage({ ...ALONE, isReplaceable: () => Promise.resolve(true) })
   expect(await stores.partitions.load(2)).toMatchObject({ isRestoring: true })
 })
+
+test('cursors return from quarantine after their rewrite from memory was interrupted', async () => {
+  const state = await stores.partitions.load(2)
+  database.damage({ kind: 'state', groupId: 2 })
+  await stores.damage.salvage({ ...ALONE, local: { has: () => true, rewrite: () => Promise.resolve(false) } })
+  expect(await stores.damage.salvage(ALONE)).toMatchObject([{ irreplaceable: [2] }])
+  database.damage({ kind: 'recovery' })
+  await stores.damage.salvage(ALONE)
+  expect(await stores.partitions.load(2)).toEqual(state)
+})

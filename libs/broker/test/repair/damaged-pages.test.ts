@@ -466,6 +466,27 @@ test.each(['producer_sequences', 'partition_state'])(
   },
 )
 
+test('state returns from quarantine after a restart has interrupted its rewrite from memory', async () => {
+  const undo = await openWith(`'producer_sequences'::regclass`, flippedBit(0))
+  const local = { has: () => true, rewrite: () => Promise.resolve(false) }
+  await stores.partitions.load(2).catch(isDamage)
+  await stores.damage.salvage({ groupIds: () => GROUPS, isReplaceable: () => Promise.resolve(false), local })
+  expect(await quarantined()).toHaveLength(1)
+
+  await reconnect()
+  const restarted = repairFrom({ hasCopy: false })
+  await stores.partitions.load(2).catch(isDamage)
+  await runAfter(restarted, 0)
+  expect(restarted.isIrreplaceable(2)).toBe(true)
+  undo()
+  await runAfter(restarted, 300_000)
+  expect(restarted.irreplaceable).toEqual([])
+  expect(await stores.partitions.loadCopies(GROUPS)).toEqual(
+    await intact.stores.partitions.loadCopies(GROUPS),
+  )
+  expect(await quarantined()).toEqual([])
+})
+
 const files = () => select(copy, 'SELECT relfilenode FROM pg_class ORDER BY 1')
 const loggedWith = (text: string) => logged.filter((line) => line.includes(text))
 const unrepaired = (reason: string) => ({ state: 'repairing', reason: expect.stringContaining(reason) })

@@ -32,7 +32,8 @@ export function injectDamage(tables: MemoryTables, damage: Damage): void {
   const transaction = new Transaction(tables)
   if (damage.kind === 'recovery') {
     const batches = [...tables.batches.values(), ...tables.quarantined.values()].flat()
-    for (const row of [tables.metadata, ...tables.partitions.values(), ...batches])
+    const partitions = [...tables.partitions.values()].flatMap((rows) => [rows, ...rows.quarantined])
+    for (const row of [tables.metadata, ...partitions, ...batches])
       if (row.isUnreadable === true) transaction.update(row, { isUnreadable: false })
     return
   }

@@ -82,14 +82,14 @@ export class MemoryDatabase {
   }
 
   partitions(): readonly PartitionContents[] {
-    return Array.from(this.#tables.partitions, ([groupId, { state, parts }]) => ({
+    return Array.from(this.#tables.partitions, ([groupId, { state, parts, quarantined }]) => ({
       groupId,
       topic: state.topic,
       number: state.number,
       logStart: state.log_start,
       nextOffset: state.next_offset,
       stableOffset: state.stable_offset ?? state.next_offset,
-      aborted: transactionsOf({ state, parts }).aborted,
+      aborted: transactionsOf({ state, parts, quarantined }).aborted,
       batches: batchesOf(this.#tables, groupId)
         .filter(({ lastOffset, isUnreadable }) => lastOffset >= state.log_start && isUnreadable !== true)
         .map(({ bytes }) => bytes),

@@ -121,9 +121,10 @@ export function memoryRewrites(transact: Transact, clock: Clock): Stores['rewrit
 
 export async function salvageState(transact: Transact, owner: StateOwner): Promise<Salvage[]> {
   const results: Salvage[] = []
-  const names = await transact(({ tables }) =>
-    PROVEN_STATE_TABLES.filter((name) => lossesOf(tables, name).size > 0),
-  )
+  const names = await transact((transaction) => {
+    rereadCursors(transaction)
+    return PROVEN_STATE_TABLES.filter((name) => lossesOf(transaction.tables, name).size > 0)
+  })
   for (const name of names) {
     const table: DamagedTable = {
       name,
@@ -152,9 +153,31 @@ function lossesOf(tables: MemoryTables, table: ProvenTable): Losses {
 function dropUnreadable(transaction: Transaction, groupId: number): void {
   const rows = transaction.tables.partitions.get(groupId)
   if (rows?.isUnreadable !== true) return
-  noteTampering(transaction, { table: PAGED_TABLE, scope: groupId }, rows.parts[PAGED_TABLE], undefined)
-  transaction.update(rows, { isUnreadable: false })
+  const cursors = consumersOf(rows)
+  noteTampering(transaction, { table: PAGED_TABLE, scope: groupId }, cursors, undefined)
+  transaction.update(rows, {
+    isUnreadable: false,
+    quarantined: [...rows.quarantined, { cursors, isUnreadable: true }],
+  })
   emptyParts(transaction, rows, [PAGED_TABLE])
+}
+
+/** See `rereadState`. Cursors return only if the partition has written none since. */
+function rereadCursors(transaction: Transaction): void {
+  const { tables } = transaction
+  for (const [scope, rows] of tables.partitions) {
+    if (rows.quarantined.length === 0) continue
+    const key = { table: PAGED_TABLE, scope } as const
+    const isComplete = (): boolean =>
+      differencesOf(tables, { tables: [PAGED_TABLE], scopes: [scope] }).length === 0
+    for (const { cursors, isUnreadable } of rows.quarantined) {
+      if (isUnreadable === true || consumersOf(rows).size > 0) continue
+      noteTampering(transaction, key, undefined, cursors)
+      if (isComplete()) transaction.update(rows, { parts: { ...rows.parts, [PAGED_TABLE]: cursors } })
+      else noteTampering(transaction, key, cursors, undefined)
+    }
+    if (isComplete()) transaction.update(rows, { quarantined: [] })
+  }
 }
 
 function discard(transaction: Transaction, table: ProvenTable, groupId: number): void {

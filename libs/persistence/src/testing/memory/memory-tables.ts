@@ -53,6 +53,12 @@ export interface PartitionRows extends Paged {
   readonly state: Readonly<Selectable<Tables['partition_state']>>
   /** The rows of the state's parts, by table name. */
   readonly parts: Readonly<Record<string, ReadonlyMap<unknown, unknown>>>
+  /** The cursors that salvages could not read. */
+  readonly quarantined: readonly QuarantinedCursors[]
+}
+
+interface QuarantinedCursors extends Paged {
+  readonly cursors: ReadonlyMap<unknown, unknown>
 }
 
 export interface ScheduleRows {
@@ -136,6 +142,7 @@ export function emptyPartition(
       ...state,
     },
     parts: Object.fromEntries(PART_TABLES.map((table) => [table, new Map()])),
+    quarantined: [],
   }
 }
 

@@ -47,6 +47,9 @@ test.each([
   ['GMT+2', '+02:00', 120, 'Etc/GMT+2'],
   ['JST-9', undefined, -540, 'Etc/GMT-9'],
   [':/usr/share/zoneinfo/Asia/Kolkata', undefined, -330, 'Asia/Kolkata'],
-])('with TZ=%s, the local zone is the one that Date applies', (_, name, offsetMinutes, timeZone) => {
+  [':/usr/share/zoneinfo/America/St_Johns', undefined, 210, 'America/St_Johns'],
+  ['GMT+13', '+13:00', 780, '-13:00'],
+  ['GMT+2:10', '+02:10', 130, '-02:10'],
+])('with TZ=%s, the local zone has the offset that Date applies', (_, name, offsetMinutes, timeZone) => {
   expect(timeZoneOf(undefined, { name, offsetMinutes })).toBe(timeZone)
 })

@@ -42,6 +42,16 @@ const ZONES_BY_OFFSET = new Map([
   ['+9:30', 'Australia/Darwin'],
 ])
 
+/** The zones whose standard offset no zone has all year. A machine with such an offset is in one of them. */
+const SEASONAL_ZONES_BY_OFFSET = new Map([
+  ['-3:30', 'America/St_Johns'],
+  ['+10:30', 'Australia/Lord_Howe'],
+  ['+12:45', 'Pacific/Chatham'],
+])
+
+/** The largest offsets that have a name in `Etc`. */
+const ETC_HOURS_MAX = { '-': 12, '+': 14 }
+
 /** Matches `H`, `H(min-max)`, `H/step` and `H(min-max)/step`, but not the letter in `THU`. */
 const HASHED = /(?<![a-z])H(?![a-z])(?:\((\d+)-(\d+)\))?(?:\/(\d+))?/gi
 const FIXED_OFFSET = /^utc([+-])(\d{1,2})(?::(\d{2}))?$/i
@@ -120,7 +130,11 @@ function localTimeZoneOf(local: LocalZone): string {
   const { name = '', offsetMinutes } = local
   if (/^[a-z]/i.test(name) && name !== 'Etc/Unknown') return name
   if (offsetMinutes === 0) return 'UTC'
+  const sign = offsetMinutes > 0 ? '-' : '+'
   const hours = Math.floor(Math.abs(offsetMinutes) / 60)
   const minutes = String(Math.abs(offsetMinutes) % 60).padStart(2, '0')
-  return timeZoneOf(`UTC${offsetMinutes > 0 ? '-' : '+'}${hours}:${minutes}`, local)
+  const offset = `${sign}${hours}:${minutes}`
+  const isNamed = minutes === '00' ? hours <= ETC_HOURS_MAX[sign] : ZONES_BY_OFFSET.has(offset)
+  if (isNamed) return timeZoneOf(`UTC${offset}`, local)
+  return SEASONAL_ZONES_BY_OFFSET.get(offset) ?? `${sign}${String(hours).padStart(2, '0')}:${minutes}`
 }

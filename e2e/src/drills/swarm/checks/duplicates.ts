@@ -46,13 +46,11 @@ export function checkDuplicate(
       subjectOf(earlier),
       `${id} was dropped, but no job of ${topic.name} holds its dedup key`,
     )
-  // A message in its partition is due, even if the model has missed its promotion, as it does for a tombstone.
-  const dueAtOf = ({ dueAt, position }: Message): number => Math.min(dueAt, position?.seenAt ?? Infinity)
   const canNeverRun = (message: Message): boolean =>
     'dedup_until' in message.fields &&
     !isKept(message) &&
     (hasFeature(swarm.featureLevel, 'lateDelayedKeys') || (message.position?.seenAt ?? Infinity) <= sentAt) &&
-    isOverdue(swarm, message, latestStartOf(topic, message), Math.max(sentAt, dueAtOf(message)))
+    isOverdue(swarm, message, latestStartOf(topic, message), Math.max(sentAt, message.dueAt))
   if (holders.every(canNeverRun))
     throw new Finding(
       'overdue-original',

@@ -2,7 +2,7 @@ import { hasFeature } from '@sluice/domain'
 import { pick } from '../../pick.js'
 import { jobFinding } from '../checks/accounting.js'
 import type { Fields } from '../features/option-sets.js'
-import { expectationOf, familyOf, jobIdOf, KEYS, type Message, ownerOf } from '../ledger.js'
+import { expectationOf, familyOf, jobIdOf, KEYS, matches, type Message, ownerOf } from '../ledger.js'
 import type { Swarm } from '../swarm.js'
 import type { Action, Commands, Target } from './command.js'
 import { recordRemoval } from './dead-letters.js'
@@ -121,19 +121,26 @@ function promoteMany(swarm: Swarm, target: Target): Action {
     ...(swarm.chance(0.3) && { states: [pick(swarm.random, ['delayed', 'retrying'])] }),
     ...(swarm.chance(0.2) && { dry_run: true }),
   }
-  const delayedNames = async (): Promise<readonly (string | undefined)[]> => {
-    const { jobs } = await swarm.request('listJobs', { ...address, state: 'delayed', limit: 1000 })
-    return jobs.filter(({ deliver_at: dueAt }) => dueAt! > Date.now()).map((job) => job.message_preview)
+  // A job list has no headers, so it cannot identify a tombstone.
+  const delayedIds = async (): Promise<readonly unknown[]> => {
+    const listed = await swarm.request('listScheduled', { topic: topic.name, limit: 1000 })
+    return listed.messages
+      .filter(({ deliver_at: dueAt }) => dueAt > Date.now())
+      .map(({ headers }) => headers?.['id'])
   }
   return {
     scope: { groups: familyOf(topic, group.id), messages },
     async run() {
-      const [before, startedAt] = [await delayedNames(), Date.now()]
+      const [before, startedAt] = [await delayedIds(), Date.now()]
       let { next } = await swarm.send('promoteJobs', request, { topic: topic.name })
       while (next !== undefined) next = (await swarm.request('promoteJobs', { ...request, after: next })).next
-      const left = await delayedNames()
+      const left = await delayedIds()
       for (const message of messages)
-        if (before.includes(message.name) && !left.includes(message.name))
+        if (
+          matches(ownerOf(topic, group.id, message)!, message) &&
+          before.includes(message.id) &&
+          !left.includes(message.id)
+        )
           message.dueAt = Math.min(message.dueAt, startedAt)
     },
   }

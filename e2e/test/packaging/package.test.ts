@@ -53,23 +53,30 @@ test('the packed package runs a cluster and a program', async () => {
   writeFileSync(path.join(project, '.env'), 'DATABASE_URL=mysql://127.0.0.1:1/shop\nBROKER_PORT=1883\n')
   expect(await run(project, 'npx', 'sluice', '--help')).toContain('start')
 
-  const port = await freePort()
+  const port = await freePort(101)
+  const [first, last] = [port + 1, port + 100]
   const url = `http://127.0.0.1:${port}`
-  const cluster = spawn('npx', ['sluice', 'start', '--port', String(port), '--inner-ports', '29700-29799'], {
-    cwd: project,
-    stdio: ['ignore', 'pipe', 'inherit'],
-  })
+  const cluster = spawn(
+    'npx',
+    ['sluice', 'start', '--port', String(port), '--inner-ports', `${first}-${last}`],
+    {
+      cwd: project,
+      stdio: ['ignore', 'pipe', 'inherit'],
+    },
+  )
   const ended = once(cluster, 'exit')
+  let said = ''
+  for await (const text of cluster.stdout.setEncoding('utf8') as AsyncIterable<string>) {
+    said += text
+    if (said.includes(`ready: ${url}`)) break
+  }
+  // A failed start is reported here, because the failure of the stop would hide it.
+  expect(said).toContain(`ready: ${url}`)
   try {
-    let said = ''
-    for await (const text of cluster.stdout.setEncoding('utf8') as AsyncIterable<string>) {
-      said += text
-      if (said.includes(`ready: ${url}`)) break
-    }
     expect(said).toContain('npx sluice start restarts the cluster')
     const { processes } = JSON.parse(readFileSync(path.join(project, '.sluice/cluster.json'), 'utf8'))
     const outside = (processes as { kind: string; port: number }[]).filter(
-      ({ port }) => !(port >= 29_700 && port <= 29_799),
+      ({ port }) => !(port >= first && port <= last),
     )
     expect(outside.map(({ kind }) => kind).sort()).toEqual(['load-balancer', 'supervisor'])
     expect(readFileSync(path.join(project, '.sluice/.gitignore'), 'utf8')).toMatch(/^\*$/m)

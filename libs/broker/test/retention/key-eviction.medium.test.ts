@@ -114,7 +114,11 @@ describe('a partition', () => {
       await queue.publish('-'.repeat(count), [], true)
       await queue.settle(ACK, await queue.lease(count))
     }
-    for (let i = 0; i < 4; i++) await complete(5000)
+    for (let i = 0; i < 4; i++) {
+      await complete(5000)
+      // The partition rejects publishes while too much is waiting for a flush.
+      await queue.store()
+    }
     const hasSwept = []
     for (let round = 0; round < 4; round++) {
       await complete(1)

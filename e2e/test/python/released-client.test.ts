@@ -4,6 +4,7 @@ import { afterAll, beforeAll, describe, expect, test } from '@jest/globals'
 import { Closers } from '@sluice/foundation'
 import { LocalCluster } from '../../src/harness/local-cluster.js'
 import { releasedBuild, RELEASES } from '../../src/harness/mixed/build.js'
+import { ROOT } from '../packaging/documented-code.js'
 import { ALL_PASSED, Programs, PYTHON } from './python.js'
 import { startShopDatabase } from './shop-database.js'
 
@@ -58,6 +59,10 @@ describe.each(WITH_PYTHON)('the Python client of version $version', ({ version, 
   })
 
   test.each(SUBJECTS)('passes its test_%s.py', async (subject) => {
-    expect(await programs.pytest(`test_${subject}.py`, env)).toMatch(ALL_PASSED)
+    const plugin = featureLevel < 10 && {
+      PYTEST_PLUGINS: 'repeated_close',
+      PYTHONPATH: [path.join(client, 'src'), path.join(ROOT, 'e2e/test/python')].join(path.delimiter),
+    }
+    expect(await programs.pytest(`test_${subject}.py`, { ...env, ...plugin })).toMatch(ALL_PASSED)
   })
 })

@@ -169,6 +169,32 @@ test.each(['consumer_leases', 'partition_state'])(
   },
 )
 
+/** An outdated page can bring back a row's old version, while the current one is on another page. */
+const SECOND_VERSION = `
+  UPDATE pg_index SET indisunique = false WHERE indexrelid = 'partition_state_pkey'::regclass;
+  CREATE TEMPORARY TABLE version AS TABLE partition_state;
+  UPDATE version SET applied_index = applied_index + 1;
+  INSERT INTO partition_state TABLE version;
+  UPDATE pg_index SET indisunique = true WHERE indexrelid = 'partition_state_pkey'::regclass`
+
+test('two versions of a row of partition_state stay damaged, although one of them matches its seal', async () => {
+  const { partitions, damage } = await openWith('partition_state', (bytes) => bytes, SECOND_VERSION)
+  expect(await partitions.load(2).catch(isDamage)).toBe(true)
+  expect(await damage.salvage(ALONE)).toEqual([
+    { table: 'partition_state', discarded: [], irreplaceable: [2] },
+  ])
+  expect(await partitions.load(2).catch(isDamage)).toBe(true)
+})
+
+test('a partition with two versions of its row is copied from another replica', async () => {
+  const { partitions, damage } = await openWith('partition_state', (bytes) => bytes, SECOND_VERSION)
+  expect(await partitions.load(2).catch(isDamage)).toBe(true)
+  expect(await damage.salvage({ ...ALONE, isReplaceable: () => Promise.resolve(true) })).toEqual([
+    { table: 'partition_state', discarded: [2] },
+  ])
+  expect(await partitions.load(2)).toMatchObject({ isRestoring: true })
+})
+
 test("a write does not reach another partition's row that has reused a zeroed page", async () => {
   const { partitions, damage } = await openWith('consumer_leases', (bytes) => bytes.fill(0))
   await partitions.flush([delta(3, 1, { leases: [leaseAt(5)] })])

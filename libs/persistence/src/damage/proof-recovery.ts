@@ -22,13 +22,14 @@ export async function recoverProofs(db: Database, groupId: number, flushedIndex:
   )
   await salvaging(db, async (transaction) => {
     await sql`SELECT FROM partition_state WHERE group_id = ${groupId} FOR UPDATE`.execute(transaction)
+    // An outdated page can bring back a second version of the row. A seal proves only its own.
     const { rows } = await sql<{ isSealed: boolean; matchesParent: boolean }>`
       WITH children AS MATERIALIZED (SELECT ${sql.join(sums, sql` + `)} AS total)
       SELECT EXISTS (
         SELECT FROM partition_state AS state
         WHERE group_id = ${groupId} AND seal = to_digest(total + row_hash(state))
           AND applied_index >= ${flushedIndex} AND NOT ${IS_BEHIND_BATCHES}
-      ) AS "isSealed", EXISTS (
+      ) AND (SELECT count(*) FROM partition_state WHERE group_id = ${groupId}) = 1 AS "isSealed", EXISTS (
         SELECT FROM row_proofs
         WHERE scope = ${groupId} AND table_name = 'partition_state' AND row_count = 1 AND children_digest = to_digest(total)
       ) AS "matchesParent" FROM children`.execute(transaction)

@@ -186,7 +186,7 @@ test('two versions of a row of partition_state stay damaged, although one of the
   expect(await partitions.load(2).catch(isDamage)).toBe(true)
 })
 
-test('a partition with two versions of its row is copied from another replica', async () => {
+test('a state with two versions of its row is discarded if another replica has it', async () => {
   const { partitions, damage } = await openWith('partition_state', (bytes) => bytes, SECOND_VERSION)
   expect(await partitions.load(2).catch(isDamage)).toBe(true)
   expect(await damage.salvage({ ...ALONE, isReplaceable: () => Promise.resolve(true) })).toEqual([

@@ -31,6 +31,7 @@ export const RELEASES = [
   { version: '0.7.0', featureLevel: 8, commit: 'c08087e250e1bc678100332614d3b8a5dc2da228' },
   { version: '0.8.0', featureLevel: 9, commit: '37feb19906a47f6eecc6f7202f4faecb751a61ec' },
   { version: '0.9.0', featureLevel: 10, commit: '9e39218f91e3bd304a94bd7d2139fd3a98d33177' },
+  { version: '0.10.0', featureLevel: 11, commit: '904abcb9e8c0e0ea11ca516b6a3ebccce695f150' },
 ] as const
 
 export type Release = (typeof RELEASES)[number]

@@ -4,7 +4,7 @@ export interface FeatureRange {
 }
 
 /** The feature levels that this build supports. */
-export const FEATURES: FeatureRange = { min: 2, max: 11 }
+export const FEATURES: FeatureRange = { min: 2, max: 12 }
 
 /** The feature levels assumed for a broker that reports none, and therefore runs Sluice's first version. */
 export const FIRST_FEATURES: FeatureRange = { min: 1, max: 1 }

@@ -11,6 +11,7 @@ const FIRST_VERSIONS = [
   '0.8.0',
   '0.9.0',
   '0.10.0',
+  '0.11.0',
 ]
 
 /** Returns the oldest release that supports a feature level. */

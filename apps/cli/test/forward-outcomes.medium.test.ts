@@ -2,7 +2,6 @@ import { once } from 'node:events'
 import { createServer, type RequestListener, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { afterEach, describe, expect, jest, test } from '@jest/globals'
-import { deferred } from '@sluice/foundation'
 import {
   BODY_BYTES_MAX,
   ConnectionPool,
@@ -88,7 +87,7 @@ describe('a request', () => {
     [6, { kind: 'delivered' }],
     [11, { kind: 'failed', reason: 'no response: timeout after 600000 ms' }],
   ])('with a timeout of ten minutes and a response after %i ends as %j', async (minutes, expected) => {
-    const arrived = deferred<ServerResponse>()
+    const arrived = Promise.withResolvers<ServerResponse>()
     const post = await endpointWith((_request, response) => arrived.resolve(response))
     jest.useFakeTimers({ doNotFake: ['nextTick', 'setImmediate', 'queueMicrotask'] })
     const outcome = post()
@@ -99,7 +98,7 @@ describe('a request', () => {
   })
 
   test('reads 64 KiB of an endless body, and closes the connection', async () => {
-    const closed = deferred<undefined>()
+    const closed = Promise.withResolvers<undefined>()
     const post = await endpointWith((_request, response) => {
       const write = (): boolean => response.write(Buffer.alloc(100_000))
       response.on('drain', write).on('close', () => closed.resolve(undefined))
@@ -132,7 +131,7 @@ describe('a request', () => {
   })
 
   test.each([0, LARGE_BYTES])('sends all of its %i bytes after an early 202', async (size) => {
-    const received = deferred<number>()
+    const received = Promise.withResolvers<number>()
     const post = await endpointWith((request, response) => {
       let count = 0
       request.on('data', (chunk: Buffer) => (count += chunk.length)).on('end', () => received.resolve(count))
@@ -151,7 +150,7 @@ describe('a request', () => {
   ])(
     'of %i bytes succeeds if the endpoint keeps reading after an early 200 with %s',
     async (size, connection) => {
-      let received = deferred<boolean>()
+      let received = Promise.withResolvers<boolean>()
       const post = await endpointWith((request, response) => {
         response.writeHead(200, { connection, 'content-length': 2 }).write('ok')
         request.resume().on('close', () => {
@@ -161,7 +160,7 @@ describe('a request', () => {
       }, Buffer.alloc(size))
       for (let i = 0; i < 2; i++) {
         expect([(await post()).kind, await received.promise]).toEqual(['delivered', true])
-        received = deferred<boolean>()
+        received = Promise.withResolvers<boolean>()
       }
     },
   )
@@ -178,7 +177,7 @@ describe('a request', () => {
   )
 
   test('arrives in full at an endpoint that streams a long response while it reads', async () => {
-    const received = deferred<boolean>()
+    const received = Promise.withResolvers<boolean>()
     const post = await endpointWith((request, response) => {
       request.on('close', () => received.resolve(request.complete)).pipe(response)
     }, Buffer.alloc(LARGE_BYTES))

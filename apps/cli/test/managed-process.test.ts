@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
-import { deferred, systemClock } from '@sluice/foundation'
+import { systemClock } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
 import { freePort } from './free-port.js'
 import { ManagedProcess, type ProcessListener, ProcessStartError } from '../src/supervisor/managed-process.js'
@@ -122,7 +122,7 @@ describe('a managed process', () => {
     const clock = new TestClock()
     const managed = new ManagedProcess((await manage()).plan, shortTimes, listener, clock)
     started.push(managed)
-    const dependencies = deferred<undefined>()
+    const dependencies = Promise.withResolvers<undefined>()
     const start = managed.start({ ready: dependencies.promise })
     await until(() => heard.join().includes('"msg":"listening"'), 10_000)
     clock.advance(2 * shortTimes.startTimeoutMs)

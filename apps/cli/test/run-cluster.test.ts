@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readFileSync, rmdirSync, truncateSync, writeFile
 import { BlockList, createServer, Server } from 'node:net'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals'
-import { deferred, systemClock } from '@sluice/foundation'
+import { systemClock } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
 import { freePort } from './free-port.js'
 import { readClusterFile, writeClusterFile } from '../src/data-directory/cluster-file.js'
@@ -111,7 +111,7 @@ describe('a cluster on a public address', () => {
     stop.abort()
     await running
     stop = new AbortController()
-    const ready = deferred<string>()
+    const ready = Promise.withResolvers<string>()
     running = runCluster({ ...given, onReady: () => ready.resolve('ready') }, stop.signal, () => undefined)
     expect(await Promise.race([running, ready.promise])).toBe('ready')
   })
@@ -128,7 +128,7 @@ describe('a cluster on a public address', () => {
 describe('a cluster on a slow machine', () => {
   test('starts however long PostgreSQL takes', async () => {
     const clock = new TestClock()
-    const server = deferred<DatabaseServer>()
+    const server = Promise.withResolvers<DatabaseServer>()
     world.order('write-manager', 'late')
     const given = { ...(await parts()), clock, openDatabases: () => server.promise }
     running = runCluster(given, stop.signal, () => undefined)
@@ -184,7 +184,7 @@ describe('the Kafka listeners of a cluster', () => {
     stop.abort()
     await running
     stop = new AbortController()
-    const ready = deferred<undefined>()
+    const ready = Promise.withResolvers<undefined>()
     running = runCluster({ ...given, onReady: () => ready.resolve(undefined) }, stop.signal, () => undefined)
     await Promise.race([running, ready.promise])
   }

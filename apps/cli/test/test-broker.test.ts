@@ -1,6 +1,5 @@
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals'
 import { Sluice } from '@sluice/client'
-import { deferred } from '@sluice/foundation'
 import { drained, startTestBroker, type TestBroker } from '../src/test-broker/index.js'
 
 let broker: TestBroker
@@ -19,7 +18,7 @@ afterAll(async () => {
 })
 
 test('drained waits for a handler that is running, and names the lag at its timeout', async () => {
-  const [begun, finish] = [deferred<undefined>(), deferred<undefined>()]
+  const [begun, finish] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()]
   void sluice.work('slow', { group: 'patient' }, () => {
     begun.resolve(undefined)
     return finish.promise

@@ -1,4 +1,4 @@
-import { deferred, delay, onAbort } from '@sluice/foundation'
+import { delay, onAbort } from '@sluice/foundation'
 import type { EachBatchPayload, Kafka } from 'kafkajs'
 import type { ConsumerHistory, SentMessage } from './history.js'
 import { partitionName, SHORT_RETRIES } from './kafka-client.js'
@@ -61,7 +61,7 @@ export class KafkaReader {
         allowAutoTopicCreation: false,
         retry: { ...SHORT_RETRIES, restartOnFailure: () => Promise.resolve(false) },
       })
-      const ended = deferred<undefined>()
+      const ended = Promise.withResolvers<undefined>()
       const forget = onAbort(done, () => ended.resolve(undefined))
       consumer.on(consumer.events.CRASH, () => ended.resolve(undefined))
       let isMember = true

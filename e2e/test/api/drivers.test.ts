@@ -1,7 +1,7 @@
 /** The contract that the outbox and the inbox keep with every supported driver. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals'
 import { DATABASE_SCHEMA, Sluice, type SluiceError, type WorkOptions } from '@sluice/client'
-import { Closers, deferred } from '@sluice/foundation'
+import { Closers } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import type * as DrizzlePg from 'drizzle-orm/node-postgres'
 import type * as DrizzleCore from 'drizzle-orm/pg-core'
@@ -294,7 +294,7 @@ describe.each(DRIVER_NAMES)('%s', (name) => {
       topic,
       Array.from({ length: 6 }, (_, value) => ({ value })),
     )
-    const overlap = deferred<undefined>()
+    const overlap = Promise.withResolvers<undefined>()
     let count = 0
     for (const group of [`${topic}-a`, `${topic}-b`])
       void sluice.work(
@@ -314,9 +314,9 @@ describe.each(DRIVER_NAMES)('%s', (name) => {
   if (nest !== undefined)
     test('supports nested transactions, and contains one that outlives its handler', async () => {
       const [entered, resumed, finished] = [
-        deferred<undefined>(),
-        deferred<undefined>(),
-        deferred<undefined>(),
+        Promise.withResolvers<undefined>(),
+        Promise.withResolvers<undefined>(),
+        Promise.withResolvers<undefined>(),
       ]
       const outlive = async (nested: object) => {
         entered.resolve(undefined)
@@ -445,7 +445,7 @@ describe('the inbox', () => {
 
   test('reports a handler that waits for the only connection of its pool', async () => {
     driver = open('pg-8', 1)
-    const reported = deferred<unknown>()
+    const reported = Promise.withResolvers<unknown>()
     const deadlock = () => Promise.race([driver.run(driver.pool, 'SELECT 1'), reported.promise])
     await attempt([deadlock], { onError: (error) => reported.resolve(error) })
     expect(await reported.promise).toMatchObject({ code: 'POOL_EXHAUSTED' })

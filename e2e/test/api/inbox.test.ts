@@ -5,7 +5,7 @@ import path from 'node:path'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals'
 import type * as Client from '@sluice/client'
 import { DATABASE_SCHEMA, type Message, Sluice, type SluiceError, type SqlTransaction } from '@sluice/client'
-import { Closers, deferred } from '@sluice/foundation'
+import { Closers } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { makeTemporaryFolder, startPostgres } from '@sluice/postgres'
 import pg from 'pg'
@@ -140,7 +140,7 @@ test('a job that outlasts a stop is rolled back, and uses a stall', async () => 
   const topic = 'stopped'
   const options = { ...optionsOf(topic), maxDeliveries: 1, maxStalls: 1, leaseMs: 3_600_000 }
   const job = sluice.job(await sluice.publish(topic, 1), { group: topic })
-  const recorded = deferred<undefined>()
+  const recorded = Promise.withResolvers<undefined>()
   const worker = sluice.work(topic, options, async (message, transaction) => {
     await record(message, transaction)
     recorded.resolve(undefined)
@@ -182,7 +182,7 @@ test('aroundHandler sees a failed commit and a timeout, and its context reaches 
 
 test('a lowered concurrency releases the jobs that wait for a connection, and a raised one stays within the pool', async () => {
   await Promise.all([publish('occupying', range(0, 10)), publish('resized', range(0, 20))])
-  const [occupied, running] = [deferred<undefined>(), deferred<undefined>()]
+  const [occupied, running] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()]
   closers.add('handlers', () => {
     occupied.resolve(undefined)
     running.resolve(undefined)
@@ -343,7 +343,11 @@ describe('a batch', () => {
     ['overlap', ''],
     ['serializable', SERIALIZABLE],
   ])('waits for a transaction that has some of its messages (%s)', async (topic, settings) => {
-    const [started, resumed, stop] = [deferred<undefined>(), deferred<undefined>(), new AbortController()]
+    const [started, resumed, stop] = [
+      Promise.withResolvers<undefined>(),
+      Promise.withResolvers<undefined>(),
+      new AbortController(),
+    ]
     const options = { ...optionsOf(topic), database: openPool(sharedUrl, settings) }
     await publish(topic, range(0, 5))
     void sluice.workBatch(topic, { ...options, signal: stop.signal }, async (messages, transaction) => {

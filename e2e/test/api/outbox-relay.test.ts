@@ -11,7 +11,7 @@ import {
   type SluiceError,
   type SluiceOptions,
 } from '@sluice/client'
-import { Closers, deferred } from '@sluice/foundation'
+import { Closers } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import pg from 'pg'
 import { CLI } from '../../src/harness/cli-program.js'
@@ -161,7 +161,7 @@ const smallProxy = () => proxy(({ messages }) => (messages.length > 5 ? 413 : un
 
 /** Leaves a round open, and returns the request that its stalled relay may still send. */
 async function openRound(): Promise<Produce> {
-  const sent = deferred<Produce>()
+  const sent = Promise.withResolvers<Produce>()
   const address = await proxy((body) => {
     sent.resolve(body)
     return 403
@@ -218,7 +218,7 @@ describe('after a restore', () => {
     await relayAll()
     await restore()
     const values = await commit('new')
-    const recovering = deferred<undefined>()
+    const recovering = Promise.withResolvers<undefined>()
     let probeCount = 0
     const address = await proxy(({ messages }) => {
       if (messages.length > 1 || ++probeCount < 6) return undefined
@@ -447,7 +447,7 @@ test('a relay whose pool shares a connection with a transaction publishes no unc
   await transact(async ({ transaction }) => {
     await sluice.publish(topic, 'uncommitted', { transaction })
     const query = (statement: string) => (transaction as pg.Client).query(statement)
-    const failed = deferred<unknown>()
+    const failed = Promise.withResolvers<unknown>()
     const relay = sluice.outbox({ query, totalCount: 1 }, { onError: (error) => failed.resolve(error) })
     await relay.start()
     expect(String(await failed.promise)).toContain('shares its connection')

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { Consumer, Producer, stringDeserializers, stringSerializers } from '@platformatic/kafka'
-import { type Closers, deferred } from '@sluice/foundation'
+import type { Closers } from '@sluice/foundation'
 import kafkajs from 'kafkajs'
 
 interface Task {
@@ -31,7 +31,7 @@ async function withKafkajs({ brokers, topic, count, closers }: Task) {
   closers.add('consumer', () => consumer.disconnect())
   await producer.connect()
   await consumer.subscribe({ topic, fromBeginning: true })
-  const done = deferred<undefined>()
+  const done = Promise.withResolvers<undefined>()
   let copied = 0
   await consumer.run({
     autoCommit: false,

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { BrokerError, hasFeature, METADATA_GROUP } from '@sluice/domain'
-import { BUILD_VERSION, Closers, deferred, systemClock } from '@sluice/foundation'
+import { BUILD_VERSION, Closers, systemClock } from '@sluice/foundation'
 import {
   FEATURES,
   isClosing,
@@ -70,7 +70,7 @@ export async function restoreBroker(
   const identity = await IdentityFile.open(config, logger)
   checkUnused(identity.current, digest, config)
   const closers = new Closers()
-  const failed = deferred<never>()
+  const failed = Promise.withResolvers<never>()
   failed.promise.catch(() => undefined)
   try {
     const { stores, log } = await openStorage({

@@ -1,6 +1,5 @@
 import { afterEach, expect, jest, test } from '@jest/globals'
 import { BrokerError } from '@sluice/domain'
-import { deferred } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { type Logger, pino } from 'pino'
 import { type BackgroundTask, BackgroundTasks } from '../src/background-tasks.js'
@@ -48,7 +47,7 @@ test('a task repeats, one run at a time, until it is stopped', async () => {
 
 test('a task that is woken runs at once, or once more after its current run, and never after the stop', async () => {
   const wakes: (() => void)[] = []
-  const first = deferred<undefined>()
+  const first = Promise.withResolvers<undefined>()
   let runs = 0
   const run = (): Promise<void> | undefined => (++runs === 1 ? first.promise : undefined)
   const one = tasksOf([{ name: 'task', everyMs: 3_600_000, wakesOn: (wake) => wakes.push(wake), run }])
@@ -127,7 +126,7 @@ test('rare tasks keep their intervals, but do not coincide within a broker or ac
 
 test('a failing or hanging task does not block the others', async () => {
   const rounds = { failing: 0, working: 0 }
-  const hanging = deferred<undefined>()
+  const hanging = Promise.withResolvers<undefined>()
   tasksOf([
     {
       name: 'failing',
@@ -188,8 +187,8 @@ test('an unexpected failure is logged as a warning once, until the task succeeds
 })
 
 test('stopping aborts the run in progress, and waits for it', async () => {
-  const begun = deferred<AbortSignal>()
-  const ended = deferred<undefined>()
+  const begun = Promise.withResolvers<AbortSignal>()
+  const ended = Promise.withResolvers<undefined>()
   const one = tasksOf([
     {
       name: 'slow',

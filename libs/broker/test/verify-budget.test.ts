@@ -1,7 +1,7 @@
 import { EventEmitter } from 'node:events'
 import type { ServerResponse } from 'node:http'
 import { expect, test } from '@jest/globals'
-import { deferred, nextTurn } from '@sluice/foundation'
+import { nextTurn } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { VerifyBudget } from '../src/http/verify-budget.js'
 
@@ -13,7 +13,7 @@ test.each([
   'a broker with %i database connections runs %i checks at once, and queues the rest',
   async (poolMax, limit) => {
     const budget = new VerifyBudget(poolMax)
-    const finished = deferred<undefined>()
+    const finished = Promise.withResolvers<undefined>()
     let startedCount = 0
     const checks = Array.from({ length: 10 }, () =>
       budget.run(new EventEmitter() as unknown as ServerResponse, () => {

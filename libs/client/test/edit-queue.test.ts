@@ -1,6 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
-import { deferred } from '@sluice/foundation'
 import { SluiceError } from '../src/index.js'
 import { EditQueue } from '../src/publish/edit-queue.js'
 import { stopClock } from './stopped-clock.js'
@@ -19,7 +18,7 @@ const addMany = <Result>(send: (deadline: number) => Promise<Result>): Promise<R
   Array.from({ length: 100 }, (_, n) => queue.add({ lane: 'a', id: String(n) }, send))
 
 test('a stalled topic has 32 requests in flight, and does not block another topic', async () => {
-  const stalled = deferred<undefined>()
+  const stalled = Promise.withResolvers<undefined>()
   const send = jest.fn(() => stalled.promise)
   const edits = addMany(send)
   await queue.add({ lane: 'b', id: '0' }, () => nextTurn())

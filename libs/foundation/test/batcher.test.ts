@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, test } from '@jest/globals'
-import { Batcher, deferred, nextTurn, watchActivity } from '@sluice/foundation'
+import { Batcher, nextTurn, watchActivity } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 
 const SERIAL = { stepsPerCall: 1, failsWaiting: () => false }
@@ -54,7 +54,7 @@ test.each([
   ['share the next batch if batches are serial', { serial: SERIAL }, [[1], [2, 3]]],
 ])('calls that arrive while a batch is in flight %s', async (_title, options, batches) => {
   const served: (readonly number[])[] = []
-  const response = deferred<undefined>()
+  const response = Promise.withResolvers<undefined>()
   const batcher = new Batcher<number, number>({
     ...options,
     name: 'test',

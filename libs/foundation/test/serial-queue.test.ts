@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals'
-import { deferred, nextTurn, SerialQueue } from '@sluice/foundation'
+import { nextTurn, SerialQueue } from '@sluice/foundation'
 
 test('calls run one at a time and in order, and a failure affects only its own call', async () => {
   const queue = new SerialQueue()
@@ -31,7 +31,7 @@ test.each([false, true])(
 
 test('a call waits for the running one, although an earlier one has ended', async () => {
   const queue = new SerialQueue()
-  const second = deferred<undefined>()
+  const second = Promise.withResolvers<undefined>()
   const first = queue.run(() => undefined)
   void queue.run(() => second.promise)
   await first
@@ -43,7 +43,7 @@ test('a call waits for the running one, although an earlier one has ended', asyn
 
 test('pending waits for the calls so far, has neither their result nor their error, and is then undefined', async () => {
   const queue = new SerialQueue()
-  const later = deferred<string>()
+  const later = Promise.withResolvers<string>()
   const failing = queue.run(() => Promise.reject(new Error('failed')))
   const afterFailure = queue.pending
   void queue.run(() => later.promise)
@@ -57,7 +57,7 @@ test('pending waits for the calls so far, has neither their result nor their err
 describe('keys', () => {
   test('serialise the tasks of a key despite failures, and run different keys concurrently', async () => {
     const queue = new SerialQueue<string>({ startsAtOnce: true })
-    const first = deferred<undefined>()
+    const first = Promise.withResolvers<undefined>()
     const done: string[] = []
     const a1 = queue.runFor('a', () => first.promise.then(() => done.push('a1')))
     const a2 = queue.runFor('a', () => done.push('a2'))

@@ -1,6 +1,5 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
 import { readBatchHeader } from '@sluice/domain'
-import { deferred } from '@sluice/foundation'
 import type { PartitionDelta } from '@sluice/partition'
 import { BatchSlices, type SliceSpace } from '@sluice/persistence'
 import { sql } from 'kysely'
@@ -162,7 +161,7 @@ test('a reader that blocks drops stops the copying after one slice', async () =>
 test('a flush that has already chosen the newest slice survives its rewrite', async () => {
   await write(BULK, 20, 100_000)
   await expire(BULK)
-  const [chosen, resumed] = [deferred<undefined>(), deferred<undefined>()]
+  const [chosen, resumed] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()]
   const flushed = write(KEPT, 5, 20, async (groupId, batches) => {
     chosen.resolve(undefined)
     await resumed.promise

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import { decodeRecords, readBatchHeader } from '@sluice/domain'
-import { deferred, SeededRandom } from '@sluice/foundation'
+import { SeededRandom } from '@sluice/foundation'
 import { eventually, ManualClock } from '@sluice/foundation/testing'
 import type { PartitionDelta, ResidentBatch } from '@sluice/partition'
 import { BatchSlices, digestOfBatches, setCompression, type SliceSpace } from '@sluice/persistence'
@@ -395,7 +395,7 @@ test('a chunk that waits for a flush is cancelled if its slice is salvaged meanw
 
 test('a flush that has already chosen a slice survives its compression', async () => {
   await write(ORDERS, 2)
-  const [chosen, resumed] = [deferred<undefined>(), deferred<undefined>()]
+  const [chosen, resumed] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()]
   const flushed = write(ORDERS, 3, json(100_000), async (groupId, batches) => {
     chosen.resolve(undefined)
     await resumed.promise

@@ -1,6 +1,5 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
-import { type Deferred, deferred } from '@sluice/foundation'
 import type { CallMessage, Calls, ChildMessage } from './calls.js'
 
 export interface ChildOptions {
@@ -14,8 +13,8 @@ export interface ChildOptions {
 export class Child<T extends Calls<T>> {
   readonly name: string
   readonly #process: ChildProcess
-  readonly #waiting = new Map<number, Deferred<unknown>>()
-  readonly #exited = deferred<undefined>()
+  readonly #waiting = new Map<number, PromiseWithResolvers<unknown>>()
+  readonly #exited = Promise.withResolvers<undefined>()
   #nextId = 1
 
   constructor(name: string, { program, profile, onEvent }: ChildOptions) {
@@ -42,7 +41,7 @@ export class Child<T extends Calls<T>> {
     ...args: Parameters<T[Name]>
   ): Promise<Awaited<ReturnType<T[Name]>>> {
     const id = this.#nextId++
-    const response = deferred<unknown>()
+    const response = Promise.withResolvers<unknown>()
     this.#waiting.set(id, response)
     const message: CallMessage = { id, name, args }
     this.#process.send(message, (error) => {

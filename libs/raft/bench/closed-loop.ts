@@ -1,4 +1,4 @@
-import { deferred, invariant } from '@sluice/foundation'
+import { invariant } from '@sluice/foundation'
 import { Latencies, type PackedLatencies } from './latencies.js'
 
 /** A target that commits commands in submission order. */
@@ -48,7 +48,7 @@ export class ClosedLoop {
   readonly #events: LoadEvents
   readonly #clients: Client[]
   readonly #latencies = new Latencies()
-  readonly #done = deferred<LoadReport>()
+  readonly #done = Promise.withResolvers<LoadReport>()
   #ready: Client[] = []
   #isRefilling = false
   #hasCommitted = false

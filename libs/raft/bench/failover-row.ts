@@ -1,4 +1,4 @@
-import { type Deferred, deferred, delay, invariant, median, SeededRandom } from '@sluice/foundation'
+import { delay, invariant, median, SeededRandom } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
 import type { DiskReading } from './disk-meter.js'
 import type { MemberEvent } from './member-calls.js'
@@ -69,7 +69,7 @@ class FailoverTest {
   #running: RaftCluster | undefined
   #leader: MemberId = 1
   #term = 0
-  #next: Deferred<MemberEvent> = deferred()
+  #next: PromiseWithResolvers<MemberEvent> = Promise.withResolvers()
 
   constructor(context: BenchContext) {
     this.#context = context
@@ -109,7 +109,7 @@ class FailoverTest {
 
   async #hit(blow: Blow): Promise<number> {
     const lost = this.#leader
-    this.#next = deferred()
+    this.#next = Promise.withResolvers()
     const startedMs = performance.now()
     blow.hit(this.#cluster, lost)
     const timeout = setTimeout(

@@ -1,5 +1,5 @@
 import { mkdir } from 'node:fs/promises'
-import { deferred, invariant } from '@sluice/foundation'
+import { invariant } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
 import { type Entry, EntryKind, openWal, type RaftGroupId, type Wal } from '@sluice/raft'
 import { type DiskReading, DiskMeter, FULL_SIZE_SEGMENTS } from './disk-meter.js'
@@ -61,7 +61,7 @@ export class WalProbe {
   async run({ concurrent, payloadBytes, warmUpMs, measureMs }: WalShape): Promise<WalReading> {
     const latencies = new Latencies()
     const store = this.#meter.store(this.#wal)
-    const drained = deferred<undefined>()
+    const drained = Promise.withResolvers<undefined>()
     const fromMs = performance.now() + warmUpMs
     const toMs = fromMs + measureMs
     let cpuFrom: NodeJS.CpuUsage | undefined

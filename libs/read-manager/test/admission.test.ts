@@ -1,6 +1,5 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
 import { RpcMethod } from '@sluice/contracts'
-import { deferred } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { ADMISSION_LIMITS } from '@sluice/service'
 import { type Running, runReadManager } from './running-read-manager.js'
@@ -19,7 +18,7 @@ const untilMetric = (pattern: RegExp): Promise<void> =>
   eventually(async () => expect(await (await fetch(url('/metrics'))).text()).toMatch(pattern))
 
 function hang(method: number): () => void {
-  const gate = deferred<undefined>()
+  const gate = Promise.withResolvers<undefined>()
   running.cluster.script = (call, next) => (call.method === method ? gate.promise.then(next) : next())
   return () => gate.resolve(undefined)
 }

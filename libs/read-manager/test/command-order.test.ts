@@ -1,13 +1,12 @@
 import { setImmediate as settled } from 'node:timers/promises'
 import { expect, test } from '@jest/globals'
-import { deferred } from '@sluice/foundation'
 import { CommandOrder } from '../src/stream/command-order.js'
 
 test('a command waits only for earlier ones with a common ack id, and runs even if those fail', async () => {
   const order = new CommandOrder()
   const started: string[] = []
   const send = (ids: string) => {
-    const end = deferred<undefined>()
+    const end = Promise.withResolvers<undefined>()
     const done = order.run(ids.split(''), () => {
       started.push(ids)
       return end.promise

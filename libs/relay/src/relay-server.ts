@@ -10,14 +10,7 @@ import {
   RPC,
 } from '@sluice/contracts'
 import { type RpcConnection, type RpcCredentials, type RpcPeer, RpcServer } from '@sluice/rpc'
-import {
-  arrivalsSeen,
-  type ByteParts,
-  deferred,
-  endedWithin,
-  messageOf,
-  RequestTable,
-} from '@sluice/foundation'
+import { arrivalsSeen, type ByteParts, endedWithin, messageOf, RequestTable } from '@sluice/foundation'
 import { FRAME_LIMITS } from './frame-limits.js'
 import { type ClusterView, encodeHealth, type ManagerHealth } from './manager-health.js'
 import { RelayMethod } from './relay-method.js'
@@ -85,7 +78,7 @@ export class RelayServer {
   readonly #callers = new Map<RpcConnection, RequestTable<OpenCaller>>()
   #inFlight = 0
   /** Resolves when the last request in flight ends while the server is closing. */
-  readonly #drained = deferred<undefined>()
+  readonly #drained = Promise.withResolvers<undefined>()
   #isClosing = false
 
   constructor(options: RelayServerOptions) {

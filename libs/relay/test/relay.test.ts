@@ -2,14 +2,14 @@ import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
 import type { RelayedResponse, RelayedRequest } from '@sluice/contracts'
-import { type Deferred, deferred, SeededRandom } from '@sluice/foundation'
+import { SeededRandom } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { type RelayedCaller, RelayLink, RelayServer } from '@sluice/relay'
 
 interface Asked {
   readonly request: RelayedRequest
   readonly caller: RelayedCaller
-  readonly response: Deferred<RelayedResponse>
+  readonly response: PromiseWithResolvers<RelayedResponse>
 }
 
 let http: Server
@@ -25,7 +25,7 @@ beforeEach(async () => {
   server = new RelayServer({
     nodeId: 'read-manager-1',
     handle: (request, caller) => {
-      const response = deferred<RelayedResponse>()
+      const response = Promise.withResolvers<RelayedResponse>()
       asked.push({ request, caller, response })
       return response.promise
     },

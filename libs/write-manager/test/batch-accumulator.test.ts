@@ -7,7 +7,7 @@ import {
   readDedupEntries,
   type RecordData,
 } from '@sluice/domain'
-import { ByteBudget, type Deferred, deferred } from '@sluice/foundation'
+import { ByteBudget } from '@sluice/foundation'
 import { eventually, ManualClock } from '@sluice/foundation/testing'
 import {
   BatchAccumulator,
@@ -23,7 +23,7 @@ interface Sent {
   readonly timeoutMs: number
   readonly acks: Durability
   readonly idempotencyKeys: readonly string[]
-  readonly response: Deferred<Awaited<ReturnType<SendBatch>>>
+  readonly response: PromiseWithResolvers<Awaited<ReturnType<SendBatch>>>
 }
 
 const LIMITS: AccumulatorLimits = {
@@ -45,7 +45,7 @@ function open(limits: Partial<AccumulatorLimits> = {}, budgetBytes = 1_000_000) 
     datesAppends: () => true,
     limits: { ...LIMITS, ...limits },
     send: (batch, { timeoutMs, acks }) => {
-      const response = deferred<Awaited<ReturnType<SendBatch>>>()
+      const response = Promise.withResolvers<Awaited<ReturnType<SendBatch>>>()
       const values = decodeRecords(batch).map(({ value }) => Buffer.from(value!).toString())
       const idempotencyKeys = readDedupEntries(batch).map(({ id }) => id)
       sent.push({

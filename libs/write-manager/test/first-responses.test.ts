@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals'
 import { hashOfKey, newKey } from '@sluice/access'
 import { TestCluster } from '@sluice/broker/testing'
 import { encodeJson, RpcMethod } from '@sluice/contracts'
-import { Closers, type Deferred, deferred, SeededRandom, systemClock } from '@sluice/foundation'
+import { Closers, SeededRandom, systemClock } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { pino } from 'pino'
 import { startWriteManager } from '../src/app.js'
@@ -37,7 +37,7 @@ test.each([
 ])('GET %s waits for the metadata in a manager that has just started', async (url, expected) => {
   const cluster = await TestCluster.start(3, { deadAfterMs })
   closers.add('cluster', () => cluster.close())
-  const metadata: Deferred<void> = deferred()
+  const metadata: PromiseWithResolvers<void> = Promise.withResolvers()
   cluster.script = async ({ method }, next) => {
     if (method === RpcMethod.META_FOLLOW) await metadata.promise
     return next()
@@ -60,7 +60,7 @@ test('a manager that starts while its broker replays the metadata log revives no
   const snapshot = encodeJson({ snapshot: metadata.state.toJSON(), entries: [], version: metadata.version })
   metadata.propose({ kind: 'revoke-access-key', at: 1, id: revoked.id, mayBeLast: false })
   metadata.propose({ kind: 'delete-topic', at: 1, topic: 'deleted' })
-  const replayed: Deferred<void> = deferred()
+  const replayed: PromiseWithResolvers<void> = Promise.withResolvers()
   const polls = (): number => cluster.callsOf(RpcMethod.META_FOLLOW).length
   cluster.script = async ({ method }, next) => {
     if (method !== RpcMethod.META_FOLLOW) return next()

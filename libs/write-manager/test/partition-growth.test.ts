@@ -1,6 +1,5 @@
 import { describe, expect, test } from '@jest/globals'
 import { toGroupId, toTopicName } from '@sluice/domain'
-import { type Deferred, deferred } from '@sluice/foundation'
 import { eventually, ManualClock } from '@sluice/foundation/testing'
 import type { TopicGrowth, TopicInfo } from '@sluice/metadata'
 import { pino } from 'pino'
@@ -25,13 +24,13 @@ function topicOf(name: string, count: number, more: Partial<TopicInfo> = {}): To
 }
 
 function open() {
-  const asked: { topic: string; expectedCount: number; response: Deferred<unknown> }[] = []
+  const asked: { topic: string; expectedCount: number; response: PromiseWithResolvers<unknown> }[] = []
   const clock = new ManualClock()
   const world = { held: 1_000_000, spreads: true }
   const growth = new PartitionGrowth({
     limits: { partitionMessagesMax: 100, topicPartitionsMax: 3 },
     add: (topic, expectedCount) => {
-      const response = deferred<unknown>()
+      const response = Promise.withResolvers<unknown>()
       asked.push({ topic, expectedCount, response })
       return response.promise
     },

@@ -1,6 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from '@jest/globals'
-import { deferred } from '@sluice/foundation'
 import { DeliveryCheck } from '../../src/peers/client/delivery-check.js'
 import type { Driver, Queue, WorkerOptions } from '../../src/peers/client/driver.js'
 import { WorkloadRunner } from '../../src/peers/client/measure.js'
@@ -141,7 +140,7 @@ test('a fixed rate waits for no response, and reports only the last phase', asyn
     { perSecond: 2000, seconds: 0.002 },
     { perSecond: 1000, seconds: 0.006 },
   ]
-  const responses = deferred<undefined>()
+  const responses = Promise.withResolvers<undefined>()
   let worker: WorkerOptions
   let count = 0
   const queue: Queue = {

@@ -1,5 +1,5 @@
 import { type ChildProcess, fork } from 'node:child_process'
-import { deferred, messageOf } from '@sluice/foundation'
+import { messageOf } from '@sluice/foundation'
 import type { Launcher } from './launcher.js'
 import { LineSplitter } from './line-splitter.js'
 import { allocatorSettings, nodeArguments } from './process-settings.js'
@@ -10,7 +10,7 @@ import { allocatorSettings, nodeArguments } from './process-settings.js'
  * in order.
  */
 export const forkService: Launcher = ({ kind, script, args, env }, onLine) => {
-  const ended = deferred<string>()
+  const ended = Promise.withResolvers<string>()
   let child: ChildProcess | undefined
   try {
     child = fork(script, [...args], {

@@ -1,5 +1,4 @@
 import { once } from 'node:events'
-import { deferred } from '@sluice/foundation'
 import {
   createLogger,
   logStartFailure,
@@ -31,7 +30,7 @@ let brokerLogger: ReturnType<typeof createLogger> | undefined
  */
 export const hostService: Launcher = (plan, onLine) => {
   const stopping = new AbortController()
-  const killed = deferred<string>()
+  const killed = Promise.withResolvers<string>()
   let isStarted = false
   const events = { onLine: (text: string) => onLine(text, false), onStarted: () => void (isStarted = true) }
   return {

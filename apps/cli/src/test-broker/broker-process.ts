@@ -2,7 +2,6 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { rm } from 'node:fs/promises'
 import type { Socket } from 'node:net'
 import { fileURLToPath } from 'node:url'
-import { type Deferred, deferred } from '@sluice/foundation'
 import { LineSplitter } from '../supervisor/line-splitter.js'
 import {
   type BrokerAddresses,
@@ -41,8 +40,8 @@ const LAST_LINES_MAX = 20
  */
 export class BrokerProcess {
   readonly #child: ChildProcess
-  readonly #start = deferred<BrokerResult>()
-  readonly #pending = new Map<number, Deferred<BrokerResult>>([[START_ID, this.#start]])
+  readonly #start = Promise.withResolvers<BrokerResult>()
+  readonly #pending = new Map<number, PromiseWithResolvers<BrokerResult>>([[START_ID, this.#start]])
   readonly #lastLines: string[] = []
   /** Resolves when the process has exited and its folder is deleted, with an error if the exit was unexpected. */
   readonly #ended: Promise<TestBrokerError | undefined>
@@ -95,7 +94,7 @@ export class BrokerProcess {
 
   async request(request: BrokerRequest): Promise<BrokerResult> {
     if (this.#isStopping || this.#hasExited) throw (await this.#ended) ?? stopped()
-    const response = deferred<BrokerResult>()
+    const response = Promise.withResolvers<BrokerResult>()
     this.#lastId += 1
     this.#pending.set(this.#lastId, response)
     this.#holdParent()

@@ -1,7 +1,6 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
-import { type Deferred, deferred } from '@sluice/foundation'
 import type { Application } from './application/application.js'
 import type { Notification, Response, Server } from './application/protocol.js'
 
@@ -16,7 +15,7 @@ export class ApplicationProcess {
   /** Resolves once the process has exited, and its last notification has arrived. */
   readonly exited: Promise<unknown>
   readonly #child: ChildProcess
-  readonly #pending = new Map<number, Deferred<Response>>()
+  readonly #pending = new Map<number, PromiseWithResolvers<Response>>()
   #nextId = 0
 
   constructor(server: Server, onNotification: (notification: Notification) => void) {
@@ -37,7 +36,7 @@ export class ApplicationProcess {
     ...args: Parameters<Application[Method]>
   ): Promise<Awaited<ReturnType<Application[Method]>>> {
     const id = this.#nextId++
-    const response = deferred<Response>()
+    const response = Promise.withResolvers<Response>()
     const timer = setTimeout(
       () => response.reject(new Error(`${method}() did not return within ${CALL_LIMIT_MS / 1000} s`)),
       CALL_LIMIT_MS,

@@ -1,6 +1,5 @@
 import { describe, expect, test } from '@jest/globals'
 import { type BatchOptions, type Message, Sluice, type WorkOptions } from '@sluice/client'
-import { deferred } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { currentWorld } from '../../../src/simulation/world/world.js'
 import { cluster, sluice, useCluster } from '../fixture.js'
@@ -34,7 +33,7 @@ describe('a worker whose handlers turn slow', () => {
       for (const topic of Object.keys(topics)) await fill(topic, numbers(200))
       const options = { group, concurrency: 4, batchSize, ...more }
       const started: Message[] = []
-      const slow = deferred<undefined>()
+      const slow = Promise.withResolvers<undefined>()
       let slowCount = 0
       void sluice.workBatch(topics, options, async (messages) => {
         if (started.push(...messages) < 70) return
@@ -84,7 +83,7 @@ describe('a crash', () => {
       }
       running.add(message.text)
       if (running.has('poison') && (running.has('flaky') || !waitsForFlaky)) worker.kill()
-      if (waitsForFlaky || !worker.isAlive) await deferred().promise
+      if (waitsForFlaky || !worker.isAlive) await Promise.withResolvers().promise
     }
     const working = worker.run(() =>
       new Sluice(cluster.simulated.url).workBatch(
@@ -159,7 +158,7 @@ describe('under a shared rate limit', () => {
     const clients = numbers(3).map(() => new Sluice(cluster.simulated.url))
     const batches: Message[][] = []
     const excess: number[] = []
-    const done = deferred<undefined>()
+    const done = Promise.withResolvers<undefined>()
     const startedMs = performance.now()
     const workers = clients.map((client) =>
       client.workBatch(topics, { concurrency: 4, ...options }, (messages) => {
@@ -212,13 +211,13 @@ describe('under a shared rate limit', () => {
 
   test('a worker that waits for a permit leaves its messages to others', async () => {
     await fill('throttled', [0])
-    const first = deferred<Message>()
+    const first = Promise.withResolvers<Message>()
     void sluice.work('throttled', { sharedRateLimit: 0.001, concurrency: 8 }, (message) =>
       first.resolve(message),
     )
     await first.promise
     await sluice.publish('throttled', 1)
-    const second = deferred<Message>()
+    const second = Promise.withResolvers<Message>()
     void sluice.work('throttled', (message) => second.resolve(message))
     expect(await second.promise).toMatchObject({ text: '1', deliveryCount: 1 })
   })

@@ -1,5 +1,5 @@
 import { afterEach, beforeAll, expect, jest, test } from '@jest/globals'
-import { deferred, delay } from '@sluice/foundation'
+import { delay } from '@sluice/foundation'
 import { currentWorld } from '../../../src/simulation/world/world.js'
 import { cluster, sluice, useCluster } from '../fixture.js'
 
@@ -126,7 +126,7 @@ test.each<[string, (leased: Leased) => Promise<unknown>, Record<string, unknown>
 })
 
 test('a worker that stops does not wait for the delay of its ack', async () => {
-  const handled = deferred<undefined>()
+  const handled = Promise.withResolvers<undefined>()
   const { topic, stop } = await startWorker({ concurrency: 8 }, () => handled.resolve(undefined))
   const receipt = sluice.publish(topic, 'a')
   await handled.promise

@@ -1,6 +1,6 @@
 import { expect, jest, test } from '@jest/globals'
 import { RPC } from '@sluice/contracts'
-import { deferred, delay } from '@sluice/foundation'
+import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { sluice as runSluice } from '../command.js'
 import { cluster, sluice, useCluster } from '../fixture.js'
@@ -220,7 +220,7 @@ test('a worker waits for the running jobs, takes over the unique keys, and resta
   const topic = 'switch'
   const unique = (dedupKey: string) =>
     sluice.publish(topic, dedupKey, { dedupKey, dedupUntil: 'finished', dedupGroup: 'workers' })
-  const [started, ending] = [deferred<undefined>(), deferred<undefined>()]
+  const [started, ending] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()]
   const ran: string[] = []
   const stop = new AbortController()
   const old = sluice.work(

@@ -8,7 +8,7 @@ import {
   type SluiceError,
   type StandardSchema,
 } from '@sluice/client'
-import { deferred, delay } from '@sluice/foundation'
+import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { cluster, connect, sluice, useCluster } from '../fixture.js'
 import { listed } from './queries.js'
@@ -148,7 +148,7 @@ test('a handler that returns because of a cancellation does not complete its job
   const [active, waiting] = [await add('cancels'), await add('cancels')]
   await register('cancels')
   expect(await waiting.cancel()).toMatchObject({ state: 'cancelled' })
-  const cancelled = deferred<undefined>()
+  const cancelled = Promise.withResolvers<undefined>()
   const reasons: unknown[] = []
   void sluice.work('cancels', { results: true, workerName: 'w1', onError }, async (message) => {
     message.progress('x'.repeat(1024))
@@ -159,7 +159,7 @@ test('a handler that returns because of a cancellation does not complete its job
     reasons.push(message.signal.reason)
     return 'partial'
   })
-  const progress = deferred<unknown>()
+  const progress = Promise.withResolvers<unknown>()
   const result = active
     .result({ onProgress: (value) => progress.resolve(value) })
     .catch((error: unknown) => error)
@@ -368,7 +368,7 @@ test.each(['any', 'key', 'partition', 'time', 'fair'] as const)(
     for (const key of ['a', 'b', 'a'])
       jobs.push(sluice.job(await sluice.publish(topic, jobs.length, { key })))
     const [running, prefetched, next] = jobs as [Job, Job, Job]
-    const stop = deferred<undefined>()
+    const stop = Promise.withResolvers<undefined>()
     const handled: string[] = []
     const consume = async (): Promise<void> => {
       const options = { group: 'workers', order, leaseMs: 4000, aheadMax: 10 }

@@ -1,7 +1,6 @@
 import { runInThisContext } from 'node:vm'
 import { expect, jest, test } from '@jest/globals'
 import type { Message } from '@sluice/client'
-import { deferred } from '@sluice/foundation'
 import { onCleanup, sluice, useCluster } from '../fixture.js'
 
 useCluster({ clientPerTest: true })
@@ -17,7 +16,7 @@ test('only a wait for the job that a handler is running causes a warning, and on
   const options = { group: 'billing', results: true }
   void sluice.work('orders', { results: true }, () => 'shipped')
 
-  const later = deferred<unknown>()
+  const later = Promise.withResolvers<unknown>()
   const first = sluice.work('orders', options, (message) => {
     void sluice
       .job(message)
@@ -29,7 +28,7 @@ test('only a wait for the job that a handler is running causes a warning, and on
   expect(await later.promise).toBe('billed')
   await first.close()
 
-  const [running, end] = [deferred<Message>(), deferred<string>()]
+  const [running, end] = [Promise.withResolvers<Message>(), Promise.withResolvers<string>()]
   void sluice.work('orders', options, (message) => (running.resolve(message), end.promise))
   const receipt = await sluice.publish('orders', 'keeps running')
   const message = await running.promise

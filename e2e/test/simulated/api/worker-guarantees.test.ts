@@ -1,6 +1,5 @@
 import { expect, test } from '@jest/globals'
 import { UnrecoverableError } from '@sluice/client'
-import { deferred } from '@sluice/foundation'
 import { eventually, until } from '@sluice/foundation/testing'
 import { cluster, sluice, useCluster } from '../fixture.js'
 import { messagesOf } from './queries.js'
@@ -139,7 +138,7 @@ test("onDeadLetter: 'block' holds up the key of a dead letter, and no other", as
 
 test('a last attempt after an ordinary failure runs beside a slow handler', async () => {
   await fill('shared', 2)
-  const slow = deferred<undefined>()
+  const slow = Promise.withResolvers<undefined>()
   const options = { group: 'shared', concurrency: 8, deliveriesMax: 2, onError: () => undefined }
   void sluice.work('shared', options, ({ text }) =>
     text === '0' ? slow.promise : Promise.reject(new Error('bad')),
@@ -166,7 +165,7 @@ test.each(['any', 'key'] as const)(
     const identity = { topic_name: topic, consumer_id }
     const { messages } = await sluice.request('POST', '/consumer/consume', { ...identity, max_messages: 1 })
     const seen: string[] = []
-    const slow = deferred<undefined>()
+    const slow = Promise.withResolvers<undefined>()
     void sluice.work(topic, { group: topic, concurrency: 8 }, async ({ text }) => {
       seen.push(text)
       if (text === '1') await slow.promise

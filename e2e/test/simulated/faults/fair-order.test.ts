@@ -1,5 +1,4 @@
 import { expect, test } from '@jest/globals'
-import { deferred } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { FAULT_SETTINGS } from '../../../src/harness/fault-settings.js'
 import { cluster, sluice, useCluster } from '../fixture.js'
@@ -73,7 +72,7 @@ test.each([0, 1000])(
 test('a flooding tenant stays within its limit across workers, growth and a failover, while other tenants are served', async () => {
   await sluice.createTopic('jobs', { partitions: 2 })
   await sluice.publishAll('jobs', jobsOf('flood', 2000))
-  const gate = deferred<undefined>()
+  const gate = Promise.withResolvers<undefined>()
   const flood = new Set<string>()
   const served = new Set<unknown>()
   const stop = new AbortController()

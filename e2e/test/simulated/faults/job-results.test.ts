@@ -1,5 +1,4 @@
 import { expect, test } from '@jest/globals'
-import { deferred } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { FAULT_SETTINGS } from '../../../src/harness/fault-settings.js'
 import { cluster, sluice, useCluster } from '../fixture.js'
@@ -26,7 +25,7 @@ test("1,000 concurrent result() calls resolve through a leader's kill, while the
       ),
     )
   const results = allResults()
-  const killing = deferred<undefined>()
+  const killing = Promise.withResolvers<undefined>()
   void sluice.work('squares', { results: true, concurrency: 1400 }, async (message) => {
     const n = message.json<number>()
     if (n >= 300) await killing.promise

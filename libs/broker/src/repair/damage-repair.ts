@@ -1,13 +1,5 @@
 import { BrokerError } from '@sluice/domain'
-import {
-  type Clock,
-  type Deferred,
-  deferred,
-  messageOf,
-  SerialQueue,
-  Task,
-  type WorkKind,
-} from '@sluice/foundation'
+import { type Clock, messageOf, SerialQueue, Task, type WorkKind } from '@sluice/foundation'
 import type { OffsetSpan } from '@sluice/partition'
 import { type BatchRange, isDamage, type LocalStates, type Salvage, type Stores } from '@sluice/persistence'
 import type { Logger } from 'pino'
@@ -71,7 +63,7 @@ export class DamageRepair {
   readonly #quarantine: QuarantineReads
   readonly #attempts: RepairAttempts
   /** Exists while a salvage is halted. */
-  #resumption: Deferred<void> | undefined
+  #resumption: PromiseWithResolvers<void> | undefined
   /** The partitions whose state the running salvage may discard. */
   readonly #discarding = new Set<number>()
   readonly #suspects = new Map<string, Suspect>()
@@ -278,7 +270,7 @@ export class DamageRepair {
       this.#resumption?.resolve()
       this.#resumption = undefined
     }
-    if (halted.size > 0) this.#resumption ??= deferred()
+    if (halted.size > 0) this.#resumption ??= Promise.withResolvers()
   }
 
   #salvaged(result: Salvage): void {

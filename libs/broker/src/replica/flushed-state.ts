@@ -1,9 +1,8 @@
-import { deferred } from '@sluice/foundation'
 import type { PartitionSnapshot, PartitionState } from '@sluice/partition'
 
 /** Waits for a moment at which the database should have exactly the state that a replica had in memory. */
 export class FlushedState {
-  readonly #result = deferred<PartitionSnapshot>()
+  readonly #result = Promise.withResolvers<PartitionSnapshot>()
   #snapshot: PartitionSnapshot | undefined
 
   get promise(): Promise<PartitionSnapshot> {

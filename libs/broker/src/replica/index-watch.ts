@@ -1,4 +1,4 @@
-import { deferred, endedWithin } from '@sluice/foundation'
+import { endedWithin } from '@sluice/foundation'
 
 /** Reads a state machine between two log entries. */
 export class IndexWatch {
@@ -15,7 +15,7 @@ export class IndexWatch {
    */
   async at<T>(index: number, waitMs: number, read: () => Promise<T>): Promise<T | undefined> {
     let result: Promise<T> | undefined
-    const ended = deferred<undefined>()
+    const ended = Promise.withResolvers<undefined>()
     const end = (): void => {
       if (this.#appliedIndex() === index) result = read()
       ended.resolve(undefined)

@@ -1,4 +1,3 @@
-import { type Deferred, deferred } from '@sluice/foundation'
 import type { Stores } from '@sluice/persistence'
 
 /** The flushed outcomes that a leader keeps in memory per consumer, for clients that wait for them. */
@@ -20,7 +19,7 @@ export class OutcomeMemory {
   /** A flush can end after its replica was closed. */
   readonly #closed = new WeakSet()
   #unflushedBytes = 0
-  #freed: Deferred<void> | undefined
+  #freed: PromiseWithResolvers<void> | undefined
 
   constructor(parts: { readonly store: Pick<Stores['outcomes'], 'read'>; readonly bytesMax: number }) {
     this.store = parts.store
@@ -33,7 +32,7 @@ export class OutcomeMemory {
 
   /** Resolves when a replica next has fewer unflushed outcomes. */
   freed(): Promise<void> {
-    this.#freed ??= deferred()
+    this.#freed ??= Promise.withResolvers()
     return this.#freed.promise
   }
 

@@ -1,9 +1,9 @@
 import { BrokerError } from '@sluice/domain'
-import { type Deferred, deferred, TurnoverMap } from '@sluice/foundation'
+import { TurnoverMap } from '@sluice/foundation'
 
 interface Pending<T> {
   readonly term: number
-  readonly response: Deferred<T>
+  readonly response: PromiseWithResolvers<T>
 }
 
 /**
@@ -14,7 +14,7 @@ export class PendingProposals<T> {
   readonly #byIndex = new TurnoverMap<number, Pending<T>>()
 
   wait(index: number, term: number): Promise<T> {
-    const response = deferred<T>()
+    const response = Promise.withResolvers<T>()
     this.#byIndex.set(index, { term, response })
     return response.promise
   }

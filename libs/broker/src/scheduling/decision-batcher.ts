@@ -1,4 +1,4 @@
-import { type Deferred, deferred, toError } from '@sluice/foundation'
+import { toError } from '@sluice/foundation'
 import type { RunDecision, ScheduleDecision } from './schedule-decision.js'
 import { queueFull, REQUEST_QUEUE } from './index-lock.js'
 
@@ -15,7 +15,7 @@ interface Queued<Request, Result> {
   readonly request: Request
   readonly sizeBytes: number
   readonly signal: AbortSignal | undefined
-  readonly result: Deferred<Result>
+  readonly result: PromiseWithResolvers<Result>
 }
 
 /**
@@ -44,7 +44,7 @@ export class DecisionBatcher<Request, Result> {
   add(request: Request, signal?: AbortSignal, sizeBytes = 0): Promise<Result> {
     if (this.#queue.size >= REQUEST_QUEUE.countMax || this.#queuedBytes >= REQUEST_QUEUE.bytesMax)
       return Promise.reject(queueFull())
-    const result = deferred<Result>()
+    const result = Promise.withResolvers<Result>()
     this.#queue.add({ request, sizeBytes, signal, result })
     this.#queuedBytes += sizeBytes
     if (!this.#isDraining) void this.#drain()

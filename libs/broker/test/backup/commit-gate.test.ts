@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from '@jest/globals'
-import { deferred, nextTurn } from '@sluice/foundation'
+import { nextTurn } from '@sluice/foundation'
 import { CommitGate } from '../../src/backup/commit-gate.js'
 
 const LONG_MS = 60_000
@@ -7,7 +7,7 @@ const gate = new CommitGate()
 afterEach(() => gate.close())
 
 test('a pause begins only when the commits in flight have ended', async () => {
-  const sending = deferred<undefined>()
+  const sending = Promise.withResolvers<undefined>()
   const events: string[] = []
   void gate.pass(() => sending.promise)
   const paused = gate.pause('a', LONG_MS).then(() => events.push('paused'))

@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises'
 import { expect, jest, test } from '@jest/globals'
-import { deferred, SeededRandom } from '@sluice/foundation'
+import { SeededRandom } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
 import { MemoryDatabase } from '@sluice/persistence/testing'
 import { type NodeId, RaftHost, VolatileStore } from '@sluice/raft'
@@ -34,7 +34,7 @@ test('a follower with too many unflushed outcomes leaves entries in its log unti
       for (const host of hosts) host.tick()
       return isDone()
     }, 10_000)
-  const flushing = deferred<undefined>()
+  const flushing = Promise.withResolvers<undefined>()
   try {
     await tickUntil(() => partitions.some(({ replica }) => replica.isLeading))
     const place = partitions.findIndex(({ replica }) => !replica.isLeading)

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import type { JobCounts } from '@sluice/contracts'
 import type { LeaseOrder } from '@sluice/domain'
-import { deferred, runAtOnce, SeededRandom, systemClock } from '@sluice/foundation'
+import { runAtOnce, SeededRandom, systemClock } from '@sluice/foundation'
 import { erasedOf } from '@sluice/metadata'
 import { BatchCompactor } from '@sluice/partition'
 import { SparseDeletion } from '../../src/retention/sparse-deletion.js'
@@ -250,7 +250,7 @@ test('while the database is slow, counts are lower bounds, and the indexing cont
   await fail(await queue.lease(10))
   await queue.store()
   const { outcomes } = partition.stores
-  const [read, released] = [outcomes.read.bind(outcomes), deferred()]
+  const [read, released] = [outcomes.read.bind(outcomes), Promise.withResolvers()]
   const reads = jest
     .spyOn(outcomes, 'read')
     .mockImplementation((query) => released.promise.then(() => read(query)))

@@ -1,5 +1,4 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
-import { deferred } from '@sluice/foundation'
 import { JobMessages } from '../../src/delivery/reading/job-messages.js'
 import { LIMITS, SingleReplica } from '../single-replica.js'
 import { ACK, type Held, JobQueue } from './job-queue.js'
@@ -54,7 +53,7 @@ test.each([5, 6, 7, 8])('at feature level %i, the ack of a batch skips its rejec
 test('an ack fails if a rejection overtakes it while it reads the message', async () => {
   await queue.publish('a')
   const held = await queue.lease()
-  const read = deferred<undefined>()
+  const read = Promise.withResolvers<undefined>()
   jest.spyOn(JobMessages.prototype, 'seek').mockImplementationOnce(function (this: JobMessages, offset) {
     return read.promise.then(() => this.seek(offset))
   })

@@ -1,5 +1,4 @@
 import { expect, test } from '@jest/globals'
-import { deferred } from '@sluice/foundation'
 import { ErrorCode } from '@sluice/kafka-protocol'
 import { type BatchResult, type Moved, NOT_LEADER } from '../../src/kafka/apis/batch-store.js'
 import { type Attempt, ForwardQueue, type QueuedBatch } from '../../src/kafka/forwarding/forward-queue.js'
@@ -34,7 +33,7 @@ function open(respond: (batches: readonly QueuedBatch[], attempt: number) => Att
 
 test('forwarding waits for local proposals, and keeps the order of arrival', async () => {
   const { queue, attempts } = open(storeAll)
-  const first = deferred<Moved>()
+  const first = Promise.withResolvers<Moved>()
   const outOfOrder = { errorCode: ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, errorMessage: '' }
   const results = [
     queue.add(batchOf(1), first.promise),

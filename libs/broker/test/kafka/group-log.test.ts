@@ -1,6 +1,5 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import { BrokerError } from '@sluice/domain'
-import { deferred } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { GROUP_LIMITS, TRANSACTION_LIMITS } from '@sluice/kafka-groups'
 import { ErrorCode } from '@sluice/kafka-protocol'
@@ -67,7 +66,7 @@ async function restart(): Promise<Coordinator> {
 test('an offset whose append fails is never returned, and nothing is appended after it', async () => {
   const { coordinator, log } = await load()
   await commit(coordinator, 'a', 1)
-  const append = deferred<never>()
+  const append = Promise.withResolvers<never>()
   const produce = jest.spyOn(single.replica.leader().appends, 'produce').mockReturnValueOnce(append.promise)
   const first = commit(coordinator, 'a', 2)
   await eventually(() => expect(produce).toHaveBeenCalled())

@@ -1,10 +1,9 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { expect, test } from '@jest/globals'
-import { deferred } from '@sluice/foundation'
 import { FirstRefresh } from '../../src/metadata/first-refresh.js'
 
 test('the metadata counts as loaded only once a refresh has succeeded, and stays so without a quorum', async () => {
-  const replayed = deferred<undefined>()
+  const replayed = Promise.withResolvers<undefined>()
   const refreshes = [() => Promise.reject(new Error('no quorum')), () => replayed.promise]
   const source = { ready: false, refresh: () => refreshes.shift()!() }
   const first = new FirstRefresh(source)

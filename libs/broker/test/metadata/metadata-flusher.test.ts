@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import { type Deferred, deferred, systemClock } from '@sluice/foundation'
+import { systemClock } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
 import { MetadataState } from '@sluice/metadata'
 import { MemoryDatabase } from '@sluice/persistence/testing'
@@ -38,13 +38,13 @@ test('a database that is emptied before the first flush after a restart gets all
 
 test('a rewrite that is requested during another ends only with a commit of its own', async () => {
   const stored = { appliedIndex: 31, appliedTerm: 1, state: new MetadataState() }
-  const commits: Deferred<boolean>[] = []
+  const commits: PromiseWithResolvers<boolean>[] = []
   const flusher = new MetadataFlusher({
     replica: new MetadataReplica(stored, () => Promise.resolve(), LIMITS),
     store: {
       flush({ whole }) {
         expect(whole).toBe(true)
-        commits.push(deferred())
+        commits.push(Promise.withResolvers())
         return commits.at(-1)!.promise
       },
     },

@@ -1,7 +1,7 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals'
 import { encodeRecordBatch, encodeSparseBatch, stampBatch, toOffset } from '@sluice/domain'
-import { deferred, systemClock } from '@sluice/foundation'
+import { systemClock } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { DEFAULT_SETTINGS, MetadataState, parseMetadataCommand } from '@sluice/metadata'
 import type { PartitionDelta, ResidentBatch } from '@sluice/partition'
@@ -504,7 +504,7 @@ describe('the metadata', () => {
   )
 
   test('counts as repaired only once its rewrite is committed', async () => {
-    const committed = deferred<undefined>()
+    const committed = Promise.withResolvers<undefined>()
     metadataRewrite = committed.promise
     await flush(2)
     await restart('topics', zeroed)

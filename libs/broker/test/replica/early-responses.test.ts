@@ -1,10 +1,9 @@
 import { expect, test } from '@jest/globals'
-import { deferred } from '@sluice/foundation'
 import { EarlyResponses } from '../../src/replica/early-responses.js'
 
 function batchIn(responses: EarlyResponses, sizeBytes = 1000) {
-  const committed = deferred<undefined>()
-  const persisted = deferred<undefined>()
+  const committed = Promise.withResolvers<undefined>()
+  const persisted = Promise.withResolvers<undefined>()
   const onPersisted = (done: () => void): void => void persisted.promise.then(done)
   return { committed, persisted, response: responses.wait(sizeBytes, committed.promise, onPersisted) }
 }

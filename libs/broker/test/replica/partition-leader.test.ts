@@ -1,5 +1,4 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
-import { deferred } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
 import { type NodeId, Role } from '@sluice/raft'
 import type { PartitionLeader } from '../../src/replica/partition-replica.js'
@@ -93,7 +92,7 @@ test('the end of a term fails its writes with an unknown outcome, ends its waits
 
 test('a confirmation waits until a new leader has applied the first entry of its term', async () => {
   const { replica } = one
-  const elected = deferred<Promise<PartitionLeader>[]>()
+  const elected = Promise.withResolvers<Promise<PartitionLeader>[]>()
   const stateChanged = replica.stateChanged.bind(replica)
   jest.spyOn(replica, 'stateChanged').mockImplementation((state) => {
     stateChanged(state)

@@ -17,7 +17,7 @@ import {
   withAppendTime,
   withArrivalTime,
 } from '@sluice/domain'
-import { deferred, nextTurn, randomId, SeededRandom, systemClock } from '@sluice/foundation'
+import { nextTurn, randomId, SeededRandom, systemClock } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { createTestDatabase, MemoryDatabase, type TestDatabase } from '@sluice/persistence/testing'
 import { pino } from 'pino'
@@ -493,7 +493,7 @@ describe('concurrent requests about delayed jobs', () => {
   }
   /** Takes the lock of the index, and returns a function that releases it. */
   function holdLock() {
-    const end = deferred<undefined>()
+    const end = Promise.withResolvers<undefined>()
     void scheduler.index.upToDate(() => end.promise)
     return () => end.resolve(undefined)
   }
@@ -595,7 +595,7 @@ describe('concurrent requests about delayed jobs', () => {
 
   test('find no job before its release is in the topic, and wait for that without a turn', async () => {
     const jobs = await addJobs(10)
-    const [sending, sent] = [deferred<undefined>(), deferred<undefined>()]
+    const [sending, sent] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()]
     onSend = (send) => {
       sending.resolve(undefined)
       return sent.promise.then(send)
@@ -676,7 +676,7 @@ test('a release does not wait for log cleaning, which keeps the messages of an u
   await add(messageOf('later', now + 2 * HOUR_MS))
   await add(...Array.from({ length: 20 }, (_, n) => messageOf(String(n), now)))
   await until(() => expect(published()).toHaveLength(20))
-  const [reading, read] = [deferred<undefined>(), deferred<undefined>()]
+  const [reading, read] = [Promise.withResolvers<undefined>(), Promise.withResolvers<undefined>()]
   const batchesAt = parts.reader.batchesAt.bind(parts.reader)
   jest.spyOn(parts.reader, 'batchesAt').mockImplementation(async (replica, offset, bounds) => {
     if (offset === 0) {
@@ -857,7 +857,7 @@ test('a comparison does not read an index that was rebuilt from a later start of
   await add(messageOf('a', now + HOUR_MS))
   await add(messageOf('b', now + HOUR_MS))
   const index = new ScheduleIndex(log.replica, parts)
-  const unlock = deferred<undefined>()
+  const unlock = Promise.withResolvers<undefined>()
   const locked = index.replace(() => unlock.promise)
   const count = () => index.atCurrentEnd(({ messageCount }) => Promise.resolve(messageCount))
   const counting = count()

@@ -1,5 +1,4 @@
 import { nextTurn } from '../clock.js'
-import { type Deferred, deferred } from '../deferred.js'
 import { toError } from '../errors.js'
 import { noteActivity } from './activity.js'
 import { Task } from './task.js'
@@ -24,7 +23,7 @@ interface SerialOptions {
 
 interface Call<Item, Result> {
   readonly item: Item
-  readonly result: Deferred<Result>
+  readonly result: PromiseWithResolvers<Result>
 }
 
 /** Batches the calls with one key, such as a topic, that start in one turn of the event loop. Its owner must bound the callers. */
@@ -39,7 +38,7 @@ export class Batcher<Item, Result> {
 
   call(key: string, item: Item): Promise<Result> {
     const { serial, countMax } = this.#options
-    const call = { item, result: deferred<Result>() }
+    const call = { item, result: Promise.withResolvers<Result>() }
     const waiting = this.#waiting.get(key)
     if (waiting !== undefined && (serial !== undefined || waiting.length !== countMax)) waiting.push(call)
     else if (serial === undefined) void this.#serveAfterTurn(key, [call])

@@ -1,10 +1,10 @@
-import { type Clock, deferred, type Deferred } from '@sluice/foundation'
+import type { Clock } from '@sluice/foundation'
 import type { RaftGroup } from '../host/raft-group.js'
 import type { ReadOutcome } from '../host/waiting-reads.js'
 import { abortReason, CommandFailedError } from './errors.js'
 
 interface Waiter {
-  readonly settled: Deferred<undefined>
+  readonly settled: PromiseWithResolvers<undefined>
   readonly expiresAt: number
   isOpen: boolean
   isAsking: boolean
@@ -40,7 +40,7 @@ export class Barriers {
     if (signal?.aborted === true) throw new CommandFailedError(abortReason(signal), 'no')
     if (this.#waiters.size >= WAITERS_MAX) throw new CommandFailedError('QUEUE_FULL', 'no')
     const waiter: Waiter = {
-      settled: deferred<undefined>(),
+      settled: Promise.withResolvers<undefined>(),
       expiresAt: this.#clock.monotonic() + this.#waitMs,
       isOpen: true,
       isAsking: false,

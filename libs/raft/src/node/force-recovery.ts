@@ -1,4 +1,3 @@
-import { deferred, type Deferred } from '@sluice/foundation'
 import { decodeConfiguration, encodeConfiguration, membersOf } from '../core/configuration.js'
 import { type Configuration, EntryKind, type LogIndex, type NodeId, type Term } from '../core/types.js'
 import type { GroupStorage, LogStore } from '../storage/log-store.js'
@@ -62,7 +61,7 @@ export async function forceRecovery(options: ForceRecoveryOptions): Promise<Reco
     throw new ForceRecoveryError(
       `this node, ${identity.address}, is not among the survivors: add it to the list`,
     )
-  const failed = deferred<never>()
+  const failed = Promise.withResolvers<never>()
   failed.promise.catch(() => undefined)
   const wal = await openWal({
     directory: walDirectory(options.dataDirectory),
@@ -129,7 +128,7 @@ async function rewrite(
   recovery: {
     readonly self: NodeId
     readonly survivors: ReadonlyMap<NodeId, NodeAddress>
-    readonly failed: Deferred<never>
+    readonly failed: PromiseWithResolvers<never>
   },
 ): Promise<Term> {
   const { self, survivors, failed } = recovery
@@ -142,7 +141,7 @@ async function rewrite(
     promotable: [],
     context: encodeAddressBook([...survivors.values()]),
   }
-  const durable = deferred<undefined>()
+  const durable = Promise.withResolvers<undefined>()
   const entry = {
     index: log.lastIndex + 1,
     term,

@@ -1,4 +1,4 @@
-import { BUILD_VERSION, deferred, type Deferred, toError, unreachable } from '@sluice/foundation'
+import { BUILD_VERSION, toError, unreachable } from '@sluice/foundation'
 import { membersOf } from '../core/configuration.js'
 import type { NodeId, RaftGroupId } from '../core/types.js'
 import type { GroupState } from '../host/state-machine.js'
@@ -45,7 +45,7 @@ export class HostedGroup {
   readonly #environment: HostedGroupEnvironment
   readonly #observers: ObserverService
   readonly #versions: GroupOptions['versions']
-  readonly #ready: Deferred<undefined> = deferred<undefined>()
+  readonly #ready: PromiseWithResolvers<undefined> = Promise.withResolvers<undefined>()
   #isReady = false
   #isClosed = false
 

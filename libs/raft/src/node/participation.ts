@@ -1,4 +1,4 @@
-import { type Clock, deferred, type Deferred, SerialQueue, toError } from '@sluice/foundation'
+import { type Clock, SerialQueue, toError } from '@sluice/foundation'
 import type { NodeId } from '../core/types.js'
 import type { Rollback } from '../host/rollback-watch.js'
 import type { BootstrapDecision } from './bootstrap.js'
@@ -32,7 +32,7 @@ export class Participation {
   readonly #parts: ParticipationParts
   readonly #bootstrap: BootstrapTask
   readonly #missing: MissingMembers
-  readonly #whole: Deferred<undefined> = deferred<undefined>()
+  readonly #whole: PromiseWithResolvers<undefined> = Promise.withResolvers<undefined>()
   readonly #saves = new SerialQueue()
   #identity: NodeIdentity
 

@@ -1,8 +1,6 @@
 import {
   type Clock,
   Closers,
-  type Deferred,
-  deferred,
   invariant,
   type Random,
   secureRandomBytes,
@@ -67,7 +65,7 @@ export class RaftNode {
   readonly #afterTick: (() => void)[] = []
   readonly #participation: Participation
   /** Rejects when the node stops retrying to bind its address. */
-  readonly #bound: Deferred<undefined> = deferred<undefined>()
+  readonly #bound: PromiseWithResolvers<undefined> = Promise.withResolvers<undefined>()
   readonly #started: Promise<unknown>
   #bindError: Error | undefined
   #takesPart = false

@@ -1,7 +1,7 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
-import { deferred, type Deferred, messageOf } from '@sluice/foundation'
+import { messageOf } from '@sluice/foundation'
 import type { RunCounts } from './run-counts.js'
 import { simulate, SimulationFailure, type SimulateOptions } from './simulate.js'
 
@@ -32,7 +32,7 @@ export const localRunner: SimRunner = {
 
 export class ProcessRunner implements SimRunner {
   readonly #child: ChildProcess
-  #waiting: Deferred<RunOutcome> | undefined
+  #waiting: PromiseWithResolvers<RunOutcome> | undefined
 
   constructor() {
     this.#child = fork(fileURLToPath(new URL('./sim-worker.js', import.meta.url)))
@@ -46,7 +46,7 @@ export class ProcessRunner implements SimRunner {
   }
 
   async run(request: RunRequest): Promise<RunOutcome> {
-    this.#waiting = deferred<RunOutcome>()
+    this.#waiting = Promise.withResolvers<RunOutcome>()
     this.#child.send(request)
     return this.#waiting.promise
   }

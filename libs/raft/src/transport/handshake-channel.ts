@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { deferred, type Deferred, toError } from '@sluice/foundation'
+import { toError } from '@sluice/foundation'
 import { encodeFrames, type Frame, FRAME_HEADER_BYTES, frameAt, FrameKind, frameSizeAt } from './frame.js'
 import { HANDSHAKE_FRAME_BYTES_MAX } from './hello.js'
 import { endWithin } from './link.js'
@@ -16,7 +16,7 @@ export class HandshakeChannel {
   /** Received bytes that have not been read: at most one socket chunk plus one frame. */
   #bytes: Uint8Array = new Uint8Array(0)
   #failure: Error | undefined
-  #reader: Deferred<Frame> | undefined
+  #reader: PromiseWithResolvers<Frame> | undefined
   #detached = false
 
   /** @param signal cancels the handshake */
@@ -82,7 +82,7 @@ export class HandshakeChannel {
   }
 
   #next(): Promise<Frame> {
-    this.#reader = deferred<Frame>()
+    this.#reader = Promise.withResolvers<Frame>()
     const { promise } = this.#reader
     this.#advance()
     return promise

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { type Clock, type Deferred, deferred, InvariantError, systemClock, toError } from '@sluice/foundation'
+import { type Clock, InvariantError, systemClock, toError } from '@sluice/foundation'
 import type { FramePriority } from '../host/outbox.js'
 import type { SessionKeys } from './cluster-key.js'
 import { encodeFrames, type Frame, FrameKind, FrameParser } from './frame.js'
@@ -43,7 +43,7 @@ export class Link {
   readonly #opener: RecordOpener | undefined
   readonly #sealer: RecordSealer | undefined
   #events: LinkEvents | undefined
-  #bulkRoom: Deferred<undefined> | undefined
+  #bulkRoom: PromiseWithResolvers<undefined> | undefined
   #scheduled = false
   #lastHeard: number
   #lastWatched: number
@@ -119,7 +119,7 @@ export class Link {
   whenBulkWritable(): Promise<void> {
     if (this.#closed) return Promise.reject(new TransportError('CONNECTION_LOST', 'the connection is closed'))
     if (this.#queues.hasBulkRoom) return Promise.resolve()
-    this.#bulkRoom ??= deferred<undefined>()
+    this.#bulkRoom ??= Promise.withResolvers<undefined>()
     return this.#bulkRoom.promise
   }
 

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { abortable, type Clock, deferred, toError } from '@sluice/foundation'
+import { abortable, type Clock, toError } from '@sluice/foundation'
 import type { ClusterKey } from './cluster-key.js'
 import { Connection, type ConnectionEvents } from './connection.js'
 import { withDeadline } from './deadline.js'
@@ -94,7 +94,7 @@ export class Reception {
   }
 
   async #ready(connection: Connection, signal: AbortSignal): Promise<void> {
-    const ready = deferred<undefined>()
+    const ready = Promise.withResolvers<undefined>()
     const events = this.#parts.eventsOf(connection)
     connection.startUnready({
       onReady: () => {

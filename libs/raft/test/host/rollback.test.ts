@@ -1,5 +1,4 @@
 import { beforeEach, describe, expect, test } from '@jest/globals'
-import { deferred } from '@sluice/foundation'
 import type { RaftGroupId } from '../../src/core/types.js'
 import type { NodeMark } from '../../src/host/node-mark.js'
 import type { Rollback } from '../../src/host/rollback-watch.js'
@@ -118,7 +117,7 @@ describe('a node that was rolled back', () => {
   })
 
   test('sends nothing until it has recorded the rollback', async () => {
-    const saved = deferred<undefined>()
+    const saved = Promise.withResolvers<undefined>()
     saving = saved.promise
     restart(3, emptyDisk())
     await hosts.tick(5)

@@ -1,5 +1,4 @@
 import { describe, expect, test } from '@jest/globals'
-import { deferred } from '@sluice/foundation'
 import * as fc from 'fast-check'
 import type { NodeId } from '../../src/core/types.js'
 import { RaftDecodeError } from '../../src/host/codec.js'
@@ -521,7 +520,7 @@ describe('transfers end', () => {
 
   test('when the exchange is closed, which waits for in-flight reads and writes', async () => {
     const { network, sender, receiver } = await startTransfer()
-    const reading = deferred<Uint8Array>()
+    const reading = Promise.withResolvers<Uint8Array>()
     sender.offerSource(3, { ...inMemory(dataOf(SIZE)), read: () => reading.promise })
     await receiver.exchange.close()
     await receiver.exchange.close()

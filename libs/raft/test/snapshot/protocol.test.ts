@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals'
-import { deferred, TokenBucket } from '@sluice/foundation'
+import { TokenBucket } from '@sluice/foundation'
 import type { NodeId } from '../../src/core/types.js'
 import { SnapshotBusyError } from '../../src/snapshot/errors.js'
 import {
@@ -506,7 +506,7 @@ describe('a receiver', () => {
 describe('a gate', () => {
   test('limits concurrency, keeps the order, and rejects work when its queue is full', async () => {
     const gate = new Gate({ roomMax: 2, waitingMax: 2 })
-    const ends = Array.from({ length: 4 }, () => deferred<undefined>())
+    const ends = Array.from({ length: 4 }, () => Promise.withResolvers<undefined>())
     const begun: number[] = []
     const runs = ends.map((end, i) =>
       gate.run(() => {

@@ -1,7 +1,6 @@
 import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, describe, expect, test } from '@jest/globals'
-import { deferred } from '@sluice/foundation'
 import {
   SnapshotAbandonedError,
   SnapshotBusyError,
@@ -113,7 +112,7 @@ describe('a snapshot store', () => {
     const directory = await bench.directory()
     const store = await bench.open(directory)
     const controller = new AbortController()
-    const asked = deferred<undefined>()
+    const asked = Promise.withResolvers<undefined>()
     async function* stuck(): AsyncIterable<Uint8Array> {
       yield dataOf(200)
       asked.resolve(undefined)
@@ -223,7 +222,7 @@ describe('old snapshots', () => {
       crc: undefined,
     })
     await incoming.write(0, dataOf(100))
-    const asked = deferred<undefined>()
+    const asked = Promise.withResolvers<undefined>()
     async function* stuck(): AsyncIterable<Uint8Array> {
       yield dataOf(200)
       asked.resolve(undefined)

@@ -1,6 +1,6 @@
 import { setImmediate as settled } from 'node:timers/promises'
 import { crc32 } from 'node:zlib'
-import { deferred, SeededRandom } from '@sluice/foundation'
+import { SeededRandom } from '@sluice/foundation'
 import { afterEach, describe, expect, jest, test } from '@jest/globals'
 import { EntryKind } from '../../src/core/types.js'
 import { WalDiskFullError } from '../../src/wal/errors.js'
@@ -123,7 +123,7 @@ test('a power cut at any step of a bulk load, or of its end, loses nothing ackno
 
 test('if another program fills the disk during a bulk load, the log restarts and can be truncated', async () => {
   const disk = new SimulatedDisk()
-  const full = deferred<Error>()
+  const full = Promise.withResolvers<Error>()
   const wal = await underBulkLoad(disk, (error) => full.resolve(error))
   disk.capacityBytes = [...disk.contents().values()].reduce((sum, { length }) => sum + length, KIB)
   expect(await Promise.race([appendEntries(wal, 1, LARGE), full.promise])).toBeInstanceOf(WalDiskFullError)

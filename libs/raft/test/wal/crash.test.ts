@@ -1,4 +1,4 @@
-import { deferred, SeededRandom } from '@sluice/foundation'
+import { SeededRandom } from '@sluice/foundation'
 import { describe, expect, test } from '@jest/globals'
 import { WalDiskFullError, WalFailedError } from '../../src/wal/errors.js'
 import type { Wal } from '../../src/wal/wal.js'
@@ -45,7 +45,7 @@ async function work(wal: Wal, disk: SimulatedDisk, run: Run): Promise<void> {
       const write =
         cut === undefined ? span : { group: id, truncateFrom: cut, entries: entries(cut, cut + 2, step, 40) }
       const state = run.states.length
-      const stored = deferred<undefined>()
+      const stored = Promise.withResolvers<undefined>()
       waiting = stored.promise
       wal.append([{ ...write, ...(choice > 8 ? { hardState: hardState(step, 1, from) } : {}) }], () => {
         run.acknowledged = state
@@ -148,7 +148,7 @@ describe('the recovered state is durable', () => {
 
   test('when the process ended itself after a sync failed, which the system will not repeat', async () => {
     const disk = new SimulatedDisk()
-    const failed = deferred<Error>()
+    const failed = Promise.withResolvers<Error>()
     const wal = await bench.openOn(disk, { onFatal: (error) => failed.resolve(error) })
     wal.createGroup(groupId(1), uuidOf(1), 'one')
     await new Promise<void>((resolve) => {
@@ -270,7 +270,7 @@ describe('a disk that fails from some step on', () => {
         const errors: Error[] = []
         let acknowledgedAtFailure: number | undefined
         const run: Run = { states: ['[]'], acknowledged: 0, order: [] }
-        const failed = deferred<undefined>()
+        const failed = Promise.withResolvers<undefined>()
         const onFatal = (error: Error): void => {
           errors.push(error)
           acknowledgedAtFailure = run.order.length
@@ -307,7 +307,7 @@ describe('a disk that fails from some step on', () => {
   })
 
   test('callbacks of a batch stop when one of them ends the log', async () => {
-    const failed = deferred<Error>()
+    const failed = Promise.withResolvers<Error>()
     const wal = await bench.openOn(new SimulatedDisk(), { onFatal: (error) => failed.resolve(error) })
     wal.createGroup(groupId(1), uuidOf(1), 'one')
     const calls: string[] = []
@@ -328,7 +328,7 @@ describe('a disk that fails from some step on', () => {
     const disk = new SimulatedDisk()
     let isBroken = false
     disk.fault = (step) => (step === 'sync' && isBroken ? 'EIO' : undefined)
-    const fatal = deferred<Error>()
+    const fatal = Promise.withResolvers<Error>()
     const wal = await bench.openOn(disk, { onFatal: (error) => fatal.resolve(error) })
     wal.createGroup(groupId(1), uuidOf(1), 'one')
     isBroken = true

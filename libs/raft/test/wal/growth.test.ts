@@ -1,6 +1,5 @@
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { deferred } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { afterEach, describe, expect, test } from '@jest/globals'
 import { WalDiskFullError } from '../../src/wal/errors.js'
@@ -144,7 +143,7 @@ describe('on a disk with little free space', () => {
   test('segments stop growing, and resume when there is space', async () => {
     const disk = new SimulatedDisk()
     disk.capacityBytes = 24 * KIB
-    const failed = deferred<Error>()
+    const failed = Promise.withResolvers<Error>()
     const wal = await bench.openOn(disk, { ...GROWING, onFatal: (error) => failed.resolve(error) })
     await churn(wal, failed.promise)
     expect(sizesOn(disk)).toMatchObject({ spare: 4, reserve: 4 })
@@ -155,7 +154,7 @@ describe('on a disk with little free space', () => {
 
   test('a reserve that could not grow stays, and is enough to recover and to truncate the log', async () => {
     const disk = new SimulatedDisk()
-    const full = deferred<Error>()
+    const full = Promise.withResolvers<Error>()
     const wal = await bench.openOn(disk, { ...GROWING, onFatal: (error) => full.resolve(error) })
     await settled()
     disk.fault = (step, name) => (step === 'write' && name.startsWith(RESERVE) ? 'ENOSPC' : undefined)
@@ -169,7 +168,7 @@ describe('on a disk with little free space', () => {
 
     const again = disk.crashed()
     again.capacityBytes = disk.capacityBytes
-    const failed = deferred<Error>()
+    const failed = Promise.withResolvers<Error>()
     const reopened = await bench.openOn(again, { ...GROWING, onFatal: (error) => failed.resolve(error) })
     await churn(reopened, failed.promise)
     expect(reopened.stats().hasReserve).toBe(true)

@@ -1,6 +1,5 @@
 import { readdir, stat, truncate, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { deferred } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { afterEach, describe, expect, test } from '@jest/globals'
 import { type Entry, EntryKind } from '../../src/core/types.js'
@@ -79,7 +78,7 @@ describe('the reserve', () => {
 
   test('is deleted before a full disk is reported, because the process may then exit', async () => {
     const disk = new SimulatedDisk()
-    const failed = deferred<Error>()
+    const failed = Promise.withResolvers<Error>()
     const seen: boolean[] = []
     const wal = await bench.openOn(disk, {
       onFatal: (error) => {
@@ -146,7 +145,7 @@ describe('the reserve', () => {
 
   test('stays when the disk fails in another way', async () => {
     const disk = new SimulatedDisk()
-    const failed = deferred<Error>()
+    const failed = Promise.withResolvers<Error>()
     const wal = await bench.openOn(disk, { onFatal: (error) => failed.resolve(error) })
     await reserveMade(wal)
     disk.fault = (step) => (step === 'sync' ? 'EIO' : undefined)
@@ -192,7 +191,7 @@ describe.each([
 
   /** Appends until the disk is full or all is done; compacts nothing. */
   async function fill(disk: SimulatedDisk, run: Run): Promise<Filled> {
-    const failed = deferred<Error>()
+    const failed = Promise.withResolvers<Error>()
     const options: Partial<WalOptions> = { ...sizes, onFatal: (error) => failed.resolve(error) }
     const wal = await bench.openOn(disk, options).catch((error: unknown) => error as Error)
     if (wal instanceof Error) return { failure: wal, hadReserve: false }
@@ -216,7 +215,7 @@ describe.each([
 
   /** Truncates the whole log, then keeps writing for a long time. */
   async function truncateAndKeepWriting(disk: SimulatedDisk): Promise<void> {
-    const failed = deferred<Error>()
+    const failed = Promise.withResolvers<Error>()
     const wal = await bench.openOn(disk, { ...sizes, onFatal: (error) => failed.resolve(error) })
     const log = wal.group(groupId(1))!
     for (let i = 0; i < 12; i++) {

@@ -1,4 +1,4 @@
-import { deferred, type Clock } from '@sluice/foundation'
+import type { Clock } from '@sluice/foundation'
 import { ManualClock } from '@sluice/foundation/testing'
 import { expect, test } from '@jest/globals'
 import type { WalDisk, WalFile } from '../../src/wal/files.js'
@@ -41,7 +41,7 @@ test.each(['write', 'sync'] as const)('a stalled %s reports how long it has wait
   expect(wal.stalledMs).toBe(0)
   clock.advance(5000)
   expect(wal.stalledMs).toBe(0) // no write is in progress
-  const opened = deferred<undefined>()
+  const opened = Promise.withResolvers<undefined>()
   gate = opened.promise
   const first = append(wal, { group: groupId(1), entries: entries(2, 2, 1) })
   clock.advance(300)
@@ -67,7 +67,7 @@ test('wall time that jumps does not count', async () => {
   let gate: Promise<unknown> = Promise.resolve()
   const files = gated(new SimulatedDisk(), 'sync', () => gate)
   const wal = await bench.openOn(new SimulatedDisk(), { files, clock, segmentBytes: 4096 })
-  const opened = deferred<undefined>()
+  const opened = Promise.withResolvers<undefined>()
   gate = opened.promise
   const done = append(wal)
   manual.advance(10)
@@ -81,7 +81,7 @@ test('wall time that jumps does not count', async () => {
 test('a disk that failed is not waited for any more', async () => {
   const disk = new SimulatedDisk()
   const clock = new ManualClock()
-  const failed = deferred<Error>()
+  const failed = Promise.withResolvers<Error>()
   const wal = await bench.openOn(disk, { clock, onFatal: (error) => failed.resolve(error) })
   disk.fault = (step) => (step === 'sync' ? 'EIO' : undefined)
   wal.append([], () => undefined)
@@ -94,7 +94,7 @@ test('a disk that failed is not waited for any more', async () => {
 test('each write reports its latency', async () => {
   const clock = new ManualClock()
   const tookMs: number[] = []
-  const opened = deferred<undefined>()
+  const opened = Promise.withResolvers<undefined>()
   let gate: Promise<unknown> = Promise.resolve()
   const wal = await bench.openOn(new SimulatedDisk(), {
     files: gated(new SimulatedDisk(), 'sync', () => gate),

@@ -1,6 +1,5 @@
 import { copyFile, readdir, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { deferred } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { afterEach, describe, expect, test } from '@jest/globals'
 import {
@@ -457,7 +456,7 @@ test('a removed segment is closed after its last read', async () => {
   const wal = await bench.openOn(disk, { cacheBytesMax: 0, sealAfterMs: 5 })
   const log = openGroup(wal, 1)
   for (let i = 1; i <= 4; i++) await append(wal, { group: groupId(1), entries: entries(i, i, 1, 700) })
-  const read = deferred<undefined>()
+  const read = Promise.withResolvers<undefined>()
   disk.beforeRead = () => read.promise
   const reading = log.read(1, 4, 1 << 20)
   wal.compact(groupId(1), 4)

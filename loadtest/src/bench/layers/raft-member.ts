@@ -9,7 +9,7 @@ import {
   type StateMachine,
   TcpTransport,
 } from '@sluice/raft'
-import { deferred, type Deferred, systemRandom } from '@sluice/foundation'
+import { systemRandom } from '@sluice/foundation'
 import { until } from '@sluice/e2e'
 import { closedLoop } from '../../closed-loop.js'
 import type { LayerLoad, RaftMemberSettings } from './layer-load.js'
@@ -33,7 +33,7 @@ const fail = (error: Error): never => {
 }
 
 /** The callers that are waiting for a commit, by log index. */
-const waiting = new Map<number, Deferred<undefined>>()
+const waiting = new Map<number, PromiseWithResolvers<undefined>>()
 const machine: StateMachine = {
   apply(entries: readonly Entry[]) {
     for (const entry of entries) {
@@ -105,7 +105,7 @@ async function respond(load: LayerLoad): Promise<void> {
 function commit(): Promise<undefined> {
   const outcome = group.propose([Buffer.allocUnsafe(COMMAND_BYTES)])
   if (outcome.kind !== 'accepted') throw new Error(`a command was rejected: ${outcome.kind}`)
-  const committed = deferred<undefined>()
+  const committed = Promise.withResolvers<undefined>()
   waiting.set(outcome.firstIndex, committed)
   return committed.promise
 }

@@ -1,4 +1,4 @@
-import { deferred, endedWithin, toError } from '@sluice/foundation'
+import { endedWithin, toError } from '@sluice/foundation'
 import type { Payloads } from './payloads.js'
 
 /** Verifies that workers handle each of the published messages, which are numbered from 0. */
@@ -7,7 +7,7 @@ export class DeliveryCheck {
   readonly handledAt: Float64Array
   readonly #payloads: Payloads
   readonly #keys: number | undefined
-  readonly #ended = deferred<undefined>()
+  readonly #ended = Promise.withResolvers<undefined>()
   #handled = 0
   #failure: Error | undefined
 

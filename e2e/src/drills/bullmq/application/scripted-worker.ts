@@ -1,5 +1,4 @@
 import { setTimeout } from 'node:timers/promises'
-import { deferred } from '@sluice/foundation'
 import { type Job, UnrecoverableError, Worker, type WorkerOptions } from 'bullmq'
 import type { AttemptReport, Notification, Script } from './protocol.js'
 
@@ -11,7 +10,7 @@ export class ScriptedWorker {
   readonly #worker: Worker<Script>
   readonly #notify: (notification: Notification) => Promise<void>
   /** Blocks the attempts of a holding worker until it stops. */
-  readonly #release = deferred<undefined>()
+  readonly #release = Promise.withResolvers<undefined>()
   #ignoresErrors = false
 
   constructor(

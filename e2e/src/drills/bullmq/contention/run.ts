@@ -1,4 +1,3 @@
-import { deferred } from '@sluice/foundation'
 import type { ApplicationProcess } from '../application-process.js'
 import type { Deployment } from '../deployment.js'
 import type { Testbed } from '../testbed.js'
@@ -55,7 +54,7 @@ async function record(
       ({ waiting, prioritized, delayed, active }) => waiting + prioritized + delayed + active === 0,
     )
 
-  const isDone = deferred<false>()
+  const isDone = Promise.withResolvers<false>()
   const runCalls = async (): Promise<void> => {
     await Promise.all(lanes.map((calls, index) => perform(callers[index]!, calls)))
     await awaitIdle()

@@ -1,5 +1,5 @@
 import { Sluice, type WorkOptions } from '@sluice/client'
-import { type Deferred, deferred, delay, messageOf } from '@sluice/foundation'
+import { delay, messageOf } from '@sluice/foundation'
 import type { SimulatedCluster } from '../../../simulation/simulated-cluster.js'
 import { isFinal } from '../../../workload/history.js'
 import type { ScenarioResult } from '../../simulate/scenario.js'
@@ -272,7 +272,7 @@ export class StatusRound {
 
   /** Keeps handlers from ending, so that the record shows which runs an operation has met. */
   async #withGateShut(operate: () => Promise<void>): Promise<void> {
-    const gate: Deferred<void> = deferred()
+    const gate: PromiseWithResolvers<void> = Promise.withResolvers()
     this.#gate = gate.promise
     await operate().finally(() => gate.resolve())
   }

@@ -1,4 +1,4 @@
-import { backoffMs, type Clock, type Deferred, deferred, delay } from '@sluice/foundation'
+import { backoffMs, type Clock, delay } from '@sluice/foundation'
 import type { StrictSequence } from '@sluice/partition'
 import { type BatchResult, isOutOfOrder, type Moved, NOT_LEADER, type Proposal } from '../apis/batch-store.js'
 import { LEADER_BACKOFF, LEADER_WAIT_MS } from './forward-times.js'
@@ -26,7 +26,7 @@ interface Parts {
 interface Entry {
   readonly place: number
   batch: QueuedBatch
-  readonly result: Deferred<BatchResult>
+  readonly result: PromiseWithResolvers<BatchResult>
 }
 
 /** One attempt has at most this size, unless its only batch is larger. */
@@ -89,7 +89,7 @@ export class ForwardQueue {
   }
 
   #enqueue(place: number, batch: QueuedBatch): Promise<BatchResult> {
-    const entry = { place, batch, result: deferred<BatchResult>() }
+    const entry = { place, batch, result: Promise.withResolvers<BatchResult>() }
     this.#waiting.splice(this.#waiting.findLastIndex((other) => other.place < place) + 1, 0, entry)
     return entry.result.promise
   }

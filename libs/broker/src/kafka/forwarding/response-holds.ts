@@ -1,5 +1,5 @@
 import { callRpc, RPC, type RpcRequest } from '@sluice/contracts'
-import { type Deferred, deferred, endedWithin } from '@sluice/foundation'
+import { endedWithin } from '@sluice/foundation'
 import type { KafkaParts } from '../kafka-parts.js'
 
 type Parts = Pick<KafkaParts, 'brokerId' | 'source' | 'peers' | 'clock'>
@@ -7,7 +7,7 @@ type Parts = Pick<KafkaParts, 'brokerId' | 'source' | 'peers' | 'clock'>
 interface Hold {
   readonly clientIds: ReadonlySet<string>
   readonly endsAt: number
-  readonly released: Deferred<void>
+  readonly released: PromiseWithResolvers<void>
 }
 
 /** A hold ends after this time, in case its broker has crashed. */
@@ -52,7 +52,7 @@ export class ResponseHolds {
     this.#release(brokerId)
     if (clientIds.length === 0 || this.#isStopping) return
     const endsAt = this.#parts.clock.monotonic() + HOLD_MS_MAX
-    this.#holds.set(brokerId, { clientIds: new Set(clientIds), endsAt, released: deferred() })
+    this.#holds.set(brokerId, { clientIds: new Set(clientIds), endsAt, released: Promise.withResolvers() })
   }
 
   get isEmpty(): boolean {

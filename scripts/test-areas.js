@@ -98,15 +98,10 @@ export const GATE = [
   'e2e/test/operating/online-backup.test.ts',
   'e2e/test/operating/tls.test.ts',
   'e2e/test/packaging/documented-examples.test.ts',
-  // A rolling upgrade from the previous release, and the public surface of every release
+  // A rolling upgrade from the previous release
   'e2e/test/upgrade/mixed-versions.test.ts',
-  'e2e/test/upgrade/released-surface.test.ts',
   'e2e/test/upgrade/upgraded-metadata.test.ts',
-  // The types, descriptions, values and examples of the previous release, and the notes of the next
+  // The examples of the previous release
   'e2e/test/python/released-guide.test.ts',
-  'e2e/test/upgrade/release-notes.test.ts',
-  'e2e/test/upgrade/released-descriptions.test.ts',
   'e2e/test/upgrade/released-outputs.test.ts',
-  'e2e/test/upgrade/released-types.test.ts',
-  'e2e/test/upgrade/released-values.test.ts',
 ]

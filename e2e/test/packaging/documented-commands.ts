@@ -55,8 +55,8 @@ export const RUN_ELSEWHERE: readonly (readonly [command: RegExp, file: string, c
 const NOT_RUN: readonly RegExp[] = [
   // They need Kubernetes or a Docker engine. docker-image.test.ts follows the procedures with stand-ins.
   /^(kubectl|helm|docker)\b/,
-  // They are run by hand once for each release; tests read the files that they write.
-  /^node (scripts\/pack-build|e2e\/dist\/checks\/surface\/(main|record-contract))\.js\b/,
+  // It is run by hand once for each release; tests read the archive that it writes.
+  /^node scripts\/pack-build\.js\b/,
   // Whole test runs and measurements. documented-examples.test.ts checks their names and options.
   /^(npm (test|run)|\.ci\/run)\b/,
 ]

@@ -119,7 +119,7 @@ const RESTRICTIONS = [
     message: 'A dynamic import completes outside virtual time. Use a static one.',
     syntax: ['ImportExpression'],
     allowedIn: {
-      'kafka-protocol': ['compression/lz4', 'compression/snappy', 'compression/zstd'],
+      'kafka-protocol': ['compression/lz4', 'compression/snappy'],
       raft: ['admin/raft-admin'],
       service: ['http-proof', 'tracing/open-tracing'],
     },

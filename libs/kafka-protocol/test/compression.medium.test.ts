@@ -1,4 +1,5 @@
-import { gzipSync } from 'node:zlib'
+import { randomBytes } from 'node:crypto'
+import { constants, gzipSync, zstdCompressSync } from 'node:zlib'
 import { describe, expect, test } from '@jest/globals'
 import { decompress, DecompressedTooLarge, ProtocolError } from '../src/index.js'
 import { CODECS, COMPRESSED_ORDERS, fixture, ORDERS } from './compressed-samples.js'
@@ -49,9 +50,29 @@ test.each([
     hex('04224d186c4005000000000000002c0500008068656c6c6f00000000f97700fb'),
   ],
   ['zstd with a window of 1 GiB', CODECS.zstd, hex('28b52ffd 00a0 290000 68656c6c6f')],
+  ['zstd with a window of 2 TiB', CODECS.zstd, hex('28b52ffd 00f8 290000 68656c6c6f')],
+  ['zstd after a skippable frame', CODECS.zstd, hex('502a4d18 01000000 00  28b52ffd 2005 290000 68656c6c6f')],
   ['zstd in two frames', CODECS.zstd, hex('28b52ffd 2002 110000 6865  28b52ffd 2003 190000 6c6c6f')],
 ])('a short text in %s decompresses', async (_, codec, bytes) => {
   expect(Buffer.from(await decompress(codec, bytes, 5)).toString()).toBe('hello')
+})
+
+test('zstd finds a match at the start of a frame that is as large as the limit, and leaves its input unchanged', async () => {
+  const repeat = randomBytes(1024)
+  const plain = Buffer.concat([repeat, Buffer.alloc(MIB), repeat])
+  const params = { [constants.ZSTD_c_windowLog]: 21, [constants.ZSTD_c_contentSizeFlag]: 0 }
+  const bytes = zstdCompressSync(plain, { params })
+  expect(bytes.length).toBeLessThan(2 * repeat.length)
+  const windowOf128MiB = 0x88
+  bytes[5] = windowOf128MiB
+  expect(plain.equals(await decompress(CODECS.zstd, bytes, plain.length))).toBe(true)
+  expect(bytes[5]).toBe(windowOf128MiB)
+})
+
+test('zstd continues after a frame that ends with a chunk of the output', async () => {
+  const parts = [Buffer.alloc(constants.Z_DEFAULT_CHUNK, 'a'), Buffer.from('b')]
+  const frames = Buffer.concat(parts.map((part) => zstdCompressSync(part)))
+  expect(Buffer.concat(parts).equals(await decompress(CODECS.zstd, frames, MIB))).toBe(true)
 })
 
 test.each([
@@ -121,6 +142,9 @@ test.each([
     CODECS.lz4,
     Buffer.concat([LZ4_HEADER, hex('00000080'), LZ4_HELLO, LZ4_END]),
   ],
+  ['zstd with bytes after the frame', CODECS.zstd, hex('28b52ffd 2002 110000 6865 0102030405')],
+  ['zstd with a truncated second frame', CODECS.zstd, hex('28b52ffd 2002 110000 6865  28b52ffd 2003 190000 6c')],
+  ['zstd with a truncated skippable frame', CODECS.zstd, hex('28b52ffd 2002 110000 6865  502a4d18 09000000 00')],
   [
     'zstd that declares 1 TiB and holds two bytes',
     CODECS.zstd,

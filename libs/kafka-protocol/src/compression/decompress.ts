@@ -5,7 +5,7 @@ import { DecompressedTooLarge } from './output.js'
 import { decompressSnappy } from './snappy.js'
 import { decompressZstd } from './zstd.js'
 
-type Decompressor = (bytes: Uint8Array, bytesMax: number, countBlock: () => void) => Promise<Uint8Array>
+type Decompressor = (bytes: Uint8Array, bytesMax: number, countBlock: () => void) => Uint8Array | Promise<Uint8Array>
 
 /** Even an empty block takes time to decode. Clients write blocks of 16 KiB or more. */
 const BLOCKS_MAX = 16_384
@@ -19,7 +19,7 @@ const DECOMPRESSORS = new Map<number, Decompressor>([
 ])
 
 /**
- * Decompresses the records of a batch. A codec's library is loaded on first use. `bytes` must not change until the
+ * Decompresses the records of a batch. The libraries of snappy and lz4 are loaded on first use. `bytes` must not change until the
  * promise settles, and concurrent calls may settle in any order. Only gzip uses the thread pool: the other codecs take
  * about a millisecond per MiB, and each thread would keep the memory of its largest outputs.
  *

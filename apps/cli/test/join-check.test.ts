@@ -4,7 +4,7 @@ import { connect } from 'node:net'
 import { afterEach, expect, test } from '@jest/globals'
 import { adminKeyStatement, type PeersView } from '@sluice/contracts'
 import { BUILD_VERSION, freePorts } from '@sluice/foundation'
-import { FEATURES } from '@sluice/metadata'
+import { RUNNING_LEVELS } from '@sluice/metadata'
 import { withHeldPorts } from '../src/machine/held-ports.js'
 import { JoinCheck } from '../src/machine/join-check.js'
 import { machineCredentials } from '../src/machine/machine-credentials.js'
@@ -53,7 +53,7 @@ async function clusterWithPeer(fields: Partial<PeersView> = {}) {
 }
 
 test('a peer that is checking its own join does not block this one', async () => {
-  const { peer, check } = await clusterWithPeer({ feature_level: FEATURES.max })
+  const { peer, check } = await clusterWithPeer({ feature_level: RUNNING_LEVELS.max })
   expect(await withHeldPorts(host, [peer.port], check)).toEqual([peer])
 })
 
@@ -70,14 +70,14 @@ test('a join at the address of a broker that is being removed is told so', async
 })
 
 test.each([
-  [FEATURES.max + 1, '9.0.0', 'and retry'],
-  [FEATURES.min - 1, '0.1.0', 'or upgrade the cluster and raise its level first'],
+  [RUNNING_LEVELS.max + 1, '9.0.0', 'and retry'],
+  [RUNNING_LEVELS.min - 1, '0.9.0', 'or upgrade the cluster and raise its level first'],
 ])(
   'a cluster at feature level %i rejects the join, and names both versions',
   async (level, version, remedy) => {
     const { check } = await clusterWithPeer({ feature_level: level, version })
     await expect(check()).rejects.toThrow(
-      `the cluster is at feature level ${level}, but this machine runs version ${BUILD_VERSION}, which supports levels ${FEATURES.min} to ${FEATURES.max}. Install version ${version}, which that machine runs, ${remedy}`,
+      `the cluster is at feature level ${level}, but this machine runs version ${BUILD_VERSION}, which runs at levels ${RUNNING_LEVELS.min} to ${RUNNING_LEVELS.max}. Install version ${version}, which that machine runs, ${remedy}`,
     )
   },
 )

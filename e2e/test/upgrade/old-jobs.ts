@@ -6,13 +6,8 @@ const WAIT_MS = 60_000
 const topic = 'reports'
 const JOBS = ['completed', 'failed', 'waiting', 'cancelled']
 
-export interface OldJobs {
-  readonly checkAtOldLevel: () => Promise<void>
-  readonly checkAtNewLevel: () => Promise<void>
-}
-
-/** Has version 0.5.0 or later store a result, a failure, and a cancellation after the group's cursor. */
-export async function leaveJobs(cluster: MixedCluster, featureLevel: number): Promise<OldJobs> {
+/** Has version 0.5.0 or later store a result, a failure, and a cancellation after the group's cursor. Returns their check. */
+export async function leaveJobs(cluster: MixedCluster): Promise<() => Promise<void>> {
   const { api } = cluster
   await api.must('POST', '/topics', { topic, partitions: 1 })
   const producer_id = await api.registerProducer(topic)
@@ -45,33 +40,27 @@ export async function leaveJobs(cluster: MixedCluster, featureLevel: number): Pr
         { state: 'cancelled' },
       ])
     }, WAIT_MS)
-  const showsInSql = (table: string) =>
+  const showsInSql = () =>
     eventually(async () => {
       for (const id of [1, 2, 3]) {
-        expect(await cluster.query(id, `SELECT 1 FROM ${table}`)).not.toEqual([])
+        expect(await cluster.query(id, 'SELECT 1 FROM outcome_chunks')).not.toEqual([])
         expect(await cluster.query(id, 'SELECT state FROM finished_jobs ORDER BY 1')).toEqual(
           ['cancelled', 'completed', 'failed'].map((state) => ({ state })),
         )
       }
     }, WAIT_MS)
   await keepsOutcomes()
-  return {
-    async checkAtOldLevel() {
-      await keepsOutcomes()
-      await showsInSql(featureLevel < 7 ? 'job_outcomes' : 'outcome_chunks')
-    },
-    async checkAtNewLevel() {
-      await showsInSql('outcome_chunks')
-      await keepsOutcomes()
-      expect(await api.must('POST', `${paths[1]!}/retry`)).toMatchObject({ retried: true })
-      expect(await available()).toEqual(['failed', 'waiting'])
-      await send('seek', { to: 'earliest' })
-      expect(await available()).toEqual(JOBS.slice(0, 3))
-    },
+  return async () => {
+    await showsInSql()
+    await keepsOutcomes()
+    expect(await api.must('POST', `${paths[1]!}/retry`)).toMatchObject({ retried: true })
+    expect(await available()).toEqual(['failed', 'waiting'])
+    await send('seek', { to: 'earliest' })
+    expect(await available()).toEqual(JOBS.slice(0, 3))
   }
 }
 
-/** Has version 0.7.0 or later store delayed and outbox jobs. Returns a check of their receipt ids, for level 9 or later. */
+/** Has version 0.7.0 or later store delayed and outbox jobs. Returns a check of their receipt ids. */
 export async function leaveTicketedJobs(
   { api }: MixedCluster,
   featureLevel: number,

@@ -1,47 +1,29 @@
-import { rmSync } from 'node:fs'
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals'
-import { sluice } from '../../src/harness/command.js'
+import { afterEach, expect, test } from '@jest/globals'
+import { FEATURES, RUNNING_LEVELS } from '@sluice/metadata'
 import { until } from '../../src/index.js'
-import {
-  type Build,
-  LATER_LEVEL,
-  laterBuild,
-  releasedBuild,
-  RELEASES,
-} from '../../src/harness/mixed/build.js'
+import { inDatabase } from '../../src/harness/in-database.js'
+import { currentBuild, releasedBuild, RELEASES } from '../../src/harness/mixed/build.js'
 import { MixedCluster } from '../../src/harness/mixed/mixed-cluster.js'
 import { MixedLoad } from '../../src/workload/mixed-load.js'
+import { TransactionClients } from '../kafka/stored-transactions.js'
 import { runsJob } from './client-versions.js'
-import {
-  allInDatabases,
-  everyRequest,
-  incompleteTables,
-  ledBy,
-  movesOn,
-  PARTITIONS,
-  POSTGRES_URL,
-  TOPIC,
-} from './mixed-checks.js'
+import { everyRequest, ledBy, movesOn, PARTITIONS, POSTGRES_URL, TOPIC } from './mixed-checks.js'
 import { leaveJobs, leaveTicketedJobs } from './old-jobs.js'
+import { expectWhole, killAll, levelOf, RAISED, storedCount } from './raise-checks.js'
 
-let cluster: MixedCluster | undefined
+const KAFKA = { BROKER_KAFKA_LISTENERS: 'default://127.0.0.1:0' }
+
+let cluster: MixedCluster
 let load: MixedLoad | undefined
-let later: Build
-
-beforeAll(() => {
-  later = laterBuild()
-})
-afterAll(() => rmSync(later.root, { recursive: true, force: true }))
 
 afterEach(async () => {
   await load?.abort()
-  await cluster?.destroy()
   load = undefined
-  cluster = undefined
+  await cluster.destroy()
 })
 
 /** Has version 0.3.0 write two dead letters into one topic, and register a group that is its own dead-letter topic. */
-async function leaveDeadLetters({ api }: MixedCluster) {
+async function leaveDeadLetters({ api }: MixedCluster): Promise<() => Promise<void>> {
   const messagesOf = async (topic: string): Promise<unknown[]> =>
     ((await api.get(`/topics/${topic}/messages`)).body['messages'] ?? []) as unknown[]
   const group = { group: 'mail', ack: 'each', deliveries_max: 1, dead_letter_topic: 'dead' }
@@ -64,30 +46,14 @@ async function leaveDeadLetters({ api }: MixedCluster) {
   }
   const loop = { topic: 'plain', group: 'loop', ack: 'each', dead_letter_topic: 'plain' }
   await api.must('POST', '/consumer/register', loop)
-  const codeOf = async (method: string, path: string, body: object): Promise<unknown> =>
-    (await api.raw(method, path, JSON.stringify(body))).body['code']
-  return {
-    async checkAtOldLevel(): Promise<void> {
-      await api.must('POST', '/consumer/register', loop)
-      expect(await codeOf('POST', '/consumer/register', { ...loop, lease_ms: 5000 })).toBe('GROUP_MISMATCH')
-      expect(await codeOf('PATCH', '/groups/mail', { lease_ms: 5000 })).toBe('UNSUPPORTED_VERSION')
-      expect(await codeOf('PATCH', '/topics/plain', { message_bytes_max: 2_000_000 })).toBe(
-        'UNSUPPORTED_VERSION',
-      )
-      expect(await codeOf('POST', '/topics/dead/discard', { offset: 1 })).toBe('UNSUPPORTED_VERSION')
-      expect(await codeOf('POST', '/topics/dead/redrive', { to: 'group' })).toBe('UNSUPPORTED_VERSION')
-      expect(await api.must('POST', '/topics/dead/redrive')).toMatchObject({ republished: 1, skipped: 1 })
-      expect(await messagesOf('plain')).toHaveLength(2)
-    },
-    /** The dead letter of the compacted topic was skipped, and is now a copy at a new offset. */
-    async checkAtNewLevel(): Promise<void> {
-      expect(await api.must('POST', '/topics/dead/redrive')).toMatchObject({
-        moved: 1,
-        republished: 0,
-        left: 0,
-      })
-      expect(await consume('state')).toMatchObject({ message: 'state', offset: 0, delivery_count: 1 })
-    },
+  return async () => {
+    await api.must('POST', '/consumer/register', loop)
+    expect(await api.post('/consumer/register', { ...loop, lease_ms: 5000 })).toMatchObject({
+      body: { code: 'GROUP_MISMATCH' },
+    })
+    expect(await api.must('POST', '/topics/dead/redrive')).toMatchObject({ moved: 2, left: 0 })
+    for (const topic of ['state', 'plain'])
+      expect(await consume(topic)).toMatchObject({ message: topic, offset: 0, delivery_count: 1 })
   }
 }
 
@@ -117,48 +83,82 @@ async function stallFlushes(running: MixedCluster): Promise<() => Promise<unknow
   return consume
 }
 
+async function withKafkaClients(use: (clients: TransactionClients) => Promise<void>): Promise<void> {
+  const { brokers } = (await cluster.api.must('GET', '/brokers')) as {
+    brokers: { kafka_listeners: { port: number }[] }[]
+  }
+  const clients = new TransactionClients(brokers.map((one) => `127.0.0.1:${one.kafka_listeners[0]!.port}`))
+  await use(clients).finally(() => clients.close())
+}
+
+/** Starts the brokers, and kills them as soon as one has logged `text`. */
+async function killBrokersAt(text: string): Promise<void> {
+  const logged = Promise.withResolvers<void>()
+  for (const broker of cluster.brokers) {
+    const { stdout, stderr } = broker.launch(currentBuild(), KAFKA)
+    for (const stream of [stdout, stderr])
+      stream?.on('data', () => {
+        if (broker.output.includes(text)) logged.resolve()
+      })
+  }
+  await logged.promise
+  await killAll(cluster)
+}
+
 test.each(RELEASES)(
-  'what version $version stored opens whole in a much later version, at a level that was never raised',
+  'what version $version stored opens whole after a SIGKILL, and after kills during the first start',
   async ({ version, featureLevel }) => {
     const released = releasedBuild(version)
-    const running = await MixedCluster.start(released, POSTGRES_URL, 1)
-    cluster = running
-    const { api } = running
+    cluster = await MixedCluster.create(POSTGRES_URL, 1)
+    const { api, brokers } = cluster
+    const others = cluster.processes().filter((one) => !brokers.includes(one))
+    const up = (build: typeof released, env: Record<string, string>) =>
+      Promise.all([...brokers.map((one) => one.start(build, env)), cluster.up(build, others)])
+    await up(released, featureLevel >= 5 ? KAFKA : {})
     await api.must('POST', '/topics', { name: TOPIC, partitions: PARTITIONS })
-    const busy = await MixedLoad.start(api, TOPIC)
-    load = busy
-    await movesOn(busy, await ledBy(running, busy, released))
-    const deadLetters = version === '0.3.0' ? await leaveDeadLetters(running) : undefined
-    const consumeNacked = version === '0.3.0' ? await stallFlushes(running) : undefined
-    const jobs = featureLevel >= 6 ? await leaveJobs(running, featureLevel) : undefined
-    const checkReceiptIds = featureLevel >= 8 ? await leaveTicketedJobs(running, featureLevel) : undefined
-    // Version 0.2.0 has no client library, and no per-message acknowledgement.
-    const hasLibrary = version !== '0.2.0'
-    if (hasLibrary) await runsJob(running, 'current-library')
+    await api.must('POST', '/topics', { name: 'ledger', partitions: 1 })
+    const busy = (load = await MixedLoad.start(api, TOPIC))
+    const checkDeadLetters = version === '0.3.0' ? await leaveDeadLetters(cluster) : undefined
+    const consumeNacked = version === '0.3.0' ? await stallFlushes(cluster) : undefined
+    const checkJobs = featureLevel >= 6 ? await leaveJobs(cluster) : undefined
+    const checkReceiptIds = featureLevel >= 8 ? await leaveTicketedJobs(cluster, featureLevel) : undefined
+    if (featureLevel >= 6) await withKafkaClients((clients) => clients.commit('ledger', ['old']))
+    else {
+      const producer_id = await api.registerProducer('ledger')
+      await api.must('POST', '/producer/produce', { producer_id, topic_name: 'ledger', message: 'old' })
+    }
+    const partitions = await ledBy(cluster, busy, released)
+    await movesOn(busy, partitions)
 
-    await running.stop()
-    await running.up(later)
-    await movesOn(busy, await ledBy(running, busy, later))
-    expect((await api.get('/settings')).body['feature_level']).toBe(featureLevel)
-    await everyRequest(running, 'never-raised')
-    await deadLetters?.checkAtOldLevel()
-    await jobs?.checkAtOldLevel()
-    const addresses = running.brokers.map(({ plan }) => `127.0.0.1:${plan.port}`)
-    const { output } = await sluice(['verify', '--broker', ...addresses], running.dataDirectory)
-    expect(output).toMatch(/metadata +- +1, 2, 3 +same/)
-    expect(output).not.toMatch(/DIFFERENT|DAMAGED|repaired/)
+    // The lock stops broker 1's flushes, so that its write-ahead log certainly has the only local copy of some messages.
+    await inDatabase(cluster.databaseUrl(1), async (client) => {
+      await client.query('BEGIN; LOCK partition_state IN EXCLUSIVE MODE')
+      await movesOn(busy, partitions)
+      await killAll(cluster)
+    })
+    expect(await storedCount(cluster, 1)).toBeLessThan(busy.acknowledged)
 
-    const raised = await api.raw('PATCH', '/settings', JSON.stringify({ feature_level: LATER_LEVEL }))
-    expect(raised.body).toMatchObject({ status: 'success', feature_level: LATER_LEVEL })
-    await deadLetters?.checkAtNewLevel()
-    await jobs?.checkAtNewLevel()
+    const isHeld = featureLevel < RUNNING_LEVELS.min
+    // Half of the releases are killed while they are held, and the others between the raise and the saving of its level.
+    await killBrokersAt(isHeld && featureLevel % 2 === 0 ? RAISED : 'joined the cluster')
+    await up(currentBuild(), KAFKA)
+    expect(await levelOf(cluster)).toBe(isHeld ? FEATURES.max : featureLevel)
+    const { audit_events } = await api.must('GET', '/audit-events?kind=feature-level-raised')
+    expect(audit_events).toMatchObject(
+      isHeld ? [{ reason: expect.stringContaining(`from ${featureLevel} to ${FEATURES.max}`) }] : [],
+    )
+    await api.must('PATCH', '/settings', { feature_level: FEATURES.max })
+
+    await everyRequest(cluster, 'raised')
+    await checkDeadLetters?.()
+    await checkJobs?.()
     await checkReceiptIds?.()
-    if (hasLibrary) await runsJob(running, 'released-library', released)
-    await movesOn(busy, await ledBy(running, busy, later))
-    expect(await busy.finish()).toEqual([])
-    expect(busy.delivered).toEqual([busy.acknowledged, busy.acknowledged])
-    await allInDatabases(running, busy)
-    expect(await incompleteTables(running, 1)).toEqual([])
+    await runsJob(cluster, 'new-jobs')
+    await withKafkaClients(async (clients) => {
+      await clients.commit('ledger', ['new'])
+      await clients.expectMessages(cluster.loadBalancer.plan, 'ledger', ['old', 'new'])
+    })
+    await expectWhole(cluster, busy)
     if (consumeNacked !== undefined)
       expect(await consumeNacked()).toMatchObject({ message: 'm', delivery_count: 2 })
   },

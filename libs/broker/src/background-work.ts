@@ -8,6 +8,7 @@ import { fileAhead, type FilingParts } from './delivery/filing/priority-filing.j
 import type { ElectionWatch } from './elections/election-watch.js'
 import type { ForcedRecovery } from './forced-recovery/forced-recovery.js'
 import type { Health } from './health/open-health.js'
+import type { LevelHold } from './joining/level-hold.js'
 import { registerBroker } from './joining/registration.js'
 import type { KafkaServer } from './kafka/kafka-server.js'
 import type { MemberParts } from './member-parts.js'
@@ -56,6 +57,7 @@ export interface BackgroundWorkParts extends Pick<
   readonly upkeep: Upkeep
   readonly verification: Verification
   readonly health: Pick<Health, 'fitness' | 'tasks'>
+  readonly hold: Pick<LevelHold, 'isHeld' | 'task'>
   readonly joining: readonly BackgroundTask[]
   readonly keyEviction: Pick<KeyEviction, 'enforce'>
   readonly ackedRetention: AckedRetention
@@ -74,16 +76,17 @@ export interface BackgroundWorkParts extends Pick<
 const FREQUENT_MS = 200
 
 export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundTask[] {
-  const { config, clock, placement, metadata, upkeep, schedulers, forced, kafka } = parts
+  const { config, clock, placement, metadata, upkeep, schedulers, forced, kafka, hold } = parts
   const { replica, source, activity, balancer } = metadata
   const { replicas, mover, closer } = placement
+  // A held cluster hears no client and moves no replica, so it must not judge either.
   const whenReady =
     (run: BackgroundTask['run']) =>
     async (signal: AbortSignal): Promise<void> => {
-      if (source.ready) await run(signal)
+      if (source.ready && !hold.isHeld) await run(signal)
     }
   const whenBootstrapped = (run: () => Promise<void> | void) => async (): Promise<void> => {
-    if (replica.state.clusterId !== '') await run()
+    if (replica.state.clusterId !== '' && !hold.isHeld) await run()
   }
   const sweeping = (
     run: (some: readonly PartitionReplica[], signal: AbortSignal) => Promise<void> | void,
@@ -104,6 +107,7 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
   return [
     ...parts.health.tasks,
     ...parts.joining,
+    hold.task,
     // Starts immediately, because other brokers need this broker's address.
     {
       name: 'registration',

@@ -1,5 +1,6 @@
 import { type ByteParts, invariant, type Random } from '@sluice/foundation'
 import { RPC, RpcMethod } from '@sluice/contracts'
+import { RUNNING_LEVELS, versionSupports } from '@sluice/metadata'
 import type { NodeId, RaftTransport } from '@sluice/raft'
 import { type RpcIdentity, RpcLink, type RpcLinkOptions } from '@sluice/rpc'
 import type { Logger } from 'pino'
@@ -26,6 +27,9 @@ export class BrokerPeers implements RaftTransport {
   readonly #learned = new Map<number, BrokerAddress>()
   readonly #parts: PeerParts
   readonly #fenced = new Set<number>()
+  readonly #versions = new Map<number, string>()
+  /** The peers whose latest connection is to a version that `mayReplicateWith` rejects. */
+  readonly #outdated = new Set<number>()
   #isClosed = false
   #onDown: (peer: NodeId) => void = () => undefined
 
@@ -43,6 +47,11 @@ export class BrokerPeers implements RaftTransport {
 
   get disconnected(): readonly BrokerAddress[] {
     return [...this.#links.values()].flatMap(({ address, link }) => (link.connected ? [] : [address]))
+  }
+
+  /** The version of each connected peer. */
+  get versions(): ReadonlyMap<number, string> {
+    return new Map([...this.#versions].filter(([id]) => this.link(id)?.connected === true))
   }
 
   /** Includes addresses that were not used, because a connection to the previous one still seemed to work. */
@@ -75,16 +84,18 @@ export class BrokerPeers implements RaftTransport {
     void this.#links.get(brokerId)?.link.close()
     this.#links.delete(brokerId)
     this.#learned.delete(brokerId)
+    this.#versions.delete(brokerId)
+    this.#outdated.delete(brokerId)
   }
 
   /** The frame waits for `flush`. */
   send(peer: NodeId, frame: ByteParts): boolean {
-    return this.#links.get(peer)?.link.enqueue(RpcMethod.RAFT, frame) ?? false
+    return this.#raftLink(peer)?.enqueue(RpcMethod.RAFT, frame) ?? false
   }
 
   /** Needs no `flush`, because snapshots are sent outside the Raft host's rounds. */
   sendSnapshotFrame(peer: NodeId, frame: Uint8Array): boolean {
-    return this.link(peer)?.send(RpcMethod.RAFT, frame) ?? false
+    return this.#raftLink(peer)?.send(RpcMethod.RAFT, frame) ?? false
   }
 
   sendParts(peer: NodeId, parts: readonly Uint8Array[]): boolean {
@@ -106,6 +117,10 @@ export class BrokerPeers implements RaftTransport {
     this.#links.clear()
   }
 
+  #raftLink(peer: NodeId): RpcLink | undefined {
+    return this.#outdated.has(peer) ? undefined : this.link(peer)
+  }
+
   #connect(address: BrokerAddress): void {
     const known = this.#links.get(address.id)
     if (address.id === this.#parts.self || this.#fenced.has(address.id) || isSame(known?.address, address))
@@ -124,7 +139,10 @@ export class BrokerPeers implements RaftTransport {
       random,
       expectNode: nodeName(address.id),
       ...(onRefused === undefined ? {} : { onRefused }),
-      onUp: () => {
+      onUp: ({ build }) => {
+        this.#versions.set(address.id, build)
+        if (mayReplicateWith(build)) this.#outdated.delete(address.id)
+        else this.#outdated.add(address.id)
         logger.info({ peer: address.id }, 'connected to a broker')
         if (own !== undefined)
           this.link(address.id)?.send(RpcMethod.PEER_ADDRESS, RPC.PEER_ADDRESS.request.encode(own))
@@ -139,6 +157,14 @@ export class BrokerPeers implements RaftTransport {
       },
     })
   }
+}
+
+/**
+ * Returns true if this broker exchanges Raft frames with one of this version. A version that supports none of the running
+ * levels could misread the entries that follow a raise, which does not wait for it.
+ */
+export function mayReplicateWith(version: string): boolean {
+  return versionSupports(version, RUNNING_LEVELS.min)
 }
 
 function isSame(known: BrokerAddress | undefined, { host, port }: BrokerAddress): boolean {

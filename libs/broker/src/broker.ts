@@ -17,6 +17,7 @@ import type { Logger } from 'pino'
 import type { BrokerConfig } from './config.js'
 import { listen } from './http/http-server.js'
 import { IdentityFile } from './joining/identity-file.js'
+import { checkOlderClusterIsStopped } from './joining/older-cluster.js'
 import { checkPublicAccess } from './joining/public-access.js'
 import { Membership } from './membership.js'
 import { CallTimes } from './rpc/call-times.js'
@@ -57,6 +58,7 @@ export class Broker implements Service {
         { component: 'broker', outcome: 'no' },
       )
     await checkPublicAccess(config, identity.current, logger)
+    await checkOlderClusterIsStopped(config, identity.current, { logger, signal })
     const broker = new Broker()
     const abort = (): void => broker.#stopping.abort(signal.reason)
     if (signal.aborted) abort()

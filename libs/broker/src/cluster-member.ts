@@ -21,6 +21,7 @@ import { saveFlushed } from './health/flushed-file.js'
 import { type Health, openHealth } from './health/open-health.js'
 import { fencedError } from './joining/admission-check.js'
 import { joiningTasks } from './joining/joining-tasks.js'
+import { LevelHold } from './joining/level-hold.js'
 import { isWhereKnown, lacksKafkaAddresses } from './joining/registration.js'
 import { transactionTraces } from './kafka/groups/transaction-traces.js'
 import { type Kafka, openKafka } from './kafka/open-kafka.js'
@@ -68,6 +69,7 @@ export class ClusterMember {
   readonly elections: ElectionWatch
   readonly peers: BrokerPeers
   readonly health: Health
+  readonly hold: LevelHold
   readonly #parts: MemberParts
   readonly #metadata: Metadata
   readonly #scheduling: ReturnType<typeof openScheduling>
@@ -88,6 +90,7 @@ export class ClusterMember {
     const peers = openPeers(parts)
     const partitions = openPartitions({
       ...parts,
+      featureLevel: (): number => hold.level,
       rulesOf: (name) => replicaRulesOf(source.state, name),
       metadata: () => source.state,
       keyEvictor: (): KeyEviction => keyEviction,
@@ -107,6 +110,13 @@ export class ClusterMember {
     const isLagging = (): boolean => this.health.storage.isLagging
     const metadata = openMetadata({ ...parts, loaded, peers, status, isLagging })
     const { source, firstRefresh } = metadata
+    const hold: LevelHold = new LevelHold({
+      ...parts,
+      source,
+      metadata: metadata.replica,
+      peers,
+      replicas: () => partitions.replicas.values(),
+    })
     metadata.flusher.onBehind((indexes) => rollbacks.compare(METADATA_GROUP, indexes))
     source.onChange((changes = []) => bindNewGroups(changes, source.state, partitions.replicas))
     const clusterLevel = (): number => source.state.settings.featureLevel
@@ -194,6 +204,7 @@ export class ClusterMember {
       source,
       isLagging,
       firstRefresh,
+      hold,
       replicas,
       reader: fetches.reader,
       peers,
@@ -228,6 +239,7 @@ export class ClusterMember {
         upkeep: this.upkeep,
         verification: this.verification,
         health: this.health,
+        hold,
         joining: joiningTasks({ ...parts, peers, replicas, metadata }),
         ackedRetention,
         keyEviction,
@@ -327,6 +339,7 @@ export class ClusterMember {
       kafkaTransactions: this.#kafka.groups.operatorCalls,
     })
     this.host = host
+    this.hold = hold
     this.partitions = partitions
     this.copying = copying
     this.placement = placement
@@ -434,6 +447,8 @@ export class ClusterMember {
   get ready(): true | string {
     const { source, firstRefresh } = this.#metadata
     const { openingCount } = this.placement.replicas
+    const held = source.state.clusterId === '' ? undefined : this.hold.reason
+    if (held !== undefined) return held
     if (!source.ready || !firstRefresh.isDone) return 'the cluster metadata has not been loaded yet'
     if (!isWhereKnown({ ...this.#parts, source }))
       return "the cluster metadata still has this broker's previous address"

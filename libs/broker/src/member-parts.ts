@@ -50,8 +50,10 @@ export interface MemberParts {
    * need it.
    */
   readonly onFeatureLevel: (level: number) => void
-  /** Returns the highest feature level whose formats this broker may write. It never decreases. */
+  /** Returns the highest feature level that this broker has saved, or 0. It never decreases. */
   readonly featureLevel: () => number
+  /** Resolves once `highestLevel` is saved. */
+  readonly saveLevel: () => Promise<void>
   /** Returns the highest feature level that this broker has seen, or 0 if it has seen none. */
   readonly highestLevel: () => number
   readonly onBrokersChanged: (brokers: readonly BrokerAddress[]) => void

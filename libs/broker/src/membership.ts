@@ -1,7 +1,7 @@
 import { CLUSTER_PROTOCOL, type NodeInfoResponse, type NodeJoinCall } from '@sluice/contracts'
 import { BrokerError, toBrokerId } from '@sluice/domain'
 import { BUILD_VERSION, type Closers, systemRandom } from '@sluice/foundation'
-import { FEATURES } from '@sluice/metadata'
+import { RUNNING_LEVELS } from '@sluice/metadata'
 import type { ClockSync, Metrics } from '@sluice/service'
 import type { Logger } from 'pino'
 import { type BrokerAddress, toBrokerAddress } from './broker-address.js'
@@ -65,7 +65,8 @@ export class Membership {
       state: this.#member === undefined ? 'waiting' : 'serving',
       protocol: CLUSTER_PROTOCOL,
       groups: this.#member?.partitions.replicas.size ?? 0,
-      features: FEATURES,
+      // An older cluster below these levels then refuses to add this broker.
+      features: RUNNING_LEVELS,
       version: BUILD_VERSION,
       featureLevel: savedLevel,
       since,
@@ -162,7 +163,8 @@ export class Membership {
         if (featureLevel > identity.current.featureLevel) identity.updateInBackground({ featureLevel })
       },
       highestLevel: () => identity.current.featureLevel,
-      featureLevel: () => Math.max(identity.savedLevel, FEATURES.min),
+      featureLevel: () => identity.savedLevel,
+      saveLevel: () => identity.saveLevel(),
       onBrokersChanged: (brokers) => identity.updateInBackground({ brokers }),
     })
     this.#member = member

@@ -68,9 +68,11 @@ export {
   type FeatureRange,
   FEATURES,
   FIRST_FEATURES,
+  RUNNING_LEVELS,
   supports,
   toFeatureRange,
 } from './entities/feature-level.js'
+export { isAdmittedWhileHeld } from './command/held-commands.js'
 export { firstVersionOf, versionSupports } from './entities/level-versions.js'
 export { changesBrokers, isLeaving } from './entities/entities.js'
 export { unsetKeysOf } from './entities/unset-settings.js'

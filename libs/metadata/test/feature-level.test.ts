@@ -119,3 +119,12 @@ test.each([undefined, null, 7, {}, { min: 2, max: 1 }, { min: 0, max: 1 }, { min
     )
   },
 )
+
+test('the raise of a held cluster ignores the brokers’ versions, and is audited once', () => {
+  const state = old()
+  const command = { kind: 'raise-held-level', at: AT, level: FEATURES.max } as const
+  for (let i = 0; i < 2; i++) expect(next(state, command)).toEqual({ featureLevel: FEATURES.max })
+  expect([...state.auditEvents()].filter(({ kind }) => kind === 'feature-level-raised')).toMatchObject([
+    { reason: `from 1 to ${FEATURES.max}` },
+  ])
+})

@@ -1,6 +1,6 @@
 import { adminKeyStatement, type PeersView, type ReachResponse } from '@sluice/contracts'
 import { BUILD_VERSION, networkReason } from '@sluice/foundation'
-import { FEATURES, supports } from '@sluice/metadata'
+import { RUNNING_LEVELS, supports } from '@sluice/metadata'
 import { fetchWithProof } from '@sluice/service'
 import { BrokerClient, BrokerRejection } from '../recovery/broker-client.js'
 import { QUORUM_REMEDY } from '../recovery/quorum-remedy.js'
@@ -146,13 +146,13 @@ export class JoinCheck {
 
 /** @throws StartRejectedError if this version does not support the cluster's feature level */
 function checkLevel(name: string, { feature_level: level, version }: PeersView): void {
-  if (level === undefined || supports(FEATURES, level)) return
+  if (level === undefined || supports(RUNNING_LEVELS, level)) return
   const remedy =
-    level > FEATURES.max
+    level > RUNNING_LEVELS.max
       ? `Install version ${version!}, which that machine runs, and retry`
       : `Install version ${version!}, which that machine runs, or upgrade the cluster and raise its level first`
   throw new StartRejectedError(
-    `Cannot join ${name}: the cluster is at feature level ${level}, but this machine runs version ${BUILD_VERSION}, which supports levels ${FEATURES.min} to ${FEATURES.max}. ${remedy}`,
+    `Cannot join ${name}: the cluster is at feature level ${level}, but this machine runs version ${BUILD_VERSION}, which runs at levels ${RUNNING_LEVELS.min} to ${RUNNING_LEVELS.max}. ${remedy}`,
   )
 }
 

@@ -25,9 +25,18 @@ export interface AdmissionCheckParts {
  * @throws BrokerError BROKER_FENCED
  */
 export async function checkAdmission(parts: AdmissionCheckParts): Promise<void> {
-  await withOthers(parts, async (ask, signal) => {
+  await askReachable(parts)
+}
+
+/**
+ * Returns the NODE_INFO of each other broker that responds within a short time.
+ * @throws BrokerError BROKER_FENCED
+ */
+export function askReachable(parts: AdmissionCheckParts): Promise<readonly NodeInfoResponse[]> {
+  return withOthers(parts, async (ask, signal) => {
     const end = AbortSignal.any([signal, systemClock.timeoutSignal(WAIT_MS)])
-    await Promise.all(parts.others.map(({ id }) => ask(id, end).catch(() => undefined)))
+    const responses = await Promise.all(parts.others.map(({ id }) => ask(id, end).catch(() => undefined)))
+    return responses.filter((response) => response !== undefined)
   })
 }
 

@@ -32,6 +32,11 @@ export class IdentityFile {
     return this.#savedLevel
   }
 
+  /** Resolves once the current feature level is durable, which also retries a write that has failed. */
+  async saveLevel(): Promise<void> {
+    if (this.#savedLevel < this.#current.featureLevel) await this.#save(() => this.#current)
+  }
+
   /** A new log numbers its batches from 1 again, which the peers would otherwise take for a rollback. */
   countStart({ isLogLost }: { readonly isLogLost: boolean }): Promise<void> {
     const { starts } = this.#current

@@ -1,12 +1,13 @@
 import { isDeepStrictEqual } from 'node:util'
 import { toBrokerError } from '@sluice/contracts'
-import { BrokerError, hasFeature } from '@sluice/domain'
+import { BrokerError } from '@sluice/domain'
 import {
   DEFAULT_SETTINGS,
   FEATURES,
   type KafkaAddress,
   type MetadataCommand,
   type MetadataState,
+  RUNNING_LEVELS,
   topicsToCreate,
 } from '@sluice/metadata'
 import type { BrokerAddress } from '../broker-address.js'
@@ -49,7 +50,8 @@ export function lacksKafkaAddresses(
   return (
     known !== undefined &&
     !isDeepStrictEqual(addresses, known.kafka ?? []) &&
-    hasFeature(state.settings.featureLevel, 'kafka')
+    // The earliest levels reject a registration with Kafka addresses, so these wait for the raise.
+    state.settings.featureLevel >= RUNNING_LEVELS.min
   )
 }
 

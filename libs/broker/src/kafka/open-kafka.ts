@@ -1,6 +1,6 @@
 import { AccessControl } from '@sluice/access'
-import { FEATURE_LEVELS, hasFeature } from '@sluice/domain'
 import type { BrokerPeers } from '../broker-peers.js'
+import type { LevelHold } from '../joining/level-hold.js'
 import type { MemberParts } from '../member-parts.js'
 import type { FirstRefresh } from '../metadata/first-refresh.js'
 import { aclHandler } from './apis/acls.js'
@@ -26,6 +26,7 @@ interface Needs
     Pick<KafkaParts, 'source' | 'isLagging' | 'replicas' | 'reader' | 'client'> {
   readonly peers: BrokerPeers
   readonly firstRefresh: Pick<FirstRefresh, 'isDone'>
+  readonly hold: Pick<LevelHold, 'reason'>
 }
 
 export interface Kafka {
@@ -62,10 +63,7 @@ export function openKafka(needs: Needs): Kafka {
   ]
   const obstacle = (): string | undefined => {
     if (!needs.firstRefresh.isDone) return 'it has not loaded the cluster metadata yet'
-    const { featureLevel } = source.state.settings
-    return !hasFeature(featureLevel, 'kafka')
-      ? `they need feature level ${FEATURE_LEVELS.kafka}, but the cluster is at ${featureLevel}`
-      : undefined
+    return needs.hold.reason
   }
   const server: KafkaServer = new KafkaServer({
     config,

@@ -1,10 +1,11 @@
 import { callRpc, type ConnectedManager, RPC } from '@sluice/contracts'
-import { BrokerError, hasFeature } from '@sluice/domain'
+import { BrokerError } from '@sluice/domain'
 import { BUILD_VERSION } from '@sluice/foundation'
 import {
   FIRST_FEATURES,
   firstVersionOf,
   type MetadataState,
+  RUNNING_LEVELS,
   supports,
   versionSupports,
 } from '@sluice/metadata'
@@ -78,10 +79,11 @@ export class ManagerVersions {
 /** Returns the reason to reject a manager that is too old, and that was stopped or disconnected during the raise. */
 export function outdatedManager(
   { role, nodeId, remoteAddress, build }: RpcPeer,
-  level: number,
+  savedLevel: number,
 ): string | undefined {
   if (build === BUILD_VERSION || role !== 'manager') return undefined
-  if (!hasFeature(level, 'managerVersions') || versionSupports(build, level)) return undefined
+  const level = Math.max(savedLevel, RUNNING_LEVELS.min)
+  if (versionSupports(build, level)) return undefined
   const manager = describe({ id: nodeId, host: remoteAddress, version: build })
   return `the cluster is at feature level ${level}, but ${manager}: upgrade it to version ${firstVersionOf(level)} or later`
 }

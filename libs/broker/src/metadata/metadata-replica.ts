@@ -3,10 +3,12 @@ import { BrokerError } from '@sluice/domain'
 import { delay, invariant } from '@sluice/foundation'
 import {
   encodeMetadataCommand,
+  isAdmittedWhileHeld,
   type MetadataChanges,
   type MetadataCommand,
   MetadataState,
   parseMetadataCommand,
+  RUNNING_LEVELS,
 } from '@sluice/metadata'
 import type { StoredMetadata } from '@sluice/persistence'
 import {
@@ -142,10 +144,15 @@ export class MetadataReplica implements StateMachine {
   /**
    * Proposes a command, and resolves once it is committed and applied locally. A rejected command is returned as a
    * result, not thrown.
-   * @throws BrokerError NOT_LEADER, OVERLOADED
+   * @throws BrokerError NOT_LEADER, NO_QUORUM, OVERLOADED
    */
   async propose(command: MetadataCommand): Promise<Decision> {
     if (!this.#serving) throw this.#notLeader()
+    if (this.state.settings.featureLevel < RUNNING_LEVELS.min && !isAdmittedWhileHeld(command))
+      throw new BrokerError('NO_QUORUM', 'the cluster is raising its feature level; retry later', {
+        component: 'broker',
+        outcome: 'no',
+      })
     // A command above the feature level must not reach the log: an older broker could not parse it, and would exit.
     const rejection = this.state.levelRejection(command)
     if (rejection !== undefined) return { version: this.#appliedIndex, result: rejection }

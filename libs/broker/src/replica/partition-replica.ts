@@ -1,6 +1,6 @@
 import { BrokerError, GROUP_LOG, hasFeature } from '@sluice/domain'
 import { type Clock, invariant } from '@sluice/foundation'
-import type { PartitionInfo, TopicRules } from '@sluice/metadata'
+import { type PartitionInfo, RUNNING_LEVELS, type TopicRules } from '@sluice/metadata'
 import {
   type AppliedBatch,
   type DedupKeys,
@@ -90,6 +90,8 @@ export class PartitionReplica implements StateMachine {
   #role: Role = Role.FOLLOWER
   #term = 0
   #leader: PartitionLeader | undefined
+  /** True if this replica has won its term and applied the term's first entry, but has no `#leader` yet. */
+  #isElected = false
   /** Set when this replica first becomes the leader. */
   #traffic: TopicTraffic | undefined
   /** All messages before this offset are in the database. */
@@ -274,6 +276,7 @@ export class PartitionReplica implements StateMachine {
     if (role === this.#role && term === this.#term) return
     this.#role = role
     this.#term = term
+    this.#isElected = false
     this.#leader?.end(leader)
     this.#leader = undefined
     if (role !== Role.LEADER) return
@@ -288,6 +291,17 @@ export class PartitionReplica implements StateMachine {
   leader(): PartitionLeader {
     if (this.#leader === undefined) throw this.notLeader()
     return this.#leader
+  }
+
+  /**
+   * Lets an elected replica begin to lead, unless its broker is held (`LevelHold`). Without a leader, the partition has no
+   * proposals, reads, retention or schedules.
+   */
+  leadIfAllowed(): void {
+    if (!this.#isElected || this.#limits.featureLevel() < RUNNING_LEVELS.min) return
+    this.#isElected = false
+    this.#appendClock.resume(this.#state.appendedAt)
+    this.#leader = new Leader<PartitionReplica>(this, this.#state, this.#limits)
   }
 
   /** Like `leader()` and then `barrier()`, but waits while a new leader applies the entries of earlier terms. */
@@ -510,6 +524,7 @@ export class PartitionReplica implements StateMachine {
   }
 
   close(): void {
+    this.#isElected = false
     this.#leader?.end(0)
     this.#leader = undefined
     this.#limits.outcomes.forget(this)
@@ -538,8 +553,8 @@ export class PartitionReplica implements StateMachine {
     this.#state.skip(entry.index, entry.term, configuration)
     // Once a leader has applied the first entry of its term, it has applied everything that earlier leaders committed.
     if (this.#role !== Role.LEADER || entry.term !== this.#term || this.isLeading) return
-    this.#appendClock.resume(this.#state.appendedAt)
-    this.#leader = new Leader<PartitionReplica>(this, this.#state, this.#limits)
+    this.#isElected = true
+    this.leadIfAllowed()
   }
 
   #appended(batch: ResidentBatch): void {

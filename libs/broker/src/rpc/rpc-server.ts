@@ -1,15 +1,23 @@
 import { errorBody, type NodeInfoResponse, type NodeJoinCall, RPC, RpcMethod } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { type Admission, type ByteParts, messageOf, noteActivity, systemClock } from '@sluice/foundation'
+import {
+  type Admission,
+  BUILD_VERSION,
+  type ByteParts,
+  messageOf,
+  noteActivity,
+  systemClock,
+} from '@sluice/foundation'
 import { type NodeId, RaftDecodeError, type RaftHost } from '@sluice/raft'
 import { type RpcCaller, type RpcIdentity, type RpcPeer, RpcServer } from '@sluice/rpc'
 import { type ClockSync, strangerLog, type Tracing } from '@sluice/service'
 import type { Logger } from 'pino'
 import { type BrokerAddress, toBrokerAddress } from '../broker-address.js'
-import { brokerIdOf, type BrokerPeers, nodeName } from '../broker-peers.js'
+import { brokerIdOf, type BrokerPeers, mayReplicateWith, nodeName } from '../broker-peers.js'
 import type { BrokerConfig } from '../config.js'
 import type { Health } from '../health/open-health.js'
 import type { IdentityFile } from '../joining/identity-file.js'
+import type { LevelHold } from '../joining/level-hold.js'
 import { outdatedManager } from '../metadata/manager-versions.js'
 import { abandonedError, type BrokerCalls } from './broker-calls.js'
 import { applicantOf } from './call-admission.js'
@@ -21,6 +29,7 @@ import { TracedCommits } from './traced-commits.js'
 interface Member {
   readonly calls: BrokerCalls
   readonly host: RaftHost
+  readonly hold: Pick<LevelHold, 'reason'>
   readonly peers: Pick<BrokerPeers, 'learn' | 'connected'>
   readonly health: Pick<Health, 'vitals'>
   fenceAgainst(brokerId: number): string | undefined
@@ -98,6 +107,8 @@ class RpcEndpoint {
     // The manager may have connected just before the feature level was raised.
     const outdated = outdatedManager(peer, identity.savedLevel)
     if (outdated !== undefined) throw new BrokerError('UNSUPPORTED_VERSION', outdated, { outcome: 'no' })
+    const held = peer.role === 'manager' ? member.hold.reason : undefined
+    if (held !== undefined) throw new BrokerError('NOT_LEADER', held, { outcome: 'no' })
     if (method === RpcMethod.VITALS) return RPC.VITALS.response.encode(member.health.vitals())
     if (method === RpcMethod.CONNECTED_PEERS)
       return RPC.CONNECTED_PEERS.response.encode({ peers: member.peers.connected })
@@ -148,9 +159,9 @@ class RpcEndpoint {
     }
   }
 
-  /** Rejects an outdated manager, and a broker that a forced recovery has fenced, so that its stale data cannot return. */
+  /** Rejects an outdated process, and a broker that a forced recovery has fenced, so that its stale data cannot return. */
   admit(peer: RpcPeer): { readonly code: string; readonly message: string } | undefined {
-    const outdated = outdatedManager(peer, this.#parts.identity.savedLevel)
+    const outdated = outdatedBroker(peer) ?? outdatedManager(peer, this.#parts.identity.savedLevel)
     if (outdated !== undefined) return { code: 'UNSUPPORTED_VERSION', message: outdated }
     const id = brokerIdOf(peer.nodeId)
     const message = id === undefined ? undefined : this.#parts.membership.member?.fenceAgainst(id)
@@ -166,4 +177,9 @@ class RpcEndpoint {
       cause: error,
     })
   }
+}
+
+function outdatedBroker({ role, nodeId, build }: RpcPeer): string | undefined {
+  if (role !== 'broker' || mayReplicateWith(build)) return undefined
+  return `${nodeId} runs version ${build}, which cannot be in one cluster with version ${BUILD_VERSION}: upgrade it`
 }

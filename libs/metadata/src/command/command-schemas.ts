@@ -80,6 +80,8 @@ export const COMMAND_SCHEMAS = {
     settings: clusterSettings,
   }),
   'raise-feature-level': command(1, { level: positive }),
+  /** Raises data from before `RUNNING_LEVELS`. It ignores absent brokers, which cannot return with an older version. */
+  'raise-held-level': command(1, { level: positive }),
   'change-settings': command(
     2,
     {

@@ -3,8 +3,11 @@ export interface FeatureRange {
   readonly max: number
 }
 
-/** The feature levels that this build supports. */
+/** The feature levels whose data this build reads. */
 export const FEATURES: FeatureRange = { min: 2, max: 12 }
+
+/** The feature levels at which this build serves requests: the previous release's, and its own. */
+export const RUNNING_LEVELS: FeatureRange = { min: 11, max: FEATURES.max }
 
 /** The feature levels assumed for a broker that reports none, and therefore runs Sluice's first version. */
 export const FIRST_FEATURES: FeatureRange = { min: 1, max: 1 }

@@ -40,7 +40,7 @@ import { beginRecovery, endRecovery, recoverPartitions } from './recovery-comman
 import { removeClients } from './remove-clients.js'
 import { changePlan, changeReplicas, reportMoves } from './replica-commands.js'
 import { createGroupLog, noteRemovedGroups, noteTransactionChange } from './group-log.js'
-import { changeSettings, raiseFeatureLevel } from './settings-commands.js'
+import { changeSettings, raiseFeatureLevel, raiseLevel } from './settings-commands.js'
 import { type Maintenance, maintenanceOf } from './maintenance.js'
 import { type LazySnapshot, lazySnapshotOf, type MetadataSnapshot, restored, snapshotOf } from './snapshot.js'
 import { ClusterTables } from './tables.js'
@@ -481,6 +481,8 @@ export class MetadataState {
         return createAccessKey(this.#tables, command)
       case 'revoke-access-key':
         return revokeAccessKey(this.#tables, command)
+      case 'raise-held-level':
+        return raiseLevel(this.#tables, command)
       case 'raise-feature-level':
         return raiseFeatureLevel(this.#tables, command)
       case 'change-settings':

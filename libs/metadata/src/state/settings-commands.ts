@@ -12,15 +12,24 @@ export function raiseFeatureLevel(
   tables: ClusterTables,
   command: CommandOf<'raise-feature-level'>,
 ): MetadataOutcome {
+  if (command.level > tables.settings.featureLevel)
+    for (const { id, features = FIRST_FEATURES } of tables.brokers.values())
+      if (!supports(features, command.level))
+        return rejected(
+          'UNSUPPORTED_VERSION',
+          `broker ${id} supports feature levels ${features.min} to ${features.max}, not ${command.level}: upgrade it first`,
+          'feature_level',
+        )
+  return raiseLevel(tables, command)
+}
+
+/** Raises the feature level whatever the brokers support, and converts the metadata of the levels in between. */
+export function raiseLevel(
+  tables: ClusterTables,
+  command: CommandOf<'raise-feature-level' | 'raise-held-level'>,
+): MetadataOutcome {
   const { featureLevel } = tables.settings
   if (command.level <= featureLevel) return { result: { featureLevel }, changes: {} }
-  for (const { id, features = FIRST_FEATURES } of tables.brokers.values())
-    if (!supports(features, command.level))
-      return rejected(
-        'UNSUPPORTED_VERSION',
-        `broker ${id} supports feature levels ${features.min} to ${features.max}, not ${command.level}: upgrade it first`,
-        'feature_level',
-      )
   const raisedAt = hasFeature(command.level, 'raiseTime') ? { featureLevelRaisedAt: command.at } : {}
   tables.settings = { ...tables.settings, featureLevel: command.level, ...raisedAt }
   const reason = `from ${featureLevel} to ${command.level}`

@@ -1,7 +1,7 @@
 /**
  * Builds the contents of the npm package in `dist/`, or in the folder given as an argument. Every program and the
- * client library is bundled with its dependencies. Only packages with native code or a WebAssembly file
- * remain dependencies in `package.json`.
+ * client library is bundled with its dependencies. Only packages with native code remain dependencies in
+ * `package.json`.
  *
  * The output mirrors the repository's layout, because programs find each other and the migrations by relative paths.
  */
@@ -28,10 +28,11 @@ const programs = ['cli', 'broker', 'write-manager', 'read-manager', 'load-balanc
 )
 
 /**
- * Optional dependencies of pg and Fastify that Sluice never uses. If bundled, every process would parse them at
+ * Optional dependencies of ws, pg and Fastify that Sluice never uses. If bundled, every process would parse them at
  * startup.
  */
 const NEVER_LOADED = [
+  'bufferutil',
   'pg-native',
   '@fastify/ajv-compiler',
   '@fastify/fast-json-stringify-compiler',
@@ -51,7 +52,7 @@ const [clientFiles, ...bundles] = await Promise.all([
     splitting: true,
     chunkNames: 'apps/shared/dist/[name]-[hash]',
     format: 'esm',
-    external: [...Object.keys(packageOf('.').dependencies), 'bufferutil', ...NEVER_LOADED],
+    external: [...Object.keys(packageOf('.').dependencies), ...NEVER_LOADED],
     banner: requireBanner('import.meta.url'),
   }),
   build({ ...common, entryPoints: [`${testBroker}/index.js`], outdir: join(out, testBroker), format: 'esm' }),

@@ -33,6 +33,6 @@ test.each(PROGRAMS)('%s says which Node it needs when it is started with an olde
     ],
     { encoding: 'utf8', env: {} },
   )
-  expect(stderr).toBe(`Sluice requires Node 26 or later. ${process.execPath} is Node 18.20.8.\n`)
+  expect(stderr).toBe(`Sluice requires Node 26.12 or later. ${process.execPath} is Node 18.20.8.\n`)
   expect(status).toBe(1)
 })

@@ -1,10 +1,13 @@
 import process from 'node:process'
 
 const MAJOR_MIN = 26
+/** Earlier versions do not mask WebSocket frames natively, and some decompress only the first frame of zstd data. */
+const MINOR_MIN = 12
 
 /** True for the versions that `engines` in package.json names. */
 export function isSupportedNode(version: string): boolean {
-  return Number.parseInt(version) >= MAJOR_MIN
+  const [major = 0, minor = 0] = version.split('.').map(Number)
+  return major > MAJOR_MIN || (major === MAJOR_MIN && minor >= MINOR_MIN)
 }
 
 /**
@@ -15,6 +18,8 @@ export function requireSupportedNode(): void {
   const { node, bun, deno } = process.versions
   // Bun and Deno report a version of Node that says little about their features.
   if (isSupportedNode(node) || (bun ?? deno) !== undefined) return
-  console.error(`Sluice requires Node ${MAJOR_MIN} or later. ${process.execPath} is Node ${node}.`)
+  console.error(
+    `Sluice requires Node ${MAJOR_MIN}.${MINOR_MIN} or later. ${process.execPath} is Node ${node}.`,
+  )
   process.exit(1)
 }

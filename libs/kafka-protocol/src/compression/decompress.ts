@@ -5,7 +5,11 @@ import { DecompressedTooLarge } from './output.js'
 import { decompressSnappy } from './snappy.js'
 import { decompressZstd } from './zstd.js'
 
-type Decompressor = (bytes: Uint8Array, bytesMax: number, countBlock: () => void) => Uint8Array | Promise<Uint8Array>
+type Decompressor = (
+  bytes: Uint8Array,
+  bytesMax: number,
+  countBlock: () => void,
+) => Uint8Array | Promise<Uint8Array>
 
 /** Even an empty block takes time to decode. Clients write blocks of 16 KiB or more. */
 const BLOCKS_MAX = 16_384
@@ -19,9 +23,9 @@ const DECOMPRESSORS = new Map<number, Decompressor>([
 ])
 
 /**
- * Decompresses the records of a batch. The libraries of snappy and lz4 are loaded on first use. `bytes` must not change until the
- * promise settles, and concurrent calls may settle in any order. Only gzip uses the thread pool: the other codecs take
- * about a millisecond per MiB, and each thread would keep the memory of its largest outputs.
+ * Decompresses the records of a batch. The libraries of snappy and lz4 are loaded on first use. `bytes` must not
+ * change until the promise settles, and concurrent calls may settle in any order. Only gzip uses the thread pool: the
+ * other codecs take about a millisecond per MiB, and each thread would keep the memory of its largest outputs.
  *
  * @param codec 1 for gzip, 2 for snappy, 3 for lz4, 4 for zstd
  * @param bytesMax the limit of the output, at least 1

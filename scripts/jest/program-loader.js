@@ -10,23 +10,6 @@ const { fileURLToPath } = require('node:url')
 const { cachedDataVersionTag, setFlagsFromString } = require('node:v8')
 const { Script } = require('node:vm')
 
-/** Node rejects the code cache of its own modules once a V8 flag has changed, so these are loaded first. */
-const BUILT_IN_MODULES = [
-  'assert',
-  'child_process',
-  'crypto',
-  'dns',
-  'fs/promises',
-  'http2',
-  'https',
-  'os',
-  'perf_hooks',
-  'readline',
-  'stream/web',
-  'worker_threads',
-  'zlib',
-]
-
 const SCRIPT = fileURLToPath(new URL('programs.js', import.meta.url))
 
 /** By this time, a service has run the code of its start. */
@@ -39,25 +22,12 @@ export async function runProgram(name) {
   )
   const role = [name, ...words].join('-')
   const source = readFileSync(SCRIPT, 'latin1')
-  optimiseOnlyHotCode()
   // A hosted broker calls `limitHeapGrowth`, and V8 rejects a cache that was saved with other flags.
   if (/single|test-broker/.test(role))
     setFlagsFromString(/--heap-growing-percent=\d+(?= --expose-gc)/.exec(source)[0])
   const module = {}
   compile(role, source).runInThisContext()(module, require, (specifier) => import(specifier), import.meta.url)
   await module.exports[name]()
-}
-
-/**
- * Makes V8 optimise functions much later than it does for users. Most processes of a test exit before the optimised code
- * has saved as much CPU time as its compilation took. Optimising undici's WebAssembly parser alone would take a
- * third of a command's CPU time. Node versions after 20 reject the first flag. The last flag keeps the bytecode of
- * the start for the code cache, which a long-lived process would have discarded.
- */
-function optimiseOnlyHotCode() {
-  if (!process.versions.v8.startsWith('11.3.')) return
-  for (const name of BUILT_IN_MODULES) require(`node:${name}`)
-  setFlagsFromString('--interrupt-budget=600000 --wasm-tiering-budget=2000000000 --no-flush-bytecode')
 }
 
 /**

@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events'
 import { SeededRandom } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
 import type { Api } from '../harness/api.js'
@@ -42,7 +41,6 @@ export class BackgroundLoad {
     this.api = api
     this.topic = topic
     this.#producerId = producerId
-    setMaxListeners(0, this.#stop.signal, this.#giveUp.signal)
   }
 
   static async start(

@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events'
 import { callRpc, type ResponseTime, RPC, type Rpc, toBrokerError } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import {
@@ -129,8 +128,6 @@ export class MetadataFollower {
   }
 
   start(): void {
-    // Every request in flight listens to this signal. Their number is limited elsewhere.
-    setMaxListeners(0, this.#closing.signal)
     this.#following ??= this.#follow()
   }
 

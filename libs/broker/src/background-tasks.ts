@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events'
 import { BrokerError } from '@sluice/domain'
 import { RpcError } from '@sluice/rpc'
 import { noteActivity, phaseOf, sharedInterval } from '@sluice/foundation'
@@ -42,8 +41,6 @@ export class BackgroundTasks {
   constructor(tasks: readonly BackgroundTask[], logger: Logger) {
     this.#tasks = tasks
     this.#logger = logger
-    // Every task may add a listener to this signal.
-    setMaxListeners(0, this.#stopped.signal)
   }
 
   /** @param brokerId makes brokers that start together run a task at different times */

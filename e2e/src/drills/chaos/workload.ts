@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events'
 import { type Feature, hasFeature, type JobOptionFields } from '@sluice/domain'
 import { delay, type Random } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
@@ -115,9 +114,6 @@ export class Workload {
   #transactions: TransactionClients | undefined
 
   constructor(parts: WorkloadParts) {
-    // All clients listen to the same signals.
-    const ends = [this.#stopProducing, this.#drain, this.#worked, this.#giveUp]
-    setMaxListeners(0, ...ends.map(({ signal }) => signal))
     const { cluster, mix, pacer, random } = parts
     this.#parts = parts
     this.#api = new MixedTransports(...cluster.ports)

@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events'
 import { type Job, JobError, type JobStatus, type Sluice } from '@sluice/client'
 import type { History } from './history.js'
 import { GROUP } from './worker.js'
@@ -60,7 +59,6 @@ export class ScenarioJobs {
 
   async #awaitResult(id: number, signal: AbortSignal): Promise<void> {
     const askedMs = this.#history.now()
-    setMaxListeners(0, signal)
     try {
       this.#record(id, askedMs, { state: 'completed', result: await this.#job(id).result({ signal }) })
     } catch (error) {

@@ -69,19 +69,6 @@ export const REGRESSIONS: readonly (Omit<Mutant, 'faults'> & { readonly scenario
     caughtBy: ['consumer-went-back'],
   },
   {
-    id: 'limits-shared-signals',
-    bug: 'Node warns of a leak when many requeues wait on the signal that closes them.',
-    changes: [
-      {
-        file: 'libs/foundation/dist/on-abort.js',
-        find: 'setMaxListeners(0, signal);',
-        replace: 'setMaxListeners(10, signal);',
-      },
-    ],
-    scenario: 'consume-retries',
-    caughtBy: ['listener-leak'],
-  },
-  {
     id: 'truncates-every-log',
     bug: 'Every Raft log is truncated while the write-ahead log is above its limit, so a new replica never catches up.',
     changes: [

@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events'
 import { backoffMs, delay, onAbort } from '@sluice/foundation'
 import {
   ErrorCode,
@@ -68,7 +67,6 @@ export class KafkaRouter {
   constructor(brokers: readonly string[], signal?: AbortSignal, accessKey?: string) {
     this.#accessKey = accessKey
     this.#brokers = brokers
-    setMaxListeners(0, this.#closed.signal)
     if (signal?.aborted === true) this.close()
     else this.#forget = signal && onAbort(signal, () => this.close())
   }

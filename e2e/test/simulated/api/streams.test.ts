@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events'
 import { delay } from '@sluice/foundation'
 import { EventStream, until } from '@sluice/foundation/testing'
 import { expect, test } from '@jest/globals'
@@ -121,7 +120,6 @@ test('streaming workers neither lose nor share a message when a worker or a read
   const orders = [{}, { order: 'time', window_ms: 100 }, { order: 'partition' }]
   const consumers = await Promise.all(orders.map(sharedConsumer))
   const stop = new AbortController()
-  setMaxListeners(consumers.length * READERS.length, stop.signal)
   const running = consumers.flatMap(({ readers }) =>
     READERS.map((reader) => readers.read(reader, stop.signal)),
   )

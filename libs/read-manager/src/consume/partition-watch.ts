@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events'
 import type { LeaseClient, PartitionClient } from '@sluice/broker-client'
 import { BrokerError, toGroupId } from '@sluice/domain'
 import { delay, TurnoverList } from '@sluice/foundation'
@@ -41,8 +40,6 @@ export class PartitionWatch {
   constructor(partitions: Pick<PartitionClient, 'awaitEnd'>, leaseClient: Pick<LeaseClient, 'awaitLease'>) {
     this.#partitions = partitions
     this.#leaseClient = leaseClient
-    // Every request in flight listens to this signal.
-    setMaxListeners(0, this.#closing.signal)
   }
 
   /** Calls `wake` once the partition has a message at `offset` or after it. */

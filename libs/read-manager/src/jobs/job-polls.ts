@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events'
 import type { PartitionClient } from '@sluice/broker-client'
 import type { JobReport, JobStatusRequest } from '@sluice/contracts'
 import { BrokerError, type GroupId } from '@sluice/domain'
@@ -43,7 +42,6 @@ export class JobPolls {
   constructor(partitions: Pick<PartitionClient, 'jobStatus'>, timeoutMs: number) {
     this.#partitions = partitions
     this.#timeoutMs = timeoutMs
-    setMaxListeners(0, this.#closing.signal)
   }
 
   get isFull(): boolean {

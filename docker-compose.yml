@@ -113,6 +113,7 @@ x-cluster: &cluster
 # Managers authenticate HTTP clients, and brokers authenticate Kafka clients.
 x-access: &access
   SLUICE_JWT_KEY_FILE: ${SLUICE_JWT_KEY_FILE:-}
+  SLUICE_JWT_SECRET_FILE: ${SLUICE_JWT_SECRET_FILE:-}
   SLUICE_JWT_AUDIENCE: ${SLUICE_JWT_AUDIENCE:-}
   SLUICE_JWT_JWKS_URL: ${SLUICE_JWT_JWKS_URL:-}
   SLUICE_JWT_ISSUER: ${SLUICE_JWT_ISSUER:-}

@@ -38,6 +38,7 @@ test.each([1, 2, 3])(
       SLUICE_ADMIN_KEY: 'key',
       SLUICE_ADMIN_KEY_FILE: 'admin.key',
       SLUICE_JWT_KEY_FILE: 'jwks.json',
+      SLUICE_JWT_SECRET_FILE: 'jwt.secret',
       SLUICE_JWT_AUDIENCE: 'sluice',
       SLUICE_JWT_JWKS_URL: 'https://idp.test/keys',
       SLUICE_JWT_ISSUER: 'https://idp.test/',

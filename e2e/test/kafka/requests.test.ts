@@ -63,7 +63,7 @@ beforeAll(async () => {
   writeFileSync(path.join(folder, 'secret'), TOKEN_SECRET)
   const env = {
     SLUICE_ADMIN_KEY: ADMIN_KEY,
-    SLUICE_JWT_KEY_FILE: path.join(folder, 'secret'),
+    SLUICE_JWT_SECRET_FILE: path.join(folder, 'secret'),
     SLUICE_JWT_AUDIENCE: 'sluice',
     SLUICE_KAFKA_DEFAULT_PARTITIONS: '2',
   }

@@ -19,7 +19,7 @@ const KEYS_MAX = 4
 export function readAccessSettings(reader: EnvReader): AccessSettings {
   const keys = readAdminKeys(reader)
   return {
-    // Before version 0.6.0, a value with commas was always one key, which its clients still send.
+    // A key may contain commas, so the whole value may be one key.
     adminKeyHash: keys.length === 0 ? undefined : hashOfKey(keys.join(',')),
     listedKeyHashes: keys.length > 1 ? keys.map((key) => hashOfKey(key)) : [],
     tokens: readTokenSettings(reader),

@@ -4,7 +4,7 @@ import { messageOf, systemClock } from '@sluice/foundation'
 import { loadUndici } from '@sluice/service'
 import type Undici from 'undici'
 import type { KeySource } from './signing-keys.js'
-import { KeyFileError, type KeySet, parseJwks, parseTokenKeys } from './token-keys.js'
+import { KeyFileError, type KeySet, parseJwks } from './token-keys.js'
 
 /** Below the 5 s for which a load balancer waits for a manager's check. */
 const DOWNLOAD_MS = 3000
@@ -17,24 +17,16 @@ const LOOPBACK_NAME = /^(?:localhost|127(?:\.\d+){3}|\[::1\])$/
  * Reads the file once immediately.
  * @throws KeyFileError
  */
-export function keyFileSource(path: string): KeySource {
+export function keyFileSource(setting: string, path: string, parse: (file: Buffer) => KeySet): KeySource {
   let content: Buffer
   try {
     content = readFileSync(path)
   } catch (error) {
     throw unreadable(error)
   }
-  const initial = parseTokenKeys(content)
-  const load = async (): Promise<KeySet> => {
-    const keys = parseTokenKeys(
-      await readFile(path).catch((error: unknown) => Promise.reject(unreadable(error))),
-    )
-    // Text that a failed download leaves in place of public keys must not become a secret.
-    if (hasSecret(keys) && !hasSecret(initial))
-      throw new KeyFileError('it no longer has a public key; changing to a secret requires a restart')
-    return keys
-  }
-  return { setting: 'SLUICE_JWT_KEY_FILE', initial, load }
+  const load = async (): Promise<KeySet> =>
+    parse(await readFile(path).catch((error: unknown) => Promise.reject(unreadable(error))))
+  return { setting, initial: parse(content), load }
 }
 
 /** @throws Error unless the URL uses HTTPS or is on loopback, because an attacker who replaces the keys can forge tokens */
@@ -80,10 +72,6 @@ async function download(undici: typeof Undici, url: URL, signal: AbortSignal): P
     chunks.push(chunk)
   }
   return Buffer.concat(chunks).toString()
-}
-
-function hasSecret({ keys }: KeySet): boolean {
-  return keys.some(({ key }) => key.type === 'secret')
 }
 
 function unreadable(error: unknown): KeyFileError {

@@ -6,9 +6,8 @@ import {
   type webcrypto,
   X509Certificate,
 } from 'node:crypto'
-import { decodeText, hasByteOrderMark } from '@sluice/foundation'
+import { decodeText, messageOf } from '@sluice/foundation'
 import { algorithmsOf } from './key-algorithms.js'
-import { hasSignsOfDer, hasSignsOfPublicKey } from './public-key-signs.js'
 
 /** A parsed JWK, whose fields are not checked yet. */
 type JsonWebKey = webcrypto.JsonWebKey & { readonly kid?: unknown }
@@ -45,41 +44,44 @@ const SECRET_LENGTHS_MIN = [
   ['HS384', 48],
   ['HS512', 64],
 ] as const
-const PEM_BLOCK = /-----BEGIN ([A-Z0-9 ]+)-----([\w+/=\s\\]+)-----END \1-----/g
-/**
- * Matches the error pages that a failed download leaves in a file. Such text is public, so it must not become a secret.
- */
-const ERROR_PAGE =
-  /<!doctype |<\?xml |<\/[a-z][a-z0-9]{2,}>|<a href=|^HTTP\/\d|\b(not found|moved permanently|redirecting to|bad (request|gateway)|(service|temporarily) unavailable|internal server error|access denied|gateway time-?out|upstream (connect|request)|no healthy upstream)\b/i
+const PEM_PUBLIC_KEY = /-----BEGIN (?:RSA )?PUBLIC KEY-----[^-]*-----END (?:RSA )?PUBLIC KEY-----/g
 
 /**
- * Parses a key file: a JWKS, a JWK, a public key or certificate (PEM, or DER as binary, base64 or hex), or a secret.
- * The content is only treated as a secret if nothing in it resembles a public key.
+ * Parses a file of public keys: a JWKS, a JWK, or a public key or certificate in PEM, DER or base64. It never yields a
+ * secret.
  * @throws KeyFileError
  */
-export function parseTokenKeys(file: Buffer): KeySet {
-  const text = decodeText(file).trim()
-  const json = jsonOf(text)
-  if (json !== undefined) return keysOfJson(json)
+export function parsePublicKeys(file: Buffer): KeySet {
+  const binary = keyOfDer(file)
+  if (binary !== undefined) return { keys: [publicKey(binary)] }
+  const text = textOf(file)
   // Several public keys are a rotation. Several certificates are a chain, whose issuers must not sign tokens.
-  const rotated = [...text.matchAll(PEM_BLOCK)].flatMap(([block, label]) =>
-    label!.endsWith('PUBLIC KEY') ? [keyOfPem(block)] : [],
+  const blocks = text.match(PEM_PUBLIC_KEY) ?? []
+  if (blocks.length > 1) return keysOfRotation(blocks.map(keyOfText))
+  const json: JsonWebKey = jsonOf(text) ?? {}
+  const key = keyOfText(text) ?? keyOfJwk(json)
+  const keys = key === undefined ? keysOfSet(json) : { keys: [publicKey(key, json.alg)] }
+  if (keys !== undefined) return keys
+  throw new KeyFileError(
+    'it has no public key in PEM, DER, base64, JWK or JWKS format. A shared secret belongs in SLUICE_JWT_SECRET_FILE',
   )
-  if (rotated.length > 1) return keysOfRotation(rotated)
-  const key = keyOfPem(text) ?? keyOfDer(file) ?? keyOfEncoded(text)
-  if (key !== undefined) return { keys: [publicKey(key)] }
-  if (ERROR_PAGE.test(text))
+}
+
+/**
+ * Parses a file with a shared secret: a JWK of the type `oct`, or the secret itself.
+ * @throws KeyFileError also for a public key, with which anybody could sign tokens
+ */
+export function parseSecret(file: Buffer): KeySet {
+  const text = textOf(file)
+  if (text.includes('\ufffd')) throw new KeyFileError('it is not text')
+  const jwk: JsonWebKey = jsonOf(text) ?? {}
+  if (jwk.kty === 'oct' && typeof jwk.k === 'string')
+    return { keys: [secretKey(Buffer.from(jwk.k, 'base64url'), jwk.alg)] }
+  if (text.includes('"kty"') || text.startsWith('{'))
     throw new KeyFileError(
-      'it looks like a web page or an HTTP error that was downloaded in place of a key. If it is a secret, save it as {"kty":"oct","k":"<the secret in base64url>"}',
+      'it is JSON, but not {"kty":"oct","k":"<base64url>"}. Public keys belong in SLUICE_JWT_KEY_FILE',
     )
-  if (text.startsWith('{')) throw new KeyFileError('it begins like JSON, but is not valid JSON')
-  if (hasSignsOfPublicKey(text) || hasSignsOfDer(file))
-    throw new KeyFileError(
-      'it looks like a public key, or a reference to one, in a form that is damaged or not supported. Save a public key as PEM or JWKS. If it is a secret, save it as {"kty":"oct","k":"<the secret in base64url>"}',
-    )
-  // Line breaks inside a secret are part of the secret.
-  const secret = hasByteOrderMark(file) && file[0] !== 0xef ? text : file.toString('utf8').trim()
-  return { keys: [secretKey(Buffer.from(secret), secret.length)] }
+  return { keys: [secretKey(Buffer.from(text))] }
 }
 
 /**
@@ -91,6 +93,14 @@ export function parseJwks(text: string): KeySet {
   if (keys === undefined)
     throw new KeyFileError('it is not a JWKS; use the "jwks_uri" of the OpenID Connect discovery document')
   return keys
+}
+
+function textOf(file: Buffer): string {
+  try {
+    return decodeText(file).trim()
+  } catch (cause) {
+    throw new KeyFileError(messageOf(cause), { cause })
+  }
 }
 
 function jsonOf(text: string): object | undefined {
@@ -111,21 +121,9 @@ function keysOfRotation(blocks: readonly (KeyObject | undefined)[]): KeySet {
   return { keys, ignored }
 }
 
-function keysOfJson(json: object): KeySet {
-  const jwk = json as JsonWebKey
-  if (jwk.kty === 'oct' && typeof jwk.k === 'string') {
-    const secret = Buffer.from(jwk.k, 'base64url')
-    return { keys: [secretKey(secret, secret.length, jwk.alg)] }
-  }
-  const key = attempt(() => createPublicKey({ key: jwk, format: 'jwk' }))
-  if (key !== undefined) return { keys: [publicKey(key, jwk.alg)] }
-  const keys = keysOfSet(json)
-  if (keys === undefined) throw new KeyFileError('it is JSON, but neither a JWKS nor a JWK')
-  return keys
-}
-
 /** Returns `undefined` if the JSON is not a JWKS. */
-function keysOfSet({ keys: entries }: { readonly keys?: unknown }): KeySet | undefined {
+function keysOfSet(json: object): KeySet | undefined {
+  const entries = 'keys' in json ? json.keys : undefined
   if (!Array.isArray(entries)) return undefined
   const keys: TokenKey[] = []
   const ignored: IgnoredKey[] = []
@@ -143,7 +141,7 @@ function keysOfSet({ keys: entries }: { readonly keys?: unknown }): KeySet | und
 
 function keyOfEntry(jwk: JsonWebKey): TokenKey {
   if (jwk.kty === 'oct') throw new KeyFileError('it is a secret, and a JWKS provides only public keys')
-  const key = attempt(() => createPublicKey({ key: jwk, format: 'jwk' }))
+  const key = keyOfJwk(jwk)
   if (key === undefined) throw new KeyFileError('it is damaged, or has an unknown key type')
   const { alg, use = 'sig', key_ops: operations } = jwk
   if (use !== 'sig' || (Array.isArray(operations) && !operations.includes('verify')))
@@ -151,32 +149,20 @@ function keyOfEntry(jwk: JsonWebKey): TokenKey {
   return publicKey(key, alg)
 }
 
-/**
- * Parses a public key or certificate in PEM format. Tolerates text around the PEM blocks, indentation, and line breaks
- * that became spaces or `\n`.
- */
-function keyOfPem(text: string): KeyObject | undefined {
-  const blocks = [...text.matchAll(PEM_BLOCK)].map(([, label = '', body = '']) => {
-    const base64 = body.replace(/\\[nr]|[\\\s]/g, '').replace(/.{64}(?=.)/g, '$&\n')
-    return `-----BEGIN ${label}-----\n${base64}\n-----END ${label}-----\n`
-  })
-  return attempt(() => createPublicKey(blocks.join('')))
+function keyOfJwk(key: JsonWebKey): KeyObject | undefined {
+  return attempt(() => createPublicKey({ key, format: 'jwk' }))
+}
+
+/** Parses PEM, or DER in base64, as Keycloak shows it. */
+function keyOfText(text: string): KeyObject | undefined {
+  return attempt(() => createPublicKey(text)) ?? keyOfDer(Buffer.from(text, 'base64'))
 }
 
 function keyOfDer(key: Buffer): KeyObject | undefined {
   return (
     attempt(() => createPublicKey({ key, format: 'der', type: 'spki' })) ??
-    attempt(() => new X509Certificate(key).publicKey) ??
-    // Random bytes can pass for PKCS #1, which is just two integers.
-    (hasSignsOfDer(key) ? attempt(() => createPublicKey({ key, format: 'der', type: 'pkcs1' })) : undefined)
+    attempt(() => new X509Certificate(key).publicKey)
   )
-}
-
-/** Parses DER in base64 (as Keycloak shows it) or in hex, or PEM in base64 (as a Kubernetes secret holds it). */
-function keyOfEncoded(text: string): KeyObject | undefined {
-  const compact = text.replace(/[\s:"']/g, '')
-  const bytes = Buffer.from(compact, /^[0-9a-f]+$/i.test(compact) ? 'hex' : 'base64')
-  return keyOfDer(bytes) ?? keyOfPem(decodeText(bytes))
 }
 
 function publicKey(key: KeyObject, declared?: unknown): TokenKey {
@@ -185,12 +171,14 @@ function publicKey(key: KeyObject, declared?: unknown): TokenKey {
   return { key, algorithms, fingerprint: fingerprintOf(key.export({ type: 'spki', format: 'der' })) }
 }
 
-function secretKey(secret: Buffer, length: number, declared: unknown = 'HS256'): TokenKey {
+function secretKey(secret: Buffer, declared: unknown = 'HS256'): TokenKey {
+  if (secret.includes('-----BEGIN') || (keyOfDer(secret) ?? keyOfText(secret.toString())) !== undefined)
+    throw new KeyFileError('it is a public key or a certificate, which belongs in SLUICE_JWT_KEY_FILE')
   const entry = SECRET_LENGTHS_MIN.find(([algorithm]) => algorithm === declared)
   if (entry === undefined) throw new KeyFileError('the "alg" of a secret must be HS256, HS384 or HS512')
   const [algorithm, lengthMin] = entry
-  if (length < lengthMin)
-    throw new KeyFileError(`it is too short: a secret has at least ${lengthMin} characters`)
+  if (secret.length < lengthMin)
+    throw new KeyFileError(`it is too short: a secret has at least ${lengthMin} bytes`)
   return { key: createSecretKey(secret), algorithms: [algorithm], fingerprint: fingerprintOf(secret) }
 }
 

@@ -3,33 +3,44 @@ import { systemClock } from '@sluice/foundation'
 import type { EnvReader } from '@sluice/service'
 import { jwksUrlSource, keyFileSource } from './key-sources.js'
 import { type KeySource, SigningKeys } from './signing-keys.js'
-import { KeyFileError } from './token-keys.js'
+import { KeyFileError, parsePublicKeys, parseSecret } from './token-keys.js'
 import { type TokenRules, TokenVerifier } from './token-verifier.js'
 
 const CLOCK_TOLERANCE_MS = { min: 0, max: 300_000, fallback: 5000 }
 
+const KEY_FILES = {
+  SLUICE_JWT_KEY_FILE: { content: 'a public key or a JWKS', parse: parsePublicKeys },
+  SLUICE_JWT_SECRET_FILE: { content: 'a shared secret', parse: parseSecret },
+} as const
+
+/** Each of these settings turns on tokens. */
+export const TOKEN_KEY_SETTINGS = [
+  'SLUICE_JWT_JWKS_URL',
+  'SLUICE_JWT_KEY_FILE',
+  'SLUICE_JWT_SECRET_FILE',
+] as const
+
 /** Returns `undefined` if tokens are not accepted. */
 export function readTokenSettings(reader: EnvReader): TokenVerifier | undefined {
-  const hasFile = reader.string('SLUICE_JWT_KEY_FILE', { fallback: '' }) !== ''
-  const hasUrl = reader.string('SLUICE_JWT_JWKS_URL', { fallback: '' }) !== ''
+  const [setting, other] = TOKEN_KEY_SETTINGS.filter((name) => reader.string(name, { fallback: '' }) !== '')
   const rules = rulesOf(reader)
-  if (!hasFile && !hasUrl) {
+  if (setting === undefined) {
     if (rules.issuers.length > 0)
-      reader.reject('SLUICE_JWT_ISSUER has no effect without SLUICE_JWT_JWKS_URL or SLUICE_JWT_KEY_FILE')
+      reader.reject(`SLUICE_JWT_ISSUER has no effect without one of ${TOKEN_KEY_SETTINGS.join(', ')}`)
     return undefined
   }
-  if (hasFile && hasUrl)
-    reader.reject('SLUICE_JWT_KEY_FILE and SLUICE_JWT_JWKS_URL are both set; set only one of them')
-  if (hasUrl && rules.issuers.length === 0)
+  if (other !== undefined) reader.reject(`${setting} and ${other} are both set; set only one of them`)
+  if (setting === 'SLUICE_JWT_JWKS_URL' && rules.issuers.length === 0)
     reader.reject(
       'SLUICE_JWT_JWKS_URL requires SLUICE_JWT_ISSUER, because a provider can sign the tokens of all its tenants with the same keys',
     )
   const audience = reader.string('SLUICE_JWT_AUDIENCE')
   // An `aud` claim can contain commas. Another claim, such as `client_id`, differs between applications.
   const audiences = rules.audienceClaim === 'aud' ? audience : reader.list('SLUICE_JWT_AUDIENCE', String)
-  const source = hasFile
-    ? fileSourceOf(reader)
-    : reader.parse<KeySource | undefined>('SLUICE_JWT_JWKS_URL', jwksUrlSource)
+  const source =
+    setting === 'SLUICE_JWT_JWKS_URL'
+      ? reader.parse<KeySource | undefined>(setting, jwksUrlSource)
+      : fileSourceOf(reader, setting)
   return source && new TokenVerifier(new SigningKeys(source, systemClock), audiences, rules)
 }
 
@@ -58,13 +69,14 @@ function parseSubjectScopes(text: string): ReadonlyMap<string, readonly string[]
   return scopesBySubject
 }
 
-function fileSourceOf(reader: EnvReader): KeySource | undefined {
+function fileSourceOf(reader: EnvReader, setting: keyof typeof KEY_FILES): KeySource | undefined {
+  const { content, parse } = KEY_FILES[setting]
   try {
-    return keyFileSource(reader.path('SLUICE_JWT_KEY_FILE'))
+    return keyFileSource(setting, reader.path(setting), parse)
   } catch (error) {
     // Other errors may quote the file, which may hold a secret.
     const reason = error instanceof KeyFileError ? error.message : 'it cannot be parsed'
-    reader.reject(`SLUICE_JWT_KEY_FILE must be a file with a public key, a JWKS or a secret: ${reason}`)
+    reader.reject(`${setting} must be a file with ${content}: ${reason}`)
     return undefined
   }
 }

@@ -1,10 +1,9 @@
 import { Grants } from '@sluice/contracts'
-import { systemClock } from '@sluice/foundation'
 import { decodeProtectedHeader, errors, type JWTPayload, jwtVerify } from 'jose'
 import type { Caller } from './caller.js'
 import { quote } from './quoted-claim.js'
-import { SigningKeys, type WarningLog } from './signing-keys.js'
-import { type IgnoredKey, type KeySet, parseTokenKeys, type TokenKey } from './token-keys.js'
+import type { SigningKeys, WarningLog } from './signing-keys.js'
+import type { IgnoredKey, TokenKey } from './token-keys.js'
 import { type ScopeRules, scopesOf } from './token-scopes.js'
 
 /** The checks of a token in addition to its signature, expiry and audience. */
@@ -28,16 +27,8 @@ export class TokenVerifier {
   readonly #audiences: readonly unknown[]
   readonly #rules: TokenRules
 
-  /**
-   * @param keys keys that are reloaded, or a fixed secret, public key or JWKS
-   * @throws KeyFileError when fixed keys contain no usable secret or key
-   */
-  constructor(
-    keys: SigningKeys | string | Buffer,
-    audiences: string | readonly string[],
-    rules: TokenRules = {},
-  ) {
-    this.#keys = keys instanceof SigningKeys ? keys : fixedKeys(Buffer.from(keys))
+  constructor(keys: SigningKeys, audiences: string | readonly string[], rules: TokenRules = {}) {
+    this.#keys = keys
     this.#audiences = [audiences].flat()
     this.#rules = rules
   }
@@ -110,12 +101,6 @@ export class TokenVerifier {
       isSignerTrusted: () => this.#keys.trusts(key),
     }
   }
-}
-
-function fixedKeys(content: Buffer): SigningKeys {
-  const initial = parseTokenKeys(content)
-  const load = (): Promise<KeySet> => Promise.resolve(initial)
-  return new SigningKeys({ setting: 'SLUICE_JWT_KEY_FILE', initial, load }, systemClock)
 }
 
 /**

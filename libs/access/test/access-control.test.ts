@@ -3,7 +3,8 @@ import { AccessControl, hashOfKey, newKey } from '@sluice/access'
 import type { Clock } from '@sluice/foundation'
 import type { AccessKey } from '@sluice/metadata'
 import { exportJWK, exportSPKI, generateKeyPair, SignJWT } from 'jose'
-import { TokenVerifier } from '../src/token-verifier.js'
+import { parsePublicKeys, parseSecret } from '../src/token-keys.js'
+import { fixedVerifier } from './fixed-verifier.js'
 
 const ADMIN_KEY = 'x'.repeat(40)
 
@@ -149,7 +150,9 @@ test.each(['HS256', 'RS256', 'ES256', 'RS256 of a set'])(
     const jwks = async (): Promise<string> =>
       JSON.stringify({ keys: [{ ...(await exportJWK(pair!.publicKey)), kid: 'one', alg }] })
     const keys = pair === undefined ? SECRET : kind === alg ? await exportSPKI(pair.publicKey) : await jwks()
-    const { access, world } = accessWith({ tokens: new TokenVerifier(keys, 'sluice') })
+    const { access, world } = accessWith({
+      tokens: fixedVerifier(pair ? parsePublicKeys : parseSecret, keys),
+    })
     const token = await tokenOf(pair?.privateKey ?? Buffer.from(SECRET), alg)
     const caller = (await access.identify(bearer(token)))!
     expect([caller.name, caller.grants.mayPublish('orders.eu'), caller.grants.mayPublish('a')]).toEqual([
@@ -166,7 +169,7 @@ test.each(['HS256', 'RS256', 'ES256', 'RS256 of a set'])(
 test('a token for others, without an end, or signed otherwise does not count', async () => {
   const { publicKey } = await generateKeyPair('RS256', { extractable: true })
   const pem = await exportSPKI(publicKey)
-  const shared = accessWith({ tokens: new TokenVerifier(SECRET, 'sluice') }).access
+  const shared = accessWith({ tokens: fixedVerifier(parseSecret, SECRET) }).access
   const secret = Buffer.from(SECRET)
   const wrong = [
     await tokenOf(secret, 'HS256', { aud: 'another' }),
@@ -176,8 +179,8 @@ test('a token for others, without an end, or signed otherwise does not count', a
   ]
   for (const token of wrong) await expect(shared.identify(bearer(token))).rejects.toThrow(unauthenticated)
   // A public key must not be accepted as an HS256 secret.
-  const { access } = accessWith({ tokens: new TokenVerifier(pem, 'sluice') })
+  const { access } = accessWith({ tokens: fixedVerifier(parsePublicKeys, pem) })
   const forged = await tokenOf(Buffer.from(pem.trim()), 'HS256')
   await expect(access.identify(bearer(forged))).rejects.toThrow(unauthenticated)
-  expect(() => new TokenVerifier('short', 'sluice')).toThrow(/at least 32/)
+  expect(() => fixedVerifier(parseSecret, 'short')).toThrow(/at least 32/)
 })

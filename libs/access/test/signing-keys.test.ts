@@ -8,6 +8,7 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import { eventually, ManualClock } from '@sluice/foundation/testing'
 import { jwksUrlSource, keyFileSource } from '../src/key-sources.js'
 import { type KeySource, SigningKeys } from '../src/signing-keys.js'
+import { parsePublicKeys } from '../src/token-keys.js'
 import { TokenVerifier } from '../src/token-verifier.js'
 import { MockProvider, Signer, tokenWithSecret } from './mock-provider.js'
 
@@ -161,7 +162,7 @@ describe('a key file', () => {
     folder = mkdtempSync(join(tmpdir(), 'sluice-keys-'))
     file = join(folder, 'jwks.json')
     writeFileSync(file, JSON.stringify({ keys: [first.jwk] }))
-    start(keyFileSource(file))
+    start(keyFileSource('SLUICE_JWT_KEY_FILE', file, parsePublicKeys))
   })
   afterEach(() => rmSync(folder, { recursive: true }))
 
@@ -176,6 +177,6 @@ describe('a key file', () => {
     clock.advance(120 * MINUTE_MS)
     expect(await verifier.callerOf(tokenWithSecret(text), Date.now())).toBeUndefined()
     expect(await accepts(first)).toBe(true)
-    expect(warnings).toEqual([expect.stringContaining('requires a restart')])
+    expect(warnings).toEqual([expect.stringContaining('it has no public key')])
   })
 })

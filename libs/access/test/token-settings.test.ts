@@ -1,3 +1,6 @@
+import { mkdtempDisposableSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { AccessControl, type Caller, readAccessSettings } from '@sluice/access'
 import type { Clock } from '@sluice/foundation'
@@ -110,6 +113,28 @@ test('a cached token is rejected once its key has left the JWKS', async () => {
   }
 })
 
+test('a secret and a public key are each accepted only in their own setting', async () => {
+  const folder = mkdtempDisposableSync(join(tmpdir(), 'sluice-tokens-'))
+  const saved = (setting: string, text: string): Env => {
+    writeFileSync(join(folder.path, 'file'), text)
+    return { SLUICE_JWT_JWKS_URL: '', [setting]: join(folder.path, 'file') }
+  }
+  const secret = 'our.very.long.and.secret.signing.key'
+  const publicKey = JSON.stringify(signer.jwk)
+  try {
+    await identify(tokenWithSecret(secret), saved('SLUICE_JWT_SECRET_FILE', secret))
+    await identify(signer.token(), saved('SLUICE_JWT_KEY_FILE', publicKey))
+    expect(() => accessWith(saved('SLUICE_JWT_KEY_FILE', secret))).toThrow(
+      'belongs in SLUICE_JWT_SECRET_FILE',
+    )
+    expect(() => accessWith(saved('SLUICE_JWT_SECRET_FILE', publicKey))).toThrow(
+      'belong in SLUICE_JWT_KEY_FILE',
+    )
+  } finally {
+    folder.remove()
+  }
+})
+
 test.each<[Env, string]>([
   [{ SLUICE_JWT_ISSUER: '' }, 'requires SLUICE_JWT_ISSUER'],
   [{ SLUICE_JWT_AUDIENCE: '' }, 'SLUICE_JWT_AUDIENCE is not set'],
@@ -117,6 +142,7 @@ test.each<[Env, string]>([
   [{ SLUICE_JWT_JWKS_URL: 'http://idp.localhost/keys' }, 'must be an https URL'],
   [{ SLUICE_JWT_JWKS_URL: 'https://me:secret@127.0.0.1/keys' }, 'without a user name or password'],
   [{ SLUICE_JWT_KEY_FILE: 'jwks.json' }, 'are both set'],
+  [{ SLUICE_JWT_SECRET_FILE: 'jwt.secret' }, 'are both set'],
   [{ SLUICE_JWT_SUBJECT_SCOPES: 'web' }, 'is not of the form subject=scope'],
   [{ SLUICE_JWT_SUBJECT_SCOPES: 'web=write:orders' }, 'is not a valid scope'],
   [{ SLUICE_JWT_CLOCK_TOLERANCE_MS: '300001' }, 'must be an integer from 0 to 300000'],

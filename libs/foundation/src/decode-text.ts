@@ -1,9 +1,8 @@
 /**
- * Decodes a text file in UTF-8 or UTF-16, with or without a byte-order mark. Line endings are normalised to `\n`, and
- * invalid bytes become U+FFFD.
+ * Decodes a text file in UTF-8 or UTF-16, with or without a byte-order mark. Invalid bytes become U+FFFD.
  */
 export function decodeText(bytes: Uint8Array): string {
-  return new TextDecoder(encodingOf(bytes)).decode(bytes).replace(/\r\n?/g, '\n')
+  return new TextDecoder(encodingOf(bytes)).decode(bytes)
 }
 
 export function hasByteOrderMark([first, second, third]: Uint8Array): boolean {

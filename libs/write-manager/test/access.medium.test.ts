@@ -187,7 +187,7 @@ test('a rejection says how to send a key, and does not wait for the body', async
 test('tokens are accepted if a file configures their signature', async () => {
   const file = join(mkdtempSync(join(tmpdir(), 'sluice-jwt-')), 'secret')
   writeFileSync(file, `${ADMIN_KEY}\n`)
-  running = await runWriteManager({ SLUICE_JWT_KEY_FILE: file, SLUICE_JWT_AUDIENCE: 'sluice' })
+  running = await runWriteManager({ SLUICE_JWT_SECRET_FILE: file, SLUICE_JWT_AUDIENCE: 'sluice' })
   const encoded = (part: object): string => Buffer.from(JSON.stringify(part)).toString('base64url')
   const claims = { aud: 'sluice', scope: 'admin:orders', exp: Math.ceil(Date.now() / 1000) + 60, sub: 'ann' }
   const signed = `${encoded({ alg: 'HS256' })}.${encoded(claims)}`

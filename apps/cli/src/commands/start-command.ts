@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs'
+import { TOKEN_KEY_SETTINGS } from '@sluice/access'
 import type { Clock } from '@sluice/foundation'
 import { httpAddress } from '../supervisor/address.js'
 import { adminKeyOf, namesAdminKey, withAdminKey } from '../data-directory/admin-key.js'
@@ -189,7 +190,7 @@ async function lockDirectory(paths: DataPaths): Promise<DataLock> {
 
 /** JWT authentication also turns access control on, and the CLI has no token, so it needs an admin key. */
 function needsAdminKey({ baseEnv, accessControl = false }: StartParts): boolean {
-  return accessControl || isAnySet(baseEnv, ['SLUICE_JWT_KEY_FILE', 'SLUICE_JWT_JWKS_URL'])
+  return accessControl || isAnySet(baseEnv, TOKEN_KEY_SETTINGS)
 }
 
 async function recordRemoved(

@@ -60,7 +60,7 @@ function readEnvFile(path: string, known: ReadonlySet<string>, isShared: boolean
   // It may be a Python virtual environment, or a directory that a container engine created for a missing bind mount.
   if (stats.isDirectory())
     return { settings: new Map(), ignored: [`${path} is a directory, so no settings were read from it`] }
-  return parseEnvFile(path, decodeText(read(path)), known, isShared)
+  return parseEnvFile(path, decodeText(read(path)).replace(/\r\n?/g, '\n'), known, isShared)
 }
 
 function read(path: string): Buffer {

@@ -1,6 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { type AddressInfo, createServer } from 'node:net'
 import os from 'node:os'
 import path from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -152,6 +153,24 @@ test('enabling compaction warns only if the topic has grown or is set to grow', 
   expect((await type('sluice topic alter growing --retention-by-key on')).errors).toContain(
     'growing can gain partitions automatically',
   )
+})
+
+test('NODE_USE_ENV_PROXY sends no command to the proxy', async () => {
+  let connectionCount = 0
+  const proxy = createServer((socket) => {
+    connectionCount++
+    socket.destroy()
+  })
+  await once(proxy.listen(0, '127.0.0.1'), 'listening')
+  const address = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`
+  const env = `NODE_USE_ENV_PROXY=1 http_proxy=${address} no_proxy= NO_PROXY=`
+  try {
+    expect(await type(`${env} sluice verify --data-dir ${cluster.dataDirectory}`)).toMatchObject({ code: 0 })
+    await type(`${env} sluice doctor --data-dir ${cluster.dataDirectory}`)
+    expect(connectionCount).toBe(0)
+  } finally {
+    proxy.close()
+  }
 })
 
 test('a file gives the same messages however it is saved, and a binary file is rejected before anything is sent', async () => {

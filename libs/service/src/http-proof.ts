@@ -3,7 +3,7 @@ import { BrokerError } from '@sluice/domain'
 import { secureRandomBytes } from '@sluice/foundation'
 import type { RpcCredentials } from '@sluice/rpc'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
-import type { default as Undici, Dispatcher } from 'undici'
+import { fetchDirectly, type HttpRequestInit } from './http-client.js'
 
 /** The authentication scheme in the `www-authenticate` and `authorization` headers. */
 const SCHEME = 'Sluice'
@@ -65,13 +65,6 @@ function newNonce(nonces: Set<string>): string {
   return next
 }
 
-export interface HttpRequestInit {
-  readonly method?: string
-  readonly headers?: Readonly<Record<string, string>>
-  readonly body?: string
-  readonly signal?: AbortSignal
-}
-
 /**
  * Sends an HTTP request to another process of the cluster. It uses TLS if the cluster does, and responds to an
  * authentication challenge with a proof that it knows the cluster secret.
@@ -81,48 +74,15 @@ export async function fetchWithProof(
   init: HttpRequestInit,
   { secrets, tls }: RpcCredentials,
 ): Promise<Response> {
-  const { url, fetch, dispatcher } = await transportTo(address, tls)
-  const response = await fetch(url, init)
+  const context = tls?.isMutual === true ? tls.context : undefined
+  const url = context === undefined ? address : address.replace(/^http:/, 'https:')
+  const response = await fetchDirectly(url, init, context)
   const { nonce } = parametersOf(response.headers.get('www-authenticate') ?? undefined)
   if (response.status !== 401 || nonce === undefined || !secrets.isSet) return response
-  await response.body?.cancel()
   const { pathname, search } = new URL(url)
   const proof = secrets.prove(requestStatement(nonce, init.method ?? 'GET', pathname + search))
   const authorization = `${SCHEME} nonce="${nonce}", proof="${proof}"`
-  // `fetch` would resend the spent proof after a 421 (NOT_LEADER), and return the 401 for that instead.
-  const { request } = await loadUndici()
-  const { statusCode, headers, body } = await request(url, {
-    ...init,
-    ...(dispatcher && { dispatcher }),
-    headers: { ...init.headers, authorization },
-  })
-  return new Response(await body.arrayBuffer(), {
-    status: statusCode,
-    headers: Object.entries(headers).map(([name, value]) => [name, String(value)]),
-  })
-}
-
-/** Loaded on demand, because it would add a tenth of a second to the start of every process. */
-export async function loadUndici(): Promise<typeof Undici> {
-  // In the package's bundle, this CommonJS module has only a default export.
-  return (await import('undici')).default
-}
-
-/** Returns the URL and the `fetch` to use, with mutual TLS if the cluster has a CA. */
-async function transportTo(
-  address: string,
-  tls: RpcCredentials['tls'],
-): Promise<{ readonly url: string; readonly fetch: typeof fetch; readonly dispatcher?: Dispatcher }> {
-  if (tls?.isMutual !== true) return { url: address, fetch }
-  const { Agent, fetch: undiciFetch } = await loadUndici()
-  const dispatcher = new Agent({ connect: { secureContext: tls.context }, pipelining: 0, allowH2: false })
-  return {
-    url: address.replace(/^http:/, 'https:'),
-    dispatcher,
-    // Node's own fetch does not accept a dispatcher from another undici version.
-    fetch: ((url: string, init: object) =>
-      undiciFetch(url, { ...init, dispatcher })) as unknown as typeof fetch,
-  }
+  return fetchDirectly(url, { ...init, headers: { ...init.headers, authorization } }, context)
 }
 
 function requestStatement(nonce: string, method: string, url: string): string {

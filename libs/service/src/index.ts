@@ -6,13 +6,8 @@ export { describeCertificates } from './certificate-expiry.js'
 export { ProcessReports, processAt } from './process-reports.js'
 export { type Certificates, CLIENT_CERTIFICATE, readCertificates } from './certificates.js'
 export { type Credentials, readCredentials, secretFileOf } from './cluster-credentials.js'
-export {
-  fetchWithProof,
-  type HttpRequestInit,
-  isProofRequired,
-  requireProof,
-  loadUndici,
-} from './http-proof.js'
+export { fetchDirectly, type HttpRequestInit, loadUndici } from './http-client.js'
+export { fetchWithProof, isProofRequired, requireProof } from './http-proof.js'
 export { checkLogLevel, createLogger } from './logger.js'
 export { RequestCounts } from './metrics/request-counts.js'
 export { Histogram, LATENCY_BOUNDS } from './metrics/histogram.js'

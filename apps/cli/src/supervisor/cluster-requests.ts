@@ -1,4 +1,5 @@
 import { delay, networkReason, systemClock } from '@sluice/foundation'
+import { fetchDirectly } from '@sluice/service'
 import { httpAddress } from './address.js'
 
 const RETRY_MS = 250
@@ -43,7 +44,7 @@ export async function addBroker(
     const leftMs = Math.max(Math.ceil(endMs - systemClock.monotonic()), 0)
     const timeout = systemClock.timeoutSignal(Math.min(leftMs, REQUEST_TIMEOUT_MS))
     try {
-      const response = await fetch(`${httpAddress(manager.host, manager.port)}/broker`, {
+      const response = await fetchDirectly(`${httpAddress(manager.host, manager.port)}/broker`, {
         method: 'POST',
         headers: { 'content-type': 'application/json', ...authorization(manager) },
         body: JSON.stringify({ host: manager.host, port }),
@@ -91,7 +92,7 @@ export async function removedBrokers(manager: Manager): Promise<readonly number[
 
 async function newestEvents(manager: Manager, kind: string): Promise<readonly AuditEvent[]> {
   const query = `kind=${kind}&order=newest&limit=100`
-  const response = await fetch(`${httpAddress(manager.host, manager.port)}/audit-events?${query}`, {
+  const response = await fetchDirectly(`${httpAddress(manager.host, manager.port)}/audit-events?${query}`, {
     headers: authorization(manager),
     signal: AbortSignal.timeout(LIST_TIMEOUT_MS),
   })

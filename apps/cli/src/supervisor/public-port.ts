@@ -1,7 +1,7 @@
-import { get } from 'node:http'
+import { fetchDirectly } from '@sluice/service'
 import { START_COMMAND } from '../installation.js'
+import { httpAddress } from './address.js'
 import { listenRejection } from './ports.js'
-import { reachable } from './readiness.js'
 
 /** Explains why the public port is unavailable and what to do. Returns undefined if it is available. */
 export async function publicPortProblem(host: string, port: number): Promise<string | undefined> {
@@ -40,19 +40,8 @@ function advice(port: number): string {
 }
 
 function isSluice(host: string, port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const request = get(
-      { host: reachable(host), port, path: '/', agent: false, signal: AbortSignal.timeout(500) },
-      (response) => {
-        let text = ''
-        response.setEncoding('utf8')
-        response.on('data', (chunk: string) => {
-          if (text.length < 65_536) text += chunk
-        })
-        response.once('end', () => resolve(text.includes('"service":"sluice"')))
-        response.once('error', () => resolve(false))
-      },
-    )
-    request.once('error', () => resolve(false))
-  })
+  return fetchDirectly(httpAddress(host, port), { signal: AbortSignal.timeout(500) }).then(
+    async (response) => (await response.text()).includes('"service":"sluice"'),
+    () => false,
+  )
 }

@@ -5,10 +5,9 @@ import { restartCommand } from '../installation.js'
 import type { MachineRecord } from '../machine/machine-record.js'
 import { machineSummary } from '../machine/machine-summary.js'
 import { type ClusterSettings, isAnySet } from '../settings/settings.js'
-import { httpAddress } from '../supervisor/address.js'
+import { httpAddress, reachable } from '../supervisor/address.js'
 import type { Cluster } from '../supervisor/cluster.js'
 import { kafkaBrokers } from '../supervisor/kafka-listener.js'
-import { reachable } from '../supervisor/readiness.js'
 
 interface ReadyParts {
   readonly settings: ClusterSettings

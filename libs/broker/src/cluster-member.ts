@@ -119,8 +119,7 @@ export class ClusterMember {
     })
     metadata.flusher.onBehind((indexes) => rollbacks.compare(METADATA_GROUP, indexes))
     source.onChange((changes = []) => bindNewGroups(changes, source.state, partitions.replicas))
-    const clusterLevel = (): number => source.state.settings.featureLevel
-    const copying = openCopying({ ...parts, peers, partitions, clusterLevel, metadata })
+    const copying = openCopying({ ...parts, peers, partitions, metadata })
     const { ranges, repair, reads } = copying
     const stores = { ...parts.stores, batches: reads.batches }
     this.health = openHealth({ ...parts, peers, flusher: partitions.flusher, state: () => source.state })

@@ -30,16 +30,7 @@ const SIZE_STEP_BYTES = 512 * 1024
 
 interface Needs extends Pick<
   MemberParts,
-  | 'brokerId'
-  | 'config'
-  | 'stores'
-  | 'wal'
-  | 'diskShortage'
-  | 'latencyMeters'
-  | 'featureLevel'
-  | 'clock'
-  | 'random'
-  | 'logger'
+  'brokerId' | 'config' | 'stores' | 'wal' | 'diskShortage' | 'latencyMeters' | 'clock' | 'random' | 'logger'
 > {
   readonly partitions: Pick<Partitions, 'replicas' | 'flusher' | 'flushSeconds'>
   readonly metadata: {
@@ -118,7 +109,6 @@ export function openUpkeep(needs: Needs): Upkeep {
       replicas: () => compacted.of(needs.metadata.source.state),
       settingsOf,
       refresh,
-      featureLevel: needs.featureLevel,
       clock,
       readBatches: (groupId, offset, bytesMax) => stores.batches.read(groupId, offset, bytesMax),
       logger: logger.child({ part: 'compaction' }),
@@ -128,7 +118,6 @@ export function openUpkeep(needs: Needs): Upkeep {
       settingsOf,
       afterMs: needs.config.joinBatchesAfterMs,
       stores,
-      featureLevel: needs.featureLevel,
       clock,
       logger: logger.child({ part: 'batch-joining' }),
     }),

@@ -189,7 +189,7 @@ export class SingleReplica {
         recent: new RecentBudget({ bytesMax: limits.recentBytesMax, heldBytesMax: limits.heldBytesMax }),
       },
       owner: this.flusher,
-      snapshots: new DatabaseSnapshots(this.stores, () => false),
+      snapshots: new DatabaseSnapshots(this.stores),
     })
     const fetches = new ConsumerFetches(
       new PartitionReader({
@@ -232,6 +232,17 @@ export class SingleReplica {
     }
     this.filing = (consumerId) => new PriorityFiling(leader, parts, consumerId)
     this.jobs = () => new PartitionJobs(leader, parts)
+  }
+
+  /** Logs entries that only the leader of an earlier release wrote, and restarts once they are applied. */
+  async replay(entries: readonly Uint8Array[]): Promise<void> {
+    const { group, appliedIndex } = this.replica
+    group.propose(entries)
+    await eventually(() =>
+      invariant(this.replica.appliedIndex >= appliedIndex + entries.length, 'the entries are applied'),
+    )
+    await this.close()
+    await this.open(this.#limits)
   }
 
   /** Stops everything but the database. Unflushed entries stay in the log. */

@@ -10,7 +10,6 @@ interface Parts {
   readonly shares: GroupShares
   readonly idle: IdleGroups
   readonly groups: ReadonlyMap<string, unknown>
-  readonly mayEvict: () => boolean
   readonly evict: (groups: readonly string[]) => void
 }
 
@@ -30,14 +29,13 @@ export class GroupCapacity {
   /** Makes room for a group to exist and grow. Returns false, and evicts nothing, if that is impossible. */
   makeRoom(name: string, growthBytes: number, principal = this.#parts.shares.latestOwner(name)): boolean {
     if (growthBytes <= 0) return true
-    const { stored, idle, groups, mayEvict, evict } = this.#parts
+    const { stored, idle, groups, evict } = this.#parts
     const isNew = !groups.has(name)
     const addedBytes = growthBytes + (isNew ? longNameBytes(name) : 0)
     const full = this.#roomsOf(principal).filter(
       ({ groupCount, sizeBytes }) => sizeBytes < addedBytes || (isNew && groupCount <= 0),
     )
     if (full.length === 0) return true
-    if (!mayEvict()) return false
     // A principal that is already above a limit must not lose more than it adds.
     const evicted = idle.toEvict(
       addedBytes - Math.max(Math.min(...full.map(({ sizeBytes }) => sizeBytes)), 0),

@@ -153,8 +153,8 @@ export class GroupOffsets {
 
   /** Starts or completes the expiry of each topic that the members of a group no longer subscribe to. */
   expireUnsubscribed(name: string, { isStable, topics }: Pick<ClassicGroup, 'isStable' | 'topics'>): void {
-    const { stored, limits, date, expiryDate, mayEvict, onRemoved } = this.#parts
-    if (limits.offsetsRetentionMs === Infinity || !isStable || topics.has(null) || !mayEvict()) return
+    const { stored, limits, date, expiryDate, onRemoved } = this.#parts
+    if (limits.offsetsRetentionMs === Infinity || !isStable || topics.has(null)) return
     const now = expiryDate(limits.offsetsRetentionMs)
     if (now === undefined) return
     const at = date()

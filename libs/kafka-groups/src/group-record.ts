@@ -41,7 +41,7 @@ export interface ParticipationRecord extends ProducerKey {
         readonly principal?: string | undefined
       }
     | undefined
-  /** The principal of an ended transaction, from feature level 7 on. */
+  /** The principal of an ended transaction. A stored record may lack it. */
   readonly principal?: string | undefined
 }
 
@@ -51,7 +51,7 @@ export interface PendingOffset {
   readonly order: number
 }
 
-/** Who uses a group. It is absent without access control, and version 0.4.0 neither writes nor reads it. */
+/** Who uses a group. It is absent without access control, and a stored record may lack it. */
 export interface Ownership {
   /** The ids of the principals that have joined or committed, the most recent last. */
   readonly owners: readonly string[]

@@ -83,7 +83,6 @@ export class GroupTable {
       shares: this.#shares,
       idle: this.#idle,
       groups: this.#groups,
-      mayEvict: environment.mayEvict,
       evict: (names) => this.#remove('evicted', names),
     })
     this.#write = (change) => {

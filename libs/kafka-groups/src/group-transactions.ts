@@ -34,7 +34,6 @@ interface Parts {
   readonly stored: Pick<StoredGroups, 'pending' | 'offset'>
   readonly capacity: GroupCapacity
   readonly shares: GroupShares
-  readonly sharesEndings: () => boolean
   readonly write: (record: GroupRecord) => void
   readonly isValidName: (group: string) => boolean
   readonly checkCommit: (group: string, claim: MemberClaim, offsets: readonly CommittedOffset[]) => number
@@ -166,11 +165,10 @@ export class GroupTransactions {
   }
 
   #replace(group: string, { producerId, epoch, number }: Ref, open: ParticipationRecord['open']): void {
-    const { stored, sharesEndings, write, track } = this.#parts
+    const { stored, write, track } = this.#parts
     const known = stored.pending.latest(group, producerId)
     const hadOffsets = (known?.offsets.size ?? 0) > 0
-    const principal =
-      open === undefined && sharesEndings() ? (known?.record.open ?? known?.record)?.principal : undefined
+    const principal = open === undefined ? (known?.record.open ?? known?.record)?.principal : undefined
     write({ kind: 'participation', group, producerId: String(producerId), epoch, number, open, principal })
     if (hadOffsets) track(group)
   }

@@ -17,10 +17,6 @@ export interface TableEnvironment {
   readonly append: (record: GroupRecord, at: number) => void
   /** Has a key for each group whose client commits without membership and is still connected. */
   readonly connected: ReadonlyMap<string, unknown>
-  /** Returns true if the feature level allows eviction, and the expiry of unsubscribed topics. */
-  readonly mayEvict: () => boolean
-  /** Returns true if the record of an ended transaction may name its principal. */
-  readonly sharesEndings: () => boolean
   /** Returns a topic's id if it is a work queue. */
   readonly queueIdOf: (topic: string) => string | undefined
   readonly topicIdOf: (topic: string) => string | undefined

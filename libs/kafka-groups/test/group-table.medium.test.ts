@@ -53,8 +53,6 @@ function load(limits: Partial<GroupLimits> = {}): void {
     date: () => 1_700_000_000_000 + now,
     expiryDate: () => 1_700_000_000_000 + now,
     connected,
-    mayEvict: () => true,
-    sharesEndings: () => true,
     queueIdOf: (topic) => queueIds.get(topic),
     topicIdOf: () => undefined,
     isDeleted: () => false,

@@ -177,25 +177,18 @@ test('open transactions are bounded per principal, and ended ones are evicted', 
   ])
 })
 
-test.each([
-  [true, ErrorCode.INVALID_TXN_STATE],
-  [false, ErrorCode.NONE],
-])(
-  "with shares (%s), a late begin is rejected after another key's churn and a failover",
-  (isShared, errorCode) => {
-    coordinator = new SimulatedCoordinator({}, { sharesEndings: () => isShared })
-    const run = (producer: number, principal: string): void => {
-      assert.equal(begin({ ...transaction(producer), principal }), ErrorCode.NONE)
-      end(transaction(producer), 'commit')
-    }
-    run(1, 'key:own')
-    for (let producer = 3; producer < 1100; producer++) run(producer, 'key:other')
-    reload()
-    run(2, 'key:own')
-    expect(coordinator.table.stored.recordsOf(GROUP)).toHaveLength(1000)
-    expect(begin(first)).toBe(errorCode)
-  },
-)
+test("a late begin is rejected after another key's churn and a failover", () => {
+  const run = (producer: number, principal: string): void => {
+    assert.equal(begin({ ...transaction(producer), principal }), ErrorCode.NONE)
+    end(transaction(producer), 'commit')
+  }
+  run(1, 'key:own')
+  for (let producer = 3; producer < 1100; producer++) run(producer, 'key:other')
+  reload()
+  run(2, 'key:own')
+  expect(coordinator.table.stored.recordsOf(GROUP)).toHaveLength(1000)
+  expect(begin(first)).toBe(ErrorCode.INVALID_TXN_STATE)
+})
 
 test.each(Array.from({ length: 25 }, (_, i) => i + 1))(
   'of the committed offsets, the one that was sent last wins through crashes, late steps and rewrites, seed %i',

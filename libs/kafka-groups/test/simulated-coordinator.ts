@@ -65,8 +65,6 @@ export class SimulatedCoordinator {
       date: () => this.now,
       expiryDate: () => this.now,
       connected: new Map(),
-      mayEvict: () => true,
-      sharesEndings: () => true,
       queueIdOf: () => undefined,
       topicIdOf: () => undefined,
       isDeleted: () => false,

@@ -8,7 +8,6 @@ export {
   markPrioritised,
   encodeClose,
   encodeCompacted,
-  encodeCursors,
   encodeAdvanceSource,
   encodeHeldKeys,
   encodeRemoveSource,
@@ -42,7 +41,6 @@ export {
 } from './dedup/dedup-keys.js'
 export { DuplicateBudget, IDEMPOTENCY_KEYS_PER_BROKER_MAX } from './dedup/duplicate-budget.js'
 export { DUPLICATE_WINDOW_CALLS, DUPLICATE_WINDOW_MS } from './dedup/duplicate-window.js'
-export { checkEntryLevel } from './entries/entry-level.js'
 export { GROUP_MEMBERS_MAX, GroupMembers } from './consumer/group-members.js'
 export {
   type Available,

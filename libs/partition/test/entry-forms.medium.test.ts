@@ -1,8 +1,7 @@
 import { describe, expect, test } from '@jest/globals'
-import { encodeRecordBatch, FEATURE_LEVELS, type OutcomeSequence, stampBatch, toOffset } from '@sluice/domain'
+import { encodeRecordBatch, type OutcomeSequence, stampBatch, toOffset } from '@sluice/domain'
 import { BUILD_VERSION } from '@sluice/foundation'
 import {
-  checkEntryLevel,
   compactCursorsBytesMax,
   type FirstCursorOperation,
   decodePartitionCommand,
@@ -11,7 +10,6 @@ import {
   encodeClose,
   encodeCompactCursors,
   encodeCompacted,
-  encodeCursors,
   encodeHeldKeys,
   encodeLease,
   joinLeases,
@@ -329,7 +327,6 @@ function batch(): Uint8Array {
 
 interface Golden {
   readonly kind: number
-  readonly level: number
   readonly hex: string
   readonly command: PartitionCommand
   /** Absent: read, no longer written. */
@@ -340,27 +337,23 @@ interface Golden {
 const GOLDEN: readonly Golden[] = [
   {
     kind: 1,
-    level: 1,
     hex: `01${Buffer.from(batch()).toString('hex')}`,
     command: { kind: 'append', batch: batch() },
     encoded: () => encodeAppend(batch()),
   },
   {
     kind: 2,
-    level: 1,
     hex: `0201000000` + `01${WIDE_ID}00000000000014400000000000c07240`,
     command: { kind: 'cursors', operations: [{ kind: 'deliver', ...ids, from: 5, to: 300, attempt: 0 }] },
   },
   {
     kind: 3,
-    level: 2,
     hex: '030000000000002240',
     command: { kind: 'trim', logStart: 9 },
     encoded: () => encodeTrim(9),
   },
   {
     kind: 4,
-    level: 2,
     hex:
       '0406000000' +
       `01${WIDE_ID}00000000000014400000000000c072400000000000007042` +
@@ -370,18 +363,15 @@ const GOLDEN: readonly Golden[] = [
       `04${WIDE_ID}000000000000144000000000000000000000000000001c40` +
       `04${WIDE_ID}0000000000001440000000000000f03f0000000000001c40`,
     command: { kind: 'cursors', operations: OPERATIONS },
-    encoded: () => encodeCursors(OPERATIONS),
   },
   {
     kind: 5,
-    level: 2,
     hex: `05${ID}${'01'.repeat(16)}`,
     command: { kind: 'fence', ids: [ID, '01'.repeat(16)] },
     encoded: () => encodeFence([ID, '01'.repeat(16)]),
   },
   {
     kind: 6,
-    level: FEATURE_LEVELS.compactCursors,
     hex:
       '0606' +
       `0103${ID}05ac02808080808020` +
@@ -395,21 +385,18 @@ const GOLDEN: readonly Golden[] = [
   },
   {
     kind: 7,
-    level: FEATURE_LEVELS.untrackedRequeue,
     hex: `0703${ID}05ac02`,
     command: { kind: 'cursors', operations: [REQUEUE_RANGE] },
     encoded: () => encodeRequeueRange(REQUEUE_RANGE),
   },
   ...LEASES.map(([hex, operation]) => ({
     kind: 8,
-    level: FEATURE_LEVELS.leasedConsumers,
     hex: `08${hex}`,
     command: { kind: 'cursors' as const, operations: [operation] },
     encoded: () => encodeLease(operation),
   })),
   {
     kind: 9,
-    level: FEATURE_LEVELS.compactedTopics,
     hex: `09${Buffer.from(batch()).toString('hex')}`,
     command: { kind: 'compact', batch: batch() },
     encoded: () => encodeCompacted(batch()),
@@ -422,10 +409,9 @@ const GOLDEN: readonly Golden[] = [
     LEASES_OF_LEVEL_9,
     LEASES_OF_LEVEL_10,
     LEASES_OF_LEVEL_11,
-  ].flatMap((samples, i) =>
+  ].flatMap((samples) =>
     samples.map(([hex, operation]): Golden => ({
       kind: 10,
-      level: 5 + i,
       hex: `0a${hex}`,
       command: { kind: 'cursors', operations: [operation] },
       encoded: () => encodeLease(operation),
@@ -433,42 +419,36 @@ const GOLDEN: readonly Golden[] = [
   ),
   {
     kind: 10,
-    level: 11,
     hex: `0a${ALL_LEASES.map(([hex]) => hex).join('')}`,
     command: { kind: 'cursors', operations: ALL_LEASES.map(([, operation]) => operation) },
     encoded: () => joinLeases(ALL_LEASES.map(([, operation]) => encodeLease(operation))),
   },
   {
     kind: 11,
-    level: 5,
     hex: '0b6162',
     command: { kind: 'remove-source', id: 'ab' },
     encoded: () => encodeRemoveSource('ab'),
   },
   {
     kind: 12,
-    level: 6,
     hex: '0c7b2267726f7570223a2267222c22636f6e73756d65724964223a337d',
     command: { kind: 'held-keys', change: { group: 'g', consumerId: 3 } },
     encoded: () => encodeHeldKeys({ group: 'g', consumerId: 3 }),
   },
   {
     kind: 19,
-    level: 8,
     hex: '135b7b2266726f6d223a312c22746f223a337d5d',
     command: { kind: 'remove-keys', spans: [{ from: 1, to: 3 }] },
     encoded: () => encodeRemoveKeys([{ from: 1, to: 3 }]),
   },
   {
     kind: 20,
-    level: 10,
     hex: '140708',
     command: { kind: 'append', batch: Uint8Array.of(7, 8), hasPriority: true },
     encoded: () => markPrioritised(encodeAppend(Uint8Array.of(7, 8))),
   },
   {
     kind: 13,
-    level: 6,
     hex: '0d7b226964223a2273222c22706f736974696f6e223a312c22746f6b656e223a2274227d',
     command: { kind: 'advance-source', source: { id: 's', position: 1, token: 't' } },
     encoded: () => encodeAdvanceSource({ id: 's', position: 1, token: 't' }),
@@ -509,53 +489,33 @@ const GOLDEN: readonly Golden[] = [
     ] as const
   ).map(([hex, step]) => ({
     kind: 14,
-    level: 'isShared' in step ? 7 : 6,
     hex,
     command: { kind: 'transaction' as const, step },
     encoded: () => encodeTransactionStep(step),
   })),
-  { kind: 16, level: 2, hex: '10', command: { kind: 'close' }, encoded: () => encodeClose() },
+  { kind: 16, hex: '10', command: { kind: 'close' }, encoded: () => encodeClose() },
   {
     kind: 17,
-    level: FEATURE_LEVELS.abortRemoval,
     hex: '110000000000002240',
     command: { kind: 'remove-aborts', end: 9 },
     encoded: () => encodeRemoveAborts(9),
   },
   {
     kind: 18,
-    level: FEATURE_LEVELS.ownedSequences,
     hex: `12056b65793a31${Buffer.from(batch()).toString('hex')}`,
     command: { kind: 'append', batch: batch(), principal: 'key:1' },
     encoded: () => encodeAppend(batch(), 'key:1'),
   },
 ]
 
-describe.each(GOLDEN)('entries of kind $kind', ({ kind, level, hex, command, encoded }) => {
+describe.each(GOLDEN)('entries of kind $kind', ({ kind, hex, command, encoded }) => {
   test('are decoded from their original bytes', () => {
     expect(decodePartitionCommand(new Uint8Array(Buffer.from(hex, 'hex')))).toEqual(command)
   })
 
   test('are encoded to their original bytes', () => {
     const bytes = encoded?.()
-    expect(bytes === undefined ? kind : Buffer.from(bytes).toString('hex')).toBe(
-      encoded === undefined ? 2 : hex,
-    )
-  })
-
-  test('are rejected below their feature level', () => {
-    const entry = new Uint8Array(Buffer.from(hex, 'hex'))
-    expect(() => checkEntryLevel(entry, level)).not.toThrow()
-    expect(() => checkEntryLevel(entry, level + 1)).not.toThrow()
-    expect(() => checkEntryLevel(entry, level - 1)).toThrow(
-      expect.objectContaining({
-        code: 'UNSUPPORTED_VERSION',
-        outcome: 'no',
-        message: expect.stringContaining(
-          `kind ${kind} needs feature level ${level}, but the cluster is at ${level - 1}`,
-        ),
-      }),
-    )
+    expect(bytes && Buffer.from(bytes).toString('hex')).toBe(kind === 2 || kind === 4 ? undefined : hex)
   })
 })
 
@@ -565,7 +525,7 @@ test('the batch in an append entry has the bytes that it always had', () => {
   )
 })
 
-test('an unknown kind is never written, and reading it gives a typed error that names this version', () => {
+test('reading an unknown kind gives a typed error that names this version', () => {
   const known = new Set(GOLDEN.map(({ kind }) => kind))
   for (let kind = 0; kind < 256; kind++) {
     if (known.has(kind)) continue
@@ -580,7 +540,6 @@ test('an unknown kind is never written, and reading it gives a typed error that 
         ),
       }),
     )
-    expect(() => checkEntryLevel(entry, 99)).toThrow(expect.objectContaining({ code: 'UNSUPPORTED_VERSION' }))
   }
 })
 
@@ -619,19 +578,9 @@ test('a requeue entry is CORRUPT_BATCH if it is truncated, has trailing bytes or
 
 const FORMS = [...new Set(Object.values(LEASE_FORMS).flat())]
 
-test.each(FORMS)(
-  'lease opcode $opcode has a sample, and is rejected one level below $feature',
-  ({ opcode, feature }) => {
-    const entry = ALL_LEASES.map(([, operation]) => encodeLease(operation)).find(
-      (bytes) => bytes[1] === opcode,
-    )
-    expect(entry).toBeDefined()
-    expect(() => checkEntryLevel(entry!, FEATURE_LEVELS[feature])).not.toThrow()
-    expect(() => checkEntryLevel(entry!, FEATURE_LEVELS[feature] - 1)).toThrow(
-      expect.objectContaining({ code: 'UNSUPPORTED_VERSION' }),
-    )
-  },
-)
+test.each(FORMS)('lease opcode $opcode has a sample', ({ opcode }) => {
+  expect(ALL_LEASES.map(([, operation]) => encodeLease(operation)[1])).toContain(opcode)
+})
 
 test.each<[string, (opcode: number) => number[]]>([
   ['alone', (opcode) => [8, opcode, 3]],
@@ -656,12 +605,11 @@ test('lease operations that are truncated, have trailing bytes or are in the wro
 })
 
 describe('compact cursor operations', () => {
-  test('decode like fixed-width ones, whatever the numbers', async () => {
+  test('are decoded unchanged, whatever the numbers', async () => {
     await fc.assert(
       fc.property(fc.array(operation, { maxLength: 20 }), (operations) => {
         const compact = decodePartitionCommand(encodeCompactCursors(operations))
         expect(compact).toEqual({ kind: 'cursors', operations })
-        expect(compact).toEqual(decodePartitionCommand(encodeCursors(operations)))
       }),
     )
   })
@@ -696,10 +644,9 @@ describe('compact cursor operations', () => {
     expect(() => decodePartitionCommand(bytes)).toThrow(expect.objectContaining({ code: 'CORRUPT_BATCH' }))
   })
 
-  test('typically take two thirds of the space', () => {
+  test('typically take at most 33 bytes', () => {
     const usual: FirstCursorOperation = { kind: 'deliver', ...ids, from: 100_000, to: 100_001, attempt: 1 }
-    const [compact, wide] = [encodeCompactCursors([usual]).length, encodeCursors([usual]).length]
-    expect(compact).toBeLessThanOrEqual((wide * 2) / 3)
+    expect(encodeCompactCursors([usual]).length).toBeLessThanOrEqual(33)
   })
 })
 

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals'
 import * as fc from 'fast-check'
-import { JobOutcomes } from '../src/compat/job-outcomes.js'
+import { JobOutcomes } from '../src/stored/job-outcomes.js'
 import type { JobOutcome } from '../src/consumer/outcome-line.js'
 
 const text = fc.oneof(fc.string({ unit: 'binary' }), fc.constantFrom('', 'failed', '\n[1,', '\0\ud800'))

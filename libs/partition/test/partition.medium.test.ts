@@ -6,7 +6,7 @@ import {
   type FirstCursorOperation,
   decodePartitionCommand,
   encodeAppend,
-  encodeCursors,
+  encodeCompactCursors,
   encodeLease,
   encodeTrim,
   LeaderProjection,
@@ -93,7 +93,7 @@ describe('commands', () => {
       hold(6, 2 ** 50),
       requeue(7, 2 ** 50, { from: 12, orEarlier: true }),
     ]
-    expect(decodePartitionCommand(encodeCursors(operations))).toEqual({ kind: 'cursors', operations })
+    expect(decodePartitionCommand(encodeCompactCursors(operations))).toEqual({ kind: 'cursors', operations })
   })
 
   test('a batch survives encoding and is copied', () => {
@@ -148,7 +148,7 @@ describe('duplicate suppression', () => {
   test('the state is the same after a restart from what was drained', () => {
     const state = new PartitionState()
     append(state, 1, { base: 0, producerId, sequence: 0 })
-    state.apply(2, 1, encodeCursors([deliver(1, 1, 0, 1)]))
+    state.apply(2, 1, encodeCompactCursors([deliver(1, 1, 0, 1)]))
     const restarted = new PartitionState(state.snapshot())
     expect(restarted.snapshot()).toEqual(state.snapshot())
     const plan = new LeaderProjection(restarted).planAppend(readBatchHeader(batch({ base: 0, producerId })))
@@ -197,16 +197,16 @@ describe('cursors', () => {
     const state = new PartitionState()
     append(state, 1, { base: 0, count: 10 })
     const given = { kind: 'cursors', outcomes: [{ from: 0, to: 4, skipped: 0 }] }
-    expect(state.apply(2, 1, encodeCursors([deliver(1, 1, 0, 4)]))).toMatchObject(given)
-    expect(state.apply(3, 1, encodeCursors([deliver(1, 1, 0, 4)]))).toMatchObject(given)
+    expect(state.apply(2, 1, encodeCompactCursors([deliver(1, 1, 0, 4)]))).toMatchObject(given)
+    expect(state.apply(3, 1, encodeCompactCursors([deliver(1, 1, 0, 4)]))).toMatchObject(given)
     expect(state.cursorRow(1)?.cursor).toBe(4)
   })
 
   test('a delivery that does not start at the cursor gets nothing', () => {
     const state = new PartitionState()
     append(state, 1, { base: 0, count: 10 })
-    state.apply(2, 1, encodeCursors([deliver(1, 1, 0, 4)]))
-    const late = state.apply(3, 1, encodeCursors([deliver(1, 2, 0, 4)]))
+    state.apply(2, 1, encodeCompactCursors([deliver(1, 1, 0, 4)]))
+    const late = state.apply(3, 1, encodeCompactCursors([deliver(1, 2, 0, 4)]))
     expect(late).toMatchObject({ kind: 'cursors', outcomes: [{ from: 0, to: 0, skipped: 0 }] })
     expect(state.cursorRow(1)?.cursor).toBe(4)
   })
@@ -216,7 +216,7 @@ describe('cursors', () => {
     append(state, 1, { base: 0, count: 10 })
     const set = (index: number, n: number, offset: number, forwardOnly: boolean): void => {
       const operation = { kind: 'set' as const, consumerId: 1, requestId: requestId(n), offset, forwardOnly }
-      state.apply(index, 1, encodeCursors([operation]))
+      state.apply(index, 1, encodeCompactCursors([operation]))
     }
     set(2, 1, 8, true)
     set(3, 2, 5, true)
@@ -228,7 +228,7 @@ describe('cursors', () => {
   test('the number of remembered requests is bounded', () => {
     const state = new PartitionState()
     append(state, 1, { base: 0, count: 200 })
-    for (let i = 0; i < 100; i++) state.apply(i + 2, 1, encodeCursors([deliver(1, i, i, i + 1)]))
+    for (let i = 0; i < 100; i++) state.apply(i + 2, 1, encodeCompactCursors([deliver(1, i, i, i + 1)]))
     expect(state.cursorRow(1)?.grants).toHaveLength(64)
     expect(state.cursorRow(1)?.cursor).toBe(100)
   })
@@ -237,7 +237,7 @@ describe('cursors', () => {
 test('a consumer that is forgotten has no position, here or in the database', () => {
   const state = new PartitionState()
   append(state, 1, { base: 0, count: 10 })
-  state.apply(2, 1, encodeCursors([deliver(1, 1, 0, 4)]))
+  state.apply(2, 1, encodeCompactCursors([deliver(1, 1, 0, 4)]))
   state.drain(ID)
   state.apply(3, 1, encodeLease({ kind: 'forget', consumerId: 1 }))
   expect([...state.consumerIds()]).toEqual([])
@@ -259,16 +259,16 @@ describe('deletion', () => {
   test('a consumer that retention overtook resumes at the log start, and its delivery has the skipped count', () => {
     const state = new PartitionState()
     append(state, 1, { base: 0, count: 10 })
-    state.apply(2, 1, encodeCursors([deliver(1, 1, 0, 2)]))
+    state.apply(2, 1, encodeCompactCursors([deliver(1, 1, 0, 2)]))
     state.apply(3, 1, encodeTrim(6))
-    const late = state.apply(4, 1, encodeCursors([deliver(1, 2, 2, 4)]))
+    const late = state.apply(4, 1, encodeCompactCursors([deliver(1, 2, 2, 4)]))
     expect(late).toMatchObject({ kind: 'cursors', outcomes: [{ from: 2, to: 2, skipped: 0 }] })
     const jumped = { kind: 'cursors', outcomes: [{ from: 6, to: 8, skipped: 4 }] }
-    expect(state.apply(5, 1, encodeCursors([deliver(1, 3, 6, 8)]))).toMatchObject(jumped)
+    expect(state.apply(5, 1, encodeCompactCursors([deliver(1, 3, 6, 8)]))).toMatchObject(jumped)
     const restarted = new PartitionState(state.snapshot())
-    expect(restarted.apply(6, 1, encodeCursors([deliver(1, 3, 6, 8)]))).toMatchObject(jumped)
+    expect(restarted.apply(6, 1, encodeCompactCursors([deliver(1, 3, 6, 8)]))).toMatchObject(jumped)
     const next = { kind: 'cursors', outcomes: [{ from: 8, to: 10, skipped: 0 }] }
-    expect(state.apply(6, 1, encodeCursors([deliver(1, 4, 8, 10)]))).toMatchObject(next)
+    expect(state.apply(6, 1, encodeCompactCursors([deliver(1, 4, 8, 10)]))).toMatchObject(next)
   })
 
   test('batches that were deleted before their flush are not in the delta', () => {
@@ -288,7 +288,8 @@ describe('undelivered messages', () => {
   ): { state: PartitionState; projection: LeaderProjection } => {
     const state = new PartitionState()
     append(state, 1, { base: 0, count: 10 })
-    for (const [i, operation] of operations.entries()) state.apply(i + 2, 1, encodeCursors([operation]))
+    for (const [i, operation] of operations.entries())
+      state.apply(i + 2, 1, encodeCompactCursors([operation]))
     return { state, projection: new LeaderProjection(state) }
   }
 
@@ -301,9 +302,9 @@ describe('undelivered messages', () => {
   test('are redelivered as one range before new messages, although later ones were delivered meanwhile', () => {
     const { state, projection } = made(deliver(1, 1, 0, 4), deliver(1, 2, 4, 6), requeue(1, 1))
     expect(projection.unread(1)).toMatchObject({ from: 0, until: 4 })
-    state.apply(5, 1, encodeCursors([deliver(1, 3, 0, 3)]))
+    state.apply(5, 1, encodeCompactCursors([deliver(1, 3, 0, 3)]))
     expect(projection.unread(1)).toMatchObject({ from: 3, until: 4 })
-    state.apply(6, 1, encodeCursors([deliver(1, 4, 3, 4)]))
+    state.apply(6, 1, encodeCompactCursors([deliver(1, 4, 3, 4)]))
     expect(projection.unread(1).from).toBe(6)
   })
 
@@ -325,9 +326,9 @@ describe('undelivered messages', () => {
   test('are not requeued by an attempt whose retry has taken them over', () => {
     const { state } = made(deliver(1, 1, 0, 4), hold(1, 2), requeue(1, 1), requeue(1, 1, { orEarlier: true }))
     expect(state.unread(1).from).toBe(4)
-    const again = state.apply(6, 1, encodeCursors([hold(1, 1)]))
+    const again = state.apply(6, 1, encodeCompactCursors([hold(1, 1)]))
     expect(again).toMatchObject({ kind: 'cursors', outcomes: [{ from: 0, to: 4, skipped: 0 }] })
-    state.apply(7, 1, encodeCursors([requeue(1, 1)]))
+    state.apply(7, 1, encodeCompactCursors([requeue(1, 1)]))
     expect(state.unread(1).from).toBe(4)
   })
 
@@ -340,11 +341,11 @@ describe('undelivered messages', () => {
     const state = new PartitionState()
     append(state, 1, { base: 0, count: 10 })
     state.apply(2, 1, encodeTrim(4))
-    state.apply(3, 1, encodeCursors([deliver(1, 1, 4, 6), deliver(1, 2, 6, 8), requeue(1, 1)]))
+    state.apply(3, 1, encodeCompactCursors([deliver(1, 1, 4, 6), deliver(1, 2, 6, 8), requeue(1, 1)]))
     expect(state.unread(1)).toEqual({ position: 0, from: 4, until: 6, skipped: 4 })
     state.apply(4, 1, encodeTrim(9))
     expect(state.unread(1)).toEqual({ position: 0, from: 9, until: Infinity, skipped: 7 })
-    const given = state.apply(5, 1, encodeCursors([deliver(1, 3, 9, 10)]))
+    const given = state.apply(5, 1, encodeCompactCursors([deliver(1, 3, 9, 10)]))
     expect(given).toMatchObject({ kind: 'cursors', outcomes: [{ from: 9, to: 10, skipped: 7 }] })
     expect(state.unread(1)).toEqual({ position: 10, from: 10, until: Infinity, skipped: 0 })
   })
@@ -378,7 +379,7 @@ describe('undelivered messages', () => {
     let index = 2
     let releasedMax = 0
     const apply = (operation: FirstCursorOperation): unknown =>
-      state.apply(++index, 1, encodeCursors([operation]))
+      state.apply(++index, 1, encodeCompactCursors([operation]))
     for (let i = 0; i < 800; i++) {
       const { from } = new LeaderProjection(state).unread(1)
       apply(deliver(1, i, from, from + 1))
@@ -392,15 +393,14 @@ describe('undelivered messages', () => {
   })
 
   test('can be requeued even if an older version delivered them', () => {
-    const old = encodeCursors([deliver(1, 1, 0, 4)])
-    const without = new Uint8Array(old.length - 8)
-    without.set(old.subarray(0, without.length))
-    without[0] = 2
+    // An entry of kind 2 has no attempt numbers.
+    const fields = `01000000${deliver(1, 1, 0, 4).requestId}00000000000000000000000000001040`
+    const without = Buffer.from(`020100000001${fields}`, 'hex')
     const state = new PartitionState()
     append(state, 1, { base: 0, count: 10 })
     state.apply(2, 1, without)
     expect(state.unread(1).from).toBe(4)
-    state.apply(3, 1, encodeCursors([requeue(1, 7, { orEarlier: true })]))
+    state.apply(3, 1, encodeCompactCursors([requeue(1, 7, { orEarlier: true })]))
     expect(state.unread(1).from).toBe(0)
   })
 })
@@ -466,13 +466,13 @@ test('what a leader projects is what every replica applies, whatever the mix', a
             ...requeue(action.request, action.attempt, { orEarlier: action.orEarlier }),
             consumerId: action.consumer,
           }
-          log.push(encodeCursors([operation]))
+          log.push(encodeCompactCursors([operation]))
           projection.moved(log.length, [operation])
         } else {
           const { from, until } = projection.unread(action.consumer)
           const to = Math.min(end, from + action.take, until)
           const operation = deliver(action.consumer, action.request, from, to)
-          log.push(encodeCursors([operation]))
+          log.push(encodeCompactCursors([operation]))
           projection.moved(log.length, [operation])
         }
       }
@@ -494,7 +494,7 @@ test('deltas add up: draining at any points gives the same rows as draining once
   append(state, 1, { base: 0, count: 2, producerId: 5n })
   const first = state.drain(ID)!
   expect(state.drain(ID)).toBeUndefined()
-  state.apply(2, 1, encodeCursors([deliver(1, 1, 0, 2)]))
+  state.apply(2, 1, encodeCompactCursors([deliver(1, 1, 0, 2)]))
   state.skip(3, 2)
   const second = state.drain(ID)!
   parts.push(first.previousIndex, first.appliedIndex, second.previousIndex, second.appliedIndex)

@@ -160,13 +160,6 @@ describe('slices', () => {
     expect((await slices.tidy()).dropped).toBeGreaterThan(0)
     expect(await tables()).not.toContain('0')
   })
-
-  test('a snapshot of a partition contains only the retained batches', async () => {
-    await write(2)
-    await trim(2, 50)
-    const content = await database.stores.snapshots.measure(2, { logStart: 50, nextOffset: 100 })
-    expect(content.batchCount).toBe(5)
-  })
 })
 
 describe('a cleanup of 30 slices', () => {

@@ -234,9 +234,6 @@ test('queries lock only the slices that they need', async () => {
     expect(await stores.ranges.digest({ groupId: 3, from: 0, to: 20 })).toMatchObject({
       batchCount: 20,
     })
-    expect(await stores.snapshots.measure(3, { logStart: 0, nextOffset: 20 })).toMatchObject({
-      batchCount: 20,
-    })
     expect(
       await retentionStart(stores.batches, 3, { messages: 5, bytes: 1, oldestTimestamp: BASE_TIME }),
     ).toBe(19)

@@ -46,15 +46,15 @@ test('nothing is loaded before the first snapshot', async () => {
   expect(await database.stores.metadata.load()).toBeUndefined()
 })
 
-test('a large snapshot is one text that 0.4.0 reads until the level is raised, and chunks afterwards', async () => {
+test('a large snapshot is read from the text that 0.4.0 stored, and is then replaced with chunks', async () => {
   const state = new MetadataState()
   let { changes } = state.apply(1, commands[0]!)
   for (let index = 2; index <= 14_001; index++)
     state.apply(index, { kind: 'register-producer', at, topic: 't'.repeat(190), host: 'é' })
   const { producers } = state.toJSON()
   changes = { ...changes, producers }
-  const write = async (appliedIndex: number, featureLevel: number, rows = producers) => {
-    const snapshot = { ...state.toJSON(), producers: rows, settings: { ...state.settings, featureLevel } }
+  const write = async (appliedIndex: number, rows = producers) => {
+    const snapshot = { ...state.toJSON(), producers: rows }
     await database.stores.metadata.flush({ appliedIndex, appliedTerm: 1, snapshot, changes })
     return JSON.stringify(snapshot)
   }
@@ -62,13 +62,16 @@ test('a large snapshot is one text that 0.4.0 reads until the level is raised, a
   const text = async () =>
     (await database.db.selectFrom('metadata_state').select('snapshot').executeTakeFirstOrThrow()).snapshot
 
-  expect(await write(1, 5)).toBe(JSON.stringify(JSON.parse((await text())!)))
+  const whole = await write(1)
+  await sql`UPDATE metadata_state SET snapshot = ${whole.replaceAll('é', '\\u00e9')}`.execute(database.db)
+  await sql`DELETE FROM metadata_snapshot_chunks`.execute(database.db)
+  expect(await loaded()).toBe(whole)
   expect(await countOf('producers')).toBe(14_000)
-  expect(await write(2, 6)).toBe(await loaded())
+  expect(await write(2)).toBe(await loaded())
   expect(await text()).toBeNull()
   expect(await countOf('metadata_snapshot_chunks')).toBeGreaterThan(8)
-  const smaller = await write(4, 6, [])
-  await write(3, 6)
+  const smaller = await write(4, [])
+  await write(3)
   expect(await loaded()).toBe(smaller)
 })
 

@@ -1,5 +1,5 @@
 import type { OutcomePlace, RpcResponse } from '@sluice/contracts'
-import { hasFeature, type OutcomeSequence } from '@sluice/domain'
+import type { OutcomeSequence } from '@sluice/domain'
 import {
   type ConsumerLeases,
   decodeOutcomes,
@@ -69,10 +69,7 @@ export async function outcomesOfLeader(replica: PartitionReplica): Promise<Outco
         ({ outcomes, next: to }, { outcomeLog: log }) => {
           if (log === undefined) return undefined
           const page = { to, outcomes, removedTo: log.summary.removedTo, knownFrom: log.knownFrom }
-          // A restore joins the marks into runs, which need this feature.
-          return hasFeature(replica.featureLevel, 'completedDiscards')
-            ? withDiscards(page, range.from, log)
-            : page
+          return withDiscards(page, range.from, log)
         },
       ),
   }

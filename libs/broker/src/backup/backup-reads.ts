@@ -1,5 +1,5 @@
 import type { BackupBatchesHead, BackupChunk, BackupStateCall, BackupStateHead } from '@sluice/contracts'
-import { BrokerError, hasFeature } from '@sluice/domain'
+import { BrokerError } from '@sluice/domain'
 import { endedWithin, randomId, systemClock } from '@sluice/foundation'
 import type { PartitionSnapshot } from '@sluice/partition'
 import { encodePartitionState } from '../copying/partition-snapshot.js'
@@ -51,12 +51,11 @@ export class BackupReads {
       const { logStart: start, nextOffset: end, stableOffset, term } = replica
       const from = Math.max(offset, start)
       const removedEnd = replica.committed.transactions?.removedEnd ?? 0
-      // A backup reads the ranges later, when they may have been removed. A new leader's feature level can be outdated.
-      const omitsAborted = hasFeature(replica.featureLevel, 'abortRemoval') || removedEnd > 0
+      // Aborted batches are omitted, because a backup reads their ranges later, when those may have been removed.
       const batches =
         from < end
           ? await this.#reader.storedBatchesAt(replica, from, PAGE, (stored) =>
-              omitsAborted ? withoutAborted(stored, replica) : stored,
+              withoutAborted(stored, replica),
             )
           : []
       leader.checkCurrent()
@@ -67,7 +66,7 @@ export class BackupReads {
           end,
           term,
           compactedIndex: replica.compactedIndex,
-          ...(omitsAborted && { committedTo: stableOffset }),
+          committedTo: stableOffset,
           ...(removedEnd > 0 && { removedEnd }),
         },
         bytes: Buffer.concat(batches.map(({ bytes }) => bytes)),

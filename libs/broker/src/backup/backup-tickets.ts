@@ -1,4 +1,3 @@
-import { hasFeature } from '@sluice/domain'
 import { type PartitionSnapshot, ticketPagesOf } from '@sluice/partition'
 import type { Stores } from '@sluice/persistence'
 import type { PartitionReplica } from '../replica/partition-replica.js'
@@ -6,10 +5,9 @@ import type { PartitionReplica } from '../replica/partition-replica.js'
 /** Adds the stored tickets to a snapshot from memory, and its recent ones, which may not be flushed yet. */
 export async function withStoredTickets(
   state: PartitionSnapshot,
-  { info, featureLevel, heldKeys }: Pick<PartitionReplica, 'info' | 'featureLevel' | 'heldKeys'>,
+  { info, heldKeys }: Pick<PartitionReplica, 'info' | 'heldKeys'>,
   tickets: Pick<Stores['tickets'], 'pages'>,
 ): Promise<PartitionSnapshot> {
-  if (!hasFeature(featureLevel, 'storedTickets')) return state
   const recent = ticketPagesOf([
     ...(state.heldKeys?.filter((row) => 'ticketOf' in row) ?? []),
     ...[...heldKeys.tickets.keyless.values()].filter(({ offset }) => offset < state.nextOffset),

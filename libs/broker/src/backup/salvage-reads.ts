@@ -98,7 +98,7 @@ export class SalvageReads {
   }
 
   state(groupId: number, call: BackupStateCall, open: OpenReplica): Promise<RpcResponse<'BACKUP_STATE'>> {
-    const { stores, metadata } = this.#parts
+    const { stores } = this.#parts
     return this.#snapshots.chunk(groupId, call, async () => {
       const stopped = await this.#stopped(groupId)
       const partition =
@@ -108,7 +108,6 @@ export class SalvageReads {
               ...stopped,
               heldKeys: stopped.committed.heldKeys,
               info: this.#infoOf(groupId),
-              featureLevel: metadata().settings.featureLevel,
             }
       // The last chunk has the complete list.
       const omitted: Omission[] = (stopped?.damagedTables ?? []).map((table) => ({

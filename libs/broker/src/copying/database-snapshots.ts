@@ -1,24 +1,18 @@
-import { Batcher } from '@sluice/foundation'
+import { Batcher, invariant } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
-import type { PartitionSnapshot, StoredBatch } from '@sluice/partition'
-import type { RestoredOutcomes, StoredPartition, Stores } from '@sluice/persistence'
+import type { PartitionSnapshot } from '@sluice/partition'
+import type { StoredPartition, Stores } from '@sluice/persistence'
 import type { SnapshotMeta, SnapshotSource } from '@sluice/raft'
 import { BrokerError } from '@sluice/domain'
 import type { ReplicaSnapshots } from '../replica/partition-replica.js'
 import { PreparedSnapshot } from './partition-catch-up.js'
-import {
-  encodePartitionState,
-  PartitionHeadSource,
-  PartitionSnapshotSource,
-  readPartitionSnapshot,
-} from './partition-snapshot.js'
+import { encodePartitionState, PartitionHeadSource } from './partition-snapshot.js'
 
 const LOADS_AT_ONCE = 64
 
 /** A snapshot omits the entries that are not flushed yet, because the Raft log still has those. */
 export class DatabaseSnapshots implements ReplicaSnapshots {
   readonly #stores: Stores
-  readonly #mayOmitBatches: () => boolean
   /** Hundreds of moves can start at once. Their loads share one connection, so that the database stays responsive. */
   readonly #loads = new Batcher<number, StoredPartition | undefined>({
     name: 'loading of snapshots',
@@ -30,35 +24,27 @@ export class DatabaseSnapshots implements ReplicaSnapshots {
     },
   })
 
-  /**
-   * @param mayOmitBatches returns true if snapshots may omit the record batches, because every broker in the cluster
-   * can fetch its missing batches separately
-   */
-  constructor(stores: Stores, mayOmitBatches: () => boolean) {
+  constructor(stores: Stores) {
     this.#stores = stores
-    this.#mayOmitBatches = mayOmitBatches
   }
 
   async open(info: PartitionInfo, configurationAt: (index: number) => Uint8Array): Promise<SnapshotSource> {
-    const { groupId } = info
     const { state, meta } = await this.#load(info, configurationAt)
-    if (this.#mayOmitBatches()) return new PartitionHeadSource(meta, await encodePartitionState(state))
-    const { nextOffset } = state
-    return PartitionSnapshotSource.open({
-      meta,
-      state,
-      content: await this.#stores.snapshots.measure(groupId, state),
-      readBatches: (fromOffset) => this.#stores.snapshots.read({ groupId, fromOffset, nextOffset }),
-    })
+    return new PartitionHeadSource(meta, await encodePartitionState(state))
   }
 
   async restore(info: PartitionInfo, source: SnapshotSource): Promise<PartitionSnapshot> {
     const { groupId, topic, number } = info
     const { configuration } = source.meta
     try {
-      const { state, ...content } = await this.#contentOf(source)
+      invariant(source instanceof PreparedSnapshot, "a snapshot's batches are fetched before it is restored")
+      const { state, keepTo, copied, outcomes } = source
       const partition = { groupId, topic, number, state, configuration }
-      await this.#stores.snapshots.restore(partition, content)
+      await this.#stores.snapshots.restore(partition, {
+        keepTo,
+        batches: this.#stores.copied.read(copied),
+        outcomes,
+      })
       return { ...state, dedupEntries: await this.#stores.partitions.dedupEntries(groupId) }
     } finally {
       await source.close()
@@ -82,19 +68,5 @@ export class DatabaseSnapshots implements ReplicaSnapshots {
       state,
       meta: { index: appliedIndex, term: appliedTerm, configuration: configurationAt(appliedIndex) },
     }
-  }
-
-  async #contentOf(source: SnapshotSource): Promise<{
-    readonly state: PartitionSnapshot
-    readonly keepTo: number | undefined
-    readonly batches: AsyncIterable<readonly StoredBatch[]>
-    readonly outcomes?: RestoredOutcomes
-  }> {
-    if (source instanceof PreparedSnapshot) {
-      const { state, keepTo, copied, outcomes } = source
-      return { state, keepTo, batches: this.#stores.copied.read(copied), outcomes }
-    }
-    const { state, batches } = await readPartitionSnapshot(source)
-    return { state, keepTo: undefined, batches }
   }
 }

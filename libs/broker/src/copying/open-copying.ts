@@ -1,4 +1,4 @@
-import { BrokerError, hasFeature } from '@sluice/domain'
+import { BrokerError } from '@sluice/domain'
 import { RateSpacer } from '@sluice/foundation'
 import type { RaftGroupId } from '@sluice/raft'
 import type { MemberParts } from '../member-parts.js'
@@ -12,9 +12,7 @@ import { LogRecovery } from './log-recovery.js'
 import { PartitionCatchUp } from './partition-catch-up.js'
 import { RangeCalls } from './range-calls.js'
 
-interface Needs extends RepairNeeds, Pick<MemberParts, 'config' | 'lostLog'> {
-  readonly clusterLevel: () => number
-}
+type Needs = RepairNeeds & Pick<MemberParts, 'config' | 'lostLog'>
 
 export interface Copying extends Repair {
   readonly snapshots: DatabaseSnapshots
@@ -28,7 +26,7 @@ export interface Copying extends Repair {
 
 export function openCopying(needs: Needs): Copying {
   const { brokerId, config, stores, wal, lostLog, clock, logger } = needs
-  const { peers, partitions, clusterLevel } = needs
+  const { peers, partitions } = needs
   const ranges = new RangeCalls(
     stores,
     (id) => peers.link(id),
@@ -41,7 +39,7 @@ export function openCopying(needs: Needs): Copying {
     rate: new RateSpacer(config.copyBytesPerSecond, clock),
     logger: logger.child({ part: 'catch-up' }),
   })
-  const snapshots = new DatabaseSnapshots(stores, () => hasFeature(clusterLevel(), 'headSnapshots'))
+  const snapshots = new DatabaseSnapshots(stores)
   const repairing = openRepair(needs, ranges)
   const copies = new DatabaseCopies((groupId) => {
     const replica = partitions.replicas.get(groupId)

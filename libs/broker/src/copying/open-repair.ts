@@ -1,4 +1,4 @@
-import { hasFeature, METADATA_GROUP } from '@sluice/domain'
+import { METADATA_GROUP } from '@sluice/domain'
 import type { MetadataState } from '@sluice/metadata'
 import type { RaftGroupId } from '@sluice/raft'
 import type { BrokerPeers } from '../broker-peers.js'
@@ -6,7 +6,7 @@ import { openRemoteCopy } from './database-copies.js'
 import { checkOutcomesReadable } from './outcome-catch-up.js'
 import { PartCopies } from './part-copies.js'
 import { SharedLosses } from './shared-losses.js'
-import { readPartitionHead } from './partition-snapshot.js'
+import { readSnapshotState } from './partition-snapshot.js'
 import type { RangeCalls } from './range-calls.js'
 import type { MemberParts } from '../member-parts.js'
 import type { Partitions } from '../replica/open-partitions.js'
@@ -49,7 +49,7 @@ export function openRepair(needs: RepairNeeds, ranges: RangeCalls): Repair {
       const source = await openRemoteCopy(link, groupId, signal)
       if (!mayLag && source.meta.index < (wal.group(groupId as RaftGroupId)?.compactedIndex ?? 0))
         return false
-      const { state } = await readPartitionHead(source)
+      const state = await readSnapshotState(source)
       await checkOutcomesReadable(ranges.outcomes, { broker, groupId, state, signal })
       return true
     },
@@ -80,12 +80,7 @@ export function openRepair(needs: RepairNeeds, ranges: RangeCalls): Repair {
     keepDamaged,
     local: states,
     groupIds,
-    forgetKeys(groupId, skipped) {
-      const replica = needs.partitions.replicas.get(groupId)
-      if (replica === undefined) return
-      replica.committed.lost.add(skipped)
-      if (!hasFeature(replica.featureLevel, 'lostKeyRemoval')) replica.dedupKeys.removeIn(skipped)
-    },
+    onSkipped: (groupId, skipped) => needs.partitions.replicas.get(groupId)?.committed.lost.add(skipped),
     rewriteMetadata: () => metadata.flusher.rewrite(),
     hasAllAuditEvents() {
       const events = metadata.source.state.auditEvents()

@@ -16,7 +16,7 @@ import {
   partsIn,
 } from '../repair/intact-parts.js'
 import { remoteCopyOf } from './database-copies.js'
-import { encodePartitionState, PartitionHeadSource, readPartitionHead } from './partition-snapshot.js'
+import { encodePartitionState, PartitionHeadSource, readSnapshotState } from './partition-snapshot.js'
 
 const OPEN_TIMEOUT_MS = 60_000
 
@@ -94,7 +94,7 @@ export class PartCopies {
     const link = linkTo(broker)
     if (link === undefined) return undefined
     const opened = await callRpc(link, RPC.PARTS_OPEN, call, { timeoutMs: OPEN_TIMEOUT_MS, signal })
-    const { state } = await readPartitionHead(remoteCopyOf(link, opened, signal))
+    const state = await readSnapshotState(remoteCopyOf(link, opened, signal))
     const wanted: readonly PartName[] = call.parts
     return { state, names: wanted.filter((name) => opened.parts.includes(name)) }
   }

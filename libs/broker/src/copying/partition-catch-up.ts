@@ -12,7 +12,7 @@ import {
 import type { SnapshotMeta, SnapshotSource } from '@sluice/raft'
 import type { Logger } from 'pino'
 import { stageOutcomes } from './outcome-catch-up.js'
-import { readPartitionHead } from './partition-snapshot.js'
+import { readSnapshotState } from './partition-snapshot.js'
 import type { RangeCalls } from './range-calls.js'
 
 /** Maximum number of 1 MiB chunks in flight, across all partitions. */
@@ -131,7 +131,7 @@ export class PartitionCatchUp {
     source: SnapshotSource,
     { brokers, signal, isEmpty = false }: Fetching,
   ): Promise<PreparedSnapshot> {
-    const { state } = await readPartitionHead(source)
+    const state = await readSnapshotState(source)
     let failure: unknown = new BrokerError('BROKER_UNREACHABLE', `${name} has no other replica`)
     for (let round = 0; round < ROUNDS_MAX; round++) {
       for (const broker of brokers)

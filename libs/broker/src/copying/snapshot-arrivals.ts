@@ -2,7 +2,6 @@ import type { SnapshotSource } from '@sluice/raft'
 import type { Logger } from 'pino'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import type { PartitionCatchUp } from './partition-catch-up.js'
-import { readPartitionHead } from './partition-snapshot.js'
 
 export interface SnapshotArrivalsParts {
   readonly brokerId: number
@@ -59,11 +58,10 @@ export class SnapshotArrivals {
     const { brokerId, catchUp, deliver, logger } = this.#parts
     const { info } = replica
     try {
-      const { isWhole } = await readPartitionHead(source)
       const others = info.replicas.filter((id) => id !== brokerId && id !== from)
       const brokers = [from, ...others]
       const isEmpty = replica.nextOffset === 0
-      const complete = isWhole ? source : await catchUp.prepare(info, source, { brokers, signal, isEmpty })
+      const complete = await catchUp.prepare(info, source, { brokers, signal, isEmpty })
       // If the replica was reopened in the meantime, the database has changed since it was compared.
       if (this.#parts.replica(info.groupId) === replica) deliver(info.groupId, complete)
       else await source.close()

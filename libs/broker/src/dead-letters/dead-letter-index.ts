@@ -103,13 +103,13 @@ export class DeadLetterIndex {
   /** Returns the topics that can have dead letters of a partition. */
   topicsOf({ topic }: { readonly topic: string }): readonly TopicInfo[] {
     const { state } = this.#parts.source
-    // A change of the dead-letter topic below feature level 6 left no record, so the default one is always included.
+    // Stored metadata may lack a former dead-letter topic, so the default one is always included.
     const names = new Set([`${topic}.dead`, ...(state.topic(topic)?.formerDeadLetterTopics ?? [])])
     for (const id of state.consumersOf(topic)) {
       const name = state.consumer(id)!.leases?.deadLetterTopic
       if (name !== undefined) names.add(name)
     }
-    // Version 0.3.0 allowed dead letters in their own topic. They cannot be redriven.
+    // A stored group may have dead letters in its own topic. They cannot be redriven.
     names.delete(topic)
     return [...names].flatMap((name) => state.topic(name) ?? [])
   }

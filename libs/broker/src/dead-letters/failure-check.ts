@@ -1,7 +1,6 @@
 import {
   DEAD_LETTER_HEADERS,
   FIRST_OUTCOME_SEQUENCE,
-  hasFeature,
   headerTextOf,
   LEASE_ERROR_MAX,
   OUTCOME_SEQUENCES_END,
@@ -238,9 +237,7 @@ export class FailureCheck {
       )
         return
       leader.openOutcomeLog(consumerId)
-      const lastError = hasFeature(leader.replica.featureLevel, 'expiryErrors')
-        ? headerTextOf(record, DEAD_LETTER_HEADERS.lastError)?.slice(0, LEASE_ERROR_MAX)
-        : undefined
+      const lastError = headerTextOf(record, DEAD_LETTER_HEADERS.lastError)?.slice(0, LEASE_ERROR_MAX)
       await leader.updateConsumer({
         kind: 'restore-failure',
         consumerId,

@@ -1,5 +1,5 @@
 import type { ResolvedFailure, ResolveFailuresRequest } from '@sluice/contracts'
-import { FilterMatcher, hasFeature, type LeaseTerms, requireFeature } from '@sluice/domain'
+import { FilterMatcher, type LeaseTerms } from '@sluice/domain'
 import { Task } from '@sluice/foundation'
 import {
   CONSUMER_LEASE_BYTES_MAX,
@@ -52,9 +52,7 @@ export class LetterVerdicts {
   readonly #messages: JobMessages
   readonly #outcomes: OutcomeReads
 
-  /** @throws BrokerError UNSUPPORTED_VERSION */
   constructor(leader: PartitionLeader, reader: PartitionReader, consumerId: number, terms: Terms) {
-    requireFeature(leader.replica.featureLevel, 'storedFailures', 'Checking a dead letter')
     this.#leader = leader
     this.#reader = reader
     this.#consumerId = consumerId
@@ -233,7 +231,7 @@ export class LetterVerdicts {
     return this.#leader.updateConsumer({ kind: 'mark-failure', consumerId, offset, mark })
   }
 
-  /** At feature level 4, only its delivery count marked a lease for the move to the dead-letter topic. */
+  /** A stored lease may be marked for the move to the dead-letter topic only by its delivery count. */
   #isDead(lease: Lease): lease is LeaseRange {
     return (
       lease.state !== 'blocked' &&
@@ -244,9 +242,5 @@ export class LetterVerdicts {
 
 /** Ends a failure whose dead letter is gone. */
 export function dropFailure(leader: PartitionLeader, consumerId: number, offset: number): Promise<unknown> {
-  return leader.updateConsumer(
-    hasFeature(leader.replica.featureLevel, 'recordedDiscards')
-      ? { kind: 'mark-failure', consumerId, offset, mark: 'dropped' }
-      : { kind: 'drop-outcome', consumerId, offset },
-  )
+  return leader.updateConsumer({ kind: 'mark-failure', consumerId, offset, mark: 'dropped' })
 }

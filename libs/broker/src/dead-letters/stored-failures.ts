@@ -7,7 +7,6 @@ import type {
 import {
   BrokerError,
   FIRST_OUTCOME_SEQUENCE,
-  hasFeature,
   type LeaseTerms,
   OUTCOME_SEQUENCES_END,
   type OutcomeSequence,
@@ -226,8 +225,8 @@ export class StoredFailures {
     }
   }
 
-  #mayHaveLetters({ replica: { featureLevel, info } }: PartitionLeader): boolean {
-    return hasFeature(featureLevel, 'storedFailures') && this.#parts.letters.topicsOf(info).length > 0
+  #mayHaveLetters({ replica }: PartitionLeader): boolean {
+    return this.#parts.letters.topicsOf(replica.info).length > 0
   }
 
   async #checkNow(leader: PartitionLeader, waitMs = CHECK_WAIT_MS): Promise<void> {
@@ -292,7 +291,7 @@ export class StoredFailures {
         this.#sweepAtMs = 0
         return
       }
-      if (!replica.isLeading || !hasFeature(replica.featureLevel, 'storedFailures')) continue
+      if (!replica.isLeading) continue
       const [leader, consumers] = [replica.leader(), this.#consumersOf(replica)]
       if (consumers.length === 0 || this.#pending.has(leader)) continue
       const failures = consumers.map(({ id }) => failuresOf(replica.consumers.leases(id)))
@@ -353,7 +352,7 @@ export class StoredFailures {
     const term: Term = { reopenCount: 0, markings: new SerialQueue(), pausedUntilMs: 0, open }
     leader.projection.onReopen(() => {
       term.reopenCount++
-      if (hasFeature(leader.replica.featureLevel, 'storedFailures')) this.#pending.add(leader)
+      this.#pending.add(leader)
     })
     this.#terms.set(leader, term)
     return term

@@ -241,7 +241,6 @@ export class PartitionFetches {
     { consumerId, requestId, attempt }: RequestAttempt,
     { orEarlier }: { readonly orEarlier: boolean },
   ): CursorDelivery | undefined {
-    if (!this.#replica.takesReturns) return undefined
     return this.#forgotten.take(this.#raftGroupId, { consumerId, requestId, attempt, orEarlier })
   }
 

@@ -15,13 +15,7 @@ import type {
   SettleRequest,
   SettleResponse,
 } from '@sluice/contracts'
-import {
-  BrokerError,
-  hasFeature,
-  JOB_PROGRESS_BYTES_MAX,
-  type LeaseTerms,
-  requireFeature,
-} from '@sluice/domain'
+import { BrokerError, JOB_PROGRESS_BYTES_MAX, type LeaseTerms } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import { CONSUMER_LEASE_BYTES_MAX, LEASE_MS_MAX, leaseKeyOf, type LoggedSettlement } from '@sluice/partition'
 import type { ConsumerFilters } from './filters/consumer-filters.js'
@@ -94,9 +88,8 @@ export class MessageLeases {
     return NOTHING
   }
 
-  /** Leases messages for the move to the dead-letter topic. Below feature level 5, only `lease` returns those. */
+  /** Leases messages for the move to the dead-letter topic. */
   async leaseDead(request: LeaseRequest): Promise<LeaseResponse> {
-    if (!this.#leader.replica.hasLeaseTable) return NOTHING
     await requeueEarlier(this.#leader, request)
     return new LeasePass(this.#leader, this.#parts, request).leaseDead()
   }
@@ -181,32 +174,25 @@ export class MessageLeases {
     messages,
   }: Extension): Promise<Record<'rejected' | 'cancelled', readonly LeasedRange[]>> {
     const { replica } = this.#leader
-    // The feature is checked here too, because the read manager can learn of a new feature level before this broker
-    // does.
-    const keepsCancelled = hasFeature(replica.featureLevel, 'cancelledLeases')
-    const operation = { ...this.#toOperation(settlement), ...(keepsCancelled && { at: replica.appendTime }) }
+    const operation = { ...this.#toOperation(settlement), at: replica.appendTime }
     const { rejected } = await this.#fenced({ consumerId, messages }, (admitted) =>
       this.#update(consumerId, admitted, operation),
     )
     const leases = replica.consumers.leases(consumerId)
     const cancelled: LeasedRange[] = []
-    for (const { requestId, from, to } of keepsCancelled ? messages : [])
+    for (const { requestId, from, to } of messages)
       for (const lease of leases.within(from, to))
         if (lease.state === 'leased' && lease.requestId === requestId && lease.cancellation !== undefined)
           cancelled.push({ requestId, from: lease.from, to: lease.to })
     return { rejected, cancelled }
   }
 
-  /**
-   * Redrives or discards dead-lettered messages.
-   * @throws BrokerError UNSUPPORTED_VERSION
-   */
+  /** Redrives or discards dead-lettered messages. */
   async resolveDead(
     { consumerId, action, offsets }: ResolveDeadRequest,
     terms: Pick<LeaseTerms, 'order' | 'keyRateLimit' | 'deliveriesMax'>,
   ): Promise<readonly ResolveDeadOutcome[]> {
     const leader = this.#leader
-    requireFeature(leader.replica.featureLevel, 'leaseTable', `A ${action} of one group's dead letters`)
     await confirmConsumer(leader, consumerId)
     const keys = new Map<number, number | undefined>()
     for (const offset of offsets.filter((one) => one < leader.replica.stableOffset)) {
@@ -370,7 +356,6 @@ export class MessageLeases {
       case 'extend': {
         const { forMs, progress } = settlement
         if (progress === undefined) return { kind: 'extend', until: this.#after(forMs) }
-        requireFeature(this.#leader.replica.featureLevel, 'jobs', 'Reporting progress')
         if (progress.some(({ text }) => Buffer.byteLength(text) > JOB_PROGRESS_BYTES_MAX))
           throw new BrokerError('INVALID_REQUEST', `progress is limited to ${JOB_PROGRESS_BYTES_MAX} bytes`)
         return { kind: 'extend', until: this.#after(forMs), progress }
@@ -378,7 +363,6 @@ export class MessageLeases {
       case 'nack':
         return { kind: 'nack', until: this.#after(settlement.afterMs), error: settlement.error }
       case 'postpone':
-        requireFeature(this.#leader.replica.featureLevel, 'postponing', 'Postponing a message')
         return { kind: 'postpone', until: this.#after(settlement.afterMs) }
       case 'release':
       case 'reject':

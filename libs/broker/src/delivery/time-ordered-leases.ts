@@ -98,7 +98,7 @@ export class TimeOrderedLeases {
       const newest = await this.#newest(request, cursor)
       // Starts over if messages were deleted in the meantime.
       if (arrivals === undefined || newest === undefined) continue
-      const hasSkipped = skipped > 0 && this.#replica.hasLeaseTable
+      const hasSkipped = skipped > 0
       return {
         ...arrivals,
         newest,
@@ -139,7 +139,7 @@ export class TimeOrderedLeases {
         const to = Math.min(end, range.to)
         // A message that must now run alone is left out. Another worker's attempt ended after it was chosen, and the
         // next request sees its new delivery count.
-        if (!request.isAlone && lastAttemptOf(this.#replica, request, earlier) === 'alone') continue
+        if (!request.isAlone && lastAttemptOf(request, earlier) === 'alone') continue
         if (!request.isAlone && leased.fragileIn(partOf(range, from, to), earlier) !== undefined) continue
         // The next request expires the jobs that have become overdue since they were chosen.
         for (let start = from; start < to;) {
@@ -155,8 +155,7 @@ export class TimeOrderedLeases {
       }
     const leases = this.#leader.proposedLeases(consumerId)
     // With no message to carry it, the count of deleted messages is reported alone.
-    if (request.ranges.length === 0 && leases.skipped > 0 && this.#replica.hasLeaseTable)
-      leased.reportSkipped(leases)
+    if (request.ranges.length === 0 && leases.skipped > 0) leased.reportSkipped(leases)
     this.#delivered.delivered(groupId, consumerId, request.newest)
     await leased.committed()
     return leased.toResponse()
@@ -262,7 +261,7 @@ export class TimeOrderedLeases {
             // both arrival and timestamp.
             if (count++ <= messagesMax + TIME_ORDERED_DEAD_MAX) keptTime = Math.max(keptTime, time)
             else if (time >= keptTime) continue
-            const isShared = earlier !== undefined && mayShareLast(this.#replica, request, earlier)
+            const isShared = earlier !== undefined && mayShareLast(request, earlier)
             const message = { time, size: sizes[place]!, ...(isShared && { isShared }) }
             arrivals.push({ offset, appendedAt, deliveries: earlier?.deliveries ?? 0, ...message })
             const ownLimit = earlier?.deliveriesMax ?? ownLimits?.get(offset)
@@ -283,7 +282,7 @@ export class TimeOrderedLeases {
   ): Handling['handling'] {
     if (isDead(earlier, rules.deliveriesMax)) return 'dead'
     if (isFragile(rules, earlier, ownLimit)) return 'at-once'
-    return lastAttemptOf(this.#replica, rules, earlier, ownLimit) === 'alone' ? 'alone' : 'together'
+    return lastAttemptOf(rules, earlier, ownLimit) === 'alone' ? 'alone' : 'together'
   }
 
   /**

@@ -56,10 +56,9 @@ export class PeerVitals {
       return await callRpc(link, RPC.VITALS, undefined, { timeoutMs: TIMEOUT_MS })
     } catch (error) {
       if (!(error instanceof RpcError) || error.code !== 'REMOTE') throw error
-      // A broker that is starting, or older than version 0.6.0, reports only its clock.
-      const isOlder = error.remote?.['code'] === 'UNSUPPORTED_VERSION'
+      // A broker that is starting reports only its clock.
       const { now } = await callRpc(link, RPC.CLOCK, undefined, { timeoutMs: TIMEOUT_MS })
-      return { machineTime: now, impairments: isOlder ? [] : ['starting'] }
+      return { machineTime: now, impairments: ['starting'] }
     }
   }
 }

@@ -1,5 +1,5 @@
 import type { CompletedDiscard, DiscardCompletedRequest } from '@sluice/contracts'
-import { dedupKeyOf, type RecordData, requireFeature } from '@sluice/domain'
+import { dedupKeyOf, type RecordData } from '@sluice/domain'
 import type { Task } from '@sluice/foundation'
 import type { JobStatus } from '@sluice/partition'
 import { awaitOutcomeRoom } from '../delivery/acks/outcome-room.js'
@@ -18,7 +18,7 @@ const HEADER_BYTES_MAX = 1024
 /**
  * Discards those of a request's jobs that have completed. Each job is judged and proposed in one turn of the event loop, so
  * no seek or redrive comes between the two.
- * @throws BrokerError UNSUPPORTED_VERSION, OVERLOADED; any error of the database
+ * @throws BrokerError OVERLOADED; any error of the database
  */
 export async function discardCompleted(
   leader: PartitionLeader,
@@ -27,7 +27,6 @@ export async function discardCompleted(
   task: Task,
 ): Promise<readonly CompletedDiscard[]> {
   const { consumerId, jobs, tally, cutoffAt = Infinity } = request
-  requireFeature(leader.replica.featureLevel, 'completedDiscards', 'Discarding a completed job')
   await checkRemovable(leader.replica, consumerId, pagesAround(jobs))
   await awaitOutcomeRoom(leader, consumerId, 'acknowledge')
   await confirmConsumer(leader, consumerId)

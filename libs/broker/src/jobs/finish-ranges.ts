@@ -53,7 +53,7 @@ export function unreadRanges(leader: PartitionLeader, request: RankJobsRequest):
   const { outcomeLog, counts, unmovedCount } = leader.replica.consumers.leases(consumerId)
   const period = periodOf(leader, request)
   const ranges = states.flatMap((state) => {
-    // Feature level 6 has no segments.
+    // Outcomes that have not moved to an `OutcomeLog` yet have no segments.
     if (outcomeLog === undefined) return everything(state, period)
     const all = outcomeLog.summary.segments[state]
     const scattered = scatteredAmong(all, period)

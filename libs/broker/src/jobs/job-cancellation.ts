@@ -1,5 +1,5 @@
 import type { CancelledJobs, CancelRangeRequest } from '@sluice/contracts'
-import { afterChange, BrokerError, hasFeature, requireFeature } from '@sluice/domain'
+import { afterChange, BrokerError } from '@sluice/domain'
 import type { Task } from '@sluice/foundation'
 import {
   type ConsumerLeases,
@@ -17,8 +17,6 @@ import { type FoundJob, JobScan } from './job-scan.js'
 
 /** Cancelled jobs that the cursor has not reached, per consumer and partition. */
 export const CANCELLED_AHEAD_MAX = 1_000_000
-/** The same limit at feature level 6, where each keeps its outcome in memory. */
-export const RESIDENT_CANCELLED_AHEAD_MAX = 10_000
 /** The limit does not apply within this many offsets after the cursor, whose bits fit into `CANCELLED_PAGES_MAX` pages. */
 export const CANCELLABLE_SPAN = 8_000_000
 /** The most jobs that one request cancels, and its share of a scan's work. Both bound how long it delays other partitions. */
@@ -33,15 +31,12 @@ export function cancellationOf(
   { consumerId, offset }: { readonly consumerId: number; readonly offset: number },
   { timestamp, keyHash }: JobMessage,
 ): LeaseOperation | undefined {
-  const { featureLevel, info } = leader.replica
   const leases = leader.proposedLeases(consumerId)
   if (leases.isFinished(offset, keyHash)) return undefined
-  const aheadMax = hasFeature(featureLevel, 'outcomeLog') ? CANCELLED_AHEAD_MAX : RESIDENT_CANCELLED_AHEAD_MAX
-  const span = hasFeature(featureLevel, 'bulkSelection') ? CANCELLABLE_SPAN : 0
-  if (offset > leases.cursor + span && leases.cancelledAheadCount >= aheadMax)
+  if (offset > leases.cursor + CANCELLABLE_SPAN && leases.cancelledAheadCount >= CANCELLED_AHEAD_MAX)
     throw new BrokerError(
       'JOB_LIMIT',
-      `in ${info.name}, the group has reached its limit of ${aheadMax} cancelled jobs that its workers have not reached; cancel older jobs first, or seek past them`,
+      `in ${leader.replica.info.name}, the group has reached its limit of ${CANCELLED_AHEAD_MAX} cancelled jobs that its workers have not reached; cancel older jobs first, or seek past them`,
       { component: 'broker', outcome: 'no' },
     )
   const key = leases.find(offset, keyHash)?.key
@@ -63,7 +58,7 @@ export async function endCancelledLease(
   await leader.updateConsumer({ kind: 'nack', consumerId, messages, until: 0, error: '' })
 }
 
-/** Cancels the next selected jobs. @throws BrokerError JOB_LIMIT, OVERLOADED, UNSUPPORTED_VERSION */
+/** Cancels the next selected jobs. @throws BrokerError JOB_LIMIT, OVERLOADED */
 export async function cancelRange(
   leader: PartitionLeader,
   messages: JobMessages,
@@ -71,7 +66,6 @@ export async function cancelRange(
   task: Task,
 ): Promise<CancelledJobs> {
   const { consumerId } = selection
-  requireFeature(leader.replica.featureLevel, 'bulkCancel', 'Cancelling the jobs of a key')
   await confirmAll(leader)
   if (!isDryRun) await awaitOutcomeRoom(leader, consumerId, 'acknowledge')
   const end = Math.min(to, leader.replica.nextOffset)

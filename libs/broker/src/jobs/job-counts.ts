@@ -6,7 +6,7 @@ import { confirmConsumer } from '../delivery/groups/consumer-state.js'
 import type { JobMessages } from '../delivery/reading/job-messages.js'
 import type { PartitionReader } from '../delivery/reading/partition-reader.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
-import { residentIndexes } from './compat/resident-indexes.js'
+import { residentIndexes } from './stored/resident-indexes.js'
 import { CountIndexing, INDEXING_WAIT_MS } from './count-indexing.js'
 import { JobScan } from './job-scan.js'
 

@@ -1,5 +1,5 @@
 import type { TakeoverProgress, TakeoverRequest } from '@sluice/contracts'
-import { BrokerError, type FilterMatcher, followsPriorities, requireFeature } from '@sluice/domain'
+import { BrokerError, type FilterMatcher, followsPriorities } from '@sluice/domain'
 import { Task } from '@sluice/foundation'
 import {
   CONSUMER_LEASE_BYTES_MAX,
@@ -48,14 +48,12 @@ export class JobTakeover {
   readonly #task: Task
   readonly #proposed: Promise<unknown>[] = []
 
-  /** @throws BrokerError UNSUPPORTED_VERSION */
   constructor(
     leader: PartitionLeader,
     reader: PartitionReader,
     request: TakeoverRequest,
     matcher?: FilterMatcher,
   ) {
-    requireFeature(leader.replica.featureLevel, 'groupTakeover', 'Starting where another group is')
     this.#leader = leader
     this.#messages = new JobMessages(leader.replica, reader, matcher)
     this.#reader = reader

@@ -3,7 +3,6 @@ import { BrokerError, type OutcomeSequence } from '@sluice/domain'
 import { Task } from '@sluice/foundation'
 import { bytesOf, FINAL_STATES, type LeaseOperation, type Segment } from '@sluice/partition'
 import type { Logger } from 'pino'
-import { evictResident, RESIDENT_OUTCOME_BYTES_MAX } from '../delivery/compat/resident-eviction.js'
 import { dropAbandoned } from '../delivery/leasing/lease-cleanup.js'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import { fairShare } from './fair-share.js'
@@ -40,12 +39,6 @@ interface OutcomeRetentionParts {
   readonly claimedFrom: (leader: PartitionLeader, consumerId: number) => number
   readonly now: () => number
   readonly logger: Pick<Logger, 'warn'>
-}
-
-/** What each consumer may keep in one partition. */
-interface Shares {
-  readonly diskBytes: number
-  readonly residentBytes: number
 }
 
 type Eviction = Omit<NonNullable<BrokerStats['evictedResults']>[number], 'ageMs'> & { readonly at: number }
@@ -87,12 +80,12 @@ export class OutcomeRetention {
     this.#freeDiscarded()
     if (this.#holders.size === 0) return
     this.#freeRecent()
-    const shares = this.#shares()
+    const diskBytes = this.#diskShare()
     const task = new Task('retention of job outcomes', { signal })
     for (const replica of this.#holders)
       try {
         if (task.isDue(replica.committed.jobConsumers.size)) await task.yield()
-        if (replica.isLeading) this.#enforceIn(replica.leader(), shares)
+        if (replica.isLeading) this.#enforceIn(replica.leader(), diskBytes)
       } catch (error) {
         // A leader change or an overloaded partition must not delay the other partitions.
         if (!(error instanceof BrokerError)) throw error
@@ -116,27 +109,23 @@ export class OutcomeRetention {
     if (bytesMax < Infinity) for (const recent of recents) recent.freeFlushed(bytesMax)
   }
 
-  #shares(): Shares {
+  /** Returns the bytes of results that each consumer may keep in one partition. */
+  #diskShare(): number {
     const { memoryBytesMax, diskBytesMax, isDiskFull } = this.#parts
     const stored: number[] = []
-    const resident: number[] = []
     for (const { committed } of this.#holders)
       for (const { table } of committed.jobConsumers.values()) {
-        const { outcomeLog, residentOutcomes } = table!
+        const { outcomeLog } = table!
         if (outcomeLog !== undefined) stored.push(bytesOf(outcomeLog.summary.segments.completed))
-        else resident.push(residentOutcomes!.bytes)
       }
     const storedBytes = stored.reduce((sum, bytes) => sum + bytes, 0)
     this.#frozenBytes = isDiskFull()
       ? (this.#frozenBytes ?? Math.max(storedBytes, memoryBytesMax))
       : undefined
-    return {
-      diskBytes: fairShare(stored, Math.min(diskBytesMax, this.#frozenBytes ?? Infinity)),
-      residentBytes: Math.min(fairShare(resident, memoryBytesMax), RESIDENT_OUTCOME_BYTES_MAX),
-    }
+    return fairShare(stored, Math.min(diskBytesMax, this.#frozenBytes ?? Infinity))
   }
 
-  #enforceIn(leader: PartitionLeader, { diskBytes, residentBytes }: Shares): void {
+  #enforceIn(leader: PartitionLeader, diskBytes: number): void {
     const { committed, appendTime, appendLead, clock } = leader.replica
     for (const [consumerId, { table }] of committed.jobConsumers) {
       if (table!.index.hasCancelling) dropAbandoned(leader, consumerId)?.catch(() => undefined)
@@ -146,7 +135,6 @@ export class OutcomeRetention {
       const spansJump = appendLead !== undefined && now - keptMs < appendLead.since
       const before = Math.max((spansJump ? now : appendTime) - keptMs, 0)
       leader.openOutcomeLog(consumerId)
-      evictResident(leader, consumerId, { before, bytesMax: residentBytes })
       this.#expire(leader, consumerId, { before, diskBytes })
       forgetCancelled(leader, consumerId)
       const forgetting = this.#marks.next(leader, consumerId, () =>

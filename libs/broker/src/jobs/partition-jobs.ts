@@ -24,7 +24,7 @@ import type {
   ScanJobsRequest,
   RpcRequest,
 } from '@sluice/contracts'
-import { BrokerError, type FilterMatcher, hasFeature, type LeaseTerms, requireFeature } from '@sluice/domain'
+import { BrokerError, type FilterMatcher, type LeaseTerms } from '@sluice/domain'
 import { type Clock, Task } from '@sluice/foundation'
 import {
   availableOf,
@@ -73,14 +73,12 @@ export class PartitionJobs {
   readonly #clock: Clock
   readonly #caller: Caller | undefined
 
-  /** @throws BrokerError UNSUPPORTED_VERSION */
   constructor(
     leader: PartitionLeader,
     parts: { readonly reader: PartitionReader; readonly clock: Clock },
     matcher?: FilterMatcher,
     caller?: Caller,
   ) {
-    requireFeature(leader.replica.featureLevel, 'jobs', 'The status of a job')
     this.#leader = leader
     this.#messages = new JobMessages(leader.replica, parts.reader, matcher)
     this.#reader = parts.reader
@@ -208,12 +206,8 @@ export class PartitionJobs {
     return this.#task(name, this.#caller?.signal)
   }
 
-  /**
-   * Marks a dead job as `failed` without its dead letter, so that the read manager retries it like any other failure.
-   * @throws BrokerError OVERLOADED below the feature `earlyFailures`
-   */
+  /** Marks a dead job as `failed` without its dead letter, so that the read manager retries it like any other failure. */
   async #failEarly({ consumerId, offset }: JobRequest): Promise<undefined> {
-    if (!hasFeature(this.#leader.replica.featureLevel, 'earlyFailures')) throw aboutToFail('The job')
     await this.#leader.updateConsumer({ kind: 'fail', consumerId, from: offset, to: offset + 1 })
     return undefined
   }
@@ -266,12 +260,9 @@ export class PartitionJobs {
 /** @throws BrokerError OVERLOADED if the lease of the job's last attempt has expired, so that there is no backoff to end */
 function checkHasAttempt(lease: Lease, { deliveriesMax = Infinity }: RetryTerms): void {
   if (lease.state === 'leased' && isDead(availableOf(lease).earlier, deliveriesMax))
-    throw aboutToFail("The lease of the job's last attempt has expired, and the job")
-}
-
-function aboutToFail(subject: string): BrokerError {
-  return new BrokerError('OVERLOADED', `${subject} is about to fail. Retry it in a few seconds.`, {
-    component: 'broker',
-    outcome: 'no',
-  })
+    throw new BrokerError(
+      'OVERLOADED',
+      "The lease of the job's last attempt has expired, and the job is about to fail. Retry it in a few seconds.",
+      { component: 'broker', outcome: 'no' },
+    )
 }

@@ -68,7 +68,7 @@ export function openKafka(needs: Needs): Kafka {
   const server: KafkaServer = new KafkaServer({
     config,
     control,
-    router: new RequestRouter(handlers, clock, () => source.state.settings.featureLevel),
+    router: new RequestRouter(handlers, clock),
     holds: forwarding.holds,
     obstacle,
     isCutOff: () => parts.leaders.isCutOff,

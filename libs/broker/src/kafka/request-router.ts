@@ -13,7 +13,6 @@ import {
   SASL_AUTHENTICATE,
   SASL_HANDSHAKE,
 } from '@sluice/kafka-protocol'
-import { advertisedVersionMax } from './compat/advertised-versions.js'
 import type { Handler, RequestContext } from './handler.js'
 import { LARGE_REQUEST_LIMITS, LargeRequests } from './large-requests.js'
 import type { SaslSession } from './sasl-session.js'
@@ -29,16 +28,14 @@ const PUBLIC_REQUESTS_PER_TURN = 32
 export class RequestRouter {
   readonly #handlers: ReadonlyMap<number, Handler>
   readonly #apis: readonly Api[]
-  readonly #featureLevel: () => number
   readonly #clock: Clock
   readonly #budget = new TurnBudget(REQUESTS_PER_TURN)
   readonly #publicBudget = new TurnBudget(PUBLIC_REQUESTS_PER_TURN)
   readonly #large = new LargeRequests()
 
-  constructor(handlers: readonly Handler[], clock: Clock, featureLevel: () => number) {
+  constructor(handlers: readonly Handler[], clock: Clock) {
     this.#handlers = new Map(handlers.map((handler) => [handler.api.key, handler]))
     this.#apis = [...PUBLIC, ...handlers.map(({ api }) => api)].sort((a, b) => a.key - b.key)
-    this.#featureLevel = featureLevel
     this.#clock = clock
   }
 
@@ -135,7 +132,7 @@ export class RequestRouter {
           apiKeys: this.#apis.map((api) => ({
             apiKey: api.key,
             minVersion: api.versionMin,
-            maxVersion: advertisedVersionMax(api, this.#featureLevel()),
+            maxVersion: api.versionMax,
           })),
         })
       }

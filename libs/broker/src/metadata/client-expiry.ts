@@ -1,4 +1,3 @@
-import { hasFeature } from '@sluice/domain'
 import {
   CLIENT_TYPES,
   type ClientType,
@@ -33,7 +32,6 @@ export class ClientExpiry {
 
   /** Checks a bounded number of clients, and returns the commands that remove the expired ones. */
   round(state: MetadataState, now: number): readonly MetadataCommand[] {
-    if (!hasFeature(state.settings.featureLevel, 'clientExpiry')) return []
     if (state.settings !== this.#settings) {
       this.#settings = state.settings
       this.#sweeps = CLIENT_TYPES.flatMap((type) =>

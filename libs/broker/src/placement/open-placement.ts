@@ -78,8 +78,7 @@ export function openPlacement(needs: Needs): Placement {
     if ('error' in result)
       logger.debug({ command, rejection: result.error }, 'the metadata rejected a command')
   }
-  const report = (reports: readonly MoveReport[]): Promise<void> =>
-    sendReports(reports, { featureLevel: metadata.state.settings.featureLevel, propose })
+  const report = (reports: readonly MoveReport[]): Promise<void> => sendReports(reports, propose)
   const mover = new ReplicaMover({ brokerId, replicas, report, clock, logger })
   const closer = new PartitionCloser({
     refresh: () => metadata.refresh(),

@@ -24,7 +24,7 @@ type Position = NonNullable<Remains['position']>
 export async function acceptedStateOf(
   remains: Remains,
   log: Log,
-  partition: DamagedPartition & { readonly mayHavePriorities: boolean },
+  partition: DamagedPartition,
 ): Promise<Pick<AcceptedState, 'state' | 'outcomes'>> {
   const { consumers } = partition
   const lostTables = lostTablesOf(remains, consumers.keys())
@@ -39,7 +39,7 @@ export async function acceptedStateOf(
     Object.entries(remains.parts).filter(([name]) => !lostParts.has(name)),
   )
   // A reconstructed position can include messages that the stored spans do not describe.
-  const lacksSpans = partition.mayHavePriorities && (stored === undefined || isLost('priority_spans'))
+  const lacksSpans = stored === undefined || isLost('priority_spans')
   const state: PartitionSnapshot = {
     cursors: [],
     sequences: [],

@@ -38,7 +38,7 @@ export interface DamageRepairParts {
   /** The partitions in the write-ahead log. */
   readonly groupIds: () => Iterable<number>
   /** Called when this broker has skipped messages, or copied their gap from another replica. */
-  readonly forgetKeys?: (groupId: number, skipped: readonly OffsetSpan[]) => void
+  readonly onSkipped?: (groupId: number, skipped: readonly OffsetSpan[]) => void
   /** Quarantines a partition's state before it is discarded. */
   readonly keepDamaged?: (groupId: number) => Promise<void>
   /** Resolves when the rewrite is committed. */

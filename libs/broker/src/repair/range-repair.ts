@@ -29,7 +29,7 @@ interface Parts {
   readonly stores: Pick<Stores, 'batches' | 'ranges' | 'snapshots' | 'damage'>
   readonly others: Pick<OtherReplicas, 'batches'>
   readonly quarantine: QuarantineReads
-  readonly forgetKeys?: (groupId: number, skipped: readonly OffsetSpan[]) => void
+  readonly onSkipped?: (groupId: number, skipped: readonly OffsetSpan[]) => void
 }
 
 /**
@@ -138,7 +138,7 @@ async function fill(
 
 /** Returns the offset after the batches. */
 async function replace(
-  { stores, forgetKeys }: Parts,
+  { stores, onSkipped }: Parts,
   groupId: number,
   batches: readonly StoredBatch[],
   sourceIndex?: number,
@@ -146,7 +146,7 @@ async function replace(
   const range = { groupId, from: batches[0]!.baseOffset, to: batches.at(-1)!.lastOffset + 1 }
   await stores.ranges.replace(range, { batches, digest: digestOfBatches(batches), sourceIndex })
   const skipped = skippedSpans(batches)
-  if (skipped.length > 0) forgetKeys?.(groupId, skipped)
+  if (skipped.length > 0) onSkipped?.(groupId, skipped)
   return range.to
 }
 

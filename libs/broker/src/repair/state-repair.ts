@@ -1,5 +1,5 @@
 import { lostStateAdvice } from '@sluice/contracts'
-import { BrokerError, hasFeature } from '@sluice/domain'
+import { BrokerError } from '@sluice/domain'
 import { delay, invariant } from '@sluice/foundation'
 import type { MetadataState, PartitionInfo } from '@sluice/metadata'
 import { type PartitionSnapshot, PartitionState } from '@sluice/partition'
@@ -82,7 +82,6 @@ export class StateRepair {
     const own = await this.#parts.stores.rewrites.remains(groupId, log.compactedIndex)
     const remains = (await this.#parts.complete?.(info, own, log)) ?? own
     const hasErased = (info.erased ?? info.erasedRuns) !== undefined
-    const mayHavePriorities = hasFeature(metadata.settings.featureLevel, 'jobOptions')
     const consumers = new Map(
       Array.from(metadata.consumersOf(topic), (id) => [id, metadata.consumer(id)?.leases !== undefined]),
     )
@@ -97,7 +96,6 @@ export class StateRepair {
         groupId,
         consumers,
         hasErased,
-        mayHavePriorities,
       })),
     }
   }

@@ -1,4 +1,3 @@
-import { hasFeature } from '@sluice/domain'
 import type { Clock, ClockJump } from '@sluice/foundation'
 import { type ConsumerLeases, type CursorOperation, LEASE_MS_MAX, type LeaseRange } from '@sluice/partition'
 import { CLOCK_TOLERANCE_MS, JUMP_HOLD_MS } from '@sluice/service'
@@ -18,7 +17,7 @@ type DeadlineOf = (lease: LeaseRange, consumerId: number) => number | undefined
 
 interface LeasingLeader {
   readonly isCurrent: boolean
-  readonly replica: Pick<LedReplica, 'appendTime' | 'featureLevel' | 'consumers'>
+  readonly replica: Pick<LedReplica, 'appendTime' | 'consumers'>
   proposedLeases(consumerId: number): ConsumerLeases
   updateConsumer(operation: CursorOperation): Promise<unknown>
 }
@@ -112,7 +111,7 @@ export class DoubtedLeases {
         ({ from, to, sizeMs }) =>
           until > from &&
           until <= to + JUMP_HOLD_MS + LEASE_MS_MAX &&
-          // A leader of version 0.6.0 marks nothing.
+          // A stored deadline may be from before leaders marked them.
           (isMarked(until) ? startedAt < to + sizeMs : startedAt > from && until < from + sizeMs),
       )
       return missed.length === 0 ? undefined : until + Math.max(...missed.map(({ sizeMs }) => sizeMs))
@@ -173,9 +172,7 @@ export class DoubtedLeases {
       const { requestId, from, to, error = '', cancellation } = lease
       const target = { consumerId, messages: [{ requestId, from, to }], until }
       if (lease.state !== 'leased') return [{ kind: 'nack', ...target, error }]
-      const isCancelled =
-        cancellation !== undefined && hasFeature(this.#leader.replica.featureLevel, 'cancelledLeases')
-      return [{ kind: 'extend', ...target, ...(isCancelled && { at: now }) }]
+      return [{ kind: 'extend', ...target, ...(cancellation !== undefined && { at: now }) }]
     })
   }
 }

@@ -1,7 +1,6 @@
 import {
   BrokerError,
   type DedupUntil,
-  hasFeature,
   type KeyHold,
   type KeyOutcome,
   outlastsJob,
@@ -9,7 +8,6 @@ import {
 } from '@sluice/domain'
 import { type JobRunner, type MetadataState, runnersOf } from '@sluice/metadata'
 import {
-  encodeFence,
   encodeHeldKeys,
   encodeRemoveKeys,
   HELD_KEYS_PER_PARTITION_MAX,
@@ -295,11 +293,9 @@ export class KeyHolds {
 
   /** Frees the dedup keys of lost messages, so that they can be published again. @throws BrokerError */
   async freeLost(spans: readonly OffsetSpan[]): Promise<void> {
-    const { heldKeys, featureLevel } = this.#replica
+    const { heldKeys } = this.#replica
     await this.free([...heldKeys.all()].filter(({ offset }) => isInSpans(offset, spans)))
-    // At a lower level, each replica has removed the keys itself, and needs a log entry to flush that.
-    const entry = hasFeature(featureLevel, 'lostKeyRemoval') ? encodeRemoveKeys(spans) : encodeFence([])
-    await this.#proposals.propose(entry).decided
+    await this.#proposals.propose(encodeRemoveKeys(spans)).decided
   }
 
   /** @throws BrokerError */

@@ -21,8 +21,6 @@ export interface LedReplica {
   readonly appendTime: number
   readonly appendLead: AppendLead | undefined
   readonly dedupTime: number
-  readonly featureLevel: number
-  readonly hasJobs: boolean
   readonly shortage: string | undefined
   readonly dedupKeys: DedupKeys
   readonly heldKeys: HeldKeys

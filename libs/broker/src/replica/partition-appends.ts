@@ -4,7 +4,6 @@ import {
   BrokerError,
   type DedupEntry,
   type Durability,
-  hasFeature,
   isDeadLetterBatch,
   isSparse,
   type KeyLookup,
@@ -143,17 +142,15 @@ export class PartitionAppends {
     const evicting = heldCount > 0 ? this.#leader.holds.checkRoom(heldCount, isRelease(source)) : undefined
     if (evicting !== undefined) return evicting.then(() => this.produce(batch, acks, strict, inPlace, write))
     if (isKeyed) this.#checkWindowRoom(entries, plan.baseOffset - this.#replica.nextOffset)
-    if (hasPriority) this.#checkPriorityLevel()
-    const { principal, alias } = this.#ownershipOf(strict)
+    const { principal, alias } = ownershipOf(strict)
     const command =
       inPlace && principal === undefined ? encodeAppendInPlace(stored) : encodeAppend(stored, principal)
     if (hasPriority) markPrioritised(command)
     const logged = batchOf(command)
     if (alias !== undefined) stampProducerId(logged, alias)
     stampBatch(logged, toOffset(plan.baseOffset), this.#replica.term)
-    this.#logEpoch ??= newLogEpoch(this.#limits.clock.now(), systemRandom())
-    const isMarked = hasFeature(this.#replica.featureLevel, 'markedEpochs')
-    stampAppendTime(logged, appendTime, isMarked ? markLogEpoch(this.#logEpoch) : this.#logEpoch, common)
+    this.#logEpoch ??= markLogEpoch(newLogEpoch(this.#limits.clock.now(), systemRandom()))
+    stampAppendTime(logged, appendTime, this.#logEpoch, common)
     invariant(
       alias === undefined || appendTimeOf(logged) !== undefined,
       'a batch with an alias gets its checksum with its append time',
@@ -258,7 +255,7 @@ export class PartitionAppends {
 
   /**
    * Removes a source's position, and resolves once that is committed. Any batch of that source then counts as new.
-   * @throws BrokerError NOT_LEADER, OVERLOADED, UNSUPPORTED_VERSION
+   * @throws BrokerError NOT_LEADER, OVERLOADED
    */
   async removeSource(id: string): Promise<void> {
     const { projection } = this.#leader
@@ -300,26 +297,6 @@ export class PartitionAppends {
       return undefined
     write ??= isRelease(source) ? 'releases' : isDeadLetterBatch(batch) ? 'dead-letters' : undefined
     return write === undefined ? shortage : this.#replica.shortageFor(write, batch.length)
-  }
-
-  /** The sender may have learnt of the feature level before this broker, so the error is retriable. */
-  #checkPriorityLevel(): void {
-    if (hasFeature(this.#replica.featureLevel, 'jobOptions')) return
-    throw new BrokerError(
-      'OVERLOADED',
-      `the leader of ${this.#replica.info.name} has not reached the feature level that priorities need`,
-      { component: 'broker', outcome: 'no' },
-    )
-  }
-
-  /** Returns the principal that a new batch's log entry names, and the id that replaces its producer's. */
-  #ownershipOf(strict: StrictSequence | undefined): Pick<StrictSequence, 'principal' | 'alias'> {
-    if (strict?.alias === undefined) return {}
-    const alias = strict.transactionalId === undefined ? strict.alias : undefined
-    if (hasFeature(this.#replica.featureLevel, 'ownedSequences'))
-      return { principal: strict.principal, alias }
-    // An earlier leader may have learnt of the feature level before this one.
-    return this.#leader.projection.sequenceRow(strict.alias) === undefined ? {} : { alias }
   }
 
   /** Returns the position of a batch that is already stored, and rejects any other. */
@@ -454,4 +431,13 @@ function keptAmong(
   return entries.flatMap(({ keyHash, hold }, i) =>
     hold?.isKept === true && duplicates.has(i) ? keyHash! : [],
   )
+}
+
+/** Returns the principal that a new batch's log entry names, and the id that replaces its producer's. */
+function ownershipOf(strict: StrictSequence | undefined): Pick<StrictSequence, 'principal' | 'alias'> {
+  if (strict?.alias === undefined) return {}
+  return {
+    principal: strict.principal,
+    alias: strict.transactionalId === undefined ? strict.alias : undefined,
+  }
 }

@@ -1,4 +1,4 @@
-import { BrokerError, hasFeature } from '@sluice/domain'
+import { BrokerError } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
 import {
   type Applied,
@@ -151,7 +151,7 @@ export class Leader<Replica extends LedReplica> {
       kind === 'expire'
     if (passesMessages || kind === 'cancel' || kind === 'track') this.openOutcomeLog(consumerId)
     // If this fails, the consumer's acks store outcomes until it succeeds.
-    if (passesMessages && !projection.keepsOutcomes(consumerId) && this.replica.hasJobs)
+    if (passesMessages && !projection.keepsOutcomes(consumerId))
       this.updateConsumer({ kind: 'track', consumerId, knownFrom: 0 }).catch(() => undefined)
     const { index, place, decided } = this.#proposals.move(operation, mayWait)
     projection.moved(index, [operation])
@@ -166,12 +166,11 @@ export class Leader<Replica extends LedReplica> {
   }
 
   /**
-   * Proposes an `OutcomeLog` for a consumer that has none, if the feature level allows it.
+   * Proposes an `OutcomeLog` for a consumer that has none.
    * @throws BrokerError NOT_LEADER, OVERLOADED
    */
   openOutcomeLog(consumerId: number): void {
-    if (this.projection.hasOutcomeLog(consumerId) || !hasFeature(this.replica.featureLevel, 'outcomeLog'))
-      return
+    if (this.projection.hasOutcomeLog(consumerId)) return
     const operation = { kind: 'open-outcome-log', consumerId } as const
     const { index, decided } = this.#proposals.move(operation)
     decided.catch(() => undefined)
@@ -238,9 +237,8 @@ export class Leader<Replica extends LedReplica> {
       await this.barrier()
       throw new TransactionRejected(fault, this.replica.info.name)
     }
-    const isShared = step.kind !== 'begin' && hasFeature(this.replica.featureLevel, 'sharedEndings')
     const { index, decided } = this.#proposals.propose(
-      encodeTransactionStep(isShared ? { ...step, isShared } : step),
+      encodeTransactionStep(step.kind === 'begin' ? step : { ...step, isShared: true }),
     )
     transactions.stepped(index, step, nextOffset)
     await decided

@@ -1,12 +1,10 @@
-import { BrokerError, hasFeature } from '@sluice/domain'
+import { BrokerError } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
 import {
   type Applied,
-  checkEntryLevel,
   compactCursorsBytesMax,
   type CursorOperation,
   encodeCompactCursors,
-  encodeCursors,
   encodeLease,
   encodeRequeueRange,
   joinCompactCursors,
@@ -74,21 +72,18 @@ export class PartitionProposals {
     this.#leader = leader
   }
 
-  /** @throws BrokerError NOT_LEADER, OVERLOADED, UNSUPPORTED_VERSION */
+  /** @throws BrokerError NOT_LEADER, OVERLOADED */
   propose(command: Uint8Array, options?: ProposeOptions): Proposed {
     this.#leader.checkCurrent()
-    checkEntryLevel(command, this.#leader.replica.featureLevel)
     return this.#accepted(this.#leader.replica.group.propose([command], options), options?.mayWait)
   }
 
   /**
-   * Operations share a log entry if the feature level allows it.
    * @param mayWait lets a lease operation wait briefly for the partition's next Raft round
-   * @throws BrokerError NOT_LEADER, OVERLOADED, UNSUPPORTED_VERSION
+   * @throws BrokerError NOT_LEADER, OVERLOADED
    */
   move(operation: CursorOperation, mayWait = false): ProposedMove {
     this.#leader.checkCurrent()
-    const level = this.#leader.replica.featureLevel
     switch (operation.kind) {
       case 'requeue-range':
         return this.#alone(encodeRequeueRange(operation))
@@ -98,14 +93,10 @@ export class PartitionProposals {
       case 'set':
         if (operation.kind === 'set' && (operation.clearsCancellations ?? operation.gaps) !== undefined)
           return this.#share(encodeLease(operation), LEASES)
-        return hasFeature(level, 'compactCursors')
-          ? this.#share(encodeCompactCursors([operation]), CURSORS)
-          : this.#alone(encodeCursors([operation]))
+        return this.#share(encodeCompactCursors([operation]), CURSORS)
       default:
         if (mayWait && this.#shared === undefined) return this.#alone(encodeLease(operation), DEFERRED)
-        return hasFeature(level, 'leaseTable')
-          ? this.#share(encodeLease(operation), LEASES)
-          : this.#alone(encodeLease(operation))
+        return this.#share(encodeLease(operation), LEASES)
     }
   }
 
@@ -130,31 +121,12 @@ export class PartitionProposals {
    * @param move the operation, encoded as a single-operation entry
    */
   #share(move: Uint8Array, form: SharedForm): ProposedMove {
-    this.#checkLevel(move)
     const open = this.#shared
     const hasRoom =
       open?.form === form && open.moves.length < MOVES_PER_ENTRY_MAX && move.length <= open.bytesLeft
     const shared = (this.#shared = hasRoom ? open : this.#reserve(form, Math.max(form.bytesMax, move.length)))
     shared.bytesLeft -= move.length
     return { index: shared.index, decided: shared.decided, place: shared.moves.push(move) - 1 }
-  }
-
-  /**
-   * The error is retriable, because a read manager or the previous leader can use a new feature level before this broker
-   * has recorded it.
-   */
-  #checkLevel(move: Uint8Array): void {
-    const { replica } = this.#leader
-    try {
-      checkEntryLevel(move, replica.featureLevel)
-    } catch (cause) {
-      if (!(cause instanceof BrokerError) || cause.code !== 'UNSUPPORTED_VERSION') throw cause
-      throw new BrokerError(
-        'OVERLOADED',
-        `The leader of ${replica.info.name} is still at feature level ${replica.featureLevel}, which is too low for this operation. Retry the request.`,
-        { component: 'broker', outcome: 'no', cause },
-      )
-    }
   }
 
   #reserve(form: SharedForm, bytesMax: number): SharedEntry {

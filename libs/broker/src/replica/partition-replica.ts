@@ -1,4 +1,4 @@
-import { BrokerError, GROUP_LOG, hasFeature } from '@sluice/domain'
+import { BrokerError, GROUP_LOG } from '@sluice/domain'
 import { type Clock, invariant } from '@sluice/foundation'
 import { type PartitionInfo, RUNNING_LEVELS, type TopicRules } from '@sluice/metadata'
 import {
@@ -365,34 +365,6 @@ export class PartitionReplica implements StateMachine {
   /** True while this replica is a leader that has applied all entries of earlier terms. */
   get isLeading(): boolean {
     return this.#leader !== undefined
-  }
-
-  /**
-   * True if the cluster's feature level allows requeueing a delivery that newer deliveries have evicted from the
-   * partition's state.
-   */
-  get takesReturns(): boolean {
-    return hasFeature(this.featureLevel, 'untrackedRequeue')
-  }
-
-  /**
-   * True if the cluster's feature level is at least 5, which adds lease operations such as redrive and separate
-   * dead-letter leases.
-   */
-  get hasLeaseTable(): boolean {
-    return hasFeature(this.featureLevel, 'leaseTable')
-  }
-
-  get refundsAttempts(): boolean {
-    return hasFeature(this.featureLevel, 'postponing')
-  }
-
-  get hasJobs(): boolean {
-    return hasFeature(this.featureLevel, 'jobs')
-  }
-
-  get featureLevel(): number {
-    return this.#limits.featureLevel()
   }
 
   get hasFlushedCompaction(): boolean {

@@ -8,7 +8,7 @@ const MESSAGES: Readonly<Record<TransactionFault, string>> = {
   'not-owner': 'The producer id belongs to another transactional id or principal.',
   'reused-sequence': 'An earlier transaction has used this sequence number. Initialise the producer again.',
   'too-many-open': `The client has used up its share of the partition's open transactions, which is at most ${OPEN_TRANSACTIONS_MAX}.`,
-  'too-many-aborted': `The partition has reached its limit of ${ABORTED_RANGES_MAX} aborted transactions that await removal. End its oldest open transaction, or raise the feature level to 7, and retry.`,
+  'too-many-aborted': `The partition has reached its limit of ${ABORTED_RANGES_MAX} aborted transactions that await removal. End its oldest open transaction, and retry.`,
 }
 
 /** A partition has rejected a batch or the start of a transaction, and changed nothing. */

@@ -3,7 +3,6 @@ import {
   BrokerError,
   CLOCK_AHEAD_MAX_MS,
   encodeAbortedGap,
-  hasFeature,
   isAbortedGap,
   readBatchHeader,
 } from '@sluice/domain'
@@ -92,8 +91,7 @@ export class AbortRemoval {
 
   #isDue(replica: PartitionReplica): boolean {
     const from = replica.committed.transactions?.nextAborted(replica.logStart)
-    if (from === undefined || !replica.isLeading || !hasFeature(replica.featureLevel, 'abortRemoval'))
-      return false
+    if (from === undefined || !replica.isLeading) return false
     const { end, dueAt } = this.#waits.get(replica) ?? { end: 0, dueAt: 0 }
     return (
       stableEndOf(replica) > Math.max(end, from + 1) &&

@@ -1,5 +1,5 @@
 import type { BrokerStats } from '@sluice/contracts'
-import { BrokerError, hasFeature } from '@sluice/domain'
+import { BrokerError } from '@sluice/domain'
 import { type Clock, Task } from '@sluice/foundation'
 import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
 import type { Logger } from 'pino'
@@ -7,7 +7,7 @@ import type { MetadataSource } from '../metadata/metadata-source.js'
 import { abortedTailOf } from '../replica/aborted-batches.js'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import { ReplicasBySetting } from '../metadata/replicas-by-setting.js'
-import type { DeadLetterIndex, IndexedLetter, LetterView } from '../dead-letters/dead-letter-index.js'
+import type { DeadLetterIndex, LetterView } from '../dead-letters/dead-letter-index.js'
 import { holdingJobOf, type HoldingJobParts } from './holding-job.js'
 import { type Hold, QueueProgress, type Readers } from './queue-progress.js'
 import { SparseDeletion } from './sparse-deletion.js'
@@ -36,8 +36,6 @@ interface Queue {
   readonly deletion: SparseDeletion
   /** The dead letters and the rules at the last deletion. */
   checked?: { readonly views: readonly LetterView[]; readonly rules: string } | undefined
-  /** The dead letter that limited the last deletion, at a feature level without `sparseDeletion`. */
-  letter?: IndexedLetter | undefined
   /** Why the last deletion could not check the dead letters. */
   failure?: string | undefined
 }
@@ -95,7 +93,8 @@ export class AckedRetention {
       if (grouped.has(topic) || kafka.has(groupId)) this.#sample(queue, kafka)
       else queue.progress.restart()
     }
-    await Promise.all(queues.map((queue) => this.#saveMarks(queue)))
+    // After a failure, the next round stores them.
+    await Promise.all(queues.map(({ marks }) => marks.save().catch(asBrokerError)))
     const hasChanged = this.#letters.changeDetector()
     const isDue = await Promise.all(queues.map((queue) => this.#isDue(queue, hasChanged)))
     const due = queues.filter((_, i) => isDue[i])
@@ -143,24 +142,16 @@ export class AckedRetention {
     progress.sample(readers, clock.monotonic(), Math.max(periodMs, periodMsMin))
   }
 
-  /** After a failure, the next round stores them. */
-  async #saveMarks({ replica, marks }: Queue): Promise<void> {
-    if (hasFeature(replica.featureLevel, 'sparseDeletion')) await marks.save().catch(asBrokerError)
-  }
-
   async #isDue(queue: Queue, hasChanged: ReturnType<DeadLetterIndex['changeDetector']>): Promise<boolean> {
-    const { replica, progress, letter, checked, deletion } = queue
+    const { replica, progress, checked, deletion } = queue
     const dueBefore = Math.min(progress.dueBefore, replica.stableOffset)
-    const isDone = hasFeature(replica.featureLevel, 'sparseDeletion')
-      ? dueBefore === deletion.doneBefore
-      : letter?.originalOffset === replica.logStart
     if (
-      isDone &&
+      dueBefore === deletion.doneBefore &&
       checked?.rules === this.#rulesOf(replica) &&
       !(await hasChanged(checked.views, replica.info))
     )
       return false
-    queue.checked = queue.letter = queue.failure = undefined
+    queue.checked = queue.failure = undefined
     return dueBefore > replica.logStart
   }
 
@@ -180,7 +171,7 @@ export class AckedRetention {
   async #indexDeadLetters(queues: readonly Queue[], signal: AbortSignal): Promise<Indexed> {
     const indexed = new Map<number, LetterView | BrokerError>()
     // Otherwise a backlog of expired jobs that exceeds the index would stop all deletion, and fill the disk.
-    const mayOmitExpired = queues.every(({ replica }) => hasFeature(replica.featureLevel, 'expiredRetention'))
+    const mayOmitExpired = true
     for (const topic of new Set(queues.flatMap(({ replica }) => this.#letters.topicsOf(replica.info)))) {
       signal.throwIfAborted()
       const views = await this.#letters.update(topic, signal, mayOmitExpired).catch(asBrokerError)
@@ -213,18 +204,9 @@ export class AckedRetention {
     this.#sample(queue, kafka)
     queue.checked = { views, rules: this.#rulesOf(replica) }
     const before = Math.min(checkedBefore, replica.stableOffset, progress.dueBefore)
-    const isSparse = hasFeature(replica.featureLevel, 'sparseDeletion')
-    const ignoresExpired =
-      hasFeature(replica.featureLevel, 'expiredRetention') &&
-      !hasFeature(replica.featureLevel, 'retriableExpiry')
     const offsets = new Set(progress.stalled)
-    let oldest: IndexedLetter | undefined
-    for (const letter of this.#letters.lettersOf(views, info)) {
-      if (letter.originalOffset < logStart || (letter.hasExpired && ignoresExpired)) continue
-      offsets.add(letter.originalOffset)
-      if (letter.originalOffset < (oldest?.originalOffset ?? Infinity)) oldest = letter
-    }
-    if (!isSparse) queue.letter = oldest
+    for (const { originalOffset } of this.#letters.lettersOf(views, info))
+      if (originalOffset >= logStart) offsets.add(originalOffset)
     let start = before
     for (const offset of offsets) start = Math.min(start, offset)
     if (start > logStart) {
@@ -234,7 +216,7 @@ export class AckedRetention {
         'deleted finished messages',
       )
     }
-    return isSparse && start < before ? { offsets, before } : undefined
+    return start < before ? { offsets, before } : undefined
   }
 
   #deleteAround(queue: Queue, kept: Kept, kafka: KafkaOffsets, signal: AbortSignal): Promise<void> {
@@ -262,16 +244,14 @@ export class AckedRetention {
   }
 
   /** Returns a text that changes when the same dead letters may keep other messages. */
-  #rulesOf({ info, featureLevel }: PartitionReplica): string {
-    return [featureLevel, ...this.#parts.source.state.consumersOf(info.topic)].join()
+  #rulesOf({ info }: PartitionReplica): string {
+    return [...this.#parts.source.state.consumersOf(info.topic)].join()
   }
 }
 
-function holdOf({ progress, letter, failure }: Queue): Hold {
+function holdOf({ progress, failure }: Queue): Hold {
   if (failure !== undefined) return { offset: 0, holder: `unchecked dead letters (${failure})` }
-  if (letter === undefined || progress.hold.offset < letter.originalOffset) return progress.hold
-  const holder = `the dead letter at offset ${letter.offset} of ${letter.partition.name}`
-  return { offset: letter.originalOffset, holder }
+  return progress.hold
 }
 
 function asBrokerError(error: unknown): BrokerError {

@@ -2,7 +2,6 @@ import {
   BrokerError,
   CLOCK_AHEAD_MAX_MS,
   hasDeadLetterName,
-  hasFeature,
   isInternalTopic,
   JOINED_SPAN_MS,
   toJoinable,
@@ -24,7 +23,6 @@ export interface BatchJoiningParts {
   /** The age at which batches are joined, or 0 for never. */
   readonly afterMs: number
   readonly stores: Stores
-  readonly featureLevel: () => number
   readonly clock: Clock
   readonly logger: Logger
 }
@@ -59,8 +57,8 @@ export class BatchJoining {
   }
 
   async join(signal: AbortSignal): Promise<void> {
-    const { afterMs, featureLevel, clock, logger } = this.#parts
-    if (afterMs === 0 || !hasFeature(featureLevel(), 'joinedBatches')) return
+    const { afterMs, clock, logger } = this.#parts
+    if (afterMs === 0) return
     // The cutoff advances in steps, so that batches accumulate, and slices stay unchanged for long enough to be rewritten.
     const stepMs = Math.min(JOINED_SPAN_MS, afterMs / 10)
     const cutoff = Math.floor((clock.now() - afterMs) / stepMs) * stepMs

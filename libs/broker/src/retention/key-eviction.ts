@@ -1,5 +1,4 @@
 import type { PartitionClient } from '@sluice/broker-client'
-import { hasFeature } from '@sluice/domain'
 import { delay, InvariantError } from '@sluice/foundation'
 import { HELD_KEYS_PER_PARTITION_MAX } from '@sluice/partition'
 import type { Logger } from 'pino'
@@ -137,8 +136,7 @@ export class KeyEviction implements KeyEvictor {
     const { client, logger } = this.#parts
     try {
       if (replica.isLeading) return await this.of(replica.leader()).run(request)
-      if (hasFeature(replica.featureLevel, 'keptKeys'))
-        return await client.evictHeldKeys(replica.info.groupId, request, { timeoutMs: WAIT_MS })
+      return await client.evictHeldKeys(replica.info.groupId, request, { timeoutMs: WAIT_MS })
     } catch (error) {
       if (error instanceof InvariantError) throw error
       logger.debug({ err: error, partition: replica.info.name }, 'could not evict held keys')

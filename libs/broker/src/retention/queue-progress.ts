@@ -1,4 +1,3 @@
-import { hasFeature } from '@sluice/domain'
 import type { ConsumerInfo } from '@sluice/metadata'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { FinishMarks } from './finish-marks.js'
@@ -66,7 +65,6 @@ export class QueueProgress {
   firstAwaited(consumerId: number, stalled = new Set<number>()): number {
     const leader = this.#leader
     const first = leader.projection.firstUnfinished(consumerId)
-    if (!hasFeature(leader.replica.featureLevel, 'sparseDeletion')) return first
     const leases = leader.proposedLeases(consumerId)
     if (leases.counts.parked === 0) return first
     const sizeMax = stalled.size + STALLED_MAX

@@ -1,6 +1,5 @@
 import {
   BrokerError,
-  hasFeature,
   NO_IDEMPOTENCY_KEY,
   readDedupEntries,
   recordSteps,
@@ -23,7 +22,6 @@ export interface TopicCompactionParts {
   /** Brings this broker's metadata up to date. @throws BrokerError */
   readonly refresh: () => Promise<void>
   readonly readBatches: ReadBatches
-  readonly featureLevel: () => number
   readonly clock: Clock
   readonly logger: Logger
 }
@@ -57,11 +55,9 @@ type Lags = Pick<TopicRules, 'compactionLagMsMin' | 'compactionLagMsMax'>
 interface Progress extends KeyScan {
   readonly leader: PartitionLeader
   readonly lags: Lags
-  readonly featureLevel: number
   /** Monotonic time before which the next round must not start. */
   readonly pausedUntil: number
-  /** Absent below the feature level at which tombstones expire. */
-  readonly expiry: TombstoneExpiry | undefined
+  readonly expiry: TombstoneExpiry
 }
 
 interface Round {
@@ -110,21 +106,19 @@ export class TopicCompaction {
 
   async #compactPartition(replica: PartitionReplica, signal: AbortSignal): Promise<void> {
     const { clock, logger, settingsOf } = this.#parts
-    const featureLevel = this.#parts.featureLevel()
     const lags = replica.rules
     const leader = replica.leader()
     const known = this.#progress.get(replica)
     const inTerm = known?.leader === leader ? known : undefined
-    // Rounds at a lower feature level or with other lags may have left messages that are now due, so the scan starts over.
-    const before = inTerm?.featureLevel === featureLevel && isSame(inTerm.lags, lags) ? inTerm : undefined
-    const expiry =
-      inTerm?.expiry ?? (hasFeature(featureLevel, 'tombstoneExpiry') ? new TombstoneExpiry() : undefined)
-    const basis = { leader, lags, featureLevel, expiry }
+    // Rounds with other lags may have left messages that are now due, so the scan starts over.
+    const before = inTerm !== undefined && isSame(inTerm.lags, lags) ? inTerm : undefined
+    const expiry = inTerm?.expiry ?? new TombstoneExpiry()
+    const basis = { leader, lags, expiry }
     const retentionMs = tombstoneRetentionMsOf(settingsOf(replica.info.topic))
     const now = expiryTime(clock, retentionMs)
     if (now === undefined) return
     const lead = replica.appendLead
-    const hasExpired = expiry?.isDue(now, retentionMs, lead) === true
+    const hasExpired = expiry.isDue(now, retentionMs, lead)
     const task = new Task(COMPACTION, { clock })
     if (before !== undefined && !this.#isDue(before, replica, hasExpired)) return
     const newest = new NewestOfKeys(KEYS_MAX)
@@ -136,15 +130,14 @@ export class TopicCompaction {
       return
     }
     await this.#parts.refresh()
-    const policy = expiry && { ...expiry.policy(now, retentionMs, lead), newest: tombstones }
+    const policy = { ...expiry.policy(now, retentionMs, lead), newest: tombstones }
     const isExhaustive = lags.compactionLagMsMax < Infinity
     const compactor = new BatchCompactor(newest, policy, isExhaustive)
-    const includesLastBatch = isExhaustive && hasFeature(featureLevel, 'topicRules')
-    const round = { leader, lags, retentionMs, compactor, to: scanned.to, includesLastBatch }
+    const round = { leader, lags, retentionMs, compactor, to: scanned.to, includesLastBatch: isExhaustive }
     const replaced = await this.#replace(replica, round, signal)
     if (replaced === undefined) return
     const { to, count } = replaced
-    expiry?.recordRound(compactor.report, to, clock.now(), retentionMs)
+    expiry.recordRound(compactor.report, to, clock.now(), retentionMs)
     if (count > 0) logger.info({ partition: replica.info.name, to, batches: count }, 'compacted a partition')
     // A round reads the whole partition, so the pause lets enough new messages accumulate to justify the next one.
     const pauseMs = newest.isFull || tombstones.isFull ? 0 : task.pauseMs

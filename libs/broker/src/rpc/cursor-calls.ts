@@ -1,5 +1,4 @@
 import { type FetchResponse, WAIT_MS_MAX } from '@sluice/contracts'
-import { BrokerError, hasFeature } from '@sluice/domain'
 import type { PartitionFetches } from '../delivery/consumer-fetches.js'
 import { stateDamaged } from '../repair/state-repair.js'
 import { bounded, type CallParts, handlers, leaderOf, reading, readingState } from './call-parts.js'
@@ -16,13 +15,7 @@ export const CURSOR_HANDLERS = handlers({
   POSITION: (parts, { raftGroupId, request }) => fetchesOf(parts, raftGroupId).offsets(request),
   async SEEK(parts, { raftGroupId, request }) {
     const leader = leaderOf(parts, raftGroupId)
-    const { featureLevel, info } = leader.replica
-    if (request.keepsOutcomes === true && !hasFeature(featureLevel, 'outcomeLog'))
-      throw new BrokerError(
-        'OVERLOADED',
-        `The leader of ${info.name} has not reached the cluster's new feature level yet. Retry the seek.`,
-        { component: 'broker', outcome: 'no' },
-      )
+    const { info } = leader.replica
     const seek = (): Promise<number> =>
       readingState(parts, leader.replica, () => fetchesOf(parts, raftGroupId).seek(request))
     // Only a consumer that has had jobs can have dead letters.

@@ -128,7 +128,7 @@ async function produce(
   acks: Durability,
 ): Promise<RpcResponse<'PRODUCE'>> {
   const leader = leaderOf(parts, raftGroupId)
-  checkNotLate(batch, leader.replica.featureLevel, parts.clock)
+  checkNotLate(batch, parts.clock)
   const cancellations = cancellationsOf(batch)
   if (cancellations !== undefined) await parts.fetches.takeovers.confirm(leader)
   // The request's memory is never reused, and the Raft group id before the batch has been decoded.

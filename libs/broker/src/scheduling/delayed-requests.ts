@@ -12,14 +12,7 @@ import type {
   ScheduledPage,
   ScheduledQuery,
 } from '@sluice/contracts'
-import {
-  afterChange,
-  labelOf,
-  type PublishRound,
-  requireFeature,
-  scheduledBytes,
-  ticketOf,
-} from '@sluice/domain'
+import { afterChange, labelOf, type PublishRound, scheduledBytes, ticketOf } from '@sluice/domain'
 import { Task } from '@sluice/foundation'
 import type { IndexedMessage } from '@sluice/partition'
 import type { PartitionReplica } from '../replica/partition-replica.js'
@@ -152,10 +145,7 @@ export class DelayedRequests {
     return moved
   }
 
-  /** @throws BrokerError UNSUPPORTED_VERSION */
-  async cancel(call: CancelDelayedCall, signal?: AbortSignal): Promise<CancelledDelayed> {
-    const { featureLevel } = this.#log.replica
-    requireFeature(featureLevel, 'bulkCancel', 'Cancelling delayed jobs without their dedup key')
+  cancel(call: CancelDelayedCall, signal?: AbortSignal): Promise<CancelledDelayed> {
     if (call.key === undefined) return this.#cancellations.add(call, signal)
     return this.#cancelPage((decision) => cancelPage(decision, this.#parts, call), call, signal)
   }

@@ -1,5 +1,4 @@
 import {
-  hasFeature,
   readDedupEntries,
   type RecordData,
   scheduledBytes,
@@ -7,7 +6,7 @@ import {
   type ScheduleEntry,
   scheduleEntryOf,
 } from '@sluice/domain'
-import { type IndexedMessage, scheduledKeyOf } from '@sluice/partition'
+import type { IndexedMessage } from '@sluice/partition'
 import type { ScheduleIndexState } from '@sluice/persistence'
 import { CLOCK_TOLERANCE_MS } from '@sluice/service'
 import { type MovedKey, moveOf } from './moved-delay.js'
@@ -27,7 +26,6 @@ interface DoubtedDelay {
 
 interface Decision {
   readonly state: ScheduleIndexState
-  readonly leader: { readonly replica: { readonly featureLevel: number } }
   withoutReplaced(messages: readonly IndexedMessage[]): readonly IndexedMessage[]
   append(entries: readonly ScheduleEntry[], requestIds: undefined, moved: readonly MovedKey[]): Promise<void>
 }
@@ -77,24 +75,15 @@ export class DoubtedDelays {
     const bySequence = new Map(wrong.map((delay) => [delay.key[1], delay]))
     const keys = wrong.map(({ key }) => key)
     const waiting = keys.length === 0 ? [] : await this.#parts.messages.withKeys(decision.state, keys)
-    const canRemove = hasFeature(decision.leader.replica.featureLevel, 'bulkCancel')
-    const canMoveKeys = hasFeature(decision.leader.replica.featureLevel, 'movedKeys')
     const entries: ScheduleEntry[] = []
     const movedKeys: MovedKey[] = []
     for (const message of decision.withoutReplaced(waiting)) {
-      if (message.details.dedupKey !== undefined && !canMoveKeys) continue
-      const { sequence, dueAt, name } = message
+      const { sequence, dueAt } = message
       const { startedAt, arrivedAt } = bySequence.get(sequence)!
       const movedTo = Math.min(arrivedAt, now) + dueAt - startedAt
-      if (canMoveKeys) {
-        const move = moveOf(message, movedTo, entries.length)
-        entries.push(...move.entries)
-        movedKeys.push(...move.keys)
-        continue
-      }
-      const add = { kind: 'add', message: { ...message, dueAt: movedTo } } as const
-      if (name !== undefined) entries.push(add)
-      else if (canRemove) entries.push({ kind: 'remove', key: scheduledKeyOf(message) }, add)
+      const move = moveOf(message, movedTo, entries.length)
+      entries.push(...move.entries)
+      movedKeys.push(...move.keys)
     }
     if (entries.length > 0) await decision.append(entries, undefined, movedKeys)
     this.#delays.splice(0, page.length)

@@ -92,7 +92,7 @@ export async function copyIntactIndex(
   if (failure === undefined) return false
   throw new BrokerError(
     'STORAGE_FAILED',
-    `could not copy the index of ${info.name} from broker ${failure.broker}, which must be running version 0.7.0 or later: ${failure.cause.message}`,
+    `could not copy the index of ${info.name} from broker ${failure.broker}: ${failure.cause.message}`,
     { cause: failure.cause },
   )
 }

@@ -1,6 +1,5 @@
 import {
   expiresAtOf,
-  hasFeature,
   outlastsJob,
   scheduledName,
   type ScheduleEntry,
@@ -40,7 +39,6 @@ export class LateDelays {
    * @throws BrokerError NOT_LEADER, OVERLOADED
    */
   async free(keys: readonly WantedKey[]): Promise<boolean> {
-    if (!hasFeature(this.#replica.featureLevel, 'lateDelayedKeys')) return false
     const suspects = [...new Map(keys.map((key) => [key.hash, key])).values()].filter((key) =>
       this.#mayBeLate(key),
     )

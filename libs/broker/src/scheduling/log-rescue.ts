@@ -1,7 +1,6 @@
 import {
   BrokerError,
   decodeRecords,
-  hasFeature,
   type ScheduledKey,
   scheduledName,
   type ScheduleEntry,
@@ -100,8 +99,7 @@ export class LogRescue {
     const removals = page
       .filter(({ sequence }) => !kept.has(sequence))
       .map((message): ScheduleEntry => ({ kind: 'remove', key: scheduledKeyOf(message) }))
-    if (removals.length > 0 && hasFeature(this.#log.replica.featureLevel, 'bulkCancel'))
-      await decision.append(removals)
+    if (removals.length > 0) await decision.append(removals)
   }
 
   /** Returns the key at which the next page begins. */

@@ -3,7 +3,6 @@ import type { RecordRunCall } from '@sluice/contracts'
 import {
   BrokerError,
   firstSequenceOf,
-  hasFeature,
   hasNextTick,
   labelOf,
   newestMissedTick,
@@ -54,33 +53,17 @@ export async function beginRound(
       messages.push(message)
       continue
     }
-    const { isSent, next } = planTick(
-      message,
-      now,
-      hasProgress(message, decision.leader.replica.featureLevel),
-    )
+    const { isSent, next } = planTick(message, now)
     if (isSent) messages.push(message)
     if (nextTicks.push({ kind: 'add', message: next }) === TICKS_MAX) break
   }
-  const round = decision.nextRound(
-    messages.map(scheduledKeyOf),
-    now,
-    namingOf(messages, decision.leader.replica.featureLevel),
-  )
+  const round = decision.nextRound(messages.map(scheduledKeyOf), now, namingOf(messages))
   // An empty round only completes the previous one, for which a cancellation may be waiting.
   await decision.appendAs(due.length === 0 ? 'cancellations' : undefined, [
     { kind: 'round', round },
     ...nextTicks,
   ])
   return { round, messages, endsSchedule: nextTicks.some(({ message }) => !hasNextTick(message)) }
-}
-
-/** This broker may learn of a raised feature level later than the write manager that set a schedule. */
-function hasProgress({ details }: IndexedMessage, featureLevel: number): boolean {
-  return (
-    details.recurrence !== undefined &&
-    (details.progress !== undefined || hasFeature(featureLevel, 'scheduleControls'))
-  )
 }
 
 /**
@@ -122,13 +105,9 @@ export async function sendRound(
     const context = { now: round.at, restoredAt, firstSequence, receiptId, expiresFrom, idOf }
     const due = dueRecord({ ...message, name }, context)
     const record = cancelledFor ? { ...due, cancelledFor: withHeirs(cancelledFor) } : due
-    if (name !== undefined && hasProgress(message, state.settings.featureLevel))
+    if (name !== undefined && recurrence !== undefined)
       ticks.set(record, { name, createdAt: message.details.progress?.createdAt })
-    records.push(
-      needsKeylessTicket(message, state.settings.featureLevel)
-        ? { ...record, keyless: { ticket: ticketOf(message) } }
-        : record,
-    )
+    records.push(needsKeylessTicket(message) ? { ...record, keyless: { ticket: ticketOf(message) } } : record)
     byPartition.set(number, records)
   }
   const source = { id: `${SCHEDULER_SOURCE}${log.groupId}`, position: round.position, token: round.token }
@@ -147,29 +126,14 @@ export async function sendRound(
   })
 }
 
-function needsKeylessTicket({ details }: IndexedMessage, featureLevel: number): boolean {
-  if (details.firstTicket !== undefined) return true
-  return (details.recurrence ?? details.dedupKey) === undefined && hasFeature(featureLevel, 'keylessTickets')
+function needsKeylessTicket({ details }: IndexedMessage): boolean {
+  return details.firstTicket !== undefined || (details.recurrence ?? details.dedupKey) === undefined
 }
 
-function namingOf(
-  messages: readonly IndexedMessage[],
-  featureLevel: number,
-): Pick<PublishRound, 'names' | 'hasReceipts'> {
-  if (hasFeature(featureLevel, 'receiptIds') && messages.length > 0)
-    return { names: namesOf(messages.filter(({ name }) => name !== undefined)), hasReceipts: true }
-  // This broker may learn of a raised feature level later than the write manager that accepted a dedup key.
-  const hasNames =
-    hasFeature(featureLevel, 'heldKeys') ||
-    messages.some(({ details }) => (details.dedupKey ?? details.dedupGroup ?? details.progress) !== undefined)
-  const named = messages.filter(
-    ({ details }) => (details.recurrence ?? details.dedupKey ?? details.firstTicket) !== undefined,
+function namingOf(messages: readonly IndexedMessage[]): Pick<PublishRound, 'names' | 'hasReceipts'> {
+  if (messages.length === 0) return {}
+  const names = messages.flatMap(({ sequence, name }) =>
+    name === undefined ? [] : [[sequence, name] as const],
   )
-  return hasNames ? { names: namesOf(named) } : {}
-}
-
-function namesOf(named: readonly IndexedMessage[]): PublishRound['names'] {
-  return named.length === 0
-    ? undefined
-    : Object.fromEntries(named.map(({ sequence, name }) => [sequence, name!]))
+  return { names: names.length === 0 ? undefined : Object.fromEntries(names), hasReceipts: true }
 }

@@ -4,7 +4,6 @@ import {
   type DedupEntry,
   encodeRecordBatch,
   type FreedKeys,
-  hasFeature,
   keyHashOfName,
   type KeylessTicket,
   logTicketHash,
@@ -122,9 +121,7 @@ export class ScheduleDecision {
 
   /** Returns the entries that record these messages as cancelled. Append them together with the cancellations. */
   recordsOfCancelled(messages: readonly IndexedMessage[]): readonly ScheduleEntry[] {
-    return hasFeature(this.leader.replica.featureLevel, 'keylessTickets')
-      ? this.#index.cancelled.entriesFor(messages)
-      : []
+    return this.#index.cancelled.entriesFor(messages)
   }
 
   /** Returns the round that follows the newest one. Appending it also declares the newest one complete. */
@@ -135,10 +132,15 @@ export class ScheduleDecision {
   ): PublishRound {
     // Following the clock keeps positions rising even if a forced recovery has lost the log's last rounds.
     const position = Math.max((this.state.round?.position ?? 0) + 1, at)
-    const round = { position, token: randomId(8), at, keys, names, ...(hasReceipts && { hasReceipts }) }
-    const hasSequences =
-      this.state.round?.hasSequences ?? hasFeature(this.leader.replica.featureLevel, 'bulkSelection')
-    return hasSequences ? { ...round, hasSequences } : round
+    return {
+      position,
+      token: randomId(8),
+      at,
+      keys,
+      names,
+      ...(hasReceipts && { hasReceipts }),
+      hasSequences: true,
+    }
   }
 
   /**

@@ -1,7 +1,6 @@
 import {
   BrokerError,
   decodeRecords,
-  hasFeature,
   readBatchHeader,
   type ScheduledKey,
   scheduleEntryOf,
@@ -201,8 +200,7 @@ export class ScheduleIndex {
     for (const { dueAt, sequence } of changes.added.values())
       if ((dueAt - this.#floor[0] || sequence - this.#floor[1]) < 0) this.#floor = [dueAt, sequence]
     const progress = { indexedTo: last.lastOffset + 1, leaderEpoch: readBatchHeader(last.bytes).leaderEpoch }
-    if (hasFeature(this.#replica.featureLevel, 'keylessTickets'))
-      await this.cancelled.noteWithdrawn(state, changes)
+    await this.cancelled.noteWithdrawn(state, changes)
     this.#state = await this.#parts.indexes.apply(state, changes, progress)
     this.cancelled.noteApplied(changes)
     this.groupCancellations.noteApplied(changes)

@@ -16,7 +16,6 @@ const MISSED_AFTER_MS = 60_000
 /**
  * Gives a schedule a new definition. It keeps its count, its pause and its last run, and also its pending tick unless the
  * times of its ticks change. A service that sets its schedules at every start thus neither skips nor repeats a tick.
- * @param wanted has a `progress` from the feature `scheduleControls` on
  */
 export function redefined(
   known: ScheduledMessage | undefined,
@@ -48,21 +47,17 @@ export function withPause(schedule: ScheduledMessage, isPaused: boolean, now: nu
   return isChanged ? plannedFrom(withProgress(schedule, { isPaused: isPaused || undefined }), now) : schedule
 }
 
-/**
- * Decides whether a due tick is sent, and plans the next one.
- * @param isCounted false below the feature `scheduleControls`
- */
+/** Decides whether a due tick is sent, and plans the next one. */
 export function planTick(
   tick: ScheduledMessage,
   now: number,
-  isCounted: boolean,
 ): { readonly isSent: boolean; readonly next: ScheduledMessage } {
   const { dueAt, details } = tick
   const { missed } = details.recurrence!
   const isSent = missed !== 'none' || now - dueAt < MISSED_AFTER_MS
   const after = Math.max({ one: now, all: dueAt, none: now - MISSED_AFTER_MS }[missed], dueAt)
   const tickCount = (details.progress?.tickCount ?? 0) + Number(isSent)
-  const schedule = isCounted ? withProgress(tick, { tickCount, tickedTo: after }) : tick
+  const schedule = withProgress(tick, { tickCount, tickedTo: after })
   return { isSent, next: withNextTick(schedule, tickAfter(schedule, after)) }
 }
 

@@ -2,7 +2,6 @@ import type { CancelScheduledCall, PauseScheduleCall, RecordRunCall, ScheduleSet
 import {
   BrokerError,
   decodeRecords,
-  hasFeature,
   type PublishRound,
   scheduledBytes,
   type ScheduledMessage,
@@ -181,19 +180,12 @@ export class Scheduler {
   }
 
   /**
-   * Returns the next sequence, once every job that is published from then on will carry its sequence. This broker may learn of a raised
-   * feature level later than the read manager that begins a bulk operation.
+   * Returns the next sequence, once every job that is published from then on will carry its sequence.
    * @throws BrokerError NOT_LEADER, OVERLOADED
    */
   async sequenceEnd(): Promise<number> {
     const { replica } = this
     await replica.confirmedLeader()
-    if (!hasFeature(replica.featureLevel, 'bulkSelection'))
-      throw new BrokerError(
-        'OVERLOADED',
-        `the leader of ${replica.info.name} does not have the new feature level yet; retry with backoff`,
-        { component: 'broker', outcome: 'no' },
-      )
     const { round: indexed } = await this.#indexedState.ask()
     await this.roundWaits.awaitSent(indexed)
     if (indexed?.hasSequences === true) return replica.nextOffset

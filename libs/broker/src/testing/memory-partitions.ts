@@ -153,7 +153,7 @@ export class MemoryPartition {
       client: { evictHeldKeys: () => Promise.reject(this.replica.notLeader()) },
       logger,
     })
-    const snapshots = new DatabaseSnapshots(stores, () => false)
+    const snapshots = new DatabaseSnapshots(stores)
     this.replica = new PartitionReplica({ info, snapshot: undefined, limits, owner: flusher, snapshots })
     this.#flusher = flusher
     replicas.set(info.groupId, this.replica)

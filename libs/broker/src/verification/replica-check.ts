@@ -175,8 +175,7 @@ export class ReplicaCheck {
       first.map(async ({ broker, digest, isDamaged }) => {
         if (broker === self || (digest === undefined && isDamaged !== true)) return
         const damage = await inspect(broker, range).catch((error: unknown) => {
-          // A broker of an older version is repaired from the majority instead.
-          if (codeOf(error) !== 'UNSUPPORTED_VERSION') doubts.set(broker, messageOf(error))
+          doubts.set(broker, messageOf(error))
           return []
         })
         if (damage.some(({ state }) => state === 'repairing' || state === 'lost'))

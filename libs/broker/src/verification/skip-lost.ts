@@ -1,4 +1,4 @@
-import { requireFeature, topicOfScheduleLog } from '@sluice/domain'
+import { topicOfScheduleLog } from '@sluice/domain'
 import type { Stores } from '@sluice/persistence'
 import { skippedIn } from '../repair/range-repair.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
@@ -28,8 +28,6 @@ export async function skipLost(
   replica: PartitionReplica,
   { from, skipsSchedules }: SkipRequest,
 ): Promise<RangeCheck> {
-  // The gap is stored as a compacted batch.
-  requireFeature(replica.featureLevel, 'compactedTopics', 'skipping lost messages')
   const { groupId, topic } = replica.info
   const isScheduleLog = topicOfScheduleLog(topic) !== undefined
   let found = isScheduleLog ? await rangeCheck.check(replica, from, THOROUGH) : undefined

@@ -53,7 +53,7 @@ export class StateScrub {
       if (found?.unchecked.length === 0) this.#compared.add(page.groupId)
     }
     const startedMs = clock.monotonic()
-    // While a peer is down or has an older version, these comparisons repeat.
+    // While a peer is down, these comparisons repeat.
     if (loaded.length > 0) this.#loadedDueMs = startedMs + urgentTask.pauseMs
     if (signal.aborted || startedMs < this.#turnDueMs) return
     const task = new Task(STATE_SCRUB, { clock })

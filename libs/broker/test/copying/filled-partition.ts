@@ -11,7 +11,7 @@ import {
   encodeAdvanceSource,
   encodeAppend,
   encodeClose,
-  encodeCursors,
+  encodeCompactCursors,
   encodeFence,
   encodeLease,
   encodeTransactionStep,
@@ -84,7 +84,9 @@ const ENTRIES: Record<PartName, readonly Uint8Array[]> = {
   sources: [encodeAdvanceSource({ id: 'outbox', position: 7, token: id('d') })],
   fenced: [encodeFence([id('e')])],
   cursors: [
-    encodeCursors([{ kind: 'deliver', consumerId: 1, requestId: id('1'), from: 0, to: 2, attempt: 1 }]),
+    encodeCompactCursors([
+      { kind: 'deliver', consumerId: 1, requestId: id('1'), from: 0, to: 2, attempt: 1 },
+    ]),
     encodeLease({ ...WORKERS, kind: 'track', knownFrom: 0 }),
     encodeLease({
       ...WORKERS,

@@ -8,6 +8,7 @@ import { countPrioritised, PRIORITISED_JOBS_MAX } from '../../src/delivery/filin
 import { digestsOf } from '../../src/verification/part-digests.js'
 import { ACK, JobQueue } from '../jobs/job-queue.js'
 import { batchOf, INFO, LIMITS, SingleReplica } from '../single-replica.js'
+import { prepareSnapshot } from './prepared-snapshot.js'
 
 /** Only catches a hang. Ten million jobs take over two minutes of CPU time on a slow core. */
 const TIMEOUT_MS = 900_000
@@ -67,9 +68,11 @@ async function backUp(): Promise<PartitionSnapshot> {
 
 /** Installs a snapshot as another partition, and loads that from the database. */
 async function installSnapshot(): Promise<PartitionSnapshot | undefined> {
-  const snapshots = new DatabaseSnapshots(partition.stores, () => false)
+  const snapshots = new DatabaseSnapshots(partition.stores)
   const copy = { ...INFO, groupId: 3 as GroupId, number: 2, name: 'orders.2' }
-  await snapshots.restore(copy, await snapshots.open(INFO, () => new Uint8Array(1)))
+  const source = await snapshots.open(INFO, () => new Uint8Array(1))
+  const to = { stores: partition.stores, info: copy }
+  await snapshots.restore(copy, await prepareSnapshot(source, { from: partition, to }))
   return partition.stores.partitions.load(copy.groupId)
 }
 

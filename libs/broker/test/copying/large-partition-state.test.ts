@@ -5,7 +5,7 @@ import {
   decodePartitionState,
   encodePartitionState,
   PartitionHeadSource,
-  readPartitionHead,
+  readSnapshotState,
 } from '../../src/copying/partition-snapshot.js'
 import type { PartitionReplica } from '../../src/replica/partition-replica.js'
 
@@ -41,7 +41,7 @@ test('a snapshot carries more than 256 MiB of leases', async () => {
   const meta = { index: 9, term: 4, configuration: new Uint8Array(0) }
   const source = new PartitionHeadSource(meta, await encodePartitionState(sent))
   expect(source.sizeBytes).toBeGreaterThan(256 * 1024 * 1024)
-  const [first, second] = (await readPartitionHead(source)).state.cursors
+  const [first, second] = (await readSnapshotState(source)).cursors
   expect(
     first!.leases!.filter((lease, at) => lease.from === at && 'stack' in lease && lease.stack === stack)
       .length,

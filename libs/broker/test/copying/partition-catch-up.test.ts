@@ -93,7 +93,7 @@ async function respond(ranges: RangeCalls, method: number, payload: ByteParts): 
 }
 
 function snapshot(): Promise<SnapshotSource> {
-  const snapshots = new DatabaseSnapshots(from.stores, () => true)
+  const snapshots = new DatabaseSnapshots(from.stores)
   return snapshots.open(from.replica.info, () => CONFIGURATION)
 }
 
@@ -101,7 +101,7 @@ async function bringUp(by: PartitionCatchUp, source: SnapshotSource): Promise<vo
   const { info } = to.replica
   const { signal } = new AbortController()
   const prepared = await by.prepare(info, source, { brokers: [SENDER], signal })
-  await new DatabaseSnapshots(to.stores, () => true).restore(info, prepared)
+  await new DatabaseSnapshots(to.stores).restore(info, prepared)
 }
 
 async function expectSame(): Promise<void> {

@@ -8,6 +8,7 @@ import { createTestDatabase, MemoryDatabase, type TestDatabase } from '@sluice/p
 import { sql } from 'kysely'
 import { DatabaseSnapshots } from '../../src/copying/database-snapshots.js'
 import { filledPartition, PART_NAMES } from './filled-partition.js'
+import { prepareSnapshot } from './prepared-snapshot.js'
 
 const CONFIGURATION = Uint8Array.of(1)
 const TICKET = 'c'.repeat(32)
@@ -63,8 +64,13 @@ test.each([
   await stores.partitions.flush([filled.drain(infoOf(2))!])
   expect(await reload(2)).toEqual(filled.snapshot())
 
-  const snapshots = new DatabaseSnapshots(stores, () => false)
-  const restored = await snapshots.restore(infoOf(3), await snapshots.open(infoOf(2), () => CONFIGURATION))
+  const snapshots = new DatabaseSnapshots(stores)
+  const [from, to] = [
+    { stores, info: infoOf(2) },
+    { stores, info: infoOf(3) },
+  ]
+  const source = await snapshots.open(from.info, () => CONFIGURATION)
+  const restored = await snapshots.restore(to.info, await prepareSnapshot(source, { from, to }))
   expect(new PartitionState(restored).snapshot()).toEqual(filled.snapshot())
   expect(await reload(3)).toEqual(filled.snapshot())
   expect(await stores.tickets.find(3, [TICKET])).toMatchObject([{ offset: 2 }])

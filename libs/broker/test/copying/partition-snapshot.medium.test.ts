@@ -2,8 +2,9 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import { BUILD_VERSION } from '@sluice/foundation'
 import type { SnapshotSource } from '@sluice/raft'
 import { DatabaseSnapshots } from '../../src/copying/database-snapshots.js'
-import { readPartitionHead, readPartitionSnapshot } from '../../src/copying/partition-snapshot.js'
+import { readSnapshotState } from '../../src/copying/partition-snapshot.js'
 import { batchOf, requestId, SingleReplica } from '../single-replica.js'
+import { prepareSnapshot } from './prepared-snapshot.js'
 
 let from: SingleReplica
 let to: SingleReplica
@@ -41,21 +42,18 @@ async function filled(): Promise<SnapshotSource> {
 }
 
 function snapshots(replica: SingleReplica): DatabaseSnapshots {
-  return new DatabaseSnapshots(replica.stores, () => false)
+  return new DatabaseSnapshots(replica.stores)
 }
 
-async function contentOf(source: SnapshotSource, stepBytes: number): Promise<Buffer> {
-  const parts: Uint8Array[] = []
-  for (let at = 0; at < source.sizeBytes; at += parts.at(-1)!.length)
-    parts.push(await source.read(at, stepBytes))
-  return Buffer.concat(parts)
+function contentOf(source: SnapshotSource): Promise<Uint8Array> {
+  return source.read(0, source.sizeBytes)
 }
 
 function sourceOf(bytes: Uint8Array, meta: SnapshotSource['meta']): SnapshotSource {
   return {
     meta,
     sizeBytes: bytes.length,
-    read: (offset, lengthMax) => Promise.resolve(bytes.subarray(offset, offset + lengthMax)),
+    read: (offset, lengthMax) => Promise.resolve(bytes.subarray(offset, offset + Math.min(lengthMax, 3))),
     close: () => Promise.resolve(),
   }
 }
@@ -65,7 +63,7 @@ describe('a snapshot of a partition', () => {
     const source = await filled()
     await to.replica.leader().appends.produce(batchOf(['something else']))
     await to.flushed()
-    const state = await snapshots(to).restore(to.replica.info, source)
+    const state = await snapshots(to).restore(to.replica.info, await prepareSnapshot(source, { from, to }))
     expect(state.appliedIndex).toBe(from.replica.appliedIndex)
     const { configuration, logConfiguration, ...stored } = (await to.stores.partitions.load(2))!
     const original = await from.stores.partitions.load(2)
@@ -77,60 +75,36 @@ describe('a snapshot of a partition', () => {
     expect(messages).toEqual(new Set(await from.messagesInDatabase()))
   })
 
-  test('returns the same bytes for any read size and start position', async () => {
+  test('is read in pieces of any size, and is corrupt if it is truncated', async () => {
     const source = await filled()
-    const whole = await contentOf(source, 1024 * 1024)
-    expect(whole).toHaveLength(source.sizeBytes)
-    expect(await contentOf(source, 1000)).toEqual(whole)
-    for (const offset of [source.sizeBytes - 1, 0, 5000, 17, 4999])
-      expect(Buffer.from(await source.read(offset, 700))).toEqual(whole.subarray(offset, offset + 700))
+    const whole = await contentOf(source)
+    expect(await readSnapshotState(sourceOf(whole, source.meta))).toEqual(await readSnapshotState(source))
+    for (const cut of [whole.subarray(0, -10), whole.subarray(0, 3)])
+      await expect(readSnapshotState(sourceOf(cut, source.meta))).rejects.toMatchObject({
+        code: 'CORRUPT_BATCH',
+      })
   })
 
-  test('is unaffected by later appends', async () => {
+  test('whose batches were not fetched changes nothing', async () => {
     const source = await filled()
-    const before = await contentOf(source, 3000)
-    await from.replica.leader().appends.produce(batchOf(['later']))
-    await from.flushed()
-    expect(await contentOf(source, 3000)).toEqual(before)
-  })
-
-  test('that is truncated or corrupt changes nothing', async () => {
-    const source = await filled()
-    const whole = await contentOf(source, 64 * 1024)
+    await to.flushed()
     const before = await to.stores.partitions.load(2)
-    const flipped = Uint8Array.from(whole)
-    flipped[whole.length - 50]! ^= 1
-    for (const broken of [whole.subarray(0, whole.length - 10), whole.subarray(0, 3), flipped])
-      await expect(
-        snapshots(to).restore(to.replica.info, sourceOf(broken, source.meta)),
-      ).rejects.toMatchObject({ code: 'CORRUPT_BATCH' })
+    await expect(snapshots(to).restore(to.replica.info, source)).rejects.toThrow('are fetched before')
     expect(await to.stores.partitions.load(2)).toEqual(before)
   })
 
   test('of another version is rejected with both versions', async () => {
     const source = await filled()
-    const bytes = Uint8Array.from(await contentOf(source, 64 * 1024))
-    bytes[0] = 99
-    for (const read of [readPartitionSnapshot, readPartitionHead]) {
-      const reading = read(sourceOf(bytes, source.meta))
-      await expect(reading).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION', outcome: 'no' })
-      await expect(reading).rejects.toThrow(
-        `has format 99, but version ${BUILD_VERSION} reads only formats 1`,
-      )
-    }
+    const reading = readSnapshotState(sourceOf((await contentOf(source)).with(0, 99), source.meta))
+    await expect(reading).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION', outcome: 'no' })
+    await expect(reading).rejects.toThrow(`has format 99, but version ${BUILD_VERSION} reads only format 2`)
   })
 
   test('with a mismatched log index is rejected', async () => {
     const source = await filled()
-    const bytes = await contentOf(source, 64 * 1024)
+    const bytes = await contentOf(source)
     const other = sourceOf(bytes, { ...source.meta, index: source.meta.index + 1 })
-    await expect(readPartitionSnapshot(other)).rejects.toMatchObject({ code: 'CORRUPT_BATCH' })
-  })
-
-  test('fails if its batches have been deleted meanwhile', async () => {
-    const source = await filled()
-    await from.database.deleteFrom('record_batches').where('base_offset', '>=', 20).execute()
-    await expect(contentOf(source, 1000)).rejects.toMatchObject({ code: 'CORRUPT_BATCH' })
+    await expect(readSnapshotState(other)).rejects.toMatchObject({ code: 'CORRUPT_BATCH' })
   })
 })
 
@@ -138,7 +112,7 @@ describe('a replica that receives a snapshot', () => {
   test('serves what the snapshot holds, and keeps nothing of its own', async () => {
     const source = await filled()
     await to.replica.leader().appends.produce(batchOf(['mine']))
-    await to.replica.restore(source)
+    await to.replica.restore(await prepareSnapshot(source, { from, to }))
     expect(to.replica.nextOffset).toBe(60)
     expect(to.replica.flushedIndex).toBe(from.replica.appliedIndex)
     expect(to.replica.pendingBytes).toBe(0)

@@ -27,7 +27,6 @@ describe('a long poll', () => {
   const BACKLOG = { groupId: 7, consumerId: 1 }
   const withParked = {
     isLeading: true,
-    hasLeaseTable: true,
     info: { groupId: BACKLOG.groupId },
     consumers: { leasingIds: () => [BACKLOG.consumerId], leases: () => ({ counts: { parked: 1 } }) },
   } as unknown as PartitionReplica

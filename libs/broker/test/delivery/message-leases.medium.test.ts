@@ -1,8 +1,9 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals'
 import type { LeaseResponse, LeasedRange, LeaseRequest, Settlement } from '@sluice/contracts'
-import { decodeRecords, encodeRecordBatch } from '@sluice/domain'
+import { decodeRecords, encodeRecordBatch, keyHashes } from '@sluice/domain'
 import { SeededRandom } from '@sluice/foundation'
-import { batchOf, LIMITS, requestId as id, SingleReplica } from '../single-replica.js'
+import { encodeLease } from '@sluice/partition'
+import { batchOf, requestId as id, SingleReplica } from '../single-replica.js'
 
 const CONSUMER = 1
 const LEASE_MS = 1000
@@ -530,13 +531,18 @@ describe('leased messages', () => {
     expect(partition.replica.appliedIndex).toBe(before + 1)
   })
 
-  test('stay in the format of version 0.3.0 at feature level 4, and continue at level 5', async () => {
+  test('that were stored at feature level 4 continue, and move to rows of their own', async () => {
     await partition.usePostgres()
-    await partition.close()
-    await partition.open({ ...LIMITS, featureLevel: () => 4 })
-    await partition.replica.leader().appends.produce(keyedBatch(['a1', 'b1', 'a2', 'b2']))
-    expect(await take(1, byKey)).toEqual(['a1', 'b1'])
-    await expect(settle({ kind: 'release' }, [[1, 0]])).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
+    const batch = keyedBatch(['a1', 'b1', 'a2', 'b2'])
+    await partition.replica.leader().appends.produce(batch)
+    const at = partition.clock.now()
+    await partition.replay(
+      keyHashes(batch).map((key, from) => {
+        const range = { consumerId: CONSUMER, from, to: from + 1, key: key! }
+        const lease = { requestId: id(1), attempt: 1, at, until: at + LEASE_MS }
+        return encodeLease(from < 2 ? { kind: 'lease', ...range, ...lease } : { kind: 'set-aside', ...range })
+      }),
+    )
     await partition.flushed()
     const states = async () =>
       (

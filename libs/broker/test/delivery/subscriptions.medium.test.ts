@@ -1,9 +1,10 @@
 import { setImmediate } from 'node:timers/promises'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import type { LeaseRequest, Settlement, SubscribeResponse } from '@sluice/contracts'
-import { encodeRecordBatch, FEATURE_LEVELS, toFilterJson, toTopicName } from '@sluice/domain'
+import { encodeRecordBatch, toFilterJson, toTopicName } from '@sluice/domain'
 import { SeededRandom, systemClock } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
+import { FEATURES } from '@sluice/metadata'
 import { MemoryDatabase } from '@sluice/persistence/testing'
 import {
   type LogWrite,
@@ -57,7 +58,7 @@ let refreshMetadata: () => void
 
 // The partition has three replicas, and the first one leads. The hosts get timer ticks only from `passTime`.
 beforeEach(async () => {
-  cluster = await TestCluster.start(1, { featureLevel: FEATURE_LEVELS.filters })
+  cluster = await TestCluster.start(1, { featureLevel: FEATURES.max })
   cluster.metadata.propose({ kind: 'create-topic', at: Date.now(), topic: 'A', partitions: 1 })
   const { state } = cluster.metadata
   const info = state.partitionsOf('A')[0]!

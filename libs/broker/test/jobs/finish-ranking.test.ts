@@ -3,7 +3,7 @@ import { compareRanks, type FinishRank } from '@sluice/domain'
 import { nextTurn, systemClock } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { RANKS_MAX } from '../../src/jobs/finish-ranking.js'
-import { LIMITS, SingleReplica } from '../single-replica.js'
+import { SingleReplica } from '../single-replica.js'
 import { JobQueue } from './job-queue.js'
 
 let partition: SingleReplica
@@ -16,28 +16,27 @@ afterEach(async () => {
 })
 
 test.each([
-  [7, RANKS_MAX + 2000, false],
-  [11, RANKS_MAX + 2000, true],
-  [6, 300, false],
+  [RANKS_MAX + 2000, false, false],
+  [RANKS_MAX + 2000, true, false],
+  [300, false, true],
 ])(
-  'at feature level %i, %i scattered finishes are ranked with bounded requests, also across a restart (reversed: %s)',
-  async (level, count, isReversed) => {
+  '%i scattered finishes are ranked with bounded requests, also across a restart (reversed: %s, resident: %s)',
+  async (count, isReversed, isResident) => {
     const queue = new JobQueue(partition)
-    const limits = { ...LIMITS, featureLevel: () => level }
-    await queue.restart(limits)
+    if (isResident) queue.keepOutcomesResident()
     await queue.publish('abc'.repeat(count / 3))
     const expected: FinishRank[] = []
     for (const key of 'bca') {
       partition.clock.advance(2000)
       const first = 'abc'.indexOf(key)
-      if (level > 6) await cancelKey(key)
+      if (!isResident) await cancelKey(key)
       else await Promise.all(Array.from({ length: count / 3 }, (_, i) => queue.cancel(first + 3 * i)))
       const { finishedAt } = await queue.status(first)
       for (let offset = first; offset < count; offset += 3) expected.push([finishedAt!, offset])
     }
     await queue.store()
 
-    const workDivisor = level > 6 ? 25 : 500
+    const workDivisor = isResident ? 500 : 25
     const request = {
       consumerId: 1,
       states: ['cancelled'],
@@ -50,7 +49,7 @@ test.each([
     let before: FinishRank = [isReversed ? 0 : Number.MAX_SAFE_INTEGER, 0]
     while (pages.length < 100) {
       const { ranks, next } = await partition.jobs().rank({ ...request, before })
-      if (pages.push(ranks) === 2) await queue.restart(limits)
+      if (pages.push(ranks) === 2) await queue.restart()
       if (next === undefined) break
       if (compareRanks(before, next, isReversed) < 0) before = next
     }

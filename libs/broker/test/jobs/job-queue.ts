@@ -249,6 +249,11 @@ export class JobQueue {
     this.#partition.replica.committed.recentOutcomes?.freeFlushed(0)
   }
 
+  /** Until the next restart, outcomes are logged as at feature level 6, which had no `OutcomeLog`. */
+  keepOutcomesResident(): void {
+    this.#partition.replica.leader().openOutcomeLog = () => undefined
+  }
+
   async restart(limits = LIMITS): Promise<void> {
     await this.#partition.close()
     await this.#partition.open(limits)

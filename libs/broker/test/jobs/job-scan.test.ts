@@ -5,7 +5,7 @@ import { nextTurn, SeededRandom, systemClock, Task } from '@sluice/foundation'
 import { JobMessages } from '../../src/delivery/reading/job-messages.js'
 import { EXAMINED_MAX, JobScan } from '../../src/jobs/job-scan.js'
 import { OutcomeReads } from '../../src/jobs/outcome-reads.js'
-import { LIMITS, SingleReplica } from '../single-replica.js'
+import { SingleReplica } from '../single-replica.js'
 import { ACK, JobQueue } from './job-queue.js'
 
 type State = keyof JobCounts
@@ -50,15 +50,15 @@ async function cancelKey(key: string): Promise<{ cancelled: number; cancelling: 
 }
 
 test.each([
-  ['any', 7],
-  ['key', 7],
-  ['fair', 7],
-  ['fair', 6],
+  ['any', false],
+  ['key', false],
+  ['fair', false],
+  ['fair', true],
 ] as const)(
-  'in order %s at feature level %i, lists and counts agree with the status of each job',
-  async (order, level) => {
+  'in order %s, lists and counts agree with the status of each job (resident outcomes: %s)',
+  async (order, isResident) => {
     const queue = new JobQueue(partition, order)
-    await queue.restart({ ...LIMITS, featureLevel: () => level })
+    if (isResident) queue.keepOutcomesResident()
     const random = new SeededRandom(3)
     await queue.publish(Array.from({ length: 120 }, () => 'aabcdefghijklmnop-'[random.below(18)]).join(''))
     for (let round = 0; round < 42; round++) {

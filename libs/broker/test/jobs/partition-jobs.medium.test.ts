@@ -1,16 +1,11 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import { JOB_RESULT_BYTES_MAX } from '@sluice/domain'
 import { eventually } from '@sluice/foundation/testing'
+import { encodeLease } from '@sluice/partition'
 import { sql } from 'kysely'
-import { RESIDENT_OUTCOME_BYTES_MAX } from '../../src/delivery/compat/resident-eviction.js'
-import {
-  CANCELLABLE_SPAN,
-  cancellationOf,
-  CANCELLED_AHEAD_MAX,
-  RESIDENT_CANCELLED_AHEAD_MAX as AHEAD_MAX,
-} from '../../src/jobs/job-cancellation.js'
+import { CANCELLABLE_SPAN, cancellationOf, CANCELLED_AHEAD_MAX } from '../../src/jobs/job-cancellation.js'
 import { WATCHED_JOBS_MAX } from '../../src/replica/job-watchers.js'
-import { INFO, LIMITS, SingleReplica } from '../single-replica.js'
+import { INFO, requestId, SingleReplica } from '../single-replica.js'
 import { ACK, JobQueue, LEASE_MS } from './job-queue.js'
 
 const REJECT = { kind: 'reject', error: 'broken', stack: '' } as const
@@ -23,9 +18,6 @@ beforeEach(async () => {
   queue = new JobQueue(partition)
 })
 afterEach(() => partition.destroy())
-
-const storedBytes = ({ consumerId } = queue): number =>
-  partition.replica.consumers.leases(consumerId).residentOutcomes!.bytes
 
 async function rowCount(): Promise<number> {
   await partition.flushed()
@@ -139,17 +131,20 @@ test.each([
   [4, 'unknown unknown completed'],
   [5, 'unknown failed completed'],
 ])('the dead letters of feature level %i never count as completed', async (level, states) => {
-  await queue.restart({ ...LIMITS, featureLevel: () => level })
-  await queue.publish('ab')
-  for (let attempt = 0; attempt < 2; attempt++)
-    await queue.settle(NACK, [...(await queue.lease()), ...(await queue.lease())])
-  await queue.publish('c')
-  const [moved, ...held] = await queue.lease(3)
-  await queue.settle(ACK, [moved!])
-  await expect(queue.complete(held, '1')).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
-  expect(JSON.stringify(partition.replica.committed.consumerSnapshot())).not.toMatch(/knownFrom|worker/)
-  await queue.restart()
-  await queue.settle(ACK, held)
+  await queue.publish('abc')
+  const [consumerId, at] = [1, partition.clock.now()]
+  const held = (n: number, from: number, to: number) => ({ requestId: requestId(100 + n), from, to })
+  const lease = { kind: 'lease', consumerId, attempt: 1, at, until: at + LEASE_MS } as const
+  await partition.replay([
+    ...[0, 1].flatMap((n) => [
+      encodeLease({ ...lease, ...held(n, 0, 2) }),
+      encodeLease({ kind: 'nack', consumerId, until: at, error: 'busy', messages: [held(n, 0, 2)] }),
+    ]),
+    encodeLease({ ...lease, ...held(2, 0, 2), ...(level === 5 && { isDead: true }) }),
+    encodeLease({ ...lease, ...held(2, 2, 3) }),
+    encodeLease({ kind: 'acknowledge', consumerId, messages: [held(2, 0, 1)] }),
+  ])
+  await queue.settle(ACK, [held(2, 1, 2), held(2, 2, 3)])
   expect(await queue.states()).toBe(states)
 })
 
@@ -210,19 +205,6 @@ test('jobs are listed in pages, and a retry ends the backoff of one job', async 
   expect((await queue.status(3)).retryAt).toBe(partition.clock.now() + 60_000)
 })
 
-test('a leader logs no lease operation above its feature level, and accepts the retry once it has that level', async () => {
-  let level = 5
-  await queue.restart({ ...LIMITS, featureLevel: () => level })
-  await queue.publish('a')
-  const held = await queue.lease()
-  const ack = { ...ACK, logEpoch: 1 }
-  await expect(queue.settle(ack, held)).rejects.toMatchObject({ code: 'OVERLOADED', outcome: 'no' })
-  expect(await partition.leases.counts(1)).toMatchObject({ leased: 1 })
-  level = 6
-  expect(await queue.settle(ack, held)).toBe(true)
-  expect(await partition.leases.counts(1)).toMatchObject({ leased: 0, lastAcked: { logEpoch: 1 } })
-})
-
 test('the limit of cancellations applies only far after the cursor', () => {
   const leader = partition.replica.leader()
   const leases = leader.proposedLeases(1)
@@ -234,39 +216,19 @@ test('the limit of cancellations applies only far after the cursor', () => {
   expect(() => cancel(CANCELLABLE_SPAN + 1)).toThrow('has reached its limit')
 })
 
-test('at feature level 6, cancellations after the cursor are limited, survive eviction and a restart, and leave no lag', async () => {
-  const limits = { ...LIMITS, featureLevel: () => 6 }
+test('cancellations after the cursor that feature level 6 stored survive their move to the outcome log, and leave no lag', async () => {
+  const count = 100
   await partition.usePostgres()
-  await queue.restart(limits)
-  await queue.publish('-'.repeat(AHEAD_MAX + 2))
-  for (let from = 1; from <= AHEAD_MAX; from += 500)
-    await Promise.all(Array.from({ length: 500 }, (_, i) => queue.cancel(from + i)))
+  queue.keepOutcomesResident()
+  await queue.publish('-'.repeat(count + 2))
+  await Promise.all(Array.from({ length: count }, (_, i) => queue.cancel(1 + i)))
+  await queue.restart()
   await queue.enforceRetention({ bytesMax: 0 })
-  await queue.restart(limits)
-  await expect(queue.cancel(AHEAD_MAX + 1)).rejects.toMatchObject({ code: 'JOB_LIMIT' })
+  await queue.restart()
   expect((await partition.leases.counts(1)).undelivered).toBe(2)
-  expect(await queue.lease(100)).toMatchObject([{ from: 0 }, { from: AHEAD_MAX + 1 }])
-  await partition.replica.leader().trim(AHEAD_MAX + 1)
+  expect(await queue.lease(100)).toMatchObject([{ from: 0 }, { from: count + 1 }])
+  await partition.replica.leader().trim(count + 1)
   partition.clock.advance(2)
   await queue.enforceRetention({ retentionMs: 1 })
   expect(await rowCount()).toBe(0)
-})
-
-test('at feature level 6, a group that fills its limit or the broker loses its oldest results, and a quiet group keeps its own', async () => {
-  const limits = { ...LIMITS, featureLevel: () => 6 }
-  await queue.restart(limits)
-  const quiet = new JobQueue(partition, 'any', 2)
-  const text = '1'.repeat(JOB_RESULT_BYTES_MAX)
-  await queue.publish('-'.repeat(300))
-  await quiet.complete(await quiet.lease(), text)
-  for (let round = 0; round < 30; round++) {
-    partition.clock.advance(1)
-    await queue.complete(await queue.lease(10), text)
-  }
-  await queue.restart(limits)
-  expect(storedBytes()).toBeLessThanOrEqual(RESIDENT_OUTCOME_BYTES_MAX)
-  expect(await queue.states()).toMatch(/^(unknown ){44,80}(completed ?){16}$/)
-  await queue.enforceRetention({ bytesMax: 1_000_000 })
-  expect(storedBytes() + storedBytes(quiet)).toBeLessThanOrEqual(1_000_000)
-  expect([(await quiet.status(0)).result, (await queue.status(299)).result]).toEqual([text, text])
 })

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import { JobMessages } from '../../src/delivery/reading/job-messages.js'
-import { LIMITS, SingleReplica } from '../single-replica.js'
+import { SingleReplica } from '../single-replica.js'
 import { ACK, type Held, JobQueue } from './job-queue.js'
 
 const REJECT = { kind: 'reject', error: 'broken', stack: '' } as const
@@ -38,8 +38,7 @@ test.each<[string, (held: Held[]) => Promise<boolean>]>([
   },
 )
 
-test.each([5, 6, 7, 8])('at feature level %i, the ack of a batch skips its rejected job', async (level) => {
-  await queue.restart({ ...LIMITS, featureLevel: () => level })
+test('the ack of a batch skips its rejected job', async () => {
   await queue.publish('abc')
   const [, rejected] = await queue.lease(3)
   const { requestId } = rejected!

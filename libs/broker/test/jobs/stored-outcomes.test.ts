@@ -98,9 +98,9 @@ async function copyTo(stores: Stores, afterSnapshot?: () => Promise<unknown>): P
   return outcomes.stagedCount
 }
 
-test('SQL shows the outcomes of feature level 6 and 7 alike, and the raise keeps them all', async () => {
+test('SQL shows the outcomes of feature level 6 before and after their move to the outcome log', async () => {
   await partition.usePostgres()
-  await queue.restart({ ...LIMITS, featureLevel: () => 6 })
+  queue.keepOutcomesResident()
   await finishSome()
   const rows = async () => {
     await queue.store()
@@ -517,7 +517,7 @@ test('a backup that would not read the outcomes fails, unless the snapshot has t
     storedBatchesAt: (_replica, _from, _bounds, use) => Promise.resolve(use([])),
   })
   const call = { part: 'consumers', position: 0 } as const
-  await queue.restart({ ...LIMITS, featureLevel: () => 6 })
+  queue.keepOutcomesResident()
   await finishSome()
   expect((await reads.state(partition.replica, call)).head.hasOutcomes).toBeUndefined()
   await queue.restart()

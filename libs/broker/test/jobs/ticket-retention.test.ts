@@ -56,24 +56,17 @@ test('tickets wait for the slowest group, and for the longest result retention, 
   expect([hasOutcome(0, single), hasOutcome(1, single), hasOutcome(1, block)]).toEqual([true, false, true])
 })
 
-test.each([
-  [6, []],
-  [7, [0, 2]],
-  [8, [0, 2, 1]],
-])(
-  'at feature level %i, a backup has the stored and the recent tickets at %j',
-  async (featureLevel, offsets) => {
-    const tickets = {
-      pages: () => Promise.resolve(ticketPagesOf([{ hash: 'f'.repeat(32), offset: 0, at: 1 }])),
-    }
-    const { heldKeys } = new PartitionState()
-    // The first is flushed, and the last is after the snapshot.
-    const keyless = [0, 1, 999].map((index) => ({ hash: String(index).padStart(32, '0'), index, at: 1 }))
-    if (featureLevel === 8) heldKeys.tickets.addKeyless(keyless, 0, 1)
-    heldKeys.tickets.flushedTo(1)
-    const replica = { info: { groupId: 2 }, featureLevel, heldKeys } as unknown as PartitionReplica
-    const state = await withStoredTickets(filledPartition().producerSnapshot(), replica, tickets)
-    const { storedTickets = [] } = await decodePartitionState(await encodePartitionState(state))
-    expect(storedTickets.flatMap(ticketsIn).map(({ offset }) => offset)).toEqual(offsets)
-  },
-)
+test('a backup has the stored and the recent tickets', async () => {
+  const tickets = {
+    pages: () => Promise.resolve(ticketPagesOf([{ hash: 'f'.repeat(32), offset: 0, at: 1 }])),
+  }
+  const { heldKeys } = new PartitionState()
+  // The first is flushed, and the last is after the snapshot.
+  const keyless = [0, 1, 999].map((index) => ({ hash: String(index).padStart(32, '0'), index, at: 1 }))
+  heldKeys.tickets.addKeyless(keyless, 0, 1)
+  heldKeys.tickets.flushedTo(1)
+  const replica = { info: { groupId: 2 }, heldKeys } as unknown as PartitionReplica
+  const state = await withStoredTickets(filledPartition().producerSnapshot(), replica, tickets)
+  const { storedTickets = [] } = await decodePartitionState(await encodePartitionState(state))
+  expect(storedTickets.flatMap(ticketsIn).map(({ offset }) => offset)).toEqual([0, 2, 1])
+})

@@ -9,7 +9,6 @@ test('many evictions become one audit event a minute, which neither a failure no
   const propose = jest.fn<(command: { reason: string }) => Promise<void>>().mockResolvedValue()
   const audit = new RemovalAudit({
     brokerId: 1,
-    source: { state: { settings: { featureLevel: 6 } } },
     topics: { propose },
     clock: Date,
     logger: pino({ level: 'silent' }),

@@ -4,8 +4,8 @@ import { type TopicInfo, topicRulesOf } from '@sluice/metadata'
 import { alterationOf, changeOf, configsOf } from '../../src/kafka/apis/topic-configs.js'
 
 const NAME = 'delete.retention.ms'
-const limits = { messageBytesMax: 1000, featureLevel: 6 }
-const change = (value: string | null) => changeOf(new Map([[NAME, value]]), limits)
+const MESSAGE_BYTES_MAX = 1000
+const change = (value: string | null) => changeOf(new Map([[NAME, value]]))
 
 type Values = Record<string, string>
 
@@ -14,11 +14,10 @@ function topicWith(settings: TopicSettings, kafkaSettings: Values = {}, replicas
 }
 
 const described = (topic: TopicInfo) =>
-  Object.fromEntries(configsOf(topic, limits).map(({ name, value }) => [name, value]))
+  Object.fromEntries(configsOf(topic, MESSAGE_BYTES_MAX).map(({ name, value }) => [name, value]))
 const reported = (settings: TopicSettings, given: string) =>
   described(topicWith(settings, { [NAME]: given }))[NAME]
-const changeTo = (values: Values, featureLevel = 6) =>
-  changeOf(new Map(Object.entries(values)), { ...limits, featureLevel })
+const changeTo = (values: Values) => changeOf(new Map(Object.entries(values)))
 
 test.each([
   ['5000', 5000],
@@ -37,12 +36,8 @@ test('delete.retention.ms follows a change over HTTP, can be reset, and cannot b
 })
 
 test('cleanup.policy changes only the retention limits that a topic has, so a new topic still gets the defaults', () => {
-  expect(changeOf(new Map([['cleanup.policy', 'delete']]), limits).settings).toEqual({ retentionByKey: null })
-  const compacted = changeOf(
-    new Map([['cleanup.policy', 'compact']]),
-    limits,
-    new Map([['retention.ms', '5']]),
-  )
+  expect(changeOf(new Map([['cleanup.policy', 'delete']])).settings).toEqual({ retentionByKey: null })
+  const compacted = changeOf(new Map([['cleanup.policy', 'compact']]), new Map([['retention.ms', '5']]))
   expect(compacted.settings).toEqual({ retentionByKey: true, retentionMs: null })
 })
 
@@ -55,11 +50,12 @@ test.each([
 ])('retention_acked_ms is reported, and the change for %s=%s has it as %s', (name, value, expected) => {
   const queue = topicWith({ retentionAckedMs: 9 })
   const entries = new Map([[name, value]])
-  expect(configsOf(queue, limits).at(-1)).toMatchObject({ name: 'sluice.retention.acked.ms', value: '9' })
-  expect(alterationOf(queue, entries, limits).settings?.retentionAckedMs).toBe(expected)
-  expect(alterationOf({ ...queue, settings: {} }, entries, limits).settings).not.toHaveProperty(
-    'retentionAckedMs',
-  )
+  expect(configsOf(queue, MESSAGE_BYTES_MAX).at(-1)).toMatchObject({
+    name: 'sluice.retention.acked.ms',
+    value: '9',
+  })
+  expect(alterationOf(queue, entries).settings?.retentionAckedMs).toBe(expected)
+  expect(alterationOf({ ...queue, settings: {} }, entries).settings).not.toHaveProperty('retentionAckedMs')
 })
 
 test.each([
@@ -99,14 +95,6 @@ test.each<Values>([
   expect(() => changeTo(values)).toThrow(`${Object.keys(values)[0]!} `)
 })
 
-test('below feature level 6, nothing is stored that 0.4.0 rejects', () => {
-  expect(() => changeTo({ 'message.timestamp.type': 'LogAppendTime' }, 5)).toThrow('feature level 6')
-  expect(() => changeTo({ 'max.message.bytes': '2000' }, 5)).toThrow('feature level 6')
-  expect(changeTo({ 'local.retention.ms': '5', 'segment.ms': '5' }, 5).kafkaSettings).toEqual({
-    'segment.ms': '5',
-  })
-})
-
 test.each<[TopicSettings, Values]>([
   [{ retentionByKey: true, retentionMs: 5 }, {}],
   [{ retentionByKey: true, retentionMessages: 5 }, { 'cleanup.policy': 'compact' }],
@@ -116,7 +104,7 @@ test.each<[TopicSettings, Values]>([
   [{}, { 'min.compaction.lag.ms': '9', 'max.compaction.lag.ms': '5' }],
 ])('writing back the description of %j with %j keeps its retention', (settings, stored) => {
   const topic = topicWith(settings, stored)
-  const altered = alterationOf(topic, new Map(Object.entries(described(topic))), limits).settings
+  const altered = alterationOf(topic, new Map(Object.entries(described(topic)))).settings
   const after = Object.entries({ ...settings, ...altered }).filter(
     ([name, value]) => name.startsWith('retention') && value !== null,
   )

@@ -1,6 +1,5 @@
 import { describe, expect, test } from '@jest/globals'
 import { Grants } from '@sluice/contracts'
-import { FEATURE_LEVELS } from '@sluice/domain'
 import { systemClock } from '@sluice/foundation'
 import { type Claimant, StoredTransactions, TRANSACTION_LIMITS, TransactionTable } from '@sluice/kafka-groups'
 import { ErrorCode } from '@sluice/kafka-protocol'
@@ -30,11 +29,7 @@ function openTransaction(claimant: Claimant): TransactionTable {
 }
 
 describe('tokens', () => {
-  function token(
-    subject: string,
-    scopes: string[],
-    featureLevel = FEATURE_LEVELS.transactionScope,
-  ): TransactionAccess {
+  function token(subject: string, scopes: string[]): TransactionAccess {
     const access = {
       tenant: `token:${subject}`,
       isToken: true,
@@ -44,7 +39,7 @@ describe('tokens', () => {
       mayPublishAny: true,
       mayView: false,
     }
-    const source = { state: { settings: { featureLevel } } }
+    const source = { state: { settings: {} } }
     return new TransactionAccess(access, { source, clock: systemClock } as unknown as KafkaParts)
   }
 
@@ -60,13 +55,8 @@ describe('tokens', () => {
     expect(token(subject, scopes).mayUse(open)).toBe(isAllowed)
   })
 
-  test.each([
-    ['at level 6', token('billing', BILLING, 6)],
-    [
-      'if they are long',
-      token('billing', [...BILLING, ...Array.from({ length: 300 }, (_, i) => `publish:${i}`)]),
-    ],
-  ])('their scopes are not stored %s, and another subject then needs all topics', (_case, owner) => {
+  test('long scopes are not stored, and another subject then needs all topics', () => {
+    const owner = token('billing', [...BILLING, ...Array.from({ length: 300 }, (_, i) => `publish:${i}`)])
     const open = openTransaction(owner.claimant).describe('a')!
     expect(open.ownerScopes).toBeUndefined()
     const senders = [owner, token('other', BILLING), token('other', ['publish:*', 'consume:*'])]

@@ -4,7 +4,7 @@ import { systemClock } from '@sluice/foundation'
 import { MetadataState, type PartitionInfo } from '@sluice/metadata'
 import {
   encodeAppend,
-  encodeCursors,
+  encodeCompactCursors,
   encodeLease,
   FINAL_STATES,
   jobStatusOf,
@@ -138,19 +138,17 @@ test.each([
 })
 
 const WITH_WORKERS = {
-  settings: { featureLevel: 9 },
   consumersOf: () => [2],
   consumer: () => ({ leases: {} }),
 } as unknown as MetadataState
 
 test.each([
-  ['priority_spans', 10, [{ from: 1, to: 5 }]],
-  ['partition_state', 10, [{ from: 1, to: 5 }]],
-  ['source_positions', 10, [{ from: 1, to: 2 }]],
-  ['priority_spans', 9, undefined],
-])('after the loss of %s at level %d, the priority spans are %j', async (table, featureLevel, spans) => {
+  ['priority_spans', [{ from: 1, to: 5 }]],
+  ['partition_state', [{ from: 1, to: 5 }]],
+  ['source_positions', [{ from: 1, to: 2 }]],
+])('after the loss of %s, the priority spans are %j', async (table, spans) => {
   await psql.query(`DELETE FROM ${table} WHERE group_id = 2`)
-  const metadata = { settings: { featureLevel }, consumersOf: () => [] } as unknown as MetadataState
+  const metadata = { consumersOf: () => [] } as unknown as MetadataState
   await repairWith(TRUNCATED, metadata).acceptLoss(infoOf(2), (run) => run())
   expect((await loaded()).prioritySpans).toEqual(spans)
 })
@@ -266,7 +264,7 @@ test('a complete log repairs the state', async () => {
     offset: 0,
     forwardOnly: false,
   } as const
-  const data = encodeCursors([operation])
+  const data = encodeCompactCursors([operation])
   const state = new PartitionState()
   state.apply(1, 1, data)
   await stores.partitions.flush([state.drain(infoOf(2))!])

@@ -124,15 +124,14 @@ describe('append times', () => {
     return batches.map(appendTimeOf)
   }
 
-  test('are stored with a log epoch that is marked from level 8, also within one term', async () => {
-    let level = 7
-    one = await SingleReplica.start({ ...LIMITS, featureLevel: () => level })
+  test('are stored with a log epoch that is marked, and the same within a term', async () => {
+    one = await SingleReplica.start()
     await one.replica.leader().appends.produce(appended('a'))
-    level = 8
     await one.replica.leader().appends.produce(appended('b'))
     const { batches } = await one.fetches.read({ offset: 0, messagesMax: 100, bytesMax: 1_000_000 })
-    const [plain, marked] = batches.map(logEpochOf)
-    expect(marked).toBe(plain! + 2 ** 52)
+    const [first, second] = batches.map(logEpochOf)
+    expect(first).toBeGreaterThanOrEqual(2 ** 52)
+    expect(second).toBe(first)
   })
 
   test('never decrease, even if the clock goes back or the broker restarts', async () => {
@@ -396,16 +395,6 @@ describe('consume', () => {
     }
     expect(read).toHaveLength(all.length)
     expect(new Set(read)).toEqual(new Set(all))
-  })
-
-  test('does not requeue an evicted delivery below the feature level that can read the entry', async () => {
-    one = await SingleReplica.start({ ...LIMITS, featureLevel: () => 3 })
-    await one.replica.leader().appends.produce(batchOf(Array.from({ length: 100 }, (_, i) => `m${i}`)))
-    const first = requestId(8_200_000)
-    await one.fetches.fetch(request({ requestId: first }))
-    await Promise.all(Array.from({ length: 79 }, () => one.fetches.fetch(request())))
-    await one.fetches.requeue({ consumerId: 1, requestId: first, from: 0, attempt: 1, orEarlier: false })
-    expect(valuesOf(await one.fetches.fetch(request()))).toEqual(['m80'])
   })
 
   test.each([

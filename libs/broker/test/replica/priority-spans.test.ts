@@ -31,10 +31,3 @@ test('only a batch with a priority gets a span, which the leader sees before it 
   await leader.trim(5)
   expect(spans()).toEqual([undefined, undefined])
 })
-
-test('a leader below level 10 rejects a batch with a priority, and stores nothing', async () => {
-  single = await SingleReplica.start({ ...LIMITS, featureLevel: () => 9 })
-  const { appends } = single.replica.leader()
-  await expect(appends.produce(batchWith(1))).rejects.toMatchObject({ code: 'OVERLOADED' })
-  expect(await appends.produce(batchWith(0))).toMatchObject({ baseOffset: 0 })
-})

@@ -42,13 +42,10 @@ test('a transactional batch waits for a quorum, and holds trims and long polls f
   await leader.trim(1)
 })
 
-test.each([
-  [6, false],
-  [7, true],
-])("at feature level %i, an ended transaction outlasts another key's churn: %s", async (level, isKept) => {
+test("an ended transaction outlasts another key's churn", async () => {
   await one.replica.leader().stepTransaction({ kind: 'commit', transaction: TRANSACTION })
   await one.close()
-  await one.open({ ...LIMITS, featureLevel: () => level })
+  await one.open()
   const leader = one.replica.leader()
   const others = Array.from({ length: ENDED_TRANSACTIONS_MAX }, (_, n) => ({
     ...TRANSACTION,
@@ -58,7 +55,7 @@ test.each([
   for (const kind of ['begin', 'commit'] as const)
     await Promise.all(others.map((transaction) => leader.stepTransaction({ kind, transaction })))
   const remembers = (id: bigint): boolean => one.replica.committed.transactions!.latest(id) !== undefined
-  expect([remembers(7n), remembers(100n)]).toEqual([isKept, !isKept])
+  expect([remembers(7n), remembers(100n)]).toEqual([true, false])
 })
 
 test('a transaction survives a restart, and ends on a closed partition with a nearly full disk', async () => {

@@ -4,7 +4,6 @@ import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import {
   decodeRecords,
   encodeRecordBatch,
-  FEATURE_LEVELS,
   readBatchHeader,
   sliceBatch,
   type TopicSettings,
@@ -37,7 +36,6 @@ function joining(parts: Partial<BatchJoiningParts> = {}): BatchJoining {
     settingsOf: () => ({}),
     afterMs: AGE_MS,
     stores: one.stores,
-    featureLevel: () => FEATURE_LEVELS.joinedBatches,
     clock: one.clock,
     logger: pino({ level: 'silent' }),
     ...parts,
@@ -242,7 +240,6 @@ test('an idle partition causes no query, and a new leader does not scan it again
 
 test.each<[string, Partial<BatchJoiningParts>]>([
   ['joining is off', { afterMs: 0 }],
-  ['older brokers may be running', { featureLevel: () => FEATURE_LEVELS.joinedBatches - 1 }],
   ['the topic is compacted', { settingsOf: (): TopicSettings => ({ retentionByKey: true }) }],
   ['the messages expire soon', { settingsOf: (): TopicSettings => ({ retentionMs: 1.5 * AGE_MS }) }],
 ])('nothing is joined if %s', async (_, parts) => {

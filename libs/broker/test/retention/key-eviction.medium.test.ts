@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, test } from '@jest/globals'
-import { BrokerError, FEATURE_LEVELS } from '@sluice/domain'
+import { BrokerError } from '@sluice/domain'
 import { runAtOnce } from '@sluice/foundation/testing'
 import { pino } from 'pino'
 import type { PartitionReplica } from '../../src/replica/partition-replica.js'
@@ -140,7 +140,6 @@ describe('a broker at its limit', () => {
     const replicas = partitions.map((keys, groupId) => ({
       info: { groupId },
       isLeading: false,
-      featureLevel: FEATURE_LEVELS.keptKeys,
       clock: { monotonic: () => 0 },
       get heldKeys() {
         return { size: sizeOf(keys) }

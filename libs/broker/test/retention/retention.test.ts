@@ -5,6 +5,7 @@ import type { RetentionLimits } from '@sluice/persistence'
 import { pino } from 'pino'
 import { Retention } from '../../src/retention/retention.js'
 import { batchOf, SingleReplica } from '../single-replica.js'
+import { prepareSnapshot } from '../copying/prepared-snapshot.js'
 
 let one: SingleReplica
 let clock: ManualClock
@@ -73,7 +74,9 @@ test('messages with which a snapshot has replaced older ones do not count as old
     expect(asked.at(-1)?.arrivals?.olderBefore).toBe(3)
     await other.replica.leader().appends.produce(batchOf(['d', 'e', 'f', 'g']))
     await eventually(() => expect([one.replica.flushedOffset, other.replica.flushedOffset]).toEqual([3, 4]))
-    await one.replica.restore(await other.replica.openSnapshot())
+    await one.replica.restore(
+      await prepareSnapshot(await other.replica.openSnapshot(), { from: other, to: one }),
+    )
     await rounds.enforce(signal)
     expect(asked.map(({ arrivals }) => arrivals?.olderBefore)).toEqual([0, 3, 0])
   } finally {

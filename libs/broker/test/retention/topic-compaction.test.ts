@@ -3,7 +3,6 @@ import type { FetchRequest, LeaseRequest } from '@sluice/contracts'
 import {
   decodeRecords,
   encodeRecordBatch,
-  FEATURE_LEVELS,
   logAppendTimeOf,
   toOffset,
   type TopicSettings,
@@ -20,13 +19,11 @@ let one: SingleReplica
 let settings: TopicSettings
 let compaction: TopicCompaction
 let call: number
-let level: number
 
 beforeEach(async () => {
   one = await SingleReplica.start()
   settings = { retentionByKey: true }
   call = 1
-  level = FEATURE_LEVELS.tombstoneExpiry
   begin()
 })
 afterEach(() => one.destroy())
@@ -37,7 +34,6 @@ function begin(refresh = () => Promise.resolve()): void {
     settingsOf: () => settings,
     refresh,
     readBatches: (groupId, offset, bytesMax) => one.stores.batches.read(groupId, offset, bytesMax),
-    featureLevel: () => level,
     clock: one.clock,
     logger: pino({ level: 'silent' }),
   })
@@ -251,13 +247,11 @@ describe('a compaction lag', () => {
     expect(await compactAfter(0)).toHaveLength(4)
   })
 
-  test('with a maximum removes a value that saves little, and from level 6 also in the last batch', async () => {
+  test('with a maximum removes a value that saves little, also in the last batch', async () => {
     await append('a=1', large)
     await append('a=22', 'z=1', 'z')
     expect(await compactAfter(0)).toContain('a=1')
     one.kafkaSettings = { 'max.compaction.lag.ms': '1000' }
-    expect(await compactAfter(0)).toEqual(['b=299999', 'a=2', 'z=1', 'z'])
-    level = FEATURE_LEVELS.topicRules
     expect(await compactAfter(0)).toEqual(['b=299999', 'a=2', 'z'])
     await restart()
     await compactAfter(48)
@@ -316,15 +310,11 @@ describe('a tombstone', () => {
     expect(await compactAfter(48)).toEqual(['b=299999', 'e=0', 'z'])
   })
 
-  test('stays below its feature level, and then outlasts the value that it deletes by the retention time', async () => {
-    level--
+  test('outlasts the value that it deletes by the retention time', async () => {
     await append('a=1', large)
     await append('a')
     await append('z=1')
-    await compactAfter(48)
-    expect(await compactAfter(48)).toEqual(['a=1', 'b=299999', 'a', 'z=1'])
-    level++
-    expect(await compactAfter(0)).toEqual(['b=299999', 'a', 'z=1'])
+    expect(await compactAfter(48)).toEqual(['b=299999', 'a', 'z=1'])
     expect(await compactAfter(23)).toContain('a')
     expect(await compactAfter(4)).toEqual(['b=299999', 'z=1'])
   })

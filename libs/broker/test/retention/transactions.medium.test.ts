@@ -3,13 +3,11 @@ import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globa
 import {
   decodeRecords,
   encodeRecordBatch,
-  FEATURE_LEVELS,
   readBatchHeader,
   splitBatches,
   withAppendTime,
   withArrivalTime,
 } from '@sluice/domain'
-import { FEATURES } from '@sluice/metadata'
 import type { TransactionOutcome, TransactionStart } from '@sluice/partition'
 import { pino } from 'pino'
 import { BackupReads } from '../../src/backup/backup-reads.js'
@@ -21,7 +19,7 @@ import { BatchJoining } from '../../src/retention/batch-joining.js'
 import { Retention } from '../../src/retention/retention.js'
 import { TopicCompaction } from '../../src/retention/topic-compaction.js'
 import { abortRemovalOf, removeAborts } from '../remove-aborts.js'
-import { LIMITS, SingleReplica } from '../single-replica.js'
+import { SingleReplica } from '../single-replica.js'
 
 const { signal } = new AbortController()
 const DAY_MS = 86_400_000
@@ -73,7 +71,6 @@ const parts = () => ({
   stores: one.stores,
   readBatches: (groupId: number, offset: number, bytesMax: number) =>
     one.stores.batches.read(groupId, offset, bytesMax),
-  featureLevel: () => FEATURES.max,
   clock: one.clock,
   logger: pino({ level: 'silent' }),
 })
@@ -248,14 +245,6 @@ describe('the removal of aborted messages', () => {
     await later(() => removeAborts(one, removal))
     expect(read).not.toHaveBeenCalled()
     expect(removal.remove([one.replica], signal)).toBeUndefined()
-  })
-
-  test('changes nothing below its feature level', async () => {
-    await abortBetweenCommits()
-    await one.close()
-    await one.open({ ...LIMITS, featureLevel: () => FEATURE_LEVELS.abortRemoval - 1 })
-    await removeAborts(one)
-    expect(await one.messagesInDatabase()).toEqual(['a1', 'x1', 'x2', 'b1'])
   })
 
   test('keeps them hidden on a replica that has not flushed it', async () => {

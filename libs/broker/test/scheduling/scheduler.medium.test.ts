@@ -136,30 +136,18 @@ async function failOver({ losesIndex = false } = {}): Promise<void> {
   scheduler = new Scheduler(log.replica, parts)
 }
 
-test('a message without a name is cancelled only at a feature level at which every broker can read that', async () => {
+test('the cancellation of a message without a name survives the loss of the index', async () => {
   await add(messageOf('a', now + HOUR_MS))
   const call = { from: [now + HOUR_MS, 0], isDryRun: false } as const
-  const level = jest.spyOn(log.replica, 'featureLevel', 'get').mockReturnValue(6)
-  await expect(scheduler.delayed.cancel(call)).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
-  expect(log.replica.nextOffset).toBe(1)
-  level.mockRestore()
   expect(await scheduler.delayed.cancel(call)).toEqual({ count: 1 })
   await failOver({ losesIndex: true })
   expect(await waiting()).toEqual([])
 })
 
-test('a bulk operation cannot begin while the leader would release jobs without their sequences', async () => {
-  await add(messageOf('a', now + HOUR_MS))
-  const level = jest.spyOn(log.replica, 'featureLevel', 'get').mockReturnValue(7)
-  await expect(scheduler.sequenceEnd()).rejects.toMatchObject({ code: 'OVERLOADED' })
-  level.mockRestore()
-  expect(await scheduler.sequenceEnd()).toBe(2)
-})
-
-test('a leader that has not learned of level 8 still marks the jobs that a bulk operation must find', async () => {
+test('a new leader marks the jobs that a bulk operation must find', async () => {
   await add(messageOf('a', now + HOUR_MS))
   const end = await scheduler.sequenceEnd()
-  jest.spyOn(log.replica, 'featureLevel', 'get').mockReturnValue(7)
+  expect(end).toBe(2)
   await failOver({ losesIndex: true })
   now += HOUR_MS
   await until(() => expect(published()).toEqual(['a']))
@@ -223,17 +211,14 @@ test.each([false, true])(
 )
 
 test('a round that began at level 8 has no receipt ids, because it lacks the schedule ids', async () => {
-  const level = jest.spyOn(log.replica, 'featureLevel', 'get').mockReturnValue(8)
-  let sendCount = 0
-  onSend = () => {
-    sendCount++
-    return Promise.reject(new BrokerError('NO_QUORUM', 'down'))
-  }
-  await add(messageOf('one', now, 'd1'))
-  await until(() => expect(sendCount).toBeGreaterThan(0))
-  level.mockRestore()
+  const message = messageOf('one', now, 'd1')
+  const round = { position: now, token: 'ab'.repeat(8), at: now, keys: [[now, 0]] } as const
+  const records = [
+    scheduleRecord({ kind: 'add', message }, now),
+    scheduleRecord({ kind: 'round', round }, now),
+  ]
+  await log.produce(encodeRecordBatch({ records: withAppendTime(records) }))
   await failOver()
-  onSend = (send) => send()
   await until(() => expect(published()).toEqual(['one']))
   expect(receiptIdOf(cluster.partition('A', 1).records()[0]!)).toBeUndefined()
 })

@@ -1,4 +1,4 @@
-import type { ResidentOutcomes } from '../compat/job-outcomes.js'
+import type { ResidentOutcomes } from '../stored/job-outcomes.js'
 import type { FailureMark } from '../outcomes/failure-marks.js'
 import type { OutcomeLog } from '../outcomes/outcome-log.js'
 import { fairKeyOf } from './fair-keys.js'

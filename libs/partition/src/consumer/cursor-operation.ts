@@ -3,7 +3,7 @@ import type { LeaseOperation } from './lease-operation.js'
 
 export type CursorOperation = FirstCursorOperation | RequeueRangeOperation | LeaseOperation
 
-/** The operations that exist at feature level 3 and below. */
+/** The operations that an entry of cursor operations can hold. */
 export type FirstCursorOperation =
   | {
       readonly kind: 'deliver'
@@ -38,10 +38,10 @@ export type FirstCursorOperation =
       readonly offset: number
       /** True for an acknowledgement, which never moves the cursor backwards. */
       readonly forwardOnly: boolean
-      /** Only for a seek, from feature level 7 on: the cancelled jobs from `offset` on are delivered too. */
+      /** Only for a seek: the cancelled jobs from `offset` on are delivered too. */
       readonly clearsCancellations?: true
       /**
-       * Only for a seek, from feature level 7 on: ascending ranges from `offset` on that have no messages. Their jobs
+       * Only for a seek: ascending ranges from `offset` on that have no messages. Their jobs
        * keep their results and failures.
        */
       readonly gaps?: readonly OffsetRange[]

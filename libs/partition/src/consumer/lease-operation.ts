@@ -28,8 +28,7 @@ export type LoggedSettlement =
       readonly logEpoch?: number
       readonly finished?: { readonly at: number; readonly jobs: readonly FinishedJob[] }
       /**
-       * The jobs that complete are discarded, and store no outcome. It needs `finished`, and the feature
-       * `completedDiscards`.
+       * The jobs that complete are discarded, and store no outcome. It needs `finished`.
        */
       readonly discardsCompleted?: true
     }
@@ -58,7 +57,7 @@ export interface KeyBacklog {
   readonly offsets: readonly number[]
 }
 
-/** The offsets that an operation moves the cursor past without making them jobs. It needs the feature `filters`. */
+/** The offsets that an operation moves the cursor past without making them jobs. */
 export interface Skips {
   /**
    * The skipped ranges, in ascending order. A `block` operation lists none, because it skips every offset that its
@@ -72,7 +71,7 @@ export interface Skips {
   readonly knownFrom: number
 }
 
-/** The field that exempts a single job from its deadline. It needs the feature `jobExpiry`. */
+/** The field that exempts a single job from its deadline. */
 interface Exemption {
   readonly ignoresDeadline?: true
 }
@@ -83,7 +82,7 @@ export interface LimitedRange extends AttemptLimits {
   readonly to: number
 }
 
-/** A job's priority, which takes the place of a `key` in the order `any`. It needs the feature `jobOptions`. */
+/** A job's priority, which takes the place of a `key` in the order `any`. */
 interface Prioritised {
   readonly priority?: number
 }
@@ -166,7 +165,7 @@ export type LeaseOperation = { readonly consumerId: number } & (
       readonly knownFrom: number
       /** The leader's time by which all their deadlines have passed. */
       readonly at: number
-      /** The jobs keep their errors as `lastError`, and their stacks. It needs the feature `expiryErrors`. */
+      /** The jobs keep their errors as `lastError`, and their stacks. */
       readonly keepsErrors?: true
     }
   /** Marks the dead jobs of [from, to) as failed, because their dead letters are late. */
@@ -189,12 +188,12 @@ export type LeaseOperation = { readonly consumerId: number } & (
       readonly earlier?: Pick<JobOutcome, 'attempts' | 'startedAt' | 'text' | 'worker' | 'progress'>
     })
   | (Exemption & { readonly kind: 'end-backoff'; readonly offset: number })
-  /** Removes old outcomes from memory. Only the outcomes of feature level 6 need it. */
+  /** Removes old outcomes from memory. Only stored logs have it. */
   | { readonly kind: 'evict'; readonly before: number; readonly bytesMax: number }
   /** Makes the consumer keep its outcomes in an `OutcomeLog`. The operations below need one, except `forget`. */
   | { readonly kind: 'open-outcome-log' }
   | { readonly kind: 'expire-outcomes'; readonly state: FinalState; readonly before: OutcomeSequence }
-  /** Makes a completed or failed job `unknown`. It is used only without the feature `recordedDiscards`. */
+  /** Makes a completed or failed job `unknown`. Only stored logs have it. */
   | { readonly kind: 'drop-outcome'; readonly offset: number }
   /** Sets a mark on a failed job. If the job still has a lease, only the mark `claimed` takes effect. */
   | { readonly kind: 'mark-failure'; readonly offset: number; readonly mark: FailureMark }

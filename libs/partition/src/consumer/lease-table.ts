@@ -1,5 +1,5 @@
 import { invariant } from '@sluice/foundation'
-import { JobOutcomes } from '../compat/job-outcomes.js'
+import { JobOutcomes } from '../stored/job-outcomes.js'
 import type { DiscardedResult } from '../outcomes/discarded-results.js'
 import type { FailureMark } from '../outcomes/failure-marks.js'
 import { OutcomeLog } from '../outcomes/outcome-log.js'

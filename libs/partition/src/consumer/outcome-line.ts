@@ -37,7 +37,7 @@ export interface MarkBits {
   readonly claimed: number
   /**
    * The offset after a _run_: consecutive pages whose jobs are all discarded, and have no other mark. Only a run's
-   * first page is stored, and only it has this field. It needs the feature `completedDiscards`.
+   * first page is stored, and only it has this field.
    */
   readonly runEnd?: number
 }

@@ -34,7 +34,7 @@ export interface HeldKey {
 export type HeldKeysChange =
   /** A key stays if a later message has taken it. */
   | { readonly removed: readonly (readonly [hash: string, offset: number])[] }
-  /** Sets `isKept`, unless a later message has taken the key. It needs the feature `keptKeys`. */
+  /** Sets `isKept`, unless a later message has taken the key. */
   | { readonly kept: readonly (readonly [hash: string, offset: number])[] }
   /** Records the id of a group in the keys that were stored before it existed. */
   | { readonly group: string; readonly consumerId: number }

@@ -1,12 +1,12 @@
 import { BrokerError, type SourcePosition } from '@sluice/domain'
-import { asBuffer, BUILD_VERSION, invariant, unboxed, unreachable, unwrittenBytes } from '@sluice/foundation'
+import { asBuffer, BUILD_VERSION, invariant, unboxed, unwrittenBytes } from '@sluice/foundation'
 import {
   COMPACT_CURSORS,
   decodeCompactCursors,
   decodeRequeueRange,
   REQUEUE_RANGE,
 } from './compact-cursors.js'
-import type { CursorOperation, FirstCursorOperation } from '../consumer/cursor-operation.js'
+import type { CursorOperation } from '../consumer/cursor-operation.js'
 import type { HeldKeysChange } from '../dedup/held-keys.js'
 import type { OffsetSpan } from '../offset-span.js'
 import { decodeLeases, LEASE, LEASES } from './lease-entry.js'
@@ -23,7 +23,7 @@ import type { TransactionStep } from '../transactions/transaction-step.js'
  *               op 1, deliver: a = from, b = to      op 2, set: a = offset, b = 1 if forward only
  *               op 3, hold: a and b are unused       op 4, requeue: a = from, b = 1 if for this attempt only
  *     fence   : 5 | idempotency keys to fence, 16 bytes each
- *     cursors : 2 | like 4 without attempt numbers, ops 1 and 2 only; still read, but no longer written
+ *     cursors : 2 | like 4 without attempt numbers, ops 1 and 2 only
  *     cursors : 6 | the operations of 4 in a compact encoding, see `compact-cursors.ts`
  *     requeue : 7 | requeues a delivery that is no longer tracked, see `compact-cursors.ts`
  *     lease   : 8 | one operation for a consumer with per-message acknowledgement, see `lease-entry.ts`
@@ -39,7 +39,7 @@ import type { TransactionStep } from '../transactions/transaction-step.js'
  *     keys    : 19 | the offset ranges whose dedup keys are removed, JSON
  *     append  : 20 | one record batch, as in 1, in which a message has a priority
  *
- * Numbers are little endian. `entry-level.ts` lists the feature level that each kind requires.
+ * Numbers are little endian. Kinds 2 and 4 are no longer written, but stored logs may have them.
  */
 export type PartitionCommand =
   | {
@@ -155,46 +155,11 @@ export function batchOf(command: Uint8Array): Uint8Array {
   )
 }
 
-/** Uses the fixed-width format, which brokers can read without the feature `compactCursors`. */
-export function encodeCursors(operations: readonly FirstCursorOperation[]): Uint8Array {
-  const command = new Uint8Array(CURSORS_HEADER_BYTES + operations.length * OPERATION_BYTES)
-  const view = new DataView(command.buffer)
-  view.setUint8(0, CURSORS)
-  view.setUint32(1, operations.length, true)
-  let at = CURSORS_HEADER_BYTES
-  for (const operation of operations) {
-    const { op, a, b, attempt } = fieldsOf(operation)
-    view.setUint8(at, op)
-    view.setUint32(at + 1, operation.consumerId, true)
-    writeRequestId(asBuffer(command), at + 5, operation.requestId)
-    view.setFloat64(at + 21, a, true)
-    view.setFloat64(at + 29, b, true)
-    view.setFloat64(at + 37, attempt, true)
-    at += OPERATION_BYTES
-  }
-  return command
-}
-
 interface OperationFields {
   readonly op: number
   readonly a: number
   readonly b: number
   readonly attempt: number
-}
-
-function fieldsOf(operation: FirstCursorOperation): OperationFields {
-  switch (operation.kind) {
-    case 'deliver':
-      return { op: DELIVER, a: operation.from, b: operation.to, attempt: operation.attempt }
-    case 'set':
-      return { op: SET, a: operation.offset, b: operation.forwardOnly ? 1 : 0, attempt: 0 }
-    case 'hold':
-      return { op: HOLD, a: 0, b: 0, attempt: operation.attempt }
-    case 'requeue':
-      return { op: REQUEUE, a: operation.from, b: operation.orEarlier ? 0 : 1, attempt: operation.attempt }
-    default:
-      return unreachable(operation)
-  }
 }
 
 export function encodeTrim(logStart: number): Uint8Array {

@@ -1,4 +1,4 @@
-import { BrokerError, FEATURE_LEVELS } from '@sluice/domain'
+import { BrokerError } from '@sluice/domain'
 import { BUILD_VERSION, invariant } from '@sluice/foundation'
 import { joinEntries } from './join-entries.js'
 import { encodeFields, type Field, FieldReader, type Operation } from './lease-fields.js'
@@ -7,27 +7,22 @@ import { LEASE_FORMS, type LeaseForm } from './lease-forms.js'
 /*
  * The encoding of the Raft log entries that change consumers' leases. `lease-forms.ts` declares the opcodes.
  *
- *     lease     :  8 | operation                     only the opcodes of feature level 4
+ *     lease     :  8 | operation                     only the opcodes up to 8
  *     leases    : 10 | operation | operation | …
  *     operation : opcode | consumer | fields         the fields of a prefix are followed by: opcode | fields
  */
 export const LEASE = 8
 export const LEASES = 10
+const LEASE_OPCODE_MAX = 8
 
 const BY_KIND = new Map(Object.entries(LEASE_FORMS)) as ReadonlyMap<string, readonly LeaseForm[]>
 const FORMS = [...new Set([...BY_KIND.values()].flat())]
-const BY_OPCODE = new Map(
-  FORMS.map(({ opcode, feature, read }) => [opcode, { level: FEATURE_LEVELS[feature], read }]),
-)
+const BY_OPCODE = new Map(FORMS.map((form) => [form.opcode, form]))
 invariant(
   BY_OPCODE.size === FORMS.length && FORMS.every(({ opcode }) => opcode < 0x80),
   'each lease form has its own opcode, which is a varint of one byte',
 )
 
-/** From this feature level on, every lease operation is allowed. */
-export const ALL_LEASES_LEVEL = Math.max(...FORMS.map(({ feature }) => FEATURE_LEVELS[feature]))
-
-/** Uses the entry kind of feature level 4 unless the operation needs a higher level. */
 export function encodeLease(operation: Operation): Uint8Array {
   let first: LeaseForm | undefined
   let fields: readonly Field[] = []
@@ -38,10 +33,10 @@ export function encodeLease(operation: Operation): Uint8Array {
     first ??= form
     if (form.isPrefix !== true) break
   }
-  return encodeFields(first!.feature === 'leasedConsumers' ? LEASE : LEASES, first!.opcode, fields)
+  return encodeFields(first!.opcode <= LEASE_OPCODE_MAX ? LEASE : LEASES, first!.opcode, fields)
 }
 
-/** Merges entries of one operation each, in order. The result requires at least feature level 5. */
+/** Merges entries of one operation each, in order. */
 export function joinLeases(entries: readonly Uint8Array[]): Uint8Array {
   if (entries.length === 1 && entries[0]![0] === LEASES) return entries[0]!
   const bytes = joinEntries(entries, 1, 1)
@@ -54,23 +49,14 @@ export function decodeLeases(bytes: Uint8Array): readonly Operation[] {
   return new EntryReader(bytes, 0).entry()
 }
 
-/** Returns the highest feature level of the entry's opcodes, including those after a prefix. */
-export function levelOfLeases(bytes: Uint8Array): number {
-  const reader = new EntryReader(bytes, 0)
-  reader.entry()
-  return reader.level
-}
-
 class EntryReader extends FieldReader {
-  /** The highest feature level of the opcodes read so far. */
-  level = 0
-
   entry(): readonly Operation[] {
     const kind = this.u8()
-    const operations = [this.operation(this.u8(), this.number())]
+    const opcode = this.u8()
+    const operations = [this.operation(opcode, this.number())]
     if (kind === LEASES) while (!this.isAtEnd) operations.push(this.operation(this.u8(), this.number()))
-    else if (this.level > FEATURE_LEVELS.leasedConsumers)
-      this.reject(`of kind ${kind} has a lease operation of feature level ${this.level}`)
+    else if (opcode > LEASE_OPCODE_MAX)
+      this.reject(`of kind ${kind} has a lease operation with opcode ${opcode}`)
     if (!this.isAtEnd)
       this.reject(`of ${this.buffer.length} bytes has the wrong size for its lease operation`)
     return operations
@@ -84,7 +70,6 @@ class EntryReader extends FieldReader {
         `a lease operation with opcode ${opcode} was written by a later version than ${BUILD_VERSION}: start the later version`,
         { component: 'broker', outcome: 'no' },
       )
-    this.level = Math.max(this.level, form.level)
     return form.read(this, consumerId, skippedCount)
   }
 }

@@ -1,4 +1,4 @@
-import type { Feature, OutcomeSequence } from '@sluice/domain'
+import type { OutcomeSequence } from '@sluice/domain'
 import { FAILURE_MARKS } from '../outcomes/failure-marks.js'
 import { FINAL_STATES, type OffsetRange } from '../outcomes/outcome-window.js'
 import {
@@ -16,8 +16,6 @@ type OperationOf<Name extends Kind> = Extract<Operation, { readonly kind: Name }
 /** One encoding of an operation. A released form never changes. */
 export interface LeaseForm<Written = Operation> {
   readonly opcode: number
-  /** Brokers without this feature cannot read the opcode. */
-  readonly feature: Feature
   /** Set if the next form that applies to the operation is nested after this one's fields. */
   readonly isPrefix?: true
   /** Returns `undefined` if the form does not apply to the operation. */
@@ -39,7 +37,6 @@ const MAY_SKIP = new Set([1, 13, 17])
 
 const SKIPPING: LeaseForm<OperationOf<'lease' | 'block'>> = {
   opcode: 90,
-  feature: 'filters',
   isPrefix: true,
   write({ skips }) {
     if (skips === undefined) return undefined
@@ -64,7 +61,6 @@ const MAY_EXEMPT = new Set([6, 8, 15, 16, 27])
 
 const EXEMPTING: LeaseForm<OperationOf<'set-aside' | 'redrive' | 'end-backoff'>> = {
   opcode: 101,
-  feature: 'jobExpiry',
   isPrefix: true,
   write: ({ ignoresDeadline }) => (ignoresDeadline === true ? [] : undefined),
   read(reader, consumerId) {
@@ -81,7 +77,6 @@ const toSigned = (field: number): number => (field >>> 1) ^ -(field & 1)
 
 const PRIORITISING: LeaseForm<OperationOf<'set-aside' | 'redrive'>> = {
   opcode: 111,
-  feature: 'jobOptions',
   isPrefix: true,
   write: ({ priority }) => (priority === undefined ? undefined : [toUnsigned(priority)]),
   read(reader, consumerId) {
@@ -98,7 +93,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
   lease: [
     {
       opcode: 112,
-      feature: 'jobOptions',
       isPrefix: true,
       write: ({ limits }) =>
         limits && [
@@ -133,7 +127,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
     },
     {
       opcode: 24,
-      feature: 'jobs',
       isPrefix: true,
       write: ({ worker }) => (worker === undefined ? undefined : [worker]),
       read(reader, consumerId) {
@@ -147,25 +140,21 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
     SKIPPING,
     {
       opcode: 9,
-      feature: 'leaseTable',
       write: (lease) => (lease.isDead === true ? leaseFields(lease) : undefined),
       read: (reader, consumerId) => ({ ...readLease(reader, consumerId), isDead: true }),
     },
     {
       opcode: 19,
-      feature: 'postponing',
       write: (lease) => (lease.isolation === 'required' ? leaseFields(lease) : undefined),
       read: (reader, consumerId) => ({ ...readLease(reader, consumerId), isolation: 'required' }),
     },
     {
       opcode: 20,
-      feature: 'postponing',
       write: (lease) => (lease.isolation === 'waived' ? leaseFields(lease) : undefined),
       read: (reader, consumerId) => ({ ...readLease(reader, consumerId), isolation: 'waived' }),
     },
     {
       opcode: 40,
-      feature: 'fairOrder',
       write: (lease) => lease.offsets && appendOffsets(leaseFields(lease), lease.from, lease.offsets),
       read(reader, consumerId) {
         const lease = readLease(reader, consumerId)
@@ -174,7 +163,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
     },
     {
       opcode: 17,
-      feature: 'leaseTable',
       write: (lease) => lease.keys && [...leaseFields(lease), ...lease.keys],
       read(reader, consumerId, skippedCount) {
         const lease = readLease(reader, consumerId)
@@ -183,16 +171,14 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
     },
     {
       opcode: 5,
-      feature: 'leasedConsumers',
       write: (lease) => (lease.key === undefined ? undefined : [...leaseFields(lease), lease.key]),
       read: (reader, consumerId) => ({ ...readLease(reader, consumerId), key: reader.number() }),
     },
-    { opcode: 1, feature: 'leasedConsumers', write: leaseFields, read: readLease },
+    { opcode: 1, write: leaseFields, read: readLease },
   ],
   acknowledge: [
     {
       opcode: 116,
-      feature: 'completedDiscards',
       isPrefix: true,
       write: ({ discardsCompleted }) => (discardsCompleted === true ? [] : undefined),
       read(reader, consumerId) {
@@ -203,7 +189,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
     },
     {
       opcode: 22,
-      feature: 'jobs',
       write({ logEpoch, finished, messages }) {
         if (finished === undefined) return undefined
         const fields = [...optionalFields(logEpoch), finished.at, finished.jobs.length]
@@ -227,7 +212,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
     },
     {
       opcode: 21,
-      feature: 'lastAck',
       write: ({ logEpoch, messages }) =>
         logEpoch === undefined ? undefined : [logEpoch, ...messageFields(messages)],
       read: (reader, consumerId) => ({
@@ -239,7 +223,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
     },
     {
       opcode: 2,
-      feature: 'leasedConsumers',
       write: ({ messages }) => messageFields(messages),
       read: (reader, consumerId) => ({ kind: 'acknowledge', consumerId, messages: reader.messages() }),
     },
@@ -247,7 +230,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
   extend: [
     {
       opcode: 50,
-      feature: 'cancelledLeases',
       isPrefix: true,
       write: ({ at }) => (at === undefined ? undefined : [at]),
       read(reader, consumerId) {
@@ -259,7 +241,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
     },
     {
       opcode: 23,
-      feature: 'jobs',
       write: ({ until, progress, messages }) =>
         progress && [
           until,
@@ -277,7 +258,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
     },
     {
       opcode: 3,
-      feature: 'leasedConsumers',
       write: ({ until, messages }) => [until, ...messageFields(messages)],
       read: (reader, consumerId) => ({
         kind: 'extend',
@@ -290,7 +270,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
   nack: [
     {
       opcode: 121,
-      feature: 'expiryErrors',
       isPrefix: true,
       write: ({ stack }) => (stack === undefined ? undefined : [stack]),
       read(reader, consumerId) {
@@ -301,7 +280,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
     },
     {
       opcode: 4,
-      feature: 'leasedConsumers',
       write: ({ until, error, messages }) => [until, error, ...messageFields(messages)],
       read: (reader, consumerId) => ({
         kind: 'nack',
@@ -315,7 +293,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
   release: [
     {
       opcode: 10,
-      feature: 'deliveryStates',
       write: ({ messages }) => messageFields(messages),
       read: (reader, consumerId) => ({ kind: 'release', consumerId, messages: reader.messages() }),
     },
@@ -323,7 +300,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
   postpone: [
     {
       opcode: 18,
-      feature: 'postponing',
       write: ({ until, messages }) => [until, ...messageFields(messages)],
       read: (reader, consumerId) => ({
         kind: 'postpone',
@@ -336,7 +312,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
   reject: [
     {
       opcode: 11,
-      feature: 'deliveryStates',
       write: ({ error, stack, messages }) => [error, stack, ...messageFields(messages)],
       read: (reader, consumerId) => ({
         kind: 'reject',
@@ -350,7 +325,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
   park: [
     {
       opcode: 12,
-      feature: 'deliveryStates',
       write: ({ messages }) => messageFields(messages),
       read: (reader, consumerId) => ({ kind: 'park', consumerId, messages: reader.messages() }),
     },
@@ -360,7 +334,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
     EXEMPTING,
     {
       opcode: 6,
-      feature: 'leasedConsumers',
       write: ({ from, to, key }) => (key === undefined ? undefined : [from, to, key]),
       read: (reader, consumerId) => ({
         kind: 'set-aside',
@@ -372,7 +345,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
     },
     {
       opcode: 8,
-      feature: 'leasedConsumers',
       write: ({ from, to }) => [from, to],
       read: (reader, consumerId) => ({
         kind: 'set-aside',
@@ -386,7 +358,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
     SKIPPING,
     {
       opcode: 13,
-      feature: 'leaseTable',
       write({ from, to, keys }) {
         const fields: Field[] = [from, to, keys.length]
         for (const { key, offsets } of keys) {
@@ -405,7 +376,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
   prioritise: [
     {
       opcode: 110,
-      feature: 'jobOptions',
       write: ({ from, to, knownFrom, offsets, priorities }) =>
         appendOffsets([from, to, knownFrom], from, offsets).concat(priorities.map(toUnsigned)),
       read(reader, consumerId) {
@@ -419,7 +389,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
   expire: [
     {
       opcode: 122,
-      feature: 'expiryErrors',
       isPrefix: true,
       write: ({ keepsErrors }) => (keepsErrors === true ? [] : undefined),
       read(reader, consumerId) {
@@ -430,7 +399,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
     },
     {
       opcode: 100,
-      feature: 'jobExpiry',
       write: ({ from, to, at, knownFrom, keys, offsets }) =>
         appendOffsets([from, to, at, knownFrom, keys.length, ...keys], from, offsets),
       read(reader, consumerId) {
@@ -443,7 +411,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
   fail: [
     {
       opcode: 120,
-      feature: 'earlyFailures',
       write: ({ from, to }) => [from, to],
       read: (reader, consumerId) => ({
         kind: 'fail',
@@ -456,7 +423,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
   'report-skipped': [
     {
       opcode: 14,
-      feature: 'leaseTable',
       write: ({ requestId, attempt }) => [{ requestId }, attempt],
       read: (reader, consumerId) => ({
         kind: 'report-skipped',
@@ -471,7 +437,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
     EXEMPTING,
     {
       opcode: 16,
-      feature: 'deliveryStates',
       write: ({ offset, key }) => (key === undefined ? undefined : [offset, key]),
       read: (reader, consumerId) => ({
         kind: 'redrive',
@@ -482,7 +447,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
     },
     {
       opcode: 15,
-      feature: 'deliveryStates',
       write: ({ offset }) => [offset],
       read: (reader, consumerId) => ({ kind: 'redrive', consumerId, offset: reader.number() }),
     },
@@ -490,7 +454,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
   forget: [
     {
       opcode: 7,
-      feature: 'leasedConsumers',
       write: () => [],
       read: (_, consumerId) => ({ kind: 'forget', consumerId }),
     },
@@ -498,7 +461,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
   track: [
     {
       opcode: 25,
-      feature: 'jobs',
       write: ({ knownFrom }) => [knownFrom],
       read: (reader, consumerId) => ({ kind: 'track', consumerId, knownFrom: reader.number() }),
     },
@@ -506,7 +468,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
   cancel: [
     {
       opcode: 75,
-      feature: 'groupTakeover',
       write({ offset, timestamp, at, earlier }) {
         if (earlier === undefined) return undefined
         const { attempts, startedAt, text, worker, progress } = earlier
@@ -522,7 +483,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
     },
     {
       opcode: 26,
-      feature: 'jobs',
       write: ({ offset, timestamp, at, key }) => [offset, timestamp, at, ...optionalFields(key)],
       read(reader, consumerId) {
         const [offset, timestamp, at] = [reader.number(), reader.number(), reader.number()]
@@ -535,15 +495,14 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
     EXEMPTING,
     {
       opcode: 27,
-      feature: 'jobs',
       write: ({ offset }) => [offset],
       read: (reader, consumerId) => ({ kind: 'end-backoff', consumerId, offset: reader.number() }),
     },
   ],
+  // Only stored logs have this operation.
   evict: [
     {
       opcode: 28,
-      feature: 'jobs',
       write: ({ before, bytesMax }) => [before, bytesMax],
       read: (reader, consumerId) => ({
         kind: 'evict',
@@ -556,7 +515,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
   'open-outcome-log': [
     {
       opcode: 41,
-      feature: 'outcomeLog',
       write: () => [],
       read: (_, consumerId) => ({ kind: 'open-outcome-log', consumerId }),
     },
@@ -564,7 +522,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
   set: [
     {
       opcode: 80,
-      feature: 'outcomeLog',
       write: ({ requestId, offset, clearsCancellations = false, gaps }) =>
         gaps && [
           { requestId },
@@ -585,7 +542,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
     },
     {
       opcode: 42,
-      feature: 'outcomeLog',
       write: ({ requestId, offset }) => [{ requestId }, offset],
       read(reader, consumerId) {
         const [requestId, offset] = [reader.requestId(), reader.number()]
@@ -596,7 +552,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
   'expire-outcomes': [
     {
       opcode: 43,
-      feature: 'outcomeLog',
       write: ({ state, before }) => [FINAL_STATES.indexOf(state), before],
       read: (reader, consumerId) => ({
         kind: 'expire-outcomes',
@@ -606,10 +561,10 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
       }),
     },
   ],
+  // Only stored logs have this operation.
   'drop-outcome': [
     {
       opcode: 44,
-      feature: 'storedFailures',
       write: ({ offset }) => [offset],
       read: (reader, consumerId) => ({ kind: 'drop-outcome', consumerId, offset: reader.number() }),
     },
@@ -617,7 +572,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
   'mark-failure': [
     {
       opcode: 124,
-      feature: 'recordedDiscards',
       write: ({ offset, mark }) => [offset, FAILURE_MARKS.indexOf(mark)],
       read: (reader, consumerId) => ({
         kind: 'mark-failure',
@@ -630,7 +584,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
   'discard-completed': [
     {
       opcode: 117,
-      feature: 'completedDiscards',
       write: ({ offset, hasOutcome }) => [offset, Number(hasOutcome)],
       read: (reader, consumerId) => ({
         kind: 'discard-completed',
@@ -643,7 +596,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
   'inherit-marks': [
     {
       opcode: 118,
-      feature: 'completedDiscards',
       isPrefix: true,
       write: ({ pages }) =>
         pages.some(({ runEnd }) => runEnd !== undefined)
@@ -662,7 +614,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
     },
     {
       opcode: 125,
-      feature: 'recordedDiscards',
       write: ({ pages }) => [
         pages.length,
         ...pages.flatMap(({ from, discarded, dropped, claimed }) => [
@@ -687,7 +638,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
   'forget-marks': [
     {
       opcode: 126,
-      feature: 'recordedDiscards',
       write: ({ before }) => [before],
       read: (reader, consumerId) => ({ kind: 'forget-marks', consumerId, before: reader.number() }),
     },
@@ -695,7 +645,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
   'restore-failure': [
     {
       opcode: 123,
-      feature: 'expiryErrors',
       isPrefix: true,
       write: ({ lastError }) => (lastError === undefined ? undefined : [lastError]),
       read(reader, consumerId) {
@@ -707,7 +656,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
     },
     {
       opcode: 60,
-      feature: 'storedFailures',
       write: ({ offset, at, timestamp, attempts, startedAt, text }) => [
         offset,
         at,
@@ -731,7 +679,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
   'forget-cancelled': [
     {
       opcode: 45,
-      feature: 'outcomeLog',
       write: ({ before }) => [before],
       read: (reader, consumerId) => ({ kind: 'forget-cancelled', consumerId, before: reader.number() }),
     },
@@ -739,7 +686,6 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
   'forget-revoked': [
     {
       opcode: 81,
-      feature: 'outcomeLog',
       write: ({ at }) => [at],
       read: (reader, consumerId) => ({ kind: 'forget-revoked', consumerId, at: reader.number() }),
     },

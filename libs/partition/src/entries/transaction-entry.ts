@@ -43,7 +43,7 @@ export function decodeTransactionStep(entry: Uint8Array): TransactionStep {
     number: bytes.readDoubleLE(14),
   }
   if (!Number.isSafeInteger(ref.number)) throw malformed()
-  if (kind !== 'begin') return { kind, transaction: ref, ...(isSharedEnd(bytes) && { isShared: true }) }
+  if (kind !== 'begin') return { kind, transaction: ref, ...(bytes[1]! >= SHARED_FROM && { isShared: true }) }
   const idEnd = BEGIN_BYTES + bytes.readUInt32LE(38)
   if (idEnd > bytes.length) throw malformed()
   const transaction = {
@@ -54,10 +54,6 @@ export function decodeTransactionStep(entry: Uint8Array): TransactionStep {
     principal: idEnd < bytes.length ? bytes.toString('utf8', idEnd) : undefined,
   }
   return { kind, transaction }
-}
-
-export function isSharedEnd(entry: Uint8Array): boolean {
-  return entry[0] === TRANSACTION && (entry[1] ?? 0) >= SHARED_FROM
 }
 
 function malformed(): BrokerError {

@@ -12,7 +12,7 @@ export type TransactionStep =
   | {
       readonly kind: TransactionOutcome
       readonly transaction: TransactionRef
-      /** Keeps each principal within its share of the ended transactions. It needs feature level 7. */
+      /** Keeps each principal within its share of the ended transactions. Only a stored entry can lack it. */
       readonly isShared?: true
     }
 

@@ -1,8 +1,5 @@
-import { constants } from 'node:buffer'
-import { hasFeature } from '@sluice/domain'
-import { escapeNonAscii, Task } from '@sluice/foundation'
+import { Task } from '@sluice/foundation'
 import {
-  jsonPieces,
   type LazySnapshot,
   type MetadataState,
   SnapshotParser,
@@ -105,11 +102,9 @@ export async function writeSnapshot(
   snapshot: LazySnapshot,
   { appliedIndex, appliedTerm }: Omit<StoredMetadata, 'state'>,
 ): Promise<void> {
-  const isChunked = hasFeature(snapshot.settings.featureLevel, 'chunkedMetadata')
-  const text = isChunked ? null : await asOneText(snapshot)
   const { rows } = await sql`
     INSERT INTO metadata_state AS state (applied_index, applied_term, snapshot, snapshot_index, snapshot_term)
-    VALUES (0, 0, ${text}, ${appliedIndex}, ${appliedTerm})
+    VALUES (0, 0, NULL, ${appliedIndex}, ${appliedTerm})
     ON CONFLICT (single) DO UPDATE SET
       snapshot = excluded.snapshot,
       snapshot_index = excluded.snapshot_index,
@@ -118,7 +113,6 @@ export async function writeSnapshot(
     RETURNING single`.execute(transaction)
   if (rows.length === 0) return
   await transaction.deleteFrom('metadata_snapshot_chunks').execute()
-  if (text !== null) return
   let number = 0
   for (const bytes of snapshotChunks(snapshot))
     await transaction.insertInto('metadata_snapshot_chunks').values({ number: number++, bytes }).execute()
@@ -150,19 +144,4 @@ async function loadChunks(db: Database, count: number): Promise<MetadataState> {
     }
   }
   return parser.end()
-}
-
-/** Encodes a snapshot as versions before 0.5.0 read it. Returns `null` if it is too large for them in any case. */
-async function asOneText(snapshot: object): Promise<Buffer | null> {
-  const parts: Buffer[] = []
-  const task = new Task(SNAPSHOT_WORK)
-  let length = 0
-  for (const piece of jsonPieces(snapshot)) {
-    const part = Buffer.from(escapeNonAscii(piece), 'latin1')
-    length += part.length
-    if (length > constants.MAX_STRING_LENGTH) return null
-    parts.push(part)
-    if (task.isDue(part.length / 1024)) await task.yield()
-  }
-  return Buffer.concat(parts)
 }

@@ -1,7 +1,7 @@
 import type { Clock } from '@sluice/foundation'
-import type { PartitionSnapshot, StoredBatch } from '@sluice/partition'
+import type { StoredBatch } from '@sluice/partition'
 import { sql } from 'kysely'
-import { inOneSnapshot, rangeAt, slicesOf } from '../batches/batch-slices.js'
+import { inOneSnapshot, rangeAt } from '../batches/batch-slices.js'
 import { ofGroup } from '../batches/rechecked.js'
 import { isCurrent } from '../batches/replaced-ranges.js'
 import type { Database } from '../connection/database.js'
@@ -15,12 +15,6 @@ export const READ_BATCHES_MAX = 1024
 
 export type SnapshotBatch = Pick<StoredBatch, 'term' | 'index' | 'bytes'>
 
-/** The number and total size of a partition's batches between `logStart` and `nextOffset`. */
-export interface PartitionContent {
-  readonly batchCount: number
-  readonly batchBytes: number
-}
-
 /** New appends do not affect the batches before the snapshot's end offset. */
 export class PartitionSnapshots {
   readonly #db: Database
@@ -31,26 +25,6 @@ export class PartitionSnapshots {
     this.#db = db
     this.#clock = clock
     this.#firstRestores = new FirstRestores(db, clock)
-  }
-
-  measure(
-    groupId: number,
-    { logStart, nextOffset }: Pick<PartitionSnapshot, 'logStart' | 'nextOffset'>,
-  ): Promise<PartitionContent> {
-    return inOneSnapshot(this.#db, async (snapshot) => {
-      let batchCount = 0
-      let batchBytes = 0
-      for (const slice of await slicesOf(snapshot, groupId, { from: logStart, to: nextOffset })) {
-        const { rows } = await sql<{ count: number; bytes: number }>`
-          SELECT count(*)::bigint AS count, coalesce(sum(octet_length(bytes)), 0)::bigint AS bytes
-          FROM record_batches
-          WHERE group_id = ${groupId} AND slice = ${slice}
-            AND last_offset >= ${logStart} AND base_offset < ${nextOffset}`.execute(snapshot)
-        batchCount += rows[0]!.count
-        batchBytes += rows[0]!.bytes
-      }
-      return { batchCount, batchBytes }
-    })
   }
 
   /** Returns the next chunk, from the batch that contains `fromOffset`. It is empty at `nextOffset`. */

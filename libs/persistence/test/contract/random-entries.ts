@@ -10,7 +10,7 @@ import type { Random } from '@sluice/foundation'
 import {
   encodeAdvanceSource,
   encodeAppend,
-  encodeCursors,
+  encodeCompactCursors,
   encodeFence,
   encodeHeldKeys,
   encodeLease,
@@ -95,8 +95,10 @@ function consume(random: Random, state: PartitionState): readonly Uint8Array[] {
   if (from === state.nextOffset) return [encodeLease({ kind: 'forget', consumerId })]
   const delivery = { consumerId, requestId: randomId(random), from, attempt: 1 }
   return [
-    encodeCursors([{ ...delivery, kind: 'deliver', to: state.nextOffset }]),
-    ...(random.below(4) === 0 ? [encodeCursors([{ ...delivery, kind: 'requeue', orEarlier: false }])] : []),
+    encodeCompactCursors([{ ...delivery, kind: 'deliver', to: state.nextOffset }]),
+    ...(random.below(4) === 0
+      ? [encodeCompactCursors([{ ...delivery, kind: 'requeue', orEarlier: false }])]
+      : []),
   ]
 }
 

@@ -208,7 +208,6 @@ export class RandomPartition {
     await partitions.offsetAtTime(groupId, time, timeAt(this.#state.nextOffset))
     await ranges.batchAt(groupId, from)
     await ranges.digest({ groupId, from, to: await ranges.endOf({ groupId, from, to }) })
-    await snapshots.measure(groupId, { logStart: from, nextOffset: to })
   }
 
   async #readState(): Promise<void> {

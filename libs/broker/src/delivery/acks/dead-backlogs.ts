@@ -74,7 +74,7 @@ export class DeadBacklogs {
     const { replicas, metadata } = this.#parts
     const found: DeadBacklog[] = []
     for (const replica of replicas.all()) {
-      if (!replica.isLeading || !replica.hasLeaseTable) continue
+      if (!replica.isLeading) continue
       const { consumers, info } = replica
       for (const consumerId of consumers.leasingIds()) {
         const terms = metadata.state.consumer(consumerId)?.leases

@@ -1,5 +1,4 @@
 import type { FailRequest, LeasedRange } from '@sluice/contracts'
-import { hasFeature } from '@sluice/domain'
 import { endedWithin } from '@sluice/foundation'
 import { type ConsumerLeases, isFailed, isFailing, type Lease } from '@sluice/partition'
 import type { PartitionLeader } from '../../replica/partition-replica.js'
@@ -7,7 +6,7 @@ import { confirmConsumer } from '../groups/consumer-state.js'
 
 /**
  * Resolves once the dead jobs among `messages` are `failed`. It waits up to `waitMs` for their dead letters, and then,
- * with the feature `earlyFailures`, marks the jobs that still lack a dead letter as failed. A group whose dead letters
+ * marks the jobs that still lack a dead letter as failed. A group whose dead letters
  * are already late does not wait, so that its workers continue.
  *
  * After the wait, or after a move has failed, a `fail` operation marks the lease with `hasFailed`, and the move continues
@@ -26,12 +25,11 @@ export async function failJobs(
   )
   const mayWait = waitMs > 0 && leader.proposedLeases(consumerId).unmovedCount === 0
   if (mayWait && (await awaitMoves(leader, { consumerId, messages, waitMs }))) return dead
-  if (hasFeature(leader.replica.featureLevel, 'earlyFailures'))
-    await Promise.all(
-      among(leader.proposedLeases(consumerId), messages, isFailing).map(({ from, to }) =>
-        leader.updateConsumer({ kind: 'fail', consumerId, from, to }),
-      ),
-    )
+  await Promise.all(
+    among(leader.proposedLeases(consumerId), messages, isFailing).map(({ from, to }) =>
+      leader.updateConsumer({ kind: 'fail', consumerId, from, to }),
+    ),
+  )
   await confirmConsumer(leader, consumerId)
   return dead
 }

@@ -1,10 +1,9 @@
 import type { LeasedRange, Settlement } from '@sluice/contracts'
-import { JOB_RESULT_BYTES_MAX, type LeaseTerms, requireFeature } from '@sluice/domain'
+import { JOB_RESULT_BYTES_MAX, type LeaseTerms } from '@sluice/domain'
 import { type ConsumerLeases, type ConsumerOutcome, type FinishedJob, isFailure } from '@sluice/partition'
 import type { PartitionReader } from '../reading/partition-reader.js'
 import type { PartitionLeader } from '../../replica/partition-replica.js'
 import { JobMessages } from '../reading/job-messages.js'
-import { evictExcess } from '../compat/resident-eviction.js'
 import { withoutRanges } from './leased-ranges.js'
 import { awaitOutcomeRoom } from './outcome-room.js'
 import { type SettleOperation, settleUnlessRejected } from './rejected-jobs.js'
@@ -57,10 +56,8 @@ export function acknowledge(
   rules: AckRules = {},
 ): Promise<ConsumerOutcome> {
   const { consumerId, messages, logEpoch, results } = ack
-  if (results !== undefined) requireFeature(leader.replica.featureLevel, 'jobs', 'Storing a result')
   const plain = { kind: 'acknowledge', consumerId, messages } as const
   const operation = logEpoch === undefined ? plain : { ...plain, logEpoch }
-  if (!leader.replica.hasJobs) return propose(leader, ack, operation)
   const leases = leader.proposedLeases(consumerId)
   const stored = resultsToStore(leases, ack, rules)
   // An ack that stores no outcome finishes no dead job, so it needs no `settleUnlessRejected`.
@@ -94,9 +91,7 @@ export function acknowledge(
       const outcome = await propose(leader, ack, { ...operation, finished, discardsCompleted: true })
       return withoutOwnAcks(leader, consumerId, outcome)
     }
-    const decided = propose(leader, ack, { ...operation, finished })
-    evictExcess(leader, consumerId)
-    return decided
+    return propose(leader, ack, { ...operation, finished })
   }
   return finish()
 }
@@ -167,7 +162,7 @@ function resultsToStore(
   for (const { requestId, from, to } of uncertain)
     for (const lease of leases.within(from, to)) {
       if (lease.state === 'blocked' || lease.requestId !== requestId) continue
-      // At feature level 4, only its delivery count marked a lease for the move to the dead-letter topic.
+      // A stored lease may be marked for the move to the dead-letter topic only by its delivery count.
       if (!isFailure(lease) && lease.deliveries > (lease.deliveriesMax ?? terms?.deliveriesMax ?? Infinity))
         continue
       for (let offset = Math.max(from, lease.from); offset < Math.min(to, lease.to); offset++)

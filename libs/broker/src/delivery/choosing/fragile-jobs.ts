@@ -76,8 +76,7 @@ export class FragileJobs {
   at(offset: number, request: LeaseRequest, earlier?: DeliveryHistory): FragileJob | undefined {
     const { replica } = this.#leader
     const job = this.#jobs.get(offset)
-    if (job === undefined || lastAttemptOf(replica, request, earlier, job.ownLimit) !== 'alone')
-      return undefined
+    if (job === undefined || lastAttemptOf(request, earlier, job.ownLimit) !== 'alone') return undefined
     this.#isUsed = true
     const isOverdue =
       job.deadline !== undefined &&

@@ -48,8 +48,7 @@ export class KeyPass extends OffsetPass {
     if (!(keys instanceof KeyRuns)) return keys
     if (keys.keyAt(next.from) === undefined)
       return this.ranges.lease(next, leases, now, { to: keys.runAt(next.from, next.to).to })
-    // Below feature level 5, a lease operation holds only one key.
-    const room = leader.replica.hasLeaseTable ? request.messagesMax - leased.liveCount : 1
+    const room = request.messagesMax - leased.liveCount
     const free = keys.distinctAt(next.from, next.to, Math.max(room, 1), (key) => leases.hasKey(key))
     return free.to === next.from
       ? this.#block(next, keys, leases)
@@ -72,20 +71,8 @@ export class KeyPass extends OffsetPass {
       this.#blockedAtLastYield = this.#blocked
       return leased.committed().then(() => 'continue')
     }
-    const operation = leader.replica.hasLeaseTable
-      ? ({
-          kind: 'block',
-          consumerId,
-          from,
-          ...keys.blockedAt(from, to, (key) => leases.hasKey(key)),
-        } as const)
-      : ({
-          kind: 'set-aside',
-          consumerId,
-          from,
-          to: keys.runAt(from, to).to,
-          key: keys.keyAt(from)!,
-        } as const)
+    const blocked = keys.blockedAt(from, to, (key) => leases.hasKey(key))
+    const operation = { kind: 'block', consumerId, from, ...blocked } as const
     invariant(operation.to > from, 'blocking a message moves the cursor')
     const gaps = keys.gapsWithin(from, operation.to)
     leased.propose(

@@ -159,10 +159,9 @@ export class LeasePass {
    */
   #reportDeleted(leases: ConsumerLeases): Step | undefined {
     if (leases.skipped === 0) return undefined
-    const { leader, request, leased } = this.#parts
+    const { request, leased } = this.#parts
     const isSeparate = !this.#order.canReportDeleted(leases)
-    // Below feature level 5, deleted messages are reported only together with the next delivered messages.
-    if (isSeparate && (this.#ranges.hasDeferred || !leader.replica.hasLeaseTable)) return this.#ranges.end()
+    if (isSeparate && this.#ranges.hasDeferred) return this.#ranges.end()
     if (!request.skipDeleted) return leased.count === 0 ? this.#confirmSkipped() : 'done'
     if (!isSeparate) return undefined
     leased.reportSkipped(leases)

@@ -54,7 +54,7 @@ export class OffsetPass implements OrderPass {
     if (withheld !== undefined || !sharesLast) return withheld ?? first
     let next = first
     for (let i = 0; i < messagesMax && next.earlier !== undefined; i++) {
-      if (lastAttemptOf(leader.replica, request, next.earlier) === 'alone') return next
+      if (lastAttemptOf(request, next.earlier) === 'alone') return next
       next = leases.next(next.to)
     }
     return first

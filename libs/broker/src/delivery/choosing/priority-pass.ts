@@ -110,7 +110,7 @@ export class PriorityPass extends FiledPass<Rank> {
       ({ priority, earlier }) =>
         priority === first.priority &&
         earlier?.isolation === 'required' &&
-        lastAttemptOf(leader.replica, request, earlier) === 'alone',
+        lastAttemptOf(request, earlier) === 'alone',
     )
     return isolated ?? first
   }

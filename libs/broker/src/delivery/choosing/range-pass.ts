@@ -95,7 +95,7 @@ export class RangePass {
     const { deliveriesMax, messagesMax, order } = request
     const dead = isDead(earlier, deliveriesMax)
     const ownLimit = run?.ownLimit ?? earlier?.deliveriesMax
-    const isAlone = lastAttemptOf(leader.replica, request, earlier, ownLimit) === 'alone'
+    const isAlone = lastAttemptOf(request, earlier, ownLimit) === 'alone'
     const hasExpired = earlier?.hasExpired === true
     // Messages for the dead-letter topic are not sent to the client, so they do not count towards its limit.
     const room = dead

@@ -76,7 +76,7 @@ export class TurnPass extends FiledPass<Turn> {
     if (job?.key !== undefined && !this.#isSkipped(job) && this.#queue.rotation.allows(job.key)) return job
     let count = 0
     for (const lease of leases.keyed.failed()) {
-      const attempt = lastAttemptOf(leader.replica, request, availableOf(lease).earlier)
+      const attempt = lastAttemptOf(request, availableOf(lease).earlier)
       if (attempt === undefined || ++count > LEASED_AT_ONCE) break
       if (attempt === 'alone' && !this.#isSkipped(lease) && this.#queue.rotation.allows(lease.key!))
         return lease

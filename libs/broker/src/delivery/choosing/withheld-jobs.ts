@@ -46,8 +46,7 @@ export function withheldFor(
   if (job === undefined) return undefined
   const available = availableAt(leader, request, leases, job.offset)
   if (available === undefined) jobs!.delete(request.consumerId)
-  else if (lastAttemptOf(leader.replica, request, available.earlier, job.ownLimit) === 'alone')
-    return available
+  else if (lastAttemptOf(request, available.earlier, job.ownLimit) === 'alone') return available
   return undefined
 }
 

@@ -1,5 +1,5 @@
 import type { LeaseRequest } from '@sluice/contracts'
-import { BrokerError, hasFeature } from '@sluice/domain'
+import { BrokerError } from '@sluice/domain'
 import { expiryTime } from '@sluice/foundation'
 import {
   availableOf,
@@ -99,9 +99,7 @@ export function planExpiry(
   const knownFrom = noteSkipped(leader, consumerId, passed)
   const at = leases.now + EXPIRY_MARGIN_MS
   const expiry = { kind: 'expire', consumerId, from, to, offsets, keys, knownFrom, at } as const
-  return !isNew && hasFeature(replica.featureLevel, 'expiryErrors')
-    ? { ...expiry, keepsErrors: true }
-    : expiry
+  return isNew ? expiry : { ...expiry, keepsErrors: true }
 }
 
 /**

@@ -1,18 +1,16 @@
 import type { LeaseRequest } from '@sluice/contracts'
 import { isLastDelivery } from '@sluice/domain'
 import { type DeliveryHistory, isDead, type LimitedRange } from '@sluice/partition'
-import type { PartitionReplica } from '../../replica/partition-replica.js'
 import { deliveryLimitsIn, optionsOf } from '../reading/batch-options.js'
 import { type MessageRange, offsetsOf } from '../reading/gaps.js'
 
 export type AttemptRules = Pick<LeaseRequest, 'sharesLast' | 'deliveriesMax' | 'stallsMax' | 'startsAtOnce'>
 
 export function mayShareLast(
-  replica: PartitionReplica,
   { sharesLast }: Pick<LeaseRequest, 'sharesLast'>,
   earlier: DeliveryHistory | undefined,
 ): boolean {
-  return sharesLast === true && earlier?.isolation !== 'required' && replica.refundsAttempts
+  return sharesLast === true && earlier?.isolation !== 'required'
 }
 
 /** Returns how many more leases of a job can expire without failing it, or `undefined` if its group counts no stalls. */
@@ -29,7 +27,6 @@ export function stallsLeftOf(
  * messages all start at once.
  */
 export function lastAttemptOf(
-  replica: PartitionReplica,
   request: AttemptRules,
   earlier: DeliveryHistory | undefined,
   ownLimit = earlier?.deliveriesMax,
@@ -39,7 +36,7 @@ export function lastAttemptOf(
   const stallsLeft = stallsLeftOf(request, earlier)
   if (stallsLeft !== undefined) return stallsLeft > 0 ? undefined : 'alone'
   if (!isLastDelivery(earlier.deliveries + 1, ownLimit ?? request.deliveriesMax)) return undefined
-  return mayShareLast(replica, request, earlier) ? 'shared' : 'alone'
+  return mayShareLast(request, earlier) ? 'shared' : 'alone'
 }
 
 /**

@@ -13,8 +13,7 @@ export function settleGaps(
   if (gaps.length === 0) return
   const messages = gaps.map(({ from, to }) => ({ requestId, from, to }))
   const knownFrom = noteSkipped(leader, consumerId, gaps)
-  if (knownFrom > 0 && leader.replica.hasJobs)
-    leader.updateConsumer({ kind: 'track', consumerId, knownFrom }).catch(() => undefined)
+  if (knownFrom > 0) leader.updateConsumer({ kind: 'track', consumerId, knownFrom }).catch(() => undefined)
   leader.updateConsumer({ kind: 'acknowledge', consumerId, messages }).catch(() => undefined)
 }
 

@@ -72,7 +72,7 @@ export class LeasedMessages {
   constructor(leader: PartitionLeader, request: Request) {
     this.#leader = leader
     this.#request = request
-    this.#worker = leader.replica.hasJobs ? request.worker?.slice(0, WORKER_NAME_MAX) : undefined
+    this.#worker = request.worker?.slice(0, WORKER_NAME_MAX)
   }
 
   get count(): number {
@@ -114,11 +114,10 @@ export class LeasedMessages {
   lease(range: MessageRange, { earlier, now, skipped, keys }: Delivery): void {
     const { consumerId, requestId, attempt, leaseMs, deliveriesMax } = this.#request
     const { from, to, batches, count } = range
-    const dead = isDead(earlier, deliveriesMax)
     // A lease that only moves messages to the dead-letter topic does not count as a delivery.
-    const isMove = dead && this.#leader.replica.hasLeaseTable
+    const dead = isDead(earlier, deliveriesMax)
     const until = now + Math.min(leaseMs, LEASE_MS_MAX)
-    const isShared = lastAttemptOf(this.#leader.replica, this.#request, earlier) === 'shared'
+    const isShared = lastAttemptOf(this.#request, earlier) === 'shared'
     const isolation = isShared ? 'waived' : earlier?.isolation
     // A filter can leave a gap after every message, and acknowledging each would cost more than the lease.
     const isSkipping = earlier === undefined && range.gaps !== undefined && range.gaps.length > 0
@@ -133,13 +132,13 @@ export class LeasedMessages {
       at: now,
       until,
       ...(isSkipping ? this.#skipping(range, keys) : keysOf(range, keys)),
-      ...(isMove ? { isDead: true } : {}),
-      ...(isolation !== undefined && !isMove && this.#leader.replica.refundsAttempts ? { isolation } : {}),
-      worker: isMove ? undefined : this.#worker,
+      ...(dead ? { isDead: true } : {}),
+      ...(isolation !== undefined && !dead ? { isolation } : {}),
+      worker: dead ? undefined : this.#worker,
       limits,
     })
     if (!isSkipping) settleGaps(this.#leader, this.#request, gapsIn(range))
-    if (!isMove) this.#skipped += skipped
+    if (!dead) this.#skipped += skipped
     if (count === 0) return
     this.expiresAt = Math.min(this.expiresAt, until)
     const { deliveries = 0, deliveredAt = [], error = '', stack = '' } = earlier ?? {}
@@ -154,7 +153,7 @@ export class LeasedMessages {
     }
     // Read managers recognise messages for the dead-letter topic by a delivery count above the limit.
     this.#parts.push({
-      part: isMove
+      part: dead
         ? {
             ...part,
             deliveries: deliveriesMax + 1,
@@ -232,7 +231,7 @@ export class LeasedMessages {
     const fragile = limits.find((one) => isFragile(this.#request, earlier, one.deliveriesMax))
     this.avoidsPrefetch ||= fragile !== undefined
     const { deliveriesMax } = fragile ?? limits[0]!
-    const runsAlone = lastAttemptOf(this.#leader.replica, this.#request, earlier, deliveriesMax) === 'alone'
+    const runsAlone = lastAttemptOf(this.#request, earlier, deliveriesMax) === 'alone'
     const stallsLeft = stallsLeftOf(this.#request, earlier)
     return stallsLeft === undefined ? { ...part, runsAlone } : { ...part, runsAlone, stallsLeft }
   }

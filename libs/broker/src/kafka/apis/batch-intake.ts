@@ -1,16 +1,15 @@
 import {
-  hasFeature,
   InvalidRecords,
   limitsTimestamps,
   MESSAGE_BYTES_CEILING,
+  RECORDS_BYTES_MAX,
   openClientBatch,
   producerOfClientBatch,
-  RECORDS_BYTES_MAX,
   toStoredBatch,
 } from '@sluice/domain'
 import { freeBuffer, TurnBudget } from '@sluice/foundation'
 import { decompress, DecompressedTooLarge, ErrorCode } from '@sluice/kafka-protocol'
-import { messageBytesMaxOf, type TopicInfo, topicRulesOf } from '@sluice/metadata'
+import { type TopicInfo, topicRulesOf } from '@sluice/metadata'
 import type { TransactionalWriter } from '@sluice/partition'
 import type { PartitionReplica } from '../../replica/partition-replica.js'
 import { type Failure, failureOf, KafkaError } from '../kafka-errors.js'
@@ -78,13 +77,11 @@ export class BatchIntake {
     writer: TransactionalWriter,
   ): Promise<Converted | Failure> {
     if (batch.length > UNCOUNTED_BYTES_MAX) await this.#turns.spend(batch.length * SENT_BYTE_COST)
-    const { config, clock, source } = this.#parts
+    const { config, clock } = this.#parts
     const { settings } = topic
-    const { featureLevel } = source.state.settings
-    const allowsLarge = hasFeature(featureLevel, 'largeMessages')
-    const limit = messageBytesMaxOf(settings, featureLevel, config.messageBytesMax)
-    const fitsAsSent = allowsLarge && batch.length <= limit + BATCH_PREFIX_BYTES
-    if (batch.length > (allowsLarge ? Math.max(BATCH_BYTES, limit + FRAMING_BYTES) : BATCH_BYTES))
+    const limit = settings.messageBytesMax ?? config.messageBytesMax
+    const fitsAsSent = batch.length <= limit + BATCH_PREFIX_BYTES
+    if (batch.length > Math.max(BATCH_BYTES, limit + FRAMING_BYTES))
       return tooLarge(`The record batch has ${batch.length} bytes, and max.message.bytes is ${limit}.`)
     const bounds = topicRulesOf(topic)
     // The timestamps of a stored batch may have aged past the bound by the time of its retry.
@@ -105,8 +102,7 @@ export class BatchIntake {
     try {
       const { codec, records } = openClientBatch(batch)
       if (codec === 0) return { stored: toStored(records) }
-      const bytesMax = allowsLarge ? RECORDS_BYTES_MAX : BATCH_BYTES
-      return await this.#expand({ codec, records, toStored }, bytesMax, sender)
+      return await this.#expand({ codec, records, toStored }, sender)
     } catch (error) {
       sender.budget.rejectBatch()
       return rejectionOf(error)
@@ -114,7 +110,7 @@ export class BatchIntake {
   }
 
   /** Most codecs do not declare their output's size, so a batch counts as small until it exceeds that limit. */
-  async #expand(batch: Compressed, bytesMax: number, sender: Sender): Promise<Converted> {
+  async #expand(batch: Compressed, sender: Sender): Promise<Converted> {
     if (batch.codec > CODEC_MAX)
       throw new KafkaError(
         ErrorCode.UNSUPPORTED_COMPRESSION_TYPE,
@@ -126,7 +122,7 @@ export class BatchIntake {
     } catch (error) {
       if (!(error instanceof DecompressedTooLarge)) throw error
     }
-    return this.#expandIn(this.#large, batch, bytesMax, sender)
+    return this.#expandIn(this.#large, batch, RECORDS_BYTES_MAX, sender)
   }
 
   async #expandIn(

@@ -17,10 +17,9 @@ import {
  * - `enforced`: `changeOf` maps the entry to a topic setting, or `topicRulesOf` reads it.
  * - `fixed`: the default always applies and is reported, because it is the safest value.
  * - `stored`: the entry is only reported, because Sluice meets every value or lacks the mechanism that it tunes.
- *   As in version 0.4.0, its value may be outside Kafka's range.
- * - `stored-from-6`: only reported, from feature level 6. Version 0.4.0 cannot replace a configuration that has this entry.
+ *   Its value may be outside Kafka's range.
  */
-type Treatment = 'enforced' | 'fixed' | 'stored' | 'stored-from-6'
+type Treatment = 'enforced' | 'fixed' | 'stored'
 
 /** Without a default, the value depends on the cluster, or the entry is reported only if it is set. */
 type Row = readonly [type: ConfigType, fallback: string | undefined, treatment: Treatment]
@@ -41,23 +40,23 @@ const NO_TIERS: ConfigType = {
 /** Every topic setting of Kafka 3.9 and 4.x. */
 const KAFKA_CONFIGS = new Map<string, Row>([
   ['cleanup.policy', [POLICIES, 'delete', 'enforced']],
-  ['compression.gzip.level', [int(-1, 9), '-1', 'stored-from-6']],
-  ['compression.lz4.level', [int(1, 17), '9', 'stored-from-6']],
+  ['compression.gzip.level', [int(-1, 9), '-1', 'stored']],
+  ['compression.lz4.level', [int(1, 17), '9', 'stored']],
   ['compression.type', [NAME, 'uncompressed', 'stored']],
-  ['compression.zstd.level', [int(-131_072, 22), '3', 'stored-from-6']],
+  ['compression.zstd.level', [int(-131_072, 22), '3', 'stored']],
   ['delete.retention.ms', [long(0n), String(tombstoneRetentionMsOf({})), 'enforced']],
-  ['errors.deadletterqueue.group.enable', [BOOLEAN, undefined, 'stored-from-6']],
+  ['errors.deadletterqueue.group.enable', [BOOLEAN, undefined, 'stored']],
   ['file.delete.delay.ms', [long(), '60000', 'stored']],
   ['flush.messages', [long(), '1', 'stored']],
   ['flush.ms', [long(), '0', 'stored']],
   ['follower.replication.throttled.replicas', [REPLICAS, '', 'stored']],
   ['index.interval.bytes', [ANY_INT, '4096', 'stored']],
-  ['internal.segment.bytes', [int(0), undefined, 'stored-from-6']],
+  ['internal.segment.bytes', [int(0), undefined, 'stored']],
   ['leader.replication.throttled.replicas', [REPLICAS, '', 'stored']],
-  ['local.retention.bytes', [long(-2n), '-2', 'stored-from-6']],
-  ['local.retention.ms', [long(-2n), '-2', 'stored-from-6']],
+  ['local.retention.bytes', [long(-2n), '-2', 'stored']],
+  ['local.retention.ms', [long(-2n), '-2', 'stored']],
   ['max.compaction.lag.ms', [long(1n), FOREVER, 'enforced']],
-  ['max.decompressed.message.bytes', [int(RECORDS_BYTES_MAX), undefined, 'stored-from-6']],
+  ['max.decompressed.message.bytes', [int(RECORDS_BYTES_MAX), undefined, 'stored']],
   ['max.message.bytes', [int(1), undefined, 'enforced']],
   ['message.downconversion.enable', [BOOLEAN, 'false', 'stored']],
   ['message.format.version', [NAME, '3.0-IV1', 'stored']],
@@ -69,11 +68,11 @@ const KAFKA_CONFIGS = new Map<string, Row>([
   ['min.compaction.lag.ms', [long(0n), '0', 'enforced']],
   ['min.insync.replicas', [int(1), undefined, 'enforced']],
   ['preallocate', [BOOLEAN, 'false', 'stored']],
-  ['remote.copy.lag.bytes', [long(-1n), undefined, 'stored-from-6']],
-  ['remote.copy.lag.ms', [long(-1n), undefined, 'stored-from-6']],
-  ['remote.log.copy.disable', [BOOLEAN, 'false', 'stored-from-6']],
-  ['remote.log.delete.on.disable', [BOOLEAN, 'false', 'stored-from-6']],
-  ['remote.storage.enable', [NO_TIERS, 'false', 'stored-from-6']],
+  ['remote.copy.lag.bytes', [long(-1n), undefined, 'stored']],
+  ['remote.copy.lag.ms', [long(-1n), undefined, 'stored']],
+  ['remote.log.copy.disable', [BOOLEAN, 'false', 'stored']],
+  ['remote.log.delete.on.disable', [BOOLEAN, 'false', 'stored']],
+  ['remote.storage.enable', [NO_TIERS, 'false', 'stored']],
   ['retention.bytes', [long(), '-1', 'enforced']],
   ['retention.ms', [long(), '-1', 'enforced']],
   ['segment.bytes', [ANY_INT, '1073741824', 'stored']],

@@ -20,7 +20,6 @@ import {
   type ConfigEntry,
   configsOf,
   isList,
-  limitsOf,
   overridesOf,
 } from './topic-configs.js'
 
@@ -134,7 +133,7 @@ class Configs {
         throw invalid(`A request can change at most ${ENTRIES_MAX} entries of a topic.`)
       if (unavailable !== undefined) throw new KafkaError(unavailable.errorCode, unavailable.errorMessage)
       const topic = this.#topicNamed(name)
-      const change = alterationOf(topic, edits(configs, overridesOf(topic)), limitsOf(this.#parts))
+      const change = alterationOf(topic, edits(configs, overridesOf(topic)))
       if (!validateOnly)
         await topics.propose({
           kind: 'alter-topic',
@@ -165,7 +164,7 @@ class Configs {
   ): readonly ConfigEntry[] {
     if (resourceType === TOPIC) {
       access.check('describe', resourceName)
-      return configsOf(this.#topicNamed(resourceName, unavailable), limitsOf(this.#parts))
+      return configsOf(this.#topicNamed(resourceName, unavailable), this.#parts.config.messageBytesMax)
     }
     if (resourceType !== BROKER) throw invalid('Only topics and brokers have a configuration.')
     if (!access.mayView)

@@ -1,4 +1,4 @@
-import { hasFeature, isTransactionalBatch, producerOfClientBatch } from '@sluice/domain'
+import { isTransactionalBatch, producerOfClientBatch } from '@sluice/domain'
 import { nextTurn } from '@sluice/foundation'
 import { ErrorCode, PRODUCE, ProtocolError, type RequestOf, type ResponseOf } from '@sluice/kafka-protocol'
 import type { PartitionInfo, TopicInfo } from '@sluice/metadata'
@@ -32,7 +32,6 @@ const REPEATED: Failure = {
   errorCode: ErrorCode.INVALID_RECORD,
   errorMessage: 'A produce request must name each partition only once.',
 }
-const NO_TRANSACTIONS = 'Transactions need feature level 6. Raise the level, or remove transactional.id.'
 const UNIDENTIFIED: Failure = {
   errorCode: ErrorCode.INVALID_RECORD,
   errorMessage: 'A transactional batch needs a transactional id and a producer id.',
@@ -206,12 +205,8 @@ class Producing {
     access.check('publish', name)
     if (version < 3)
       throw new KafkaError(ErrorCode.UNSUPPORTED_FOR_MESSAGE_FORMAT, 'Use a client for Kafka 0.11 or later.')
-    if (transactionalId !== null) {
-      const { settings } = this.#parts.source.state
-      if (!hasFeature(settings.featureLevel, 'kafkaTransactions'))
-        throw new KafkaError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, NO_TRANSACTIONS)
-      checkTransactScope(access, transactionalId, settings)
-    }
+    if (transactionalId !== null)
+      checkTransactScope(access, transactionalId, this.#parts.source.state.settings)
     if (acks < -1 || acks > 1)
       throw new KafkaError(ErrorCode.INVALID_REQUIRED_ACKS, `acks must be 0, 1 or -1, not ${acks}.`)
     const { topics } = this.#parts

@@ -1,6 +1,4 @@
 import {
-  FEATURE_LEVELS,
-  hasFeature,
   MESSAGE_BYTES_CEILING,
   TOPIC_SETTINGS,
   topicSettings,
@@ -8,15 +6,8 @@ import {
   type TopicSettingsChange,
 } from '@sluice/domain'
 import { ErrorCode } from '@sluice/kafka-protocol'
-import {
-  hasRetention,
-  messageBytesMaxOf,
-  replicaCountOf,
-  type TopicChange,
-  type TopicInfo,
-} from '@sluice/metadata'
+import { hasRetention, replicaCountOf, type TopicChange, type TopicInfo } from '@sluice/metadata'
 import { KafkaError } from '../kafka-errors.js'
-import type { KafkaParts } from '../kafka-parts.js'
 import { ACKED_RETENTION, TOPIC_CONFIGS } from './config-table.js'
 import { LONG_MAX, TypeCode } from './config-types.js'
 
@@ -48,11 +39,6 @@ const LIMITS = new Map(
   ),
 )
 
-interface Limits {
-  readonly messageBytesMax: number
-  readonly featureLevel: number
-}
-
 /** A null value restores the default. */
 type Entries = ReadonlyMap<string, string | null>
 
@@ -63,10 +49,6 @@ const DEFAULT_ENTRIES = new Map(
     fallback === undefined ? undefined : entryOf(name, fallback, ConfigSource.DEFAULT),
   ]),
 )
-
-export function limitsOf({ config, source }: KafkaParts): Limits {
-  return { messageBytesMax: config.messageBytesMax, featureLevel: source.state.settings.featureLevel }
-}
 
 export function majorityOf(replicaCount: number): number {
   return Math.floor(replicaCount / 2) + 1
@@ -100,23 +82,24 @@ function policyOf(settings: TopicSettings, stored: string): string {
   return deletes ? 'compact,delete' : 'compact'
 }
 
-export function configsOf(topic: TopicInfo, limits: Limits): readonly ConfigEntry[] {
+/** @param messageBytesMax the cluster's default */
+export function configsOf(topic: TopicInfo, messageBytesMax: number): readonly ConfigEntry[] {
   const { settings } = topic
   const values = new Map<string, string>()
   for (const [name, value] of overridesOf(topic)) {
     const [type, fallback, treatment] = TOPIC_CONFIGS.get(name) ?? []
-    // Version 0.4.0 stored values outside their range, which have no effect.
+    // A stored value may be outside its range, and then has no effect.
     const valid = treatment === 'fixed' ? fallback : type?.parse(value)
     if (valid !== undefined) values.set(name, valid)
   }
   if (settings.retentionAckedMs !== undefined) values.set(ACKED_RETENTION, String(settings.retentionAckedMs))
-  // Version 0.4.0 also accepted a maximum lag below the minimum.
+  // A stored maximum lag may also be below the minimum.
   const lagMin = values.get('min.compaction.lag.ms') ?? '0'
   if (BigInt(lagMin) > BigInt(values.get('max.compaction.lag.ms') ?? LONG_MAX))
     values.set('max.compaction.lag.ms', lagMin)
   const replicaCount = replicaCountOf(topic)
   const effective = new Map([
-    ['max.message.bytes', messageBytesMaxOf(settings, limits.featureLevel, limits.messageBytesMax)],
+    ['max.message.bytes', settings.messageBytesMax ?? messageBytesMax],
     [IN_SYNC, Math.min(Number(values.get(IN_SYNC) ?? majorityOf(replicaCount)), replicaCount)],
   ])
   const entries: ConfigEntry[] = []
@@ -145,8 +128,8 @@ function entryOf(name: string, value: string, configSource: number): ConfigEntry
  * compaction alone expects consumed messages to stay, so both remove `retention_acked_ms`, unless the entries repeat it.
  * @throws KafkaError INVALID_CONFIG
  */
-export function alterationOf(topic: TopicInfo, entries: Entries, limits: Limits): TopicChange {
-  const change = changeOf(entries, limits, overridesOf(topic))
+export function alterationOf(topic: TopicInfo, entries: Entries): TopicChange {
+  const change = changeOf(entries, overridesOf(topic))
   const settings = { ...change.settings }
   const { retentionAckedMs, retentionMessages } = topic.settings
   const isUnlimited = typeof entries.get('retention.ms') === 'string' && settings.retentionMs === null
@@ -174,21 +157,17 @@ export function checkLength(name: string, value: string): void {
  * @param kept the entries that the topic has and keeps
  * @throws KafkaError INVALID_CONFIG
  */
-export function changeOf(
-  entries: Entries,
-  limits: Limits,
-  kept: ReadonlyMap<string, string> = new Map(),
-): TopicChange {
+export function changeOf(entries: Entries, kept: ReadonlyMap<string, string> = new Map()): TopicChange {
   const settings: { -readonly [Key in keyof TopicSettingsChange]: TopicSettingsChange[Key] } = {}
   const kafkaSettings: Record<string, string | null> = {}
-  const given = new Map(Array.from(entries, ([name, value]) => [name, checked(name, value, limits)]))
+  const given = new Map(Array.from(entries, ([name, value]) => [name, checked(name, value)]))
   const valueOf = (name: string): string | null =>
     given.has(name) ? given.get(name)! : (kept.get(name) ?? null)
   const policy = valueOf('cleanup.policy') ?? 'delete'
   if (given.has('min.compaction.lag.ms') || given.has('max.compaction.lag.ms')) checkLags(valueOf)
   for (const [name, value] of given) {
     if (name === ACKED_RETENTION) settings.retentionAckedMs = value === null ? null : Number(value)
-    else if (isStored(name, limits)) kafkaSettings[name] = value
+    else if (isStored(name)) kafkaSettings[name] = value
   }
   // This keeps a new topic from inheriting the cluster's default retention.
   if (policy === '') settings.retentionMs = null
@@ -210,11 +189,9 @@ function isLimit(value: number): boolean {
   return value >= 0 && Number.isSafeInteger(value)
 }
 
-function isStored(name: string, { featureLevel }: Limits): boolean {
+function isStored(name: string): boolean {
   const limit = LIMITS.get(name)
-  if (limit !== undefined && !limit.isRetention) return false
-  const [, , treatment] = TOPIC_CONFIGS.get(name)!
-  return treatment !== 'stored-from-6' || hasFeature(featureLevel, 'topicRules')
+  return limit === undefined || limit.isRetention
 }
 
 function checkLags(valueOf: (name: string) => string | null): void {
@@ -229,29 +206,20 @@ function toTombstoneRetention(value: string | null): number | null {
   return value === null ? null : Math.min(Math.max(Number(value), 1), Number.MAX_SAFE_INTEGER)
 }
 
-function checked(name: string, given: string | null, limits: Limits): string | null {
+function checked(name: string, given: string | null): string | null {
   const [type] = TOPIC_CONFIGS.get(name) ?? []
   if (type === undefined) throw invalid(`Unknown topic config name: ${name.slice(0, 100)}`)
   if (given === null) return null
   checkLength(name, given)
   const value = type.parse(given.trim())
   if (value === undefined) throw invalid(`${name} must be ${type.expected}; it is "${given.slice(0, 100)}".`)
-  if (value === 'LogAppendTime' && !hasFeature(limits.featureLevel, 'topicRules'))
-    throw invalid(
-      `${name}=${value} needs feature level ${FEATURE_LEVELS.topicRules}. Finish the cluster's upgrade.`,
-    )
-  return name === 'max.message.bytes' ? String(checkedSize(Number(value), limits)) : value
+  return name === 'max.message.bytes' ? String(checkedSize(Number(value))) : value
 }
 
-function checkedSize(bytes: number, { featureLevel, messageBytesMax }: Limits): number {
-  const canRaise = hasFeature(featureLevel, 'largeMessages')
-  const max = canRaise ? MESSAGE_BYTES_CEILING : messageBytesMax
-  const reason = canRaise
-    ? ''
-    : ` (SLUICE_MESSAGE_BYTES_MAX) below feature level ${FEATURE_LEVELS.largeMessages}`
-  if (bytes > max + BATCH_PREFIX_BYTES)
-    throw invalid(`max.message.bytes must be at most ${max}${reason}, not ${bytes}.`)
-  return Math.min(bytes, max)
+function checkedSize(bytes: number): number {
+  if (bytes > MESSAGE_BYTES_CEILING + BATCH_PREFIX_BYTES)
+    throw invalid(`max.message.bytes must be at most ${MESSAGE_BYTES_CEILING}, not ${bytes}.`)
+  return Math.min(bytes, MESSAGE_BYTES_CEILING)
 }
 
 function invalid(message: string): KafkaError {

@@ -14,7 +14,7 @@ import { type Failure, KafkaError } from '../kafka-errors.js'
 import type { KafkaParts } from '../kafka-parts.js'
 import { checkTopicName, FIXED_PARTITIONS } from '../kafka-topics.js'
 import { growTopics, startChanges, TOPIC_CHANGES } from './topic-changes.js'
-import { changeOf, configsOf, limitsOf } from './topic-configs.js'
+import { changeOf, configsOf } from './topic-configs.js'
 
 type NewTopic = RequestOf<typeof CREATE_TOPICS>['topics'][number]
 type CreatedTopic = NonNullable<ResponseOf<typeof CREATE_TOPICS>['topics']>[number]
@@ -102,7 +102,7 @@ async function createTopic(
       ErrorCode.INVALID_REPLICATION_FACTOR,
       `The replication factor must be from 1 to ${brokerCount}, the number of brokers, not ${replicationFactor}.`,
     )
-  const change = changeOf(new Map(configs.map((entry) => [entry.name, entry.value])), limitsOf(parts))
+  const change = changeOf(new Map(configs.map((entry) => [entry.name, entry.value])))
   if (topics.named(name) !== undefined)
     throw new KafkaError(ErrorCode.TOPIC_ALREADY_EXISTS, `Topic ${name} already exists.`)
   if (validateOnly) {
@@ -130,7 +130,7 @@ async function createTopic(
     topicId: topics.idOf(topic),
     numPartitions: partitions,
     replicationFactor: topic.partitions[0]!.replicas.length,
-    configs: configsOf(topic, limitsOf(parts)),
+    configs: configsOf(topic, parts.config.messageBytesMax),
   }
 }
 

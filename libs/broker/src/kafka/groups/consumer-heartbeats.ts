@@ -1,4 +1,3 @@
-import { FEATURE_LEVELS, hasFeature } from '@sluice/domain'
 import { TurnBudget } from '@sluice/foundation'
 import {
   ASSIGNORS,
@@ -25,7 +24,6 @@ const OWN_ID_VERSION = 1
 /** The total size of the groups whose heartbeats run in one turn of the event loop. Any heartbeat may run the assignor. */
 const TURN_BYTES = 1024 * 1024
 
-/** The API is advertised at every feature level, because librdkafka would otherwise wait silently. */
 export function consumerHeartbeats(groupParts: GroupParts): Handler {
   const { source, topics } = groupParts
   const patterns = new TopicPatterns({ version: () => source.state.topicsVersion, all: () => topics.all() })
@@ -43,7 +41,6 @@ export function consumerHeartbeats(groupParts: GroupParts): Handler {
 async function respond(parts: Parts, request: Request, context: RequestContext): Promise<HeartbeatResult> {
   const { groupId, memberEpoch } = request
   const { access } = context
-  await checkFeature(parts)
   const coordinator = await parts.coordinators.of(groupId)
   checkUse(access, coordinator.table, groupId)
   checkRequest(request, context)
@@ -65,17 +62,6 @@ async function respond(parts: Parts, request: Request, context: RequestContext):
   // A deposed coordinator must neither renew a session that its successor ends, nor send a fatal rejection.
   if (!isReadOnly) await coordinator.read(() => undefined)
   return result
-}
-
-async function checkFeature({ source, topics }: Parts): Promise<void> {
-  if (hasFeature(source.state.settings.featureLevel, 'consumerGroupProtocol')) return
-  await topics.refresh()
-  const { featureLevel } = source.state.settings
-  if (!hasFeature(featureLevel, 'consumerGroupProtocol'))
-    throw new KafkaError(
-      ErrorCode.UNSUPPORTED_VERSION,
-      `group.protocol=consumer requires feature level ${FEATURE_LEVELS.consumerGroupProtocol}, but the cluster is at ${featureLevel}. Raise the level, or use group.protocol=classic.`,
-    )
 }
 
 function checkRequest(request: Request, { version, onRejected }: RequestContext): void {

@@ -1,4 +1,3 @@
-import { hasFeature } from '@sluice/domain'
 import { expiryTime, randomUuid } from '@sluice/foundation'
 import { type GroupLimits, GroupTable } from '@sluice/kafka-groups'
 import { ErrorCode } from '@sluice/kafka-protocol'
@@ -50,8 +49,6 @@ export class Coordinator {
       expiryDate: (lifetimeMs) => expiryTime(parts.clock, lifetimeMs),
       append: (record, at) => log.append(record, at),
       connected: parts.standalone.groups,
-      mayEvict: () => hasFeature(parts.source.state.settings.featureLevel, 'groupEviction'),
-      sharesEndings: () => hasFeature(parts.source.state.settings.featureLevel, 'sharedEndings'),
       queueIdOf: (topic) => parts.topics.queueIdOf(topic),
       topicIdOf: (name) => {
         const topic = parts.topics.named(name)

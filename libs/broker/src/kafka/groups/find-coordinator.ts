@@ -1,4 +1,3 @@
-import { hasFeature } from '@sluice/domain'
 import { Task } from '@sluice/foundation'
 import { ErrorCode, FIND_COORDINATOR } from '@sluice/kafka-protocol'
 import { handle, type Handler } from '../handler.js'
@@ -36,7 +35,7 @@ export function findCoordinator(parts: GroupParts): Handler {
 }
 
 async function locate(
-  { brokerId, coordinators, leaders, source, createLog }: GroupParts,
+  { coordinators, leaders, createLog }: GroupParts,
   { keys, keyType, listener }: { keys: readonly string[]; keyType: number; listener: string },
   task: Task,
 ): Promise<Found[]> {
@@ -47,9 +46,6 @@ async function locate(
       ? notFound(ErrorCode.COORDINATOR_NOT_AVAILABLE, 'No coordinator is reachable at the moment.')
       : { errorCode: ErrorCode.NONE, nodeId, host: address.host, port: address.port }
   }
-  // InitProducerId rejects the transactional id instead, because KafkaJS hides the errors of this request.
-  if (keyType === KeyType.TRANSACTION && !hasFeature(source.state.settings.featureLevel, 'kafkaTransactions'))
-    return keys.map(() => found(brokerId))
   if (keyType !== KeyType.GROUP && keyType !== KeyType.TRANSACTION)
     throw new KafkaError(ErrorCode.INVALID_REQUEST, `The coordinator type ${keyType} is not supported.`)
   await createLog()

@@ -1,4 +1,3 @@
-import { hasFeature } from '@sluice/domain'
 import { endedWithin, systemClock } from '@sluice/foundation'
 import type { RemovalCause } from '@sluice/kafka-groups'
 import type { KafkaParts } from '../kafka-parts.js'
@@ -27,9 +26,7 @@ export class RemovalAudit {
   }
 
   add(cause: RemovalCause, groups: readonly string[]): void {
-    const { source, logger } = this.#parts
-    logger.info({ cause, groups }, 'removed idle Kafka groups')
-    if (!hasFeature(source.state.settings.featureLevel, 'groupEviction')) return
+    this.#parts.logger.info({ cause, groups }, 'removed idle Kafka groups')
     this.#keep(cause, { count: groups.length, names: groups })
     if (!this.#pauses.has(cause)) void this.#record(cause)
   }

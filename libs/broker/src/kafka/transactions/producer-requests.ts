@@ -1,4 +1,3 @@
-import { FEATURE_LEVELS, hasFeature } from '@sluice/domain'
 import { type AddRequest, GROUP_LIMITS } from '@sluice/kafka-groups'
 import {
   ADD_OFFSETS_TO_TXN,
@@ -216,12 +215,6 @@ class ProducerRequests {
   ): Promise<readonly [TransactionCoordinator, Requester]> {
     const parts = this.#parts
     const { settings } = parts.source.state
-    const { featureLevel } = settings
-    if (!hasFeature(featureLevel, 'kafkaTransactions'))
-      throw new KafkaError(
-        ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
-        `Transactions need feature level ${FEATURE_LEVELS.kafkaTransactions}, but the cluster is at ${featureLevel}.`,
-      )
     checkTransactScope(access, transactionalId, settings)
     const { transactions } = await parts.coordinators.of(transactionalId)
     return [transactions, { transactionalId, signal, access: new TransactionAccess(access, parts) }]

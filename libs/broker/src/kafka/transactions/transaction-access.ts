@@ -1,5 +1,4 @@
 import { Grants } from '@sluice/contracts'
-import { hasFeature } from '@sluice/domain'
 import { ANONYMOUS, type Claimant, type TransactionDescription } from '@sluice/kafka-groups'
 import { ErrorCode } from '@sluice/kafka-protocol'
 import type { ClusterSettings } from '@sluice/metadata'
@@ -74,10 +73,7 @@ export class TransactionAccess {
   /** The sender, as an id's record stores it. */
   get claimant(): Claimant {
     const { tenant: principal = ANONYMOUS.id, isToken, grants } = this.#access
-    const isStored =
-      isToken &&
-      hasFeature(this.#parts.source.state.settings.featureLevel, 'transactionScope') &&
-      grants!.scopes.join().length <= STORED_SCOPES_LENGTH_MAX
+    const isStored = isToken && grants!.scopes.join().length <= STORED_SCOPES_LENGTH_MAX
     return { principal, scopes: isStored ? grants!.scopes : undefined }
   }
 

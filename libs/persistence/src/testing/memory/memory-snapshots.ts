@@ -5,7 +5,7 @@ import { READ_BATCHES_MAX, READ_BYTES } from '../../partition-state/partition-sn
 import { RESTORING_INDEX } from '../../connection/restoring-index.js'
 import { checkKeptEnd, RestoreDeltas, type RestoredPartition } from '../../partition-state/restore-deltas.js'
 import type { Stores } from '../../stores.js'
-import { batchAt, batchesOf, deleteBatches, overlapping, sizeOf } from './batch-lists.js'
+import { batchAt, batchesOf, deleteBatches, overlapping } from './batch-lists.js'
 import { copiedOf, removeCopied } from './memory-copied.js'
 import { writeDeltas } from './memory-deltas.js'
 import { restoreOutcomes } from './memory-outcomes.js'
@@ -17,12 +17,6 @@ import { reseal } from './memory-proofs.js'
 
 export function memorySnapshots(transact: Transact, clock: Clock): Stores['snapshots'] {
   return {
-    measure: (groupId, { logStart, nextOffset }) =>
-      transact(({ tables }) => {
-        const batches = overlapping(batchesOf(tables, groupId), { from: logStart, to: nextOffset })
-        return { batchCount: batches.length, batchBytes: sizeOf(batches) }
-      }),
-
     read: ({ groupId, fromOffset, nextOffset }) =>
       transact(({ tables }) => {
         const page = { from: fromOffset, to: nextOffset, countMax: READ_BATCHES_MAX, bytesMax: READ_BYTES }

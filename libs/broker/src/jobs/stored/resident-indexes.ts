@@ -10,7 +10,7 @@ import {
 
 const INDEXED_MAX = 100_000
 
-/** Indexes the outcomes that a consumer without an `OutcomeLog` keeps in memory, as at feature level 6, for one count. */
+/** Indexes the outcomes that a consumer without an `OutcomeLog` keeps in memory, as feature level 6 stored them, for one count. */
 export function residentIndexes({ residentOutcomes }: ConsumerLeases): OutcomeIndexes {
   const found: Record<FinalState, number[]> = byState(() => [])
   let [to, count] = [Infinity, 0]

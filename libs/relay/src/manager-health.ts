@@ -5,7 +5,7 @@ export interface ManagerHealth {
   readonly hasAccessControl: boolean
   /** Present if the load balancer asked for it. */
   readonly cluster?: ClusterView | undefined
-  /** How many brokers the manager is connected to. Absent if the manager or the load balancer is older than 0.6.0. */
+  /** How many brokers the manager is connected to. Present if the load balancer asked for it. */
   readonly reachableCount?: number | undefined
   /** The cluster time. Only read managers report it, together with `reachableCount`. */
   readonly time?: number | undefined

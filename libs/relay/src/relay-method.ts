@@ -9,10 +9,9 @@ export const RelayMethod = {
   /** A one-way message with the number of managers among which the load balancer distributes requests, in 4 bytes. */
   MANAGER_COUNT: 4,
   /**
-   * A health check. A payload of the byte 1 also asks for the `ClusterView`. Since version 0.5.0. From version 0.10.0,
-   * the load balancer's `AttemptClock` can follow the second byte, as a double.
+   * A health check. A payload of the byte 1 also asks for the `ClusterView`. The load balancer's `AttemptClock` can follow the second byte, as a double.
    */
   HEALTH: 5,
-  /** One-way: the load balancer's report, as in the RPC REPORT_PROCESSES. Since version 0.6.0. */
+  /** One-way: the load balancer's report, as in the RPC REPORT_PROCESSES. */
   PROCESS_REPORTS: 250,
 } as const

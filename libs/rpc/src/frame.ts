@@ -14,15 +14,12 @@ import { RpcError } from './rpc-error.js'
  *
  *   length u32 (bytes after it) | kind u8 | version u8 | method u16 | id u32 | payload
  *
- * The version is the connection's protocol version. Version 1 writes 0 there, and ignores the field.
+ * The version is the connection's protocol version.
  */
 export const FrameKind = { REQUEST: 1, RESPONSE: 2, ERROR: 3, MESSAGE: 4, PING: 5, PONG: 6 } as const
 export type FrameKind = (typeof FrameKind)[keyof typeof FrameKind]
 
-/**
- * The method of the one-way message with which a caller abandons the request of the same id. Versions before 0.8.0 drop
- * it, like any unknown message.
- */
+/** The method of the one-way message with which a caller abandons the request of the same id. */
 export const ABANDON_METHOD = 0xffff
 
 const LENGTH_BYTES = 4
@@ -68,7 +65,7 @@ export function packFrames(
     const { kind, method, id, payload } = frames[i]!
     writer
       .u32(HEADER_BYTES + sizeOfParts(payload))
-      .u32(kind | (versionByte(version) << 8) | (method << 16))
+      .u32(kind | (version << 8) | (method << 16))
       .u32(id)
     const parts = partsOf(payload)
     for (let k = 0; k < parts.length; k++) writer.raw(parts[k]!)
@@ -81,10 +78,6 @@ function copiedBytesOf(frames: readonly Frame<ByteParts>[]): number {
   for (const { payload } of frames)
     for (const { length } of partsOf(payload)) if (length < COPIED_BELOW_BYTES) copiedBytes += length
   return copiedBytes
-}
-
-function versionByte(version: number): number {
-  return version === 1 ? 0 : version
 }
 
 /** Splits a byte stream into frames, regardless of chunk boundaries. It buffers at most one incomplete frame. */
@@ -169,7 +162,7 @@ export class FrameParser {
   }
 
   #checkVersion(byte: number): void {
-    if (this.#version === 1 || byte === this.#version) return
+    if (byte === this.#version) return
     throw new RpcError(
       'UNSUPPORTED_VERSION',
       `received a frame of version ${byte} on a ${protocolName(this.#version)} connection`,

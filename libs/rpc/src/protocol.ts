@@ -1,7 +1,7 @@
 import { BUILD_VERSION } from '@sluice/foundation'
 
 /** Newest first. The client offers all its versions, and the server picks the newest common one for the connection. */
-export const PROTOCOL_VERSIONS: readonly number[] = [2, 1]
+export const PROTOCOL_VERSIONS: readonly number[] = [2]
 
 const NAME = 'sluice-rpc'
 const OFFERED_MAX = 16
@@ -22,5 +22,5 @@ export function commonVersion(header: string | undefined): number | undefined {
 /** Describes a protocol version mismatch, for both the local log and the peer. */
 export function mismatchText(peer: { readonly speaks: string; readonly build: string }): string {
   const build = peer.build === '' ? 'unknown version' : `version ${peer.build}`
-  return `version ${BUILD_VERSION} supports ${OFFER}, but the peer (${build}) supports ${peer.speaks === '' ? 'no known protocol' : peer.speaks.slice(0, 200)}: upgrade the older process, one version at a time`
+  return `version ${BUILD_VERSION} supports ${OFFER}, but the peer (${build}) supports ${peer.speaks === '' ? 'no known protocol' : peer.speaks.slice(0, 200)}: upgrade the older process`
 }

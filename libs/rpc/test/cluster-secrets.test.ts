@@ -195,7 +195,7 @@ async function hello(port: number, headers: Readonly<Record<string, string>>): P
     path: '/rpc',
     headers: {
       Connection: 'Upgrade',
-      Upgrade: 'sluice-rpc/1',
+      Upgrade: 'sluice-rpc/2',
       'x-sluice-cluster': 'c1',
       'x-sluice-node': 'manager-1',
       'x-sluice-role': 'manager',

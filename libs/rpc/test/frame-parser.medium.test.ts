@@ -128,7 +128,6 @@ const FRAME: Frame = { kind: FrameKind.REQUEST, method: 0x0102, id: 0x03040506, 
 
 /** The wire format of each version. These bytes must never change. */
 const GOLDEN: readonly (readonly [version: number, hex: string])[] = [
-  [1, '0a0000000100020106050403' + '0708'],
   [2, '0a0000000102020106050403' + '0708'],
 ]
 

@@ -270,7 +270,7 @@ describe('failures', () => {
       socket.on('error', () => undefined)
       socket.once('data', () => {
         socket.write(
-          'HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: sluice-rpc/1\r\nx-sluice-cluster: c1\r\nx-sluice-node: broker-1\r\n\r\n',
+          'HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: sluice-rpc/2\r\nx-sluice-cluster: c1\r\nx-sluice-node: broker-1\r\n\r\n',
         )
       })
     })
@@ -465,7 +465,7 @@ describe('isolation of requests', () => {
 
 describe('hung peers', () => {
   test('closing a link disconnects a peer that does not close its side', async () => {
-    const { port, sockets } = await mute(upgraded('sluice-rpc/1'))
+    const { port, sockets } = await mute(upgraded('sluice-rpc/2'))
     const client = link(port)
     await eventually(() => expect(client.connected).toBe(true))
     await client.close()
@@ -484,7 +484,7 @@ describe('hung peers', () => {
     const responded = new Promise<string>((resolve) =>
       socket.once('data', (chunk: Buffer) => resolve(chunk.toString())),
     )
-    socket.write('GET /other HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: sluice-rpc/1\r\n\r\n')
+    socket.write('GET /other HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: sluice-rpc/2\r\n\r\n')
     expect(await responded).toMatch(/^HTTP\/1\.1 404 /)
     await served.stop()
   })
@@ -510,7 +510,7 @@ test('an unknown kind of frame closes the connection with PROTOCOL', async () =>
   const closed = new Promise((resolve) => socket.once('close', resolve))
   socket.once('data', () => socket.write(Buffer.from('0800000063000000' + '00000000', 'hex')))
   socket.write(
-    'GET /rpc HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: sluice-rpc/1\r\nx-sluice-cluster: c1\r\nx-sluice-node: m\r\nx-sluice-role: manager\r\n\r\n',
+    'GET /rpc HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: sluice-rpc/2\r\nx-sluice-cluster: c1\r\nx-sluice-node: m\r\nx-sluice-role: manager\r\n\r\n',
   )
   await closed
   expect(errors).toMatchObject([{ code: 'PROTOCOL' }])

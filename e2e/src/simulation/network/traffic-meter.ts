@@ -14,8 +14,7 @@ export interface Count {
 export type Traffic = ReadonlyMap<string, ReadonlyMap<string, Readonly<Count>>>
 
 const FRAME_HEADER_BYTES = 12
-/** A parser of this protocol version accepts the frames of every version. */
-const ANY_VERSION = 1
+const RPC_VERSION = 2
 const RPC_HANDSHAKE = /^upgrade: sluice/im
 const METHOD_NAMES = new Map(Object.entries(RpcMethod).map(([name, method]) => [method, name]))
 const ANY_LINK = { from: 0 as NodeId, to: 0 as NodeId }
@@ -30,7 +29,7 @@ export class TrafficMeter {
   /** Create it before the cluster starts, because it does not see connections that are already open. */
   constructor(network: SimulatedNetwork) {
     network.tap = (from, to) => {
-      const parser = new FrameParser(DEFAULT_LIMITS.frameBytesMax, ANY_VERSION, (frame) => {
+      const parser = new FrameParser(DEFAULT_LIMITS.frameBytesMax, RPC_VERSION, (frame) => {
         const kind = kindOf(frame)
         for (const name of [from, to]) this.#add(name, kind, FRAME_HEADER_BYTES + frame.payload.length)
       })

@@ -19,7 +19,7 @@ type EncodedSequence = Omit<SequenceRow, 'producerId'> & { readonly producerId: 
 interface PartCodec<Part> {
   /** Returns the part's top-level fields in the JSON. */
   encode(part: Part): object
-  /** Returns `undefined` if the fields are absent, as in the snapshot of an older broker. */
+  /** Returns `undefined` if the fields are absent, as in a backup of an earlier release. */
   decode(fields: Fields, nextOffset: number): Part | undefined
 }
 

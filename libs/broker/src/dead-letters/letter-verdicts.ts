@@ -123,7 +123,7 @@ export class LetterVerdicts {
 
   /** @param check runs in the same turn of the event loop as each proposal, and throws to prevent it */
   async resolve(
-    { action, letters, reportsReplays, reportsEndings, tallyId }: Omit<ResolveFailuresRequest, 'consumerId'>,
+    { action, letters, reportsReplays, tallyId }: Omit<ResolveFailuresRequest, 'consumerId'>,
     check?: () => void,
   ): Promise<readonly ResolvedFailure[]> {
     const { replica } = this.#leader
@@ -148,8 +148,7 @@ export class LetterVerdicts {
         if (action === 'discard') return this.#discard(letter, verdict, propose)
         return this.#resolve(action, letter, verdict, propose)
       })
-      const isEnding = outcome === 'discarded' || outcome === 'dropped'
-      outcomes.set(letter, isEnding && reportsEndings !== true ? 'stale' : outcome)
+      outcomes.set(letter, outcome)
     }
     await Promise.all([...proposals, confirmConsumer(this.#leader, this.#consumerId)])
     return letters.map((letter) => outcomes.get(letter)!)

@@ -1,9 +1,9 @@
-import { callRpc, RPC, toBrokerError } from '@sluice/contracts'
+import { callRpc, RPC } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { delay, messageOf } from '@sluice/foundation'
 import { downloadSnapshot, MetadataState } from '@sluice/metadata'
 import type { MetadataDelta, StoredMetadata } from '@sluice/persistence'
-import { RpcError, type RpcLink } from '@sluice/rpc'
+import type { RpcLink } from '@sluice/rpc'
 import type { GroupStorage, SnapshotMeta } from '@sluice/raft'
 import type { Logger } from 'pino'
 import { allOf, type MetadataCopy } from './metadata-snapshot.js'
@@ -101,18 +101,8 @@ export async function downloadMetadata(
   signal: AbortSignal,
 ): Promise<Omit<MetadataCopy, 'state'> & { readonly state: MetadataState }> {
   const options = { timeoutMs: CALL_TIMEOUT_MS, signal }
-  try {
-    const { head, state } = await downloadSnapshot((next) =>
-      callRpc(link, RPC.META_CHUNK, { ...next, indexMin }, options),
-    )
-    return { ...head, state }
-  } catch (error) {
-    const isOlderBroker =
-      error instanceof RpcError &&
-      error.code === 'REMOTE' &&
-      toBrokerError(error.remote).code === 'UNSUPPORTED_VERSION'
-    if (!isOlderBroker) throw error
-    const copy = await callRpc(link, RPC.META_COPY, undefined, options)
-    return { ...copy, state: MetadataState.fromJSON(copy.state) }
-  }
+  const { head, state } = await downloadSnapshot((next) =>
+    callRpc(link, RPC.META_CHUNK, { ...next, indexMin }, options),
+  )
+  return { ...head, state }
 }

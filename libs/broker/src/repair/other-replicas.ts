@@ -88,7 +88,7 @@ export class OtherReplicas {
         return { kind: 'unknown', reason: `broker ${broker} has already deleted them` }
       const sourceIndex = stored.appliedIndex
       const mustBeCurrent = own.isSparse || stored.removedAbortsEnd !== undefined
-      if (mustBeCurrent && (sourceIndex ?? Infinity) < own.appliedIndex)
+      if (mustBeCurrent && sourceIndex < own.appliedIndex)
         return { kind: 'unknown', reason: `broker ${broker} is lagging` }
       const damaged = own.isFinal ? await ranges.inspectAt(broker, range) : []
       const pending = damaged.find(({ state }) => state === 'repairing')

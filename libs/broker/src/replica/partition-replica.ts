@@ -298,7 +298,7 @@ export class PartitionReplica implements StateMachine {
    * proposals, reads, retention or schedules.
    */
   leadIfAllowed(): void {
-    if (!this.#isElected || this.#limits.featureLevel() < RUNNING_LEVELS.min) return
+    if (!this.#isElected || this.featureLevel < RUNNING_LEVELS.min) return
     this.#isElected = false
     this.#appendClock.resume(this.#state.appendedAt)
     this.#leader = new Leader<PartitionReplica>(this, this.#state, this.#limits)
@@ -365,6 +365,10 @@ export class PartitionReplica implements StateMachine {
   /** True while this replica is a leader that has applied all entries of earlier terms. */
   get isLeading(): boolean {
     return this.#leader !== undefined
+  }
+
+  get featureLevel(): number {
+    return this.#limits.featureLevel()
   }
 
   get hasFlushedCompaction(): boolean {

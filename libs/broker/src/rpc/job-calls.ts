@@ -46,8 +46,10 @@ export const JOB_HANDLERS = handlers({
     const leader = leaderOf(parts, raftGroupId)
     return readingState(parts, leader.replica, () => endBackoffs(leader, request))
   },
+  // Only 0.10.0 sends this. Remove it in the release after 0.11.0.
   LIST_JOBS: (parts, call, caller) =>
     withJobs(parts, call, (jobs) => jobs.list({ ...call.request, states: [call.request.state] }), caller),
+  // Only 0.10.0 sends this. Remove it in the release after 0.11.0.
   SCAN_JOBS: (parts, call, caller) => withJobs(parts, call, (jobs) => jobs.list(call.request), caller),
   SEARCH_JOBS: (parts, call, caller) => withJobs(parts, call, (jobs) => jobs.list(call.request), caller),
   RANK_JOBS: (parts, call, caller) => withJobs(parts, call, (jobs) => jobs.rank(call.request), caller),

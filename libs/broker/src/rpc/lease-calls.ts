@@ -1,4 +1,4 @@
-import { CONSUMED_MESSAGES_MAX, type LeaseResponse, type RpcRequest, WAIT_MS_MAX } from '@sluice/contracts'
+import { CONSUMED_MESSAGES_MAX, type RpcRequest, WAIT_MS_MAX } from '@sluice/contracts'
 import { BrokerError, followsPriorities, type LeaseTerms } from '@sluice/domain'
 import { endedWithin } from '@sluice/foundation'
 import { largestBacklogs } from '@sluice/partition'
@@ -26,7 +26,7 @@ export const LEASE_HANDLERS = handlers({
     if (starting !== undefined) await starting
     const leases = leasesOf(parts, call.raftGroupId)
     if (needsRanking(parts, call)) return { ...NOTHING, needsRanking: true }
-    return compatible(call, await reading(() => leases.lease(request)))
+    return reading(() => leases.lease(request))
   },
 
   async NEXT_PRIORITIES(parts, { raftGroupId, request: { consumerId, countMax } }) {
@@ -131,7 +131,7 @@ export const LEASE_HANDLERS = handlers({
       const terms = parts.metadata.state.consumer(request.consumerId)?.leases
       if (terms !== undefined && terms.parksDead !== true) await leases.unpark(request.consumerId)
     }
-    return compatible(call, await reading(() => leases.leaseDead(request)))
+    return reading(() => leases.leaseDead(request))
   },
 
   RESOLVE_DEAD(parts, { raftGroupId, request }) {
@@ -171,12 +171,6 @@ function needsRanking(parts: CallParts, { raftGroupId, request }: RpcRequest<'LE
   // The job for which a worker has drained precedes the more urgent jobs of every partition.
   const leader = leaderOf(parts, raftGroupId)
   return withheldFor(leader, request, leader.proposedLeases(consumerId)) === undefined
-}
-
-/** Removes what a 0.3.0 read manager cannot decode. */
-function compatible(call: RpcRequest<'LEASE'>, response: LeaseResponse): LeaseResponse {
-  if (call.request.isLegacy !== true) return response
-  return { ...response, hasMore: false, parts: response.parts.map((part) => ({ ...part, death: undefined })) }
 }
 
 function leasesOf(parts: CallParts, raftGroupId: number): MessageLeases {

@@ -2,13 +2,10 @@ import { type ResponseTime, WAIT_MS_MAX } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { parseMetadataCommand } from '@sluice/metadata'
 import { checkRacksAreKnown } from '../joining/registration.js'
-import type { MetadataCopy } from '../metadata/metadata-snapshot.js'
 import { type CallParts, handlers } from './call-parts.js'
 
 /** Longest time that metadata changes are delayed in order to batch them into one long-poll response. */
 const GATHER_MS_MAX = 100
-/** More topics, partitions and registrations than this never fit in a frame. */
-const ONE_FRAME_ROWS_MAX = 150_000
 
 export const METADATA_HANDLERS = handlers({
   async META_PROPOSE({ metadata, managers, clock }, request) {
@@ -21,15 +18,13 @@ export const METADATA_HANDLERS = handlers({
 
   CONNECTED_MANAGERS: ({ managers }) => managers.connected(),
 
-  async META_FOLLOW({ metadata, clock, isLagging }, { from, waitMs, gatherMs = 0, readsChunks }) {
+  async META_FOLLOW({ metadata, clock, isLagging }, { from, waitMs, gatherMs = 0 }) {
     const receivedAt = clock.monotonic()
     const pace = { waitMs: Math.min(waitMs, WAIT_MS_MAX), gatherMs: Math.min(gatherMs, GATHER_MS_MAX) }
     const updates = await metadata.follow(from, pace)
     if (updates !== undefined)
       return { ...updates, ...timeOf(clock, receivedAt), ...(isLagging() && { isLagging: true }) }
-    if (readsChunks === true) return { needsSnapshot: true, entries: [], version: from }
-    const { state, index } = copyForOneFrame(metadata)
-    return { snapshot: state, entries: [], version: index }
+    return { needsSnapshot: true, entries: [], version: from }
   },
 
   async META_VERSION({ metadata, clock, isLagging }) {
@@ -40,7 +35,6 @@ export const METADATA_HANDLERS = handlers({
   },
 
   META_CHUNK: ({ metadata }, request) => metadata.readChunk(request),
-  META_COPY: ({ metadata }) => copyForOneFrame(metadata),
 
   ACTIVITY({ metadata, activity }, report) {
     checkIsLeader(metadata)
@@ -75,15 +69,6 @@ function timeOf(
         },
       }
     : {}
-}
-
-/** Serves a process before version 0.5.0, whose retries would stall the broker if it encoded what it cannot send. */
-function copyForOneFrame(metadata: CallParts['metadata']): MetadataCopy {
-  if (metadata.state.size <= ONE_FRAME_ROWS_MAX) return { ...metadata.copy(), state: metadata.state.toJSON() }
-  throw new BrokerError(
-    'UNSUPPORTED_VERSION',
-    'the metadata is too large for a process before version 0.5.0: upgrade that process',
-  )
 }
 
 function checkIsLeader({ serving, leader }: CallParts['metadata']): void {

@@ -137,7 +137,7 @@ function isWanted(message: IndexedMessage, { job }: WantedJob): boolean {
   const { recurrence, cancelled, ticket } = message.details
   if ((recurrence ?? cancelled) !== undefined) return false
   if (job === undefined) return true
-  // Lists of version 0.6.0 omit the schedule id.
+  // A lookup by ticket alone has no label.
   const hasLabel = job.label === labelOf(message) || job.label === ''
   return hasLabel && (job.ticket === ticketOf(message) || job.ticket === ticket)
 }

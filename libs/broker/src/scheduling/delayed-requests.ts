@@ -180,7 +180,7 @@ export class DelayedRequests {
     }))
   }
 
-  /** Returns `undefined` if the query needs a page. Managers before 0.8.0 ask for one job with a page of one. */
+  /** Returns `undefined` if the query needs a page. A page of one is first looked up as one job. */
   async #lookUpListed(
     query: ScheduledQuery,
     signal: AbortSignal | undefined,

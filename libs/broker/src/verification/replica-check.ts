@@ -258,7 +258,7 @@ export class ReplicaCheck {
           reason: `lagging: its database ends at offset ${digest?.nextOffset ?? 0}`,
           isBehind: true,
         }
-      if (digest.isRepairing === true || isRestoring(digest.appliedIndex ?? 0))
+      if (digest.isRepairing === true || isRestoring(digest.appliedIndex))
         return { broker, reason: IN_REPAIR, isBehind: true }
       if (digest.logStart > range.from)
         return { broker, reason: 'part of the range was deleted during the comparison' }

@@ -199,7 +199,6 @@ export class JobQueue {
     return new LetterVerdicts(replica.leader(), reader, this.consumerId, terms).resolve({
       action,
       letters,
-      reportsEndings: true,
     })
   }
 

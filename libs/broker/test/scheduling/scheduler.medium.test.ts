@@ -788,7 +788,7 @@ describe('a schedule', () => {
   test('that is released on time is followed by the next tick', () => {
     for (const missed of ['one', 'all', 'none'] as const)
       expect(
-        planTick(messageOf('tick', HOUR_MS, 'rx', { recurrence: hourly(missed) }), HOUR_MS, true),
+        planTick(messageOf('tick', HOUR_MS, 'rx', { recurrence: hourly(missed) }), HOUR_MS),
       ).toMatchObject({ isSent: true, next: { dueAt: 2 * HOUR_MS } })
   })
 })

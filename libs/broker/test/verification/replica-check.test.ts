@@ -19,11 +19,11 @@ beforeEach(() => {
 class Databases {
   readonly contents: Map<number, string>
   readonly ends = new Map<number, number>()
-  /** The log indexes of each broker's digest. Absent if nothing was compacted. */
+  /** The log indexes of each broker's digest. They are 0 if nothing was compacted. */
   readonly compacted = new Map<number, Pick<RangeDigest, 'appliedIndex' | 'newestIndex'>>()
   readonly transactions = new Map<
     number,
-    Pick<RangeDigest, 'openDigest' | 'abortedDigest' | 'appliedIndex' | 'isRepairing'>
+    Partial<Pick<RangeDigest, 'openDigest' | 'abortedDigest' | 'appliedIndex' | 'isRepairing'>>
   >()
   /** Brokers that find damage in their batches, and cannot repair it. */
   damaged: readonly number[] = []
@@ -69,6 +69,8 @@ class Databases {
       batchCount: 1,
       logStart: 0,
       nextOffset,
+      appliedIndex: 0,
+      newestIndex: 0,
       ...this.compacted.get(broker),
       ...this.transactions.get(broker),
     })

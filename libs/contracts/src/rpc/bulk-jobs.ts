@@ -5,7 +5,6 @@ import { cancelledJobs } from './jobs.js'
 const SELECTION = {
   key: json.optional(json.string),
   filter: json.optional(json.string),
-  /** Like the next two fields, it needs feature level 9. */
   dedupKey: json.optional(json.string),
   text: json.optional(json.string),
   search: json.optional(json.string),
@@ -22,9 +21,9 @@ const cancelRangeRequest = json.object({
   from: json.natural,
   to: json.natural,
   delayedBefore: json.optional(json.natural),
-  /** Examines only these offsets, which ascend. It needs the feature `cancelSearch`. */
+  /** Examines only these offsets, which ascend. */
   offsets: json.optional(json.array(json.natural)),
-  /** Selects only the jobs that were published by this time. It needs the feature `jobAge`. */
+  /** Selects only the jobs that were published by this time. */
   cutoffAt: json.optional(json.natural),
 })
 export type CancelRangeRequest = json.Of<typeof cancelRangeRequest>
@@ -54,7 +53,7 @@ const DELAYED_PAGE = {
   /** The log has been searched for moved jobs up to this offset. */
   checkedTo: json.natural,
   owners: groupFilters,
-  /** Selects at most this many, and returns their `keys`. Like the next field, it needs the feature `cancelSearch`. */
+  /** Selects at most this many, and returns their `keys`. */
   countMax: json.optional(json.positive),
   /** Examines only these jobs, and does not advance. */
   keys: json.optional(delayedKeys),
@@ -110,7 +109,6 @@ const endBackoffsRequest = json.object({
 })
 export type EndBackoffsRequest = json.Of<typeof endBackoffsRequest>
 
-/** Managers send these from the feature `bulkSelection` on. */
 export const BULK_JOB_RPCS = {
   /** Returns the offset after every message whose publish has been acknowledged. */
   JOBS_END: partitionRpc({ method: 480, retry: 'query', request: json.object({}), response: json.natural }),
@@ -135,14 +133,14 @@ export const BULK_JOB_RPCS = {
     request: json.string,
     response: json.array(json.string),
   }),
-  /** Cancels a delayed job for some consumers, and returns false if it was not waiting. It needs the feature `groupCancellations`. */
+  /** Cancels a delayed job for some consumers, and returns false if it was not waiting. */
   CANCEL_FOR_GROUP: partitionRpc({
     method: 485,
     retry: 'idempotent',
     request: cancelForGroupCall,
     response: json.boolean,
   }),
-  /** Makes the next selected messages of a schedule log due. It needs the feature `bulkPromotion`, like END_BACKOFFS. */
+  /** Makes the next selected messages of a schedule log due. */
   PROMOTE_SELECTED: partitionRpc({
     method: 486,
     retry: 'idempotent',

@@ -54,7 +54,7 @@ const stateHead = json.object({
   removedEnd: json.optional(json.number),
   /** True if the snapshot's consumers have outcomes that it does not include. */
   hasOutcomes: json.optional(json.boolean),
-  /** Whether the partition has ever been part of a Kafka transaction. Absent before version 0.6.0. */
+  /** Whether the partition has ever been part of a Kafka transaction. */
   hasTransactions: json.optional(json.boolean),
   omitted,
 })
@@ -81,9 +81,8 @@ const rangeDigest = json.object({
   batchCount: json.number,
   logStart: json.number,
   nextOffset: json.number,
-  /** Both indexes are absent in version 0.2.0. */
-  appliedIndex: json.optional(json.number),
-  newestIndex: json.optional(json.number),
+  appliedIndex: json.number,
+  newestIndex: json.number,
   openDigest: json.optional(json.string),
   abortedDigest: json.optional(json.string),
   removedAbortsEnd: json.optional(json.number),

@@ -80,7 +80,7 @@ const seekRequest = struct({
   consumerId: u32,
   requestId: hexId,
   target: seekTarget,
-  /** Only from feature level 7 on. A broker that is still below it rejects the seek, which would drop every outcome. */
+  /** No broker uses it, but the next field cannot be sent without it. */
   keepsOutcomes: trailingFlag,
   /** Only with `keepsOutcomes`. */
   clearsCancellations: trailingFlag,
@@ -99,7 +99,7 @@ export type RequeueRequest = Decoded<typeof requeueRequest>
 export type RequeueCall = RequeueRequest & { readonly raftGroupId: number }
 
 const requeueResponse = json.object({
-  /** The highest attempt of the request that the partition knows, if it is higher than this one. Since version 0.10.0. */
+  /** The highest attempt of the request that the partition knows, if it is higher than this one. */
   supersededBy: json.optional(json.number),
 })
 export type RequeueResponse = json.Of<typeof requeueResponse>
@@ -144,7 +144,7 @@ export const CURSOR_RPCS = {
     request: u32,
     response: offsets,
   }),
-  /** Extends the response of OFFSETS, and its `end` includes open transactions. Since version 0.3.0. */
+  /** Extends the response of OFFSETS, and its `end` includes open transactions. */
   POSITION: partitionRpc({
     method: 8,
     retry: 'query',
@@ -182,7 +182,7 @@ export const CURSOR_RPCS = {
   }),
   /**
    * Checks whether there is nothing to deliver to a consumer. True is as reliable as an empty fetch, because the leader
-   * confirms its leadership and reads committed state. False does not guarantee a message. Since version 0.3.0.
+   * confirms its leadership and reads committed state. False does not guarantee a message.
    */
   IS_EMPTY: partitionRpc({
     method: 19,

@@ -38,7 +38,7 @@ const moved = json.object({
   proposal: json.optional(json.object({ baseOffset: json.natural, term: json.natural })),
 })
 
-/** The RPCs with which brokers hide a leader's move from Kafka producers. Since version 0.8.0. */
+/** The RPCs with which brokers hide a leader's move from Kafka producers. */
 export const FORWARDING_RPCS = {
   /** Stores one connection's batches in order. Those without a result were not attempted, because the leader has moved. */
   FORWARD_BATCHES: brokerRpc({

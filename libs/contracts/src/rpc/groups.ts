@@ -106,7 +106,7 @@ export const GROUP_RPCS = {
     // Taking permits twice only delays deliveries, but returning them twice would exceed the limit.
     isRetriable: ({ count }) => count > 0,
   }),
-  /** Returns the details of `group`, a `page`, or else all summaries. Brokers before version 0.5.0 ignore `page`. */
+  /** Returns the details of `group`, a `page`, or else all summaries. */
   KAFKA_GROUPS: partitionRpc({
     method: 58,
     retry: 'query',

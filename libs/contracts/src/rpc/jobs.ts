@@ -18,13 +18,13 @@ const cancelJobRequest = json.object({
   ignoresFilter: json.optional(json.boolean),
   /** Also cancels a job that the consumer has skipped, so that a seek does not run it. */
   includesSkipped: json.optional(json.boolean),
-  /** Leaves an active job unchanged. It needs the feature `sparingCancel`. */
+  /** Leaves an active job unchanged. */
   sparesActive: json.optional(json.boolean),
-  /** Leaves a job unchanged that is waiting, or whose backoff has ended. It needs the feature `sparingCancel`. */
+  /** Leaves a job unchanged that is waiting, or whose backoff has ended. */
   sparesReady: json.optional(json.boolean),
-  /** Leaves a job unchanged that backs off. It needs the feature `sparingCancel`. */
+  /** Leaves a job unchanged that backs off. */
   sparesDelayed: json.optional(json.boolean),
-  /** Ends the lease of a running job. It needs the feature `forcedCancel`. */
+  /** Ends the lease of a running job. */
   endsLease: json.optional(json.boolean),
 })
 
@@ -45,7 +45,7 @@ const jobStatusRequest = json.object({
   consumerId: json.optional(json.natural),
   jobs: json.array(json.object({ ...JOB, version: json.optional(json.string) })),
   waitMs: json.natural,
-  /** Asks only for `timestamp` and `isLost`. Brokers before 0.7.0 report the whole status. */
+  /** Asks only for `timestamp` and `isLost`. */
   findsOriginals: json.optional(json.boolean),
 })
 export type JobStatusRequest = json.Of<typeof jobStatusRequest>
@@ -94,7 +94,7 @@ const jobReport = json.object({
   isRejected: json.optional(json.boolean),
   /** The job is `unknown`, although its message is stored and matches the consumer's filter. */
   isSkipped: json.optional(json.boolean),
-  /** The job is `unknown` because the consumer has discarded it. Since version 0.10.0. */
+  /** The job is `unknown` because the consumer has discarded it. */
   isDiscarded: json.optional(json.boolean),
   /** Only from JOB_STATUS: the job has recently completed, and was discarded with its ack. */
   completion: json.optional(json.object({ attempts: json.natural, ...reportedFields })),
@@ -127,7 +127,6 @@ const scanJobsRequest = json.object({
   /** `active` includes `cancelling`. */
   states: json.array(json.oneOf('waiting', 'active', 'retrying', 'completed', 'failed', 'cancelled')),
   key: json.optional(json.string),
-  /** Like the next four fields, it needs SEARCH_JOBS. */
   filter: json.optional(json.string),
   dedupKey: json.optional(json.string),
   text: json.optional(json.string),
@@ -135,19 +134,18 @@ const scanJobsRequest = json.object({
   offsets: json.optional(json.array(json.natural)),
   /** Returns only the jobs for which `rankTimeOf` has no time. */
   isUnranked: json.optional(json.boolean),
-  /** It needs the feature `jobSearch`. */
   search: json.optional(json.string),
-  /** Returns only the jobs that finished by this cluster time, or are unfinished and were published by it. It needs the feature `jobAge`. */
+  /** Returns only the jobs that finished by this cluster time, or are unfinished and were published by it. */
   cutoffAt: json.optional(json.natural),
   /** Compares `cutoffAt` with the publish time of finished jobs too. */
   isAgeFromPublish: json.optional(json.boolean),
-  /** Compares `cutoffAt` with an upper bound for the finish time of a job with an ordinary ack. It needs the feature `completedDiscards`. */
+  /** Compares `cutoffAt` with an upper bound for the finish time of a job with an ordinary ack. */
   agesAcks: json.optional(json.boolean),
   /** Divides the limit on work, for a request that scans many partitions. */
   workDivisor: json.optional(json.positive),
   /** Also returns the jobs that cannot be compared with the search, because their message was deleted. */
   includesDeleted: json.optional(json.boolean),
-  /** Returns only the jobs that entered the schedule log before this offset. It needs the feature `bulkSelection`. */
+  /** Returns only the jobs that entered the schedule log before this offset. */
   delayedBefore: json.optional(json.natural),
   /** Lets the leader omit all strings but `key`, and leave `version` empty. */
   isBrief: json.optional(json.boolean),
@@ -167,7 +165,7 @@ const rankJobsRequest = json.object({
   listId: json.natural,
   /** The ranks begin after this one, which is later than they are unless `isReversed`. */
   before: finishRank,
-  /** Returns the earliest ranks first. It needs the feature `listOrders`. */
+  /** Returns the earliest ranks first. */
   isReversed: json.optional(json.boolean),
   /** Lets the leader omit the jobs that finished after this cluster time. */
   cutoffAt: json.optional(json.natural),
@@ -202,14 +200,14 @@ const countFields = { count: json.natural, accuracy: json.oneOf('exact', 'at_lea
 const jobCount = json.object(countFields)
 export type JobCount = json.Of<typeof jobCount>
 
-/** `isSparse` tells a broker before 0.10.0 that compaction or retention may have removed messages between others. */
-const countJobsRequest = json.object({ consumerId: json.natural, isSparse: json.boolean })
+/** No broker uses `isSparse`, but 0.10.0 requires it. Remove it in the release after 0.11.0. */
+const countJobsRequest = json.object({ consumerId: json.natural, isSparse: json.optional(json.boolean) })
 export type CountJobsRequest = json.Of<typeof countJobsRequest>
 
 const jobCounts = json.object({
   waiting: jobCount,
   active: jobCount,
-  /** `due` counts those whose backoff has ended. A broker before 0.10.0 omits it. */
+  /** `due` counts those whose backoff has ended. */
   retrying: json.object({ ...countFields, due: json.optional(json.natural) }),
   completed: jobCount,
   failed: jobCount,
@@ -247,13 +245,13 @@ const resolveFailuresRequest = json.object({
   consumerId: json.natural,
   /**
    * `redrive` redelivers the jobs with fresh attempts, `unblock` frees their key or partition, and `check` changes nothing.
-   * `drop` makes them `unknown`, once their dead letters have been removed. With the feature `recordedDiscards`, `discard`
+   * `drop` makes them `unknown`, once their dead letters have been removed. `discard`
    * unblocks them and ends their failures first, and `claim` prevents that permanently, because a copy may be published.
    */
   action: json.oneOf('redrive', 'unblock', 'check', 'drop', 'discard', 'claim'),
-  /** Allows the result `replayed`. Since version 0.7.0. */
+  /** Allows the result `replayed`. */
   reportsReplays: json.optional(json.boolean),
-  /** Allows the results `discarded` and `dropped`, which are otherwise `stale`. Since version 0.9.0. */
+  /** Always true, because only 0.10.0 reads this. Remove it in the release after 0.11.0. */
   reportsEndings: json.optional(json.boolean),
   /** The job of each dead letter, the time of the attempt that it records or 0, and the job's timestamp if that is known. */
   letters: json.array(
@@ -368,7 +366,6 @@ const leftJobs = json.object({
 })
 export type LeftJobs = json.Of<typeof leftJobs>
 
-/** All need the feature `jobs`. */
 export const JOB_RPCS = {
   /**
    * Returns the jobs whose version differs from the given one, or none after `waitMs`. It omits some of them if the
@@ -395,7 +392,6 @@ export const JOB_RPCS = {
     request: retryJobRequest,
     response: retriedJob,
   }),
-  /** Needs the feature `storedFailures`, like FIND_LETTER. */
   RESOLVE_FAILURES: partitionRpc({
     method: 340,
     retry: 'idempotent',
@@ -409,7 +405,7 @@ export const JOB_RPCS = {
     request: jobRequest,
     response: json.object({ letter: json.optional(foundLetter) }),
   }),
-  /** `FIND_LETTER` for many jobs. Since version 0.8.0, like RETRY_TALLY. */
+  /** `FIND_LETTER` for many jobs. */
   FIND_LETTERS: partitionRpc({
     method: 600,
     retry: 'query',
@@ -418,21 +414,21 @@ export const JOB_RPCS = {
   }),
   /** Counts the jobs that were retried with a `tallyId`. */
   RETRY_TALLY: partitionRpc({ method: 601, retry: 'query', request: json.natural, response: retryTally }),
-  /** Discards those of the jobs that have completed. It needs the feature `completedDiscards`. */
+  /** Discards those of the jobs that have completed. */
   DISCARD_COMPLETED: partitionRpc({
     method: 660,
     retry: 'idempotent',
     request: discardCompletedRequest,
     response: json.array(completedDiscard),
   }),
+  /** Only 0.10.0 sends this. Remove it in the release after 0.11.0. */
   LIST_JOBS: partitionRpc({ method: 194, retry: 'query', request: listJobsRequest, response: jobPage }),
-  /** `LIST_JOBS` with more options, which an older broker would ignore. */
+  /** Only 0.10.0 sends this. Remove it in the release after 0.11.0. */
   SCAN_JOBS: partitionRpc({ method: 350, retry: 'query', request: scanJobsRequest, response: jobPage }),
-  /** `SCAN_JOBS` under a number that brokers before 0.7.0 reject, because they would ignore its newer fields. */
   SEARCH_JOBS: partitionRpc({ method: 470, retry: 'query', request: scanJobsRequest, response: jobPage }),
   /** Returns the finish times and offsets of the jobs that finished last, or first. */
   RANK_JOBS: partitionRpc({ method: 471, retry: 'query', request: rankJobsRequest, response: rankedJobs }),
-  /** Returns the ranks of the jobs that run next, or last. It needs the feature `listOrders`. */
+  /** Returns the ranks of the jobs that run next, or last. */
   RANK_WAITING_JOBS: partitionRpc({
     method: 472,
     retry: 'query',
@@ -440,14 +436,14 @@ export const JOB_RPCS = {
     response: rankedWaitingJobs,
   }),
   COUNT_JOBS: partitionRpc({ method: 351, retry: 'query', request: countJobsRequest, response: jobCounts }),
-  /** Counts the jobs that could start now, for each range of priorities. It needs the feature `listOrders`. */
+  /** Counts the jobs that could start now, for each range of priorities. */
   COUNT_PRIORITIES: partitionRpc({
     method: 473,
     retry: 'query',
     request: countPrioritiesRequest,
     response: json.array(jobCount),
   }),
-  /** Cancels the next unfinished jobs of a message key. It needs the feature `bulkCancel`. */
+  /** Cancels the next unfinished jobs of a message key. */
   CANCEL_KEY_JOBS: partitionRpc({
     method: 352,
     retry: 'idempotent',

@@ -33,8 +33,6 @@ export interface LeaseFlags {
   readonly order: LeaseOrder
   /** The worker holds other messages, so it must not receive a final attempt. */
   readonly hasOthers: boolean
-  /** The request is from a 0.3.0 read manager, which rejects a response with `hasMore` or `death`. */
-  readonly isLegacy?: boolean
   /** Dead letters block their key or partition. With `order: partition`, leasing stops after a message that is dead. */
   readonly parksDead?: boolean
   /** With `hasOthers`: later messages overtake one that waits for its final attempt, if the order allows that. */
@@ -46,6 +44,7 @@ const BIT = {
   skipDeleted: 2,
   order: 12,
   hasOthers: 16,
+  /** Always set, because only 0.10.0 reads this. Remove it in the release after 0.11.0. */
   readsDetails: 32,
   parksDead: 64,
   defersLast: 128,
@@ -60,16 +59,15 @@ const leaseFlags = u8.map<LeaseFlags>(
     skipDeleted: (byte & BIT.skipDeleted) !== 0,
     order: ORDERS[(byte & BIT.order) >> 2]!,
     hasOthers: (byte & BIT.hasOthers) !== 0,
-    ...((byte & BIT.readsDetails) === 0 && { isLegacy: true }),
     ...((byte & BIT.parksDead) !== 0 && { parksDead: true }),
     ...((byte & BIT.defersLast) !== 0 && { defersLast: true }),
   }),
-  ({ lookupOnly, skipDeleted, order, hasOthers, isLegacy, parksDead, defersLast }) =>
+  ({ lookupOnly, skipDeleted, order, hasOthers, parksDead, defersLast }) =>
     (lookupOnly ? BIT.lookupOnly : 0) |
     (skipDeleted ? BIT.skipDeleted : 0) |
     ORDER_BITS[order] |
     (hasOthers ? BIT.hasOthers : 0) |
-    (isLegacy === true ? 0 : BIT.readsDetails) |
+    BIT.readsDetails |
     (parksDead === true ? BIT.parksDead : 0) |
     (defersLast === true ? BIT.defersLast : 0),
 )
@@ -83,7 +81,6 @@ const keyLimits = struct({ concurrency: u32, rate: text.map<number>(Number, Stri
   ({ keyConcurrency = 0, keyRateLimit = 0 }) => ({ concurrency: keyConcurrency, rate: keyRateLimit }),
 )
 
-/** They need the feature `jobOptions`. */
 export interface JobRules {
   /** Every message of the response goes straight to a free handler. */
   readonly startsAtOnce?: boolean | undefined
@@ -97,7 +94,7 @@ export const jobRules = merged(
   struct({ stallsMax: trailing(u32) }),
 )
 
-/** Returns `undefined` if there are none, so that the request keeps the form that older brokers read. */
+/** Returns `undefined` if there are none, so that the request omits them. */
 export function jobRulesOf({
   startsAtOnce = false,
   isRanked = false,
@@ -109,13 +106,13 @@ export function jobRulesOf({
 }
 
 export interface LeaseExtras extends JobRules {
-  /** A final attempt is delivered alone only after an expired lease. Needs the feature `sharedLastAttempts`. */
+  /** A final attempt is delivered alone only after an expired lease. */
   readonly sharesLast?: boolean | undefined
-  /** Names the worker in the status of its jobs. Needs the feature `jobs`. */
+  /** Names the worker in the status of its jobs. */
   readonly worker?: string | undefined
   /** Set if the consumer has any, because the broker's metadata may be stale. */
   readonly keyLimits?: KeyLimits | undefined
-  /** A broker whose metadata lacks the consumer must not deliver. Needs the feature `filters`. */
+  /** A broker whose metadata lacks the consumer must not deliver. */
   readonly isFiltered?: boolean | undefined
 }
 
@@ -183,11 +180,11 @@ interface DeliveryHistory extends DeliveryCount {
 export interface LeasedPart extends DeliveryHistory {
   readonly from: number
   readonly to: number
-  /** Set if `deliveries` exceeds `deliveriesMax`, so that the messages must be dead-lettered. Since version 0.4.0. */
+  /** Set if `deliveries` exceeds `deliveriesMax`, so that the messages must be dead-lettered. */
   readonly death?: { readonly attempts: number; readonly stack: string } | undefined
-  /** The messages are dead-lettered because of their deadlines. Like the next field, it needs the feature `jobExpiry`. */
+  /** The messages are dead-lettered because of their deadlines. */
   readonly hasExpired?: true
-  /** With `hasExpired`: the error of the last attempt. It needs the feature `expiryErrors`. */
+  /** With `hasExpired`: the error of the last attempt. */
   readonly lastError?: string
   /** The lease of the previous attempt expired. Never set for messages that must be dead-lettered. */
   readonly followsExpiry?: true
@@ -195,7 +192,7 @@ export interface LeasedPart extends DeliveryHistory {
   readonly respondedAt?: number
   /** Set for a job that is not dead, if the group's delivery limit does not show whether it is dead or must run alone. */
   readonly runsAlone?: boolean
-  /** With `stallsMax`, for a job that is not dead: how many more of its leases can expire without failing it. Since version 0.10.0. */
+  /** With `stallsMax`, for a job that is not dead: how many more of its leases can expire without failing it. */
   readonly stallsLeft?: number
 }
 
@@ -220,14 +217,11 @@ export interface LeaseResponse {
 const HAS_EXPIRED = 2 ** 29
 /** With this flag too, `lastError` takes the place of the error, which is always the same. */
 const HAS_LAST_ERROR = HAS_EXPIRED + 2 ** 28
-/**
- * Separates the delivery times from `respondedAt`. A read manager of 0.6.0 ignores the times of a live job, but would
- * dead-letter it for a flag in its delivery count.
- */
+/** Separates the delivery times from `respondedAt`. */
 const TIME_MARKER = Number.MAX_SAFE_INTEGER
-/** For the same reason, this stands for `followsExpiry` after the last delivery time. */
+/** Stands for `followsExpiry` after the last delivery time. */
 const EXPIRY_MARKER = TIME_MARKER - 1
-/** Precedes `stallsLeft`. Both come before the other markers, which a read manager of 0.9.0 expects at the end. */
+/** Precedes `stallsLeft`. Both come before the other markers. */
 const STALLS_MARKER = TIME_MARKER - 2
 
 const leasedPart = merged(
@@ -271,7 +265,7 @@ const leaseResponseFields = struct({
   lastWaits: bool,
   parts: list(leasedPart),
   batches: list(bytes),
-  // Below the feature `jobOptions`, only `hasMore` is set. A job that runs alone is the only live one of its response.
+  // A job that runs alone is the only live one of its response.
   details: trailing(
     flags({}, { hasMore: 1, avoidsPrefetch: 2, needsRanking: 4, runsAlone: 8, runsTogether: 16 }),
   ),
@@ -314,7 +308,7 @@ export const leaseResponse = gathered(leaseResponseFields)
 // Every kind of settlement begins with a duration and an error.
 const noDuration = unused(u32, 0)
 const noError = unused(text, '')
-/** It takes the place of the duration, which brokers up to 0.6.0 ignore in an ack. */
+/** It takes the place of the duration, which an ack does not have. */
 const ackFlags = u32.map<{ readonly mayWait?: true }>(
   (flags) => (flags === 1 ? { mayWait: true } : {}),
   ({ mayWait }) => (mayWait ? 1 : 0),
@@ -330,20 +324,17 @@ const wireSettlement = variants({
   /** The leases expire `forMs` from now. */
   extend: merged(struct({ forMs: u32 }), noError),
   nack: struct({ afterMs: u32, error: text }),
-  /** The delivery does not count as an attempt. Like `reject` and `park`, it needs the feature `deliveryStates`. */
+  /** The delivery does not count as an attempt. */
   release: merged(noDuration, noError),
   /** The messages get no further attempt, and can be dead-lettered immediately. */
   reject: merged(noDuration, struct({ error: text, stack: text })),
   /** The messages were dead-lettered, and block their key or partition until they are redriven or discarded. */
   park: merged(noDuration, noError),
-  /** A release with a delay. Needs the feature `postponing`. */
+  /** A release with a delay. */
   postpone: merged(struct({ afterMs: u32 }), noError),
-  /** Needs the feature `lastAck`. */
   acknowledgeEpoch: merged(noDuration, noError, struct({ logEpoch: natural })),
-  /** Like `extendProgress`, it needs the feature `jobs`. */
   acknowledgeResults: merged(noDuration, noError, struct({ logEpochs: list(natural, 1), results })),
   extendProgress: merged(struct({ forMs: u32 }), noError, struct({ progress })),
-  /** Needs the feature `completedDiscards`. */
   acknowledgeDiscard: merged(noDuration, noError, struct({ logEpochs: list(natural, 1), results })),
 })
 

@@ -38,7 +38,7 @@ const RESOLVED_DEAD_MAX = 1000
 const leasedRange = struct({ requestId: hexId, ...RANGE })
 export type LeasedRange = Decoded<typeof leasedRange>
 
-/** `listsFinished` asks for the response's `finished`, and needs the feature `finishedInResponses`. */
+/** `listsFinished` asks for the response's `finished`. */
 const settleRequest = struct({
   consumerId: u32,
   settlement,
@@ -162,11 +162,11 @@ const arrivalsResponse = struct({
   now: natural,
   /** In offset order. */
   arrivals: list(arrival),
-  /** Messages were deleted unread, and LEASE_CHOSEN without ranges returns their number. Needs feature level 5. */
+  /** Messages were deleted unread, and LEASE_CHOSEN without ranges returns their number. */
   hasSkipped: trailing(bool),
   /**
    * For the arrivals whose `deliveries` do not show it: whether they run with others, alone, without waiting in a prefetch buffer, or
-   * not at all. It needs the feature `jobOptions`, and `hasSkipped` before it.
+   * not at all. It needs `hasSkipped` before it.
    */
   handlings: trailing(
     list(struct({ offset: natural, handling: oneOf('together', 'alone', 'at-once', 'dead') })),
@@ -174,7 +174,6 @@ const arrivalsResponse = struct({
 })
 export type ArrivalsResponse = Decoded<typeof arrivalsResponse>
 
-/** The worker needs the feature `jobs`. */
 const chosenExtras = struct({ worker: trailing(workerName), rules: trailing(jobRules) }).map<
   JobRules & { readonly worker?: string | undefined }
 >(
@@ -227,8 +226,8 @@ export const LEASE_RPCS = {
     response: leaseResponse,
   }),
   /**
-   * Returns the priorities of a consumer's next jobs, each with its number of jobs, highest first. Needs the feature `jobOptions`.
-   * A last entry without jobs shows that the partition has withheld a job for an idle worker. It has no effect on version 0.9.0.
+   * Returns the priorities of a consumer's next jobs, each with its number of jobs, highest first.
+   * A last entry without jobs shows that the partition has withheld a job for an idle worker.
    */
   NEXT_PRIORITIES: partitionRpc({
     method: 620,
@@ -261,7 +260,7 @@ export const LEASE_RPCS = {
     request: settleRequest,
     response: settleResponse,
   }),
-  /** Like SETTLE with an extension, but also extends the leases of cancelled jobs. Needs the feature `cancelledLeases`. */
+  /** Like SETTLE with an extension, but also extends the leases of cancelled jobs. */
   EXTEND: partitionRpc({
     method: 320,
     retry: 'idempotent',
@@ -272,7 +271,7 @@ export const LEASE_RPCS = {
   }),
   /**
    * Like SETTLE with a nack, for jobs with a deadline. `late` has the offsets of those whose retry would begin too late. They
-   * back off until their deadline, or expire if it has passed. Needs the feature `expiryErrors`.
+   * back off until their deadline, or expire if it has passed.
    */
   NACK_EXPIRING: partitionRpc({
     method: 572,
@@ -284,7 +283,7 @@ export const LEASE_RPCS = {
   }),
   /**
    * Returns once the dead jobs among the messages are `failed`, and waits up to `waitMs` for their dead letters. It lists the
-   * jobs that were on their way there, or parked. Since version 0.8.0.
+   * jobs that were on their way there, or parked.
    */
   FAIL: partitionRpc({
     method: 570,
@@ -294,7 +293,7 @@ export const LEASE_RPCS = {
     response: list(leasedRange),
     waitMs: ({ waitMs }) => waitMs,
   }),
-  /** Takes consumer ids, and counts their failed jobs whose dead letters are late. Needs the feature `earlyFailures`. */
+  /** Takes consumer ids, and counts their failed jobs whose dead letters are late. */
   COUNT_UNMOVED: brokerRpc({ method: 571, retry: 'query', request: list(u32), response: natural }),
   /** Returns the messages that are still leased to some consume requests. */
   HELD: partitionRpc({
@@ -314,7 +313,7 @@ export const LEASE_RPCS = {
     response: wideBool,
     waitMs: ({ waitMs }) => waitMs,
   }),
-  /** Takes a consumer id. Since version 0.4.0. */
+  /** Takes a consumer id. */
   LEASE_COUNTS: partitionRpc({ method: 44, retry: 'query', request: u32, response: leaseCounts }),
   /**
    * Lists a consumer's available messages, for merging in timestamp order. With `isRetry`, an earlier attempt, which may
@@ -352,7 +351,7 @@ export const LEASE_RPCS = {
   }),
   /**
    * Lists where a leader has messages to dead-letter, or dead letters that should no longer block. The request is how many
-   * milliseconds it may wait for any. Brokers up to 0.6.0 ignore the request, and respond at once.
+   * milliseconds it may wait for any.
    */
   FIND_DEAD: brokerRpc({
     method: 42,
@@ -361,7 +360,7 @@ export const LEASE_RPCS = {
     request: trailing(u32),
     response: json.array(deadBacklog),
   }),
-  /** Leases only messages that have exhausted their attempts. Since version 0.4.0. */
+  /** Leases only messages that have exhausted their attempts. */
   LEASE_DEAD: partitionRpc({
     method: 41,
     retry: 'query',
@@ -369,7 +368,7 @@ export const LEASE_RPCS = {
     request: leaseRequest,
     response: leaseResponse,
   }),
-  /** Goes to the partition that the dead letters came from, and returns one outcome per offset. Needs feature level 5. */
+  /** Goes to the partition that the dead letters came from, and returns one outcome per offset. */
   RESOLVE_DEAD: partitionRpc({
     method: 43,
     retry: 'idempotent',

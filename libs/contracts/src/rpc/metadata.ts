@@ -75,9 +75,9 @@ export const METADATA_RPCS = {
     request: json.object({
       from: json.natural,
       waitMs: json.nonNegative,
-      /** How long the broker may batch further changes after the first. Absent in version 0.1.0. */
+      /** How long the broker may batch further changes after the first. */
       gatherMs: json.optional(json.nonNegative),
-      /** The sender supports META_CHUNK. Since version 0.5.0. */
+      /** Always true, because only 0.10.0 reads this. Remove it in the release after 0.11.0. */
       readsChunks: json.optional(json.boolean),
     }),
     response: json.object({
@@ -88,9 +88,9 @@ export const METADATA_RPCS = {
       entries: json.array(json.pair(json.natural, json.opaque)),
       /** The log index up to which this response and the earlier ones are complete. */
       version: json.natural,
-      /** Absent before version 0.6.0, and until the broker has agreed on the time with its peers. */
+      /** Absent until the broker has agreed on the time with its peers. */
       time: json.optional(responseTime),
-      /** The broker's disk delays its updates, so another broker is a better source. Since version 0.6.0. */
+      /** The broker's disk delays its updates, so another broker is a better source. */
       isLagging: json.optional(json.boolean),
     }),
   }),
@@ -102,13 +102,6 @@ export const METADATA_RPCS = {
     response: json.object({ version: json.natural, time: json.optional(responseTime) }),
   }),
   META_CHUNK: brokerRpc({ method: 100, retry: 'query', request: chunkCall, response: chunk }),
-  /** Returns all metadata in one frame, if either broker is older than version 0.5.0. */
-  META_COPY: brokerRpc({
-    method: 26,
-    retry: 'query',
-    request: emptyJson,
-    response: json.object({ ...SNAPSHOT_META, state: json.opaque }),
-  }),
   ACTIVITY: brokerRpc({
     method: 22,
     retry: 'idempotent',

@@ -13,7 +13,7 @@ const nodeInfo = json.object({
   state: json.oneOf('waiting', 'serving'),
   /** The broker's `CLUSTER_PROTOCOL`. */
   protocol: json.number,
-  /** False until the bootstrap members have agreed on their membership. Since version 0.2.0. */
+  /** False until the bootstrap members have agreed on their membership. */
   isPlaced: json.optional(json.boolean),
   /** The bootstrap members, as far as this broker knows them. */
   founders: json.optional(json.array(json.object({ id: json.number, uuid: json.string }))),
@@ -21,7 +21,7 @@ const nodeInfo = json.object({
   restoreDigest: json.optional(json.string),
   /** Number of partition replicas. */
   groups: json.optional(json.number),
-  /** The feature levels that the build supports. Since version 0.2.0. */
+  /** The feature levels that the build supports. */
   features: json.optional(json.object({ min: json.number, max: json.number })),
   /** The cluster's feature level, as stored on the broker's disk. */
   featureLevel: json.optional(json.number),
@@ -98,9 +98,8 @@ export const NODE_RPCS = {
     request: noBytes,
     response: clockReport,
   }),
-  /** Since version 0.6.0. */
   VITALS: brokerRpc({ method: 221, retry: 'query', isCommonPath: true, request: noBytes, response: vitals }),
-  /** A one-way message with the sender's address, which opens each connection between brokers. Since version 0.5.0. */
+  /** A one-way message with the sender's address, which opens each connection between brokers. */
   PEER_ADDRESS: brokerRpc({
     method: 215,
     retry: 'once',

@@ -23,7 +23,7 @@ export interface ProduceResponse {
   readonly duplicate: boolean
   /** With `leader`, the batch is not committed yet, and is lost if the leader fails before replicating it. */
   readonly durability: Durability
-  /** Set if the topic has `LogAppendTime`. Never sent below feature level 6. */
+  /** Set if the topic has `LogAppendTime`. */
   readonly logAppendTime?: number | undefined
 }
 
@@ -157,7 +157,7 @@ export const PARTITION_RPCS = {
     request: list(hexId),
     response: list(keyOutcome),
   }),
-  /** Looks up the hashes of deduplication keys. Their `untils` need the feature `keptKeys`, and default to `finished`. */
+  /** Looks up the hashes of deduplication keys. Their `untils` default to `finished`. */
   FIND_DEDUP_KEYS: partitionRpc({
     method: 50,
     retry: 'query',
@@ -167,7 +167,7 @@ export const PARTITION_RPCS = {
   }),
   /**
    * Evicts held keys until at most `sizeMax` are left, and returns their number. It takes free keys first, and then those
-   * of completed and of failed jobs, as far as `upTo` allows. It needs the feature `keptKeys`.
+   * of completed and of failed jobs, as far as `upTo` allows.
    */
   EVICT_HELD_KEYS: partitionRpc({
     method: 690,
@@ -191,7 +191,7 @@ export const PARTITION_RPCS = {
     request: list(hexId),
     response: json.array(keyedJob),
   }),
-  /** Looks up the hashes of tickets that are no longer in memory. It needs the feature `storedTickets`. */
+  /** Looks up the hashes of tickets that are no longer in memory. */
   FIND_STORED_TICKETS: partitionRpc({
     method: 331,
     retry: 'query',

@@ -7,7 +7,7 @@ const manager = json.object({ id: json.string, host: json.string, version: json.
 export type ConnectedManager = json.Of<typeof manager>
 
 export const PEER_RPCS = {
-  /** The addresses at which a broker is connected to its peers. Since version 0.6.0. */
+  /** The addresses at which a broker is connected to its peers. */
   CONNECTED_PEERS: brokerRpc({
     method: 253,
     retry: 'query',
@@ -15,7 +15,7 @@ export const PEER_RPCS = {
     request: noBytes,
     response: json.object({ peers: json.array(address) }),
   }),
-  /** The managers that are connected to a broker. Since version 0.8.0. */
+  /** The managers that are connected to a broker. */
   CONNECTED_MANAGERS: brokerRpc({
     method: 254,
     retry: 'query',

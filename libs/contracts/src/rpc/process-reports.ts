@@ -34,7 +34,7 @@ export type ProcessReport = Of<typeof processReport>
 export const processReports = array(processReport)
 
 export const PROCESS_REPORT_RPCS = {
-  /** A manager's report, and those of its load balancers. Since version 0.6.0. */
+  /** A manager's report, and those of its load balancers. */
   REPORT_PROCESSES: brokerRpc({
     method: 250,
     retry: 'idempotent',

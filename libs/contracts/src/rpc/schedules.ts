@@ -27,13 +27,13 @@ export type CancelDelayedCall = json.Of<typeof cancelDelayedCall>
 /** Without `next`, every message that the call did not find is in the topic. */
 const cancelledDelayed = json.object({
   count: json.natural,
-  /** The headers of each message, if the call has a key. Brokers before 0.7.0 omit them. */
+  /** The headers of each message, if the call has a key. */
   headers: json.optional(json.array(json.record(json.string))),
   next: json.optional(json.pair(json.number, json.number)),
 })
 export type CancelledDelayed = json.Of<typeof cancelledDelayed>
 
-/** `dueAt` is the time of the next tick. Brokers before 0.7.0 omit `state`. */
+/** `dueAt` is the time of the next tick. */
 const scheduleSet = json.object({
   dueAt: json.number,
   isChanged: json.boolean,
@@ -52,12 +52,12 @@ const recordRunCall = json.object({
 })
 export type RecordRunCall = json.Of<typeof recordRunCall>
 
-/** Finds a job that has been moved from the key in the same request. Brokers before 0.8.0 ignore it. */
+/** Finds a job that has been moved from the key in the same request. */
 const movedJob = json.optional(json.object({ ticket: json.string, label: json.string }))
 
 /**
  * Waits briefly for the round in flight, and treats its messages as waiting if it continues. Every message that the page
- * omits as published is then in the topic. Brokers before 0.9.0 ignore it.
+ * omits as published is then in the topic.
  */
 const includesUnsent = json.optional(json.boolean)
 
@@ -71,9 +71,9 @@ const query = json.union(
     isCancelled: json.optional(json.boolean),
     /** A group's consumer ids. The records then include the jobs that are cancelled for that group alone. */
     lineage: json.optional(json.array(json.natural)),
-    /** Asks for `rewoundTo` instead of the records themselves. It needs `isCancelled`, and the feature `listOrders`. */
+    /** Asks for `rewoundTo` instead of the records themselves. It needs `isCancelled`. */
     rewinds: json.optional(json.boolean),
-    /** Selects only the job at `from`. Brokers before 0.8.0 ignore it, and return the first message from there on. */
+    /** Selects only the job at `from`. */
     lookup: json.optional(json.object({ job: movedJob, omitsValue: json.boolean })),
     includesUnsent,
   }),
@@ -154,7 +154,7 @@ const page: Codec<ScheduledPage> = {
 export const SCHEDULE_RPCS = {
   /** Creates or changes a recurring schedule. The request is a record batch with the entry that adds it. */
   SET_SCHEDULE: partitionRpc({ method: 51, retry: 'idempotent', request: rest, response: scheduleSet }),
-  /** Pauses or resumes a schedule. The caller checks the feature `scheduleControls`, as for `RECORD_RUN`. */
+  /** Pauses or resumes a schedule. */
   PAUSE_SCHEDULE: partitionRpc({
     method: 460,
     retry: 'idempotent',
@@ -175,7 +175,7 @@ export const SCHEDULE_RPCS = {
     request: cancelCall,
     response: json.boolean,
   }),
-  /** Cancels the matching delayed messages of one page, and no schedule. It needs the feature `bulkCancel`. */
+  /** Cancels the matching delayed messages of one page, and no schedule. */
   CANCEL_DELAYED: partitionRpc({
     method: 353,
     retry: 'idempotent',
@@ -189,7 +189,7 @@ export const SCHEDULE_RPCS = {
     request: cancelDelayedCall,
     response: cancelledDelayed,
   }),
-  /** Returns where each job waits, or null. `key` is where it was first logged. It needs the feature `keylessTickets`. */
+  /** Returns where each job waits, or null. `key` is where it was first logged. */
   FIND_DELAYED: partitionRpc({
     method: 440,
     retry: 'query',
@@ -212,7 +212,7 @@ export const SCHEDULE_RPCS = {
       ),
     ),
   }),
-  /** Returns the job's new sequence, unless no job was waiting at `key`. It needs the feature `keylessTickets`. */
+  /** Returns the job's new sequence, unless no job was waiting at `key`. */
   MOVE_DELAYED: partitionRpc({
     method: 441,
     retry: 'idempotent',

@@ -19,7 +19,7 @@ export type StatsRevision = json.Of<typeof statsRevision>
 const statsRequest = object({
   /** Limits the idle groups to the most recently active ones, which keeps periodic samples cheap. */
   isBrief: optional(boolean),
-  /** The revision of the caller's last brief statistics from this broker. Since version 0.6.0. */
+  /** The revision of the caller's last brief statistics from this broker. */
   since: optional(statsRevision),
 })
 export type StatsRequest = json.Of<typeof statsRequest>
@@ -59,9 +59,9 @@ export type PartitionStats = json.Of<typeof partitionStats>
 const kafkaGroupStats = object({
   ...KAFKA_GROUP,
   offsets: kafkaOffsets,
-  /** How long the group has had no member and no commit. Absent if it has members, and before version 0.5.0. */
+  /** How long the group has had no member and no commit. Absent if it has members. */
   idleMs: optional(figure),
-  /** How long the coordinator has had the group. Absent if it is idle, and before version 0.5.0. */
+  /** How long the coordinator has had the group. Absent if it is idle. */
   ageMs: optional(figure),
 })
 export type KafkaGroupStats = json.Of<typeof kafkaGroupStats>
@@ -126,7 +126,7 @@ const transactionHold = object({
   timeoutMs: number,
 })
 
-/** An unfinished job's timestamp, the later messages that its group has finished, and the broker's shortest period for those. Since version 0.10.0. */
+/** An unfinished job's timestamp, the later messages that its group has finished, and the broker's shortest period for those. */
 const holdingJob = object({
   timestamp: figure,
   finishedCount: figure,
@@ -137,28 +137,27 @@ export type HoldingJob = json.Of<typeof holdingJob>
 
 const brokerStats = object({
   partitions: array(partitionStats),
-  /** Present in brief statistics since version 0.6.0. */
+  /** Present in brief statistics. */
   revision: optional(statsRevision),
   /** True if `partitions` omits those that are unchanged since the request's revision. */
   isDelta: optional(boolean),
-  /** The Raft groups that it has begun to lead since it scanned `partitions`, which are cached. Since version 0.9.0. */
+  /** The Raft groups that it has begun to lead since it scanned `partitions`, which are cached. */
   newlyLed: optional(array(number)),
   kafkaGroups: array(kafkaGroupStats),
   /** The Raft group ids of the partitions of the group log whose groups are in `kafkaGroups`. */
   groupLogs: array(number),
   flushStall: optional(object({ durationMs: figure, reason: string })),
-  /** The fullest disk. This field and the following ones are absent before version 0.5.0. */
+  /** The fullest disk. */
   disk: optional(diskStats),
   limits: optional(array(limitUsage)),
   /** Why one of the partitions rejects messages. */
   rejection: optional(string),
   databaseFailure: optional(string),
-  /** Present if this process has found its database older than what that had committed. Absent up to version 0.7.0. */
+  /** Present if this process has found its database older than what that had committed. */
   databaseRollback: optional(object({ ageMs: figure })),
-  /** Equal for brokers that share a PostgreSQL server, and `null` while unknown. Absent before version 0.6.0. */
+  /** Equal for brokers that share a PostgreSQL server, and `null` while unknown. */
   databaseServer: optional(nullable(string)),
-  /** From this broker, and from the managers and load balancers. Absent before version 0.6.0. */
-  /** Despite the name, they also include stalls. */
+  /** From this broker, and from the managers and load balancers. Despite the name, they also include stalls. */
   certificates: optional(processReports),
   /** How the write-ahead log was lost or rolled back. Present until the broker has recovered. */
   lostLog: optional(string),
@@ -173,7 +172,7 @@ const brokerStats = object({
   ),
   /** The number of dead consumers with unread messages in a closing partition, and one of them. */
   shrinkBlocks: optional(array(object({ groupId: number, count: number, consumerId: number }))),
-  /** The groups whose results were evicted after `keptMs`, before the end of their retention. Since version 0.6.0. */
+  /** The groups whose results were evicted after `keptMs`, before the end of their retention. */
   evictedResults: optional(
     array(object({ consumerId: number, keptMs: figure, isDiskFull: boolean, ageMs: figure })),
   ),
@@ -206,7 +205,7 @@ const brokerStats = object({
       }),
     ),
   ),
-  /** The running peers to which the link is broken, and the peers from which nothing arrives. Since version 0.6.0. */
+  /** The running peers to which the link is broken, and the peers from which nothing arrives. */
   links: optional(object({ broken: array(number), silent: array(number) })),
   version: optional(string),
   /** The number of the cluster's Sluice groups whose positions were left out. */
@@ -231,13 +230,11 @@ const brokerStatus = object({
   disk: object({ freeBytes: json.natural, totalBytes: json.natural }),
   /** The Raft groups that the broker leads, each with its approximate bytes in the database. */
   led: array(pair(json.natural, json.natural)),
-  /** Since version 0.6.0. */
   leadsMetadata: optional(boolean),
-  /** Number of messages ever appended to those partitions. Since version 0.3.0. */
+  /** Number of messages ever appended to those partitions. */
   appended: optional(json.natural),
   /** The replication lag in log entries by follower, summed over those partitions. */
   behind: array(pair(json.natural, json.natural)),
-  /** Since version 0.4.0. */
   flushStall: optional(flushStall),
 })
 export type BrokerStatus = json.Of<typeof brokerStatus>

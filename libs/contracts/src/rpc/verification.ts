@@ -3,7 +3,7 @@ import * as json from '../calls/json-shape.js'
 
 const scheduledKey = json.optional(json.pair(json.number, json.number))
 
-/** The fields that every kind of difference has since version 0.8.0. */
+/** The fields that every kind of difference has. */
 export const REPAIR_STATUS = {
   /** True if there was no majority, so some of the listed brokers are probably intact. */
   isUndecided: json.optional(json.boolean),
@@ -36,9 +36,9 @@ export const VERIFICATION_RPCS = {
       index: json.natural,
       /** The dedup keys of earlier offsets are left out, because some replica has expired them. */
       keysFrom: json.optional(json.natural),
-      /** Only format 1 uses these two, but its brokers require them before they check the format. */
-      keysAfter: json.number,
-      ticketsAfter: json.number,
+      /** No broker uses these two, but 0.10.0 requires them. Remove them in the release after 0.11.0. */
+      keysAfter: json.optional(json.number),
+      ticketsAfter: json.optional(json.number),
       /** Selects only a later page of a schedule log's index. */
       schedulesFrom: scheduledKey,
     }),

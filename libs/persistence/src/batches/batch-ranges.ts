@@ -34,11 +34,11 @@ export interface RangeDigest extends TransactionDigests {
   readonly logStart: number
   /** The end offset of the flushed messages. */
   readonly nextOffset: number
-  /** With `newestIndex`, detects a compaction that only one replica has applied. Version 0.2.0 omits both. */
-  readonly appliedIndex?: number | undefined
+  /** With `newestIndex`, detects a compaction that only one replica has applied. */
+  readonly appliedIndex: number
   /** The highest log index of any batch in the range. */
-  readonly newestIndex?: number | undefined
-  /** The `removedEnd` of the partition's transactions. Absent if it has had none, and before version 0.6.0. */
+  readonly newestIndex: number
+  /** The `removedEnd` of the partition's transactions. Absent if it has had none. */
   readonly removedAbortsEnd?: number | undefined
   /** A broker adds it to its response while the replica is being repaired. */
   readonly isRepairing?: boolean | undefined
@@ -53,12 +53,11 @@ export interface RangeContent {
 
 /** Digests differ temporarily while one replica has applied a compaction, ended a transaction or removed aborted ranges. */
 export function isComparable(a: RangeDigest, b: RangeDigest): boolean {
-  const has = (one: RangeDigest, other: RangeDigest): boolean =>
-    (one.appliedIndex ?? Number.POSITIVE_INFINITY) >= (other.newestIndex ?? 0)
   const isRemoving =
     a.abortedDigest !== b.abortedDigest && (a.removedAbortsEnd ?? 0) !== (b.removedAbortsEnd ?? 0)
   const isEnding = a.openDigest !== b.openDigest
-  return has(a, b) && has(b, a) && (!(isEnding || isRemoving) || a.appliedIndex === b.appliedIndex)
+  const hasBatches = a.appliedIndex >= b.newestIndex && b.appliedIndex >= a.newestIndex
+  return hasBatches && (!(isEnding || isRemoving) || a.appliedIndex === b.appliedIndex)
 }
 
 export interface DigestRow {

@@ -180,7 +180,7 @@ export class RandomPartition {
   }
 
   async #readBatches(): Promise<void> {
-    const { partitions, batches, ranges, snapshots } = this.#stores
+    const { partitions, batches, ranges } = this.#stores
     const random = this.#random
     const groupId = this.#groupId
     const from = this.#offset()

@@ -191,7 +191,7 @@ function isLimit(value: number): boolean {
 
 function isStored(name: string): boolean {
   const limit = LIMITS.get(name)
-  return limit === undefined || limit.isRetention
+  return limit === undefined || limit.isRetention === true
 }
 
 function checkLags(valueOf: (name: string) => string | null): void {

@@ -1,6 +1,6 @@
 import { FEATURES } from '@sluice/metadata'
 import { InvalidArgumentError } from 'commander'
-import { RELEASES } from '../harness/mixed/build.js'
+import { PREVIOUS_FEATURE_LEVEL } from '../simulation/simulated-cluster.js'
 
 const FAULTS_SHOWN_MAX = 100
 
@@ -16,8 +16,8 @@ export const parsePositive = numberParser('a positive integer', (n) => Number.is
 export const parseDuration = numberParser('a non-negative number', (n) => n >= 0)
 export const parseBrokers = numberParser('3 or 5', (n) => n === 3 || n === 5)
 export const parseFeatureLevel = numberParser(
-  `an integer from ${RELEASES[0].featureLevel} to ${FEATURES.max}`,
-  (n) => Number.isInteger(n) && n >= RELEASES[0].featureLevel && n <= FEATURES.max,
+  `${PREVIOUS_FEATURE_LEVEL} or ${FEATURES.max}`,
+  (n) => n === PREVIOUS_FEATURE_LEVEL || n === FEATURES.max,
 )
 
 export function say(text: string): void {

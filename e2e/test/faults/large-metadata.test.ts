@@ -1,5 +1,6 @@
 import path from 'node:path'
 import { afterEach, expect, test } from '@jest/globals'
+import { FEATURES } from '@sluice/metadata'
 import { Api } from '../../src/harness/api.js'
 import { sluice } from '../../src/harness/command.js'
 import { LocalCluster } from '../../src/index.js'
@@ -26,7 +27,7 @@ async function firstMessage(api: Api, consumer_id: number): Promise<unknown> {
   return (await api.must('POST', '/consumer/consume', { topic, consumer_id, wait_ms: 20_000 }))['message']
 }
 
-test('metadata of 0.4.0 that exceeds a frame restarts, is copied, backed up and restored at its old level', async () => {
+test('metadata of 0.4.0 that exceeds a frame restarts, is copied, backed up and restored', async () => {
   const old = await MixedCluster.start(releasedBuild('0.4.0'), process.env['SLUICE_TEST_POSTGRES_URL']!, 1)
   cluster = old
   const { api, dataDirectory } = old
@@ -54,7 +55,7 @@ test('metadata of 0.4.0 that exceeds a frame restarts, is copied, backed up and 
     brokers: 1,
     backup: path.join(dataDirectory, 'in-chunks'),
   })
-  expect(await restored.api.must('GET', '/settings')).toMatchObject({ feature_level: 5 })
+  expect(await restored.api.must('GET', '/settings')).toMatchObject({ feature_level: FEATURES.max })
   expect(await firstMessage(restored.api, COUNT - 1)).toBe('kept')
   const { rows } = await restored.api.must('POST', '/broker/1/sql', {
     query: 'SELECT count(*) FROM consumers',

@@ -96,7 +96,6 @@ export abstract class ChaosCluster {
   /** The load balancers' ports. */
   abstract readonly ports: readonly number[]
   abstract readonly kafkaBrokers: readonly string[]
-  abstract readonly featureLevel: number
   abstract readonly databases: ChaosDatabases
   abstract readonly links: ChaosLinks
   /** The last broker's disk. */

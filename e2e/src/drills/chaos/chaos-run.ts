@@ -44,10 +44,10 @@ export class ChaosRun {
     const { durationMs, say, stop } = this.#parts
     const workload = new Workload(this.#parts)
     try {
-      await workload.startSupportedClients()
+      await workload.startClients()
       const startedMs = performance.now()
       await delay(WARM_UP_MS, stop)
-      await this.#play(workload, startedMs + durationMs)
+      await this.#play(startedMs + durationMs)
       say('all faults healed; waiting for the clients to finish')
       if (!(await workload.finish(this.#limitMs)))
         this.#violations.push({
@@ -67,7 +67,7 @@ export class ChaosRun {
     }
   }
 
-  async #play(workload: Workload, endMs: number): Promise<void> {
+  async #play(endMs: number): Promise<void> {
     const { episodes, pacer, say, stop } = this.#parts
     for (const { faults, holdMs, quietMs } of episodes) {
       if (performance.now() > endMs) return
@@ -83,7 +83,6 @@ export class ChaosRun {
         this.#limitMs = HOPELESS_LIMIT_MS
         return
       }
-      await workload.startSupportedClients()
       await delay(quietMs, stop)
     }
   }

@@ -4,7 +4,6 @@ import os from 'node:os'
 import path from 'node:path'
 import type { Random } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
-import { FEATURES } from '@sluice/metadata'
 import { ExtraBroker } from '../../harness/extra-broker.js'
 import { type ClusterProcess, LocalCluster } from '../../harness/local-cluster.js'
 import { shiftClock } from './broker-clock.js'
@@ -41,7 +40,6 @@ const SMALL_DISK_LIMIT_MS = 180_000
 
 /** Real processes, with a PostgreSQL server for each broker. */
 export class RealCluster extends ChaosCluster {
-  readonly featureLevel = FEATURES.max
   readonly brokerIds: readonly number[]
   readonly databases: Databases
   readonly links: LinkProxy

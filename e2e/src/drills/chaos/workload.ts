@@ -1,4 +1,4 @@
-import { type Feature, hasFeature, type JobOptionFields } from '@sluice/domain'
+import type { JobOptionFields } from '@sluice/domain'
 import { delay, type Random } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { attempt } from '../../workload/request-outcome.js'
@@ -27,7 +27,7 @@ import { TRANSACTION_TOPICS, TransactionClients } from '../../workload/transacti
 import { type ClientSet, FULL_MIX, type WorkloadMix } from './workload-mix.js'
 
 interface WorkloadParts {
-  readonly cluster: Pick<ChaosCluster, 'ports' | 'kafkaBrokers' | 'featureLevel'>
+  readonly cluster: Pick<ChaosCluster, 'ports' | 'kafkaBrokers'>
   readonly mix: WorkloadMix
   readonly pacer: Pacer
   readonly random: Random
@@ -55,15 +55,6 @@ const TOPICS = {
   audit: { partitions: 5, lanes: 4, paceMs: 20 },
   alarms: { partitions: 1, lanes: 1, paceMs: 250 },
 } as const
-const REQUIRED_FEATURES: Partial<Record<ClientSet, Feature>> = {
-  streams: 'streams',
-  key: 'leasedConsumers',
-  kafka: 'kafka',
-  any: 'jobs',
-  fair: 'fairOrder',
-  urgent: 'jobOptions',
-  transactions: 'kafkaTransactions',
-}
 /** The topic for leased workers. */
 const WORK = { topic: 'work', partitions: 5, lanes: 2, paceMs: 100, leaseMs: 3000 } as const
 /** The topic with retention. It limits the message count, because clock faults would disturb an age limit. */
@@ -105,7 +96,6 @@ export class Workload {
   readonly #producing: Promise<void>[] = []
   readonly #reading: Promise<void>[] = []
   readonly #readingDeadLetters: Promise<void>[] = []
-  readonly #unstarted: Set<ClientSet>
   /** The options that every client takes. */
   readonly #common: Pick<ReaderOptions, 'random' | 'onWrongResponse'> & {
     readonly api: MixedTransports
@@ -114,10 +104,9 @@ export class Workload {
   #transactions: TransactionClients | undefined
 
   constructor(parts: WorkloadParts) {
-    const { cluster, mix, pacer, random } = parts
+    const { cluster, pacer, random } = parts
     this.#parts = parts
     this.#api = new MixedTransports(...cluster.ports)
-    this.#unstarted = new Set(mix.clients)
     this.#common = {
       api: this.#api,
       pacer,
@@ -141,15 +130,9 @@ export class Workload {
     })
   }
 
-  /** Starts the clients that the cluster's feature level allows, unless they are running. */
-  async startSupportedClients(): Promise<void> {
-    for (const clients of this.#unstarted) {
-      const feature = REQUIRED_FEATURES[clients]
-      if (feature !== undefined && !hasFeature(this.#parts.cluster.featureLevel, feature)) continue
-      this.#unstarted.delete(clients)
-      await this.#start(clients)
-    }
-    // No fault may go without load, even if the level is too low for all clients, or only the registrar runs.
+  async startClients(): Promise<void> {
+    for (const clients of new Set(this.#parts.mix.clients)) await this.#start(clients)
+    // No fault may go without load, even if only the registrar runs.
     if (this.#readers.length + this.#workers.length === 0) await this.#start('alarms')
   }
 

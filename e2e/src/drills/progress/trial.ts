@@ -25,7 +25,7 @@ const CRASHING_CONCURRENCY = 2
 
 /**
  * The check of progress: no available job waits for long while its worker has a free handler, unless the manual gives a
- * reason. It runs a trial for each kind of worker, on topics of its own, so the cluster must be healthy and have job options.
+ * reason. It runs a trial for each kind of worker, on topics of its own, so the cluster must be healthy.
  *
  * The kinds are Node's worker, a stream, and HTTP loops that fetch like Python, like version 0.8.0 and like a plain client.
  * The seed draws each queue's order, limits, priorities, slow job and worker crash.

@@ -1,6 +1,5 @@
-import { hasFeature } from '@sluice/domain'
 import { FEATURES } from '@sluice/metadata'
-import { RELEASES } from '../../harness/mixed/build.js'
+import { PREVIOUS_FEATURE_LEVEL } from '../../simulation/simulated-cluster.js'
 import type { World } from '../../simulation/world/world.js'
 import { BurstPacer } from '../../workload/pacer.js'
 import { LOW_LIMITS } from '../chaos/chaos-cluster.js'
@@ -18,9 +17,7 @@ import { BackupOperator } from './backup-operator.js'
 const KIB = 1024
 const MIB = 1024 * KIB
 const BROKER_COUNTS = [3, 3, 3, 5]
-const RAISE_COUNTS = [0, 0, 0, 1, 2, 3]
-/** Every nth seed starts at the feature level of a release, in round-robin order. */
-const RELEASED_LEVEL_EVERY = 5
+const FIRST_LEVELS = [FEATURES.max, PREVIOUS_FEATURE_LEVEL]
 /** Every nth seed also has jobs with their own options, and ends with the check of progress. None of them is the recorded seed of a mutant. */
 const JOB_OPTIONS_EVERY = 7
 const KINDS_AT_HIGHEST_LEVEL = ALL_FAULT_KINDS.filter((kind) => kind !== 'level-raised')
@@ -39,8 +36,7 @@ const SETTINGS = {
 /**
  * The chaos run, with settings, clients and a feature level that the seed draws.
  *
- * Every fifth seed starts at the feature level of a release, in round-robin order, and the others start at most three
- * levels below the highest. A fault may then raise the level.
+ * Half of the seeds start at the feature level of the previous release, which a fault then raises.
  */
 export const chaos: Scenario = (world, context) =>
   runChaos(world, context, chaosMix(world, context), ALL_FAULT_KINDS)
@@ -63,25 +59,18 @@ function transactionMix({ random }: World): WorkloadMix {
 }
 
 /**
- * Returns the feature level at which a run starts, and how often the run raises it.
- * @param drawnRaises undefined if the run's faults do not include `level-raised`
+ * Returns the feature level at which a run starts, and whether the run raises it.
+ * @param drawnLevel undefined if the run's faults do not include `level-raised`
  */
-function planLevels(
-  { seed, faults, featureLevel: chosen }: ScenarioContext,
-  drawnRaises: number | undefined,
-): { readonly featureLevel: number; readonly raises: number } {
-  if (drawnRaises === undefined || (chosen !== undefined && faults === ''))
-    return { featureLevel: chosen ?? FEATURES.max, raises: 0 }
+function planLevel(
+  { faults, featureLevel: chosen }: ScenarioContext,
+  drawnLevel: number | undefined,
+): { readonly featureLevel: number; readonly raisesLevel: boolean } {
+  if (drawnLevel === undefined || (chosen !== undefined && faults === ''))
+    return { featureLevel: chosen ?? FEATURES.max, raisesLevel: false }
   // A run that names the fault must start below the highest level.
-  const raises = faults === '' ? drawnRaises : Math.max(1, drawnRaises)
-  const featureLevel = chosen ?? Math.min(releasedLevelOf(seed) ?? FEATURES.max, FEATURES.max - raises)
-  return { featureLevel, raises: Math.min(raises, FEATURES.max - featureLevel) }
-}
-
-/** It uses no random number, so the seed's other draws do not depend on it. */
-function releasedLevelOf(seed: number): number | undefined {
-  if (seed % RELEASED_LEVEL_EVERY !== 0) return undefined
-  return RELEASES[(seed / RELEASED_LEVEL_EVERY) % RELEASES.length]!.featureLevel
+  const featureLevel = chosen ?? (faults === '' ? drawnLevel : PREVIOUS_FEATURE_LEVEL)
+  return { featureLevel, raisesLevel: featureLevel < FEATURES.max }
 }
 
 async function runChaos(
@@ -97,9 +86,9 @@ async function runChaos(
   const env = Object.fromEntries(
     Object.entries(SETTINGS).map(([name, values]) => [name, String(draw(values))]),
   )
-  const { featureLevel, raises } = planLevels(
+  const { featureLevel, raisesLevel } = planLevel(
     context,
-    kinds.includes('level-raised') ? draw(RAISE_COUNTS) : undefined,
+    kinds.includes('level-raised') ? draw(FIRST_LEVELS) : undefined,
   )
   const brokers = context.brokers ?? draw(BROKER_COUNTS)
   const options = { brokers, featureLevel, env: { ...LOW_LIMITS, ...env } }
@@ -109,7 +98,7 @@ async function runChaos(
     brokerCount: brokers,
     kinds,
     count,
-    raises,
+    raisesLevel,
   })
   const cluster = await SimulatedChaosCluster.start(world, options)
   keepLogs(cluster)
@@ -138,10 +127,7 @@ async function runChaos(
   }).run()
   say(`checked ${history.sent.length} messages and ${history.transactions?.sent.length ?? 0} transactions`)
   const restored = (await operator?.check(history.transactions!.sent)) ?? []
-  const checksProgress =
-    violations.length === 0 &&
-    mix.clients.includes('urgent') &&
-    hasFeature(cluster.featureLevel, 'jobOptions')
+  const checksProgress = violations.length === 0 && mix.clients.includes('urgent')
   const starved = checksProgress
     ? await checkProgress(world, `http://127.0.0.1:${cluster.ports[0]}`, context)
     : []

@@ -26,7 +26,7 @@ export const days: Scenario = async (world, { episodes: count, faults, brokers =
     faults,
     ALL_FAULT_KINDS.filter((kind) => factsOf(kind).family !== 'clock'),
   )
-  const episodes = planSimulatedEpisodes({ random, brokerCount: brokers, kinds, count, raises: 0 })
+  const episodes = planSimulatedEpisodes({ random, brokerCount: brokers, kinds, count, raisesLevel: false })
   const cluster = await SimulatedChaosCluster.start(world, { brokers, featureLevel: FEATURES.max, env: {} })
   keepLogs(cluster)
   const parts = { cluster, worker: new SimulatedFaultWorker(world, cluster, say), limitMs: RECOVERY_LIMIT_MS }

@@ -4,7 +4,7 @@ import { delay, invariant, type Random } from '@sluice/foundation'
 import { FEATURES } from '@sluice/metadata'
 import type { BlockingSession } from '../../simulation/postgres/blocking-session.js'
 import { SimulatedBackups } from '../../simulation/simulated-backups.js'
-import type { SimulatedCluster } from '../../simulation/simulated-cluster.js'
+import { PREVIOUS_FEATURE_LEVEL, type SimulatedCluster } from '../../simulation/simulated-cluster.js'
 import type { World } from '../../simulation/world/world.js'
 import { type OperationId, USAGES } from './features/operations.js'
 import { drawFields, type Fields, optionsIn } from './features/option-sets.js'
@@ -93,9 +93,7 @@ export class Swarm {
   /** Draws some of the seed's enabled options. */
   options(kind: OptionKind, topic: string): Fields {
     const table: OptionTable = OPTIONS[kind]
-    const candidates = Object.entries(table).flatMap(([name, { level = 0 }]) =>
-      this.enabled.has(`${kind}.${name}`) && level <= this.featureLevel ? name : [],
-    )
+    const candidates = Object.keys(table).filter((name) => this.enabled.has(`${kind}.${name}`))
     return drawFields(this.random, table, candidates, topic)
   }
 
@@ -179,7 +177,7 @@ export class Swarm {
 }
 
 export function firstLevelOf(enabled: ReadonlySet<string>): number {
-  return enabled.has(PREVIOUS_LEVEL) ? FEATURES.max - 1 : FEATURES.max
+  return enabled.has(PREVIOUS_LEVEL) ? PREVIOUS_FEATURE_LEVEL : FEATURES.max
 }
 
 export function addressOf({ id, topic }: Pick<Group, 'id' | 'topic'>): Fields {

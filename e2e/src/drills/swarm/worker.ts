@@ -1,6 +1,5 @@
 import { SluiceError } from '@sluice/client'
 import type { ResponseOf } from '@sluice/contracts'
-import { hasFeature } from '@sluice/domain'
 import { pick } from '../pick.js'
 import { jobFinding } from './checks/accounting.js'
 import { latestStartOf } from './checks/deadlines.js'
@@ -33,7 +32,6 @@ export const HANDLERS: Readonly<Record<string, Handler>> = {
   deferAck: (swarm, lease) => acknowledge(swarm, lease, { may_wait: true }),
   async discardWithAck(swarm, lease) {
     const { group, message, ackId } = lease
-    if (!hasFeature(swarm.featureLevel, 'completedDiscards')) return acknowledge(swarm, lease)
     await acknowledge(swarm, lease, {
       discard: true,
       ...(swarm.chance(0.5) && { results: { [ackId]: '1' } }),

@@ -2,7 +2,6 @@ import { beforeEach, expect, test } from '@jest/globals'
 import type { Queue } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { FEATURES } from '@sluice/metadata'
 import { currentWorld } from '../../../src/simulation/world/world.js'
 import { cluster, onCleanup, sluice, topic, useCluster } from '../fixture.js'
 import { joinGroup } from './group-member.js'
@@ -44,27 +43,13 @@ async function drain(): Promise<readonly string[]> {
   return (await group.drain()).flat()
 }
 
-useCluster({ featureLevel: 9, client: { timeoutMs: WAIT_MS }, topics: { prefix: 'promoted', partitions: 1 } })
+useCluster({ client: { timeoutMs: WAIT_MS }, topics: { prefix: 'promoted', partitions: 1 } })
 beforeEach(async () => {
   group = await joinGroup(sluice, topic)
   queue = sluice.queue(topic)
 })
 
-const raiseLevel = () => sluice.request('PATCH', '/settings', { feature_level: FEATURES.max })
-
-test('below feature level 10, the client promotes each job, and rejects the newer options', async () => {
-  await addRetrying()
-  await addDelayed(2)
-  await expect(queue.promoteJobs({ all: true, dryRun: true })).rejects.toMatchObject({
-    code: 'UNSUPPORTED_VERSION',
-    outcome: 'no',
-  })
-  expect(await queue.promoteJobs({ all: true })).toEqual({ promoted: 3 })
-  expect(await drain()).toHaveLength(3)
-})
-
 test('a promoted job keeps its deadline', async () => {
-  await raiseLevel()
   const expiresAt = Date.now() + 60_000
   await addRetrying({ expiresAt })
   await sluice.publish(topic, 'delayed', { expiresAt, delayMs: 50_000 })
@@ -75,7 +60,6 @@ test('a promoted job keeps its deadline', async () => {
 })
 
 test('a promotion takes states, a dry run and a limit, which goes to the retrying jobs first', async () => {
-  await raiseLevel()
   await addRetrying()
   await addDelayed(4)
   await sluice.schedule(topic, 'yearly', { cron: '@yearly' }, 'tick')
@@ -95,7 +79,6 @@ test('a promotion takes states, a dry run and a limit, which goes to the retryin
 test.each([{}, { limit: 20 }])(
   'the jobs of a promotion with %j are waiting once it returns',
   async (options) => {
-    await raiseLevel()
     slowReleases()
     const promote = async () => {
       await addDelayed(20)
@@ -139,7 +122,6 @@ test('a job that becomes due is in every list', async () => {
 })
 
 test('a resent request has the same count, and newer jobs stay delayed', async () => {
-  await raiseLevel()
   const values = await addDelayed(3)
   const { promoted, next: after } = await step({})
   expect(promoted).toBe(0)
@@ -153,7 +135,6 @@ test('a resent request has the same count, and newer jobs stay delayed', async (
 })
 
 test('a promotion keeps the due order and its count while the read managers crash', async () => {
-  await raiseLevel()
   const values = await addDelayed(3000)
   const promoting = queue.promoteJobs({ all: true })
   while ((await queue.countJobs()).waiting.count === 0);

@@ -226,8 +226,8 @@ test('in key order, jobs are listed by age, a backoff keeps its place, and prior
   })
 })
 
-test('invalid selections are rejected, and so are the delivery orders and priorities at feature level 10', async () => {
-  await start({ featureLevel: 10 })
+test('invalid selections are rejected', async () => {
+  await start()
   await sluice.queue('mail').create()
   for (const query of [
     'order=delivery&state=active',
@@ -244,9 +244,4 @@ test('invalid selections are rejected, and so are the delivery orders and priori
     await expect(list('mail', { priority } as JobQuery)).rejects.toThrow(/priority.* (must|has)/)
   await expect(list('mail', { priority: 1, order: 'oldest' })).rejects.toThrow('needs the order')
   await expect(sluice.countJobs('mail', { priorities: [1, 0.5] })).rejects.toThrow('priorities[1] must')
-  await expect(sluice.countJobs('mail', { priorities: [1] })).rejects.toMatchObject({
-    code: 'UNSUPPORTED_VERSION',
-  })
-  for (const order of ['delivery', 'reverse-delivery'] as const)
-    await expect(list('mail', { order })).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
 })

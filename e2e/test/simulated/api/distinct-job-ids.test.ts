@@ -1,5 +1,5 @@
 /* Every job in this file has the same due time, and most have the same sequence, so only its ticket base sets it apart. */
-import { beforeAll, describe, expect, test } from '@jest/globals'
+import { beforeAll, expect, test } from '@jest/globals'
 import type { SluiceError } from '@sluice/client'
 import { eventually } from '@sluice/foundation/testing'
 import { SimulatedBackups } from '../../../src/simulation/simulated-backups.js'
@@ -8,7 +8,6 @@ import { cluster, sluice, useCluster } from '../fixture.js'
 
 const WAIT_MS = 60_000
 const DAY_MS = 86_400_000
-const OLD_FORM = /^ticket:\d{1,3}\./
 interface Kind {
   readonly kind: string
   readonly options: (label: string) => { readonly scheduleId?: string; readonly dedupKey?: string }
@@ -23,7 +22,7 @@ type Ids = Record<(typeof LABELS)[number], string>
 
 let deliverAt: number
 
-useCluster({ brokers: 1, featureLevel: 9, client: { timeoutMs: WAIT_MS } })
+useCluster({ brokers: 1, client: { timeoutMs: WAIT_MS } })
 beforeAll(() => {
   deliverAt = Date.now() + DAY_MS
 })
@@ -93,91 +92,68 @@ async function expectApart(topic: string, own: Ids, foreign: Ids): Promise<void>
   await expectUnknown(topic, foreign)
 }
 
-const old = new Map<string, Ids>()
-
-test('at feature level 9, ids keep the form that older versions can find', async () => {
-  for (const kind of KINDS) old.set(kind.kind, await fill(`old-${kind.kind}`, kind, 'Ada'))
-  for (const ids of old.values()) expect(ids.runs).toMatch(OLD_FORM)
+test('each handler of a queue with two topics finds its own row', async () => {
+  const topics = { 'sms.urgent': 8, 'sms.bulk': 1 }
+  await sluice.queue(topics).create()
+  const soon = { deliverAt: Date.now() + 10_000 }
+  const rows: Record<string, string> = {}
+  for (let i = 0; i < 20; i++)
+    rows[await publish(i % 2 === 0 ? 'sms.urgent' : 'sms.bulk', `customer ${i}`, soon)] = `customer ${i}`
+  expect(Object.keys(rows)).toHaveLength(20)
+  expect({ ...(await run('sms.urgent', 10)), ...(await run('sms.bulk', 10)) }).toEqual(rows)
 })
 
-describe('at feature level 10', () => {
-  beforeAll(() => sluice.request('PATCH', '/settings', { feature_level: 10 }))
-
-  test('each handler of a queue with two topics finds its own row', async () => {
-    const topics = { 'sms.urgent': 8, 'sms.bulk': 1 }
-    await sluice.queue(topics).create()
-    const soon = { deliverAt: Date.now() + 10_000 }
-    const rows: Record<string, string> = {}
-    for (let i = 0; i < 20; i++)
-      rows[await publish(i % 2 === 0 ? 'sms.urgent' : 'sms.bulk', `customer ${i}`, soon)] = `customer ${i}`
-    expect(Object.keys(rows)).toHaveLength(20)
-    expect({ ...(await run('sms.urgent', 10)), ...(await run('sms.bulk', 10)) }).toEqual(rows)
-  })
-
-  test.each(KINDS)('the id of a $kind job finds nothing in another topic', async (kind) => {
+test.each(KINDS)(
+  'the id of a $kind job finds nothing in another topic, or without its base',
+  async (kind) => {
     const foreign = await fill(`first-${kind.kind}`, kind, 'Ada')
     const topic = `second-${kind.kind}`
-    await expectApart(topic, await fill(topic, kind, 'Bob'), foreign)
-    await expectUnknown(topic, old.get(kind.kind)!)
-  })
+    const own = await fill(topic, kind, 'Bob')
+    await expectApart(topic, own, foreign)
+    const withoutBase = LABELS.map((label, i) => [label, own[label].replace(/\d+/, String(i))])
+    await expectUnknown(topic, Object.fromEntries(withoutBase) as Ids)
+  },
+)
 
-  test.each(KINDS)('the id of a $kind job finds nothing after its topic is created again', async (kind) => {
-    const topic = `again-${kind.kind}`
-    const foreign = await fill(topic, kind, 'Ada')
-    await sluice.request('DELETE', `/topics/${topic}`)
-    await expectApart(topic, await fill(topic, kind, 'Bob'), foreign)
-  })
+test.each(KINDS)('the id of a $kind job finds nothing after its topic is created again', async (kind) => {
+  const topic = `again-${kind.kind}`
+  const foreign = await fill(topic, kind, 'Ada')
+  await sluice.request('DELETE', `/topics/${topic}`)
+  await expectApart(topic, await fill(topic, kind, 'Bob'), foreign)
+})
 
-  test('a dedup key and a duplicate give the id that the job got at its own level', async () => {
-    const topic = 'old-keyed'
-    const ids = { waits: old.get('keyed')!.waits, new: await publish(topic, 'new', { dedupKey: 'new' }) }
-    expect(ids.new).not.toMatch(OLD_FORM)
-    for (const [dedupKey, id] of Object.entries(ids)) {
-      expect(await publish(topic, 'duplicate', { dedupKey })).toBe(id)
-      expect(await sluice.job({ topic, dedupKey }).status()).toMatchObject({ id, state: 'delayed' })
+test('a dedup key and a duplicate give the id of the job, which it keeps after its cancellation', async () => {
+  const [topic, dedupKey] = ['keyed', 'key']
+  await sluice.queue(topic).create()
+  const id = await publish(topic, 'original', { dedupKey })
+  expect(await publish(topic, 'duplicate', { dedupKey })).toBe(id)
+  expect(await sluice.job({ topic, dedupKey }).status()).toMatchObject({ id, state: 'delayed' })
+  await jobOf(topic, id).cancel()
+  expect(await sluice.job({ topic, dedupKey }).status()).toMatchObject({ id, state: 'cancelled' })
+  expect(await publish(topic, 'successor', { dedupKey })).not.toBe(id)
+  expect(await jobOf(topic, id).status()).toMatchObject({ id, state: 'cancelled' })
+})
+
+test('a restore keeps the ids in its backup, and reuses none that it has lost', async () => {
+  const backups = new SimulatedBackups(currentWorld(), cluster.simulated)
+  const kept = []
+  for (const kind of KINDS) {
+    const unlabelled = { ...kind, options: (label: string) => kind.options(`kept ${label}`) }
+    kept.push(await fill(`restored-${kind.kind}`, unlabelled, 'Eve'))
+  }
+  const fillAll = (owner: string) =>
+    Promise.all(KINDS.map((kind) => fill(`restored-${kind.kind}`, kind, owner)))
+  const directory = await backups.take()
+  let lost = await fillAll('Ada')
+  // The second restore starts from the same backup as the first.
+  for (let count = 0; count < 2; count++) {
+    await backups.restore(directory)
+    await eventually(() => sluice.request('GET', '/topics'), WAIT_MS)
+    const own = await fillAll('Bob')
+    for (const [i, { kind }] of KINDS.entries()) {
+      await expectApart(`restored-${kind}`, own[i]!, lost[i]!)
+      await expectOwn(`restored-${kind}`, kept[i]!, 'Eve')
     }
-    const oldForm = ids.new.replace(/\d+/, String(LABELS.length))
-    expect(await jobOf(topic, oldForm).status()).toMatchObject({ state: 'unknown' })
-  })
-
-  test.each(KINDS)('a $kind job of level 9 keeps its id', async ({ kind }) => {
-    await expectOwn(`old-${kind}`, old.get(kind)!, 'Ada')
-    await jobOf(`old-${kind}`, old.get(kind)!.moves).promote()
-    expect(await run(`old-${kind}`, 1)).toEqual({ [old.get(kind)!.moves]: 'Ada moves' })
-  })
-
-  test('a cancelled job keeps the id of its level, also after its dedup key is used again', async () => {
-    const topic = 'old-keyed'
-    const ids = { waits: old.get('keyed')!.waits, new: await publish(topic, 'new', { dedupKey: 'new' }) }
-    for (const [dedupKey, id] of Object.entries(ids)) {
-      await jobOf(topic, id).cancel()
-      expect(await sluice.job({ topic, dedupKey }).status()).toMatchObject({ id, state: 'cancelled' })
-      expect(await publish(topic, 'successor', { dedupKey })).not.toBe(id)
-      expect(await jobOf(topic, id).status()).toMatchObject({ id, state: 'cancelled' })
-    }
-  })
-
-  test('a restore keeps the ids in its backup, and reuses none that it has lost', async () => {
-    const backups = new SimulatedBackups(currentWorld(), cluster.simulated)
-    const kept = []
-    for (const kind of KINDS) {
-      const unlabelled = { ...kind, options: (label: string) => kind.options(`kept ${label}`) }
-      kept.push(await fill(`restored-${kind.kind}`, unlabelled, 'Eve'))
-    }
-    const fillAll = (owner: string) =>
-      Promise.all(KINDS.map((kind) => fill(`restored-${kind.kind}`, kind, owner)))
-    const directory = await backups.take()
-    let lost = await fillAll('Ada')
-    // The second restore starts from the same backup as the first.
-    for (let count = 0; count < 2; count++) {
-      await backups.restore(directory)
-      await eventually(() => sluice.request('GET', '/topics'), WAIT_MS)
-      const own = await fillAll('Bob')
-      for (const [i, { kind }] of KINDS.entries()) {
-        await expectApart(`restored-${kind}`, own[i]!, lost[i]!)
-        await expectOwn(`restored-${kind}`, kept[i]!, 'Eve')
-      }
-      lost = own
-    }
-  })
+    lost = own
+  }
 })

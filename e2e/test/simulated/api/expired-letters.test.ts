@@ -1,6 +1,5 @@
 import { expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
-import { FEATURES } from '@sluice/metadata'
 import { cluster, sluice, useClusterPerTest } from '../fixture.js'
 import { joinGroup } from './group-member.js'
 import { valuesOf } from './queries.js'
@@ -13,8 +12,8 @@ const OVERDUE = { expiresAt: new Date('2001-01-01') }
 
 const startCluster = useClusterPerTest({ env })
 
-async function start({ brokers = 1, featureLevel = FEATURES.max, topic = {} } = {}): Promise<void> {
-  await startCluster({ brokers, featureLevel })
+async function start({ brokers = 1, topic = {} } = {}): Promise<void> {
+  await startCluster({ brokers })
   await sluice.createTopic('codes', { partitions: 1, ...topic })
 }
 
@@ -50,12 +49,8 @@ async function storedCounts(): Promise<readonly number[]> {
   return Promise.all(cluster.simulated.brokers.map((_, i) => cluster.countMessages(i + 1, ['codes.dead'])))
 }
 
-test.each([
-  { featureLevel: 8, kept: ['late', 'failed', 'late', 'tried'] },
-  { featureLevel: 9, kept: ['failed'] },
-  { featureLevel: 10, kept: ['late', 'failed', 'late', 'tried'] },
-])('at level $featureLevel, a work queue keeps the messages $kept', async ({ featureLevel, kept }) => {
-  await start({ featureLevel, topic: { retentionAckedMs: 1 } })
+test('a work queue keeps the messages of expired and failed jobs', async () => {
+  await start({ topic: { retentionAckedMs: 1 } })
   const member = await join({ max_deliveries: 2 })
   await expire([member], 1)
   const failed = await fail(member)
@@ -67,7 +62,7 @@ test.each([
   await member.settle('nack', taken, { error: 'busy' })
   await member.take()
   await delay(PERIOD_MS + SETTLE_MS)
-  expect(await valuesOf('codes')).toEqual(kept)
+  expect(await valuesOf('codes')).toEqual(['late', 'failed', 'late', 'tried'])
   expect(await sluice.job(tried).status()).toMatchObject({ state: 'failed', error: 'expired' })
   const { messages } = await sluice.request('GET', '/topics/codes.dead/messages')
   const letter = (messages as { message: string; headers: Record<string, string> }[]).find(
@@ -148,16 +143,6 @@ test('the retention of a new group applies to the expired jobs that it has taken
   stop.abort()
   await working
   expect(await valuesOf('codes.dead')).toEqual(['failed'])
-})
-
-test('the retention needs feature level 9', async () => {
-  await start({ featureLevel: 8 })
-  await expect(join({ expired_retention_ms: 1000 })).rejects.toMatchObject({
-    code: 'UNSUPPORTED_VERSION',
-    message: expect.stringContaining('expired_retention_ms needs'),
-  })
-  await join()
-  await expect(join({ max_stalls: 1 })).rejects.toThrow('max_stalls needs feature level 10')
 })
 
 test('health reports expired jobs once they add up, and never advises running them', async () => {

@@ -86,15 +86,12 @@ test('a selection by age ends at its cutoff', async () => {
   expect(await listed('mail', { ...query, order: 'finished' })).toEqual(old.toReversed())
 })
 
-test('it rejects unfinished states, the cursor of another order, and feature level 10', async () => {
-  await start({ featureLevel: 10 })
+test('it rejects unfinished states, and the cursor of another order', async () => {
+  await start()
   await sluice.createTopic('mail')
   await joinGroup(sluice, 'mail')
   for (const query of ['state=waiting', 'after=f1-1-1-1', 'after=n1_'])
     await expect(pagedIds('mail', `order=earliest-finished&${query}`)).rejects.toMatchObject({
       code: 'INVALID_REQUEST',
     })
-  await expect(listed('mail', { order: 'earliest-finished' })).rejects.toMatchObject({
-    code: 'UNSUPPORTED_VERSION',
-  })
 })

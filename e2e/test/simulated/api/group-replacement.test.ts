@@ -1,4 +1,4 @@
-import { beforeAll, describe, expect, jest, test } from '@jest/globals'
+import { beforeAll, expect, jest, test } from '@jest/globals'
 import { type Published, Sluice } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
@@ -14,21 +14,14 @@ const WAIT_MS = 60_000
 const SETTLED_MS = 6000
 
 let backups: SimulatedBackups
-/** Replaced at feature level 7. */
-let earlier: Awaited<ReturnType<typeof withFailures>>
-let widened: Awaited<ReturnType<typeof narrowAndWiden>>
 
 useCluster({
   env: { BROKER_RETENTION_CHECK_MS: '500', BROKER_RETENTION_ACKED_MS_MIN: '1000' },
-  featureLevel: 7,
   client: { timeoutMs: WAIT_MS },
 })
 beforeAll(async () => {
   backups = new SimulatedBackups(currentWorld(), cluster.simulated)
   await sluice.request('PATCH', '/settings', { dead_after_ms: { consumer: 5000 } })
-  earlier = await withFailures('earlier', ['a1', 'b1'])
-  await replace('earlier', 'a', 'a')
-  widened = await narrowAndWiden('widened')
 })
 
 const join = (topic: string, settings?: object) => joinGroup(sluice, topic, settings)
@@ -49,21 +42,6 @@ async function withFailures(topic: string, values: readonly string[]) {
   return { old, failed }
 }
 
-async function narrowAndWiden(topic: string) {
-  await sluice.createTopic(topic, { partitions: 1 })
-  const old = await join(topic)
-  const [left, unwanted, completed] = [
-    await publish(topic, 'b1'),
-    await publish(topic, 'b2'),
-    await publish(topic, 'a2'),
-  ]
-  const narrow = await replace(topic, 'a', 'a')
-  await narrow.drain()
-  await publish(topic, 'a3')
-  await sluice.job(await publish(topic, 'b-cancelled')).cancel()
-  return { old, narrow, wide: await replace(topic, 'all', undefined, 'a'), left, unwanted, completed }
-}
-
 /** Returns the old group's member, for which one job waits. */
 async function abandon(topic: string, pause?: 'before' | 'after') {
   await publish(topic, 'running')
@@ -82,388 +60,304 @@ async function problemsIn(topic: string): Promise<string> {
   return JSON.stringify((groups as readonly { topic: string }[]).filter((one) => one.topic === topic))
 }
 
-test('level 7 rejects a split, and a replacement that would forget a predecessor', async () => {
-  const { old, failed } = await withFailures('chain', ['a1'])
-  let last = await replace('chain', 'g1', 'a')
-  await expect(replace('chain', 'b', 'b')).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
-  await old.send('deregister')
-  for (let n = 2; n <= 16; n++) {
-    const next = await replace('chain', `g${n}`, 'a', `g${n - 1}`)
+test.each(['deleted', 'pruned'])(
+  'a failed job stays retriable after its replaced group is %s',
+  async (how) => {
+    const topic = how
+    const { failed } = await withFailures(topic, ['a1'])
+    const next = await replace(topic, 'new')
+    await eventually(async () => {
+      await next.take()
+      const command =
+        how === 'deleted' ? ['group', 'delete', 'workers'] : ['client', 'prune', '--include-groups']
+      expect(await run(...command, '--topic', topic)).toContain(`Group workers is deleted in ${topic}.`)
+    }, WAIT_MS)
+    await delay(SETTLED_MS)
+    expect(await sluice.job(failed[0]!).retry()).toMatchObject({ retried: true })
+    expect(await ranBy(next)).toEqual(['a1'])
+  },
+)
+
+test('a narrower filter reports the jobs that it leaves behind, and only an explicit deletion drops them', async () => {
+  const topic = 'narrow'
+  const { old, failed } = await withFailures(topic, ['a1', 'b1'])
+  const left = await publish(topic, 'b2')
+  await old.settle('release', await old.take())
+  for (const value of ['a2', 'b3']) await publish(topic, value)
+  for (const value of ['a4', 'b4']) await publish(topic, value, { delayMs: 3_600_000 })
+  const next = await replace(topic, 'a', 'a')
+  expect(next.response).toMatchObject({
+    left_behind: { delayed: 1, waiting: 2, failed: 1, accuracy: 'exact' },
+    warnings: [{ code: 'JOBS_LEFT_BEHIND' }],
+  })
+  expect(await ranBy(next)).toEqual(['a2'])
+  await delay(2 * SETTLED_MS)
+  expect([await stateOf(left), await stateOf(failed[1]!), await stateOf(failed[1]!, 'a')]).toEqual([
+    'waiting',
+    'failed',
+    'unknown',
+  ])
+  expect(await sluice.countJobs(topic)).toMatchObject({ waiting: { count: 2 }, failed: { count: 2 } })
+  await expect(sluice.job(failed[1]!).retry()).rejects.toThrow('left behind')
+  expect(await problemsIn(topic)).toContain('only partly replaced')
+  expect(await run('group', 'describe', 'workers')).toContain(
+    `${topic}: Replaced by a. Left behind: 1 delayed, 2 waiting`,
+  )
+  expect(await run('client', 'prune', '--include-groups', '--dry-run', '--topic', topic)).toMatch(
+    /^Group a would.*\nclients/,
+  )
+  await expect(old.send('deregister')).rejects.toMatchObject({ code: 'GROUP_NOT_EMPTY' })
+  expect(await run('group', 'delete', 'workers', '--topic', topic, '--discard-jobs')).toContain(
+    'Discarded 1 delayed, 2 waiting and 1 failed job. The delayed messages stay scheduled',
+  )
+})
+
+test('a resume in several topics keeps a replacement that happens after it has listed the groups', async () => {
+  const [topic, group] = ['raced', 'listed']
+  for (const name of [topic, 'unraced']) {
+    await publish(name, 'a1')
+    await (await join(name, { group })).send('pause')
+  }
+  const request = sluice.request.bind(sluice)
+  const spy = jest.spyOn(Sluice.prototype, 'request').mockImplementation(async (method, path, body) => {
+    if (path === '/consumer/resume') await replace(topic, 'new', undefined, group)
+    return request(method, path, body)
+  })
+  expect(await run('group', 'resume', group).finally(() => spy.mockRestore())).toContain(
+    `is active in unraced.\n${topic}: The group stays paused because of its replacement by new.`,
+  )
+  expect(await ranBy(await join(topic, { group }))).toEqual([])
+  expect(await ranBy(await join('unraced', { group }))).toEqual(['a1'])
+})
+
+test('health names the group of an abandoned replacement, and the remedy', async () => {
+  const topic = 'health'
+  await abandon(topic)
+  expect(await problemsIn(topic)).toContain(`sluice group resume workers --topic ${topic}`)
+})
+
+test('each job is counted once after a split, and after a successor has replayed it', async () => {
+  await publish('counted', 'a1')
+  await (await join('counted')).drain()
+  await sluice.job(await publish('counted', 'b1')).cancel()
+  const a = await replace('counted', 'a', 'a')
+  await replace('counted', 'b', { not: 'a' })
+  const expectCounts = async (waiting: number, completed: number) => {
+    const exact = (count: number) => ({ count, accuracy: 'exact' })
+    expect(await sluice.countJobs('counted')).toMatchObject({
+      waiting: exact(waiting),
+      completed: exact(completed),
+      cancelled: exact(1),
+    })
+  }
+  await expectCounts(0, 1)
+  await a.send('seek', { to: 'earliest' })
+  await expectCounts(1, 0)
+  await a.drain()
+  await expectCounts(0, 1)
+})
+
+test('a job is unknown once a successor has cleared its cancellation and skipped it', async () => {
+  const job = await publish('cleared', 'a1')
+  await join('cleared')
+  await sluice.job(job).cancel()
+  const second = await replace('cleared', 'second')
+  await second.send('seek', { to: 'latest' })
+  expect(await stateOf(job)).toBe('cancelled')
+  await second.send('seek', { to: 'earliest', clear_cancellations: true })
+  await second.send('seek', { to: 'latest' })
+  await expect(sluice.job(job).cancel()).rejects.toMatchObject({ code: 'JOB_UNKNOWN' })
+  const third = await replace('cleared', 'third', undefined, 'second')
+  expect(await stateOf(job)).toBe('unknown')
+  await second.send('deregister')
+  expect(await stateOf(job)).toBe('unknown')
+  expect(await sluice.countJobs('cleared')).toMatchObject({ cancelled: { count: 0 } })
+  await third.send('seek', { to: 'earliest' })
+  expect(await ranBy(third)).toEqual(['a1'])
+})
+
+test('a failed job stays retriable through 18 replacements', async () => {
+  const { old, failed } = await withFailures('long-chain', ['a1'])
+  let last = old
+  for (let n = 1; n <= 18; n++) {
+    const next = await replace('long-chain', `g${n}`, undefined, String(last.response['group']))
     await last.send('deregister')
     last = next
   }
-  await expect(replace('chain', 'g17', 'a', 'g16')).rejects.toMatchObject({ code: 'GROUP_LIMIT' })
-  expect(await stateOf(failed[0]!)).toBe('failed')
+  await delay(SETTLED_MS)
+  await sluice.job(failed[0]!).retry()
+  expect(await ranBy(last)).toEqual(['a1'])
 })
 
-test('a job that a deleted, wider successor has completed is not reported as waiting', async () => {
-  const topic = 'widened-twice'
-  await withFailures(topic, ['a1'])
-  await replace(topic, 'a', 'a')
-  const wide = await replace(topic, 'all', undefined, 'a')
-  const job = await publish(topic, 'b1')
-  await wide.drain()
-  await replace(topic, 'last', undefined, 'all')
-  await wide.send('deregister')
-  expect(await stateOf(job)).toBe('unknown')
+test('the old workers continue after an abandoned replacement, unless an operator has paused them', async () => {
+  const members = await Promise.all([
+    abandon('plain'),
+    abandon('before', 'before'),
+    abandon('after', 'after'),
+    abandon('finished'),
+  ])
+  await replace('finished', 'new')
+  await delay(35_000)
+  expect(await Promise.all(members.map(ranBy))).toEqual([['next'], [], [], []])
 })
 
-test('level 7 keeps the narrower group whose filter shows which jobs were left behind', async () => {
-  await expect(widened.narrow.send('deregister')).rejects.toThrow('2 waiting')
-  await delay(2 * SETTLED_MS)
-  expect(await run('client', 'prune', '--include-groups', '--dry-run', '--topic', 'widened')).toMatch(
-    /^Group all would.*\nclients/,
-  )
-})
-
-test('at feature level 7, a bulk operation accepts only a key', async () => {
-  const [topic, key] = ['by-key', 'a']
-  for (const delayMs of [undefined, 3_600_000]) await sluice.publish(topic, '', { key, delayMs })
-  await sluice.request('POST', '/consumer/register', { topic, group: 'workers', ack: 'each' })
-  for (const options of [
-    { dryRun: true },
-    { filter: { key: 'b' } },
-    { states: ['active'] },
-    { forAllGroups: false },
-  ] as const)
-    await expect(sluice.cancelJobs(topic, { key, ...options })).rejects.toMatchObject({
-      code: 'UNSUPPORTED_VERSION',
-    })
-  expect(await sluice.cancelJobs(topic, { key })).toEqual({ cancelled: 2, cancelling: 0 })
-})
-
-describe.each([7, 8])('at feature level %i', (level) => {
-  beforeAll(async () => {
-    await sluice.request('PATCH', '/settings', { feature_level: level })
-  })
-
-  test.each(['deleted', 'pruned'])(
-    'a failed job stays retriable after its replaced group is %s',
-    async (how) => {
-      const topic = `${how}-${level}`
-      const { failed } = await withFailures(topic, ['a1'])
-      const next = await replace(topic, 'new')
-      await eventually(async () => {
-        await next.take()
-        const command =
-          how === 'deleted' ? ['group', 'delete', 'workers'] : ['client', 'prune', '--include-groups']
-        expect(await run(...command, '--topic', topic)).toContain(`Group workers is deleted in ${topic}.`)
-      }, WAIT_MS)
-      await delay(SETTLED_MS)
-      expect(await sluice.job(failed[0]!).retry()).toMatchObject({ retried: true })
-      expect(await ranBy(next)).toEqual(['a1'])
-    },
-  )
-
-  test('a narrower filter reports the jobs that it leaves behind, and only an explicit deletion drops them', async () => {
-    const topic = `narrow-${level}`
-    const { old, failed } = await withFailures(topic, ['a1', 'b1'])
-    const left = await publish(topic, 'b2')
-    await old.settle('release', await old.take())
-    for (const value of ['a2', 'b3']) await publish(topic, value)
-    for (const value of ['a4', 'b4']) await publish(topic, value, { delayMs: 3_600_000 })
-    const next = await replace(topic, 'a', 'a')
-    expect(next.response).toMatchObject({
-      left_behind: { delayed: 1, waiting: 2, failed: 1, accuracy: 'exact' },
-      warnings: [{ code: 'JOBS_LEFT_BEHIND' }],
-    })
-    expect(await ranBy(next)).toEqual(['a2'])
-    await delay(2 * SETTLED_MS)
-    expect([await stateOf(left), await stateOf(failed[1]!), await stateOf(failed[1]!, 'a')]).toEqual([
-      'waiting',
-      'failed',
-      'unknown',
-    ])
-    expect(await sluice.countJobs(topic)).toMatchObject({ waiting: { count: 2 }, failed: { count: 2 } })
-    await expect(sluice.job(failed[1]!).retry()).rejects.toThrow('left behind')
-    expect(await problemsIn(topic)).toContain('only partly replaced')
-    expect(await run('group', 'describe', 'workers')).toContain(
-      `${topic}: Replaced by a. Left behind: 1 delayed, 2 waiting`,
-    )
-    expect(await run('client', 'prune', '--include-groups', '--dry-run', '--topic', topic)).toMatch(
-      /^Group a would.*\nclients/,
-    )
-    await expect(old.send('deregister')).rejects.toMatchObject({ code: 'GROUP_NOT_EMPTY' })
-    expect(await run('group', 'delete', 'workers', '--topic', topic, '--discard-jobs')).toContain(
-      'Discarded 1 delayed, 2 waiting and 1 failed job. The delayed messages stay scheduled',
-    )
-  })
-
-  test('a resume in several topics keeps a replacement that happens after it has listed the groups', async () => {
-    const [topic, group] = [`raced-${level}`, `listed-${level}`]
-    for (const name of [topic, `unraced-${level}`]) {
-      await publish(name, 'a1')
-      await (await join(name, { group })).send('pause')
-    }
-    const request = sluice.request.bind(sluice)
-    const spy = jest.spyOn(Sluice.prototype, 'request').mockImplementation(async (method, path, body) => {
-      if (path === '/consumer/resume') await replace(topic, 'new', undefined, group)
-      return request(method, path, body)
-    })
-    expect(await run('group', 'resume', group).finally(() => spy.mockRestore())).toContain(
-      `is active in unraced-${level}.\n${topic}: The group stays paused because of its replacement by new.`,
-    )
-    expect(await ranBy(await join(topic, { group }))).toEqual([])
-    expect(await ranBy(await join(`unraced-${level}`, { group }))).toEqual(['a1'])
-  })
-
-  test('health names the group of an abandoned replacement, and the remedy', async () => {
-    const topic = `health-${level}`
-    await abandon(topic)
-    expect(await problemsIn(topic)).toContain(`sluice group resume workers --topic ${topic}`)
-  })
-})
-
-describe('at the newest feature level', () => {
-  test('each job is counted once after a split, and after a successor has replayed it', async () => {
-    await publish('counted', 'a1')
-    await (await join('counted')).drain()
-    await sluice.job(await publish('counted', 'b1')).cancel()
-    const a = await replace('counted', 'a', 'a')
-    await replace('counted', 'b', { not: 'a' })
-    const expectCounts = async (waiting: number, completed: number) => {
-      const exact = (count: number) => ({ count, accuracy: 'exact' })
-      expect(await sluice.countJobs('counted')).toMatchObject({
-        waiting: exact(waiting),
-        completed: exact(completed),
-        cancelled: exact(1),
-      })
-    }
-    await expectCounts(0, 1)
-    await a.send('seek', { to: 'earliest' })
-    await expectCounts(1, 0)
-    await a.drain()
-    await expectCounts(0, 1)
-  })
-
-  test('a job is unknown once a successor has cleared its cancellation and skipped it', async () => {
-    const job = await publish('cleared', 'a1')
-    await join('cleared')
-    await sluice.job(job).cancel()
-    const second = await replace('cleared', 'second')
-    await second.send('seek', { to: 'latest' })
-    expect(await stateOf(job)).toBe('cancelled')
-    await second.send('seek', { to: 'earliest', clear_cancellations: true })
-    await second.send('seek', { to: 'latest' })
-    await expect(sluice.job(job).cancel()).rejects.toMatchObject({ code: 'JOB_UNKNOWN' })
-    const third = await replace('cleared', 'third', undefined, 'second')
-    expect(await stateOf(job)).toBe('unknown')
-    await second.send('deregister')
-    expect(await stateOf(job)).toBe('unknown')
-    expect(await sluice.countJobs('cleared')).toMatchObject({ cancelled: { count: 0 } })
-    await third.send('seek', { to: 'earliest' })
-    expect(await ranBy(third)).toEqual(['a1'])
-  })
-
-  test('a group that was replaced at level 7 can be split, and then deleted', async () => {
-    const members = [await replace('earlier', 'a', 'a'), await replace('earlier', 'b', 'b')]
-    await earlier.old.send('deregister')
-    await delay(SETTLED_MS)
-    for (const job of earlier.failed) await sluice.job(job).retry()
-    expect(await Promise.all(members.map(ranBy))).toEqual([['a1'], ['b1']])
-  })
-
-  test('a failed job stays retriable through 18 replacements', async () => {
-    const { old, failed } = await withFailures('long-chain', ['a1'])
-    let last = old
-    for (let n = 1; n <= 18; n++) {
-      const next = await replace('long-chain', `g${n}`, undefined, String(last.response['group']))
-      await last.send('deregister')
-      last = next
-    }
-    await delay(SETTLED_MS)
-    await sluice.job(failed[0]!).retry()
-    expect(await ranBy(last)).toEqual(['a1'])
-  })
-
-  test('the old workers continue after an abandoned replacement, unless an operator has paused them', async () => {
-    const members = await Promise.all([
-      abandon('plain'),
-      abandon('before', 'before'),
-      abandon('after', 'after'),
-      abandon('finished'),
-    ])
-    await replace('finished', 'new')
-    await delay(35_000)
-    expect(await Promise.all(members.map(ranBy))).toEqual([['next'], [], [], []])
-  })
-
-  test.each(['kept', 'deleted'])(
-    'after a split, requests reach the matching group while the old one is %s',
-    async (fate) => {
-      const topic = `split-${fate}`
-      const { old, failed } = await withFailures(topic, ['a1', 'b1', 'a2', 'b2', 'a3', 'b3'])
-      const both = (name: string, options: (type: string) => object = () => ({})) =>
-        Promise.all(['a', 'b'].map((type) => publish(topic, type + name, options(type))))
-      const unique = () =>
-        both('-unique', (dedupKey) => ({ dedupKey, dedupUntil: 'finished', dedupGroup: 'workers' }))
-      const [early, late] = [await both('-early'), await both('-late')]
-      await both('-keyed', () => ({ key: 'gone' }))
-      await both('-delayed', () => ({ key: 'gone', delayMs: 3_600_000 }))
-      const a = await replace(topic, 'a', 'a')
-      const held = await unique()
-      for (const job of early) expect(await sluice.job(job).cancel()).toMatchObject({ state: 'cancelled' })
-      await expect(replace(topic, 'b', ['a', 'b'])).rejects.toThrow('do not overlap')
-      const b = await replace(topic, 'b', { not: 'a' })
-      if (fate === 'deleted') await old.send('deregister')
-      await delay(SETTLED_MS)
-
-      const listed = async (group: string) =>
-        (await sluice.request('GET', `/topics/${topic}/jobs?state=failed&group=${group}`))[
-          'jobs'
-        ] as readonly Leased[]
-      expect((await Promise.all(['workers', 'a', 'b'].map(listed))).map(({ length }) => length)).toEqual([
-        6, 3, 3,
-      ])
-      expect((await unique()).map(({ duplicate }) => duplicate)).toEqual([true, true])
-      for (const job of late) await sluice.job(job).cancel()
-      expect(await sluice.cancelJobs(topic, { key: 'gone' })).toEqual({ cancelled: 4, cancelling: 0 })
-      for (const job of failed.slice(0, 2))
-        expect(await sluice.job(job).retry()).toMatchObject({ retried: true })
-      expect(await sluice.retryJobs(topic, { key: '2' })).toMatchObject({ retried: 2 })
-      expect(await sluice.request('POST', `/topics/${topic}-failed/redrive`, {})).toMatchObject({
-        moved: 2,
-        republished: 0,
-      })
-      const results = Promise.all(held.map((job) => sluice.job(job).result()))
-      expect(await ranBy(a)).toEqual(['a-unique', 'a1', 'a2', 'a3'])
-      expect((await unique()).map(({ duplicate }) => duplicate)).toEqual([undefined, true])
-      expect(await ranBy(b)).toEqual(['b-unique', 'b1', 'b2', 'b3'])
-      await results
-    },
-  )
-
-  test('jobs stay recoverable after the narrower group is replaced by a wider one, and deleted', async () => {
-    const topic = 'widened'
-    const { old, narrow, wide, left, unwanted, completed } = widened
-    await narrow.send('deregister')
-    expect(await ranBy(wide)).toEqual(['a3'])
-    expect(await sluice.job(unwanted).cancel()).toMatchObject({ state: 'cancelled' })
-    await expect(old.send('deregister')).rejects.toThrow('1 waiting and 0 failed')
-    expect([await stateOf(left), await stateOf(completed)]).toEqual(['waiting', 'unknown'])
-    expect(await sluice.request('GET', `/topics/${topic}/jobs?state=waiting`)).toMatchObject({
-      jobs: [{ message_preview: 'b1' }],
-    })
-    expect(await sluice.countJobs(topic)).toMatchObject({ waiting: { count: 1 } })
-    await expect(replace(topic, 'b', 'b')).rejects.toThrow('seek it back')
-    await wide.send('seek', { to: 'earliest' })
-    expect(await stateOf(unwanted)).toBe('cancelled')
-    expect(await ranBy(wide)).toEqual(['a2', 'a3', 'b1'])
-  })
-
-  test('a wider filter may add other jobs, but not those that were left behind', async () => {
-    const topic = 'rest'
-    await publish(topic, 'b1')
-    await join(topic, { filter: { headers: { type: ['a', 'b'] } } })
-    await replace(topic, 'a', 'a')
-    await expect(replace(topic, 'all', undefined, 'a')).rejects.toThrow('left behind in group workers')
-    await replace(topic, 'ac', ['a', 'c'], 'a')
-    expect(await ranBy(await replace(topic, 'b', 'b'))).toEqual(['b1'])
-  })
-
-  test('after a narrower group is deleted, the rest stays protected, and a rerun is reported', async () => {
-    const topic = 'orphaned'
-    await publish(topic, 'b1')
-    const old = await join(topic)
-    await (await replace(topic, 'a', 'a')).send('deregister')
-    await expect(old.send('deregister')).rejects.toThrow('1 waiting')
-    expect(await sluice.countJobs(topic)).toMatchObject({ waiting: { count: 1 } })
-    const again = await replace(topic, 'a', 'a')
-    expect(again.response).toMatchObject({ warnings: [{ code: 'JOBS_RERUN' }, { code: 'JOBS_LEFT_BEHIND' }] })
-    await again.send('deregister')
-    expect(await run('group', 'delete', 'workers', '--topic', topic, '--discard-jobs')).toContain('1 waiting')
-  })
-
-  test('the parts of a split cannot be widened to overlap, even at the same time', async () => {
-    const topic = 'overlap'
-    await publish(topic, 'a1')
-    const old = await join(topic)
+test.each(['kept', 'deleted'])(
+  'after a split, requests reach the matching group while the old one is %s',
+  async (fate) => {
+    const topic = `split-${fate}`
+    const { old, failed } = await withFailures(topic, ['a1', 'b1', 'a2', 'b2', 'a3', 'b3'])
+    const both = (name: string, options: (type: string) => object = () => ({})) =>
+      Promise.all(['a', 'b'].map((type) => publish(topic, type + name, options(type))))
+    const unique = () =>
+      both('-unique', (dedupKey) => ({ dedupKey, dedupUntil: 'finished', dedupGroup: 'workers' }))
+    const [early, late] = [await both('-early'), await both('-late')]
+    await both('-keyed', () => ({ key: 'gone' }))
+    await both('-delayed', () => ({ key: 'gone', delayMs: 3_600_000 }))
     const a = await replace(topic, 'a', 'a')
-    await replace(topic, 'b', 'b')
-    await old.send('deregister')
-    await expect(replace(topic, 'all', undefined, 'a')).rejects.toThrow('would also run jobs of b')
-    expect(await ranBy(a)).toEqual(['a1'])
-    const results = await Promise.allSettled(
-      ['a', 'b'].map((type) => replace(topic, `${type}c`, [type, 'c'], type)),
-    )
-    expect(results.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected'])
-  })
+    const held = await unique()
+    for (const job of early) expect(await sluice.job(job).cancel()).toMatchObject({ state: 'cancelled' })
+    await expect(replace(topic, 'b', ['a', 'b'])).rejects.toThrow('do not overlap')
+    const b = await replace(topic, 'b', { not: 'a' })
+    if (fate === 'deleted') await old.send('deregister')
+    await delay(SETTLED_MS)
 
-  test.each([
-    ['split', async (topic: string) => (await replace(topic, 'b', 'b')).drain()],
-    ['other-group', async (topic: string) => (await join(topic, { group: 'other' })).drain()],
-    ['cancellation', (_: string, job: Published) => sluice.job(job).cancel()],
-    ['deletion', (topic: string) => run('group', 'delete', 'workers', '--topic', topic, '--discard-jobs')],
-  ])('a left-behind job keeps its unique key until it ends: %s', async (name, end) => {
-    const topic = `unique-${name}`
-    const unique = () => publish(topic, 'b1', { dedupKey: 'b', dedupUntil: 'finished' })
-    const job = await unique()
-    await join(topic)
-    await replace(topic, 'a', 'a')
-    await delay(1000)
-    expect((await unique()).duplicate).toBe(true)
-    await end(topic, job)
-    await delay(1000)
-    expect((await unique()).duplicate).toBeUndefined()
-  })
+    const listed = async (group: string) =>
+      (await sluice.request('GET', `/topics/${topic}/jobs?state=failed&group=${group}`))[
+        'jobs'
+      ] as readonly Leased[]
+    expect((await Promise.all(['workers', 'a', 'b'].map(listed))).map(({ length }) => length)).toEqual([
+      6, 3, 3,
+    ])
+    expect((await unique()).map(({ duplicate }) => duplicate)).toEqual([true, true])
+    for (const job of late) await sluice.job(job).cancel()
+    expect(await sluice.cancelJobs(topic, { key: 'gone' })).toEqual({ cancelled: 4, cancelling: 0 })
+    for (const job of failed.slice(0, 2))
+      expect(await sluice.job(job).retry()).toMatchObject({ retried: true })
+    expect(await sluice.retryJobs(topic, { key: '2' })).toMatchObject({ retried: 2 })
+    expect(await sluice.request('POST', `/topics/${topic}-failed/redrive`, {})).toMatchObject({
+      moved: 2,
+      republished: 0,
+    })
+    const results = Promise.all(held.map((job) => sluice.job(job).result()))
+    expect(await ranBy(a)).toEqual(['a-unique', 'a1', 'a2', 'a3'])
+    expect((await unique()).map(({ duplicate }) => duplicate)).toEqual([undefined, true])
+    expect(await ranBy(b)).toEqual(['b-unique', 'b1', 'b2', 'b3'])
+    await results
+  },
+)
 
-  test('a deletion in several topics that fails half way reports each', async () => {
-    for (const topic of ['first', 'second', 'third']) {
-      await publish(topic, 'b1')
-      await join(topic, { group: 'shared' })
+test('a wider filter may add other jobs, but not those that were left behind', async () => {
+  const topic = 'rest'
+  await publish(topic, 'b1')
+  await join(topic, { filter: { headers: { type: ['a', 'b'] } } })
+  await replace(topic, 'a', 'a')
+  await expect(replace(topic, 'all', undefined, 'a')).rejects.toThrow('left behind in group workers')
+  await replace(topic, 'ac', ['a', 'c'], 'a')
+  expect(await ranBy(await replace(topic, 'b', 'b'))).toEqual(['b1'])
+})
+
+test('after a narrower group is deleted, the rest stays protected, and a rerun is reported', async () => {
+  const topic = 'orphaned'
+  await publish(topic, 'b1')
+  const old = await join(topic)
+  await (await replace(topic, 'a', 'a')).send('deregister')
+  await expect(old.send('deregister')).rejects.toThrow('1 waiting')
+  expect(await sluice.countJobs(topic)).toMatchObject({ waiting: { count: 1 } })
+  const again = await replace(topic, 'a', 'a')
+  expect(again.response).toMatchObject({ warnings: [{ code: 'JOBS_RERUN' }, { code: 'JOBS_LEFT_BEHIND' }] })
+  await again.send('deregister')
+  expect(await run('group', 'delete', 'workers', '--topic', topic, '--discard-jobs')).toContain('1 waiting')
+})
+
+test('the parts of a split cannot be widened to overlap, even at the same time', async () => {
+  const topic = 'overlap'
+  await publish(topic, 'a1')
+  const old = await join(topic)
+  const a = await replace(topic, 'a', 'a')
+  await replace(topic, 'b', 'b')
+  await old.send('deregister')
+  await expect(replace(topic, 'all', undefined, 'a')).rejects.toThrow('would also run jobs of b')
+  expect(await ranBy(a)).toEqual(['a1'])
+  const results = await Promise.allSettled(
+    ['a', 'b'].map((type) => replace(topic, `${type}c`, [type, 'c'], type)),
+  )
+  expect(results.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected'])
+})
+
+test.each([
+  ['split', async (topic: string) => (await replace(topic, 'b', 'b')).drain()],
+  ['other-group', async (topic: string) => (await join(topic, { group: 'other' })).drain()],
+  ['cancellation', (_: string, job: Published) => sluice.job(job).cancel()],
+  ['deletion', (topic: string) => run('group', 'delete', 'workers', '--topic', topic, '--discard-jobs')],
+])('a left-behind job keeps its unique key until it ends: %s', async (name, end) => {
+  const topic = `unique-${name}`
+  const unique = () => publish(topic, 'b1', { dedupKey: 'b', dedupUntil: 'finished' })
+  const job = await unique()
+  await join(topic)
+  await replace(topic, 'a', 'a')
+  await delay(1000)
+  expect((await unique()).duplicate).toBe(true)
+  await end(topic, job)
+  await delay(1000)
+  expect((await unique()).duplicate).toBeUndefined()
+})
+
+test('a deletion in several topics that fails half way reports each', async () => {
+  for (const topic of ['first', 'second', 'third']) {
+    await publish(topic, 'b1')
+    await join(topic, { group: 'shared' })
+  }
+  await replace('second', 'a', 'a', 'shared')
+  expect(await runSluice(['group', 'delete', 'shared'], cluster)).toEqual({
+    code: 1,
+    output: expect.stringMatching(
+      /^Group shared is deleted in first.\nsecond: Failed: .*\nthird: Not attempted/,
+    ),
+  })
+})
+
+test('consumers that are created throughout a backup neither fail it, nor replay their topic after a restore', async () => {
+  const topic = 'late'
+  await publish(topic, 'old')
+  const early = await join(topic, { group: 'early', ack: 'auto', start: 'latest' })
+  const late: Awaited<ReturnType<typeof join>>[] = []
+  const directory = await backups.take({
+    async beforeRequest(path) {
+      if (!path.includes('commits/pause')) return
+      for (const settings of [{ group: `late-${late.length}` }, { group: undefined, ephemeral: true }])
+        late.push(await join(topic, { start: 'latest', ...settings }))
+    },
+  })
+  await backups.restore(directory)
+  await publish(topic, 'new')
+  expect(await early.take()).toMatchObject([{ message: 'new' }])
+  expect(late).not.toEqual([])
+  for (const one of late) await expect(one.take()).rejects.toMatchObject({ code: 'CONSUMER_NOT_FOUND' })
+})
+
+test('a backup restores exactly the unfinished jobs, whenever a replacement happens during it', async () => {
+  const steps = ['part=consumers', 'commits/pause', 'part=producers']
+  const topics = steps.map((_, i) => `backup-${i}`)
+  for (const topic of topics) {
+    await publish(topic, 'completed')
+    await (await join(topic)).drain()
+    await sluice.job(await publish(topic, 'cancelled')).cancel()
+    await publish(topic, 'waiting')
+  }
+  const unfinished = await abandon('backup-abandoned')
+  const directories: string[] = []
+  for (const [i, step] of steps.entries()) {
+    let replaced: Promise<unknown> | undefined
+    const beforeRequest = async (path: string): Promise<void> => {
+      if (path.includes(step)) await (replaced ??= replace(topics[i]!, 'new'))
     }
-    await replace('second', 'a', 'a', 'shared')
-    expect(await runSluice(['group', 'delete', 'shared'], cluster)).toEqual({
-      code: 1,
-      output: expect.stringMatching(
-        /^Group shared is deleted in first.\nsecond: Failed: .*\nthird: Not attempted/,
-      ),
-    })
-  })
-
-  test('consumers that are created throughout a backup neither fail it, nor replay their topic after a restore', async () => {
-    const topic = 'late'
-    await publish(topic, 'old')
-    const early = await join(topic, { group: 'early', ack: 'auto', start: 'latest' })
-    const late: Awaited<ReturnType<typeof join>>[] = []
-    const directory = await backups.take({
-      async beforeRequest(path) {
-        if (!path.includes('commits/pause')) return
-        for (const settings of [{ group: `late-${late.length}` }, { group: undefined, ephemeral: true }])
-          late.push(await join(topic, { start: 'latest', ...settings }))
-      },
-    })
+    directories.push(await backups.take({ beforeRequest }))
+    expect(replaced).toBeDefined()
+  }
+  for (const [i, directory] of directories.entries()) {
     await backups.restore(directory)
-    await publish(topic, 'new')
-    expect(await early.take()).toMatchObject([{ message: 'new' }])
-    expect(late).not.toEqual([])
-    for (const one of late) await expect(one.take()).rejects.toMatchObject({ code: 'CONSUMER_NOT_FOUND' })
-  })
-
-  test('a backup restores exactly the unfinished jobs, whenever a replacement happens during it', async () => {
-    const steps = ['part=consumers', 'commits/pause', 'part=producers']
-    const topics = steps.map((_, i) => `backup-${i}`)
-    for (const topic of topics) {
-      await publish(topic, 'completed')
-      await (await join(topic)).drain()
-      await sluice.job(await publish(topic, 'cancelled')).cancel()
-      await publish(topic, 'waiting')
-    }
-    const unfinished = await abandon('backup-abandoned')
-    const directories: string[] = []
-    for (const [i, step] of steps.entries()) {
-      let replaced: Promise<unknown> | undefined
-      const beforeRequest = async (path: string): Promise<void> => {
-        if (path.includes(step)) await (replaced ??= replace(topics[i]!, 'new'))
-      }
-      directories.push(await backups.take({ beforeRequest }))
-      expect(replaced).toBeDefined()
-    }
-    for (const [i, directory] of directories.entries()) {
-      await backups.restore(directory)
-      expect(await ranBy(await replace(topics[i]!, 'new'))).toEqual(['waiting'])
-    }
-    await delay(35_000)
-    expect(await ranBy(unfinished)).toEqual(['next'])
-  })
+    expect(await ranBy(await replace(topics[i]!, 'new'))).toEqual(['waiting'])
+  }
+  await delay(35_000)
+  expect(await ranBy(unfinished)).toEqual(['next'])
 })

@@ -1,7 +1,6 @@
 import { expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { FEATURES } from '@sluice/metadata'
 import { sluice as command } from '../command.js'
 import { cluster, onCleanup, sluice, useClusterPerTest } from '../fixture.js'
 import { joinGroup } from './group-member.js'
@@ -11,11 +10,8 @@ const startCluster = useClusterPerTest({ brokers: 1 })
 
 const isPaused = (topic: string) => sluice.queue(topic).isPaused()
 
-async function startWithPaused(
-  topics: readonly string[],
-  featureLevel: number = FEATURES.max,
-): Promise<void> {
-  await startCluster({ featureLevel })
+async function startWithPaused(topics: readonly string[]): Promise<void> {
+  await startCluster()
   for (const topic of topics) {
     await sluice.queue(topic).create()
     await sluice.queue(topic).pause()
@@ -118,11 +114,4 @@ test('a group that was replaced during its inherited pause does not resume with 
   ]
   await sluice.queue('mail').resume()
   expect([await old.drain(), await next.drain()]).toEqual([[], [['sms']]])
-})
-
-test('at level 10, the worker warns that the new topic must be resumed', async () => {
-  await startWithPaused(['mail'], 10)
-  const takeWarnings = recordWarnings()
-  await addSms()
-  expect(takeWarnings()).toEqual([expect.stringMatching(/starts paused in sms, because .*--topic sms/)])
 })

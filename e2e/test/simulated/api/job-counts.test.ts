@@ -1,6 +1,5 @@
 import { expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
-import { FEATURES } from '@sluice/metadata'
 import { cluster, sluice, useClusterPerTest } from '../fixture.js'
 import { joinGroup } from './group-member.js'
 
@@ -27,36 +26,33 @@ async function counts(): Promise<Record<string, number | string>> {
   return Object.fromEntries(all.filter(([, count]) => count !== 0))
 }
 
-test.each([10, FEATURES.max])(
-  "at feature level %i, a queue's counts are exact while retention deletes around its failures, and on a new leader",
-  async (featureLevel) => {
-    await startCluster({ featureLevel })
-    await sluice.createTopic('mails', { partitions: 1, growth: 'off' })
-    await sluice.queue('mails').create({ retentionAckedMs: SHORT_MS })
-    const member = await joinGroup(sluice, 'mails')
-    await publish('mails', 2500)
-    for (let round = 0; round < 5; round++) {
-      const jobs = await member.take(500)
-      const partOf = (...places: number[]) => jobs.filter((_, i) => places.includes(i % 5))
-      await member.settle('nack', partOf(0, 1, 3), { dead_letter: true })
-      await member.settle('ack', partOf(2))
-      const results = Object.fromEntries(partOf(4).map(({ ack_id }) => [ack_id, 'sent']))
-      await member.settle('ack', partOf(4), { results })
-    }
-    await publish('mails', 7)
-    expect(await counts()).toEqual({ waiting: 7, completed: 1000, failed: 1500 })
+test("a queue's counts are exact while retention deletes around its failures, and on a new leader", async () => {
+  await startCluster()
+  await sluice.createTopic('mails', { partitions: 1, growth: 'off' })
+  await sluice.queue('mails').create({ retentionAckedMs: SHORT_MS })
+  const member = await joinGroup(sluice, 'mails')
+  await publish('mails', 2500)
+  for (let round = 0; round < 5; round++) {
+    const jobs = await member.take(500)
+    const partOf = (...places: number[]) => jobs.filter((_, i) => places.includes(i % 5))
+    await member.settle('nack', partOf(0, 1, 3), { dead_letter: true })
+    await member.settle('ack', partOf(2))
+    const results = Object.fromEntries(partOf(4).map(({ ack_id }) => [ack_id, 'sent']))
+    await member.settle('ack', partOf(4), { results })
+  }
+  await publish('mails', 7)
+  expect(await counts()).toEqual({ waiting: 7, completed: 1000, failed: 1500 })
 
-    // A result outlasts its message, and an ordinary ack does not.
-    await delay(DELETION_MS)
-    expect(await counts()).toEqual({ waiting: 7, completed: 500, failed: 1500 })
-    cluster.kill(await cluster.leaderOf('mails.1'))
-    expect(await counts()).toEqual({ waiting: 7, completed: 500, failed: 1500 })
+  // A result outlasts its message, and an ordinary ack does not.
+  await delay(DELETION_MS)
+  expect(await counts()).toEqual({ waiting: 7, completed: 500, failed: 1500 })
+  cluster.kill(await cluster.leaderOf('mails.1'))
+  expect(await counts()).toEqual({ waiting: 7, completed: 500, failed: 1500 })
 
-    await sluice.queue('mails').create({ resultRetentionMs: SHORT_MS })
-    await delay(DELETION_MS)
-    expect(await counts()).toEqual({ waiting: 7, failed: 1500 })
-  },
-)
+  await sluice.queue('mails').create({ resultRetentionMs: SHORT_MS })
+  await delay(DELETION_MS)
+  expect(await counts()).toEqual({ waiting: 7, failed: 1500 })
+})
 
 test('the count of retrying jobs tells how many have ended their backoff, in all topics of a queue', async () => {
   await startCluster({ brokers: 1 })

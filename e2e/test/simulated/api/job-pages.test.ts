@@ -2,7 +2,6 @@ import { beforeEach, describe, expect, test } from '@jest/globals'
 import type { JobQuery, Queue } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { FEATURES } from '@sluice/metadata'
 import { currentWorld } from '../../../src/simulation/world/world.js'
 import { sluice as command } from '../command.js'
 import { cluster, sluice, topic, useCluster } from '../fixture.js'
@@ -16,7 +15,7 @@ const OLD = { olderThanMs: AGE_MS }
 let queue: Queue
 let group: Awaited<ReturnType<typeof joinGroup>>
 
-useCluster({ featureLevel: 9, client: { timeoutMs: 60_000 }, topics: { prefix: 'paged', partitions: 1 } })
+useCluster({ client: { timeoutMs: 60_000 }, topics: { prefix: 'paged', partitions: 1 } })
 beforeEach(async () => {
   group = await joinGroup(sluice, topic)
   queue = sluice.queue(topic)
@@ -132,18 +131,7 @@ test('invalid selections are rejected', async () => {
   }
 })
 
-test('below feature level 10, every selection by age is rejected', async () => {
-  const error = { code: 'UNSUPPORTED_VERSION', outcome: 'no' }
-  await expect(find(OLD)).rejects.toMatchObject(error)
-  for (const method of ['cancelJobs', 'retryJobs', 'discardJobs', 'promoteJobs'] as const)
-    await expect(queue[method]({ key: 'k', olderThanMs: 0 })).rejects.toMatchObject(error)
-})
-
 describe('a selection by age', () => {
-  beforeEach(async () => {
-    await sluice.request('PATCH', '/settings', { feature_level: FEATURES.max })
-  })
-
   test.each(['retryJobs', 'discardJobs'] as const)('counts from the failure in %s()', async (method) => {
     await addFailed('old')
     await addFailed('young', AGE_MS)

@@ -44,27 +44,25 @@ async function overtake(endLease: () => Promise<void>, first: keyof typeof ENDIN
   return { seen, ...(await job.status()) }
 }
 
-describe.each([9, 10])('at feature level %i', (featureLevel) => {
-  useCluster({ featureLevel, brokers: 1, topics: { prefix: 'overtaken', partitions: 1 } })
+useCluster({ brokers: 1, topics: { prefix: 'overtaken', partitions: 1 } })
 
-  describe.each([
-    ['a seek', seek],
-    ['a jump of the clocks', jumpClocks],
-  ])('after %s has ended a lease early', (_, endLease) => {
-    test('its ack is not reported as a completion if another attempt has failed the job', async () => {
-      expect(await overtake(endLease, 'acks', fail)).toMatchObject({ seen: [false], state: 'failed' })
-    })
+describe.each([
+  ['a seek', seek],
+  ['a jump of the clocks', jumpClocks],
+])('after %s has ended a lease early', (_, endLease) => {
+  test('its ack is not reported as a completion if another attempt has failed the job', async () => {
+    expect(await overtake(endLease, 'acks', fail)).toMatchObject({ seen: [false], state: 'failed' })
+  })
 
-    test("its ack is not reported as a completion if another attempt's result is stored", async () => {
-      const outcome = await overtake(endLease, 'acks', () => 'second')
-      expect(outcome).toMatchObject({ seen: [false], state: 'completed', result: 'second' })
-    })
+  test("its ack is not reported as a completion if another attempt's result is stored", async () => {
+    const outcome = await overtake(endLease, 'acks', () => 'second')
+    expect(outcome).toMatchObject({ seen: [false], state: 'completed', result: 'second' })
+  })
 
-    test('its nack is not reported as a failure if another attempt has completed the job', async () => {
-      expect(await overtake(endLease, 'fails', () => 'second')).toMatchObject({
-        seen: [],
-        state: 'completed',
-      })
+  test('its nack is not reported as a failure if another attempt has completed the job', async () => {
+    expect(await overtake(endLease, 'fails', () => 'second')).toMatchObject({
+      seen: [],
+      state: 'completed',
     })
   })
 })

@@ -1,7 +1,6 @@
 import { expect, test } from '@jest/globals'
 import type { Queue } from '@sluice/client'
 import { delay } from '@sluice/foundation'
-import { FEATURES } from '@sluice/metadata'
 import { sluice as command } from '../command.js'
 import { connect, cluster, sluice, useClusterPerTest } from '../fixture.js'
 import { joinGroup } from './group-member.js'
@@ -17,8 +16,8 @@ let mail: Queue
 
 const startCluster = useClusterPerTest({ brokers: 1, env: { BROKER_RETENTION_CHECK_MS: '2000' } })
 
-async function start(featureLevel: number = FEATURES.max): Promise<void> {
-  await startCluster({ featureLevel })
+async function start(): Promise<void> {
+  await startCluster()
   billing = sluice.queue('orders', { group: 'billing' })
   mail = sluice.queue('orders', { group: 'mail' })
 }
@@ -188,15 +187,10 @@ test('a group that replaces another keeps its retentions', async () => {
   expect(await retentionsOf('orders.dead')).toEqual([HOUR, undefined])
 })
 
-test.each([
-  { level: 10, retentionMs: HOUR },
-  { level: 10, retentionMs: null },
-  { level: FEATURES.max, retentionMs: HOUR },
-  { level: FEATURES.max, retentionMs: null },
-])(
-  "at level $level, a dead-letter topic's retention of $retentionMs saves the failed jobs of all its groups",
-  async ({ level, retentionMs }) => {
-    await start(level)
+test.each([HOUR, null])(
+  "a dead-letter topic's retention of %s saves the failed jobs of all its groups",
+  async (retentionMs) => {
+    await start()
     for (const queue of [billing, mail]) await queue.create({ deadLetterRetentionMs: SHORT_MS })
     await publish()
     await failAll(billing, mail)
@@ -327,41 +321,6 @@ test('removing a retention warns of a group whose period the topic has replaced'
   expect(takeWarnings()).toEqual([expect.stringMatching(/^SLUICE_RETENTION_MAY_RETURN: .* group billing/)])
 })
 
-test.each([undefined, HOUR])(
-  'the dead letters of a group that was deleted at level 10 with the period %s outlast a later one of another group',
-  async (deadLetterRetentionMs) => {
-    await start(10)
-    for (const queue of [billing, mail]) await queue.create({ deadLetterRetentionMs })
-    await publish()
-    await failAll(billing)
-    const { consumer_id } = await sluice.request('GET', '/topics/orders/groups/billing')
-    await sluice.request('POST', '/consumer/deregister', { topic: 'orders', consumer_id })
-    await sluice.request('PATCH', '/settings', { feature_level: 11 })
-    await mail.create({ deadLetterRetentionMs: SHORT_MS })
-    await delay(DELETION_MS)
-    expect(await sluice.listOffsets('orders.dead')).toMatchObject([{ start: 0, end: 2 }])
-  },
-)
-
-test('below level 10, the retentions are those of the topics, and the client pauses a queue in steps', async () => {
-  await start(9)
-  await billing.create({ retentionAckedMs: HOUR, deadLetterRetentionMs: 2 * HOUR })
-  await expect(mail.create({ deadLetterRetentionMs: HOUR })).rejects.toThrow('failed jobs of other groups')
-  expect([await retentionsOf('orders'), await retentionsOf('orders.dead')]).toEqual([
-    [undefined, HOUR],
-    [2 * HOUR, undefined],
-  ])
-  await billing.pause()
-  const topics = { orders: 2, refunds: 1 }
-  const wider = sluice.queue(topics, { group: 'billing' })
-  await wider.create()
-  expect(await wider.isPaused()).toBe(true)
-  await wider.resume()
-  await publish('refunds')
-  const stop = new AbortController()
-  await sluice.work(topics, { group: 'billing', signal: stop.signal }, () => stop.abort())
-})
-
 test('ifMissing applies the settings only where the group is new, and shortens no retention', async () => {
   await start()
   await sluice.queue('known').create({ maxDeliveries: 7, retentionAckedMs: 2 * HOUR })
@@ -385,12 +344,4 @@ test("concurrent calls with ifMissing on an existing topic leave the dead letter
   const defaults = { deadLetterRetentionMs: HOUR, ifMissing: true }
   await Promise.all([sluice, connect(), connect()].map((client) => client.queue('bare').create(defaults)))
   expect(await retentionsOf('bare.dead')).toEqual([HOUR, undefined])
-})
-
-test('ifMissing is rejected below feature level 11, and creates nothing', async () => {
-  await start(10)
-  await expect(billing.create({ ifMissing: true })).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
-  const change = sluice.request('PATCH', '/topics/orders', { retention_ms: HOUR, if_missing: true })
-  await expect(change).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
-  await expect(sluice.describeTopic('orders')).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' })
 })

@@ -57,14 +57,3 @@ test.each([
   const statuses = await Promise.all(jobs.map((job) => job.cancel(spared)))
   expect(statuses.map(({ state }) => state)).toEqual(states)
 })
-
-test.each([{ active: false }, { ready: false }, { delayed: false }, { force: true }])(
-  'below feature level 11, %j fails and changes nothing',
-  async (options) => {
-    await start({ featureLevel: 10 })
-    const job = sluice.job(await sluice.publish('mail', 'running'))
-    await (await joinGroup(sluice, 'mail')).take()
-    await expect(job.cancel(options)).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
-    expect((await job.status()).state).toBe('active')
-  },
-)

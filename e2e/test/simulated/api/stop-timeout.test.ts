@@ -19,8 +19,7 @@ type Start = (client: Sluice, handler: (message: Message) => Promise<unknown>) =
 /** For each call of `onFailed`, whether the attempt was the last. */
 let failures: boolean[]
 
-// A stop needs nothing beyond the level that has `maxStalls`.
-useCluster({ featureLevel: 10, clientPerTest: true, topics: { prefix: 'stop', partitions: 1 } })
+useCluster({ clientPerTest: true, topics: { prefix: 'stop', partitions: 1 } })
 beforeEach(() => {
   failures = []
 })

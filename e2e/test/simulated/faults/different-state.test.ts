@@ -2,7 +2,6 @@ import { expect, test } from '@jest/globals'
 import type { Sluice } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
-import { FEATURES } from '@sluice/metadata'
 import type { SimulatedBroker } from '../../../src/simulation/simulated-broker.js'
 import { TransactionClients } from '../../kafka/stored-transactions.js'
 import { sluice as command } from '../command.js'
@@ -21,12 +20,8 @@ let retrying: ReturnType<Sluice['job']>
 
 const startCluster = useClusterPerTest()
 
-async function startEmpty({
-  brokers = 3,
-  scrubMs = HOUR_MS,
-  featureLevel = FEATURES.max,
-} = {}): Promise<void> {
-  await startCluster({ brokers, featureLevel, env: { BROKER_REPLICA_SCRUB_MS: String(scrubMs) } })
+async function startEmpty({ brokers = 3, scrubMs = HOUR_MS } = {}): Promise<void> {
+  await startCluster({ brokers, env: { BROKER_REPLICA_SCRUB_MS: String(scrubMs) } })
   await client.createTopic('jobs', { partitions: 1, dedupWindowMs: HOUR_MS })
 }
 
@@ -165,13 +160,6 @@ test('tickets and dedup keys that one or two replicas have expired early are no 
   }
   const partitions = [...third!.database.snapshot().partitions.values()]
   expect(expiring.filter((table) => partitions.some(({ parts }) => parts[table]!.size > 0))).toEqual(expiring)
-})
-
-test('a replica stores tickets before it learns of level 7', async () => {
-  await start({ featureLevel: 6 })
-  const broker = await brokerOf('jobs:scheduled.1', 'follower')
-  const { partitions } = broker.database.snapshot()
-  expect([...partitions.values()].map(({ parts }) => parts['job_tickets']!.size)).toContain(1)
 })
 
 test('the scrub repairs the leader of a busy partition, and verify compares every replica of it', async () => {

@@ -2,7 +2,6 @@ import { expect, test } from '@jest/globals'
 import type { JobReference } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
-import { FEATURES } from '@sluice/metadata'
 import kafkajs from 'kafkajs'
 import { ntpServer } from '../../../src/simulation/node/ntp.js'
 import { cluster, onCleanup, sluice, useClusterPerTest } from '../fixture.js'
@@ -16,8 +15,8 @@ let consumer: { topic: string; consumer_id: unknown }
 
 const startCluster = useClusterPerTest()
 
-async function start(brokers: number, env = {}, featureLevel = FEATURES.max): Promise<void> {
-  await startCluster({ brokers, featureLevel, env: { ...env, SLUICE_READ_MANAGER_COUNT: '1' } })
+async function start(brokers: number, env = {}): Promise<void> {
+  await startCluster({ brokers, env: { ...env, SLUICE_READ_MANAGER_COUNT: '1' } })
   onCleanup(() => Object.assign(ntpServer, { offsetMs: 0, respondsTo: () => true }))
   await sluice.createTopic('unique', { dedupWindowMs: LIFETIME_MS })
   for (const job of ['leased', 'failed']) await sluice.publish('jobs', job)
@@ -241,16 +240,6 @@ test('a dedup window survives restarts far behind NTP', async () => {
   await delay(10_000)
   expect(await countOf('reminders')).toBe(0)
   await expect(countAfterDuplicate()).resolves.toBe(1)
-})
-
-test('below level 8, a delay with a dedup key is not moved, because 0.6.0 would report it as cancelled', async () => {
-  await start(1, {}, 7)
-  setClocks(YEAR)
-  const job = sluice.job(await startDeadlines())
-  const deliverAt = expect.closeTo(Date.now() + YEAR + LIFETIME_MS, -4)
-  setClocks(0)
-  await delay(5000)
-  expect(await job.status()).toMatchObject({ state: 'delayed', deliverAt })
 })
 
 test('deadlines keep their duration if the clocks are set seconds apart', async () => {

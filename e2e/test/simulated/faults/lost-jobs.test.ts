@@ -2,7 +2,6 @@ import { expect, test } from '@jest/globals'
 import { encodeRecordBatch, encodeSparseBatch, stampBatch, toOffset } from '@sluice/domain'
 import { delay } from '@sluice/foundation'
 import { ErrorCode, PRODUCE } from '@sluice/kafka-protocol'
-import { FEATURES } from '@sluice/metadata'
 import { DedupKeys } from '@sluice/partition'
 import { digestOfBatches } from '@sluice/persistence'
 import { WireClient } from '../../../src/harness/kafka-wire-client.js'
@@ -25,8 +24,8 @@ let clusterCount = 0
 
 const startCluster = useClusterPerTest()
 
-async function start(brokers: number, featureLevel: number = FEATURES.max): Promise<void> {
-  await startCluster({ brokers, featureLevel })
+async function start(brokers: number): Promise<void> {
+  await startCluster({ brokers })
   backups = new SimulatedBackups(currentWorld(), cluster.simulated, `/simulated/backups-${++clusterCount}`)
   await client.createTopic('orders', { partitions: 1 })
   const done = new AbortController()
@@ -153,31 +152,28 @@ async function leaderOf(partition: string): Promise<number> {
   )
 }
 
-test.each([7, 8])(
-  'at level %i, every running replica forgets the keys of skipped messages',
-  async (level) => {
-    await start(3, level)
-    const publishAll = async (): Promise<unknown[]> => {
-      const duplicates = []
-      for (const options of [{ id: 'a' }, { id: 'b' }, { dedupKey: 'c' }, { dedupKey: 'd' }])
-        duplicates.push((await client.publish('orders', 'text', options)).duplicate === true)
-      return duplicates
-    }
-    await publishAll()
-    await delay(FLUSH_MS)
-    for (const { database, groupId } of replicasOf('orders'))
-      database.damage({ kind: 'missing', groupId, offset: 1, batchCount: 2 })
-    await apply('--skip-lost')
-    await delay(FLUSH_MS)
-    for (const { database, groupId } of replicasOf('orders'))
-      expect(new DedupKeys((await database.stores().partitions.load(groupId))!.dedupKeys).size).toBe(1)
-    cluster.simulated.brokers[await leaderOf('orders.1')]!.kill()
-    expect(await publishAll()).toEqual([true, false, false, true])
-  },
-)
+test('every running replica forgets the keys of skipped messages', async () => {
+  await start(3)
+  const publishAll = async (): Promise<unknown[]> => {
+    const duplicates = []
+    for (const options of [{ id: 'a' }, { id: 'b' }, { dedupKey: 'c' }, { dedupKey: 'd' }])
+      duplicates.push((await client.publish('orders', 'text', options)).duplicate === true)
+    return duplicates
+  }
+  await publishAll()
+  await delay(FLUSH_MS)
+  for (const { database, groupId } of replicasOf('orders'))
+    database.damage({ kind: 'missing', groupId, offset: 1, batchCount: 2 })
+  await apply('--skip-lost')
+  await delay(FLUSH_MS)
+  for (const { database, groupId } of replicasOf('orders'))
+    expect(new DedupKeys((await database.stores().partitions.load(groupId))!.dedupKeys).size).toBe(1)
+  cluster.simulated.brokers[await leaderOf('orders.1')]!.kill()
+  expect(await publishAll()).toEqual([true, false, false, true])
+})
 
 test('a message that version 0.6.0 has skipped is no original of a duplicate', async () => {
-  await start(1, 7)
+  await start(1)
   const publishAll = async (): Promise<void> => {
     for (const text of ['a', 'b']) await client.publish('orders', text, { dedupKey: text })
     await client.publish('orders', 'c', { dedupKey: 'c', dedupUntil: 'finished' })
@@ -205,7 +201,7 @@ async function expectRescued(): Promise<void> {
 test.each([false, true])(
   'a backup has the schedules that version 0.6.0 has skipped (allowsIncomplete: %s)',
   async (allowsIncomplete) => {
-    await start(1, 7)
+    await start(1)
     await fillScheduleLog()
     await skipWithoutCorrection('orders:scheduled', 1, 4)
     const backup = await backups.take({ allowsIncomplete })
@@ -216,7 +212,7 @@ test.each([false, true])(
 )
 
 test('on a nearly full disk, a schedule log with skipped entries needs an incomplete backup', async () => {
-  await start(1, 7)
+  await start(1)
   await fillScheduleLog()
   await skipWithoutCorrection('orders:scheduled', 1, 4)
   const { disk } = cluster.simulated.brokers[0]!

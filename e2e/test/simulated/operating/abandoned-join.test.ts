@@ -7,6 +7,7 @@ import { machineCredentials } from '../../../../apps/cli/src/machine/machine-cre
 import { checkLoad } from '../../../src/checks/load.js'
 import { FAULT_SETTINGS } from '../../../src/harness/fault-settings.js'
 import type { SimulatedBroker } from '../../../src/simulation/simulated-broker.js'
+import { PREVIOUS_FEATURE_LEVEL } from '../../../src/simulation/simulated-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
 import { BackgroundLoad } from '../../../src/workload/background-load.js'
 import { cluster, onCleanup, useClusterPerTest } from '../fixture.js'
@@ -189,8 +190,15 @@ test.each([2, 3])('a broker that disappears while it joins %i others is removed 
 
 test("a broker tells a machine that checks its join the broker's version and the cluster's feature level", async () => {
   const token = { clusterId: '', clusterSecret: 's'.repeat(40), adminKey: 'k'.repeat(40) }
-  await startEmpty({ brokers: 1, featureLevel: 9, env: { SLUICE_CLUSTER_SECRET: token.clusterSecret } })
+  await startEmpty({
+    brokers: 1,
+    featureLevel: PREVIOUS_FEATURE_LEVEL,
+    env: { SLUICE_CLUSTER_SECRET: token.clusterSecret },
+  })
   const { url } = cluster.simulated.brokers[0]!
   const response = await fetchWithProof(`${url}/peers`, {}, machineCredentials(token, '127.0.0.1', {}))
-  expect(await response.json()).toMatchObject({ version: BUILD_VERSION, feature_level: 9 })
+  expect(await response.json()).toMatchObject({
+    version: BUILD_VERSION,
+    feature_level: PREVIOUS_FEATURE_LEVEL,
+  })
 })

@@ -14,8 +14,8 @@ const LIMIT_MS = 400_000
 const startCluster = useClusterPerTest({ env: { SLUICE_READ_MANAGER_COUNT: '1' } })
 
 /** Loses broker 1 under load, after the logs were truncated, so that a new replica needs a snapshot. */
-async function loseFirstBroker(featureLevel: number): Promise<BackgroundLoad> {
-  await startCluster({ featureLevel })
+async function loseFirstBroker(): Promise<BackgroundLoad> {
+  await startCluster()
   await cluster.api.must('POST', '/topics', { topic_name: 'orders', partitions: PARTITIONS })
   const load = await BackgroundLoad.start(cluster.api, 'orders', { lanes: 4, paceMs: 100 })
   onCleanup(() => load.stop())
@@ -61,7 +61,7 @@ async function untilReplaced(): Promise<void> {
 }
 
 test('a replacement needs fewer metadata entries than it has moves, and loses nothing', async () => {
-  const load = await loseFirstBroker(10)
+  const load = await loseFirstBroker()
   const survivor = cluster.simulated.brokers[1]!
   await replace()
   const before = await metadataOf(survivor)
@@ -104,31 +104,29 @@ test.each(['before', 'after'])(
   },
 )
 
-test.each([
-  [10, 'the metadata leader'],
-  [10, 'the new broker'],
-  [10, 'every broker'],
-  [9, 'the metadata leader'],
-])('at feature level %i, nothing is lost if the power of %s fails amid many moves', async (level, victim) => {
-  const load = await loseFirstBroker(level)
-  const extra = await replace()
-  await untilMoving(20)
-  const live = cluster.simulated.brokers.slice(1)
-  const roles = await Promise.all(live.map(async (broker) => (await metadataOf(broker)).role))
-  const victims = live.filter(
-    (broker, i) =>
-      victim === 'every broker' || (victim === 'the new broker' ? broker === extra : roles[i] === 'leader'),
-  )
-  expect(victims).not.toEqual([])
-  for (const broker of victims) {
-    cluster.kill(broker)
-    broker.disk.losePower()
-    broker.database.crash()
-  }
-  await untilReplaced()
-  expect((await checkLoad(load)).faults).toEqual([])
-  await delay(5000)
-  const [first, ...others] = [2, 3, 4].map((id) => cluster.storedMessages(id, 'orders'))
-  expect(first!.size).toBe(PARTITIONS)
-  expect(others).toEqual([first, first])
-})
+test.each(['the metadata leader', 'the new broker', 'every broker'])(
+  'nothing is lost if the power of %s fails amid many moves',
+  async (victim) => {
+    const load = await loseFirstBroker()
+    const extra = await replace()
+    await untilMoving(20)
+    const live = cluster.simulated.brokers.slice(1)
+    const roles = await Promise.all(live.map(async (broker) => (await metadataOf(broker)).role))
+    const victims = live.filter(
+      (broker, i) =>
+        victim === 'every broker' || (victim === 'the new broker' ? broker === extra : roles[i] === 'leader'),
+    )
+    expect(victims).not.toEqual([])
+    for (const broker of victims) {
+      cluster.kill(broker)
+      broker.disk.losePower()
+      broker.database.crash()
+    }
+    await untilReplaced()
+    expect((await checkLoad(load)).faults).toEqual([])
+    await delay(5000)
+    const [first, ...others] = [2, 3, 4].map((id) => cluster.storedMessages(id, 'orders'))
+    expect(first!.size).toBe(PARTITIONS)
+    expect(others).toEqual([first, first])
+  },
+)

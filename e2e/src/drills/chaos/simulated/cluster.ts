@@ -27,15 +27,13 @@ export class SimulatedChaosCluster extends ChaosCluster {
   readonly databases = new SimulatedDatabases((id) => this.broker(id).database)
   readonly links: SimulatedLinks
   readonly disk: ChaosCluster['disk']
-  featureLevel: number
   readonly #world: World
   readonly #cluster: SimulatedCluster
 
-  private constructor(world: World, cluster: SimulatedCluster, featureLevel: number) {
+  private constructor(world: World, cluster: SimulatedCluster) {
     super()
     this.#world = world
     this.#cluster = cluster
-    this.featureLevel = featureLevel
     this.brokerIds = cluster.brokers.map(({ id }) => id)
     this.ports = cluster.loadBalancers.map(({ port }) => port)
     this.kafkaBrokers = cluster.kafkaBrokers
@@ -63,7 +61,7 @@ export class SimulatedChaosCluster extends ChaosCluster {
       featureLevel,
       env,
     })
-    return new SimulatedChaosCluster(world, cluster, featureLevel)
+    return new SimulatedChaosCluster(world, cluster)
   }
 
   get services(): readonly SimulatedService[] {

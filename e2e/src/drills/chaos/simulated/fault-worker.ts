@@ -92,11 +92,9 @@ export class SimulatedFaultWorker extends FaultWorker {
   }
 
   async #raiseLevel(): Promise<void> {
-    const level = Math.min(this.#cluster.featureLevel + 1, FEATURES.max)
     const api = new Api(...this.#cluster.ports)
-    await eventually(() => api.must('PATCH', '/settings', { feature_level: level }), RECOVERY_LIMIT_MS)
+    await eventually(() => api.must('PATCH', '/settings', { feature_level: FEATURES.max }), RECOVERY_LIMIT_MS)
     api.close()
-    this.#cluster.featureLevel = level
   }
 }
 

@@ -8,8 +8,8 @@ interface SimulatedScheduleOptions {
   readonly brokerCount: number
   readonly kinds: readonly FaultKind[]
   readonly count: number
-  /** How often to raise the feature level. */
-  readonly raises: number
+  /** Whether one episode raises the feature level. */
+  readonly raisesLevel: boolean
 }
 
 /** Longer than any planned episode. */
@@ -24,7 +24,7 @@ export function planSimulatedEpisodes({
   brokerCount,
   kinds,
   count,
-  raises,
+  raisesLevel,
 }: SimulatedScheduleOptions): readonly Episode[] {
   const others = kinds.filter((kind) => kind !== 'level-raised')
   const durationMs = count * EPISODE_MS_MAX
@@ -36,16 +36,18 @@ export function planSimulatedEpisodes({
     durationMs,
   })
   if (others.length === 0) {
-    if (raises === 0) throw new Error('this scenario cannot raise the feature level')
-    return planned.slice(0, Math.min(count, raises))
+    if (!raisesLevel) throw new Error('this scenario cannot raise the feature level')
+    return planned.slice(0, Math.min(count, 1))
   }
-  let raisesLeft = raises
+  let isRaisePending = raisesLevel
   return planned.slice(0, count).map(({ faults, holdMs, quietMs }, i) => {
     // A damaged log needs the planned duration.
     const isFixed = faults.some(({ kind }) => factsOf(kind).family === 'log')
     const isRaised =
-      random.below(count - i) < 2 * raisesLeft && faults.every(({ kind }) => mayJoin(kind, 'level-raised'))
-    if (isRaised) raisesLeft--
+      random.below(count - i) < 2 &&
+      isRaisePending &&
+      faults.every(({ kind }) => mayJoin(kind, 'level-raised'))
+    if (isRaised) isRaisePending = false
     return {
       faults: isRaised ? [...faults, { kind: 'level-raised', targets: [], seed: 0 }] : faults,
       holdMs: isFixed ? holdMs : holdMs * HOLD_FACTORS[random.below(HOLD_FACTORS.length)]!,

@@ -1,4 +1,3 @@
-import { hasFeature } from '@sluice/domain'
 import { Finding, type Subject } from '../journal.js'
 import {
   currentGroups,
@@ -49,7 +48,6 @@ export function checkDuplicate(
   const canNeverRun = (message: Message): boolean =>
     'dedup_until' in message.fields &&
     !isKept(message) &&
-    (hasFeature(swarm.featureLevel, 'lateDelayedKeys') || (message.position?.seenAt ?? Infinity) <= sentAt) &&
     isOverdue(swarm, message, latestStartOf(topic, message), Math.max(sentAt, message.dueAt))
   if (holders.every(canNeverRun))
     throw new Finding(

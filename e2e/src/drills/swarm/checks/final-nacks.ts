@@ -1,10 +1,6 @@
-import { hasFeature } from '@sluice/domain'
 import { expectationOf, EXPECTATIONS, jobIdOf } from '../ledger.js'
 import type { Lease, Swarm } from '../swarm.js'
 import { jobFinding } from './accounting.js'
-
-/** Below the level of `earlyFailures`, a nack that has waited this long for its dead letter leaves the job `active`. */
-const DEAD_LETTER_WAIT_MS = 2000
 
 /**
  * Checks that a job is `failed` as soon as its final nack is confirmed, and records that.
@@ -19,7 +15,6 @@ export async function checkFinalNack(
   const { group, message, validUntil } = lease
   const { isOwed, mayRun } = EXPECTATIONS[expectationOf(group, message)]
   if (!isOwed || !mayRun || Date.now() >= validUntil) return
-  if (!hasFeature(swarm.featureLevel, 'earlyFailures') && Date.now() - sentAt >= DEAD_LETTER_WAIT_MS) return
   const address = { topic: group.topic, group: group.name, job_id: jobIdOf(message.position!) }
   const { state, error, expires_at: expiresAt = 0 } = (await swarm.request('getJob', address)).job
   // `accountForJobs` checks whether retention was allowed to delete it.

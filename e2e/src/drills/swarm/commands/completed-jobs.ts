@@ -1,5 +1,4 @@
 import type { JobView } from '@sluice/contracts'
-import { hasFeature } from '@sluice/domain'
 import { pick } from '../../pick.js'
 import { jobFinding } from '../checks/accounting.js'
 import { NOTHING } from '../checks/isolation.js'
@@ -22,7 +21,7 @@ export const COMPLETED_JOB_COMMANDS: Commands = {
   discardCompletedJob(swarm, target) {
     const { topic, group } = target
     const message = jobIn(swarm, target, states)
-    if (message === undefined || !hasFeature(swarm.featureLevel, 'completedDiscards')) return undefined
+    if (message === undefined) return undefined
     const fields = { topic: topic.name, group: group.name, job_id: jobIdOf(message.position!), states }
     return {
       scope: NOTHING,
@@ -38,7 +37,6 @@ export const COMPLETED_JOB_COMMANDS: Commands = {
   },
 
   trimCompletedJobs(swarm, { topic, group }) {
-    if (!hasFeature(swarm.featureLevel, 'completedDiscards')) return undefined
     const address = { topic: topic.name, group: group.name }
     const ageMs = pick(swarm.random, [2000, 10_000])
     const cutoffAt = Date.now() - ageMs

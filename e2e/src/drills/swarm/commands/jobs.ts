@@ -1,4 +1,3 @@
-import { hasFeature } from '@sluice/domain'
 import { pick } from '../../pick.js'
 import { isOwed, jobFinding } from '../checks/accounting.js'
 import { NOTHING } from '../checks/isolation.js'
@@ -40,10 +39,9 @@ export const JOB_COMMANDS: Commands = {
       scope: { groups: [ownerOf(topic, group.id, message)!], messages: [message] },
       async run() {
         const fields = { topic: topic.name, group: group.name, job_id: jobIdOf(message.position!) }
-        const spares = hasFeature(swarm.featureLevel, 'sparingCancel') && message.position!.offset % 3 === 0
-        const forces = hasFeature(swarm.featureLevel, 'forcedCancel') && message.position!.offset % 3 === 1
-        const unstarted =
-          hasFeature(swarm.featureLevel, 'sparingCancel') && SPARED_UNSTARTED[message.position!.offset % 9]
+        const spares = message.position!.offset % 3 === 0
+        const forces = message.position!.offset % 3 === 1
+        const unstarted = SPARED_UNSTARTED[message.position!.offset % 9]
         const request = {
           ...fields,
           ...(spares && { active: false }),
@@ -91,7 +89,7 @@ export const JOB_COMMANDS: Commands = {
   },
 
   cancelDelayedJobForGroup(swarm, { topic, group, delayed }) {
-    if (delayed.size === 0 || !hasFeature(swarm.featureLevel, 'groupCancellations')) return undefined
+    if (delayed.size === 0) return undefined
     const fields = { topic: topic.name, group: group.name }
     return {
       scope: NOTHING,
@@ -192,8 +190,8 @@ export function retry(swarm: Swarm, topic: Topic, group: Group, message: Message
       message.wasRetried = true
       const send = (more: Fields) =>
         swarm.send('retryJob', { ...fields, ...more }, { topic: topic.name, message: message.name })
-      // Some retries first apply only to a backoff. The cluster accepts `states` from the version that spares jobs.
-      const isStaged = hasFeature(swarm.featureLevel, 'sparingCancel') && message.position!.offset % 4 === 0
+      // Some retries first apply only to a backoff.
+      const isStaged = message.position!.offset % 4 === 0
       const hasFailed = isStaged && (await swarm.request('getJob', fields)).job.state === 'failed'
       if (!isStaged || !(await send({ states: ['retrying'] })).retried) await send({})
       else if (hasFailed)

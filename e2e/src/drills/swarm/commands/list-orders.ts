@@ -1,4 +1,4 @@
-import { ALL_PRIORITIES, FEATURE_LEVELS } from '@sluice/domain'
+import { ALL_PRIORITIES } from '@sluice/domain'
 import { NOTHING } from '../checks/isolation.js'
 import { Finding } from '../journal.js'
 import { ownerOf } from '../ledger.js'
@@ -16,7 +16,6 @@ type Fields = Readonly<Record<string, unknown>>
 
 export const LIST_ORDER_COMMANDS: Commands = {
   compareListOrders(swarm, { topic, group }) {
-    if (swarm.featureLevel < FEATURE_LEVELS.listOrders) return undefined
     const fields = { topic: topic.name, group: ownerOf(topic, group.id)!.name }
     const limit = 1 + swarm.random.below(8)
     const list = (query: Fields): Promise<Status[]> => readList(swarm, { ...fields, limit, ...query })

@@ -1,4 +1,3 @@
-import { hasFeature } from '@sluice/domain'
 import { pick } from '../../pick.js'
 import { jobFinding } from '../checks/accounting.js'
 import type { Fields } from '../features/option-sets.js'
@@ -39,11 +38,9 @@ export const SEARCHED_JOB_COMMANDS: Commands = {
 
   retrySearchedJobs: (swarm, target) => changeMany(swarm, target, 'retryJobs', {}),
 
-  promoteSearchedJobs: (swarm, target) =>
-    hasFeature(swarm.featureLevel, 'bulkPromotion') ? promoteMany(swarm, target) : undefined,
+  promoteSearchedJobs: promoteMany,
 
   changeOldJobs(swarm, target) {
-    if (!hasFeature(swarm.featureLevel, 'jobAge')) return undefined
     const operation = pick(swarm.random, ['cancelJobs', 'retryJobs', 'discardJobs'] as const)
     const ageMs = pick(swarm.random, [0, 2000, 30_000])
     const cutoffAt = Date.now() - ageMs
@@ -65,10 +62,7 @@ function searchIn(swarm: Swarm, target: Target): Search {
     const ids = topic.messages.filter((one) => one.fields['dedup_key'] === dedupKey).map((one) => one.id)
     return { fields: { dedup_key: dedupKey }, messages: topic.messages.filter((one) => ids.includes(one.id)) }
   }
-  if (
-    id !== undefined &&
-    (kind === 'text' || (kind === 'search' && hasFeature(swarm.featureLevel, 'jobSearch')))
-  )
+  if (id !== undefined && (kind === 'text' || kind === 'search'))
     return { fields: { [kind]: id }, messages: topic.messages.filter((one) => one.id.includes(id)) }
   const selection = kind === 'key' ? { key: pick(swarm.random, KEYS) } : selectionIn(swarm, target)
   return { fields: selection, messages: selectedIn(topic, selection) }

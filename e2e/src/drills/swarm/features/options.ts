@@ -1,4 +1,4 @@
-import { FEATURE_LEVELS, groupSettings } from '@sluice/domain'
+import { groupSettings } from '@sluice/domain'
 import { randomId, randomUuid } from '@sluice/foundation'
 import { type Filter, GROUP_NAMES, KEYS } from '../ledger.js'
 
@@ -8,8 +8,6 @@ interface Option {
   /** The request must also have one option of each list. */
   readonly needs?: readonly (readonly string[])[]
   readonly excludes?: readonly string[]
-  /** A cluster at a lower feature level rejects it. */
-  readonly level?: number
 }
 
 export type OptionTable = Readonly<Record<string, Option>>
@@ -66,7 +64,7 @@ const JOB: OptionTable = Object.fromEntries(
     retry_backoff: ['fixed', 'exponential'],
     retry_delay_max_ms: [30_000],
     retry_jitter: [false, true],
-  }).map(([name, values]) => [name, { values, level: FEATURE_LEVELS.jobOptions }]),
+  }).map(([name, values]) => [name, { values }]),
 )
 
 /** Only some seeds use any of them, because most change how every job of a topic is delivered. */
@@ -95,7 +93,7 @@ const MESSAGE: OptionTable = {
   },
   dedup_key: { values: ['d1', 'd2', 'd3'] },
   'dedup_until=finished': { needs: [['dedup_key']] },
-  'dedup_until=removed': { needs: [['dedup_key']], level: FEATURE_LEVELS.keptKeys },
+  'dedup_until=removed': { needs: [['dedup_key']] },
   dedup_group: { values: GROUP_NAMES, needs: [['dedup_until=finished', 'dedup_until=removed']] },
   ticket: { values: () => [randomUuid()], needs: [['source'], ['dedup_key']] },
   delay_ms: { values: [1000, 20_000, 1_800_000] },
@@ -159,8 +157,8 @@ export type OptionKind = keyof typeof OPTIONS
 /** Adds an option for each choice of a group setting other than its default, and the orders that a setting needs. */
 function withDeclaredRules(own: OptionTable): OptionTable {
   const table = { ...own }
-  for (const { field, type, orders, level } of groupSettings()) {
-    const rules = { level, ...(orders && { needs: [orders.map((order) => `order=${order}`)] }) }
+  for (const { field, type, orders } of groupSettings()) {
+    const rules = orders === undefined ? {} : { needs: [orders.map((order) => `order=${order}`)] }
     if ('choices' in type) for (const choice of type.choices.slice(1)) table[`${field}=${choice}`] = rules
     else if (field in own) table[field] = { ...own[field], ...rules }
   }

@@ -137,7 +137,6 @@ export default {
   globalSetup: '<rootDir>/scripts/jest/global-setup.js',
   globalTeardown: '<rootDir>/scripts/jest/global-teardown.js',
   testSequencer: '<rootDir>/scripts/jest/sequencer.js',
-  reporters: ['<rootDir>/scripts/jest/slowest-files.js', 'default'],
   // For tests of whole clusters. `npm test` uses four, because its tests wait more than they compute.
   maxWorkers: 2,
   // Node never frees the ES modules of a finished test file. A worker would grow beyond a gigabyte, and need longer to exit

@@ -42,7 +42,11 @@ export const AREAS = {
     'apps/cli/test/run-cluster.test.ts',
     'loadtest/test/stalls/{probe,sample}.test.ts',
   ],
-  packaging: ['e2e/test/packaging/*.test.ts', 'apps/cli/test/test-broker.test.ts'],
+  packaging: [
+    'e2e/test/packaging/*.test.ts',
+    'e2e/test/ci/resume.test.ts',
+    'apps/cli/test/test-broker.test.ts',
+  ],
   python: ['e2e/test/python/*.test.ts'],
   raft: [
     'libs/raft/test/{admin/admin-tcp,example-atm,node/tcp,packed,readme,testing/sim,transport/abuse}.test.ts',
@@ -61,7 +65,7 @@ export const AREAS = {
 
 /**
  * The files of the areas that the gate runs: about one for each boundary and kind of fault. `.ci/run rest` runs every file
- * that is not listed here. The gate must take less than 25 minutes on two cores.
+ * that is not listed here. The gate must take at most 15 minutes on two idle cores.
  */
 export const GATE = [
   // The HTTP API, the client library and the CLI

@@ -1,5 +1,6 @@
 import { runInContext } from 'node:vm'
 import { TestEnvironment } from 'jest-environment-node'
+import { measureCpuTime } from './cpu-time.js'
 import { shareCompiledDependencies } from './shared-scripts.js'
 
 shareCompiledDependencies()
@@ -38,8 +39,11 @@ const SHARED_CLASSES = [Error, AggregateError, RangeError, SyntaxError, TypeErro
  * the hot ones as constants, which removes that cost.
  */
 export default class Environment extends TestEnvironment {
+  #reportCpuTime
+
   constructor(config, context) {
     super(config, context)
+    this.#reportCpuTime = measureCpuTime(context.testPath)
     // Jest's teardown would clear the properties of a global's value, but leaves getters alone.
     const share = (name, value) =>
       Object.defineProperty(this.global, name, { configurable: true, get: () => value })
@@ -47,5 +51,10 @@ export default class Environment extends TestEnvironment {
     if (config.projectConfig.testEnvironmentOptions.sharesClasses)
       for (const shared of SHARED_CLASSES) share(shared.name, shared)
     runInContext(`const { ${GLOBALS.join(', ')} } = globalThis`, this.context)
+  }
+
+  async teardown() {
+    await super.teardown()
+    this.#reportCpuTime()
   }
 }

@@ -31,6 +31,13 @@ function groupOf({ context: { config } }) {
  * durations of the last run, but in a fresh clone it knows only the file sizes.
  */
 export default class LongFirstSequencer extends Sequencer {
+  /** Deals the files out in round-robin order, so that each shard gets its share of the slow files and of each area. */
+  shard(tests, { shardCount, shardIndex }) {
+    return tests
+      .toSorted((a, b) => rankOf(a) - rankOf(b) || (a.path < b.path ? -1 : 1))
+      .filter((_, at) => at % shardCount === shardIndex - 1)
+  }
+
   sort(tests) {
     const sorted = super.sort(tests)
     const knowsDurations = sorted.every(({ duration }) => duration !== undefined)

@@ -6,7 +6,6 @@ export default {
   ...config.projects.find(({ displayName }) => displayName === 'simulated'),
   rootDir: fileURLToPath(new URL('../..', import.meta.url)),
   testSequencer: config.testSequencer,
-  reporters: config.reporters,
   // A new worker has to load and optimise all services again.
   workerIdleMemoryLimit: '1500MB',
 }

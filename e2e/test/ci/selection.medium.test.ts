@@ -24,9 +24,12 @@ test('every test file runs either in the gate or in the rest', () => {
   expect(selected.sort()).toEqual(files.filter((file) => existsSync(path.join(ROOT, file))).sort())
 })
 
-test('every entry of the gate is a slow test file, so that a renamed file cannot leave the gate unnoticed', () => {
+test('the shards of the release check have each slow file once, including every entry of the gate', () => {
   const script =
     "import('./scripts/test-areas.js').then(({ GATE }) => GATE.forEach((file) => console.log(file)))"
-  const slow = filesOf('release', '--selectProjects', 'slow')
+  const filesIn = (shard: string) => filesOf('release', `--shard=${shard}`, '--selectProjects', 'slow')
+  const slow = [...filesIn('1/2'), ...filesIn('2/2')]
+  expect(slow.sort()).toEqual(filesIn('1/1').sort())
+  // Otherwise a renamed file would leave the gate unnoticed.
   expect(linesOf(process.execPath, ['-e', script]).filter((file) => !slow.includes(file))).toEqual([])
 })

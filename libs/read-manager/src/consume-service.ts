@@ -1,6 +1,6 @@
 import type { ActivityReporter, MetadataFollower } from '@sluice/broker-client'
 import { type AttemptClock, ATTEMPTS_PER_MS, type DeliveryReceipt } from '@sluice/contracts'
-import { BrokerError, hasFeature } from '@sluice/domain'
+import { BrokerError } from '@sluice/domain'
 import { type Random, systemClock } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
 import { CallerWatch } from './consume/caller.js'
@@ -88,16 +88,14 @@ export class ConsumeService {
       activity.seen('consumer', consumer.id)
       if (member !== undefined && consumer.leases?.order !== 'partition') throw hasNoMembers(consumer)
       const isRetry = isFirst && request.isRetry
-      const { featureLevel } = this.#parts.metadata.state.settings
       const passRequest = {
         consumer,
         messagesMax,
         hasOthers,
         defersLast,
-        sharesLast: hasFeature(featureLevel, 'sharedLastAttempts') ? request.sharesLast : undefined,
-        startsAtOnce:
-          request.startsAtOnce && hasFeature(featureLevel, 'jobOptions') ? request.startsAtOnce : undefined,
-        worker: hasFeature(featureLevel, 'jobs') ? request.worker : undefined,
+        sharesLast: request.sharesLast,
+        startsAtOnce: request.startsAtOnce || undefined,
+        worker: request.worker,
         member,
         requestId,
         isRetry,

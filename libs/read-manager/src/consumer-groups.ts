@@ -8,10 +8,7 @@ import {
 import {
   BrokerError,
   type ConsumerId,
-  FEATURE_LEVELS,
   type GroupSettingsChange,
-  hasFeature,
-  requireFeature,
   type TopicName,
   withFirstDelay,
 } from '@sluice/domain'
@@ -90,34 +87,21 @@ export class ConsumerGroups {
    * Joins a consumer group, and returns the consumer id that its members share. The first member registers the consumer
    * and sets its start position. A later member changes the settings that it specifies.
    * @param by the author of a change, for the audit trail
-   * @throws BrokerError TOPIC_NOT_FOUND, GROUP_MISMATCH, INVALID_REQUEST, UNSUPPORTED_VERSION
+   * @throws BrokerError TOPIC_NOT_FOUND, GROUP_MISMATCH, INVALID_REQUEST
    */
   async join(registration: GroupRegistration, by: string): Promise<Joined> {
     const { topic, groupName, settings } = registration
     await this.#metadata.refresh()
-    if (registration.otherTopics !== undefined)
-      requireFeature(this.#metadata.state.settings.featureLevel, 'queueCommands', 'other_topics', {
-        field: 'other_topics',
-      })
     const known = this.#metadata.state.consumerOfGroup(topic, groupName)
     const [consumer, startWarnings] = known === undefined ? await this.#start(registration) : [known, []]
     checkJoin(consumer, registration)
-    const [changed] = changedSettings(consumer, this.#completed(consumer, settings))
-    if (changed !== undefined) {
-      if (!hasFeature(this.#metadata.state.settings.featureLevel, 'consumerChanges'))
-        throw mismatch(
-          consumer,
-          changed,
-          `Use the group's value, or raise the cluster to feature level ${FEATURE_LEVELS.consumerChanges} to change it.`,
-        )
+    if (changedSettings(consumer, withDefaults(consumer, settings)).length > 0)
       await this.#change(consumer, settings, by)
-    }
     await this.#noteHost(consumer, registration.host)
     this.#activity.seen('consumer', consumer.id)
     const { warnings: takeoverWarnings = [], ...report } =
       registration.start?.kind === 'group' ? await this.takeoverReport(consumer) : {}
-    const created = known === undefined && registration.otherTopics !== undefined ? [topic] : []
-    const pauseWarnings = inheritedPauseWarnings(this.#metadata.state, [consumer], created)
+    const pauseWarnings = inheritedPauseWarnings(this.#metadata.state, [consumer])
     const warnings = [...startWarnings, ...takeoverWarnings, ...pauseWarnings]
     return { consumerId: consumer.id, ...(warnings.length > 0 && { warnings }), ...report }
   }
@@ -170,7 +154,7 @@ export class ConsumerGroups {
    * settings are valid in every one of those topics.
    * @param authorize throws when the caller may not change the group in this topic
    * @returns the group's consumers with their new settings
-   * @throws BrokerError GROUP_NOT_FOUND, GROUP_MISMATCH, INVALID_REQUEST, UNSUPPORTED_VERSION
+   * @throws BrokerError GROUP_NOT_FOUND, GROUP_MISMATCH, INVALID_REQUEST
    */
   async alter(
     { groupName, topic, settings }: AlterGroupRequest,
@@ -218,21 +202,14 @@ export class ConsumerGroups {
     readonly topic: TopicName
   }): Promise<string[] | undefined> {
     const { consumerId: id, topic } = identity
-    const replacedBy = (): string[] | undefined => {
-      const consumer = this.#metadata.state.consumer(id)
-      return consumer?.topic === topic ? this.replacedBy(consumer) : undefined
-    }
     await this.#metadata.refresh()
-    if (!hasFeature(this.#metadata.state.settings.featureLevel, 'groupSplits')) {
-      const successors = replacedBy()
-      if (successors === undefined) await this.#offsets.pause(identity, false)
-      return successors
-    }
     const result = await this.#metadata.propose(
       { kind: 'resume-unreplaced', at: this.#clock.now(), id, topic },
       { timeoutMs: this.#timeoutMs, retriable: true },
     )
-    return result['isReplaced'] === true ? (replacedBy() ?? []) : undefined
+    if (result['isReplaced'] !== true) return undefined
+    const consumer = this.#metadata.state.consumer(id)
+    return (consumer && this.replacedBy(consumer)) ?? []
   }
 
   /** @throws BrokerError TOPIC_NOT_FOUND, GROUP_NOT_FOUND */
@@ -283,22 +260,15 @@ export class ConsumerGroups {
 
   async #noteHost({ id, hosts = [] }: ConsumerInfo, host: string | undefined): Promise<void> {
     if (host === undefined || hosts.includes(host)) return
-    if (!hasFeature(this.#metadata.state.settings.featureLevel, 'clientHosts')) return
     await this.#metadata.propose(
       { kind: 'note-member-host', at: this.#clock.now(), id, host },
       { timeoutMs: this.#timeoutMs, retriable: true },
     )
   }
 
-  /** Adds the first delay of a backoff, unless the feature level would then reject the change. */
-  #completed({ leases }: ConsumerInfo, settings: GroupSettingsChange): GroupSettingsChange {
-    const canChange = hasFeature(this.#metadata.state.settings.featureLevel, 'consumerChanges')
-    return leases !== undefined && canChange ? withFirstDelay(settings, leases.retry) : settings
-  }
-
   async #change(consumer: ConsumerInfo, settings: GroupSettingsChange, by: string): Promise<void> {
     const { id, topic } = consumer
-    const change = this.#completed(consumer, settings)
+    const change = withDefaults(consumer, settings)
     await this.#metadata.propose(
       { kind: 'alter-consumer', at: this.#clock.now(), id, topic, change, by },
       { timeoutMs: this.#timeoutMs, retriable: true },
@@ -353,12 +323,9 @@ export class ConsumerGroups {
   }
 
   async #register(registration: GroupRegistration, start?: ResolvedStart): Promise<ConsumerId> {
-    const { featureLevel } = this.#metadata.state.settings
-    requireFeature(featureLevel, 'consumerGroups', 'a consumer group')
     // The consumer is ephemeral until it is named, so that it expires if this process crashes in between.
-    const isEphemeral = hasFeature(featureLevel, 'clientExpiry')
-    return (await this.#offsets.register({ ...registration, isEphemeral }, registration.host, start))
-      .consumerId
+    const ephemeral = { ...registration, isEphemeral: true }
+    return (await this.#offsets.register(ephemeral, registration.host, start)).consumerId
   }
 
   /** The group name is assigned last, so that other members find the consumer only once it is at its start position. */
@@ -412,6 +379,11 @@ function checkChange(consumer: ConsumerInfo, settings: GroupSettingsChange): voi
       { field: 'filter', from: filter ?? 'none', to: settings.filter },
       fixedAdvice(consumer, 'filter'),
     )
+}
+
+/** Adds the first delay of a backoff. */
+function withDefaults({ leases }: ConsumerInfo, settings: GroupSettingsChange): GroupSettingsChange {
+  return leases === undefined ? settings : withFirstDelay(settings, leases.retry)
 }
 
 function partlyChanged(

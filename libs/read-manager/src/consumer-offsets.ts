@@ -19,7 +19,6 @@ import {
   hasDeadLetterName,
   toConsumerId,
   type TopicName,
-  hasFeature,
 } from '@sluice/domain'
 import { type Clock, delay, randomId, Task } from '@sluice/foundation'
 import {
@@ -29,7 +28,6 @@ import {
   isClosing,
   type MetadataState,
   type PartitionInfo,
-  removalFence,
   type TopicInfo,
 } from '@sluice/metadata'
 import type { ConsumerDirectory, ConsumerIdentity } from './consumer-directory.js'
@@ -189,7 +187,7 @@ export class ConsumerOffsets {
     const { consumerId: id, topic } = consumer
     const [at, isPaused] = [this.#clock.now(), pause !== false]
     await this.#metadata.propose(
-      pause === 'for-takeover' && hasFeature(this.#metadata.state.settings.featureLevel, 'groupSplits')
+      pause === 'for-takeover'
         ? { kind: 'begin-takeover', at, id, topic }
         : { kind: 'pause-consumer', at, id, topic, isPaused },
       { timeoutMs: this.#timeoutMs, retriable: true },
@@ -244,16 +242,6 @@ export class ConsumerOffsets {
     }
     if (consumer.ack !== 'each') return { partitions: await seekAll() }
     const clears = request.clearsCancellations === true
-    // At a lower level every seek clears them, and older brokers reject the flags.
-    const mayKeep = (): boolean => hasFeature(this.#metadata.state.settings.featureLevel, 'outcomeLog')
-    if (!mayKeep()) {
-      const moved = await seekAll()
-      // The seek has succeeded, even if the metadata is unavailable.
-      await this.#metadata.refresh().catch(() => undefined)
-      if (!mayKeep()) return { partitions: moved, cancellations: 'cleared' }
-      // The level was raised meanwhile, so each leader may have kept or cleared them.
-      if (!clears) return { partitions: moved }
-    }
     const moved = await seekAll({ keepsOutcomes: true, ...(clears && { clearsCancellations: true }) })
     return { partitions: moved, cancellations: clears ? 'cleared' : 'kept' }
   }
@@ -264,9 +252,11 @@ export class ConsumerOffsets {
    */
   async #fenceRemoval(topic: TopicName, partitions: readonly PartitionInfo[]): Promise<void> {
     const info = this.#metadata.state.topic(topic)
-    const fence = removalFence(this.#metadata.state.settings.featureLevel, topic, this.#clock.now())
-    if (info !== undefined && fence !== undefined && partitions.some(({ number }) => isClosing(info, number)))
-      await this.#metadata.propose(fence, { timeoutMs: this.#timeoutMs, retriable: true })
+    if (info !== undefined && partitions.some(({ number }) => isClosing(info, number)))
+      await this.#metadata.propose(
+        { kind: 'note-closing-seek', at: this.#clock.now(), topic },
+        { timeoutMs: this.#timeoutMs, retriable: true },
+      )
     const removed = partitions.find(
       ({ groupId }) => this.#metadata.state.partitionByGroup(groupId) === undefined,
     )
@@ -312,26 +302,20 @@ export class ConsumerOffsets {
     raftGroupId: GroupId,
     consumerId: number,
   ): Promise<LeaseCountFields & Pick<PartitionPosition, 'last_acked'> & Pick<LeaseCounts, 'filtered'>> {
-    try {
-      const counts = await this.#leaseClient.leaseCounts(raftGroupId, consumerId, {
-        timeoutMs: this.#timeoutMs,
-      })
-      const { undelivered, leased, backingOff, blocked, parked, lastAcked, filtered } = counts
-      return {
-        filtered,
-        undelivered,
-        leased,
-        backing_off: backingOff,
-        blocked,
-        parked,
-        ...(lastAcked !== undefined && {
-          last_acked: { offset: lastAcked.offset, log_epoch: lastAcked.logEpoch },
-        }),
-      }
-    } catch (error) {
-      // A broker of version 0.3.0 has no such counts.
-      if (error instanceof BrokerError && error.code === 'UNSUPPORTED_VERSION') return {}
-      throw error
+    const counts = await this.#leaseClient.leaseCounts(raftGroupId, consumerId, {
+      timeoutMs: this.#timeoutMs,
+    })
+    const { undelivered, leased, backingOff, blocked, parked, lastAcked, filtered } = counts
+    return {
+      filtered,
+      undelivered,
+      leased,
+      backing_off: backingOff,
+      blocked,
+      parked,
+      ...(lastAcked !== undefined && {
+        last_acked: { offset: lastAcked.offset, log_epoch: lastAcked.logEpoch },
+      }),
     }
   }
 

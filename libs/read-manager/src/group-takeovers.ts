@@ -5,15 +5,9 @@ import {
   topicNotFound,
 } from '@sluice/broker-client'
 import type { RegisterConsumerRequest } from '@sluice/contracts'
-import { BrokerError, type ConsumerId, filtersOverlap, hasFeature, requireFeature } from '@sluice/domain'
+import { BrokerError, type ConsumerId, filtersOverlap } from '@sluice/domain'
 import { type Clock, delay } from '@sluice/foundation'
-import {
-  type ConsumerInfo,
-  type PartitionInfo,
-  predecessorsMaxAt,
-  sharesOf,
-  takeoverConflict,
-} from '@sluice/metadata'
+import { type ConsumerInfo, type PartitionInfo, predecessorsMaxAt, takeoverConflict } from '@sluice/metadata'
 import type { ConsumerOffsets } from './consumer-offsets.js'
 import { GroupNotFound } from './group-not-found.js'
 import { countLeftBehind, type LeftBehind } from './jobs/left-behind.js'
@@ -41,13 +35,10 @@ export class GroupTakeovers {
 
   /**
    * The caller refreshes the metadata first.
-   * @throws BrokerError UNSUPPORTED_VERSION, TOPIC_NOT_FOUND, GROUP_NOT_FOUND, GROUP_MISMATCH, GROUP_LIMIT
+   * @throws BrokerError TOPIC_NOT_FOUND, GROUP_NOT_FOUND, GROUP_MISMATCH, GROUP_LIMIT
    */
   predecessor({ topic, topicField, settings }: RegisterConsumerRequest, groupName: string): ConsumerInfo {
     const { state } = this.#parts.metadata
-    requireFeature(state.settings.featureLevel, 'groupTakeover', 'Starting where another group is', {
-      field: 'start',
-    })
     if (state.topic(topic) === undefined) throw topicNotFound(topic, topicField)
     const consumer = state.consumerOfGroup(topic, groupName)
     if (consumer === undefined)
@@ -59,14 +50,11 @@ export class GroupTakeovers {
       )
     const conflict = takeoverConflict(state, consumer, settings.filter)
     if (conflict !== undefined) throw rejection('GROUP_MISMATCH', conflict)
-    const { featureLevel } = state.settings
-    if (sharesOf(state, consumer).length > 0)
-      requireFeature(featureLevel, 'groupSplits', 'Splitting a group', { field: 'start' })
-    const countMax = predecessorsMaxAt(featureLevel)
+    const countMax = predecessorsMaxAt(state.settings.featureLevel)
     if (consumer.predecessors?.length === countMax)
       throw rejection(
         'GROUP_LIMIT',
-        `Group ${groupName} of topic ${topic} follows ${countMax} replacements, which is the limit at feature level ${featureLevel}. Let it finish its jobs, and start the new group at a time instead.`,
+        `Group ${groupName} of topic ${topic} follows ${countMax} replacements, which is the limit. Let it finish its jobs, and start the new group at a time instead.`,
       )
     return consumer
   }
@@ -85,13 +73,9 @@ export class GroupTakeovers {
     return countLeftBehind(this.#parts, consumer)
   }
 
-  /**
-   * Ends the pause of a takeover that was rejected, unless another attempt needs it.
-   * @param predecessor as it was before this attempt
-   */
-  async abandon(predecessor: ConsumerInfo): Promise<void> {
-    const { metadata, offsets, clock, timeoutMs } = this.#parts
-    const { id, topic, isPaused } = predecessor
+  /** Ends the pause of a takeover that was rejected, unless another attempt needs it. */
+  async abandon({ id }: ConsumerInfo): Promise<void> {
+    const { metadata, clock, timeoutMs } = this.#parts
     const current = metadata.state.consumer(id)
     if (current === undefined || metadata.state.successorsOf(current).length > 0) return
     const { takeoverAttemptAt: lastSeenAtMax } = current
@@ -100,8 +84,6 @@ export class GroupTakeovers {
         { kind: 'abandon-takeover', at: clock.now(), id, lastSeenAtMax },
         { timeoutMs, retriable: true },
       )
-    else if (isPaused !== true && !hasFeature(metadata.state.settings.featureLevel, 'groupSplits'))
-      await offsets.pause({ consumerId: id, topic }, false)
   }
 
   /**

@@ -1,4 +1,3 @@
-import { hasFeature } from '@sluice/domain'
 import type { ConsumerInfo, MetadataState } from '@sluice/metadata'
 import type { Warnings } from './kafka-namesakes.js'
 
@@ -8,26 +7,14 @@ const NAMED_MAX = 10
 /**
  * Returns a warning if a group is paused in topics in which no request has paused it.
  * @param groups the consumers of one group name
- * @param created the topics in which this request has created the group. Below feature level 11, an inherited pause has
- * no record, so only that request can tell.
  */
-export function inheritedPauseWarnings(
-  state: MetadataState,
-  groups: readonly ConsumerInfo[],
-  created: readonly string[],
-): Warnings {
-  const hasRecords = hasFeature(state.settings.featureLevel, 'pauseSources')
-  const paused = groups.filter(({ topic, isPaused, pauseSources }) =>
-    hasRecords ? pauseSources !== undefined : isPaused === true && created.includes(topic),
-  )
+export function inheritedPauseWarnings(state: MetadataState, groups: readonly ConsumerInfo[]): Warnings {
+  const paused = groups.filter(({ pauseSources }) => pauseSources !== undefined)
   const [first] = paused
   if (first === undefined) return []
-  const sources = (first.pauseSources ?? []).flatMap((id) => state.consumer(id) ?? [])
-  const cause = hasRecords
-    ? `until it is resumed in ${topicsText(sources)}`
-    : 'because it is paused in its other topics'
+  const sources = first.pauseSources!.flatMap((id) => state.consumer(id) ?? [])
   const command = `sluice group resume ${first.groupName!} --topic ${paused.length === 1 ? first.topic : '<topic>'}`
-  const message = `Group ${first.groupName!} starts paused in ${topicsText(paused)}, ${cause}. To run these jobs now, use queue.resume() or "${command}".`
+  const message = `Group ${first.groupName!} starts paused in ${topicsText(paused)}, until it is resumed in ${topicsText(sources)}. To run these jobs now, use queue.resume() or "${command}".`
   return [{ code: 'PAUSE_INHERITED', message }]
 }
 

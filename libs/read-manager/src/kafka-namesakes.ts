@@ -5,7 +5,7 @@ import {
   type ResponseOf,
   type SeekTarget,
 } from '@sluice/contracts'
-import { BrokerError, GROUP_LOG, type GroupId, requireFeature } from '@sluice/domain'
+import { BrokerError, GROUP_LOG, type GroupId } from '@sluice/domain'
 import { endedWithin } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 
@@ -39,16 +39,13 @@ export class KafkaNamesakes {
 
   /**
    * Returns the start positions for `start: kafka`. It omits the partitions that start at their oldest message.
-   * @throws BrokerError UNSUPPORTED_VERSION, TOPIC_NOT_FOUND, GROUP_NOT_FOUND, GROUP_NOT_EMPTY, OFFSET_OUT_OF_RANGE
+   * @throws BrokerError TOPIC_NOT_FOUND, GROUP_NOT_FOUND, GROUP_NOT_EMPTY, OFFSET_OUT_OF_RANGE
    */
   async startOf(
     group: NewGroup,
   ): Promise<{ readonly targets: ReadonlyMap<GroupId, SeekTarget>; readonly warnings: Warnings }> {
     const { groupName, topic, topicField, settings } = group
     const { state } = this.#parts.metadata
-    requireFeature(state.settings.featureLevel, 'kafkaStart', "Starting at a Kafka group's offsets", {
-      field: 'start',
-    })
     if (state.topic(topic) === undefined) throw topicNotFound(topic, topicField)
     const { commits, hasMembers } = await this.#read(group, this.#parts)
     // This check comes first, so that a key learns nothing about groups of other topics.

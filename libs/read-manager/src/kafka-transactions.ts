@@ -1,13 +1,6 @@
 import type { MetadataFollower, PartitionClient } from '@sluice/broker-client'
 import { groupLogPartitionOf, type ResponseOf, type RpcRequest, type RpcResponse } from '@sluice/contracts'
-import {
-  BrokerError,
-  type Feature,
-  GROUP_LOG,
-  type GroupId,
-  hasFeature,
-  requireFeature,
-} from '@sluice/domain'
+import { BrokerError, GROUP_LOG, type GroupId } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import type { Logger } from 'pino'
 import { durationText } from './stats/problems/amount-text.js'
@@ -58,9 +51,7 @@ export class KafkaTransactions {
         field: 'topic',
         outcome: 'no',
       })
-    const logs = hasFeature(state.settings.featureLevel, 'kafkaTransactions')
-      ? state.partitionsOf(GROUP_LOG)
-      : []
+    const logs = state.partitionsOf(GROUP_LOG)
     const [held, results] = await Promise.all([
       logs.length === 0 ? [] : stats.heldPartitions(),
       Promise.allSettled(
@@ -87,21 +78,21 @@ export class KafkaTransactions {
     }
   }
 
-  /** @throws BrokerError TRANSACTION_NOT_FOUND, TRANSACTION_NOT_OPEN, UNSUPPORTED_VERSION */
+  /** @throws BrokerError TRANSACTION_NOT_FOUND, TRANSACTION_NOT_OPEN */
   async abort(request: RpcRequest<'ABORT_TRANSACTION'>['request'], by: string): Promise<Transaction> {
     const { partitions, timeoutMs } = this.#parts
     const { transactionalId } = request
-    const log = await this.#logOf(transactionalId, 'kafkaTransactions', 'Aborting a transaction')
+    const log = await this.#logOf(transactionalId)
     const aborted = await partitions.abortTransaction(log, request, { timeoutMs })
     const reason = `aborted ${auditedName(transactionalId)} after ${durationText(aborted.ageMs)}`
     await this.#audit({ kind: 'note-aborted-transaction', reason, by })
     return viewOf(aborted)
   }
 
-  /** @throws BrokerError TRANSACTION_NOT_FOUND, TRANSACTION_UNFINISHED, UNSUPPORTED_VERSION */
+  /** @throws BrokerError TRANSACTION_NOT_FOUND, TRANSACTION_UNFINISHED */
   async free(transactionalId: string, by: string): Promise<FreedId> {
     const { partitions, timeoutMs } = this.#parts
-    const log = await this.#logOf(transactionalId, 'freedIds', 'Freeing a transactional id')
+    const log = await this.#logOf(transactionalId)
     const { producerId, epoch } = await partitions.freeTransactionalId(
       log,
       { transactionalId },
@@ -111,11 +102,10 @@ export class KafkaTransactions {
     return { transactional_id: transactionalId, producer_id: producerId, producer_epoch: epoch }
   }
 
-  /** Returns the partition of the group log that has an id, once the cluster is known to have a feature. */
-  async #logOf(transactionalId: string, feature: Feature, action: string): Promise<GroupId> {
+  /** Returns the partition of the group log that has an id. */
+  async #logOf(transactionalId: string): Promise<GroupId> {
     const { metadata } = this.#parts
     await metadata.refresh()
-    requireFeature(metadata.state.settings.featureLevel, feature, action)
     const log = groupLogPartitionOf(transactionalId, metadata.state.partitionsOf(GROUP_LOG))
     if (log !== undefined) return log.groupId
     const name = JSON.stringify(transactionalId)

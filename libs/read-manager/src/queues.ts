@@ -1,6 +1,6 @@
 import { type ActivityReporter, type MetadataFollower, topicNotFound } from '@sluice/broker-client'
 import { type CreateQueueRequest, newLeaseTerms, type QueueRequest } from '@sluice/contracts'
-import { BrokerError, type ConsumerId, requireFeature, type TopicName } from '@sluice/domain'
+import { BrokerError, type ConsumerId, type TopicName } from '@sluice/domain'
 import { type Clock, delay } from '@sluice/foundation'
 import { type ConsumerInfo, isReplaced, type MetadataCommand, replacedQueueText } from '@sluice/metadata'
 import {
@@ -60,9 +60,8 @@ export class Queues {
     const { metadata, activity } = this.#parts
     const { topics, groupName, start, ifMissing } = creation
     for (let count = 0; count < ATTEMPTS_MAX; count++) {
-      await this.#refreshAtLevel()
+      await metadata.refresh()
       const { state } = metadata
-      if (ifMissing) requireFeature(state.settings.featureLevel, 'ifMissing', 'if_missing')
       for (const topic of topics)
         authorize(topic, {
           exists: state.topic(topic) !== undefined,
@@ -76,15 +75,12 @@ export class Queues {
       const reports = await Promise.all(
         (start?.kind === 'group' ? groups : []).map((group) => this.#parts.groups.takeoverReport(group)),
       )
-      const created = members
-        .filter(({ lacks }) => lacks !== 'nothing')
-        .map(({ registration }) => registration.topic)
       return {
         groups,
         warnings: [
           ...warnings,
           ...reports.flatMap((report) => report.warnings ?? []),
-          ...inheritedPauseWarnings(metadata.state, groups, created),
+          ...inheritedPauseWarnings(metadata.state, groups),
           // With `ifMissing`, the caller has asked that longer periods stay.
           ...(ifMissing ? [] : this.#parts.groups.retentionWarnings(groups, creation.settings)),
         ],
@@ -99,9 +95,9 @@ export class Queues {
     )
   }
 
-  /** @throws BrokerError TOPIC_NOT_FOUND, GROUP_NOT_FOUND, GROUP_MISMATCH, UNSUPPORTED_VERSION */
+  /** @throws BrokerError TOPIC_NOT_FOUND, GROUP_NOT_FOUND, GROUP_MISMATCH */
   async setPaused(queue: QueueRequest, isPaused: boolean): Promise<void> {
-    await this.#refreshAtLevel()
+    await this.#parts.metadata.refresh()
     // The command checks this too, but its error cannot list the topic's groups.
     this.#groupsOf(queue)
     await this.#propose({ kind: 'pause-queue', at: this.#parts.clock.now(), ...queue, isPaused })
@@ -117,11 +113,6 @@ export class Queues {
     if (replaced === undefined) return groups.every((group) => group.isPaused === true)
     const text = replacedQueueText(replaced, state.successorsOf(replaced))
     throw new BrokerError('GROUP_MISMATCH', text, { field: 'group', outcome: 'no' })
-  }
-
-  async #refreshAtLevel(): Promise<void> {
-    await this.#parts.metadata.refresh()
-    requireFeature(this.#parts.metadata.state.settings.featureLevel, 'queueCommands', 'A command for a queue')
   }
 
   #groupsOf({ topics, groupName }: QueueRequest): readonly ConsumerInfo[] {

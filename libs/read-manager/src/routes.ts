@@ -107,13 +107,17 @@ function addConsumeRoutes(
     return {
       consumer_id: consumerId,
       cluster_id: clusterId(),
-      ...(ack === 'each' && { topic_lineage: lineage(topic), accepts_may_wait: true }),
+      ...(ack === 'each' && {
+        topic_lineage: lineage(topic),
+        // Only 0.10.0 reads this. Remove it in the release after 0.11.0.
+        accepts_may_wait: true,
+      }),
       topic,
       ...details,
       ...(groupName === undefined ? {} : { group: groupName }),
       ...(consumer.predecessors && { replaces: consumer.predecessors.map((one) => one.groupName) }),
       ...(ack === 'each' ? { settings: consumerView(consumer, groups).settings } : {}),
-      // Older clients match on this wording.
+      // Clients of the earlier system match on this wording.
       message: `Consumer ID ${consumerId} subscribed to topic ${topic}`,
     }
   })
@@ -480,7 +484,7 @@ function addOffsetRoutes(app: FastifyInstance, { offsets, groups, directory, gro
 
   serve(app, API.size, async (request) => {
     const size = totalsOf(await offsets.lag(request)).lag
-    // Older clients match on this wording.
+    // Clients of the earlier system match on this wording.
     const message = `${size} messages left in topic ${request.topic} for consumer ID ${request.consumerId}`
     return { size, message }
   })

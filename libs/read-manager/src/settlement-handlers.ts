@@ -25,7 +25,7 @@ export function settlementHandlers({ settlement, offsets }: SettlementParts): Ha
         return {
           acknowledged,
           message: `${acknowledged} messages were acknowledged`,
-          ...(finished && { already_finished: finished.map(ackIdOf) }),
+          already_finished: finished.map(ackIdOf),
           ...resultErrorsOf(request),
         }
       }
@@ -40,7 +40,7 @@ export function settlementHandlers({ settlement, offsets }: SettlementParts): Ha
         returned,
         message: `${returned} messages were nacked`,
         ...(final.length > 0 && { final: final.map(ackIdOf) }),
-        ...(finished && { already_finished: finished.map(ackIdOf) }),
+        already_finished: finished.map(ackIdOf),
       }
     },
     async release(request) {

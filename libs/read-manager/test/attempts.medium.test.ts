@@ -1,10 +1,9 @@
 import { afterEach, describe, expect, test } from '@jest/globals'
 import { type ManagerResponse, TestCluster } from '@sluice/broker/testing'
 import { RPC, RpcMethod } from '@sluice/contracts'
-import { BrokerError, FEATURE_LEVELS } from '@sluice/domain'
+import { BrokerError } from '@sluice/domain'
 import { Closers } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { FEATURES } from '@sluice/metadata'
 import { PARTITION_TIMEOUT_MS, publish, type Running, runReadManager } from './running-read-manager.js'
 
 interface Delivered {
@@ -20,9 +19,9 @@ let consumer: number
 afterEach(() => closers.closeAll())
 
 /** Starts a cluster with the topic `A` of two partitions, and registers a consumer with `ack: each`. */
-async function start(settings: object = {}, featureLevel = FEATURE_LEVELS.deliveryStates): Promise<void> {
+async function start(settings: object = {}): Promise<void> {
   closers = new Closers()
-  const cluster = await TestCluster.start(3, { featureLevel })
+  const cluster = await TestCluster.start()
   closers.add('cluster', () => cluster.close())
   running = await runReadManager({}, cluster)
   closers.add('manager', () => running.stop())
@@ -97,7 +96,7 @@ describe('attempts', () => {
   test.each([{}, { order: 'partition' }, { order: 'time', window_ms: 1 }])(
     'last attempts that follow a nack are shared, and after a crash each is repeated alone: %j',
     async (settings) => {
-      await start(settings, FEATURES.max)
+      await start(settings)
       const sharing = { share_last_attempts: true, wait_ms: 30_000 }
       const busy = { ...sharing, has_others: true }
       await publish(running.cluster, { topic: 'A' }, ['neighbour', 'poison'])
@@ -124,7 +123,7 @@ describe('attempts', () => {
   )
 
   test('a release with a delay postpones even the only attempt', async () => {
-    await start({ deliveries_max: 1 }, FEATURES.max)
+    await start({ deliveries_max: 1 })
     await publish(running.cluster, { topic: 'A' }, ['a'])
     const held = await take()
     for (const delay_ms of [-1, 0.5, 1e12, 'soon'])
@@ -137,17 +136,6 @@ describe('attempts', () => {
     expect(await lag()).toMatchObject({ lag: 1, undelivered: 0, backing_off: 1 })
     running.cluster.partition('A').aheadMs += 3_600_000
     expect(await take()).toMatchObject([{ delivery_count: 1 }])
-  })
-
-  test('at feature level 5, postponing is rejected and every last attempt runs alone', async () => {
-    await start()
-    await publish(running.cluster, { topic: 'A' }, ['a'])
-    const held = await take()
-    expect((await settle('release', held, { delay_ms: 1 })).body).toMatchObject({
-      code: 'UNSUPPORTED_VERSION',
-    })
-    await settle('nack', held)
-    expect(await take(10, { share_last_attempts: true })).toMatchObject([{ last_attempt: true }])
   })
 
   test('a nack of the final attempt moves the message without its backoff', async () => {
@@ -218,21 +206,9 @@ describe('attempts', () => {
     })
     expect(await lag()).toMatchObject({ leased: 1 })
   })
-
-  test('below their feature level, release and dead_letter are rejected, and a poll moves dead letters', async () => {
-    await start({ deliveries_max: 1 }, FEATURE_LEVELS.deliveryStates - 1)
-    await publish(running.cluster, { topic: 'A' }, ['a'])
-    const messages = await take()
-    const unsupported = { status: 501, body: { code: 'UNSUPPORTED_VERSION', outcome: 'no' } }
-    expect(await settle('release', messages)).toMatchObject(unsupported)
-    expect(await settle('nack', messages, { dead_letter: true })).toMatchObject(unsupported)
-    expect((await settle('nack', messages, { stack: 'ignored' })).status).toBe(200)
-    expect(await take()).toEqual([])
-    expect(await deadLetters(1)).toMatchObject([{ message: 'a' }])
-  })
 })
 
-test('the lag counts messages by state, unless a broker is too old for that', async () => {
+test('the lag counts messages by state', async () => {
   await start({ group: 'g' })
   await publish(running.cluster, { topic: 'A', partition: 1 }, ['a', 'b', 'c', 'd'])
   await publish(running.cluster, { topic: 'A', partition: 2 }, ['x'])
@@ -247,11 +223,6 @@ test('the lag counts messages by state, unless a broker is too old for that', as
   }
   expect(await lag()).toMatchObject(expected)
   expect((await running.request('GET', '/groups/g')).body).toMatchObject({ topics: [expected] })
-  running.cluster.script = ({ method }, next) => {
-    if (method !== RpcMethod.LEASE_COUNTS) return next()
-    throw new BrokerError('UNSUPPORTED_VERSION', 'no such request', { outcome: 'no' })
-  }
-  expect(Object.keys((await lag()) as object)).toEqual(['status', 'lag', 'partitions'])
 })
 
 describe('a partition that stops at its work limit', () => {

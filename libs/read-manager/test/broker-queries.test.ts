@@ -42,10 +42,10 @@ test('deltas of the statistics accumulate', async () => {
   })
 })
 
-test('the whole list of a broker that was rolled back to an older version replaces the known one', async () => {
-  const older = { partitions: [partition(8, 5)] }
-  expect(await sample(WHOLE, older)).toEqual({ sent: [undefined, 1], report: older })
-  expect((await sample(WHOLE, older, older)).sent).toEqual([undefined, 1, undefined])
+test('a whole list without a revision replaces the known one', async () => {
+  const whole = { partitions: [partition(8, 5)] }
+  expect(await sample(WHOLE, whole)).toEqual({ sent: [undefined, 1], report: whole })
+  expect((await sample(WHOLE, whole, whole)).sent).toEqual([undefined, 1, undefined])
 })
 
 test('a failed request is followed by one for the whole list', async () => {

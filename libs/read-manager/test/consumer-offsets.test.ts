@@ -1,8 +1,6 @@
-import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals'
-import { TestCluster } from '@sluice/broker/testing'
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import { RpcMethod } from '@sluice/contracts'
 import { eventually } from '@sluice/foundation/testing'
-import { FEATURES } from '@sluice/metadata'
 import { publish, type Running, runReadManager } from './running-read-manager.js'
 
 let running: Running
@@ -147,48 +145,11 @@ test('consuming marks a consumer as active', async () => {
   )
 })
 
-describe('while the feature level is raised to 7, a seek', () => {
-  const seek = (consumer_id: number, more = {}) =>
-    running.request('POST', '/consumer/seek', { consumer_id, topic: 'A', to: 'earliest', ...more })
-
-  test('is rejected by a leader that would still drop the outcomes', async () => {
-    const consumer = await running.register('A', { ack: 'each' })
-    const level = jest.spyOn(running.cluster.partition('A').replica, 'featureLevel', 'get').mockReturnValue(6)
-    expect((await seek(consumer)).body).toMatchObject({ code: 'OVERLOADED', retriable: true })
-    level.mockRestore()
-    expect((await seek(consumer)).body).toMatchObject({ cancellations: 'kept' })
-  })
-
-  test.each([
-    [false, undefined, 1],
-    [true, 'cleared', 2],
-  ])('with clear_cancellations %s reports %s if the leader is first', async (clears, reported, seekCount) => {
-    await running.stop()
-    const cluster = await TestCluster.start(1, { featureLevel: 6 })
-    running = await runReadManager({}, cluster)
-    await running.createTopic('A')
-    const consumer = await running.register('A', { ack: 'each' })
-    const { host, port } = cluster.addresses()[0]!
-    cluster.metadata.propose({
-      kind: 'update-broker',
-      at: 1,
-      id: 1,
-      host,
-      port,
-      uuid: 'uuid-1',
-      features: FEATURES,
-    })
-    cluster.script = ({ method }, next) => {
-      if (method === RpcMethod.SEEK)
-        cluster.metadata.propose({ kind: 'raise-feature-level', at: 1, level: 7 })
-      return next()
-    }
-    const { status, body } = await seek(consumer, { clear_cancellations: clears })
-    await cluster.close()
-    expect([status, body['cancellations'], cluster.callsOf(RpcMethod.SEEK).length]).toEqual([
-      200,
-      reported,
-      seekCount,
-    ])
-  })
+test.each([
+  [false, 'kept'],
+  [true, 'cleared'],
+])('a seek with clear_cancellations %s reports them as %s', async (clear_cancellations, cancellations) => {
+  const consumer_id = await running.register('A', { ack: 'each' })
+  const seek = { consumer_id, topic: 'A', to: 'earliest', clear_cancellations }
+  expect((await running.request('POST', '/consumer/seek', seek)).body).toMatchObject({ cancellations })
 })

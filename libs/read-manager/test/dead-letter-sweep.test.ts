@@ -1,6 +1,5 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import type { LeaseClient } from '@sluice/broker-client'
-import { FEATURE_LEVELS } from '@sluice/domain'
 import { SeededRandom } from '@sluice/foundation'
 import type { MetadataState } from '@sluice/metadata'
 import { pino } from 'pino'
@@ -15,10 +14,7 @@ beforeEach(() => {
   jest.useFakeTimers()
   awaitDead.mockReset()
   findDead.mockReset().mockResolvedValue([])
-  const state = {
-    settings: { featureLevel: FEATURE_LEVELS.deliveryStates },
-    brokers: () => [{ id: 1 }, { id: 2 }, { id: 3 }],
-  }
+  const state = { brokers: () => [{ id: 1 }, { id: 2 }, { id: 3 }] }
   sweep = new DeadLetterSweep({
     metadata: { state: state as unknown as MetadataState },
     leaseClient: { awaitDead, findDead, leaseDead: jest.fn<LeaseClient['leaseDead']>() },
@@ -35,7 +31,7 @@ afterEach(async () => {
   jest.useRealTimers()
 })
 
-test('a broker that does not wait, as one of 0.6.0, is polled every second, and the others only once', async () => {
+test('a broker whose long poll fails at once is polled every second, and the others only once', async () => {
   awaitDead.mockImplementation((brokerId) => (brokerId === 2 ? Promise.resolve(false) : never()))
   await jest.advanceTimersByTimeAsync(3000)
   expect(awaitDead.mock.calls.map(([brokerId]) => brokerId)).toEqual([1, 2, 3, 2, 2])

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
 import { TestCluster } from '@sluice/broker/testing'
 import { RPC, RpcMethod } from '@sluice/contracts'
-import { decodeRecords, FEATURE_LEVELS } from '@sluice/domain'
+import { decodeRecords } from '@sluice/domain'
 import { SeededRandom } from '@sluice/foundation'
 import { publish, type Running, runReadManager } from './running-read-manager.js'
 
@@ -11,19 +11,16 @@ const GROUP = { topic_name: 'A', group: 'g', ack: 'each' }
 let cluster: TestCluster
 let running: Running
 
-async function start(featureLevel: number): Promise<void> {
-  cluster = await TestCluster.start(3, { featureLevel })
+beforeEach(async () => {
+  cluster = await TestCluster.start()
   running = await runReadManager({}, cluster)
   await running.createTopic('A')
-}
+})
 
-async function stop(): Promise<void> {
+afterEach(async () => {
   await running.stop()
   await cluster.close()
-}
-
-beforeEach(() => start(FEATURE_LEVELS.filters))
-afterEach(stop)
+})
 
 const register = (fields: object) => running.request('POST', '/consumer/register', { ...GROUP, ...fields })
 
@@ -76,13 +73,6 @@ test.each([
     body: { field: 'filter', message: expect.stringContaining(message) },
   })
   expect(cluster.metadata.state.consumersOf('A').size).toBe(before)
-})
-
-test('a filter is rejected until every broker can apply it', async () => {
-  await stop()
-  await start(FEATURE_LEVELS.filters - 1)
-  expect((await register({ filter: PAID })).body).toMatchObject({ code: 'UNSUPPORTED_VERSION' })
-  expect(cluster.metadata.state.consumerOfGroup('A', 'g')).toBeUndefined()
 })
 
 test.each(['any', 'key', 'partition', 'fair'])(

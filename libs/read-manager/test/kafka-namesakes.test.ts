@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
-import { type Script, TestCluster } from '@sluice/broker/testing'
+import type { Script } from '@sluice/broker/testing'
 import { encodeJson, RpcMethod } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { eventually } from '@sluice/foundation/testing'
@@ -96,17 +96,9 @@ describe('a new group with start: kafka', () => {
     expect(await received(joined)).toEqual(['c', 'x'])
   })
 
-  test('needs a name, a topic and feature level 6', async () => {
+  test('needs a name and a topic', async () => {
     expect(await join({ group: undefined })).toMatchObject({ code: 'INVALID_REQUEST', field: 'start' })
     expect(await join({ topic: 'B' })).toMatchObject({ code: 'TOPIC_NOT_FOUND' })
-    const cluster = await TestCluster.start(1, { featureLevel: 5 })
-    const older = await runReadManager({}, cluster)
-    try {
-      expect(await join({}, older)).toMatchObject({ code: 'UNSUPPORTED_VERSION' })
-    } finally {
-      await older.stop()
-      await cluster.close()
-    }
   })
 })
 

@@ -76,10 +76,10 @@ describe.each(['auto', 'manual', 'each'])('a consumer of 32 partitions with "ack
     expect(await consumed).toEqual(['m20'])
   })
 
-  test('is served by older brokers, which lack the emptiness check', async () => {
+  test('is served although the emptiness check fails', async () => {
     running.cluster.script = ({ method }, next) => {
       if (method !== RpcMethod.IS_EMPTY) return next()
-      throw new BrokerError('UNSUPPORTED_VERSION', `this version has no call ${method}`, { outcome: 'no' })
+      throw new BrokerError('INTERNAL', 'the check has failed', { outcome: 'no' })
     }
     await store(25)
     expect(await consume()).toEqual(['m25'])

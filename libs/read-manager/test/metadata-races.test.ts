@@ -8,9 +8,9 @@ import { publish, type Running, runReadManager } from './running-read-manager.js
 let closers: Closers
 afterEach(() => closers.closeAll())
 
-async function start(featureLevel = 8): Promise<Running> {
+async function start(): Promise<Running> {
   closers = new Closers()
-  const cluster = await TestCluster.start(3, { featureLevel })
+  const cluster = await TestCluster.start()
   closers.add('cluster', () => cluster.close())
   const running = await runReadManager({}, cluster)
   closers.add('read manager', () => running.stop())
@@ -66,9 +66,9 @@ test('a resume keeps a replacement that begins during the request', async () => 
   expect(state.consumer(id)!.isPaused).toBe(true)
 })
 
-describe.each([7, 8])('at feature level %i, a seek in a partition whose removal is pending', (level) => {
+describe('a seek in a partition whose removal is pending', () => {
   async function closing() {
-    const running = await start(level)
+    const running = await start()
     const { metadata } = running.cluster
     await running.createTopic('A')
     metadata.propose({ kind: 'add-partition', at: 1, topic: 'A' })

@@ -1,5 +1,4 @@
 import { expect, test } from '@jest/globals'
-import { FEATURE_LEVELS } from '@sluice/domain'
 import { systemClock } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
 import { PushWaits } from '../src/modes/push-waits.js'
@@ -7,7 +6,6 @@ import { PushWaits } from '../src/modes/push-waits.js'
 test('at most 2,000 consume requests wait with a subscription at once', async () => {
   const wakes: (() => void)[] = []
   const pushWaits = new PushWaits({
-    metadata: { state: { settings: { featureLevel: FEATURE_LEVELS.deliveryStates } } },
     longPoll: { wait: () => new Promise<void>((resolve) => wakes.push(resolve)) },
     clock: systemClock,
   } as unknown as ConstructorParameters<typeof PushWaits>[0])

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from '@jest/globals'
 import { type ManagerResponse, TestCluster } from '@sluice/broker/testing'
 import { RPC, RpcMethod } from '@sluice/contracts'
-import { BrokerError, FEATURE_LEVELS } from '@sluice/domain'
+import { BrokerError } from '@sluice/domain'
 import { Closers } from '@sluice/foundation'
 import { eventually, EventStream } from '@sluice/foundation/testing'
 import { publish, type Running, runReadManager } from './running-read-manager.js'
@@ -23,13 +23,9 @@ let consumer: number
 afterEach(() => closers.closeAll())
 
 /** Starts three brokers with the topic `A`, whose partitions have different leaders, and registers the group `g`. */
-async function start({
-  partitions = 2,
-  featureLevel = FEATURE_LEVELS.deliveryStates,
-  settings = {},
-} = {}): Promise<void> {
+async function start({ partitions = 2, settings = {} } = {}): Promise<void> {
   closers = new Closers()
-  cluster = await TestCluster.start(3, { featureLevel })
+  cluster = await TestCluster.start()
   closers.add('cluster', () => cluster.close())
   running = await runReadManager({}, cluster)
   closers.add('manager', () => running.stop())
@@ -350,11 +346,8 @@ describe('no message is lost or counted twice', () => {
 })
 
 describe('a shared long poll replaces the subscription', () => {
-  test.each([
-    ['below feature level 5', { featureLevel: FEATURE_LEVELS.deliveryStates - 1 }],
-    ['in timestamp order', { settings: { order: 'time', window_ms: 50 } }],
-  ])('%s', async (_name, options) => {
-    await start(options)
+  test('in timestamp order', async () => {
+    await start({ settings: { order: 'time', window_ms: 50 } })
     const waiting = take(WAIT)
     await eventually(() => {
       const polls = [RpcMethod.AWAIT_LEASE, RpcMethod.AWAIT].flatMap((method) => cluster.callsOf(method))

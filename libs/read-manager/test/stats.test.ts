@@ -41,10 +41,7 @@ function snapshot(reports: readonly BrokerReport[], at = NOW): Snapshot {
 }
 
 describe('brokers and partitions', () => {
-  const clusterProblems = (taken: Snapshot) => [
-    ...brokerProblems(taken, state.settings.featureLevel),
-    ...replicaProblems(taken, state),
-  ]
+  const clusterProblems = (taken: Snapshot) => [...brokerProblems(taken), ...replicaProblems(taken, state)]
   const flushStall = { durationMs: 45_000, reason: 'disk full' }
 
   test.each<[string, readonly BrokerReport[], readonly string[]]>([
@@ -53,7 +50,7 @@ describe('brokers and partitions', () => {
     ['a follower that is catching up', [leading({ missing: [3] })], ['under_replicated']],
     ['a stopped leader', ['down'], ['broker_down', 'no_leader']],
     ['a leader without a quorum', [leading(), 'down', 'down'], ['broker_down', 'broker_down', 'no_leader']],
-    ['a leader of an older version', ['unreported'], []],
+    ['a leader that responds with an error', ['unreported'], []],
     ['a stalled flush', [{ ...leading(), flushStall }], ['flush_stalled']],
   ])('%s', (_name, reports, kinds) => {
     expect(clusterProblems(snapshot(reports)).map(({ kind }) => kind)).toEqual(kinds)

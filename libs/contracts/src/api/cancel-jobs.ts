@@ -44,7 +44,7 @@ export const cancelJobs = defineOperation({
         delayed: withDefault(BOOLEAN, true, 'Whether to cancel delayed jobs too.'),
         for_all_groups: optional(
           BOOLEAN,
-          'Decides about the delayed jobs that other groups would also receive. `false` cancels them for this group alone, and `true` for every group. If it is omitted, a `key` without another search and without `states` cancels them for every group, and any other selection skips them. Below feature level 9, `false` skips them too.',
+          'Decides about the delayed jobs that other groups would also receive. `false` cancels them for this group alone, and `true` for every group. If it is omitted, a `key` without another search and without `states` cancels them for every group, and any other selection skips them.',
         ),
       },
       input: ({ body, query }) => withoutFailed(bulkInput(query, body)),
@@ -62,7 +62,6 @@ export const cancelJobs = defineOperation({
       return {
         ...request,
         isForAllGroups,
-        isKeyOnly: request.isKeyOnly && isForAllGroups,
         ...(values.for_all_groups === false && { isForOwnGroup: true }),
       }
     },

@@ -21,7 +21,7 @@ import { topicParams } from './shared/topic.js'
 export interface DiscardJobsRequest extends BulkJobsRequest<DiscardedState> {
   /** A cursor has a hash of the request, so this keeps a retry's cursor from resuming a discard. */
   readonly isDiscard: true
-  /** Present if the request has any option of the feature `completedDiscards`. It then follows the order of finish times. */
+  /** Present if the request has `completed` jobs, `keep`, `finished_by`, `order` or `return_jobs`. It then follows the order of finish times. */
   readonly ranking?: {
     readonly keepCount: number
     readonly returnsJobs: boolean
@@ -53,7 +53,7 @@ export const discardJobs = defineOperation({
         states: discardedStatesField,
         keep: optional(
           integer({ min: 0, max: LIMIT_MAX }),
-          'Spares this many of the jobs that match the search, whatever their age: the first ones of a list with `order=finished`, and as many again of those without a finish time. It needs no `all`. Like the next three fields, it needs feature level 11.',
+          'Spares this many of the jobs that match the search, whatever their age: the first ones of a list with `order=finished`, and as many again of those without a finish time. It needs no `all`.',
         ),
         finished_by: optional(
           integer({ min: 0, max: LIMIT_MAX }),
@@ -86,7 +86,6 @@ export const discardJobs = defineOperation({
       return {
         ...request,
         ...(ignoresLater && { olderThanMs: undefined, cutoffAt: finishedBy }),
-        isKeyOnly: false,
         isDiscard: true,
         ...(isRanked && {
           ranking: { keepCount: keep ?? 0, returnsJobs, ...(ignoresLater && { ignoresLater }) },

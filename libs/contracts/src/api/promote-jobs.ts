@@ -27,7 +27,7 @@ export const promoteJobs = defineOperation({
   retry: 'idempotent',
   summary: 'Run many delayed jobs now',
   description:
-    'Ends the backoff of all retrying jobs of a group, or of those that match a search, and then makes the delayed ones due in their due order. Delayed jobs become due for every group, which also needs the scope `publish`. Deadlines still apply, and jobs that are published after the first request are left alone. Each request does a limited part of the work, so repeat it until the response has no `next`. It needs feature level 10.',
+    'Ends the backoff of all retrying jobs of a group, or of those that match a search, and then makes the delayed ones due in their due order. Delayed jobs become due for every group, which also needs the scope `publish`. Deadlines still apply, and jobs that are published after the first request are left alone. Each request does a limited part of the work, so repeat it until the response has no `next`.',
   request: validated(
     {
       params: topicParams,
@@ -36,7 +36,6 @@ export const promoteJobs = defineOperation({
     },
     (values): PromoteJobsRequest => ({
       ...toBulkRequest(values, STATES),
-      isKeyOnly: false,
       isPromotion: true,
     }),
   ),

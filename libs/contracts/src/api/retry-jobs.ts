@@ -24,7 +24,7 @@ export const retryJobs = defineOperation({
   retry: 'none',
   summary: 'Retry many jobs',
   description:
-    'Retries all retrying and failed jobs of a group, or those that match a search, with the effect and the scopes of retrying each one. Each request does a limited part of the work, so repeat it until the response has no `next`. After an error, send the same request again. That retries no job twice, unless the request selects only by `key`.',
+    'Retries all retrying and failed jobs of a group, or those that match a search, with the effect and the scopes of retrying each one. Each request does a limited part of the work, so repeat it until the response has no `next`. After an error, send the same request again. That retries no job twice.',
   request: validated(
     {
       params: topicParams,
@@ -42,7 +42,7 @@ export const retryJobs = defineOperation({
     ),
     expired: Type.Optional(
       Count(
-        'Only in a dry run, and absent if 0: how many of the counted jobs are past their deadline, which a retry ignores. Brokers before version 0.8.0 report none.',
+        'Only in a dry run, and absent if 0: how many of the counted jobs are past their deadline, which a retry ignores.',
       ),
     ),
     dry_run: DryRun,

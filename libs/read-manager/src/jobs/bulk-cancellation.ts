@@ -6,7 +6,6 @@ import type {
   JobView,
   ResponseOf,
 } from '@sluice/contracts'
-import { hasFeature, requireFeature } from '@sluice/domain'
 import { cancelDelayedJobs } from './bulk-delayed.js'
 import {
   bulkPage,
@@ -27,15 +26,12 @@ type Run = BulkRun<CancelJobsRequest>
 /** Cancels the next selected jobs. The delayed ones come first, because one that becomes due is then found in its partition. */
 export async function cancelJobs(
   parts: BulkParts,
-  asked: CancelJobsRequest,
+  request: CancelJobsRequest,
   checkScope: CheckScope,
 ): Promise<Omit<ResponseOf<'cancelJobs'>, 'status'>> {
-  const request = await supportedPart(parts, asked)
   const owners = await parts.jobDirectory.owners(request)
   checkJobFilter(parts.metadata.state, request, { includesFailed: false })
-  checkSupported(parts, request)
   const walk = await openWalk(parts, request)
-  requireFeature(parts.metadata.state.settings.featureLevel, 'bulkCancel', 'Cancelling the jobs of a key')
   const run = { parts, request, owners, walk, checkScope }
   const counts: CancelCounts = { cancelled: 0, cancelling: 0, skipped: 0, sharing: [] }
   return bulkResponse(
@@ -66,28 +62,6 @@ async function cancelStoredJobs(run: Run, counts: CancelCounts): Promise<void> {
 }
 
 /**
- * Returns the request, without `isForOwnGroup` if the feature level is below 9. `for_all_groups: false` then keeps its
- * older meaning: the delayed jobs that other groups also receive are skipped, and reported.
- */
-async function supportedPart(
-  { metadata }: BulkParts,
-  request: CancelJobsRequest,
-): Promise<CancelJobsRequest> {
-  const { isForOwnGroup, ...supported } = request
-  const isSupported = (): boolean => hasFeature(metadata.state.settings.featureLevel, 'groupCancellations')
-  if (isForOwnGroup === true && !isSupported()) await metadata.refresh()
-  return isSupported() ? request : supported
-}
-
-/** @throws BrokerError UNSUPPORTED_VERSION if a broker could ignore an option, and cancel other jobs */
-function checkSupported({ metadata }: BulkParts, { dedupKey, text, limit }: CancelJobsRequest): void {
-  const { featureLevel } = metadata.state.settings
-  for (const [field, value] of Object.entries({ dedup_key: dedupKey, text, limit }))
-    if (value !== undefined)
-      requireFeature(featureLevel, 'cancelSearch', `A cancellation with "${field}"`, { field })
-}
-
-/**
  * Takes the next step of a cancellation in the walk's current range. If the operation has a `limit`, a request cancels
  * only the jobs that the previous request has listed in the paging cursor, so that a resent request cancels no others.
  * @returns `undefined` if the step has only listed the jobs that the next request cancels
@@ -110,28 +84,26 @@ async function cancelNext(run: Run): Promise<CancelledJobs | undefined> {
 async function cancelSlice(run: Run): Promise<CancelledJobs> {
   const { parts, request, owners, walk } = run
   const { partitions, jobDirectory } = parts
-  const { key, isDryRun } = request
+  const { isDryRun } = request
   const { from, delayedBefore } = walk.range!
   const { to } = walk.page ?? walk.range!
   const { groupId } = walk.partition
   const { consumer } = owners[0]!
-  const start = { consumerId: consumer.id, from }
-  const sent = walk.isBounded
-    ? partitions.cancelJobRange(
-        groupId,
-        {
-          ...start,
-          ...searchOf(request),
-          cutoffAt: walk.cutoffAt,
-          to,
-          offsets: walk.page?.offsets,
-          delayedBefore,
-          states: statesOf(run),
-          isDryRun,
-        },
-        parts,
-      )
-    : partitions.cancelKeyJobs(groupId, { ...start, key: key! }, parts)
+  const sent = partitions.cancelJobRange(
+    groupId,
+    {
+      consumerId: consumer.id,
+      from,
+      ...searchOf(request),
+      cutoffAt: walk.cutoffAt,
+      to,
+      offsets: walk.page?.offsets,
+      delayedBefore,
+      states: statesOf(run),
+      isDryRun,
+    },
+    parts,
+  )
   const slice = await walk.track(sent, ({ cancelled, cancelling }) => !isDryRun && cancelled + cancelling > 0)
   if (isDryRun || (await jobDirectory.pendingSuccessors(consumer)).length === 0) return slice
   return { ...slice, ...(await repeatInSuccessors(run, slice.next)) }

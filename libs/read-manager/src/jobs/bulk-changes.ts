@@ -1,8 +1,8 @@
-import type { JobReport, RetryTally } from '@sluice/contracts'
-import { BrokerError, type GroupId, hasFeature } from '@sluice/domain'
+import type { JobReport } from '@sluice/contracts'
+import { BrokerError, type GroupId } from '@sluice/domain'
 import { systemRandom } from '@sluice/foundation'
 import { countDiscarded, boundsOf } from './discarded-jobs.js'
-import { bulkPage, type BulkParts, type BulkRun, JOBS_AT_ONCE, PAGE_JOBS_MAX } from './bulk-page.js'
+import { bulkPage, type BulkRun, PAGE_JOBS_MAX } from './bulk-page.js'
 import type { BulkWalk } from './bulk-walk.js'
 import type { FailureScope } from './failed-jobs.js'
 
@@ -41,22 +41,19 @@ export type ChangeCounts = Record<'changed' | 'skipped', number>
 const FAILOVER_MS_MAX = 5 * 60_000
 
 /**
- * Changes the next selected jobs. Unless it has only a key and no bulk cursor, a request changes only the page of jobs
- * that its cursor describes, and then describes the next page in the response's cursor. A resent request can therefore
- * recognise the jobs that have run since its first attempt, and leaves them alone.
+ * Changes the next selected jobs. A request changes only the page of jobs that its cursor describes, and then describes
+ * the next page in the response's cursor. A resent request can therefore recognise the jobs that have run since its
+ * first attempt, and leaves them alone.
  */
 export async function changeJobs(run: BulkRun, sums: ChangeCounts, change: BulkChange): Promise<void> {
   const { request, walk } = run
-  const { isDryRun, isKeyOnly, after } = request
+  const { isDryRun } = request
   const { states, includesInherited } = change
-  // A dry run needs no described page. Neither does a request with only a key and no bulk cursor, so that clients of 0.6.0
-  // can retry a key's few jobs with a single request.
-  const actsAtOnce = isDryRun || (isKeyOnly && after?.kind !== 'bulk')
-  const limit = actsAtOnce && !isDryRun ? JOBS_AT_ONCE : PAGE_JOBS_MAX
+  const selection = { states, includesInherited, includesDeleted: true, limit: PAGE_JOBS_MAX }
   while (walk.range !== undefined && (await walk.pace())) {
     const { page, partition } = walk
-    const { jobs, next } = await bulkPage(run, { states, includesInherited, includesDeleted: true, limit })
-    if (page === undefined && jobs.length > 0 && !actsAtOnce) {
+    const { jobs, next } = await bulkPage(run, selection)
+    if (page === undefined && jobs.length > 0 && !isDryRun) {
       await describePage(run, change, { jobs, next })
       break
     }
@@ -92,26 +89,18 @@ async function describePage(
   { jobs, next }: { readonly jobs: readonly JobReport[]; readonly next: number },
 ): Promise<void> {
   const id = systemRandom().below(2 ** 31)
-  const { term } = (await readTally(parts, walk.partition.groupId, id)) ?? {}
-  // A leader before version 0.8.0, which returns no `term` here, gets a shorter page, because a full page would take it
-  // too long.
-  const to = term === undefined ? (jobs[JOBS_AT_ONCE]?.offset ?? next) : next
+  const { term } = await parts.partitions.retryTally(walk.partition.groupId, id, parts)
   const taken = walk.take(
-    jobs.filter((job) => job.offset < to && (change.isSkipped(job) || isTarget(change, job))),
+    jobs.filter((job) => change.isSkipped(job) || isTarget(change, job)),
     (job) => isTarget(change, job),
   )
   const targets = taken.filter((job) => isTarget(change, job))
-  const bounds = hasFeature(parts.metadata.state.settings.featureLevel, 'recordedDiscards')
-    ? boundsOf(targets)
-    : undefined
+  const bounds = boundsOf(targets)
   walk.advance(jobs[0]!.offset)
   walk.describe(taken, {
-    to,
+    to: next,
     attemptAt: Math.max(...jobs.map(attemptTimeOf)),
-    tally:
-      term === undefined
-        ? undefined
-        : { id, jobCount: targets.length, bounds, term, at: Math.round(parts.clock.now()) },
+    tally: { id, jobCount: targets.length, bounds, term, at: Math.round(parts.clock.now()) },
   })
 }
 
@@ -134,20 +123,11 @@ async function countPage(
   }: NonNullable<Page['tally']> & { readonly raftGroupId: GroupId },
   last: ChangeCounts,
 ): Promise<number> {
-  const tally = await readTally(run.parts, raftGroupId, id)
-  const known = Math.max(last.changed, tally?.count ?? 0)
-  if (tally?.term === term || run.parts.clock.now() - at > FAILOVER_MS_MAX) return known
-  if (bounds === undefined) return Math.max(known, jobCount - last.skipped)
+  const tally = await run.parts.partitions.retryTally(raftGroupId, id, run.parts)
+  const known = Math.max(last.changed, tally.count)
+  if (tally.term === term || run.parts.clock.now() - at > FAILOVER_MS_MAX) return known
   const discarded = await countDiscarded(run, raftGroupId, bounds)
   return Math.max(known, isDiscard ? discarded : jobCount - last.skipped - discarded)
-}
-
-/**
- * Returns the leader's count of the jobs that were changed under a tally id, or `undefined` for a leader before version
- * 0.8.0.
- */
-function readTally(parts: BulkParts, raftGroupId: GroupId, id: number): Promise<RetryTally | undefined> {
-  return parts.partitions.retryTally(raftGroupId, id, parts).catch(ignoring('UNSUPPORTED_VERSION'))
 }
 
 function isTarget(change: BulkChange, job: JobReport): boolean {

@@ -1,8 +1,5 @@
 import type { CancelJobsRequest } from '@sluice/contracts'
-import type { BrokerError } from '@sluice/domain'
-import type { PartitionInfo } from '@sluice/metadata'
 import { type BulkRun, type CancelCounts, searchOf } from './bulk-page.js'
-import { cancelDelayedOfKey } from './compat/delayed-of-key.js'
 import { walkDelayed } from './delayed-walk.js'
 import { denialOf } from './job-commands.js'
 import {
@@ -21,22 +18,11 @@ type Run = BulkRun<CancelJobsRequest>
  * cancellation is not for its own group alone.
  */
 export async function cancelDelayedJobs(run: Run, counts: CancelCounts): Promise<void> {
-  const { parts, request, walk, checkScope } = run
+  const { parts, request, owners, walk, checkScope } = run
   if (walk.delayed === undefined) return
   const log = await parts.jobKeys.scheduleLog(request.topic)
+  if (log === undefined) return walk.endDelayed()
   const denial = denialOf(() => checkScope('publish', request.topic))
-  if (log !== undefined)
-    return (walk.isBounded ? cancelSelected : cancelDelayedOfKey)(run, counts, log, denial)
-  await walk.endDelayed()
-}
-
-async function cancelSelected(
-  run: Run,
-  counts: CancelCounts,
-  log: PartitionInfo,
-  denial: BrokerError | undefined,
-): Promise<void> {
-  const { parts, request, owners } = run
   const { isForAllGroups, isForOwnGroup = false } = request
   const readers = await readersOf(run, denial === undefined)
   const { places, ...audience } = audienceOf(owners, readers)

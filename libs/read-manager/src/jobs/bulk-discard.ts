@@ -4,7 +4,7 @@ import { type BulkChange, changeJobs, hasMessage } from './bulk-changes.js'
 import { type BulkParts, openWalk } from './bulk-page.js'
 import { bulkResponse } from './bulk-response.js'
 import { discardFailures } from './failure-discards.js'
-import { checkDiscard, type CheckScope } from './job-commands.js'
+import { checkFailureScopes, type CheckScope } from './job-commands.js'
 import { checkJobFilter } from './job-filter.js'
 import type { JobListParts } from './job-list.js'
 import { discardRanked } from './ranked-discard.js'
@@ -16,8 +16,9 @@ export async function discardJobs(
   checkScope: CheckScope,
 ): Promise<Omit<ResponseOf<'discardJobs'>, 'status'>> {
   const owners = await parts.jobDirectory.owners(request)
-  await checkDiscard(parts, owners, request.states, checkScope)
-  checkJobFilter(parts.metadata.state, request, { includesFailed: request.states.includes('failed') })
+  const includesFailed = request.states.includes('failed')
+  if (includesFailed) checkFailureScopes(owners, checkScope)
+  checkJobFilter(parts.metadata.state, request, { includesFailed })
   const walk = await openWalk(parts, request)
   const run = { parts, request, owners, walk, checkScope }
   if (request.ranking !== undefined) return discardRanked(run, request.ranking)

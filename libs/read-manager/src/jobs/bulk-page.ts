@@ -2,7 +2,6 @@ import type { PartitionClient } from '@sluice/broker-client'
 import type { BulkJobsRequest, JobIdRequest, JobPage, JobReport, ScanJobsRequest } from '@sluice/contracts'
 import type { GroupId, JobSearch } from '@sluice/domain'
 import { BulkWalk, type BulkWalkParts } from './bulk-walk.js'
-import { isUnbounded, UnboundedWalk } from './compat/unbounded-walk.js'
 import type { FailedJobs } from './failed-jobs.js'
 import { inheritedPage } from './inherited-page.js'
 import { withCutoff } from './job-age.js'
@@ -50,17 +49,15 @@ export const PAGE_JOBS_MAX = 1000
 
 /**
  * Begins or resumes the walk of a bulk request.
- * @param Bounded the class to use, unless the operation needs an `UnboundedWalk`
- * @throws BrokerError INVALID_REQUEST, UNSUPPORTED_VERSION
+ * @throws BrokerError INVALID_REQUEST
  */
 export async function openWalk(
   parts: BulkParts,
   request: BulkJobsRequest,
-  Bounded = BulkWalk,
+  Walk = BulkWalk,
 ): Promise<BulkWalk> {
   const partitions = await parts.directory.freshPartitions(request.topic)
-  const Walk = isUnbounded(request, parts.metadata.state.settings.featureLevel) ? UnboundedWalk : Bounded
-  const walk = new Walk(parts, await withCutoff(parts, request), partitions)
+  const walk = new Walk(parts, withCutoff(parts.clock, request), partitions)
   await walk.start()
   return walk
 }

@@ -1,4 +1,3 @@
-import { confirmFeature } from '@sluice/broker-client'
 import type { JobReport, PromoteJobsRequest, ResponseOf } from '@sluice/contracts'
 import { type ChangeCounts, changeJobs, hasMessage } from './bulk-changes.js'
 import { allEnded, type BulkParts, type BulkRun, JOBS_AT_ONCE, openWalk, searchOf } from './bulk-page.js'
@@ -19,7 +18,6 @@ export async function promoteJobs(
   checkScope: CheckScope,
 ): Promise<Omit<ResponseOf<'promoteJobs'>, 'status'>> {
   const { metadata, jobDirectory } = parts
-  await confirmFeature(metadata, 'bulkPromotion', { subject: 'Promoting many jobs' })
   const owners = await jobDirectory.owners(request)
   checkJobFilter(metadata.state, request, { includesFailed: false })
   const walk = await openWalk(parts, request, PromotionWalk)

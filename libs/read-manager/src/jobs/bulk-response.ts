@@ -6,8 +6,8 @@ type Position = BulkWalk['rest']
 
 /**
  * Runs the steps of a bulk request, and returns its counts and cursor. If a step fails after a job may have changed,
- * the error has the outcome `unknown` and the progress so far. In a bounded walk, a retriable error after a finished
- * step instead returns that progress as a success, because a resent request could not count the jobs of that step.
+ * the error has the outcome `unknown` and the progress so far. A retriable error after a finished step
+ * instead returns that progress as a success, because a resent request could not count the jobs of that step.
  * @param countsOf returns the response's counts as they are now
  */
 export async function bulkResponse<Counts extends object>(
@@ -22,7 +22,7 @@ export async function bulkResponse<Counts extends object>(
   } catch (cause) {
     if (!walk.mayHaveChanged || !(cause instanceof BrokerError)) throw cause
     const progress = checkpoints.at(-1)!
-    if (cause.retriable && walk.isBounded && progress.next !== checkpoints[0]!.next) return progress
+    if (cause.retriable && progress.next !== checkpoints[0]!.next) return progress
     const { code, message, component, field } = cause
     throw new BrokerError(code, message, { component, field, outcome: 'unknown', progress, cause })
   }

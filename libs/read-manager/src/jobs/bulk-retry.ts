@@ -53,7 +53,7 @@ async function retryEach(
   // A failed job with a stored dead letter goes straight to `FailedJobs`, because the list has already shown all that
   // the retry of a single job would check first.
   const hasLetter = ({ state, isUnmoved }: JobReport): boolean =>
-    state === 'failed' && isUnmoved !== true && owners.length === 1 && failedJobs.areIndexed
+    state === 'failed' && isUnmoved !== true && owners.length === 1
   const redrive = (job: JobReport): Promise<boolean | undefined> => {
     const stored = { kind: 'stored', partition, position: { offset: job.offset } } as const
     return walk.track(

@@ -3,11 +3,10 @@ import {
   type BulkCursor,
   type BulkJobsRequest,
   formatBulkCursor,
-  type JobCursor,
   type JobRange,
   type JobReport,
 } from '@sluice/contracts'
-import { BrokerError, requireFeature } from '@sluice/domain'
+import { BrokerError } from '@sluice/domain'
 import { type Clock, hashValue, Task, type WorkKind } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { ConsumerDirectory } from '../consumer-directory.js'
@@ -42,11 +41,6 @@ const ENDS_AT_ONCE = 64
  * order of finish times follows a list instead (`ranked`), and the ranges only bound its jobs.
  */
 export class BulkWalk {
-  /**
-   * Whether the operation covers only the offsets that existed when it began. Below feature level 8, it continues to
-   * the current end of each partition.
-   */
-  readonly isBounded: boolean = true
   delayed: BulkCursor['delayed']
   page: BulkCursor['page']
   ranked: BulkCursor['ranked']
@@ -59,7 +53,7 @@ export class BulkWalk {
   onStep: (() => void) | undefined
   protected ranges: JobRange[] = []
   protected readonly request: BulkJobsRequest
-  protected readonly partitions: ReadonlyMap<number, PartitionInfo>
+  readonly #partitions: ReadonlyMap<number, PartitionInfo>
   readonly #parts: BulkWalkParts
   readonly #selection: number
   readonly #deadline: number
@@ -68,12 +62,12 @@ export class BulkWalk {
   #task: Task | undefined
 
   constructor(parts: BulkWalkParts, request: BulkJobsRequest, partitions: readonly PartitionInfo[]) {
-    const selection = { ...request, after: undefined, isKeyOnly: undefined }
+    const selection = { ...request, after: undefined }
     const { state } = parts.metadata
     this.#parts = parts
     this.request = request
     this.left = request.limit
-    this.partitions = new Map(partitions.map((partition) => [partition.number, partition]))
+    this.#partitions = new Map(partitions.map((partition) => [partition.number, partition]))
     // The hash ties a cursor to its selection, and also to the cluster and topic, because offsets can belong to other jobs
     // after a restore or a forced recovery, and in a recreated topic.
     this.#selection =
@@ -83,11 +77,9 @@ export class BulkWalk {
 
   /**
    * Begins the operation, or resumes it from the request's cursor.
-   * @throws BrokerError INVALID_REQUEST, UNSUPPORTED_VERSION
+   * @throws BrokerError INVALID_REQUEST
    */
   async start(): Promise<void> {
-    const { featureLevel } = this.#parts.metadata.state.settings
-    requireFeature(featureLevel, 'bulkSelection', 'A bulk operation with options other than a key')
     if (this.request.after === undefined) await this.#begin()
     else this.#resume(this.request.after)
   }
@@ -98,7 +90,7 @@ export class BulkWalk {
   }
 
   get partition(): PartitionInfo {
-    return this.partitions.get(this.range!.partition)!
+    return this.#partitions.get(this.range!.partition)!
   }
 
   /**
@@ -107,7 +99,7 @@ export class BulkWalk {
    */
   get ends(): ReadonlyMap<PartitionInfo, number> {
     const ends = new Map(this.ranges.map(({ partition, to }) => [partition, to]))
-    return new Map(Array.from(this.partitions, ([number, partition]) => [partition, ends.get(number) ?? 0]))
+    return new Map(Array.from(this.#partitions, ([number, partition]) => [partition, ends.get(number) ?? 0]))
   }
 
   get cutoffAt(): number | undefined {
@@ -121,7 +113,7 @@ export class BulkWalk {
   get rest(): { readonly next?: string; readonly limit_left?: number; readonly cutoff_at?: number } {
     const isDone = this.#hasReachedLimit || (this.delayed === undefined && this.range === undefined)
     const age = this.cutoffAt === undefined ? {} : { cutoff_at: this.cutoffAt }
-    if (!isDone) return { ...age, next: this.cursor() }
+    if (!isDone) return { ...age, next: this.#cursor() }
     return this.left === undefined ? age : { ...age, limit_left: this.left }
   }
 
@@ -208,10 +200,9 @@ export class BulkWalk {
     this.ranges = [...(this.#selectsStored ? this.ranges : []), ...appended]
   }
 
-  protected cursor(): string {
+  #cursor(): string {
     const { delayed, page, left, cutoffAt, ranked, ranges } = this
     return formatBulkCursor({
-      kind: 'bulk',
       selection: this.#selection,
       delayed,
       page,
@@ -241,8 +232,8 @@ export class BulkWalk {
     if (log !== undefined || this.#selectsStored) this.ranges = await this.#currentRanges()
   }
 
-  #resume(after: BulkCursor | JobCursor): void {
-    if (after.kind !== 'bulk' || after.selection !== this.#selection) throw foreignCursor()
+  #resume(after: BulkCursor): void {
+    if (after.selection !== this.#selection) throw foreignCursor()
     if (after.delayed !== undefined && !this.request.states.includes('delayed')) throw foreignCursor()
     if (!fitsLimit(after, this.request.limit)) throw foreignCursor()
     this.left = after.left
@@ -250,7 +241,7 @@ export class BulkWalk {
     this.ranked = after.ranked
     // The ranges of missing partitions are dropped, because a closing partition may have been removed since the previous
     // request.
-    this.ranges = after.ranges.filter(({ partition }) => this.partitions.has(partition))
+    this.ranges = after.ranges.filter(({ partition }) => this.#partitions.has(partition))
     if (this.ranges[0] === after.ranges[0]) this.page = after.page
   }
 
@@ -260,7 +251,7 @@ export class BulkWalk {
       return { partition: number, from: 0, to }
     }
     const ranges: JobRange[] = []
-    for (const left = [...this.partitions.values()]; left.length > 0;)
+    for (const left = [...this.#partitions.values()]; left.length > 0;)
       ranges.push(...(await Promise.all(left.splice(0, ENDS_AT_ONCE).map(rangeOf))))
     return ranges.filter(({ to }) => to > 0)
   }
@@ -271,7 +262,7 @@ function fitsLimit({ left, page }: BulkCursor, limit: number | undefined): boole
   return left <= limit && (page === undefined || page.offsets !== undefined)
 }
 
-export function foreignCursor(): BrokerError {
+function foreignCursor(): BrokerError {
   return new BrokerError(
     'INVALID_REQUEST',
     'after must be the value of `next` in the previous response to the same request',

@@ -70,7 +70,7 @@ export class CancelledDelays {
     )
     const task = new Task('job list', { owner: request.topic })
     return {
-      jobs: await task.map(found, (record) => listedViewOf(this.#parts, request, record)),
+      jobs: await task.map(found, (record) => listedViewOf(request, record)),
       ...(next && { next: formatJobCursor({ kind: 'cancelled', from: next }) }),
     }
   }
@@ -84,7 +84,7 @@ export class CancelledDelays {
     return {
       jobs: found.map((record) => ({
         rank: rankOf([record.dueAt, record.sequence]),
-        view: listedViewOf(this.#parts, request, record),
+        view: listedViewOf(request, record),
       })),
       end: end && rankOf(end),
     }

@@ -1,4 +1,4 @@
-import { confirmFeature, type PartitionClient } from '@sluice/broker-client'
+import type { PartitionClient } from '@sluice/broker-client'
 import {
   checkDueTime,
   dueTimeOf,
@@ -80,8 +80,7 @@ async function move(
   caller: Caller,
   dueAtOf: (message: Message) => number,
 ): Promise<JobView> {
-  const { metadata, partitions, jobKeys } = parts
-  await confirmFeature(metadata, 'keylessTickets', { subject: 'Moving a delayed job' })
+  const { partitions, jobKeys } = parts
   return withWaiting(parts, request, async (message) => {
     const log = await jobKeys.scheduleLog(request.topic)
     if (log === undefined) return undefined
@@ -100,7 +99,7 @@ async function move(
       offset: sequence,
       ...call.job,
     })
-    return { ...withReceiptOf(parts, view, message), ...optionFieldsOf({ ...message, dueAt: call.dueAt }) }
+    return { ...withReceiptOf(view, message), ...optionFieldsOf({ ...message, dueAt: call.dueAt }) }
   })
 }
 

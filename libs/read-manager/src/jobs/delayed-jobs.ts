@@ -14,7 +14,6 @@ import {
   cancelledAtFor,
   delayedMatcher,
   expiresAtOf,
-  hasFeature,
   jobNameOf,
   type JobSearch,
   labelOf,
@@ -72,20 +71,19 @@ export async function listDelayedJobs(
     countMax,
   })
   const task = new Task('job list', { owner: topic })
-  const jobs = await task.map(found, (message) => listedViewOf(parts, request, message))
+  const jobs = await task.map(found, (message) => listedViewOf(request, message))
   return { jobs, ...(next && { next: formatJobCursor({ kind: 'delayed', from: next }) }) }
 }
 
 /** Describes a delayed job, or the record of a cancelled one. */
 export function listedViewOf(
-  parts: DelayedJobsParts,
   { topic, group }: JobGroup,
   message: ScheduledPage['messages'][number],
 ): JobView {
   const { dueAt, sequence, key, value } = message
   const { cancelled, headers, dedupKey, isTombstone } = message.details
   const view = unstoredJobView(
-    { topic, group, id: idOf(parts, message) },
+    { topic, group, id: idOf(message) },
     {
       kind: cancelled ? 'cancelled' : 'delayed',
       deliverAt: dueAt,
@@ -94,7 +92,7 @@ export function listedViewOf(
     },
   )
   return {
-    ...withReceiptOf(parts, view, message),
+    ...withReceiptOf(view, message),
     ...keyFieldOf(key),
     ...(!cancelled && optionFieldsOf(message)),
     ...titleFieldsOf({ name: jobNameOf((name) => headers?.[name]), dedupKey }),
@@ -256,24 +254,18 @@ export async function withDelayedKey(parts: DelayedJobsParts, view: JobView): Pr
   const message = await delayedMessage(parts, view.topic, delayedPositionOf(view))
   if (message === undefined) return view
   return {
-    ...withReceiptOf(parts, { ...view, job_id: formatJobId(idOf(parts, message), view.topic) }, message),
+    ...withReceiptOf({ ...view, job_id: formatJobId(idOf(message), view.topic) }, message),
     ...keyFieldOf(message.key),
     ...optionFieldsOf(message),
   }
 }
 
-export function withReceiptOf(
-  parts: DelayedJobsParts,
-  view: JobView,
-  message: ScheduledPage['messages'][number],
-): JobView {
-  return withReceiptId(view, { ...idOf(parts, message), ticket: receiptTicketOf(message) })
+export function withReceiptOf(view: JobView, message: ScheduledPage['messages'][number]): JobView {
+  return withReceiptId(view, { ...idOf(message), ticket: receiptTicketOf(message) })
 }
 
-function idOf({ metadata }: DelayedJobsParts, message: ScheduledPage['messages'][number]): KeyedJobId {
-  const hasLabels = hasFeature(metadata.state.settings.featureLevel, 'keylessTickets')
-  const key = hasLabels ? labelOf(message) : (message.details.dedupKey ?? '')
-  return { kind: 'key', key, ticket: ticketOf(message) }
+function idOf(message: ScheduledPage['messages'][number]): KeyedJobId {
+  return { kind: 'key', key: labelOf(message), ticket: ticketOf(message) }
 }
 
 export function optionFieldsOf({

@@ -7,21 +7,12 @@ import {
   type ResolvedFailure,
   type ResolveFailuresRequest,
 } from '@sluice/contracts'
-import {
-  afterChange,
-  BrokerError,
-  type FilterJson,
-  FilterMatcher,
-  type GroupId,
-  hasFeature,
-} from '@sluice/domain'
+import { afterChange, BrokerError, type FilterJson, FilterMatcher, type GroupId } from '@sluice/domain'
 import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
 import { DeadLetterLog } from '../redrive/dead-letter-log.js'
 import { JobClaimed } from '../redrive/job-claimed.js'
 import type { RedriveParts } from '../redrive/redrive-parts.js'
 import { jobBatcher, RESPONSE_STEPS } from './job-batcher.js'
-import { findEachLetter } from './compat/each-letter.js'
-import { discardUnrecorded } from './compat/unrecorded-discard.js'
 import type { JobDirectory, StoredJob } from './job-directory.js'
 import { filtersOf, findOwners, type JobOwner } from './job-owners.js'
 import { missingMessageText } from './missing-message.js'
@@ -29,7 +20,7 @@ import { missingMessageText } from './missing-message.js'
 export interface FailedJobParts extends RedriveParts {
   readonly jobDirectory: JobDirectory
   readonly partitions: RedriveParts['partitions'] &
-    Pick<PartitionClient, 'findLetter' | 'findLetters' | 'jobStatus' | 'countLeftJobs'>
+    Pick<PartitionClient, 'findLetters' | 'jobStatus' | 'countLeftJobs'>
 }
 
 /** @throws BrokerError FORBIDDEN */
@@ -126,11 +117,6 @@ export class FailedJobs {
     this.#parts = parts
   }
 
-  /** Whether a leader can look up a job's dead letter. Below the feature `storedFailures`, only a scan finds it. */
-  get areIndexed(): boolean {
-    return hasFeature(this.#parts.metadata.state.settings.featureLevel, 'storedFailures')
-  }
-
   /**
    * Adds the error and stack from a failed job's dead letter to the job's status. The status is returned unchanged if
    * the caller may not consume the dead-letter topic, or the dead letter cannot be looked up.
@@ -138,7 +124,7 @@ export class FailedJobs {
    */
   async withDeadLetter(group: JobGroup, view: JobView, checkScope: CheckScope): Promise<JobView | undefined> {
     const { jobDirectory } = this.#parts
-    if (view.state !== 'failed' || !this.areIndexed) return view
+    if (view.state !== 'failed') return view
     try {
       const job = await jobDirectory.locate(group.topic, parseJobId(view.job_id, group.topic))
       if (job.kind !== 'stored') return view
@@ -156,7 +142,7 @@ export class FailedJobs {
     }
   }
 
-  /** Returns a job's dead letter, or `undefined` if the job is not failed. It needs `areIndexed`. */
+  /** Returns a job's dead letter, or `undefined` if the job is not failed. */
   letterOf({ id }: ConsumerInfo, job: StoredJob): Promise<Letter | undefined> {
     const failure = { ...job, consumerId: id }
     return this.#searches.call(keyOf(failure), failure)
@@ -221,12 +207,10 @@ export class FailedJobs {
     const { partition, attemptAt } = letter
     checkScope('admin', partition.topic)
     if (predecessors.length > 0) await this.#checkOwner(owners, letter)
-    const resolve = (action: Resolution['action']): Promise<ResolvedFailure> =>
-      this.#resolve({ ...failure, action, attemptAt, tallyId: action === 'unblock' ? undefined : tallyId })
-    const removeLetter = (): Promise<void> =>
-      afterChange(this.#discards.call(String(partition.groupId), letter))
-    const outcome = await (this.#areRecorded ? discardRecorded : discardUnrecorded)(resolve, removeLetter)
-    if (outcome === undefined) return false
+    const outcome = await this.#resolve({ ...failure, action: 'discard', attemptAt, tallyId })
+    if (outcome === 'claimed') throw new JobClaimed()
+    if (outcome !== 'done' && outcome !== 'discarded') return false
+    await afterChange(this.#discards.call(String(partition.groupId), letter))
     // The job would now show as failed if a group that this one has replaced still records the failure. A search for
     // the removed dead letter in each such group removes the failed outcome there too.
     for (const { id } of predecessors) {
@@ -242,7 +226,6 @@ export class FailedJobs {
    * under `tallyId` already includes the operation's own discards.
    */
   async confirmDiscard({ id }: ConsumerInfo, job: StoredJob, { tallyId }: FailureScope): Promise<boolean> {
-    if (!this.#areRecorded) return true
     // `attemptAt: 1` is earlier than any attempt, so the discard is stale, and changes nothing, if the job has failed again.
     const outcome = await this.#resolve({ ...job, consumerId: id, action: 'discard', attemptAt: 1, tallyId })
     return outcome === 'done' || (outcome === 'discarded' && tallyId === undefined)
@@ -258,10 +241,6 @@ export class FailedJobs {
     const request = { consumerId: id, action: 'check', letters, reportsEndings: true } as const
     const outcomes = await this.#parts.leaseClient.resolveFailures(raftGroupId, request, this.#parts)
     return offsets.filter((_, i) => outcomes[i] === 'discarded')
-  }
-
-  get #areRecorded(): boolean {
-    return hasFeature(this.#parts.metadata.state.settings.featureLevel, 'recordedDiscards')
   }
 
   /**
@@ -284,21 +263,6 @@ export class FailedJobs {
     const { action, tallyId = '' } = resolution
     return this.#resolutions.call(`${keyOf(resolution)}/${action}/${tallyId}`, resolution)
   }
-}
-
-/**
- * Records a job's discard, and then removes its dead letter. Returns `undefined` if nothing has changed, because the
- * job is no longer failed.
- */
-async function discardRecorded(
-  resolve: (action: 'discard') => Promise<ResolvedFailure>,
-  removeLetter: () => Promise<void>,
-): Promise<ResolvedFailure | undefined> {
-  const outcome = await resolve('discard')
-  if (outcome === 'claimed') throw new JobClaimed()
-  if (outcome !== 'done' && outcome !== 'discarded') return undefined
-  await removeLetter()
-  return outcome
 }
 
 function keyOf({ partition, consumerId }: Failure): string {
@@ -340,11 +304,7 @@ async function lettersOf(
   const { partitions, metadata } = parts
   const [{ partition, consumerId }] = failures
   const request = { consumerId, offsets: failures.map(({ position }) => position.offset), includesErrors }
-  const letters = await partitions.findLetters(partition.groupId, request, parts).catch((error: unknown) => {
-    if (error instanceof BrokerError && error.code === 'UNSUPPORTED_VERSION')
-      return findEachLetter(parts, partition.groupId, request)
-    throw error
-  })
+  const letters = await partitions.findLetters(partition.groupId, request, parts)
   if (
     letters.some(
       (letter) => letter !== null && metadata.state.partitionByGroup(letter.raftGroupId) === undefined,

@@ -53,10 +53,7 @@ export async function listByFinishTime(
   cancelled?: Pick<CancelledDelays, 'rank'>,
 ): Promise<JobViewPage> {
   const { countMax, cutoffAt } = request
-  // With a cutoff, more jobs are ranked than a page needs, as in a search. A leader before 0.10.0 also ranks the jobs
-  // that finished after the cutoff, and in the order `finished` they come first.
-  const mayBeYoung = cutoffAt !== undefined && cursor.kind === 'finished'
-  const isSearch = request.key !== undefined || mayBeYoung || searchesContent(request)
+  const isSearch = request.key !== undefined || searchesContent(request)
   const wanted = isSearch ? SCANS_MAX * READ_AT_ONCE : countMax + 1
   const unstored = await cancelled?.rank(request, cursor.rank, wanted)
   const { candidates, end } = await rank(sources, cursor, { wanted, cutoffAt }, unstored, task)

@@ -6,7 +6,7 @@ import { type JobOwner, ownerAmong, statusLookups } from './job-owners.js'
 import { scanJobs } from './partition-scan.js'
 
 interface Parts {
-  readonly partitions: Pick<PartitionClient, 'scanJobs' | 'searchJobs' | 'jobStatus' | 'countLeftJobs'>
+  readonly partitions: Pick<PartitionClient, 'searchJobs' | 'jobStatus' | 'countLeftJobs'>
   readonly timeoutMs: number
 }
 

@@ -1,26 +1,18 @@
-import { confirmFeature, type MetadataFollower } from '@sluice/broker-client'
 import type { AgeSelection } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { type Clock, expiryTime } from '@sluice/foundation'
 
-interface Parts {
-  readonly metadata: Pick<MetadataFollower, 'state' | 'refresh'>
-  readonly clock: Clock
-}
-
 /**
  * Adds `cutoffAt`, the time that `olderThanMs` stands for, to the first request of a list or bulk operation. Later
  * requests have that time from their paging cursor.
- * @throws BrokerError UNSUPPORTED_VERSION if a broker could ignore the age, OVERLOADED
+ * @throws BrokerError OVERLOADED
  */
-export async function withCutoff<Request extends AgeSelection & { readonly after: unknown }>(
-  { metadata, clock }: Parts,
+export function withCutoff<Request extends AgeSelection & { readonly after: unknown }>(
+  clock: Clock,
   request: Request,
-): Promise<Request> {
+): Request {
   const { olderThanMs, cutoffAt = Infinity, after } = request
-  if (olderThanMs === undefined) return request
-  await confirmFeature(metadata, 'jobAge', { subject: 'Selecting jobs by age', field: 'older_than_ms' })
-  if (after !== undefined) return request
+  if (olderThanMs === undefined || after !== undefined) return request
   const now = expiryTime(clock, olderThanMs)
   if (now === undefined)
     throw new BrokerError(

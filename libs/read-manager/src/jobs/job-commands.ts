@@ -1,4 +1,4 @@
-import { confirmFeature, type PartitionClient } from '@sluice/broker-client'
+import type { PartitionClient } from '@sluice/broker-client'
 import type {
   CancelJobRequest,
   DiscardJobRequest,
@@ -9,8 +9,8 @@ import type {
   RetriedJob,
   RetryJobRequest,
 } from '@sluice/contracts'
-import { afterChange, BrokerError, requireFeature } from '@sluice/domain'
-import { Batcher, messageOf } from '@sluice/foundation'
+import { afterChange, BrokerError } from '@sluice/domain'
+import { Batcher } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
 import { discardCompleted } from './completed-jobs.js'
 import { jobBatcher, RESPONSE_STEPS } from './job-batcher.js'
@@ -23,13 +23,11 @@ import {
 } from './delayed-jobs.js'
 import type { FailedJobParts, FailedJobs, FailureScope, RetryGroups } from './failed-jobs.js'
 import { inheritedStatus } from './inherited-status.js'
-import { findDeadLetters } from './job-dead-letters.js'
 import type { LocatedJob, StoredJob } from './job-directory.js'
 import type { DelayedJob } from './job-keys.js'
 import { type JobOwner, ownerAmong, statusLookups } from './job-owners.js'
 import { storedJobView, unstoredJobView } from './job-view.js'
 import { leftBehindReason } from './left-behind.js'
-import { missingMessageText } from './missing-message.js'
 import { ANY_READER, audienceOf, otherGroupsField, remainingReaders } from './other-groups.js'
 import { isShared, sharedPredecessors } from './shared-jobs.js'
 
@@ -69,21 +67,6 @@ export function checkFailureScopes(owners: readonly JobOwner[], checkScope: Chec
   for (const { consumer, isReplaced } of owners)
     if (!isReplaced) checkScope('admin', consumer.leases!.deadLetterTopic)
   checkScope('publish', owners[0]!.consumer.topic)
-}
-
-/** Checks the scopes and the feature level for discarding jobs in these states. @throws BrokerError FORBIDDEN, UNSUPPORTED_VERSION */
-export async function checkDiscard(
-  { metadata }: Pick<JobCommandsParts, 'metadata'>,
-  owners: readonly JobOwner[],
-  states: DiscardJobRequest['states'],
-  checkScope: CheckScope,
-): Promise<void> {
-  if (states.includes('failed')) checkFailureScopes(owners, checkScope)
-  if (states.includes('completed'))
-    await confirmFeature(metadata, 'completedDiscards', {
-      subject: 'Discarding a completed job',
-      field: 'states',
-    })
 }
 
 /** Cancels, retries and discards jobs. A command needs the scopes of any other route that has the same effect. */
@@ -138,21 +121,6 @@ export class JobCommands {
       sparesDelayed = false,
       endsLease = false,
     } = request
-    for (const [field, spares] of Object.entries({
-      active: sparesActive,
-      ready: sparesReady,
-      delayed: sparesDelayed,
-    }))
-      if (spares)
-        await confirmFeature(this.#parts.metadata, 'sparingCancel', {
-          subject: `Sparing a job that is ${field}`,
-          field,
-        })
-    if (endsLease)
-      await confirmFeature(this.#parts.metadata, 'forcedCancel', {
-        subject: 'A forced cancellation',
-        field: 'force',
-      })
     const conditions = {
       ...(sparesActive && { sparesActive }),
       ...(sparesReady && { sparesReady }),
@@ -170,11 +138,10 @@ export class JobCommands {
       const message = await delayedMessage(this.#parts, topic, job)
       job = await jobDirectory.cancelDelayed(topic, id.key, job)
       if (job.kind === 'cancelled' && message !== undefined) {
-        const cancelled = [
-          { key: message.key, headers: message.details.headers, cancelledFor: message.details.cancelledFor },
-        ]
+        const { headers, cancelledFor } = message.details
+        const cancelled = { key: message.key, headers, cancelledFor }
         return {
-          ...withReceiptOf(this.#parts, unstoredJobView(request, job), message),
+          ...withReceiptOf(unstoredJobView(request, job), message),
           ...(await otherGroupsField(this.#parts.metadata, owners, cancelled)),
         }
       }
@@ -204,12 +171,8 @@ export class JobCommands {
     { key, job }: { readonly key: string; readonly job: DelayedJob },
     checkScope: CheckScope,
   ): Promise<LocatedJob> {
-    const { metadata, jobDirectory } = this.#parts
+    const { jobDirectory } = this.#parts
     const { topic } = owners[0]!.consumer
-    await confirmFeature(metadata, 'groupCancellations', {
-      subject: 'Cancelling a delayed job for one group',
-      field: 'for_all_groups',
-    })
     const mayPublish = denialOf(() => checkScope('publish', topic)) === undefined
     const consumerIds = owners.map(({ consumer }) => consumer.id)
     const readers = mayPublish ? await this.#readers.call(consumerIds.join(), owners) : [ANY_READER]
@@ -304,10 +267,9 @@ export class JobCommands {
     checkScope: CheckScope,
     scope: FailureScope = {},
   ): Promise<{ readonly discarded: boolean; readonly job: JobView }> {
-    const { jobDirectory, metadata, failedJobs } = this.#parts
+    const { jobDirectory, failedJobs } = this.#parts
     const owners = await jobDirectory.owners(request)
-    await checkDiscard(this.#parts, owners, request.states, checkScope)
-    requireFeature(metadata.state.settings.featureLevel, 'storedFailures', 'Discarding a job')
+    if (request.states.includes('failed')) checkFailureScopes(owners, checkScope)
     const job = applyCancellations(owners, await this.#locate(owners, request))
     if (job.kind !== 'stored') return { discarded: false, job: unstoredJobView(request, job) }
     const owner = await this.#ownerOf(owners, job)
@@ -374,43 +336,9 @@ export class JobCommands {
     checkScope: CheckScope,
     scope: FailureScope,
   ): Promise<RetriedJob> {
-    const { consumer } = groups
-    const { failedJobs } = this.#parts
-    if (!failedJobs.areIndexed) {
-      checkScope('admin', consumer.leases!.deadLetterTopic)
-      return this.#redriveAfterScan(consumer, job)
-    }
-    const isRetried = await failedJobs.retry(groups, job, checkScope, scope)
-    const status = this.#statusIn(consumer, job)
+    const isRetried = await this.#parts.failedJobs.retry(groups, job, checkScope, scope)
+    const status = this.#statusIn(groups.consumer, job)
     return { isRetried, job: await (isRetried ? afterChange(status) : status) }
-  }
-
-  /**
-   * Retries a failed job below the feature `storedFailures`, where a scan has to find its dead letter. The dead letter
-   * is removed last, so that an error midway cannot lose the message.
-   */
-  async #redriveAfterScan(consumer: ConsumerInfo, job: StoredJob): Promise<RetriedJob> {
-    const { deadLetterTopic } = consumer.leases!
-    const removals = await findDeadLetters(this.#parts, consumer, job)
-    // The job is reopened only if its dead letter was found. A missing one may be in the group's previous dead-letter topic,
-    // or may have been republished.
-    const outcome = await this.#retry(consumer, job, { redrives: removals.length > 0 })
-    if (!outcome.isRetried && ['failed', 'unknown'].includes(outcome.job.state)) {
-      const reason =
-        removals.length === 0
-          ? `its dead letter is no longer in ${deadLetterTopic}. Publish it again.`
-          : missingMessageText(consumer, deadLetterTopic)
-      throw new BrokerError('OFFSET_OUT_OF_RANGE', `The job cannot be retried, because ${reason}`, {
-        field: 'job_id',
-      })
-    }
-    try {
-      for (const remove of removals) await remove()
-    } catch (cause) {
-      const text = `The job was retried, but its dead letter may still be in ${deadLetterTopic}. Discard it before the next redrive: ${messageOf(cause)}`
-      throw new BrokerError('TIMEOUT', text, { outcome: 'unknown', cause })
-    }
-    return outcome
   }
 
   #retry(

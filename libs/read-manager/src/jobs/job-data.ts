@@ -154,7 +154,7 @@ async function dataWithoutMessage(
       { outcome: 'no' },
     )
   }
-  if (report.state !== 'failed' || !parts.failedJobs.areIndexed) throw notFound(lookup, REASONS[absence])
+  if (report.state !== 'failed') throw notFound(lookup, REASONS[absence])
   return deadLetterData(parts, lookup, { job, failedIn: predecessor ?? consumer }, REASONS[absence])
 }
 

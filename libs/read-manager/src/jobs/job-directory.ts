@@ -1,6 +1,6 @@
 import { type MetadataFollower, topicNotFound } from '@sluice/broker-client'
 import type { JobGroup, JobId } from '@sluice/contracts'
-import { BrokerError, hasFeature, requireFeature, type TopicName } from '@sluice/domain'
+import { BrokerError, type TopicName } from '@sluice/domain'
 import { type ConsumerInfo, ownersOf, type PartitionInfo } from '@sluice/metadata'
 import { GroupNotFound } from '../group-not-found.js'
 import type { DelayedJob, ForGroup, JobKeys, KeyTarget } from './job-keys.js'
@@ -27,20 +27,16 @@ export class JobDirectory {
   }
 
   isKnown({ topic, group }: JobGroup): boolean {
-    const { state } = this.#metadata
-    return (
-      hasFeature(state.settings.featureLevel, 'jobs') && state.consumerOfGroup(topic, group) !== undefined
-    )
+    return this.#metadata.state.consumerOfGroup(topic, group) !== undefined
   }
 
   /**
    * Returns the consumer of a group that has jobs.
-   * @throws BrokerError UNSUPPORTED_VERSION, TOPIC_NOT_FOUND, GROUP_NOT_FOUND, GROUP_MISMATCH
+   * @throws BrokerError TOPIC_NOT_FOUND, GROUP_NOT_FOUND, GROUP_MISMATCH
    */
   async consumer({ topic, group }: JobGroup): Promise<ConsumerInfo> {
     if (!this.isKnown({ topic, group })) await this.#metadata.refresh()
     const { state } = this.#metadata
-    requireFeature(state.settings.featureLevel, 'jobs', 'Job status')
     if (state.topic(topic) === undefined) throw topicNotFound(topic, 'topic')
     const consumer = state.consumerOfGroup(topic, group)
     if (consumer === undefined)

@@ -8,7 +8,6 @@ import {
   hasDeadLetterName,
   type JobSearch,
   LEASE_ERROR_MAX,
-  requireFeature,
 } from '@sluice/domain'
 import type { ConsumerInfo, MetadataState } from '@sluice/metadata'
 
@@ -16,16 +15,13 @@ const NAMES: ReadonlySet<string> = new Set(Object.values(DEAD_LETTER_HEADERS))
 
 /**
  * Rejects a filter on a dead-letter header that the selected jobs lack, because its negation would match all of them.
- * Also rejects a search that an older broker would ignore.
- * @throws BrokerError INVALID_REQUEST, UNSUPPORTED_VERSION
+ * @throws BrokerError INVALID_REQUEST
  */
 export function checkJobFilter(
   state: MetadataState,
-  { topic, filter, search }: JobSearch & { readonly topic: string },
+  { topic, filter }: JobSearch & { readonly topic: string },
   { includesFailed }: { readonly includesFailed: boolean },
 ): void {
-  if (search !== undefined)
-    requireFeature(state.settings.featureLevel, 'jobSearch', 'The option "search"', { field: 'search' })
   if (filter === undefined || hasDeadLetterName(topic) || state.isDeadLetterTopic(topic)) return
   for (const { header, patterns } of fieldsOf(filterOf(filter as FilterJson))) {
     if (header === undefined || !NAMES.has(header)) continue

@@ -4,9 +4,7 @@ import {
   BrokerError,
   type CancelledFor,
   dedupKeyHash,
-  delayedMatcher,
   delayedTicket,
-  hasFeature,
   logTicketHash,
   positionOfTicket,
   type ScheduledKey,
@@ -117,9 +115,7 @@ export class JobKeys {
    */
   async find(topic: string, id: KeyedJobId): Promise<KeyTarget> {
     const job = await this.#findById(topic, id)
-    const { featureLevel } = this.#parts.metadata.state.settings
-    if (job.kind !== 'cancelled' || id.key === '' || !hasFeature(featureLevel, 'groupCancellations'))
-      return job
+    if (job.kind !== 'cancelled' || id.key === '') return job
     // A cancelled job is looked up again by its ticket, because a lookup by dedup key reports a unique job as cancelled
     // even if the job continues for other groups.
     const key = [job.deliverAt, job.offset] as const
@@ -129,18 +125,17 @@ export class JobKeys {
 
   async #findById(topic: string, { key, ticket }: KeyedJobId): Promise<KeyTarget> {
     if (ticket === undefined) return this.#findKey(topic, key)
-    const wasKnown = this.#knowsForm(topic, ticket)
+    const wasKnown = this.#knowsBase(topic, ticket)
     const job = await this.#findTicket(topic, key, ticket)
     if (job.kind !== 'unknown' || wasKnown) return job
-    // The lookup is repeated with fresh metadata, because the feature level may just have been raised, or a ticket base
-    // added.
+    // The lookup is repeated with fresh metadata, because a ticket base may just have been added.
     await endedWithin([this.#parts.metadata.refresh().catch(() => undefined)], REFRESH_MS)
-    return this.#knowsForm(topic, ticket) ? this.#findTicket(topic, key, ticket) : job
+    return this.#knowsBase(topic, ticket) ? this.#findTicket(topic, key, ticket) : job
   }
 
-  #knowsForm(topic: string, ticket: string): boolean {
+  #knowsBase(topic: string, ticket: string): boolean {
     const sequence = positionOfTicket(ticket, this.#bases(topic))?.key[1] ?? 0
-    return this.#hasKeylessTickets() && sequence <= LIKELY_SEQUENCE_MAX
+    return sequence <= LIKELY_SEQUENCE_MAX
   }
 
   #bases(topic: string): readonly number[] {
@@ -213,16 +208,10 @@ export class JobKeys {
     return partitions.cancelScheduled(groupId, call, TIME)
   }
 
-  #hasKeylessTickets(): boolean {
-    return hasFeature(this.#parts.metadata.state.settings.featureLevel, 'keylessTickets')
-  }
-
   #findTicket(topic: string, key: string, ticket: string): Promise<KeyTarget> {
     if (scheduledKeyOfTicket(ticket) === undefined) return this.#findFromSource(topic, key, ticket)
     if (key !== '') return this.#findDelayed(topic, key, ticket)
-    return this.#hasKeylessTickets()
-      ? this.#follow(topic, { ticket, label: '', key: positionOfTicket(ticket, this.#bases(topic))!.key })
-      : this.#findWaiting(topic, ticket)
+    return this.#follow(topic, { ticket, label: '', key: positionOfTicket(ticket, this.#bases(topic))!.key })
   }
 
   /**
@@ -233,7 +222,7 @@ export class JobKeys {
     const keyed =
       label === '' ? UNKNOWN : await this.#lookUp(topic, ticketHash(dedupKeyHash(label), ticket), 'ticket')
     if ('ticket' in keyed) return this.#findPosition(topic, label, keyed)
-    if (keyed.kind === 'stored' || !this.#hasKeylessTickets()) return keyed
+    if (keyed.kind === 'stored') return keyed
     const logged = await this.#logged.call(topic, logTicketHash('delayed', ticket))
     // If the schedule log has no record of the ticket, the job may still be delayed, because it can be rescheduled to a
     // time after that record expires.
@@ -300,21 +289,6 @@ export class JobKeys {
   }
 
   /**
-   * Finds a message without a dedup key below the feature `keylessTickets`, where that is possible only while it is
-   * delayed.
-   */
-  async #findWaiting(topic: string, ticket: string): Promise<KeyTarget> {
-    const [deliverAt, offset] = scheduledKeyOfTicket(ticket)!
-    const log = await this.scheduleLog(topic)
-    const query = { kind: 'waiting', from: [deliverAt, offset], countMax: 1 } as const
-    const page = log && (await this.#parts.partitions.listScheduled(log.groupId, query, TIME))
-    const isWaiting = page?.messages
-      .filter(delayedMatcher(undefined))
-      .some(({ dueAt, sequence }) => dueAt === deliverAt && sequence === offset)
-    return isWaiting === true ? { kind: 'delayed', deliverAt, offset, ticket, label: '' } : UNKNOWN
-  }
-
-  /**
    * Finds a job by the ticket of a delayed publish whose id ends in a label (a dedup key or schedule id). The label is
    * tried as a dedup key first, because a delayed message holds its key until its ticket is stored, which happens when
    * the message is published to its topic or cancelled.
@@ -327,7 +301,7 @@ export class JobKeys {
       const newest = await this.#findKey(topic, label)
       if ('ticket' in newest && newest.ticket === ticket) return newest
       const { base, key } = positionOfTicket(ticket, this.#bases(topic))!
-      const canFollow = moveCount === 0 && this.#hasKeylessTickets()
+      const canFollow = moveCount === 0
       // If no job has the label as its key, it is probably a schedule id. The ticket is then followed first, because the
       // next lookup would read every partition's database.
       const followsFirst = canFollow && newest.kind === 'unknown'
@@ -392,8 +366,7 @@ export class JobKeys {
     jobs.sort((a, b) => Number(a.isHeld) - Number(b.isHeld) || a.appendedAt - b.appendedAt)
     const found = new Map<string, KeyTarget>(jobs.map(({ hash, target }) => [hash, target]))
     const missing = hashes.filter((hash) => kinds.get(hash) === 'ticket' && !found.has(hash))
-    if (missing.length === 0 || !hasFeature(metadata.state.settings.featureLevel, 'storedTickets'))
-      return found
+    if (missing.length === 0) return found
     return new Map([...found, ...(await this.#storedTickets(topic, log, missing))])
   }
 

@@ -1,4 +1,4 @@
-import { confirmFeature, type PartitionClient } from '@sluice/broker-client'
+import type { PartitionClient } from '@sluice/broker-client'
 import {
   formatJobCursor,
   formatListCursor,
@@ -7,9 +7,7 @@ import {
   isFinishOrder,
   type JobCursor,
   type JobListRequest,
-  type JobPage,
   type JobView,
-  type ScanJobsRequest,
 } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { type Clock, Task } from '@sluice/foundation'
@@ -24,7 +22,7 @@ import { checkFollowsPriorities, checkJobFilter } from './job-filter.js'
 import type { JobOwner } from './job-owners.js'
 import { type JobViewPage, storedJobView } from './job-view.js'
 import { listByPublishTime, MERGE_STARTS } from './merged-jobs.js'
-import { needsSearch, type ReadPage, scanJobs, SCANS_MAX } from './partition-scan.js'
+import { type ReadPage, scanJobs, SCANS_MAX } from './partition-scan.js'
 import { walkPartitions } from './partition-walk.js'
 import { firstDeliveryCursor, listByDelivery, type WaitingSource } from './waiting-jobs.js'
 
@@ -33,14 +31,7 @@ export interface JobListParts extends DelayedJobsParts {
   readonly directory: ConsumerDirectory
   readonly partitions: Pick<
     PartitionClient,
-    | 'listJobs'
-    | 'scanJobs'
-    | 'searchJobs'
-    | 'rankJobs'
-    | 'rankWaitingJobs'
-    | 'jobStatus'
-    | 'countLeftJobs'
-    | 'listScheduled'
+    'searchJobs' | 'rankJobs' | 'rankWaitingJobs' | 'jobStatus' | 'countLeftJobs' | 'listScheduled'
   >
 }
 
@@ -80,12 +71,7 @@ export async function listJobs(
   parts: JobListParts,
   asked: JobListRequest,
 ): Promise<JobViewPage & { readonly cutoff_at?: number }> {
-  if (asked.order === 'earliest-finished' || isDeliveryOrder(asked.order))
-    await confirmFeature(parts.metadata, 'listOrders', {
-      subject: `The order "${asked.order}"`,
-      field: 'order',
-    })
-  const request = await withCutoff(parts, asked)
+  const request = withCutoff(parts.clock, asked)
   const { skipCount, countMax, cutoffAt } = request
   const { jobs, next } = await listSections(parts, {
     ...request,
@@ -147,7 +133,7 @@ async function storedSections(
   request: SectionsRequest & { readonly order: Exclude<JobListRequest['order'], DeliveryCursor['kind']> },
   owners: readonly JobOwner[],
 ): Promise<readonly Section[]> {
-  const { topic, states: wanted, key, filter, dedupKey, text, search, cutoffAt, order, after } = request
+  const { topic, states: wanted, key, filter, dedupKey, text, search, cutoffAt, order } = request
   const { isBrief, agesAcks, rankedTo } = request
   const partitions = await parts.directory.freshPartitions(topic)
   const { consumer, predecessors } = owners[0]!
@@ -169,7 +155,7 @@ async function storedSections(
   const task = new Task('job list', { owner: topic })
   const read: ReadPage = ({ groupId }, range) =>
     owners.length === 1 && predecessors.length === 0
-      ? readPage(parts, groupId, { ...selection, ...range })
+      ? scanJobs(parts, groupId, { ...selection, ...range })
       : inheritedPage(parts, groupId, owners, { ...selection, ...range })
   if (order === 'partition')
     return [
@@ -204,9 +190,8 @@ async function storedSections(
         cancelled,
       ),
   }
-  // A selection by age omits the section of the jobs without a finish time, because they have no age. The section stays
-  // for a cursor that is already in it, which an older read manager can have returned.
-  if (cutoffAt !== undefined && after?.kind !== 'newest' && agesAcks !== true) return [ranked]
+  // A selection by age omits the section of the jobs without a finish time, because they have no age.
+  if (cutoffAt !== undefined && agesAcks !== true) return [ranked]
   const readUnranked: ReadPage = (partition, range) =>
     read(partition, { ...range, isUnranked: true, agesAcks })
   return order === 'finished'
@@ -275,27 +260,6 @@ function mergedSection(
     start: { kind: order, offsets: [MERGE_STARTS[order]] },
     list: (rest) => listByPublishTime({ ...rest, order }, partitions, read, task, ties),
   }
-}
-
-/**
- * Reads a page of one consumer's jobs from a partition. It uses the older RPC where that suffices, so that such lists
- * also work during an upgrade.
- */
-function readPage(
-  parts: JobListParts,
-  raftGroupId: PartitionInfo['groupId'],
-  request: ScanJobsRequest,
-): Promise<JobPage> {
-  const { consumerId, states, key, isReversed, from, limit } = request
-  const [state] = states
-  return key === undefined &&
-    states.length === 1 &&
-    !needsSearch(request) &&
-    (request.workDivisor ?? 1) === 1 &&
-    isReversed !== true &&
-    (state === 'active' || state === 'retrying' || state === 'failed')
-    ? parts.partitions.listJobs(raftGroupId, { consumerId, state, from, limit }, parts)
-    : scanJobs(parts, raftGroupId, request)
 }
 
 async function byPartition(

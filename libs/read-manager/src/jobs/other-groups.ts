@@ -17,10 +17,7 @@ import { type JobOwner, lineageOfAll } from './job-owners.js'
  */
 const REFRESH_MS = 1000
 
-/** A cancelled delayed message. It is `undefined` if the broker has not reported it, so that any filter may match. */
-export type CancelledMessage =
-  | (FilteredFields & { readonly cancelledFor?: CancelledFor | undefined })
-  | undefined
+type CancelledMessage = FilteredFields & { readonly cancelledFor?: CancelledFor | undefined }
 
 /** A consumer or Kafka group that would receive a topic's delayed messages. */
 export interface Reader {
@@ -39,24 +36,19 @@ interface ReaderParts {
 /** Stands for any consumer, including later ones, so that no message is removed. */
 export const ANY_READER: Reader = { group: undefined }
 
-/** Names the other groups that would have received any of the delayed messages that a group has cancelled. */
+/** Names the other groups that would have received a delayed message that a group has cancelled. */
 export async function otherGroupsField(
   metadata: Pick<MetadataFollower, 'state' | 'refresh'>,
   owners: readonly JobOwner[],
-  messages: readonly CancelledMessage[],
+  message: CancelledMessage,
 ): Promise<Pick<JobView, 'other_groups'>> {
-  if (messages.length === 0) return {}
   await endedWithin([metadata.refresh()], REFRESH_MS)
   const names = otherReaders(metadata.state, owners).flatMap(({ group, filter, lineage }) => {
     if (group === undefined) return []
     const matcher = filter && new FilterMatcher(filter)
-    return messages.some(
-      (message) =>
-        message === undefined ||
-        (matcher?.matches(message) !== false && cancelledAtFor(message.cancelledFor, lineage) === undefined),
-    )
-      ? group
-      : []
+    const isReceived =
+      matcher?.matches(message) !== false && cancelledAtFor(message.cancelledFor, lineage) === undefined
+    return isReceived ? group : []
   })
   return names.length === 0 ? {} : { other_groups: names.sort() }
 }

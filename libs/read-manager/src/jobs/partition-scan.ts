@@ -1,6 +1,6 @@
 import type { PartitionClient } from '@sluice/broker-client'
 import type { JobPage, JobReport, ScanJobsRequest } from '@sluice/contracts'
-import { type GroupId, searchesContent } from '@sluice/domain'
+import type { GroupId } from '@sluice/domain'
 import type { Task } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 
@@ -24,17 +24,8 @@ export type ReadPage = (
 ) => Promise<JobPage>
 
 interface Parts {
-  readonly partitions: Pick<PartitionClient, 'scanJobs' | 'searchJobs'>
+  readonly partitions: Pick<PartitionClient, 'searchJobs'>
   readonly timeoutMs: number
-}
-
-/** Returns true if a broker before version 0.7.0 would ignore a field that selects jobs. */
-export function needsSearch(request: ScanJobsRequest): boolean {
-  return (
-    searchesContent(request) ||
-    (request.offsets ?? request.cutoffAt) !== undefined ||
-    request.isUnranked === true
-  )
 }
 
 /**
@@ -57,7 +48,6 @@ export async function readOffsets(
   return (offset) => (offset < next ? (reports.get(offset) ?? null) : undefined)
 }
 
-/** @throws BrokerError UNSUPPORTED_VERSION if the partition's leader cannot apply the request */
 export function scanJobs(parts: Parts, raftGroupId: GroupId, request: ScanJobsRequest): Promise<JobPage> {
-  return parts.partitions[needsSearch(request) ? 'searchJobs' : 'scanJobs'](raftGroupId, request, parts)
+  return parts.partitions.searchJobs(raftGroupId, request, parts)
 }

@@ -1,27 +1,23 @@
-import { confirmFeature, type PartitionClient } from '@sluice/broker-client'
+import type { PartitionClient } from '@sluice/broker-client'
 import type { JobCount, JobGroup } from '@sluice/contracts'
 import type { PriorityRange } from '@sluice/domain'
 import { totalOf } from './job-counts.js'
 import { checkFollowsPriorities } from './job-filter.js'
 import type { JobListParts } from './job-list.js'
 
-interface Parts extends Pick<JobListParts, 'metadata' | 'directory' | 'jobDirectory' | 'timeoutMs'> {
+interface Parts extends Pick<JobListParts, 'directory' | 'jobDirectory' | 'timeoutMs'> {
   readonly partitions: Pick<PartitionClient, 'countPriorities'>
 }
 
 /**
  * Counts a group's jobs that could start now, for each range of priorities.
- * @throws BrokerError UNSUPPORTED_VERSION, GROUP_MISMATCH
+ * @throws BrokerError GROUP_MISMATCH
  */
 export async function countPriorities(
   parts: Parts,
   group: JobGroup,
   ranges: readonly PriorityRange[],
 ): Promise<readonly JobCount[]> {
-  await confirmFeature(parts.metadata, 'listOrders', {
-    subject: 'Counting jobs by priority',
-    field: 'priorities',
-  })
   const owners = await parts.jobDirectory.owners(group)
   const consumers = owners.flatMap(({ consumer, isReplaced }) => (isReplaced ? [] : consumer))
   checkFollowsPriorities(consumers, 'priorities')

@@ -1,4 +1,3 @@
-import { confirmFeature } from '@sluice/broker-client'
 import {
   type CompletedDiscard,
   type DiscardJobsRequest,
@@ -34,14 +33,14 @@ const PARTITIONS_AT_ONCE = 32
 /**
  * Discards the next selected jobs, in the order of their finish times. A request discards only the page that its cursor names,
  * and then names the next one. A resent request therefore discards no further job, and reports the same ones.
- * @throws BrokerError UNSUPPORTED_VERSION, INVALID_REQUEST
+ * @throws BrokerError INVALID_REQUEST
  */
 export async function discardRanked(
   run: RankedRun,
   { keepCount, returnsJobs }: NonNullable<DiscardJobsRequest['ranking']>,
 ): Promise<Response> {
   const { parts, request, walk } = run
-  await checkSupport(run)
+  checkPartitionCount(run)
   walk.ranked ??= { spareCount: keepCount }
   let jobs: readonly JobNames[] = []
   let [discarded, skipped] = [0, 0]
@@ -96,13 +95,11 @@ function isTarget({ doubt }: Listed): boolean {
   return doubt !== 'skipped'
 }
 
-async function checkSupport({ parts, walk }: RankedRun): Promise<void> {
-  const subject = 'A bulk discard with completed jobs, keep, finished_by, order or return_jobs'
-  await confirmFeature(parts.metadata, 'completedDiscards', { subject })
+function checkPartitionCount({ walk }: RankedRun): void {
   if (walk.ends.size > MERGED_PARTITIONS_MAX)
     throw new BrokerError(
       'INVALID_REQUEST',
-      `${subject} supports up to ${MERGED_PARTITIONS_MAX} partitions. Discard the jobs by their ids, or with their acks.`,
+      `A bulk discard with completed jobs, keep, finished_by, order or return_jobs supports up to ${MERGED_PARTITIONS_MAX} partitions. Discard the jobs by their ids, or with their acks.`,
       { outcome: 'no' },
     )
 }

@@ -1,4 +1,4 @@
-import { confirmFeature, type MetadataFollower } from '@sluice/broker-client'
+import type { MetadataFollower } from '@sluice/broker-client'
 import { type Permits, RPC, type SharedPermitsCall } from '@sluice/contracts'
 import { BrokerError, type TopicName } from '@sluice/domain'
 import type { ConsumerInfo } from '@sluice/metadata'
@@ -19,20 +19,18 @@ export class SharedPermits {
     this.#timeoutMs = timeoutMs
   }
 
-  /** @throws BrokerError GROUP_NOT_FOUND, INVALID_REQUEST, UNSUPPORTED_VERSION */
+  /** @throws BrokerError GROUP_NOT_FOUND, INVALID_REQUEST */
   async take(
     consumer: ConsumerInfo,
     otherTopics: readonly TopicName[],
     demand: Omit<SharedPermitsCall, 'consumerIds'>,
   ): Promise<Permits> {
-    const metadata = this.#metadata
-    await confirmFeature(metadata, 'sharedRateLimits', { subject: 'a shared rate limit' })
     const consumerIds = [consumer.id]
     for (const topic of otherTopics) consumerIds.push((await this.#groupIn(topic, consumer)).id)
     // A request is retried only if it hands back no unused permits. Taking permits twice only delays messages, but
     // handing them back twice would exceed the limit.
     const options = { timeoutMs: this.#timeoutMs, retriable: demand.unused === 0 }
-    return metadata.callLeader(RPC.SHARED_PERMITS, { consumerIds, ...demand }, options)
+    return this.#metadata.callLeader(RPC.SHARED_PERMITS, { consumerIds, ...demand }, options)
   }
 
   async #groupIn(topic: TopicName, { id, groupName }: ConsumerInfo): Promise<ConsumerInfo> {

@@ -4,12 +4,6 @@ import { messageHeaders, originHeader } from './dead-letter-headers.js'
 import type { LeasedMessage } from './leased-message.js'
 import type { Move } from './message-mover.js'
 
-/**
- * The error text for a dead letter with no recorded error, in a cluster that may have read managers of version 0.3.0.
- * They record nothing for a nack without an error, so such a nack looks like an expired lease.
- */
-const EXPIRED_OR_NACKED = 'The lease expired, or a worker nacked the message without giving an error.'
-
 /** Builds a failed message's dead letter, and chooses its partition. */
 export function deadLetterMove(
   consumer: ConsumerInfo,
@@ -20,7 +14,6 @@ export function deadLetterMove(
   // Deliveries beyond the limit were leases for this move, and do not count as attempts.
   const attemptTimes = part.deliveredAt.slice(0, deliveriesMax - part.deliveries)
   const { attempts, stack } = part.death ?? { attempts: deliveriesMax, stack: '' }
-  const noError = part.death === undefined ? EXPIRED_OR_NACKED : LEASE_EXPIRED_ERROR
   const times = attemptTimes.map((ms) => new Date(ms).toISOString()).join()
   const isUntried = part.hasExpired === true && attempts === 0
   const movedAt = new Date(part.deliveredAt.at(-1) ?? 0).toISOString()
@@ -33,7 +26,7 @@ export function deadLetterMove(
     [DEAD_LETTER_HEADERS.deliveries]: String(attempts),
     [DEAD_LETTER_HEADERS.deliveredAt]: isUntried ? '' : times,
     ...(part.hasExpired === true && { [DEAD_LETTER_HEADERS.expiredAt]: isUntried ? times : movedAt }),
-    [DEAD_LETTER_HEADERS.error]: part.error === '' ? noError : part.error,
+    [DEAD_LETTER_HEADERS.error]: part.error === '' ? LEASE_EXPIRED_ERROR : part.error,
     ...(part.lastError !== undefined && { [DEAD_LETTER_HEADERS.lastError]: part.lastError }),
     ...(stack === '' ? {} : { [DEAD_LETTER_HEADERS.stack]: stack }),
   }

@@ -1,6 +1,5 @@
 import type { LeaseClient, MetadataFollower } from '@sluice/broker-client'
 import type { DeadBacklog } from '@sluice/contracts'
-import { hasFeature } from '@sluice/domain'
 import { endedWithin, messageOf, type Random, randomId, sharedInterval } from '@sluice/foundation'
 import type { Logger } from 'pino'
 import type { DeadLetters } from './dead-letters.js'
@@ -90,7 +89,6 @@ export class DeadLetterSweep {
 
   #pollAll(): void {
     const { state } = this.#parts.metadata
-    if (!hasFeature(state.settings.featureLevel, 'deliveryStates')) return
     this.#hasSwept = false
     for (const { id } of state.brokers()) if (!this.#polled.has(id)) void this.#poll(id)
   }

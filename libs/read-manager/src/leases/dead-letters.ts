@@ -1,6 +1,6 @@
 import type { LeaseClient, MetadataFollower, PartitionClient } from '@sluice/broker-client'
 import type { Settlement, SettleRequest } from '@sluice/contracts'
-import { BrokerError, GROUP_SETTINGS, hasFeature, type TopicName } from '@sluice/domain'
+import { BrokerError, GROUP_SETTINGS, type TopicName } from '@sluice/domain'
 import { type Clock, endedWithin, messageOf } from '@sluice/foundation'
 import type { ConsumerInfo, TopicInfo } from '@sluice/metadata'
 import type { Logger } from 'pino'
@@ -72,11 +72,11 @@ export class DeadLetters {
     requestId: string,
     letters: readonly LeasedMessage[],
   ): Promise<void> {
-    const { metadata, leaseClient, clock, counts, logger, timeoutMs } = this.#parts
+    const { leaseClient, clock, counts, logger, timeoutMs } = this.#parts
     const consumerId = consumer.id
     const settling: Promise<void>[] = []
     const expired = letters.filter(({ part }) => part.hasExpired === true)
-    const failed = this.#batchesOf(letters.filter(({ part }) => part.hasExpired !== true))
+    const failed = batchesOf(letters.filter(({ part }) => part.hasExpired !== true))
     for (const batch of expired.length === 0 ? failed : [...failed, expired]) {
       const letter = batch[0]!
       const { groupId, name } = letter.partition
@@ -111,7 +111,7 @@ export class DeadLetters {
             ),
           )
           // The job would otherwise hold its unique key for as long as the dead-letter topic is unavailable.
-          if (batch !== expired && hasFeature(metadata.state.settings.featureLevel, 'earlyFailures'))
+          if (batch !== expired)
             await leaseClient
               .fail(groupId, { consumerId, waitMs: 0, messages }, { timeoutMs })
               .catch(() => undefined)
@@ -130,15 +130,6 @@ export class DeadLetters {
       await stored.catch(() => undefined)
     }
     await Promise.all(settling)
-  }
-
-  /** Older versions expect a batch for each failed message. */
-  #batchesOf(failed: readonly LeasedMessage[]): readonly (readonly LeasedMessage[])[] {
-    const { featureLevel } = this.#parts.metadata.state.settings
-    const size = hasFeature(featureLevel, 'failureBatches') ? BATCH_LETTERS_MAX : 1
-    return Array.from({ length: Math.ceil(failed.length / size) }, (_, i) =>
-      failed.slice(i * size, (i + 1) * size),
-    )
   }
 
   #warnOfNoBackoff({ id, topic, groupName, leases }: ConsumerInfo, letters: readonly LeasedMessage[]): void {
@@ -189,4 +180,10 @@ export class DeadLetters {
       )
     return made
   }
+}
+
+function batchesOf(letters: readonly LeasedMessage[]): readonly (readonly LeasedMessage[])[] {
+  return Array.from({ length: Math.ceil(letters.length / BATCH_LETTERS_MAX) }, (_, i) =>
+    letters.slice(i * BATCH_LETTERS_MAX, (i + 1) * BATCH_LETTERS_MAX),
+  )
 }

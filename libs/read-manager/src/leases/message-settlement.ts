@@ -1,9 +1,4 @@
-import {
-  type ActivityReporter,
-  confirmFeature,
-  type LeaseClient,
-  type MetadataFollower,
-} from '@sluice/broker-client'
+import type { ActivityReporter, LeaseClient } from '@sluice/broker-client'
 import {
   ackIdOf,
   type ConsumerRequest,
@@ -17,14 +12,7 @@ import {
   type Settlement,
   type SettleResponse,
 } from '@sluice/contracts'
-import {
-  BrokerError,
-  type Feature,
-  hasFeature,
-  isSequential,
-  type LeaseTerms,
-  retryDelayMs,
-} from '@sluice/domain'
+import { BrokerError, isSequential, type LeaseTerms, retryDelayMs } from '@sluice/domain'
 import type { Random } from '@sluice/foundation'
 import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
 import type { DeliveryCounts } from '../consume/delivery-counts.js'
@@ -34,7 +22,6 @@ import type { MemberPartitions } from './member-partitions.js'
 
 interface SettlementParts {
   readonly directory: ConsumerDirectory
-  readonly metadata: Pick<MetadataFollower, 'state' | 'refresh'>
   readonly leaseClient: Pick<LeaseClient, 'settle' | 'extend' | 'nackExpiring' | 'fail'>
   readonly activity: Pick<ActivityReporter, 'seen'>
   readonly random: Random
@@ -47,8 +34,8 @@ interface SettlementParts {
 export interface SettlementReport {
   /** The nacked messages that get no further attempt. */
   readonly final: readonly DeliveredMessage[]
-  /** The messages whose outcome was decided before the request. Absent if the feature level cannot tell. */
-  readonly finished?: readonly DeliveredMessage[]
+  /** The messages whose outcome was decided before the request. */
+  readonly finished: readonly DeliveredMessage[]
 }
 
 const ACK: Settlement = { kind: 'acknowledge' }
@@ -77,11 +64,9 @@ export class MessageSettlement {
 
   async ack(request: SettleMessagesRequest): Promise<SettlementReport> {
     const { consumer } = await this.#leased(request)
-    const { logEpoch, results } = request
-    if (results !== undefined) await this.#checkLevel('An ack with results', 'jobs', 'ack')
-    const isRemembered = logEpoch !== undefined && hasFeature(this.#featureLevel, 'lastAck')
+    const { logEpoch } = request
+    const isRemembered = logEpoch !== undefined
     if (request.discards === true) {
-      await this.#checkLevel('An ack with discard', 'completedDiscards', 'ack')
       const settlement = {
         kind: 'acknowledge',
         discardsCompleted: true,
@@ -98,12 +83,10 @@ export class MessageSettlement {
     const { consumer, terms } = await this.#leased(request)
     const { delayMs, stack, isDeadLetter } = request
     const error = request.error === '' ? NACKED : request.error
-    if (isDeadLetter) await this.#checkLevel('A nack with dead_letter', 'deliveryStates')
-    const canReject = hasFeature(this.#featureLevel, 'deliveryStates')
     const settlementOf: SettlementOf = ({ deliveries, expiry, retry }) => {
       const deliveriesMax =
         retry === undefined || retry.deliveriesMax === 0 ? terms.deliveriesMax : retry.deliveriesMax
-      if (canReject && (isDeadLetter || deliveries >= deliveriesMax)) return { kind: 'reject', error, stack }
+      if (isDeadLetter || deliveries >= deliveriesMax) return { kind: 'reject', error, stack }
       const afterMs =
         delayMs ??
         retry?.delayMs ??
@@ -118,8 +101,6 @@ export class MessageSettlement {
   async release(request: ReleaseMessagesRequest): Promise<void> {
     const { consumer } = await this.#leased(request)
     const { delayMs: afterMs } = request
-    if (afterMs > 0) await this.#checkLevel('A release with delay_ms', 'postponing')
-    else await this.#checkLevel('A release', 'deliveryStates')
     await this.#settle(consumer, request, () =>
       afterMs > 0 ? { kind: 'postpone', afterMs } : { kind: 'release' },
     )
@@ -127,28 +108,12 @@ export class MessageSettlement {
 
   async extend(request: ExtendRequest): Promise<void> {
     const { consumer, terms } = await this.#leased(request)
-    if (request.progress !== undefined) await this.#checkLevel('Progress', 'jobs', 'extension')
     // An extension also counts as the member's heartbeat, so a busy member keeps its partitions.
     if (request.member !== undefined) await this.#parts.members.readBy(consumer, request.member)
     await this.#settle(consumer, request, () => ({
       kind: 'extend',
       forMs: request.leaseMs ?? terms.leaseMs,
     }))
-  }
-
-  get #featureLevel(): number {
-    return this.#parts.metadata.state.settings.featureLevel
-  }
-
-  /**
-   * @param subject the start of the error message, such as "A release"
-   * @throws BrokerError UNSUPPORTED_VERSION
-   */
-  #checkLevel(subject: string, feature: Feature, fallback = 'nack'): Promise<void> {
-    return confirmFeature(this.#parts.metadata, feature, {
-      subject,
-      remedy: `raise the level, or send a plain ${fallback}`,
-    })
   }
 
   async #leased(
@@ -234,20 +199,19 @@ export class MessageSettlement {
     const { leaseClient, timeoutMs } = this.#parts
     const { partition, settlement, messages } = share
     const request = { consumerId, settlement, messages: rangesOf(messages) }
-    if (settlement.kind === 'extend' && hasFeature(this.#featureLevel, 'cancelledLeases')) {
+    if (settlement.kind === 'extend') {
       const { rejected, cancelled } = await leaseClient.extend(partition.groupId, request, { timeoutMs })
-      return { lost: messagesIn(rejected, messages), cancelled: messagesIn(cancelled, messages), final: [] }
+      return { ...PLAIN, lost: messagesIn(rejected, messages), cancelled: messagesIn(cancelled, messages) }
     }
-    const listsFinished = hasFeature(this.#featureLevel, 'finishedInResponses')
     if (settlement.kind === 'nack' && 'stack' in settlement) {
       const deadlines = messages.map(({ offset, expiry }) => ({ offset, at: expiry!.deadline }))
-      const nack = { ...settlement, consumerId, messages: request.messages, deadlines, listsFinished }
+      const nack = { ...settlement, consumerId, messages: request.messages, deadlines, listsFinished: true }
       const response = await leaseClient.nackExpiring(partition.groupId, nack, { timeoutMs })
       const offsets = new Set(response.late)
       const final = messages.filter(({ offset }) => offsets.has(offset))
       return this.#confirmFinal(partition, consumerId, { ...settledOf(response, messages), final })
     }
-    const call = { consumerId, settlement, messages: request.messages, listsFinished }
+    const call = { consumerId, settlement, messages: request.messages, listsFinished: true }
     const settled = settledOf(await leaseClient.settle(partition.groupId, call, { timeoutMs }), messages)
     if (settlement.kind !== 'reject') return settled
     return this.#confirmFinal(partition, consumerId, { ...settled, final: messages })
@@ -262,25 +226,19 @@ export class MessageSettlement {
     return {
       ...nacked,
       lost: lost.filter((message) => !failed.has(message)),
-      ...(finished && { finished: [...finished, ...lost.filter((message) => failed.has(message))] }),
+      finished: [...finished, ...lost.filter((message) => failed.has(message))],
     }
   }
 
   /** Resolves once the rejected jobs are `failed`, with those that were on their way to the dead-letter topic, or parked. */
-  async #fail(
+  #fail(
     { groupId }: PartitionInfo,
     consumerId: number,
     messages: readonly LeasedRange[],
   ): Promise<readonly LeasedRange[]> {
     const { leaseClient, sweep, timeoutMs } = this.#parts
     sweep.collect({ groupId, consumerId })
-    try {
-      return await leaseClient.fail(groupId, { consumerId, messages, waitMs: MOVE_WAIT_MS }, { timeoutMs })
-    } catch (error) {
-      // A broker before 0.8.0 cannot wait.
-      if (error instanceof BrokerError && error.code === 'UNSUPPORTED_VERSION') return []
-      throw error
-    }
+    return leaseClient.fail(groupId, { consumerId, messages, waitMs: MOVE_WAIT_MS }, { timeoutMs })
   }
 }
 
@@ -293,10 +251,12 @@ interface Settled extends SettlementReport {
 
 const PLAIN: Settled = { lost: [], cancelled: [], final: [], finished: [] }
 
-function settledOf({ rejected, finished }: SettleResponse, messages: readonly DeliveredMessage[]): Settled {
-  if (rejected.length === 0 && finished?.length === 0) return PLAIN
-  const settled = { lost: messagesIn(rejected, messages), cancelled: [], final: [] }
-  return finished === undefined ? settled : { ...settled, finished: messagesIn(finished, messages) }
+function settledOf(
+  { rejected, finished = [] }: SettleResponse,
+  messages: readonly DeliveredMessage[],
+): Settled {
+  if (rejected.length === 0 && finished.length === 0) return PLAIN
+  return { ...PLAIN, lost: messagesIn(rejected, messages), finished: messagesIn(finished, messages) }
 }
 
 /** @throws BrokerError LEASE_EXPIRED */
@@ -305,8 +265,7 @@ function reportOf(results: readonly Settled[], topic: string, count: number): Se
   if (results.some(({ lost, cancelled }) => lost.length + cancelled.length > 0))
     throw leaseExpired(results, topic, count)
   const final = results.flatMap((result) => result.final)
-  if (results.some(({ finished }) => finished === undefined)) return { final }
-  return { final, finished: [...new Set(results.flatMap(({ finished }) => finished!))] }
+  return { final, finished: [...new Set(results.flatMap(({ finished }) => finished))] }
 }
 
 function leaseExpired(rejections: readonly Settled[], topic: string, count: number): BrokerError {

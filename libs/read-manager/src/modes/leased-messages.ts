@@ -7,7 +7,6 @@ import {
 } from '@sluice/contracts'
 import {
   deadlineOf,
-  hasFeature,
   isLastDelivery,
   isSequential,
   priorityOf,
@@ -149,15 +148,13 @@ export class LeasedMessages {
   #expiryOf(record: LeasedMessage['record'], deliveries: number, now: number, own: OwnOptions): Expiry {
     const stored = deadlineOf(record)
     if (stored === undefined) return NO_EXPIRY
-    const { clock, metadata } = this.#parts
+    const { clock } = this.#parts
     const deadline = Math.max(timeOfDeadline(stored, clock), 0)
     // A duration, because the worker's clock may be wrong.
     const leftMs = Math.max(deadline - now, 0)
-    const fields = `,"expires_in_ms":${leftMs}`
-    if (!hasFeature(metadata.state.settings.featureLevel, 'expiryErrors')) return { ...NO_EXPIRY, fields }
     const delayMs = own.delayMs ?? this.#drawDelay(deliveries)
     return {
-      fields: `${fields},"retry_delay_ms":${delayMs}`,
+      fields: `,"expires_in_ms":${leftMs},"retry_delay_ms":${delayMs}`,
       ackIdPart: expiryPartOf({ deadline: Math.ceil(deadline), retryDelayMs: delayMs }),
       isLast: delayMs >= leftMs,
     }

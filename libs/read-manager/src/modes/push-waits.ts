@@ -1,5 +1,4 @@
-import type { LeaseClient, MetadataFollower, Subscription } from '@sluice/broker-client'
-import { hasFeature } from '@sluice/domain'
+import type { LeaseClient, Subscription } from '@sluice/broker-client'
 import type { Clock } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
 import type { ConsumerDirectory } from '../consumer-directory.js'
@@ -12,7 +11,6 @@ import { leaseRequestOf } from './lease-request.js'
 
 interface PushParts {
   readonly directory: Pick<ConsumerDirectory, 'partitions'>
-  readonly metadata: Pick<MetadataFollower, 'state'>
   readonly leaseClient: Pick<LeaseClient, 'subscribe'>
   readonly members: Pick<MemberPartitions, 'readBy' | 'watch'>
   readonly longPoll: LongPoll
@@ -56,8 +54,7 @@ export class PushWaits {
       leases !== undefined &&
       leases.windowMs === undefined &&
       leases.rateLimit === undefined &&
-      this.#count < SUBSCRIPTIONS_MAX &&
-      hasFeature(this.#parts.metadata.state.settings.featureLevel, 'deliveryStates')
+      this.#count < SUBSCRIPTIONS_MAX
     )
   }
 

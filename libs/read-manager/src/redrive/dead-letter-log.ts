@@ -1,6 +1,5 @@
 import {
   BrokerError,
-  hasFeature,
   isBatchHeader,
   isMovedBatch,
   logAppendTimeOf,
@@ -9,12 +8,10 @@ import {
   originOf,
   partitionName,
   readBatchHeader,
-  requireFeature,
   type StoredRecord,
 } from '@sluice/domain'
 import { delay, Task } from '@sluice/foundation'
 import {
-  ERASED_MESSAGES_MAX,
   ERASED_RUNS_MAX,
   type ErasedOffsets,
   erasedOf,
@@ -130,7 +127,7 @@ export class DeadLetterLog {
 
   /**
    * Finds the dead letter at an offset, and checks that it can be removed without changing the offsets of the others.
-   * @throws BrokerError OFFSET_OUT_OF_RANGE, UNSUPPORTED_VERSION, INVALID_REQUEST
+   * @throws BrokerError OFFSET_OUT_OF_RANGE, INVALID_REQUEST
    */
   async find(offset: number): Promise<{ readonly letter: Letter; readonly remove: () => Promise<void> }> {
     const { name } = this.#partition
@@ -144,13 +141,8 @@ export class DeadLetterLog {
     const [oldest] = (await this.read(this.firstKept(this.from), 1)).letters
     if (oldest?.record.offset === offset)
       return { letter, remove: () => this.trim(this.firstKept(offset + 1)) }
-    const { featureLevel } = this.#parts.metadata.state.settings
-    requireFeature(featureLevel, 'erasedMessages', `Removing any but the oldest message of ${name}`)
     // The limit must leave room for two more runs, because an erasure can split one run into three.
-    const isFull = hasFeature(featureLevel, 'erasedRuns')
-      ? this.#erased.runs.length + 2 > ERASED_RUNS_MAX
-      : this.#erased.count(this.from) >= ERASED_MESSAGES_MAX
-    if (isFull) throw this.#fullError('offset')
+    if (this.#erased.runs.length + 2 > ERASED_RUNS_MAX) throw this.#fullError('offset')
     return { letter, remove: () => this.#erase([offset], this.from) }
   }
 
@@ -160,7 +152,7 @@ export class DeadLetterLog {
     if (erased.from(erased.firstKept(this.from)).runs.length > ERASED_RUNS_MAX) throw this.#fullError('group')
   }
 
-  /** Removes dead letters without changing the offsets of the others. It needs the feature `erasedRuns`. */
+  /** Removes dead letters without changing the offsets of the others. */
   async remove(offsets: readonly number[]): Promise<void> {
     const erased = this.#erased.with(offsets)
     const logStart = Math.min(erased.firstKept(this.from), this.to)
@@ -213,17 +205,13 @@ export class DeadLetterLog {
   /**
    * Records the offsets as erased in the metadata, and waits up to the timeout until the partition's leader no longer
    * serves the message at the first of them.
-   * @param offsets several offsets need the feature `erasedRuns`
    */
   async #erase(offsets: readonly number[], logStart: number): Promise<void> {
     const offset = offsets[0]!
     const { metadata, clock, timeoutMs } = this.#parts
     const { groupId } = this.#partition
-    const fields = { at: clock.now(), groupId, logStart }
     await metadata.propose(
-      hasFeature(metadata.state.settings.featureLevel, 'erasedRuns')
-        ? { kind: 'erase-messages', ...fields, offsets }
-        : { kind: 'erase-message', ...fields, offset },
+      { kind: 'erase-messages', at: clock.now(), groupId, logStart, offsets },
       { timeoutMs, retriable: true },
     )
     // The partition's leader applies the metadata a moment later, and serves the message until then.

@@ -1,4 +1,3 @@
-import { hasFeature } from '@sluice/domain'
 import type { Letter } from './dead-letter-log.js'
 import type { RedriveParts } from './redrive-parts.js'
 
@@ -12,8 +11,7 @@ type Denial = (typeof DENIALS)[number]
 
 /**
  * Claims dead letters for a discard, for a copy in their source topic, or for a copy at the end of their own topic. The
- * claims are stored in the metadata, because a claim on the job would be deleted with its group. Below feature level
- * 10, every claim succeeds.
+ * claims are stored in the metadata, because a claim on the job would be deleted with its group.
  * @returns the dead letters that were not claimed
  */
 export async function claimLetters(
@@ -23,7 +21,6 @@ export async function claimLetters(
 ): Promise<ReadonlyMap<Letter, Denial>> {
   const { metadata, partitions, clock, timeoutMs } = parts
   const denials = new Map<Letter, Denial>()
-  if (!hasFeature(metadata.state.settings.featureLevel, 'recordedDiscards')) return denials
   for (const groupId of new Set(letters.map(({ partition }) => partition.groupId))) {
     const own = letters.filter(({ partition }) => partition.groupId === groupId)
     const byOffset = new Map<number, Letter>(own.map((letter) => [letter.record.offset, letter]))

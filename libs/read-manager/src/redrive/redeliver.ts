@@ -1,5 +1,5 @@
 import type { ResolvedFailure, ResolveFailuresRequest } from '@sluice/contracts'
-import { BrokerError, type GroupId, hasFeature } from '@sluice/domain'
+import { BrokerError } from '@sluice/domain'
 import { messageHeaders } from '../leases/dead-letter-headers.js'
 import { storeMoved } from '../leases/message-mover.js'
 import type { Letter } from './dead-letter-log.js'
@@ -65,10 +65,9 @@ async function republish(
   const originals = routes.map((route) =>
     route.kind === 'republish' ? router.originalOf(route.letter) : undefined,
   )
-  const canClaim = hasFeature(parts.metadata.state.settings.featureLevel, 'recordedDiscards')
   const outcomes = await resolveOriginals(
     parts,
-    canClaim ? 'claim' : 'check',
+    'claim',
     originals.filter((original) => original !== undefined),
   )
   // Each dead letter is claimed in the metadata too, because the claim on its job is lost if the job's group is
@@ -164,32 +163,9 @@ export async function resolveOriginals(
       attemptAt,
       ...(timestamp !== undefined && { timestamp }),
     }))
-    const results = await resolve(parts, raftGroupId, {
-      consumerId,
-      action,
-      letters,
-      reportsReplays: true,
-      reportsEndings: true,
-    })
+    const request = { consumerId, action, letters, reportsReplays: true, reportsEndings: true }
+    const results = await parts.leaseClient.resolveFailures(raftGroupId, request, parts)
     for (const [i, original] of batch.entries()) outcomes.set(original, results[i]!)
   }
   return outcomes
-}
-
-async function resolve(
-  parts: RedriveParts,
-  raftGroupId: GroupId,
-  request: ResolveFailuresRequest,
-): Promise<readonly ResolvedFailure[]> {
-  const { leaseClient, metadata } = parts
-  if (hasFeature(metadata.state.settings.featureLevel, 'storedFailures'))
-    return leaseClient.resolveFailures(raftGroupId, request, parts)
-  const { consumerId, action, letters } = request
-  if (action !== 'redrive' && action !== 'unblock') return letters.map(() => 'done')
-  const offsets = letters.map(({ offset }) => offset)
-  return leaseClient.resolveDead(
-    raftGroupId,
-    { consumerId, action: action === 'unblock' ? 'discard' : action, offsets },
-    parts,
-  )
 }

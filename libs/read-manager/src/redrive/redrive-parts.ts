@@ -6,7 +6,7 @@ export interface RedriveParts extends MoverParts {
   readonly directory: ConsumerDirectory
   readonly metadata: Pick<MetadataFollower, 'state' | 'propose' | 'refresh'>
   readonly partitions: Pick<PartitionClient, 'read' | 'produce' | 'trim' | 'offsets' | 'position'>
-  readonly leaseClient: Pick<LeaseClient, 'resolveDead' | 'resolveFailures' | 'countUnmoved'>
+  readonly leaseClient: Pick<LeaseClient, 'resolveFailures' | 'countUnmoved'>
 }
 
 /**

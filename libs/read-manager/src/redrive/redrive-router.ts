@@ -1,13 +1,5 @@
 import type { RedriveRequest } from '@sluice/contracts'
-import {
-  BrokerError,
-  type ErrorCode,
-  FilterMatcher,
-  type GroupId,
-  hasFeature,
-  type Origin,
-  requireFeature,
-} from '@sluice/domain'
+import { BrokerError, type ErrorCode, FilterMatcher, type GroupId, type Origin } from '@sluice/domain'
 import { type ConsumerInfo, ownersOf, type PartitionInfo } from '@sluice/metadata'
 import { recordsOf } from '../consume/fetched-records.js'
 import { leftBehindReason } from '../jobs/left-behind.js'
@@ -40,21 +32,14 @@ const REPUBLISH_HINT = 'Discard it, or redrive it to the whole topic with "to": 
 export class RedriveRouter {
   readonly #parts: RedriveParts
   readonly #checkOrigin: CheckOrigin
-  /** True if the feature level allows redriving or discarding an original message. */
-  readonly #canResolve: boolean
   readonly #isToTopic: boolean
   readonly #denials = new Map<string, BrokerError | undefined>()
   readonly #logStarts = new Map<GroupId, number>()
 
-  /** @throws BrokerError UNSUPPORTED_VERSION if the feature level is too low for a redrive to one group */
   constructor(parts: RedriveParts, checkOrigin: CheckOrigin, to?: RedriveRequest['to']) {
     this.#parts = parts
     this.#checkOrigin = checkOrigin
-    const { featureLevel } = parts.metadata.state.settings
-    this.#canResolve = hasFeature(featureLevel, 'deliveryStates')
-    this.#isToTopic = to === 'topic' || !this.#canResolve
-    if (to === 'group')
-      requireFeature(featureLevel, 'deliveryStates', 'A redrive to one group', { field: 'to' })
+    this.#isToTopic = to === 'topic'
   }
 
   async routeOf(letter: Letter): Promise<Route> {
@@ -102,7 +87,7 @@ export class RedriveRouter {
   originalOf(letter: Letter): Original | undefined {
     const { origin, originalTimestamp } = letter
     const { state } = this.#parts.metadata
-    if (origin === undefined || !this.#canResolve) return undefined
+    if (origin === undefined) return undefined
     const consumer = this.#ownerOf(letter)
     if (consumer?.topic !== origin.topic) return undefined
     const partition = state.partition(origin.topic, origin.number)

@@ -1,8 +1,7 @@
 import { topicNotFound } from '@sluice/broker-client'
 import type { DeadLetterPosition, DiscardRequest, RedriveRequest } from '@sluice/contracts'
-import { afterChange, BrokerError, hasFeature, requireFeature, type TopicName } from '@sluice/domain'
+import { afterChange, BrokerError, type TopicName } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
-import { discardLetterFirst } from './compat/letter-first.js'
 import { DeadLetterLog } from './dead-letter-log.js'
 import { JobClaimed } from './job-claimed.js'
 import { claimLetters } from './letter-claims.js'
@@ -42,9 +41,6 @@ export class Redrive {
   async redrive(request: RedriveRequest, checkOrigin: CheckOrigin): Promise<RedriveResult> {
     const { topic, to, group, only, isDryRun } = request
     const partitions = await this.#currentPartitions(topic)
-    const { featureLevel } = this.#parts.metadata.state.settings
-    if (group !== undefined)
-      requireFeature(featureLevel, 'erasedRuns', "Selecting a group's dead letters", { field: 'group' })
     const unmovedCount = only === undefined ? await this.#countUnmoved(request) : 0
     const run = new RedriveRun(this.#parts, request, new RedriveRouter(this.#parts, checkOrigin, to))
     if (only !== undefined) await run.moveOne(await this.#logAt(partitions, only), only.offset)
@@ -73,35 +69,32 @@ export class Redrive {
     if (rejection !== undefined) throw rejection()
     const original = router.originalOf(letter)
     const originals = original === undefined ? [] : [original]
-    if (hasFeature(this.#parts.metadata.state.settings.featureLevel, 'recordedDiscards')) {
-      const [outcome] = (await resolveOriginals(this.#parts, 'discard', originals)).values()
-      if (outcome === 'claimed') throw new JobClaimed()
-      const jobless = original === undefined ? [letter] : []
-      const lost = await claimLetters(this.#parts, jobless, 'discard')
-      // If the dead letter is gone, or a redrive has claimed it first, the discard is rejected, but only while the dead
-      // letter can be republished. Otherwise that redrive could never complete, and its claim would keep the dead
-      // letter forever.
-      if (lost.size > 0 && router.canRepublish(letter))
-        throw new BrokerError(
-          'OFFSET_OUT_OF_RANGE',
-          `The message at offset ${request.offset} of ${letter.partition.name} was not discarded, because it has been deleted, or a redrive has begun to move it. If that redrive has failed, repeat it.`,
-          { field: 'offset', outcome: 'no' },
-        )
-      if (outcome === 'stale')
-        throw new BrokerError(
-          'OFFSET_OUT_OF_RANGE',
-          `The job of the message at offset ${request.offset} of ${letter.partition.name} was not discarded, because it has already been redelivered.`,
-          { field: 'offset', outcome: 'no' },
-        )
-      await afterChange(remove())
-    } else await discardLetterFirst(this.#parts, originals, remove)
+    const [outcome] = (await resolveOriginals(this.#parts, 'discard', originals)).values()
+    if (outcome === 'claimed') throw new JobClaimed()
+    const jobless = original === undefined ? [letter] : []
+    const lost = await claimLetters(this.#parts, jobless, 'discard')
+    // If the dead letter is gone, or a redrive has claimed it first, the discard is rejected, but only while the dead
+    // letter can be republished. Otherwise that redrive could never complete, and its claim would keep the dead
+    // letter forever.
+    if (lost.size > 0 && router.canRepublish(letter))
+      throw new BrokerError(
+        'OFFSET_OUT_OF_RANGE',
+        `The message at offset ${request.offset} of ${letter.partition.name} was not discarded, because it has been deleted, or a redrive has begun to move it. If that redrive has failed, repeat it.`,
+        { field: 'offset', outcome: 'no' },
+      )
+    if (outcome === 'stale')
+      throw new BrokerError(
+        'OFFSET_OUT_OF_RANGE',
+        `The job of the message at offset ${request.offset} of ${letter.partition.name} was not discarded, because it has already been redelivered.`,
+        { field: 'offset', outcome: 'no' },
+      )
+    await afterChange(remove())
     return { left: await this.#count(request.topic) }
   }
 
   /** Counts the failed jobs whose dead letters are late in reaching the topic. */
   async #countUnmoved({ topic, group }: RedriveRequest): Promise<number> {
     const { metadata, leaseClient } = this.#parts
-    if (!hasFeature(metadata.state.settings.featureLevel, 'earlyFailures')) return 0
     const ids = [...metadata.state.groupConsumers()]
       .filter(
         ({ leases, groupName }) => leases?.deadLetterTopic === topic && groupName === (group ?? groupName),

@@ -171,7 +171,7 @@ export class Examiner {
       ...(this.#parts.processes?.current ?? []),
     ]
     const { toleratesMaintenance } = this.#parts
-    const ofBrokers = withBrokenLinks(snapshot, brokerProblems(snapshot, state.settings.featureLevel))
+    const ofBrokers = withBrokenLinks(snapshot, brokerProblems(snapshot))
     const problems = [
       ...(toleratesMaintenance && isRefreshed ? withPlannedStops(state, ofBrokers) : ofBrokers),
       ...longMaintenance(snapshot),
@@ -248,7 +248,7 @@ export class Examiner {
       })
       const lastMinute = trends.lastMinute(key)
       const problem =
-        replacementProblem(this.#parts.metadata.state, consumer, stats.lag) ??
+        replacementProblem(this.#parts.metadata.state, consumer) ??
         groupProblem(group, stats, lastMinute, now)
       const cause = held.causeOf(group, problem)
       return {

@@ -10,7 +10,7 @@ import {
 import { GROUP_LOG } from '@sluice/domain'
 import { type ConsumerInfo, isLeaving, type MetadataState, type PartitionInfo } from '@sluice/metadata'
 
-/** A broker's statistics. `unreported` means that it responded with an error, as a broker of version 0.3.0 does. */
+/** A broker's statistics. `unreported` means that it responded with an error. */
 export type BrokerReport = BrokerStats | 'down' | 'unreported'
 
 export interface PartitionSnapshot {

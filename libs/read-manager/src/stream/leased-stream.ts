@@ -1,5 +1,4 @@
-import type { ActivityReporter, LeaseClient, MetadataFollower } from '@sluice/broker-client'
-import { hasFeature } from '@sluice/domain'
+import type { ActivityReporter, LeaseClient } from '@sluice/broker-client'
 import { type Clock, delay, randomId } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
 import { CallerWatch } from '../consume/caller.js'
@@ -15,7 +14,6 @@ import { UnsettledMessages } from './unsettled-messages.js'
 
 export interface LeasedStreamParts {
   readonly directory: ConsumerDirectory
-  readonly metadata: Pick<MetadataFollower, 'state'>
   readonly leaseClient: Pick<LeaseClient, 'held' | 'settle'>
   readonly consumeService: Pick<ConsumeService, 'consume' | 'undelivered'>
   readonly longPoll: LongPoll
@@ -71,7 +69,7 @@ export class LeasedStream {
    * @throws BrokerError when the consumer can no longer receive messages
    */
   async run(): Promise<void> {
-    const { longPoll, metadata } = this.#parts
+    const { longPoll } = this.#parts
     try {
       while (!this.#client.gone && !longPoll.isStopped && !this.#unsettled.hasExpired) {
         const room = this.#room
@@ -82,7 +80,7 @@ export class LeasedStream {
       if (this.#unsettled.hasExpired) await this.#client.write(namedEvent('expired', EXPIRED))
     } finally {
       if (this.#client.gone && (await this.#client.closedCleanly?.()) === true)
-        await this.#unsettled.release(hasFeature(metadata.state.settings.featureLevel, 'deliveryStates'))
+        await this.#unsettled.release()
       await this.#unsettled.close()
     }
   }

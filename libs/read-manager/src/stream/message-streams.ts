@@ -1,6 +1,6 @@
 import type { PartitionClient } from '@sluice/broker-client'
 import { type StreamRequest, UNSETTLED_MESSAGES } from '@sluice/contracts'
-import { BrokerError, requireFeature } from '@sluice/domain'
+import { BrokerError } from '@sluice/domain'
 import { delay } from '@sluice/foundation'
 import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
 import type { Logger } from 'pino'
@@ -66,8 +66,6 @@ export class MessageStreams {
    * with `ack: auto`, and for fields that do not apply to the consumer's ack mode
    */
   async open(request: OpenStreamRequest): Promise<Stream> {
-    const { featureLevel } = this.#parts.metadata.state.settings
-    requireFeature(featureLevel, 'streams', 'a stream')
     const consumer = await this.#parts.directory.consumer(request)
     switch (consumer.ack) {
       case 'manual':

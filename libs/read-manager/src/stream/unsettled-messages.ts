@@ -14,8 +14,6 @@ interface Held {
 
 const POLL_MS = 5000
 const RETRY_MS = 200
-/** The error of the nack that replaces a release at a low feature level. */
-const LEFT = 'the consumer closed its stream before it acknowledged the message'
 
 /**
  * Tracks the messages that one stream's client holds. It may settle them through any read manager, so this class polls
@@ -81,8 +79,8 @@ export class UnsettledMessages {
     return () => this.#listeners.delete(wake)
   }
 
-  /** Releases the messages that the client still holds, or nacks them if the feature level has no release. */
-  async release(canRelease: boolean): Promise<void> {
+  /** Releases the messages that the client still holds. */
+  async release(): Promise<void> {
     const releasing = Array.from(this.#groups, async ([id, { requests }]) => {
       const raftGroupId = toGroupId(id)
       const consumerId = this.#consumerId
@@ -95,9 +93,7 @@ export class UnsettledMessages {
       // An expired lease counts as an attempt, so it is not released.
       const messages = held.filter(({ leftMs }) => leftMs > 0)
       if (messages.length === 0) return
-      const settlement: Settlement = canRelease
-        ? { kind: 'release' }
-        : { kind: 'nack', afterMs: 0, error: LEFT }
+      const settlement: Settlement = { kind: 'release' }
       await this.#leaseClient.settle(raftGroupId, { consumerId, settlement, messages }, time)
     })
     // Messages in partitions that do not respond are redelivered when their leases expire.

@@ -1,6 +1,5 @@
 import type { ScheduledKey } from '@sluice/domain'
 import type { ValueType } from '../../definition/value-types.js'
-import { type JobCursor, KEY_CURSOR } from './job-cursor.js'
 import { formatRankedCursor, invalidCursor, parseRankedCursor, type RankedCursor } from './ranked-cursor.js'
 
 /** The offsets [from, to) of a partition. */
@@ -19,13 +18,12 @@ interface PageTally {
   readonly jobCount: number
   readonly term: number
   readonly at: number
-  /** Those jobs, as the ascending bounds [from, to) of consecutive offsets. It needs the feature `recordedDiscards`. */
-  readonly bounds?: readonly number[] | undefined
+  /** Those jobs, as the ascending bounds [from, to) of consecutive offsets. */
+  readonly bounds: readonly number[]
 }
 
 /** The remaining work of a bulk operation. The cluster stores nothing about one. */
 export interface BulkCursor {
-  readonly kind: 'bulk'
   /** A hash of the operation and its selection. */
   readonly selection: number
   /** The position among the delayed jobs, the end of their log when the operation began, and how far it was searched for moves. */
@@ -53,7 +51,7 @@ export interface BulkCursor {
   /** The remainder of the operation's limit, after the jobs that this cursor names. */
   readonly left?: number | undefined
   readonly cutoffAt?: number | undefined
-  /** With it, the ranges only bound the jobs, and are not visited. It needs the feature `completedDiscards`. */
+  /** With it, the ranges only bound the jobs, and are not visited. */
   readonly ranked?: RankedCursor | undefined
   readonly ranges: readonly JobRange[]
 }
@@ -65,16 +63,16 @@ const LIMIT_PREFIX = 'l'
 const BOUNDS_PREFIX = 'j'
 const CUTOFF_PREFIX = 't'
 const RANKED_PREFIX = 'r'
-/** A tally has the form of two ranges of this partition, which no topic has. Version 0.7.0 therefore ignores it. */
+/** A tally has the form of two ranges of this partition, which no topic has. */
 const NO_PARTITION = 0
 
-/** Also accepts the cursors of operations by key below feature level 8. */
-export const BULK_CURSOR: ValueType<BulkCursor | JobCursor> = {
+export const BULK_CURSOR: ValueType<BulkCursor> = {
   schema: { type: 'string', minLength: 1, maxLength: LENGTH_MAX },
-  parse: (value, field) =>
-    typeof value === 'string' && value.startsWith('b') && value.length <= LENGTH_MAX
-      ? parseBulkCursor(value)
-      : KEY_CURSOR.parse(value, field),
+  parse(value) {
+    if (typeof value !== 'string' || !value.startsWith('b') || value.length > LENGTH_MAX)
+      throw invalidCursor()
+    return parseBulkCursor(value)
+  },
 }
 
 /** The selection comes last, so that a truncated cursor is rejected. */
@@ -93,7 +91,7 @@ export function formatBulkCursor(cursor: BulkCursor): string {
         ]
       : []),
   ].map((numbers) => numbers.join('-'))
-  if (tally?.bounds?.[0] !== undefined) parts.push(BOUNDS_PREFIX + distancesOf(tally.bounds).join('-'))
+  if (tally?.bounds[0] !== undefined) parts.push(BOUNDS_PREFIX + distancesOf(tally.bounds).join('-'))
   if (left !== undefined) {
     const names = delayed?.keys?.flat() ?? distancesOf(page?.offsets ?? [])
     parts.push(LIMIT_PREFIX + [left, ...names].join('-'))
@@ -115,12 +113,11 @@ function parseBulkCursor(text: string): BulkCursor {
       ? numbersOf(ranges.pop()!.slice(CUTOFF_PREFIX.length), 1)
       : []
   const [left, ...names] = ranges.at(-1)?.startsWith(LIMIT_PREFIX) === true ? parseLimit(ranges.pop()!) : []
-  const bounds = ranges.at(-1)?.startsWith(BOUNDS_PREFIX) === true ? parseBounds(ranges.pop()!) : undefined
+  const bounds = ranges.at(-1)?.startsWith(BOUNDS_PREFIX) === true ? parseBounds(ranges.pop()!) : []
   const tally =
     ranges.at(-1)?.startsWith(`${NO_PARTITION}-`) === true ? parseTally(ranges.splice(-2), bounds) : undefined
   const [pageEnd, attemptAt] = page ? numbersOf(page, 2) : []
   return {
-    kind: 'bulk',
     selection: selection!,
     delayed: delayed ? parseDelayed(delayed, page ? [] : names) : undefined,
     page:

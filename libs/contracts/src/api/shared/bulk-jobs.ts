@@ -14,7 +14,6 @@ import { invalidField } from '../../request-fields.js'
 import { BULK_CURSOR, type BulkCursor } from './bulk-cursor.js'
 import { JOB_DEDUP_KEY, JOB_KEY, JOB_TEXT, type JobGroup, jobGroupField, mergedInput } from './job.js'
 import { ageFields, type AgeSelection, CutoffAt, selectableStates, toAgeSelection } from './job-age.js'
-import type { JobCursor } from './job-cursor.js'
 import { FILTER } from './message-filter.js'
 
 /** One step of an operation on many jobs. Without a search, it selects all of the group's jobs. */
@@ -24,9 +23,7 @@ export interface BulkJobsRequest<State extends string = string> extends JobGroup
   readonly states: readonly State[]
   readonly limit: number | undefined
   readonly isDryRun: boolean
-  /** The request has only the fields that feature level 7 supports. */
-  readonly isKeyOnly: boolean
-  readonly after: BulkCursor | JobCursor | undefined
+  readonly after: BulkCursor | undefined
 }
 
 /** A cursor's numbers have at most 15 digits. */
@@ -118,7 +115,7 @@ export function toBulkRequest<State extends string>(
   const search = { key, filter, dedupKey, text, search: values.search }
   const isOpen = filter !== undefined && hasOnlyEmptyPrefixes(filter)
   const isNarrowed = key !== undefined || searchesContent(isOpen ? { ...search, filter: undefined } : search)
-  const age = toAgeSelection(values, after && (after.kind === 'bulk' ? after : {}))
+  const age = toAgeSelection(values, after)
   const hasSelection = all || isNarrowed || (age.olderThanMs ?? values.keep) !== undefined
   if (isOpen && !hasSelection)
     throw invalidField(
@@ -143,8 +140,6 @@ export function toBulkRequest<State extends string>(
       age,
     ),
     isDryRun,
-    isKeyOnly:
-      !all && !searchesContent(search) && (states ?? limit ?? age.olderThanMs) === undefined && !isDryRun,
     after,
   }
 }

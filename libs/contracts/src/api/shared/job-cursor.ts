@@ -20,7 +20,7 @@ export interface DeliveryCursor {
   readonly offsets: readonly (number | undefined)[]
 }
 
-/** The position at which a list of jobs, or an operation on the jobs of a key, continues. */
+/** The position at which a list of jobs continues. */
 export type JobCursor =
   | FinishCursor
   | DeliveryCursor
@@ -48,7 +48,6 @@ export const LIST_CURSOR = converted(
   matching(new RegExp(`^(?:${POSITION}|${FINISHED}|${CANCELLED}|${MERGED})${PROGRESS}$`), EXPECTED),
   parseListCursor,
 )
-export const KEY_CURSOR = converted(matching(new RegExp(`^(?:${POSITION})$`), EXPECTED), parseJobCursor)
 
 function parseListCursor(text: string): ListProgress & { readonly position: JobCursor } {
   const [rest, cutoffAt] = text.split('t')

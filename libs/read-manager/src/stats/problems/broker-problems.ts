@@ -1,5 +1,4 @@
 import type { BrokerStats, LimitUsage } from '@sluice/contracts'
-import { hasFeature } from '@sluice/domain'
 import { bytesText } from '@sluice/foundation'
 import { reportsOf, type Snapshot } from '../snapshot.js'
 import { counted, durationText, numberText } from './amount-text.js'
@@ -9,7 +8,7 @@ import type { Problem } from './problem.js'
 const USED_SHARE_MAX = 0.8
 /** The threshold of the alert SluiceDatabaseBehind. */
 const UNFLUSHED_SHARE_MAX = 0.5
-/** Reaching these limits evicts idle groups or ids instead of rejecting new ones, if the feature level allows it. */
+/** Reaching these limits evicts idle groups or ids instead of rejecting new ones. */
 const EVICTING: ReadonlySet<string> = new Set([
   'kafka_groups_per_coordinator',
   'kafka_group_bytes_per_coordinator',
@@ -27,7 +26,7 @@ const DEGRADATIONS: ReadonlyMap<string, string> = new Map([
 const FREE_SHARE_MIN = 0.1
 const DISK_ADVICE = 'Lower the retention of topics, delete topics, or enlarge the disk.'
 
-export function brokerProblems(snapshot: Snapshot, featureLevel: number): readonly Problem[] {
+export function brokerProblems(snapshot: Snapshot): readonly Problem[] {
   const problems = [...snapshot.brokers].flatMap(([id, report]) => {
     if (report === 'down' && snapshot.joiningIds.includes(id)) return [abandonedJoin(id)]
     if (report === 'down') return [brokerDown(id, snapshot)]
@@ -43,7 +42,7 @@ export function brokerProblems(snapshot: Snapshot, featureLevel: number): readon
     )
     .sort((a, b) => b.share - a.share)
     .filter(({ usage }, i, all) => i === all.findIndex((other) => other.usage.name === usage.name))
-  return [...problems, ...limits.map(({ id, usage }) => limitUsage(id, usage, featureLevel))]
+  return [...problems, ...limits.map(({ id, usage }) => limitUsage(id, usage))]
 }
 
 function brokerDown(id: number, { partitions, leavingIds }: Snapshot): Problem {
@@ -131,12 +130,8 @@ function database(id: number, { flushStall, databaseFailure }: BrokerStats): Pro
   }
 }
 
-function limitUsage(
-  id: number,
-  { name, used, max, subject, remedy }: LimitUsage,
-  featureLevel: number,
-): Problem {
-  const evicts = EVICTING.has(name) && hasFeature(featureLevel, 'groupEviction')
+function limitUsage(id: number, { name, used, max, subject, remedy }: LimitUsage): Problem {
+  const evicts = EVICTING.has(name)
   const degradation = DEGRADATIONS.get(name)
   const advice = [degradation ?? [], remedy ?? 'See the limits reference.'].flat().join(' ')
   const amountText = name.includes('bytes') ? bytesText : numberText

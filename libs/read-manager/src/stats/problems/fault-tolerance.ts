@@ -65,9 +65,7 @@ function reasonsOf(snapshot: Snapshot, state: MetadataState, isCurrent: boolean)
     ),
   ]
   if (!isCurrent || claims.length === 0)
-    reasons.push(
-      'The metadata voters are unknown: they are changing, have no leader, or run an older version.',
-    )
+    reasons.push('The metadata voters are unknown: they are changing, or have no leader.')
   else if (!claims.every(({ voters, missing }) => survives(voters, missing)))
     reasons.push('The metadata has too few in-sync voters on different machines.')
   const exposed = [...snapshot.partitions.values()].filter(

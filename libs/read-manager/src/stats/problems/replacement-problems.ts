@@ -1,4 +1,3 @@
-import { FEATURE_LEVELS } from '@sluice/domain'
 import { type ConsumerInfo, isPartlyReplaced, type MetadataState } from '@sluice/metadata'
 import type { Problem } from './problem.js'
 
@@ -6,10 +5,9 @@ import type { Problem } from './problem.js'
 export function replacementProblem(
   state: MetadataState,
   consumer: ConsumerInfo | undefined,
-  lag: number | null,
 ): Problem | undefined {
   if (consumer?.isPaused !== true || consumer.leases === undefined) return undefined
-  const finding = findingOf(state, consumer, lag !== 0)
+  const finding = findingOf(state, consumer)
   return (
     finding && {
       kind: 'replacement_incomplete',
@@ -24,7 +22,6 @@ export function replacementProblem(
 function findingOf(
   state: MetadataState,
   consumer: ConsumerInfo,
-  mayHaveLag: boolean,
 ): Pick<Problem, 'summary' | 'detail'> | undefined {
   const { topic, takeoverAttemptAt, takers } = consumer
   const name = consumer.groupName!
@@ -40,11 +37,5 @@ function findingOf(
     return { summary: `Group ${name} in ${topic} is paused for a replacement that has not finished`, detail }
   if (takers !== undefined)
     return { summary: `Group ${name} in ${topic} is paused, and its replacement was deleted`, detail }
-  // This level does not record the reason for a pause.
-  if (mayHaveLag && state.settings.featureLevel === FEATURE_LEVELS.groupTakeover)
-    return {
-      summary: `Group ${name} in ${topic} was paused by an operator or an abandoned replacement`,
-      detail,
-    }
   return undefined
 }

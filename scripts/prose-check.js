@@ -10,7 +10,7 @@ import { RULES } from './prose/rules.js'
 
 const RULES_FILE = 'scripts/prose/rules.js'
 /** A line after this comment keeps its wording, because clients of an older system match on it. */
-const KEPT_WORDING = '// Older clients match on this wording.'
+const KEPT_WORDING = '// Clients of the earlier system match on this wording.'
 
 /** Rules out nearly every passage with one match, instead of one for each rule. */
 const ANY_RULE = new RegExp(RULES.map(({ pattern }) => pattern.source).join('|'), 'i')

@@ -8,11 +8,11 @@ import { Subscription, type SubscriptionRequest } from './subscription.js'
 
 /** Adds the operations of per-message acknowledgement that need more than an RPC's definition. */
 export interface LeaseClient extends Omit<PartitionCalls, 'awaitLease'> {
-  /** Needs the feature `deliveryStates`. @param wake called when the subscription has something to report */
+  /** @param wake called when the subscription has something to report */
   subscribe(raftGroupIds: readonly GroupId[], request: SubscriptionRequest, wake: () => void): Subscription
-  /** Asks every broker, and skips those that fail or are too old. */
+  /** Asks every broker, and skips those that fail. */
   findDead(options: { readonly timeoutMs: number }): Promise<readonly DeadBacklog[]>
-  /** Asks every broker, and skips those that fail. Needs the feature `earlyFailures`. */
+  /** Asks every broker, and skips those that fail. */
   countUnmoved(consumerIds: readonly number[], options: { readonly timeoutMs: number }): Promise<number>
   /** Resolves with true as soon as `findDead` would find a backlog at a broker, and with false after `waitMs` or a failure. */
   awaitDead(brokerId: number, waitMs: number): Promise<boolean>

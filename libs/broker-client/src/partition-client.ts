@@ -7,7 +7,8 @@ import {
   type RpcResponse,
   type TracedBatch,
 } from '@sluice/contracts'
-import { BrokerError, type Durability, type GroupId } from '@sluice/domain'
+import type { Durability, GroupId } from '@sluice/domain'
+import { invariant } from '@sluice/foundation'
 import { AWAIT_SLACK_MS, type CallOptions, type PartitionCalls, partitionCalls } from './partition-calls.js'
 import type { PartitionLeaders } from './partition-leaders.js'
 
@@ -16,7 +17,7 @@ const ANNOUNCE_MS = 1000
 /** Every partition RPC, and the few operations that need more than their definition. */
 export interface PartitionClient extends Omit<PartitionCalls, 'produce' | 'kafkaGroups'> {
   /**
-   * `acks` defaults to `quorum`, and `leader` needs the feature `leaderAcks`. The batch is not modified.
+   * `acks` defaults to `quorum`. The batch is not modified.
    * @throws BrokerError TIMEOUT if the batch may be stored. After NO_QUORUM and other errors it is not stored.
    */
   produce(
@@ -24,7 +25,7 @@ export interface PartitionClient extends Omit<PartitionCalls, 'produce' | 'kafka
     batch: Uint8Array,
     options: CallOptions & { readonly acks?: Durability },
   ): Promise<RpcResponse<'PRODUCE'>>
-  /** Ignores failures, such as the error from a broker that does not support tracing. */
+  /** Ignores failures. */
   announceTraces(raftGroupId: GroupId, batch: TracedBatch): void
   /** Returns the broker to which the next request goes first. After a successful request, that is the leader. */
   likelyLeader(raftGroupId: GroupId): number | undefined
@@ -54,21 +55,10 @@ export function partitionClient(leaders: PartitionLeaders): PartitionClient {
     likelyLeader: (raftGroupId) => leaders.of(raftGroupId).likely?.id,
     awaitEnd: (raftGroupId, offset, { waitMs, signal }) =>
       calls.await(raftGroupId, { offset, waitMs }, { timeoutMs: AWAIT_SLACK_MS, signal }),
-    async position(raftGroupId, consumerId, options) {
-      try {
-        return await calls.position(raftGroupId, consumerId, options)
-      } catch (error) {
-        // A 0.2.0 broker reports neither the count nor the state of its disk.
-        if (!(error instanceof BrokerError) || error.code !== 'UNSUPPORTED_VERSION') throw error
-        const offsets = await calls.offsets(raftGroupId, consumerId, options)
-        return { ...offsets, unread: Math.max(offsets.end - offsets.cursor, 0), takesMessages: true }
-      }
-    },
     async kafkaGroups(raftGroupId, page, options) {
       const found = await calls.kafkaGroups(raftGroupId, { page }, options)
-      return 'groups' in found
-        ? found
-        : { groups: found.filter(({ group }) => group > page.after), hasMore: false }
+      invariant('groups' in found, 'a query for a page of Kafka groups returns a page')
+      return found
     },
     kafkaGroup: async (raftGroupId, group, options) =>
       kafkaGroupDetailIn(await calls.kafkaGroups(raftGroupId, { group }, options)),

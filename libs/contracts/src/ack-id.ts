@@ -8,9 +8,9 @@ export interface DeliveredMessage {
   readonly deliveries: number
   /** Id of the consume request that received the message, as 32 hex digits. */
   readonly requestId: string
-  /** Only for a job with a deadline, so that no other nack has to read its message. Needs the feature `expiryErrors`. */
+  /** Only for a job with a deadline, so that no other nack has to read its message. */
   readonly expiry?: DeliveryExpiry
-  /** For the same reason, only for a job with its own retry options. Needs the feature `jobOptions`. */
+  /** For the same reason, only for a job with its own retry options. */
   readonly retry?: DeliveryRetry
 }
 

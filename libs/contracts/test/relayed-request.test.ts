@@ -75,14 +75,14 @@ test.each([
   },
 )
 
-test('a traced request has the layout that older managers read, with the trace as a parameter of the content type', async () => {
+test('a traced request has the trace as a parameter of the content type', async () => {
   const [sample] = await fc.sample(request, { numRuns: 1 })
   const traced = { ...sample!, contentType: 'application/json', traceparent: TRACE }
   const older = { ...traced, contentType: `application/json; sluice-trace=${TRACE}`, traceparent: undefined }
   expect(encodeRelayedRequest(traced)).toEqual(encodeRelayedRequest(older))
 })
 
-test('a tracestate is relayed unchanged, and does not hide the traceparent from older managers', async () => {
+test('a tracestate is relayed unchanged, before the traceparent', async () => {
   const [sample] = await fc.sample(request, { numRuns: 1 })
   const trace = { contentType: 'application/json', traceparent: TRACE, tracestate: 'ot=th:8;rv:1,shop=a "b"' }
   const bytes = Buffer.concat(encodeRelayedRequest({ ...sample!, ...trace }))

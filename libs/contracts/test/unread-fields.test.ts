@@ -69,7 +69,18 @@ test.each([
   expect(() => parse(API.setSchedule, {}, { cron: '@daily', [name]: 0 })).toThrow(inBody)
 })
 
-test('a priority in the query is tolerated where version 0.8.0 ignored it', () => {
-  expect(() => parse(API.produce, { priority: 'high' }, { message: '' })).not.toThrow()
-  expect(() => parse(API.setSchedule, { priority: 'high' }, { cron: '@daily', message: '' })).not.toThrow()
+test('a priority in the query is rejected', () => {
+  const problem = 'priority is in the query, where this route does not read it'
+  expect(() => parse(API.produce, { priority: '1' }, { message: '' })).toThrow(problem)
+  expect(() => parse(API.setSchedule, { priority: '1' }, { cron: '@daily', message: '' })).toThrow(problem)
+})
+
+test("a priority in the name of a header is rejected, but an outbox row's ticket is not", () => {
+  const withHeader = (name: string) =>
+    publish(
+      {},
+      { source: { id: 'outbox', position: 1 }, messages: [{ message: 'a', headers: { [name]: null } }] },
+    )
+  expect(withHeader('sluice.priority.4')).toThrow('use the field priority')
+  expect(withHeader('sluice.ticket.01234567-89ab-cdef-0123-456789abcdef')).not.toThrow()
 })

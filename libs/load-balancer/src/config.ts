@@ -39,7 +39,7 @@ export interface LoadBalancerConfig {
   /** Closes a client connection without traffic, such as a stalled upload. Longer than every request timeout. */
   readonly idleTimeoutMs: number
   /**
-   * Treats `x-request-id` as an idempotency key, as version 0.2.0 did. For clients that cannot send `idempotency-key`;
+   * Treats `x-request-id` as an idempotency key. For clients that cannot send `idempotency-key`;
    * safe only if no proxy or web framework propagates its own request IDs.
    */
   readonly requestIdRepeats: boolean

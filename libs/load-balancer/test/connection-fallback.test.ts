@@ -63,17 +63,13 @@ test('a request above the size limit of the connection uses HTTP, and the connec
   expect(await offsetOf(sluice)).toBe(Offset.CONNECTION)
 })
 
-test('a request that an older manager rejects is resent over HTTP with the same key, without an error', async () => {
+test('a request for a manager without a relay connection is resent over HTTP, without an error', async () => {
   const world = await startWorld()
   const retries: unknown[] = []
   const sluice = await connectedClient(world.url, { onRetry: (error) => void retries.push(error) })
-  world.knowsBinary = false
-  world.requests.length = 0
+  await world.closeRelay()
   expect(await offsetOf(sluice)).toBe(Offset.HTTP)
-  const [binary, json] = await world.received(2)
-  expect(json!.requestId).toBe(binary!.requestId)
   expect(retries).toEqual([])
-  await world.untilGauge(CONNECTIONS, 0)
 })
 
 test('a client leaves a stopping load balancer for the next one, and still receives its responses', async () => {

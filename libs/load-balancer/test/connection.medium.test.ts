@@ -36,7 +36,6 @@ describe('a running load balancer', () => {
   beforeEach(() => {
     world.requests.length = 0
     world.requeued.length = 0
-    world.knowsBinary = true
   })
   afterEach(async () => {
     for (const { release } of world.requests) release()
@@ -188,11 +187,6 @@ describe('a running load balancer', () => {
     await gone.closed
     await other.request(ACK, {})
     expect(world.requests.map(({ path }) => path)).toEqual(['/consumer/ack'])
-  })
-
-  test('asks for HTTP if the manager does not know binary bodies', async () => {
-    world.knowsBinary = false
-    expect(await (await world.connect()).request(PRODUCE, {})).toEqual({ useHttp: 'not executed' })
   })
 })
 

@@ -96,7 +96,7 @@ export class FakeManager {
         return
       }
       if (url === '/rpc') {
-        // Like version 0.2.0, which accepts only HTTP requests.
+        // Without a relay connection, every request arrives over HTTP.
         response.writeHead(404, { 'content-type': 'application/json' }).end('{}')
         return
       }

@@ -53,6 +53,6 @@ test("a vanished machine's last report causes no bypass", () => {
   expect(ranked().report(5000, 2, 2, null)).toEqual([])
 })
 
-test('a manager of an older version is neither bypassed nor preferred', () => {
+test('a manager that has not reported its count is neither bypassed nor preferred', () => {
   expect(ranked().report(5000, undefined, 2, 2)).toEqual([])
 })

@@ -36,8 +36,6 @@ export class RelayWorld {
   readonly requests: Received[] = []
   /** The receipts of the responses that were reported as undelivered. */
   readonly requeued: string[] = []
-  /** If false, the manager rejects binary bodies, as version 0.3.0 does. */
-  knowsBinary = true
   readonly #closers = new Closers()
   readonly #ca: string | undefined
   readonly #agent: Agent
@@ -87,6 +85,15 @@ export class RelayWorld {
     }, 60_000)
   }
 
+  /** Leaves the manager only HTTP, and waits until the load balancer asks clients to use that. */
+  async closeRelay(): Promise<void> {
+    await this.#relay.close()
+    await eventually(async () => {
+      const response = await (await this.connect()).request(Operation.PRODUCE, {})
+      expect(response).toEqual({ useHttp: 'not executed' })
+    }, 60_000)
+  }
+
   stopBalancer(): Promise<void> {
     return this.#balancer!.stop()
   }
@@ -97,8 +104,11 @@ export class RelayWorld {
   }
 
   async #start(env: Record<string, string>): Promise<void> {
+    const messages = [{ partition: 't.1', offset: Offset.HTTP, timestamp: 0 }]
     const http = createServer((_request, response) =>
-      response.setHeader('content-type', 'application/json').end('{"status":"success","producer_id":1}'),
+      response
+        .setHeader('content-type', 'application/json')
+        .end(JSON.stringify({ status: 'success', producer_id: 1, messages })),
     )
     this.#relay.attach(http)
     await once(http.listen(0, '127.0.0.1'), 'listening')
@@ -148,17 +158,10 @@ export class RelayWorld {
     const isBinary = request.contentType === BINARY_BODY_TYPE
     const receipt = Buffer.from(request.path === '/consumer/consume' ? RECEIPT : '')
     const response = { status: 200, isProblem: false, headers: [], receipt }
-    if (isBinary && !this.knowsBinary)
-      return {
-        ...response,
-        status: 415,
-        body: encodeJson({ status: 'failure', code: 'UNSUPPORTED_MEDIA_TYPE' }),
-      }
     const { messages = [] } = JSON.parse(splitBinaryBody(body).json.toString()) as { messages?: unknown[] }
     const place = { partition: 't.1', offset: isBinary ? Offset.CONNECTION : Offset.HTTP, timestamp: 0 }
     return {
       ...response,
-      ...(isBinary ? { isBinary } : {}),
       body: encodeJson({ status: 'success', path: request.path, messages: messages.map(() => place) }),
     }
   }

@@ -25,7 +25,7 @@ let held: (() => void)[]
 afterEach(() => closers.closeAll())
 
 async function watch(
-  { isOld = false, healthTimeoutMs = 10_000 } = {},
+  { healthTimeoutMs = 10_000 } = {},
   onStart?: (manager: Manager) => void,
 ): Promise<Manager> {
   closers = new Closers()
@@ -38,7 +38,7 @@ async function watch(
     onManagerCount: () => {
       served.relayed++
     },
-    ...(isOld ? {} : { health: () => served }),
+    health: () => served,
   })
   const http = createServer((_request, response) => {
     served.http++
@@ -76,15 +76,12 @@ test('a manager that is up is checked without HTTP requests', async () => {
   expect(served.http).toBe(http)
 })
 
-test.each([false, true])(
-  'a manager that is no longer ready is marked down (older version: %s)',
-  async (isOld) => {
-    const manager = await watch({ isOld })
-    expect(manager.up).toBe(true)
-    served.isReady = false
-    await eventually(() => expect(manager.reason).toContain('is not ready'))
-  },
-)
+test('a manager that is no longer ready is marked down', async () => {
+  const manager = await watch()
+  expect(manager.up).toBe(true)
+  served.isReady = false
+  await eventually(() => expect(manager.reason).toContain('is not ready'))
+})
 
 test('a manager that hangs is marked down', async () => {
   const manager = await watch({ healthTimeoutMs: 100 })

@@ -50,7 +50,7 @@ describe.each(['/producer/produce', '/consumer/consume'])('%s', (path) => {
     expect(other!.id).not.toBe(first!.id)
   })
 
-  test('with a key of 32 hex digits has the id that version 0.2.0 took from x-request-id', async () => {
+  test('with a key of 32 hex digits has that key as its id', async () => {
     await start()
     await world.post(path, {}, { headers: { 'idempotency-key': TRACE.toUpperCase() } })
     expect(identities()).toEqual([{ id: TRACE, isClientSupplied: true, isRetry: true }])

@@ -7,7 +7,6 @@ import {
   startManager,
 } from '@sluice/broker-client'
 import { ManagerHeader } from '@sluice/contracts'
-import { hasFeature } from '@sluice/domain'
 import { openPartitions, type Removal, type TopicInfo } from '@sluice/metadata'
 import { BrokerAdministration } from './admin/broker-admin.js'
 import { brokerClocks } from './admin/broker-clocks.js'
@@ -46,7 +45,6 @@ function createRole(config: WriteManagerConfig, parts: ManagerParts): ManagerRol
     metadata,
     clock,
     topicPartitionsMax: config.topicPartitionsMax,
-    messageBytesMax: config.messageBytesMax,
   })
   const published = new PublishedCounts()
   const traced =
@@ -67,7 +65,6 @@ function createRole(config: WriteManagerConfig, parts: ManagerParts): ManagerRol
       totalBytesMax: config.queueBytesMax,
       timeoutMs: config.produceTimeoutMs,
     },
-    datesAppends: () => hasFeature(metadata.state.settings.featureLevel, 'appendTimes'),
     onStored: ({ topic }, note) => {
       publishCheck.stored()
       published.stored(note)

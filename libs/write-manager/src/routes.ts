@@ -88,7 +88,7 @@ function addProducerRoutes(app: FastifyInstance, { administration, produceServic
     return {
       producer_id: producerId,
       topic,
-      // Older clients match on this wording.
+      // Clients of the earlier system match on this wording.
       message: `Producer ID ${producerId} registered for topic ${topic}`,
     }
   })
@@ -123,7 +123,7 @@ function addTopicRoutes(app: FastifyInstance, { administration, cluster }: Route
       topic: topic.name,
       ...topicView(topic),
       ...warningsOf(topic, request),
-      // Older clients match on this wording.
+      // Clients of the earlier system match on this wording.
       message: `Topic ${partitionName(topic.name, 1)} created successfully`,
     }
   })
@@ -160,6 +160,7 @@ function addTopicRoutes(app: FastifyInstance, { administration, cluster }: Route
       unset_settings: topicSettings()
         .filter(({ key }) => unsetKeysOf(topic).includes(key))
         .map(({ field }) => field),
+      // Only 0.10.0 reads this. Remove it in the release after 0.11.0.
       feature_level: state.settings.featureLevel,
       replicas,
       replication_settled: isReplicationSettled(state, topic),

@@ -3,7 +3,6 @@ import { mkdtempSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, expect, test } from '@jest/globals'
-import { TestCluster } from '@sluice/broker/testing'
 import {
   decodeJson,
   encodeJson,
@@ -13,7 +12,6 @@ import {
   RpcMethod,
 } from '@sluice/contracts'
 import { guardedRequests } from '@sluice/contracts/testing'
-import { FEATURE_LEVELS } from '@sluice/domain'
 import { eventually } from '@sluice/foundation/testing'
 import type { LightMyRequestResponse } from 'fastify'
 import { type Running, runWriteManager } from './running-write-manager.js'
@@ -233,16 +231,4 @@ test('a manager refills the bucket of a key with the share that the metadata lea
   expect(await status()).toBe(429)
   running.clock.advance(1000)
   expect(await status()).toBe(200)
-})
-
-test('the scope transact and its setting are rejected while a broker may not know them', async () => {
-  const cluster = await TestCluster.start(1, { featureLevel: FEATURE_LEVELS.transactionScope - 1 })
-  const older = await runWriteManager({ SLUICE_ADMIN_KEY: ADMIN_KEY }, cluster)
-  running = { ...older, stop: () => older.stop().finally(() => cluster.close()) }
-  const rejected = { body: { code: 'UNSUPPORTED_VERSION' } }
-  expect([
-    await running.request('POST', '/access-keys', { scopes: ['transact:a'] }, admin),
-    await running.request('PATCH', '/settings', { require_transact_scope: true }, admin),
-    await running.request('GET', '/settings', undefined, admin),
-  ]).toMatchObject([rejected, rejected, { body: { require_transact_scope: false } }])
 })

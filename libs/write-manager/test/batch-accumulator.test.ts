@@ -42,7 +42,6 @@ function open(limits: Partial<AccumulatorLimits> = {}, budgetBytes = 1_000_000) 
     producerId: 5n,
     clock,
     budget,
-    datesAppends: () => true,
     limits: { ...LIMITS, ...limits },
     send: (batch, { timeoutMs, acks }) => {
       const response = Promise.withResolvers<Awaited<ReturnType<SendBatch>>>()

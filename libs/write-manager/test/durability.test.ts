@@ -1,6 +1,5 @@
 import { afterEach, expect, test } from '@jest/globals'
 import { TestCluster } from '@sluice/broker/testing'
-import { RpcMethod } from '@sluice/contracts'
 import { eventually } from '@sluice/foundation/testing'
 import { PRODUCE_TIMEOUT_MS, type Running, runWriteManager } from './running-write-manager.js'
 
@@ -64,17 +63,6 @@ test('a retry waits for the quorum, and reports it', async () => {
     durability: 'quorum',
   })
   expect(running.cluster.partition('A').end).toBe(1)
-})
-
-test('below the feature level, requests wait for the quorum and report it', async () => {
-  cluster = await TestCluster.start(3, { featureLevel: 3 })
-  running = await runWriteManager({}, cluster)
-  const produce = await produceTo('A')
-  expect(await produce({ acks: 'leader' })).toMatchObject({ status: 200, body: { durability: 'quorum' } })
-  expect(running.cluster.callsOf(RpcMethod.PRODUCE_TO_LEADER)).toEqual([])
-  expect(await running.request('PATCH', '/topics/A', { acks: 'leader' })).toMatchObject({
-    body: { code: 'UNSUPPORTED_VERSION' },
-  })
 })
 
 test('a partly failed request does not report leader-only messages as certainly stored', async () => {

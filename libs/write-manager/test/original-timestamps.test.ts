@@ -9,7 +9,7 @@ test.each(['NO_QUORUM', 'MESSAGES_DAMAGED'] as const)(
   async (code) => {
     const lines = await recordPublish(
       { bodies: [{ messages: [MESSAGE, MESSAGE] }], statusError: new BrokerError(code, 'no status') },
-      7,
+      12,
     )
     expect(lines.at(-1)).toBe(`=> ${code} field= outcome=unknown`)
   },

@@ -1,7 +1,7 @@
 import type { MetadataCommand } from '@sluice/metadata'
 import { HOUR_AGO, NOW, recordPublish, type Sample } from './recorded-publish.js'
 
-const LEVELS = [3, 4, 5, 6, 7, 8, 9]
+const LEVELS = [11, 12]
 
 const singles = (count: number, fields: (i: number) => object = () => ({})): object[] =>
   Array.from({ length: count }, (_, i) => ({ message: `m${i}`, ...fields(i) }))
@@ -107,9 +107,9 @@ export const SAMPLES: Readonly<Record<string, Sample>> = {
     sender: 'retrying load balancer',
     commands: grown(1000),
   },
-  'a batch just after the feature level was raised to 7': {
+  'a batch just after the feature level was raised to 12': {
     bodies: [batch({}, { key: 'a' }, { message_id: 'x' })],
-    commands: [{ kind: 'raise-feature-level', at: NOW - 1000, level: 7 }],
+    commands: [{ kind: 'raise-feature-level', at: NOW - 1000, level: 12 }],
   },
   'timestamps that are too old': { bodies: [batch({ timestamp: HOUR_AGO }, {})], commands: [BOUNDED] },
   'requests with several faults': {
@@ -131,9 +131,9 @@ export const SAMPLES: Readonly<Record<string, Sample>> = {
       unique_key: true,
     })),
   },
-  'a unique key just after the feature level was raised to 7': {
+  'a unique key just after the feature level was raised to 12': {
     bodies: [{ ...batch({}, { key: 'a' }), unique_key: true }],
-    commands: [{ kind: 'raise-feature-level', at: NOW - 1000, level: 7 }],
+    commands: [{ kind: 'raise-feature-level', at: NOW - 1000, level: 12 }],
   },
 }
 

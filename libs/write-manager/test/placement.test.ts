@@ -19,6 +19,6 @@ test('every sample is pinned', () => {
 
 test('a request with a tombstone or a clock offset is not overtaken by one that arrives just after it', async () => {
   const fields = [{ tombstone: true }, { message: 'm', clock_offset_ms: 1 }, { message: 'n' }]
-  const lines = await recordPublish({ bodies: fields.map((one) => ({ ...one, key: 'a' })) }, 7)
+  const lines = await recordPublish({ bodies: fields.map((one) => ({ ...one, key: 'a' })) }, 12)
   expect(lines.slice(-3)).toEqual(['=> A.1:0', '=> A.1:1', '=> A.1:2'])
 })

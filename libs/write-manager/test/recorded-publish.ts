@@ -45,7 +45,6 @@ export async function recordPublish(sample: Sample, featureLevel: number): Promi
   const shared = { client, clock, limits: LIMITS }
   const accumulators = new BatchAccumulators({
     ...shared,
-    datesAppends: () => false,
     onStored: ignore,
     onFailed: ignore,
   })

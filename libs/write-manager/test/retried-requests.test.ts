@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import { TestCluster } from '@sluice/broker/testing'
-import { RpcMethod } from '@sluice/contracts'
-import { BrokerError, FEATURE_LEVELS, toTopicName } from '@sluice/domain'
+import { parseProduceRequest, RpcMethod } from '@sluice/contracts'
+import { BrokerError, encodeRecordBatch, toTopicName, withDedupEntries } from '@sluice/domain'
 import { eventually } from '@sluice/foundation/testing'
 import { FEATURES } from '@sluice/metadata'
 import * as fc from 'fast-check'
 import { jumpHash } from '../src/produce/partition-hash.js'
+import { messageIdempotencyKey } from '../src/produce/request-identity.js'
 import { type Running, runWriteManager } from './running-write-manager.js'
 
 const CLIENTS = { 'x-sluice-id-origin': 'client', 'x-sluice-retry': '1' }
@@ -280,13 +281,24 @@ describe("a request with the client's idempotency key", () => {
     )
   })
 
-  test('is stored once when the feature level is raised between its attempts, also after a partial one', async () => {
+  test('is stored once after a raise, if an attempt stored a key for each message, or for only some', async () => {
     await stop()
-    await start(FEATURE_LEVELS.sharedDedupIds - 1)
+    await start(FEATURES.max - 1)
     const { cluster } = first
-    const whole = await produce(first, { messages: ['a', 'b'] }, keyed(1))
-    // Each message has an id of its own here, so this is what an attempt leaves that lost its first and last message.
-    await produce(first, { messages: ['other', 'd'] }, keyed(2))
+    const { appends } = (await cluster.partition('A').leader()).replica.leader()
+    const at = Date.now()
+    /** Stores one message of the nth request as a write manager did below feature level 5. */
+    const storeUnshared = async (n: number, index: number, message: string): Promise<void> => {
+      const [input] = parseProduceRequest({ producer_id: producer, topic: 'A', message }).messages
+      const id = messageIdempotencyKey(requestId(n)['x-request-id']!, index, input!)
+      const record = { timestamp: at, key: null, value: Buffer.from(message), headers: [] }
+      const records = withDedupEntries([record], [{ id, at, first: 0, count: 1 }])
+      await appends.produce(encodeRecordBatch({ records }))
+    }
+    await storeUnshared(1, 0, 'a')
+    await storeUnshared(1, 1, 'b')
+    await storeUnshared(2, 0, 'other')
+    await storeUnshared(2, 1, 'd')
     for (const { id, host, port, uuid } of cluster.metadata.state.brokers())
       cluster.metadata.propose({
         kind: 'update-broker',
@@ -300,16 +312,15 @@ describe("a request with the client's idempotency key", () => {
     cluster.metadata.propose({
       kind: 'raise-feature-level',
       at: Date.now(),
-      level: FEATURE_LEVELS.sharedDedupIds,
+      level: FEATURES.max,
     })
     await eventually(async () =>
-      expect((await second.request('GET', '/settings')).body['feature_level']).toBe(
-        FEATURE_LEVELS.sharedDedupIds,
-      ),
+      expect((await second.request('GET', '/settings')).body['feature_level']).toBe(FEATURES.max),
     )
-    expect((await produce(second, { messages: ['a', 'b'] }, keyed(1))).body['messages']).toEqual(
-      asDuplicates(whole.body),
-    )
+    expect((await produce(second, { messages: ['a', 'b'] }, keyed(1))).body['messages']).toMatchObject([
+      { offset: 0, duplicate: true },
+      { offset: 1, duplicate: true },
+    ])
     const rest = await produce(second, { messages: ['c', 'd', 'e'] }, keyed(2))
     expect(rest.body['messages']).toMatchObject([
       { offset: 4 },
@@ -398,21 +409,6 @@ test('one more bucket moves only what goes into it', () => {
     expect(count).toBeGreaterThan(1700)
     expect(count).toBeLessThan(2300)
   }
-})
-
-test('dedup keys and their window are rejected below their feature level', async () => {
-  await stop()
-  await start(FEATURE_LEVELS.dedupKeys - 1)
-  const rejected = { code: 'UNSUPPORTED_VERSION', outcome: 'no' }
-  expect((await produce(first, { message: 'a', dedup_key: 'k' })).body).toMatchObject(rejected)
-  expect((await first.request('PATCH', '/topics/A', { dedup_window_ms: 1000 })).body).toMatchObject(rejected)
-})
-
-test('a tombstone retention time is rejected below its feature level', async () => {
-  await stop()
-  await start(FEATURE_LEVELS.tombstoneExpiry - 1)
-  const { body } = await first.request('PATCH', '/topics/A', { tombstone_retention_ms: 1000 })
-  expect(body).toMatchObject({ code: 'UNSUPPORTED_VERSION', outcome: 'no' })
 })
 
 describe('a request with `after`', () => {

@@ -1,5 +1,4 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
-import { TestCluster } from '@sluice/broker/testing'
 import { encodeSourceBatch } from '@sluice/domain'
 import { type Running, runWriteManager } from './running-write-manager.js'
 
@@ -102,47 +101,6 @@ test.each([
 ])('the source %j with %j is rejected', async (source, messages, field) => {
   expect(await produce(source, messages)).toMatchObject({ code: 'INVALID_REQUEST', field })
   expect(stored()).toEqual([])
-})
-
-test('below feature level 6, delayed and scheduled tombstones are rejected', async () => {
-  await manager.stop()
-  await manager.cluster.close()
-  manager = await runWriteManager({}, await TestCluster.start(1, { featureLevel: 5 }))
-  const delayed = { producer_id: await manager.register('A'), topic_name: 'A', tombstone: true, delay_ms: 5 }
-  const rejection = { body: { code: 'UNSUPPORTED_VERSION', field: 'tombstone' } }
-  expect(await manager.request('POST', '/producer/produce', delayed)).toMatchObject(rejection)
-  expect(
-    await manager.request('PUT', '/topics/A/schedules/x', { cron: '@daily', tombstone: true }),
-  ).toMatchObject(rejection)
-})
-
-test('below feature level 5, sources, delays, schedules and tombstones are rejected', async () => {
-  await manager.stop()
-  await manager.cluster.close()
-  manager = await runWriteManager({}, await TestCluster.start(1, { featureLevel: 4 }))
-  producer = await manager.register('A')
-  const responses = [
-    await produce({ position: 1 }, ['a']),
-    (
-      await manager.request('POST', '/producer/produce', {
-        producer_id: producer,
-        topic_name: 'A',
-        message: 'a',
-        delay_ms: 1,
-      })
-    ).body,
-    (
-      await manager.request('POST', '/producer/produce', {
-        producer_id: producer,
-        topic_name: 'A',
-        tombstone: true,
-      })
-    ).body,
-    (await manager.request('PUT', '/topics/B/schedules/x', { cron: '@daily', message: 'a' })).body,
-  ]
-  for (const response of responses)
-    expect(response).toMatchObject({ code: 'UNSUPPORTED_VERSION', outcome: 'no' })
-  expect(manager.cluster.metadata.state.topics().map(({ name }) => name)).toEqual(['A'])
 })
 
 test("a source's position and token are returned for each partition", async () => {

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
-import { ScriptedBroker, TestCluster } from '@sluice/broker/testing'
+import { ScriptedBroker } from '@sluice/broker/testing'
 import { decodeJson, encodeJson, RpcMethod } from '@sluice/contracts'
-import { BrokerError, FEATURE_LEVELS, toTopicName } from '@sluice/domain'
+import { BrokerError, toTopicName } from '@sluice/domain'
 import { delay, SeededRandom, systemClock } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { FEATURES } from '@sluice/metadata'
@@ -279,28 +279,6 @@ describe('topics and producers', () => {
     metadata.propose({ kind: 'create-topic', at: 1, topic: 'A', partitions: 3 })
     expect((await running.request('DELETE', '/topics/A')).status).toBe(200)
     expect(metadata.state.topics()).toEqual([])
-  })
-
-  test('a deletion is not retried below the level that identifies its topic', async () => {
-    const cluster = await TestCluster.start(3, { featureLevel: FEATURE_LEVELS.retriableDeletion - 1 })
-    const older = await runWriteManager({}, cluster)
-    try {
-      await older.request('POST', '/topics', { name: 'A' })
-      let proposals = 0
-      cluster.script = async (call, carryOut) => {
-        if (call.method !== RpcMethod.META_PROPOSE) return carryOut()
-        proposals++
-        throw new BrokerError('NOT_LEADER', 'leadership was lost', { outcome: 'unknown' })
-      }
-      expect((await older.request('DELETE', '/topics/A')).body).toMatchObject({
-        code: 'TIMEOUT',
-        outcome: 'unknown',
-      })
-      expect(proposals).toBe(1)
-    } finally {
-      await older.stop()
-      await cluster.close()
-    }
   })
 
   test('queued messages are rejected when their topic is deleted', async () => {

@@ -14,16 +14,15 @@ const DAY_MS = 86_400_000
 let manager: Running
 let producer_id: number
 
-async function start(featureLevel: number): Promise<void> {
-  manager = await runWriteManager({}, await TestCluster.start(1, { featureLevel }))
+beforeEach(async () => {
+  manager = await runWriteManager({}, await TestCluster.start(1))
   producer_id = await manager.register('A')
-}
-async function stop(): Promise<void> {
+})
+
+afterEach(async () => {
   await manager.stop()
   await manager.cluster.close()
-}
-beforeEach(() => start(6))
-afterEach(stop)
+})
 
 const produce = async (fields: object, topic = 'A') =>
   (await manager.request('POST', '/producer/produce', { producer_id, topic, ...fields })).body
@@ -160,35 +159,7 @@ test.each([
   expect(await produce({ ...UNIQUE, ...fields })).toMatchObject({ code: 'INVALID_REQUEST', field })
 })
 
-test('below feature level 8, a schedule cannot have an interval, bounds or a pause', async () => {
-  await stop()
-  await start(7)
-  const [cron, path] = ['@daily', '/topics/A/schedules/x']
-  const responses = [await manager.request('POST', `${path}/pause`, {})]
-  for (const fields of [{ every_ms: 1000 }, { cron, limit: 1 }, { cron, start_at: 0 }, { cron, end_at: 0 }])
-    responses.push(await manager.request('PUT', path, { ...fields, message: '' }))
-  expect(responses).toMatchObject(responses.map(() => ({ body: { code: 'UNSUPPORTED_VERSION' } })))
-})
-
-test('below feature level 6, only plain dedup keys are accepted', async () => {
-  await stop()
-  await start(5)
-  const plain = { message: '', dedup_key: 'k' }
-  const responses = [
-    await produce(UNIQUE),
-    await produce({ ...plain, delay_ms: 1 }),
-    await produce({ ...plain, source: { id: 's', position: 1 } }),
-    (await manager.request('PUT', '/topics/A/schedules/x', { cron: '@daily', message: '', overlap: 'skip' }))
-      .body,
-    (await manager.request('POST', '/topics/A/schedules/x/run', {})).body,
-  ]
-  expect(responses).toMatchObject(responses.map(() => ({ code: 'UNSUPPORTED_VERSION' })))
-  expect(await produce(plain)).toMatchObject({ offset: 0 })
-})
-
 test('a late job that is not committed yet makes no concurrent job a duplicate', async () => {
-  await stop()
-  await start(8)
   const job = { timestamp: 1, key: null, value: null, keyHash: dedupKeyHash('k'), hold: { group: 'workers' } }
   const { appends } = (await partition().leader()).replica.leader()
   const send = (id: string, headers: ReturnType<typeof deadlineHeaders>) =>

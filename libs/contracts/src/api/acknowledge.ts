@@ -32,7 +32,7 @@ const mayWait = optional(
 
 const discard = optional(
   BOOLEAN,
-  'Discards the jobs that this ack completes, so that they are `unknown` at once. Their results are not stored, but a request that waits for such a job receives its result for up to a minute. It needs feature level 11.',
+  'Discards the jobs that this ack completes, so that they are `unknown` at once. Their results are not stored, but a request that waits for such a job receives its result for up to a minute.',
 )
 
 const resultFields = {

@@ -37,7 +37,7 @@ const body = {
 const IF_MISSING = withDefault(
   BOOLEAN,
   false,
-  'Applies only the settings that were never set, and adds no limit to a topic that has a retention of its own. It excludes `partitions`, `replication_factor` and `growth`, and needs feature level 11.',
+  'Applies only the settings that were never set, and adds no limit to a topic that has a retention of its own. It excludes `partitions`, `replication_factor` and `growth`.',
 )
 
 export const alterTopic = defineOperation({

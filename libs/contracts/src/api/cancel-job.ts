@@ -40,27 +40,27 @@ export const cancelJob = defineOperation({
         for_all_groups: withDefault(
           BOOLEAN,
           true,
-          'Whether a delayed job is cancelled for every group. With `false`, the other groups still receive it, which needs feature level 9. A job that is in the topic is always cancelled for this group alone.',
+          'Whether a delayed job is cancelled for every group. With `false`, the other groups still receive it. A job that is in the topic is always cancelled for this group alone.',
         ),
         active: withDefault(
           BOOLEAN,
           true,
-          'Whether an active job is cancelled too. With `false`, it stays `active`, which needs feature level 11.',
+          'Whether an active job is cancelled too. With `false`, it stays `active`.',
         ),
         ready: withDefault(
           BOOLEAN,
           true,
-          'Whether a job that could start now is cancelled too. With `false`, it stays `waiting` or `retrying`, which needs feature level 11.',
+          'Whether a job that could start now is cancelled too. With `false`, it stays `waiting` or `retrying`.',
         ),
         delayed: withDefault(
           BOOLEAN,
           true,
-          'Whether a job that is delayed or backs off is cancelled too. With `false`, it stays, which needs feature level 11.',
+          'Whether a job that is delayed or backs off is cancelled too. With `false`, it stays.',
         ),
         force: withDefault(
           BOOLEAN,
           false,
-          'Whether a running job is `cancelled` at once. Its lease ends and its ack is rejected, although its handler may still run. It needs feature level 11.',
+          'Whether a running job is `cancelled` at once. Its lease ends and its ack is rejected, although its handler may still run.',
         ),
       },
       input: ({ body, query }) => mergedInput(query, body),

@@ -32,7 +32,7 @@ export const countJobs = defineOperation({
         group: jobGroupField,
         priorities: optional(
           PRIORITY_RANGES,
-          'Up to 200 priorities or ranges to count, such as `0,-10..-1`. It needs feature level 11, and a group with `order: any`.',
+          'Up to 200 priorities or ranges to count, such as `0,-10..-1`. It needs a group with `order: any`.',
         ),
       },
       input: ({ query }) => query ?? {},
@@ -55,9 +55,7 @@ export const countJobs = defineOperation({
       {
         ...countFields,
         due: Type.Optional(
-          Count(
-            'Number of these jobs whose backoff has ended, so that they wait for a worker. Absent while a broker before 0.10.0 leads a partition.',
-          ),
+          Count('Number of these jobs whose backoff has ended, so that they wait for a worker.'),
         ),
       },
       { title: 'RetryingJobCount' },

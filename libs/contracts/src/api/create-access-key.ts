@@ -61,7 +61,7 @@ export const createAccessKey = defineOperation({
   example: {
     body: { name: 'web shop', scopes: ['publish:orders.*', 'consume:prices'], calls_per_second: 100 },
   },
-  errors: ['ACCESS_CONTROL_OFF', 'ACCESS_KEY_LIMIT', 'UNSUPPORTED_VERSION'],
+  errors: ['ACCESS_CONTROL_OFF', 'ACCESS_KEY_LIMIT'],
 })
 
 function rateLimitOf(

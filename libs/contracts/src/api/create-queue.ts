@@ -24,7 +24,7 @@ export const createQueue = defineOperation({
   tag: 'Consumer groups',
   summary: 'Create or change a queue',
   description:
-    'Creates a consumer group with `ack: each` in all of the topics atomically, and applies the given settings where it exists. Creating a missing topic needs the scope `admin` for it. A topic that joins a paused queue is paused. It needs feature level 10.',
+    'Creates a consumer group with `ack: each` in all of the topics atomically, and applies the given settings where it exists. Creating a missing topic needs the scope `admin` for it. A topic that joins a paused queue is paused.',
   request: validated(
     {
       body: {
@@ -37,7 +37,7 @@ export const createQueue = defineOperation({
         if_missing: withDefault(
           BOOLEAN,
           false,
-          "Applies the settings only in the topics that lack the group. The new group shortens no period of its topic, and takes over one that a deleted group has left. An existing group's `order` and `filter` must still match. It needs feature level 11.",
+          "Applies the settings only in the topics that lack the group. The new group shortens no period of its topic, and takes over one that a deleted group has left. An existing group's `order` and `filter` must still match.",
         ),
         topic_purpose: TOPIC_PURPOSE,
       },

@@ -23,7 +23,7 @@ export interface DiscardJobRequest extends JobIdRequest {
 
 export const discardedStatesField = optional(
   list(choice(DISCARDED_STATES), DISCARDED_STATES.length),
-  'The states in which a job is discarded. Default: only `failed`. `completed` needs feature level 11.',
+  'The states in which a job is discarded. Default: only `failed`.',
 )
 
 export const discardJob = defineOperation({

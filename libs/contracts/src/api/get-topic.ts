@@ -20,13 +20,14 @@ export const getTopic = defineOperation({
     purpose: Type.Optional(
       Type.Union([Type.String(), Type.Null()], {
         description:
-          'The `topic_purpose` of the request that created the topic, or null if it had none. Absent if the topic was created below feature level 11.',
+          'The `topic_purpose` of the request that created the topic, or null if it had none. Absent if the topic was created before purposes were recorded.',
       }),
     ),
     unset_settings: List(
       Type.String(),
       'The settings that were never set, which `if_missing` can change. One that has a value took it from `default_retention`.',
     ),
+    // Only 0.10.0 reads this. Remove it in the release after 0.11.0.
     feature_level: Positive('The feature level of the cluster, for a client that may not read its settings.'),
     replicas: List(
       Strict({

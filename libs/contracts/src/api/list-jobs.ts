@@ -107,7 +107,7 @@ export const listJobs = defineOperation({
         ),
         search: optional(
           JOB_TEXT,
-          'Like `text`, but also returns the jobs whose `name`, `dedup_key`, `error` or `last_error` contains this string. It covers the first 200 characters of an error, and needs feature level 9.',
+          'Like `text`, but also returns the jobs whose `name`, `dedup_key`, `error` or `last_error` contains this string. It covers the first 200 characters of an error.',
         ),
         priority: optional(
           PRIORITY_RANGE,
@@ -117,7 +117,7 @@ export const listJobs = defineOperation({
         order: withDefault(
           choice(ORDERS),
           'partition',
-          '`partition` orders by partition and offset. `oldest` and `newest` merge the partitions by `published_at`. `finished` lists only finished jobs, the latest `finished_at` first, and then those without a finish time as for `newest`. `earliest-finished` is its reverse. `delivery` lists the waiting jobs in the order in which they would run, with the retrying ones if `states` names them, and `reverse-delivery` is its reverse. These three need feature level 11. Delayed jobs are always ordered by due time, and `state=delayed` rejects `newest`. Except in the orders by finish time, the jobs that were cancelled while delayed come last.',
+          '`partition` orders by partition and offset. `oldest` and `newest` merge the partitions by `published_at`. `finished` lists only finished jobs, the latest `finished_at` first, and then those without a finish time as for `newest`. `earliest-finished` is its reverse. `delivery` lists the waiting jobs in the order in which they would run, with the retrying ones if `states` names them, and `reverse-delivery` is its reverse. Delayed jobs are always ordered by due time, and `state=delayed` rejects `newest`. Except in the orders by finish time, the jobs that were cancelled while delayed come last.',
         ),
         after: optional(LIST_CURSOR, 'The value of `next` in the previous page.'),
         skip: withDefault(

@@ -29,5 +29,4 @@ export const pauseCommits = defineOperation({
   ),
   response: BareSuccess({ token: Text('Compare it with the token of the response that ends the pause.') }),
   example: { body: { pause_id: 'b41c07', duration_ms: 100 } },
-  errors: ['UNSUPPORTED_VERSION'],
 })

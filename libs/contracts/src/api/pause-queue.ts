@@ -10,7 +10,7 @@ export const pauseQueue = defineOperation({
   tag: 'Consumer groups',
   summary: 'Pause a queue',
   description:
-    'Pauses a consumer group in all of the topics atomically. It changes nothing unless every topic has the group, and no other group has replaced it. It needs feature level 10.',
+    'Pauses a consumer group in all of the topics atomically. It changes nothing unless every topic has the group, and no other group has replaced it.',
   request: queueInBody,
   response: QueuePause,
   example: { body: EXAMPLE_QUEUE },

@@ -1,5 +1,6 @@
 import { defineOperation } from '../definition/operation.js'
 import { rejectUnread } from '../definition/request.js'
+import { JOB_OPTION_NAMES } from '../parsers/job-options.js'
 import { EXAMPLE_PRODUCER, PRODUCER_ERRORS, producerFields } from './shared/producer.js'
 import {
   batchField,
@@ -24,7 +25,10 @@ export const produce = defineOperation({
   description:
     'Publishes one message (`message` or `message_base64`) or a batch (`messages`), and responds when they are stored.',
   // Publishing is a hot path. The write manager passes the body to the hand-written `parseProduceRequest`, with its size limit.
-  request: { bodies: [{ fields: body }], parse: (parts) => rejectUnread(parts, parts.body) },
+  request: {
+    bodies: [{ fields: body }],
+    parse: (parts) => rejectUnread(parts, parts.body, (name) => JOB_OPTION_NAMES.has(name)),
+  },
   response: PublishResponse,
   example: {
     body: { ...EXAMPLE_PRODUCER, key: 'customer-7', message: 'one tea, please', headers: { source: 'shop' } },

@@ -36,7 +36,7 @@ export const rebalance = defineOperation({
         by_size: withDefault(
           BOOLEAN,
           false,
-          'Limits the bytes in flight instead of the number of moves, so that 4 large partitions move at a time, or up to 256 small ones. It needs feature level 10, and excludes `moves_at_once`.',
+          'Limits the bytes in flight instead of the number of moves, so that 4 large partitions move at a time, or up to 256 small ones. It excludes `moves_at_once`.',
         ),
         move_timeout_ms: optional(
           integer({ min: 1000, max: 86_400_000 }),
@@ -65,5 +65,5 @@ export const rebalance = defineOperation({
     moves: List(Strict(replicaMove), 'The first 1,000 moves.'),
   }),
   example: { query: { dry_run: true } },
-  errors: ['PLAN_RUNNING', 'UNSUPPORTED_VERSION'],
+  errors: ['PLAN_RUNNING'],
 })

@@ -18,7 +18,7 @@ export interface RedriveRequest {
   readonly topic: TopicName
   /**
    * `group` redelivers only to the group that failed, and `topic` republishes to the original topic. The default is
-   * `group` if the feature level allows it.
+   * `group`.
    */
   readonly to: 'group' | 'topic' | undefined
   /** If absent, all dead letters are redriven, the oldest first. */

@@ -96,7 +96,7 @@ export const registerConsumer = defineOperation({
         ephemeral: ephemeralField,
         other_topics: optional(
           OTHER_TOPICS,
-          "With `group`: the worker's other topics, each of which needs the `consume` scope. A new group starts paused if it is paused in all of those that have it. It needs feature level 10.",
+          "With `group`: the worker's other topics, each of which needs the `consume` scope. A new group starts paused if it is paused in all of those that have it.",
         ),
         ...consumerSettingFields,
       },
@@ -141,10 +141,10 @@ export const registerConsumer = defineOperation({
     cluster_id: Text(
       'The id of the cluster, which a restore preserves. Together with `consumer_id`, it identifies the consumer permanently.',
     ),
+    // Only 0.10.0 reads this. Remove it in the release after 0.11.0.
     accepts_may_wait: Type.Optional(
       Type.Boolean({
-        description:
-          'With `ack: each`: true, because an ack can have `may_wait`. Versions up to 0.6.0 omit it.',
+        description: 'With `ack: each`: true, because an ack can have `may_wait`.',
       }),
     ),
     topic_lineage: Type.Optional(

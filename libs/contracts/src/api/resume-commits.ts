@@ -23,5 +23,4 @@ export const resumeCommits = defineOperation({
     ),
   }),
   example: { body: { pause_id: 'b41c07' } },
-  errors: ['UNSUPPORTED_VERSION'],
 })

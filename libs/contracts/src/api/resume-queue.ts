@@ -10,7 +10,7 @@ export const resumeQueue = defineOperation({
   tag: 'Consumer groups',
   summary: 'Resume a queue',
   description:
-    'Resumes a consumer group in all of the topics atomically. It changes nothing unless every topic has the group, and no other group has replaced it. It needs feature level 10.',
+    'Resumes a consumer group in all of the topics atomically. It changes nothing unless every topic has the group, and no other group has replaced it.',
   request: queueInBody,
   response: QueuePause,
   example: { body: EXAMPLE_QUEUE },

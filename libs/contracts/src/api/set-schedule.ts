@@ -60,10 +60,10 @@ function recurrenceOf(
   { cron, time_zone, every_ms, start_at, end_at, limit }: ValuesOf<typeof timingFields>,
   missed: Recurrence['missed'],
 ): Recurrence {
-  // Node reports the local zone GMT as this offset, and older client libraries pass that on.
+  // Node reports the local zone GMT as this offset, and a client may pass that on.
   const timeZone = time_zone === '+00:00' ? 'UTC' : time_zone
   const common = { timeZone, missed, startAt: start_at, endAt: end_at, limit }
-  // A listed interval has both fields, or only `cron` in an older client, and may be set again.
+  // A listed interval has both fields, and may be set again with either or both.
   const cronMs = parseInterval(cron?.trim() ?? '')
   if (cronMs === undefined && isIntervalText(cron?.trim() ?? ''))
     throw invalidField(
@@ -97,7 +97,6 @@ export const setSchedule = defineOperation({
   request: validated(
     {
       params: scheduledParams,
-      ignoredInQuery: ['priority'],
       body: {
         ...timingFields,
         missed: withDefault(

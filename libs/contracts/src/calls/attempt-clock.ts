@@ -25,8 +25,8 @@ export class AttemptClock {
   }
 
   /**
-   * Advances the clock to the cluster time, from which load balancers of version 0.9.0 take their numbers. Only the first
-   * call counts, because a later jump of that time reaches the load balancers at different moments.
+   * Advances the clock to the cluster time. Only the first call counts, because a later jump of that time reaches the load
+   * balancers at different moments.
    */
   start(timeMs: number): void {
     if (!this.#hasStarted) this.observe(timeMs * ATTEMPTS_PER_MS)

@@ -36,7 +36,7 @@ export interface RelayedResponse<Body extends ByteParts = Uint8Array> {
   readonly status: number
   /** The body is RFC 9457 problem details instead of plain JSON. */
   readonly isProblem: boolean
-  /** The manager understood the request's binary body. A 0.3.0 manager rejects such a request without setting it. */
+  /** The request had a binary body. Only 0.10.0 reads this. Remove it in the release after 0.11.0. */
   readonly isBinary?: true | undefined
   /** Additional response headers, as alternating names and values. */
   readonly headers: readonly string[]
@@ -65,10 +65,8 @@ const BINARY = 4
 const LEASED = 8
 const NO_HEADERS: readonly string[] = []
 /**
- * Matches the W3C trace context at the end of a relayed request's content type. It is sent there because managers of
- * every version accept content type parameters. A new field in the binary frame would break older managers, which treat
- * all bytes after the fields that they know as the request body. The `tracestate` is in base64url, and comes first because
- * version 0.3.0 looks for the `traceparent` at the very end.
+ * Matches the W3C trace context at the end of a relayed request's content type. A manager treats all bytes after the
+ * fields that it knows as the request body, so the frame cannot have a new field. The `tracestate` is in base64url.
  */
 const TRACE_PARAMETER =
   /(?:; sluice-trace-state=([\w-]+))?; sluice-trace=(00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2})$/

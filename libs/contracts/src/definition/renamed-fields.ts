@@ -6,6 +6,7 @@ import type { Field } from './fields.js'
  * Maps the standard name of each renamed request field to its former name. Responses and stored data keep the former
  * name.
  */
+// Only 0.10.0 sends these in a request. Remove that in the release after 0.11.0.
 const FORMER_NAMES = { max_deliveries: 'deliveries_max', compacted: 'retention_by_key' } as const
 
 export function currentNameOf(storedName: string): string {

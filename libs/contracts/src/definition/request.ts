@@ -32,8 +32,8 @@ const PLACES = ['query', 'body'] as const
 export const NO_FIELDS: RequestDefinition<undefined> = { parse: () => undefined }
 
 /**
- * Returns a request's JSON body, or else its query. It serves GET operations to which existing clients send their
- * fields in a body.
+ * Returns a request's JSON body, or else its query. It serves GET operations to which clients of the earlier system
+ * send their fields in a body.
  */
 export const bodyOrQuery = ({ body, query }: RequestParts): unknown => body ?? query
 
@@ -97,8 +97,6 @@ interface Declaration<Params extends Fields, Others extends Fields> {
   readonly input?: (parts: RequestParts) => unknown
   /** Field names that are accepted, but neither documented nor parsed. */
   readonly tolerated?: readonly string[]
-  /** Body fields that a release ignored in the query, where they must therefore stay harmless. */
-  readonly ignoredInQuery?: readonly string[]
   /** Set if the operation affects everything that its fields do not exclude, so that no selector may be ignored. */
   readonly isBulk?: true
 }
@@ -112,13 +110,12 @@ type NoFields = Readonly<Record<never, never>>
  * @param toRequest checks the rules that concern several fields, and builds the request for the handler
  */
 export function validated<Request, Params extends Fields = NoFields, Others extends Fields = NoFields>(
-  { params, query, body, input, tolerated = [], ignoredInQuery = [], isBulk }: Declaration<Params, Others>,
+  { params, query, body, input, tolerated = [], isBulk }: Declaration<Params, Others>,
   toRequest: (values: ValuesOf<Params> & ValuesOf<Others>, input: RequestFields) => Request,
 ): RequestDefinition<Request> {
   const fields: Fields = body ?? query ?? {}
   const names = new Set([...namesOf(fields), ...tolerated])
-  const matters = (name: string): boolean =>
-    (names.has(name) && !ignoredInQuery.includes(name)) || (isBulk === true && isSelector(name))
+  const matters = (name: string): boolean => names.has(name) || (isBulk === true && isSelector(name))
   const paramNames = new Set(namesOf(params ?? {}))
   const inputOf =
     input ??

@@ -1,4 +1,4 @@
-/** Older outbox schemas, relays and clusters drop or pass a header whose value is null, whereas a new field would fail. */
+/** An outbox row stores its ticket in the name of a header whose value is null, and the relay sends that unchanged. */
 const TICKET_HEADER = /^sluice\.ticket\.([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})$/
 
 /** Returns the ticket in the headers of each message of a source, if any. The messages must have been validated. */

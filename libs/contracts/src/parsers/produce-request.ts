@@ -10,6 +10,7 @@ import {
   type TopicName,
   toProducerId,
   UNNAMED_GROUP,
+  PRIORITY_HEADER,
 } from '@sluice/domain'
 import { object, optional, required } from '../definition/fields.js'
 import {
@@ -29,7 +30,7 @@ import { toTimestamp } from '../timestamp.js'
 import { type DelayInput, parseDelay, SCHEDULE_ID } from './delay.js'
 import { parseExpiry } from './expiry.js'
 import { headerTicketsOf } from './header-tickets.js'
-import { headerPrioritiesOf, JOB_OPTION_NAMES, parseJobOptions } from './job-options.js'
+import { JOB_OPTION_NAMES, parseJobOptions } from './job-options.js'
 
 /** A message as the client sent it, before it is encoded as a record. */
 export interface MessageInput {
@@ -81,8 +82,6 @@ export interface ProduceRequest {
   readonly single: boolean
   /** With a source, the ticket that an outbox has given to each message without a dedup key. */
   readonly tickets?: readonly (string | undefined)[]
-  /** With a source, the priorities that a released relay has sent as headers, by the index of the message. */
-  readonly priorities?: ReadonlyMap<number, number> | undefined
 }
 
 export const MESSAGES_PER_REQUEST_MAX = 10_000
@@ -217,7 +216,6 @@ function parseFields(
       : {
           ...request,
           tickets: headerTicketsOf(list as unknown[]),
-          priorities: headerPrioritiesOf(list as unknown[]),
         }
   if (single || source !== undefined)
     throw invalidField('partial_after_ms', 'needs messages, and cannot be combined with source')
@@ -440,6 +438,9 @@ function parseHeaders(value: unknown, field: string): Readonly<Record<string, st
       )
   }
   if (names.length === all.length) return given as Readonly<Record<string, string>>
+  const priority = all.find((name) => name.startsWith(`${PRIORITY_HEADER}.`))
+  if (priority !== undefined)
+    throw invalidField(`${field}.${shownName(priority)}`, 'is not a valid header (use the field priority)')
   // Without a prototype, V8 does not create a hidden class for every new name.
   const headers = Object.create(null) as Record<string, string>
   for (const name of names) headers[name] = given[name] as string

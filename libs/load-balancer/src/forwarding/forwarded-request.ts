@@ -34,7 +34,7 @@ export interface ForwardedRequestOptions {
 
 /**
  * Called once, with either the manager's response or the error to send to the client. Both are `undefined` if the
- * request has a binary body that the manager cannot take, so that the client has to resend it over HTTP.
+ * request has a binary body and no relay connection is open, so that the client has to resend it over HTTP.
  */
 export type RequestDone = (response: Reply | undefined, error: BrokerError | undefined) => void
 
@@ -84,8 +84,7 @@ export class ForwardedRequest implements AttemptListener, Waiting {
   responded(response: Reply): void {
     this.#settle()
     this.#tried[this.#tried.length - 1]!.noteResponse()
-    const isUnderstood = this.#options.request.http !== undefined || response.isBinary === true
-    this.#finish(isUnderstood ? response : undefined, undefined)
+    this.#finish(response, undefined)
   }
 
   failed(failure: UpstreamFailure): void {

@@ -51,7 +51,7 @@ export class RelayedAttempt implements Attempt {
     this.#listener.failed({ kind: 'lost', address: this.#address, reason })
   }
 
-  #responded({ status, isProblem, isBinary, isLeased, headers: more, receipt, body }: RelayedResponse): void {
+  #responded({ status, isProblem, isLeased, headers: more, receipt, body }: RelayedResponse): void {
     if (this.#ended) {
       // The manager responded before it learned that the attempt was cancelled, so any messages must be requeued.
       this.#undelivered.add(receipt)
@@ -72,7 +72,7 @@ export class RelayedAttempt implements Attempt {
     }
     const type = isProblem ? PROBLEM_HEADER : JSON_HEADER
     const headers = more.length === 0 ? type : type.concat(more)
-    this.#listener.responded({ status, headers, body: bytes, receipt, isLeased, isBinary })
+    this.#listener.responded({ status, headers, body: bytes, receipt, isLeased })
   }
 
   #failed(error: unknown): void {

@@ -19,7 +19,7 @@ export interface RequestIdentity {
 
 export interface RequestIdentitiesOptions {
   readonly requestIds: RequestIds
-  /** Treats `x-request-id` as an idempotency key, as version 0.2.0 did: a request with the same ID is a retry. */
+  /** Treats `x-request-id` as an idempotency key: a request with the same ID is a retry. */
   readonly requestIdRepeats: boolean
 }
 
@@ -49,7 +49,7 @@ export class RequestIdentities {
 
 /**
  * Derives a request ID from an idempotency key, with the same result on every load balancer. A key of 32 hex digits is
- * not hashed, so that it matches the same value sent to version 0.2.0 as `x-request-id`.
+ * not hashed, because it already has the form of a request ID.
  */
 function idOfKey(header: string | string[] | undefined): string | undefined {
   if (header === undefined) return undefined

@@ -247,7 +247,7 @@ export class Manager {
     pool.dispatch({ method, path, body, headers, reset: false }, attempt)
   }
 
-  /** Returns `undefined` if the link is not connected. Managers of version 0.2.0 do not accept one. */
+  /** Returns `undefined` if the link is not connected. */
   relay({ isBulk }: Pick<RelayableRequest, 'isBulk'>): RelayLink | undefined {
     const link = isBulk ? this.#bulk : this.#single
     return link.connected ? link : undefined
@@ -319,8 +319,6 @@ export class Manager {
     const signal = systemClock.timeoutSignal(this.#limits.healthTimeoutMs)
     const { statusCode, body } = await this.#ownRequests.request({ method: 'GET', path: '/access', signal })
     const { openness } = (await body.json()) as { readonly openness?: unknown }
-    // The manager itself runs an older version, which has no `/access` route.
-    if (statusCode === 404) return 'older'
     const known = OPENNESS.find((one) => one === openness)
     if (known === undefined) throw new Error(`HTTP error ${statusCode}`)
     return known

@@ -11,8 +11,6 @@ export interface Reply {
   readonly receipt?: Uint8Array
   /** Set if the receipt's messages are leased. */
   readonly isLeased?: true | undefined
-  /** Set if the manager understood that the request had a binary body. */
-  readonly isBinary?: true | undefined
 }
 
 /** Not forwarded: hop-by-hop headers (RFC 9110 §7.6.1), and those that the load balancer sets itself. */

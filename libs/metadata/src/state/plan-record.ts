@@ -149,13 +149,13 @@ function undone(move: PlannedMove, { step, subjects, isCancelling }: StepContext
   const partition = subjects.partition(move.groupId)
   if (partition === undefined) return failed('the partition is gone')
   // The reason is replicated state, so 0.3.0 brokers must compute the same text.
-  // Older clients match on this wording.
+  // Clients of the earlier system match on this wording.
   if (partition.moveId !== move.moveId) return failed('its replicas are being changed by somebody else')
   const changed = startMove(partition, partition.replicas, step.at)
   if (isRejection(changed)) return failed(changed.message)
   subjects.replace(partition, changed)
   // The reason is replicated state, so 0.3.0 brokers must compute the same text.
-  // Older clients match on this wording.
+  // Clients of the earlier system match on this wording.
   const reason = isCancelling ? 'called off' : 'took too long'
   return { ...move, state: 'undoing', since: step.at, moveId: changed.moveId, reason }
 }

@@ -99,7 +99,7 @@ function moveEvent(
       }
     case 'cancel-move':
       // The reason is replicated state, so 0.3.0 brokers must compute the same text.
-      // Older clients match on this wording.
+      // Clients of the earlier system match on this wording.
       return { kind: 'move-undoing', reason: 'called off' }
     case 'move-done':
       return { kind: isUndone(before) ? 'move-undone' : 'replicas-moved', reason: replicas }

@@ -5,7 +5,7 @@ import {
   type RebalanceRequest,
   type RemoveBrokerRequest,
 } from '@sluice/contracts'
-import { BrokerError, requireFeature } from '@sluice/domain'
+import { BrokerError } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import {
   type BalancePlan,
@@ -37,13 +37,11 @@ export class BrokerAdministration {
     this.#clock = parts.clock
   }
 
-  /** @throws BrokerError PLAN_RUNNING, UNSUPPORTED_VERSION */
+  /** @throws BrokerError PLAN_RUNNING */
   async rebalance(request: RebalanceRequest, by: string): Promise<ProposedPlan> {
     const statuses = await brokerStatuses(this.#metadata)
     await this.#metadata.refresh()
     const { state } = this.#metadata
-    if (request.bySize)
-      requireFeature(state.settings.featureLevel, 'bulkMoves', 'by_size', { field: 'by_size' })
     if (!request.dryRun && isRunning(state.plan))
       throw new BrokerError(
         'PLAN_RUNNING',

@@ -14,7 +14,7 @@ export async function brokerClocks(
     try {
       return await compareClocks(clock, () => metadata.callBroker(id, RPC.CLOCK, undefined, TIMEOUT_MS))
     } catch {
-      // The broker is down, or its version does not support the request.
+      // The broker is down.
       return null
     }
   }

@@ -22,7 +22,7 @@ export function addBrokerRoutes(app: FastifyInstance, parts: BrokerRouteParts): 
 
   serve(app, API.addBroker, async (request, http) => {
     const brokerId = await admission.add(request, askerOf(http))
-    // Older clients match on this wording.
+    // Clients of the earlier system match on this wording.
     return { broker_id: brokerId, message: `Broker ID ${brokerId} created successfully` }
   })
 

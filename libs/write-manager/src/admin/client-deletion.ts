@@ -1,6 +1,6 @@
 import { type MetadataFollower, topicNotFound } from '@sluice/broker-client'
 import type { ClientDeletion } from '@sluice/contracts'
-import { BrokerError, hasFeature } from '@sluice/domain'
+import { BrokerError } from '@sluice/domain'
 import { type Clock, expiryAgeMs } from '@sluice/foundation'
 import {
   commandsBeforeDeletion,
@@ -8,11 +8,7 @@ import {
   mayHaveLeftJobs,
   REMOVED_CLIENTS_MAX,
 } from '@sluice/metadata'
-import { type HealthSearch, matches, searchHealth } from './health-search.js'
-
-/** Without the feature `clientExpiry`, each client needs its own command. */
-const DEREGISTERED_MAX = 1000
-const DEREGISTERED_AT_ONCE = 200
+import { searchHealth } from './health-search.js'
 
 interface DeletionParts {
   readonly metadata: Pick<MetadataFollower, 'state' | 'refresh' | 'propose'>
@@ -26,7 +22,7 @@ export interface DeletedClients {
   readonly hasMore: boolean
 }
 
-/** Deletes one batch of dead clients, or counts all of them. @throws BrokerError OVERLOADED, UNSUPPORTED_VERSION */
+/** Deletes one batch of dead clients, or counts all of them. @throws BrokerError OVERLOADED */
 export async function deleteDeadClients(
   parts: DeletionParts,
   request: ClientDeletion,
@@ -39,8 +35,6 @@ export async function deleteDeadClients(
   const now = clock.now()
   const inactiveMs = request.inactiveMs && checkedAgeMs(clock, request.inactiveMs)
   const search = { ...request, inactiveMs, status: 'dead', after: undefined, now } as const
-  const isBatched = hasFeature(metadata.state.settings.featureLevel, 'clientExpiry')
-  const countMax = isBatched ? REMOVED_CLIENTS_MAX : DEREGISTERED_MAX
   const ids: number[] = []
   let count = 0
   await searchHealth(metadata.state, search, ({ id }) => {
@@ -51,7 +45,7 @@ export async function deleteDeadClients(
         dependentPredecessor(metadata.state, consumer) !== undefined)
     )
       return true
-    if (++count > countMax) return isDryRun
+    if (++count > REMOVED_CLIENTS_MAX) return isDryRun
     ids.push(id)
     return true
   })
@@ -63,8 +57,7 @@ export async function deleteDeadClients(
       )
       .map((consumer) => ({ group: consumer.groupName!, topic: consumer.topic }))
   if (isDryRun || count === 0) return { count, groups: groups(), hasMore: false }
-  const hasMore = count > countMax
-  if (!isBatched) return { count: await deregisterEach(parts, search, ids), groups: groups(), hasMore }
+  const hasMore = count > REMOVED_CLIENTS_MAX
   for (const command of consumers.flatMap((one) => commandsBeforeDeletion(metadata.state, one, now)))
     await metadata.propose(command, { timeoutMs, retriable: true })
   const lastSeenAtMax = inactiveMs === undefined ? Number.MAX_SAFE_INTEGER : now - inactiveMs
@@ -83,28 +76,4 @@ function checkedAgeMs(clock: Clock, inactiveMs: number): number {
     'inactive_ms cannot be applied while the cluster time is unconfirmed; check the clocks with GET /time, and retry',
     { field: 'inactive_ms', outcome: 'no' },
   )
-}
-
-async function deregisterEach(
-  { metadata, timeoutMs }: DeletionParts,
-  search: HealthSearch & ClientDeletion,
-  ids: readonly number[],
-): Promise<number> {
-  const { type, now } = search
-  let count = 0
-  const deregister = async (id: number): Promise<void> => {
-    const { state } = metadata
-    const check = state.healthCheck(type, id)
-    // The command is unconditional, and the client may have returned during the earlier deletions.
-    if (check === undefined || !matches(state, check, search)) return
-    const { topic } = state.clients(type).get(id)!
-    const { removed } = await metadata.propose(
-      { kind: 'deregister', at: now, actor: type, id, topic },
-      { timeoutMs, retriable: true },
-    )
-    if (removed === true) count++
-  }
-  for (let from = 0; from < ids.length; from += DEREGISTERED_AT_ONCE)
-    await Promise.all(ids.slice(from, from + DEREGISTERED_AT_ONCE).map(deregister))
-  return count
 }

@@ -1,7 +1,7 @@
 import { type AccessControl, hashOfKey, newKey } from '@sluice/access'
 import type { ClusterClient } from '@sluice/broker-client'
-import { type CreateAccessKeyRequest, transactPatternOf } from '@sluice/contracts'
-import { BrokerError, requireFeature } from '@sluice/domain'
+import type { CreateAccessKeyRequest } from '@sluice/contracts'
+import { BrokerError } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import type { AccessKey } from '@sluice/metadata'
 import { METADATA_TIMEOUT_MS } from './metadata-timeout.js'
@@ -23,7 +23,7 @@ export class KeyAdministration {
 
   /**
    * Creates an access key. Only its hash is stored, so the caller is the only one who ever sees the key.
-   * @throws BrokerError ACCESS_CONTROL_OFF, UNSUPPORTED_VERSION
+   * @throws BrokerError ACCESS_CONTROL_OFF
    */
   async create(
     { scopes, name, expiresAt, limit }: CreateAccessKeyRequest,
@@ -35,11 +35,6 @@ export class KeyAdministration {
         'access control is off, and creating the first key would lock out every client without one: start the write and read managers with SLUICE_ADMIN_KEY, or a local cluster with `sluice start --access-control`, and retry with that key',
         { outcome: 'no' },
       )
-    if (scopes.some((scope) => transactPatternOf(scope) !== undefined)) {
-      await this.#metadata.refresh()
-      const { featureLevel } = this.#metadata.state.settings
-      requireFeature(featureLevel, 'transactionScope', 'the scope transact', { field: 'scopes' })
-    }
     const at = this.#clock.now()
     if (expiresAt !== undefined && expiresAt <= at)
       throw new BrokerError('INVALID_REQUEST', 'expires_at must be in the future', { field: 'expires_at' })

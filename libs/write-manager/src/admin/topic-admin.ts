@@ -1,4 +1,4 @@
-import { type ClusterClient, confirmFeature, topicNotFound } from '@sluice/broker-client'
+import { type ClusterClient, topicNotFound } from '@sluice/broker-client'
 import type {
   AlterTopicRequest,
   CreateTopicRequest,
@@ -10,7 +10,6 @@ import type {
 } from '@sluice/contracts'
 import {
   BrokerError,
-  hasFeature,
   MESSAGE_BYTES_CEILING,
   partitionName,
   type ProducerId,
@@ -27,22 +26,19 @@ export class Administration {
   readonly #clock: Clock
   readonly #topicPartitionsMax: number
   readonly #creations = new Map<TopicName, Promise<void>>()
-  readonly #messageBytesMax: number
 
   constructor(parts: {
     readonly metadata: ClusterClient['metadata']
     readonly clock: Clock
     readonly topicPartitionsMax: number
-    readonly messageBytesMax: number
   }) {
     this.#metadata = parts.metadata
     this.#clock = parts.clock
     this.#topicPartitionsMax = parts.topicPartitionsMax
-    this.#messageBytesMax = parts.messageBytesMax
   }
 
   /**
-   * A command whose response is lost is retried only if the audit trail can show who created the topic.
+   * A command whose response is lost is retried, and the audit trail then shows who created the topic.
    * @throws BrokerError TOPIC_EXISTS, NOT_ENOUGH_BROKERS, PARTITION_LIMIT
    */
   async createTopic(request: CreateTopicRequest, by: string): Promise<TopicInfo> {
@@ -55,20 +51,19 @@ export class Administration {
           field: 'partitions',
         },
       )
-    await this.#checkMessageSize(change)
+    checkMessageSize(change)
     const at = this.#clock.now()
-    const retriable = hasFeature(this.#metadata.state.settings.featureLevel, 'detailedAudit')
     const replicas = replicationFactor === undefined ? {} : { replicationFactor }
     const purpose = topicPurpose === undefined ? {} : { topicPurpose }
     try {
       await spelt(topicField, () =>
         this.#metadata.propose(
           { kind: 'create-topic', at, topic, partitions, ...replicas, ...change, ...purpose, by },
-          { timeoutMs: METADATA_TIMEOUT_MS, retriable },
+          { timeoutMs: METADATA_TIMEOUT_MS, retriable: true },
         ),
       )
     } catch (error) {
-      const mayBeOurs = retriable && error instanceof BrokerError && error.code === 'TOPIC_EXISTS'
+      const mayBeOurs = error instanceof BrokerError && error.code === 'TOPIC_EXISTS'
       if (!mayBeOurs || !(await this.#wasMadeBy(topic, at, by))) throw error
     }
     const created = this.#metadata.state.topic(topic)
@@ -140,8 +135,7 @@ export class Administration {
    */
   async alterTopic(request: AlterTopicRequest, by: string): Promise<TopicInfo> {
     const { topic, change, partitions, replicationFactor, ifMissing } = request
-    if (ifMissing) await confirmFeature(this.#metadata, 'ifMissing', { field: 'if_missing' })
-    await this.#checkMessageSize(change)
+    checkMessageSize(change)
     const known = await this.topic({ topic, topicField: 'topic_name' })
     if (partitions !== undefined) this.#checkCount(known, partitions)
     const fields = replicationFactor === undefined ? change : { ...change, replicationFactor }
@@ -187,40 +181,24 @@ export class Administration {
       )
   }
 
-  async #checkMessageSize({ settings }: TopicChangeRequest): Promise<void> {
-    const limit = settings?.messageBytesMax ?? 0
-    if (limit > MESSAGE_BYTES_CEILING)
-      throw new BrokerError(
-        'INVALID_REQUEST',
-        `message_bytes_max must be at most ${MESSAGE_BYTES_CEILING}, not ${limit}`,
-        { field: 'message_bytes_max' },
-      )
-    if (limit > this.#messageBytesMax)
-      await confirmFeature(this.#metadata, 'largeMessages', {
-        field: 'message_bytes_max',
-        subject: `a message_bytes_max above ${this.#messageBytesMax}`,
-      })
-  }
-
   /**
-   * The command is retried only if it can carry the Raft group id, which protects a newer topic of the same name.
+   * The command carries the Raft group id, so that its retry cannot delete a newer topic of the same name.
    * @throws BrokerError TOPIC_NOT_FOUND
    */
   async deleteTopic(request: TopicRequest, by: string): Promise<void> {
     // The local metadata may still show a topic that has since been deleted and created again.
     await this.#metadata.refresh()
     const { partitions } = await this.topic(request)
-    const retriable = hasFeature(this.#metadata.state.settings.featureLevel, 'retriableDeletion')
     await spelt(request.topicField, () =>
       this.#metadata.propose(
         {
           kind: 'delete-topic',
           at: this.#clock.now(),
           topic: request.topic,
-          ...(retriable ? { groupId: partitions[0]!.groupId } : {}),
+          groupId: partitions[0]!.groupId,
           by,
         },
-        { timeoutMs: METADATA_TIMEOUT_MS, retriable },
+        { timeoutMs: METADATA_TIMEOUT_MS, retriable: true },
       ),
     )
   }
@@ -340,6 +318,16 @@ export class Administration {
       { timeoutMs: METADATA_TIMEOUT_MS, retriable: true },
     )
   }
+}
+
+function checkMessageSize({ settings }: TopicChangeRequest): void {
+  const limit = settings?.messageBytesMax ?? 0
+  if (limit > MESSAGE_BYTES_CEILING)
+    throw new BrokerError(
+      'INVALID_REQUEST',
+      `message_bytes_max must be at most ${MESSAGE_BYTES_CEILING}, not ${limit}`,
+      { field: 'message_bytes_max' },
+    )
 }
 
 /** Makes an error about `topic_name` name the field that the client used. */

@@ -1,5 +1,5 @@
 import type { HealthQuery, ResponseOf } from '@sluice/contracts'
-import { hasFeature, isInternalTopic } from '@sluice/domain'
+import { isInternalTopic } from '@sluice/domain'
 import { isClosing, type MetadataState, openPartitions, type TopicInfo } from '@sluice/metadata'
 
 type TopicWarning = NonNullable<ResponseOf<'listHealthChecks'>['topic_warnings']>[number]
@@ -8,7 +8,6 @@ type TopicWarning = NonNullable<ResponseOf<'listHealthChecks'>['topic_warnings']
 export function topicWarnings(state: MetadataState, query: HealthQuery): readonly TopicWarning[] {
   const { type, status, topic, inactiveMs, after } = query
   if ((type ?? status ?? topic ?? inactiveMs ?? after) !== undefined) return []
-  if (!hasFeature(state.settings.featureLevel, 'kafka')) return []
   return state
     .topics()
     .filter(({ name }) => !isInternalTopic(name))

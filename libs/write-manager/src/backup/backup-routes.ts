@@ -1,7 +1,7 @@
 import { type AccessControl, taskOf } from '@sluice/access'
 import type { ClusterClient } from '@sluice/broker-client'
 import { API, type Omission, type ResponseOf, RPC } from '@sluice/contracts'
-import { BrokerError, GROUP_LOG, type GroupId, hasFeature } from '@sluice/domain'
+import { BrokerError, GROUP_LOG, type GroupId } from '@sluice/domain'
 import { asBuffer } from '@sluice/foundation'
 import { abandonmentOf, serve } from '@sluice/service'
 import type { FastifyInstance } from 'fastify'
@@ -27,10 +27,7 @@ export function addBackupRoutes(
     call: (raftGroupId: GroupId) => Promise<{ readonly token?: string | undefined }>,
   ): Promise<{ readonly token: string }> => {
     await metadata.refresh()
-    const { state } = metadata
-    const logs = hasFeature(state.settings.featureLevel, 'kafkaTransactions')
-      ? state.partitionsOf(GROUP_LOG)
-      : []
+    const logs = metadata.state.partitionsOf(GROUP_LOG)
     const responses = await Promise.all(logs.map(({ groupId }) => call(groupId)))
     return { token: responses.map(({ token }) => token ?? 'ended').join('.') }
   }

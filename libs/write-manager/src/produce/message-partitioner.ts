@@ -13,7 +13,6 @@ import {
   type PartitionLoad,
   pinnedPartition,
 } from './partition-chooser.js'
-import type { Placement } from './placement-queue.js'
 import {
   hasOwnEntry,
   isPlacedById,
@@ -184,7 +183,7 @@ export class MessagePartitioner {
     let shared: PartitionInfo | undefined
     for (const [index, message] of request.messages.entries()) {
       const record = storedRecordOf(message, context)
-      // The parts determine the idempotency keys, so a retry after a raise of the feature level must get the same ones.
+      // The parts determine the idempotency keys, so a retry must get the same ones even if the ticket base has changed.
       const sizeBytes = sizeOfRecord(record) - ticketBaseBytesOf(message, context)
       const partition =
         pinnedPartitionOf(message, record, context) ??

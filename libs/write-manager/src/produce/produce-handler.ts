@@ -8,7 +8,6 @@ import {
   type RelayedRequest,
 } from '@sluice/contracts'
 import type { RelayedRoute } from '@sluice/service'
-import { PRIORITY_IGNORED, withRelayedPriorities } from './compat/relayed-priorities.js'
 import type { RequestIdentity } from './request-identity.js'
 import type { ProduceService } from './produce-service.js'
 import { isNewInTopic, runsOf } from './published.js'
@@ -23,15 +22,12 @@ export async function produce(
   produceService: ProduceService,
   inRuns = false,
 ): Promise<Uint8Array> {
-  const { producerId, topic, priorities } = request
-  const ignoresPriorities = priorities !== undefined && !produceService.acceptsPriorities
-  const applied = priorities === undefined || ignoresPriorities ? request : withRelayedPriorities(request)
-  const { messages, durability } = await produceService.publish(applied, identity)
+  const { producerId, topic } = request
+  const { messages, durability } = await produceService.publish(request, identity)
   const message = `${producerId === undefined ? 'Published' : `Producer ID ${producerId} published`} in topic ${topic}`
   const checking = produceService.missingGroups.warningsFor(request)
   const missing = checking && (await checking)
-  const found = ignoresPriorities ? [...(missing ?? []), PRIORITY_IGNORED] : missing
-  const warnings = found?.length === 0 ? undefined : found
+  const warnings = missing?.length === 0 ? undefined : missing
   if (request.single) {
     const one = messages[0]!
     if (!isNewInTopic(one) || warnings !== undefined)
@@ -46,8 +42,8 @@ export async function produce(
     count: messages.length,
     durability,
     messages: inRuns ? runsOf(messages) : messages,
-    accepts_unique_key:
-      inRuns && request.hasUniqueKey !== true && produceService.acceptsUniqueKeys ? true : undefined,
+    // Only 0.10.0 reads this. Remove it in the release after 0.11.0.
+    accepts_unique_key: inRuns && request.hasUniqueKey !== true ? true : undefined,
     warnings,
     message,
   })

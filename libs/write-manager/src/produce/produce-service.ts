@@ -1,8 +1,7 @@
 import type { ProduceRequest } from '@sluice/contracts'
-import { BrokerError, hasFeature } from '@sluice/domain'
+import { BrokerError } from '@sluice/domain'
 import type { BatchAccumulators } from './batching/batch-accumulators.js'
 import type { TracedBatches } from './batching/traced-batches.js'
-import { isUpgrading, placeAtLevel, storeDuringUpgrade } from './compat/old-levels.js'
 import { findAged } from './dedup/aged-request.js'
 import { DedupKeyGuard } from './dedup/dedup-key-guard.js'
 import { deduplicate } from './dedup/deduplication.js'
@@ -20,6 +19,7 @@ import type { RequestIdentity } from './request-identity.js'
 import { type PredecessorWait, RequestOrder } from './request-order.js'
 import { RequestValidator, type ValidatorParts } from './request-validator.js'
 import { type SourceServices, storeFromSource } from './source-request.js'
+import { mayHaveUnsharedKeys, storeUnlessUnshared } from './stored/unshared-keys.js'
 
 interface ProduceServiceParts extends ValidatorParts {
   readonly accumulators: BatchAccumulators
@@ -49,20 +49,12 @@ export class ProduceService {
     this.#services = { ...parts, timeoutMs, guard: new DedupKeyGuard({ client, clock, timeoutMs }) }
   }
 
-  get acceptsPriorities(): boolean {
-    return hasFeature(this.#services.metadata.state.settings.featureLevel, 'jobOptions')
-  }
-
-  get acceptsUniqueKeys(): boolean {
-    return hasFeature(this.#services.metadata.state.settings.featureLevel, 'uniqueKeys')
-  }
-
   /**
    * Publishes a request's messages, and resolves once every message is stored, by this request or by an earlier attempt
    * of it. A message is stored when a quorum of its partition's replicas has it, or when the leader has it if the
    * request or the topic has `acks: leader`.
    * @throws BrokerError TOPIC_NOT_FOUND, PRODUCER_NOT_FOUND, PRODUCER_TOPIC_MISMATCH, PARTITION_NOT_FOUND,
-   * MESSAGE_TOO_LARGE, UNSUPPORTED_VERSION, OUT_OF_ORDER, OVERLOADED or NO_QUORUM if nothing is stored; TIMEOUT with outcome
+   * MESSAGE_TOO_LARGE, OUT_OF_ORDER, OVERLOADED or NO_QUORUM if nothing is stored; TIMEOUT with outcome
    * `unknown` if messages may be stored. If only some messages are stored, the error says which.
    */
   publish(request: ProduceRequest, identity: RequestIdentity): Promise<PublishResult> {
@@ -147,23 +139,25 @@ export class ProduceService {
     return { messages: originals.map(withJobId), durability }
   }
 
-  /** Places, deduplicates and stores a request that has timestamps out of bounds, a source, or an old feature level. */
+  /** Places, deduplicates and stores a request that has timestamps out of bounds, a source, or possibly unshared keys. */
   async #storeSpecial(context: PublishContext, wait: PredecessorWait): Promise<readonly PartWrite[]> {
     if (context.timestampRejection !== undefined)
-      return findAged(context, () => placeAtLevel(context, this.#partitioner), this.#services)
+      return findAged(context, () => this.#partitioner.place(context), this.#services)
     if (context.request.source !== undefined) {
       await wait?.()
       return storeFromSource(context, this.#services)
     }
-    return storeDuringUpgrade(context, this.#partitioner, this.#services, async (supported, parts) =>
-      this.#storeInOrder(supported, parts, wait),
+    return storeUnlessUnshared(context, this.#partitioner, this.#services, async (parts) =>
+      this.#storeInOrder(context, parts, wait),
     )
   }
 }
 
 function isSpecial(context: PublishContext): boolean {
   return (
-    context.timestampRejection !== undefined || context.request.source !== undefined || isUpgrading(context)
+    context.timestampRejection !== undefined ||
+    context.request.source !== undefined ||
+    mayHaveUnsharedKeys(context)
   )
 }
 

@@ -1,5 +1,5 @@
 import { dueTimeOf, formatJobId, type MessageInput } from '@sluice/contracts'
-import { delayedTicket, hasFeature } from '@sluice/domain'
+import { delayedTicket } from '@sluice/domain'
 import { topicRulesOf } from '@sluice/metadata'
 import { delayStartOf, jumpMsAt } from './delays/delay-start.js'
 import type { PlacedPart, PublishContext, StoredPart } from './part.js'
@@ -50,7 +50,7 @@ export function publishedOf(
 
 /** Describes a message that is delayed, or is the duplicate of one that waits in the schedule log. */
 function scheduledOf(
-  { request, scheduleLog, ticketBase, clock, cluster }: PublishContext,
+  { request, scheduleLog, ticketBase, clock }: PublishContext,
   { delay, dedupKey }: MessageInput,
   stored: StoredPart,
   position: Position,
@@ -63,12 +63,7 @@ function scheduledOf(
         ? position.timestamp
         : delayStartOf(delay!, { now: earlierAt, jumpMs: jumpMsAt(clock, earlierAt) })
     const delayed = delayedOf(delay!, startedAt)
-    if (
-      !hasFeature(cluster.settings.featureLevel, 'keylessTickets') ||
-      request.source !== undefined ||
-      stored.partition !== scheduleLog
-    )
-      return { ...delayed, ...duplicate }
+    if (request.source !== undefined || stored.partition !== scheduleLog) return { ...delayed, ...duplicate }
     const ticket = delayedTicket(position.offset, delayed.deliver_at, ticketBase)
     return {
       ...delayed,

@@ -130,7 +130,7 @@ export function partIdempotencyKey(requestId: string, indexes: readonly number[]
 
 /**
  * Replaces `messageIdempotencyKey` (for one index) and `sharedIdempotencyKey` (for a run) if the request has a unique key.
- * The two kinds must differ, because an upgrade fences the first before it stores the second.
+ * The two kinds must differ, because `storeUnlessUnshared` fences the first before it stores the second.
  */
 export function uniqueIdempotencyKey(requestId: string, indexes: number | readonly number[]): string {
   return typeof indexes === 'number'

@@ -1,13 +1,7 @@
-import {
-  type ActivityReporter,
-  confirmFeature,
-  type MetadataFollower,
-  topicNotFound,
-} from '@sluice/broker-client'
+import { type ActivityReporter, type MetadataFollower, topicNotFound } from '@sluice/broker-client'
 import { checkDueTime, type MessageInput, type ProduceRequest, sizeRejection } from '@sluice/contracts'
 import {
   BrokerError,
-  hasFeature,
   limitsTimestamps,
   type ProducerId,
   timestampFaultOf,
@@ -15,16 +9,9 @@ import {
   withOutcome,
 } from '@sluice/domain'
 import { type Clock, laterTime } from '@sluice/foundation'
-import {
-  messageBytesMaxOf,
-  type PartitionInfo,
-  type ProducerInfo,
-  type TopicInfo,
-  topicRulesOf,
-} from '@sluice/metadata'
+import { type PartitionInfo, type ProducerInfo, type TopicInfo, topicRulesOf } from '@sluice/metadata'
 import { awaitClockVote } from './delays/delay-start.js'
 import type { ScheduleLogs } from './delays/schedule-logs.js'
-import { DELAY_FEATURES, missingFeatures, REQUEST_FEATURES } from './feature-check.js'
 import type { PublishContext } from './part.js'
 import { hasDedupKey, isPlacedById, type RequestIdentity } from './request-identity.js'
 
@@ -57,7 +44,7 @@ export class RequestValidator {
   }
 
   /**
-   * Checks the producer and the feature level, and creates the missing topic of a request without a producer. Returns the
+   * Checks the producer, and creates the missing topic of a request without a producer. Returns the
    * identity with the scope of the producer's message ids.
    */
   admit(request: ProduceRequest, identity: RequestIdentity): RequestIdentity | Promise<RequestIdentity> {
@@ -65,9 +52,7 @@ export class RequestValidator {
     const { producerId, topic } = request
     const producer = producerId === undefined ? undefined : state.producer(producerId)
     const isKnown = producerId === undefined ? state.topic(topic) !== undefined : producer?.topic === topic
-    return isKnown && missingFeatures(request, REQUEST_FEATURES, state).length === 0
-      ? this.#admitted(identity, producer)
-      : this.#admitAfterRefresh(request, identity, producer)
+    return isKnown ? this.#admitted(identity, producer) : this.#admitAfterRefresh(request, identity)
   }
 
   /** Checks the messages against their topic. */
@@ -87,26 +72,12 @@ export class RequestValidator {
     this.#refreshedAt = Math.max(this.#refreshedAt, asked)
   }
 
-  async #admitAfterRefresh(
-    request: ProduceRequest,
-    identity: RequestIdentity,
-    known: ProducerInfo | undefined,
-  ): Promise<RequestIdentity> {
-    const { metadata } = this.#parts
-    const { producerId, topic } = request
-    const producer =
-      producerId === undefined || known?.topic === topic
-        ? known
-        : await this.#findProducer(request, producerId)
-    for (const { field, feature, subject = field } of missingFeatures(
-      request,
-      REQUEST_FEATURES,
-      metadata.state,
-    ))
-      await confirmFeature(metadata, feature, { field, subject })
-    if (producer === undefined && metadata.state.topic(topic) === undefined)
-      await this.#createTopic(request, identity.by!)
-    return this.#admitted(identity, producer)
+  async #admitAfterRefresh(request: ProduceRequest, identity: RequestIdentity): Promise<RequestIdentity> {
+    const { producerId } = request
+    if (producerId !== undefined)
+      return this.#admitted(identity, await this.#findProducer(request, producerId))
+    await this.#createTopic(request, identity.by!)
+    return identity
   }
 
   #admitted(identity: RequestIdentity, producer: ProducerInfo | undefined): RequestIdentity {
@@ -192,8 +163,7 @@ export class RequestValidator {
   #sizeRejection(request: ProduceRequest): BrokerError | undefined {
     const { metadata, limits } = this.#parts
     const { settings } = metadata.state.topic(request.topic) ?? {}
-    const { featureLevel } = metadata.state.settings
-    return sizeRejection(request, messageBytesMaxOf(settings, featureLevel, limits.messageBytesMax))
+    return sizeRejection(request, settings?.messageBytesMax ?? limits.messageBytesMax)
   }
 
   /** Returns whether a message is too large, names an unknown partition, or has a timestamp out of bounds. */
@@ -217,15 +187,11 @@ export class RequestValidator {
     const now = laterTime(clock)
     for (const [i, { delay }] of request.messages.entries())
       if (delay !== undefined) checkDueTime(delay, now, request.single ? '' : `messages[${i}].`)
-    for (const { field, feature } of missingFeatures(request, DELAY_FEATURES, metadata.state))
-      await confirmFeature(metadata, feature, { field })
   }
 
   /** Returns the topic's schedule log if it may hold one of the request's dedup keys. */
   #logWithKeys(request: ProduceRequest): PartitionInfo | undefined {
-    const { state } = this.#parts.metadata
-    const mayHoldKeys = hasDedupKey(request) && hasFeature(state.settings.featureLevel, 'heldKeys')
-    return mayHoldKeys ? state.scheduleLog(request.topic) : undefined
+    return hasDedupKey(request) ? this.#parts.metadata.state.scheduleLog(request.topic) : undefined
   }
 }
 

@@ -1,13 +1,6 @@
 import { type PartitionClient, sendSourceBatch } from '@sluice/broker-client'
 import { dueTimeOf, type MessageInput } from '@sluice/contracts'
-import {
-  BrokerError,
-  hasFeature,
-  receiptHeader,
-  type SourceRecord,
-  ticketHash,
-  ticketJobId,
-} from '@sluice/domain'
+import { BrokerError, receiptHeader, type SourceRecord, ticketHash, ticketJobId } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { BatchAccumulators } from './batching/batch-accumulators.js'
 import type { DedupKeyGuard } from './dedup/dedup-key-guard.js'
@@ -91,17 +84,14 @@ function divide(
   const source = request.source!
   const contents = new Map<PartitionInfo, { records: SourceRecord[]; indexes: number[] }>()
   const firsts = new Map<string, { partition: PartitionInfo; indexes: [number]; record: SourceRecord }>()
-  const keylessTickets = hasFeature(context.cluster.settings.featureLevel, 'keylessTickets')
-    ? request.tickets
-    : undefined
   let sizeBytes = 0
   for (const [index, message] of request.messages.entries()) {
     const keyed = keyIdentityOf(message, context)
-    const ticket = keyed === undefined ? keylessTickets?.[index] : undefined
+    const ticket = keyed === undefined ? request.tickets?.[index] : undefined
     const plain =
       ticket === undefined ? storedRecordOf(message, context) : ticketedRecordOf(message, ticket, context)
     const tickets = message.ticket === undefined ? undefined : [ticketHash(keyed!.keyHash, message.ticket)]
-    const stored = withReceipt(plain, message, message.ticket ?? ticket, context)
+    const stored = withReceipt(plain, message, message.ticket ?? ticket)
     const record = keyed === undefined ? stored : { ...stored, ...keyed, tickets }
     const partition =
       message.delay === undefined
@@ -119,7 +109,7 @@ function divide(
     contents.set(partition, content)
     content.records.push(record)
     content.indexes.push(index)
-    // The receipt id and the ticket base must not push a request over the limit that it met at a lower feature level.
+    // The limit excludes what the cluster adds, so that a request that has met it once always does.
     sizeBytes += sizeOfRecord(plain) - ticketBaseBytesOf(message, context)
   }
   if (sizeBytes > SOURCE_BYTES_MAX && request.messages.length > 1)
@@ -146,10 +136,8 @@ function withReceipt(
   record: SourceRecord,
   { delay, dedupKey = '' }: MessageInput,
   ticket: string | undefined,
-  { cluster }: PublishContext,
 ): SourceRecord {
-  if (ticket === undefined || delay !== undefined || !hasFeature(cluster.settings.featureLevel, 'receiptIds'))
-    return record
+  if (ticket === undefined || delay !== undefined) return record
   return { ...record, headers: [...record.headers, receiptHeader(ticketJobId(ticket, dedupKey))] }
 }
 

@@ -1,5 +1,5 @@
 import type { API, ResponseOf } from '@sluice/contracts'
-import { hasFeature, scheduleIdOf, scheduleStateOf } from '@sluice/domain'
+import { scheduleIdOf, scheduleStateOf } from '@sluice/domain'
 import { type ScanParts, scanSchedules } from './schedule-scan.js'
 import { nextRunOf } from './scheduled-views.js'
 
@@ -10,8 +10,6 @@ const PAGE_SCHEDULES_MAX = 1000
 
 /** Returns a page of the schedules that an access key set. */
 export async function keySchedules(parts: ScanParts, request: Request): Promise<Page> {
-  if (!hasFeature(parts.cluster.metadata.state.settings.featureLevel, 'scheduleKeys'))
-    return { schedules: [] }
   const { found, ...page } = await scanSchedules(parts, { ...request, countMax: PAGE_SCHEDULES_MAX })
   const schedules = found.map(({ topic, schedule }) => ({
     topic,

@@ -1,5 +1,5 @@
 import { askerOf, type Caller, callerOf } from '@sluice/access'
-import { type ClusterClient, confirmFeature, topicNotFound } from '@sluice/broker-client'
+import { type ClusterClient, topicNotFound } from '@sluice/broker-client'
 import {
   API,
   type ResponseOf,
@@ -12,9 +12,7 @@ import {
 import {
   lastOfFullPage,
   checkRecurrence,
-  hasFeature,
   hourlyTicksOf,
-  JOB_OPTIONS,
   type Recurrence,
   recurrenceWarnings,
   type ScheduledDetails,
@@ -26,7 +24,7 @@ import {
   tickKeyHash,
 } from '@sluice/domain'
 import { type Clock, laterTime } from '@sluice/foundation'
-import { messageBytesMaxOf, type PartitionInfo } from '@sluice/metadata'
+import type { PartitionInfo } from '@sluice/metadata'
 import { abandonmentOf, serve } from '@sluice/service'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { awaitClockVote } from '../produce/delays/delay-start.js'
@@ -62,27 +60,7 @@ export function addScheduleRoutes(app: FastifyInstance, parts: ScheduleRoutePart
     const dueAt = checkRecurrence(recurrence, laterTime(parts.clock))
     // The local metadata may still show a topic that has since been deleted, or its previous size limit.
     await metadata.refresh()
-    await confirmFeature(metadata, 'sources', { field: 'cron' })
-    // An IANA name begins with a letter. The sign of an offset need not be ASCII.
-    if (!/^[a-z]/i.test(recurrence.timeZone))
-      await confirmFeature(metadata, 'offsetTimeZones', {
-        field: 'time_zone',
-        subject: 'An offset as a time zone',
-      })
-    if (message.value === null) await confirmFeature(metadata, 'delayedTombstones', { field: 'tombstone' })
-    if (message.expiry !== undefined) await confirmFeature(metadata, 'jobExpiry', { field: 'expires_in_ms' })
-    for (const { key, field, feature } of JOB_OPTIONS)
-      if (message.options?.[key] !== undefined) await confirmFeature(metadata, feature, { field })
-    const skips = message.dedupGroup !== undefined
-    if (skips) await confirmFeature(metadata, 'heldKeys', { field: 'overlap' })
-    const control = controlFieldOf(recurrence)
-    if (control !== undefined) await confirmFeature(metadata, 'scheduleControls', { field: control })
-    const { featureLevel } = metadata.state.settings
-    const bytesMax = messageBytesMaxOf(
-      metadata.state.topic(topic)?.settings,
-      featureLevel,
-      parts.messageBytesMax,
-    )
+    const bytesMax = metadata.state.topic(topic)?.settings.messageBytesMax ?? parts.messageBytesMax
     const tooLarge = sizeRejection({ messages: [message], single: true }, bytesMax)
     if (tooLarge !== undefined) throw tooLarge
     const log = await parts.scheduleLogs.open(topic, {
@@ -94,13 +72,15 @@ export function addScheduleRoutes(app: FastifyInstance, parts: ScheduleRoutePart
     const tick = scheduledMessageOf(message, info, {
       dueAt,
       name: scheduledName('recurring', scheduleId),
-      keyHash: skips ? tickKeyHash(scheduleId) : undefined,
+      keyHash: message.dedupGroup === undefined ? undefined : tickKeyHash(scheduleId),
     })
-    const caller = hasFeature(metadata.state.settings.featureLevel, 'scheduleKeys')
-      ? callerOf(http)
-      : undefined
-    const progress = hasFeature(featureLevel, 'scheduleControls') ? {} : undefined
-    const details = { ...tick.details, recurrence, progress, setBy: caller && setByOf(caller, recurrence) }
+    const caller = callerOf(http)
+    const details = {
+      ...tick.details,
+      recurrence,
+      progress: {},
+      setBy: caller && setByOf(caller, recurrence),
+    }
     const records = [scheduleRecord({ kind: 'add', message: { ...tick, details } }, 0)]
     const set = await parts.cluster.partitions.setSchedule(log.groupId, encodeRecordBatch({ records }), TIME)
     const warnings = recurrenceWarnings(recurrence)
@@ -111,7 +91,6 @@ export function addScheduleRoutes(app: FastifyInstance, parts: ScheduleRoutePart
   serve(app, API.resumeSchedule, (request, http) => setPause(parts, { ...request, isPaused: false }, http))
 
   serve(app, API.runSchedule, async ({ topic, scheduleId }, http) => {
-    await confirmFeature(metadata, 'heldKeys', { field: 'schedule_id', subject: 'running a schedule' })
     const [tick] = (await list(parts, topic, { kind: 'named', name: scheduledName('recurring', scheduleId) }))
       .messages
     const id = runIdempotencyKey(requestIdentityOf(http).requestId, scheduleId)
@@ -187,22 +166,12 @@ function addListRoutes(app: FastifyInstance, parts: ScheduleRouteParts): void {
   })
 }
 
-/** Returns the first field of a schedule that needs the feature `scheduleControls`. */
-function controlFieldOf({ everyMs, startAt, endAt, limit }: Recurrence): string | undefined {
-  const fields = { every_ms: everyMs, start_at: startAt, end_at: endAt, limit }
-  return Object.entries(fields).find(([, value]) => value !== undefined)?.[0]
-}
-
 async function setPause(
   parts: ScheduleRouteParts,
   { topic, scheduleId, isPaused }: ScheduledIdRequest & { readonly isPaused: boolean },
   http: FastifyRequest,
 ): Promise<EditResponse> {
   const { metadata, partitions } = parts.cluster
-  await confirmFeature(metadata, 'scheduleControls', {
-    field: 'schedule_id',
-    subject: 'pausing or resuming a schedule',
-  })
   const log = await logOf(parts, topic)
   if (log === undefined) throw scheduleNotFound({ topic, scheduleId })
   if (!isPaused) await awaitClockVote(parts.clock, metadata)

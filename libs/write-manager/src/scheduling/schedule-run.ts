@@ -3,7 +3,6 @@ import type { ScheduledIdRequest } from '@sluice/contracts'
 import {
   BrokerError,
   encodeRecordBatch,
-  hasFeature,
   parsePartitionName,
   dueRecord,
   type ScheduledMessage,
@@ -74,7 +73,7 @@ export async function recordRun(
   { partition, offset, timestamp }: Run,
 ): Promise<void> {
   const log = state.scheduleLog(topic)
-  if (log === undefined || !hasFeature(state.settings.featureLevel, 'scheduleControls')) return
+  if (log === undefined) return
   const run = { partition: parsePartitionName(partition)!.number, offset, timestamp }
   try {
     await partitions.recordRun(

@@ -1,6 +1,6 @@
 import { type ClusterClient, topicNotFound } from '@sluice/broker-client'
 import { API, pageOf } from '@sluice/contracts'
-import { hasFeature, SCHEDULER_SOURCE } from '@sluice/domain'
+import { SCHEDULER_SOURCE } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
 import { serve } from '@sluice/service'
 import type { FastifyInstance } from 'fastify'
@@ -17,7 +17,6 @@ export function addSourceRoutes(
     const { state } = metadata
     const topic = state.topic(name)
     if (topic === undefined) throw topicNotFound(name, 'topic')
-    if (!hasFeature(state.settings.featureLevel, 'sources')) return []
     return topic.partitions.slice(0, topic.keyPartitions).concat(state.scheduleLog(name) ?? [])
   }
 

@@ -11,7 +11,6 @@ export const LagIsUpperBound = Type.Optional(
 
 const LeaseCount = (description: string) => Type.Optional(Count(`With \`ack: each\`: ${description}`))
 
-/** These fields are absent while a 0.3.0 broker leads a partition. */
 const leaseCounts = {
   undelivered: LeaseCount('messages that no worker has attempted, including blocked ones.'),
   leased: LeaseCount('messages that are leased to workers.'),

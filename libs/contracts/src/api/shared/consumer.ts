@@ -56,7 +56,7 @@ export const ConsumerId = Positive('Id of the consumer.')
 export const AlreadyFinished = Type.Optional(
   Type.Array(Text('An ack id.'), {
     description:
-      'The messages whose jobs had already finished, so that the request did not change their outcome. Another attempt may have finished them, or an earlier try of this request. Absent below feature level 10.',
+      'The messages whose jobs had already finished, so that the request did not change their outcome. Another attempt may have finished them, or an earlier try of this request.',
   }),
 )
 export const pauseFields = {

@@ -16,7 +16,7 @@ const MILLISECONDS = integer({ min: 0, max: 10 ** 15 - 1 })
 export const ageFields = {
   older_than_ms: optional(
     MILLISECONDS,
-    "Selects the jobs that are at least this old at the first request, by the cluster's clock. The age counts from `finished_at` for a finished job, and otherwise from `published_at`. A job without that time, such as a delayed one, is not selected. It needs feature level 10.",
+    "Selects the jobs that are at least this old at the first request, by the cluster's clock. The age counts from `finished_at` for a finished job, and otherwise from `published_at`. A job without that time, such as a delayed one, is not selected.",
   ),
   cutoff_at: optional(
     MILLISECONDS,

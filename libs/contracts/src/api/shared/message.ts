@@ -35,7 +35,7 @@ export const deliveredMessage = {
   ),
   log_epoch: Type.Optional(
     Positive(
-      'With `ack: each`: identifies the message together with `partition` and `offset`, even if a restored cluster reuses the offset. Absent if a version before 0.5.0 stored or served the message.',
+      'With `ack: each`: identifies the message together with `partition` and `offset`, even if a restored cluster reuses the offset. Absent if the message was stored without one.',
     ),
   ),
   job_id: Type.Optional(
@@ -68,7 +68,7 @@ export const deliveredMessage = {
   ),
   stalls_left: Type.Optional(
     Count(
-      'In a group with `max_stalls`: how many more leases of the job, including this one, can expire without failing it. Versions up to 0.9.0 omit it.',
+      'In a group with `max_stalls`: how many more leases of the job, including this one, can expire without failing it.',
     ),
   ),
   previous_lease_expired: Marker(

@@ -60,7 +60,7 @@ export const messageFields = {
   ),
   dedup_until: optional(
     DEDUP_UNTIL,
-    'How long `dedup_key` rejects duplicates once the message is in the topic. `window` (default): for `dedup_window_ms`. `finished`: until `dedup_group` has finished the message, or its job is waiting past its deadline. `removed` (feature level 11): until its job is cancelled, discarded or `unknown`.',
+    'How long `dedup_key` rejects duplicates once the message is in the topic. `window` (default): for `dedup_window_ms`. `finished`: until `dedup_group` has finished the message, or its job is waiting past its deadline. `removed`: until its job is cancelled, discarded or `unknown`.',
   ),
   dedup_group: optional(
     NAME,
@@ -85,7 +85,7 @@ export const messageFields = {
   ),
   expires_in_ms: optional(
     EXPIRES_IN,
-    'The job does not start later than this many milliseconds after it is published, or after its delay. A group with `ack: each` dead-letters it instead. At most 366 days. Needs feature level 8.',
+    'The job does not start later than this many milliseconds after it is published, or after its delay. A group with `ack: each` dead-letters it instead. At most 366 days.',
   ),
   expires_at: optional(DELIVER_AT, 'The time from which the job does not start, instead of `expires_in_ms`.'),
 }
@@ -113,7 +113,7 @@ export const requestFields = {
   ),
   unique_key: optional(
     BOOLEAN,
-    'Declares that the `Idempotency-Key` is never used for other messages, so the cluster need not hash their content. If it is reused, they can be dropped as duplicates. Set it in all attempts of a request or in none, or a retry is stored again. Needs feature level 7.',
+    'Declares that the `Idempotency-Key` is never used for other messages, so the cluster need not hash their content. If it is reused, they can be dropped as duplicates. Set it in all attempts of a request or in none, or a retry is stored again.',
   ),
   source: optional(
     SOURCE,
@@ -177,7 +177,7 @@ const durability = Type.Enum(DURABILITIES, {
 })
 
 const warnings = Warnings(
-  '`DEDUP_GROUP_NOT_FOUND`: a `dedup_group` does not exist, so its dedup keys stay taken. `OPTION_IGNORED`: the priority of an outbox row has no effect at this feature level.',
+  '`DEDUP_GROUP_NOT_FOUND`: a `dedup_group` does not exist, so its dedup keys stay taken.',
   'Warnings about messages that were accepted.',
 )
 

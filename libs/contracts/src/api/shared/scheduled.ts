@@ -71,9 +71,7 @@ export const scheduledMessage = {
   start_at: Type.Optional(Count('The earliest time of a tick, in milliseconds since the epoch.')),
   end_at: Type.Optional(Count('The latest time of a tick, in milliseconds since the epoch.')),
   limit: Type.Optional(Count('The maximum number of ticks.')),
-  tick_count: Type.Optional(
-    Count('The number of ticks that have counted towards `limit`. Absent below feature level 8.'),
-  ),
+  tick_count: Type.Optional(Count('The number of ticks that have counted towards `limit`.')),
   last_run: Type.Optional(
     Strict(
       {

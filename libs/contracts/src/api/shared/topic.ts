@@ -39,7 +39,7 @@ export interface PurposeRequest {
 
 export const TOPIC_PURPOSE = optional(
   matching(/^[a-z0-9-]{1,32}$/, '1 to 32 lowercase letters, digits or hyphens'),
-  'A label, such as `bullmq`, that a topic keeps as its `purpose` if this request creates it at feature level 11 or later.',
+  'A label, such as `bullmq`, that a topic keeps as its `purpose` if this request creates it.',
 )
 
 export const topicParams = { topic: required(NAME, 'Name of the topic.') }

@@ -89,7 +89,6 @@ const BATCH_PARTS_MAX = 2500
 export class BatchAccumulator {
   readonly #name: string
   readonly #send: SendBatch
-  readonly #datesAppends: () => boolean
   readonly #producerId: bigint
   readonly #sequence = new BatchSequence()
   readonly #clock: Clock
@@ -108,7 +107,6 @@ export class BatchAccumulator {
     readonly name: string
     readonly send: SendBatch
     /** Returns whether a batch may carry its append time. */
-    readonly datesAppends: () => boolean
     /** The producer id of this process, by which brokers deduplicate its batches. */
     readonly producerId: bigint
     readonly clock: Clock
@@ -117,7 +115,6 @@ export class BatchAccumulator {
   }) {
     this.#name = parts.name
     this.#send = parts.send
-    this.#datesAppends = parts.datesAppends
     this.#producerId = parts.producerId
     this.#clock = parts.clock
     this.#budget = parts.budget
@@ -322,7 +319,7 @@ export class BatchAccumulator {
     const { producerEpoch, baseSequence } = this.#sequence.take(records.length)
     const marked = withDedupEntries(records, entries)
     return encodeRecordBatch({
-      records: this.#datesAppends() ? withAppendTime(marked) : marked,
+      records: withAppendTime(marked),
       producerId: this.#producerId,
       producerEpoch,
       baseSequence,

@@ -19,7 +19,6 @@ export class BatchAccumulators implements PartitionLoad {
   readonly #client: Pick<PartitionClient, 'produce'>
   readonly #clock: Clock
   readonly #limits: AccumulatorsLimits
-  readonly #datesAppends: () => boolean
   readonly #budget: ByteBudget
   readonly #onStored: (partition: PartitionInfo, note: StoredNote) => void
   readonly #onFailed: () => void
@@ -31,14 +30,12 @@ export class BatchAccumulators implements PartitionLoad {
     readonly client: Pick<PartitionClient, 'produce'>
     readonly clock: Clock
     readonly limits: AccumulatorsLimits
-    readonly datesAppends: () => boolean
     readonly onStored: (partition: PartitionInfo, note: StoredNote) => void
     readonly onFailed: () => void
   }) {
     this.#client = parts.client
     this.#clock = parts.clock
     this.#limits = parts.limits
-    this.#datesAppends = parts.datesAppends
     this.#budget = new ByteBudget(parts.limits.totalBytesMax)
     this.#onStored = parts.onStored
     this.#onFailed = parts.onFailed
@@ -71,7 +68,6 @@ export class BatchAccumulators implements PartitionLoad {
       clock: this.#clock,
       budget: this.#budget,
       limits: this.#limits,
-      datesAppends: this.#datesAppends,
       send: (batch, options) => this.send(partition, batch, options),
     })
     this.#accumulators.set(partition.groupId, accumulator)

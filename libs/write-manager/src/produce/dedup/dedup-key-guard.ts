@@ -150,7 +150,7 @@ export class DedupKeyGuard {
     )
     const messages = Array.from(firstOfKey.values(), ({ indexes }) => request.messages[indexes[0]!]!)
     // Encoding the hashes once is much cheaper than omitting each partition's own.
-    const query = dedupQueryOf(context, hashes, messages)
+    const query = dedupQueryOf(hashes, messages)
     const search = async (partition: PartitionInfo): Promise<void> => {
       // While a jump is in doubt, a key can be undecided. That must fail only this request, and not a shared batch.
       if (jumpMs === 0 && homes.every((home) => home === partition)) return

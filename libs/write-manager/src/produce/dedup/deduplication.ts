@@ -1,5 +1,5 @@
 import { dueTimeOf } from '@sluice/contracts'
-import { BrokerError, hasFeature } from '@sluice/domain'
+import { BrokerError } from '@sluice/domain'
 import { delayStartOf, jumpMsAt } from '../delays/delay-start.js'
 import {
   asDuplicate,
@@ -64,12 +64,12 @@ function oncePerId(store: StorePart): StorePart {
  * @throws BrokerError with the outcome `unknown`
  */
 async function withOwnAttempts(
-  { request, identity, cluster, clock }: PublishContext,
+  { request, identity, clock }: PublishContext,
   writes: readonly PartWrite[],
   lookups: Lookups,
 ): Promise<readonly PartWrite[]> {
   const mayBeRetry = identity.isRetry || (identity.isClientSupplied && identity.isFirstAttempt !== true)
-  if (!mayBeRetry || !hasFeature(cluster.settings.featureLevel, 'heldKeys')) return writes
+  if (!mayBeRetry) return writes
   const holders = new Map<PlacedPart, StoredPart>()
   for (const [i, outcome] of (await Promise.allSettled(writes.map(({ stored }) => stored))).entries()) {
     const { part } = writes[i]!

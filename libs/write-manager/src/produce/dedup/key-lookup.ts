@@ -1,6 +1,6 @@
 import type { PartitionClient } from '@sluice/broker-client'
 import type { MessageInput, RpcRequest } from '@sluice/contracts'
-import { type GroupId, hasFeature, type KeyLookup, type KeyOutcome, withOutcome } from '@sluice/domain'
+import { type GroupId, type KeyLookup, type KeyOutcome, withOutcome } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import { type PlacedPart, type PublishContext, storedEarlier, type StoredPart } from '../part.js'
@@ -54,20 +54,16 @@ export function findOriginals(
   return findBy(parts, (raftGroupId, some) => {
     const hashes = some.map(({ identity }) => identity.keyHash!)
     const messages = some.map(({ indexes }) => context.request.messages[indexes[0]!]!)
-    return client.findDedupKeys(raftGroupId, dedupQueryOf(context, hashes, messages), { timeoutMs })
+    return client.findDedupKeys(raftGroupId, dedupQueryOf(hashes, messages), { timeoutMs })
   })
 }
 
 /** @param messages the message of each hash */
 export function dedupQueryOf(
-  { cluster }: PublishContext,
   hashes: readonly string[],
   messages: readonly MessageInput[],
 ): RpcRequest<'FIND_DEDUP_KEYS'>['request'] {
-  return {
-    hashes: Buffer.from(hashes.join(''), 'hex'),
-    untils: hasFeature(cluster.settings.featureLevel, 'keptKeys') ? messages.map(dedupUntilOf) : undefined,
-  }
+  return { hashes: Buffer.from(hashes.join(''), 'hex'), untils: messages.map(dedupUntilOf) }
 }
 
 async function findBy(

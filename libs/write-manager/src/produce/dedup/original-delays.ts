@@ -4,7 +4,6 @@ import {
   BrokerError,
   decodeRecords,
   type GroupId,
-  hasFeature,
   labelOf,
   positionOfTicket,
   type ScheduledKey,
@@ -65,7 +64,7 @@ export async function withFirstIds(
   reads: LogReads,
 ): Promise<readonly Published[]> {
   const [log] = state.partitionsOf(scheduleLogOf(topic))
-  if (log === undefined || !hasFeature(state.settings.featureLevel, 'movedKeys')) return messages
+  if (log === undefined) return messages
   const keys = messages.map((message, i) =>
     inputs[i]!.dedupKey === undefined ? undefined : originalKeyOf(message, topic, state),
   )

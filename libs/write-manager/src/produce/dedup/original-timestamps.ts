@@ -1,5 +1,5 @@
 import type { JobReport, ProduceRequest } from '@sluice/contracts'
-import { BrokerError, type GroupId, hasFeature, withOutcome } from '@sluice/domain'
+import { BrokerError, type GroupId, withOutcome } from '@sluice/domain'
 import type { MetadataState } from '@sluice/metadata'
 import type { Published } from '../published.js'
 import type { Lookups } from './key-lookup.js'
@@ -15,7 +15,6 @@ export async function withOriginalTimestamps(
   state: MetadataState,
   lookups: Lookups,
 ): Promise<readonly Published[]> {
-  if (!hasFeature(state.settings.featureLevel, 'jobs')) return messages
   const offsets = new Map<string, Set<number>>()
   for (const message of messages)
     if (message.duplicate === true && 'offset' in message)

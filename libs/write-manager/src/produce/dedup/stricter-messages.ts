@@ -1,4 +1,4 @@
-import { type DedupUntil, hasFeature } from '@sluice/domain'
+import type { DedupUntil } from '@sluice/domain'
 import type { PublishContext } from '../part.js'
 import { dedupUntilOf } from '../request-identity.js'
 
@@ -9,13 +9,9 @@ const STRICTNESS: Readonly<Record<DedupUntil, number>> = { finished: 0, window: 
  * Returns the indexes of the messages that a later one with the same dedup key and a less strict option follows, in one
  * list for each option. Such a message can be the duplicate of a finished job, while the later one must be stored.
  */
-export function stricterMessages({
-  request: { messages },
-  cluster,
-}: PublishContext): readonly (readonly number[])[] {
+export function stricterMessages({ request: { messages } }: PublishContext): readonly (readonly number[])[] {
   const until = dedupUntilOf(messages[0]!)
-  const isUniform = messages.every((one) => dedupUntilOf(one) === until)
-  if (isUniform || !hasFeature(cluster.settings.featureLevel, 'keptKeys')) return []
+  if (messages.every((one) => dedupUntilOf(one) === until)) return []
   const lists: number[][] = [[], [], []]
   const lowest = new Map<string, number>()
   for (let index = messages.length - 1; index >= 0; index--) {

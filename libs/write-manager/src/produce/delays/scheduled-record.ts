@@ -36,7 +36,7 @@ export function delayedRecordOf(message: MessageInput, context: PublishContext):
   return scheduleRecord({ kind: 'add', message: { ...scheduled, details } }, startedAt)
 }
 
-/** Returns the part of a record's size that a lower feature level would not have written. */
+/** Returns the bytes that the ticket base adds to a message's record. */
 export function ticketBaseBytesOf({ delay }: MessageInput, { ticketBase }: PublishContext): number {
   return delay === undefined || delay.cancels === true || ticketBase === 0 ? 0 : TICKET_BASE_BYTES
 }

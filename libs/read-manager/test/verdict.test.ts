@@ -320,7 +320,7 @@ test('two brokers lack a third replica, but a single broker is healthy', async (
 describe('the verdict is unknown', () => {
   test.each<[string, Conditions]>([
     ['a broker responds with an error', { others: new BrokerError('OVERLOADED', 'busy') }],
-    ['a broker runs version 0.4.0', { others: { partitions: [], kafkaGroups: [], groupLogs: [] } }],
+    ['a broker reports no disk space', { others: { partitions: [], kafkaGroups: [], groupLogs: [] } }],
     ['the metadata has no leader', { refresh: () => Promise.reject(new Error('no leader')) }],
   ])('if %s, unless there is an error', async (_name, conditions) => {
     expect(await judged({}, conditions)).toBe('unknown')

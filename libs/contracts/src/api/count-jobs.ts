@@ -54,9 +54,7 @@ export const countJobs = defineOperation({
     retrying: Strict(
       {
         ...countFields,
-        due: Type.Optional(
-          Count('Number of these jobs whose backoff has ended, so that they wait for a worker.'),
-        ),
+        due: Count('Number of these jobs whose backoff has ended, so that they wait for a worker.'),
       },
       { title: 'RetryingJobCount' },
     ),

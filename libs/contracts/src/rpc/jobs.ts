@@ -208,7 +208,7 @@ const jobCounts = json.object({
   waiting: jobCount,
   active: jobCount,
   /** `due` counts those whose backoff has ended. */
-  retrying: json.object({ ...countFields, due: json.optional(json.natural) }),
+  retrying: json.object({ ...countFields, due: json.natural }),
   completed: jobCount,
   failed: jobCount,
   cancelled: jobCount,

@@ -27,10 +27,10 @@ export async function countJobs(
   const running = owners.flatMap(({ consumer, isReplaced }) => (isReplaced ? [] : consumer))
   const predecessors = new Map(owners.flatMap((owner) => owner.predecessors).map((one) => [one.id, one]))
   const partitions = await parts.directory.freshPartitions(group.topic)
-  const { settings } = await parts.directory.topic(group.topic)
-  const isSparse = settings.retentionByKey === true || settings.retentionAckedMs !== undefined
   const countsOf = ({ id: consumerId }: ConsumerInfo): Promise<JobCounts>[] =>
-    partitions.map(({ groupId }) => parts.partitions.countJobs(groupId, { consumerId, isSparse }, parts))
+    partitions.map(({ groupId }) =>
+      parts.partitions.countJobs(groupId, { consumerId, isSparse: false }, parts),
+    )
   const {
     delayed,
     withdrawn,
@@ -63,7 +63,7 @@ export async function countJobs(
   const summed = {
     waiting: withLeft('waiting', sum('waiting')),
     active: sum('active'),
-    retrying: { ...sum('retrying'), ...dueOf(own) },
+    retrying: { ...sum('retrying'), due: own.reduce((total, { retrying }) => total + retrying.due, 0) },
     // A sum over several groups is an estimate, because after a seek a job can have completed in two of them.
     completed: mayInherit('completed')
       ? { ...sum('completed', [...own, ...earlier]), accuracy: 'estimate' as const }
@@ -100,12 +100,6 @@ export async function countJobs(
     listed('cancelled'),
   ])
   return { delayed, ...summed, completed, failed, cancelled }
-}
-
-/** Sums the retrying jobs whose backoff has ended. `due` is omitted unless every leader has reported it. */
-function dueOf(counts: readonly JobCounts[]): { readonly due?: number } {
-  const parts = counts.flatMap(({ retrying }) => retrying.due ?? [])
-  return parts.length < counts.length ? {} : { due: parts.reduce((total, due) => total + due, 0) }
 }
 
 export function totalOf(counts: readonly JobCount[]): JobCount {

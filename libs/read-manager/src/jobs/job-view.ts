@@ -36,8 +36,8 @@ export function storedJobView(
 ): JobView {
   const { offset, timestamp } = report
   const position: JobId = { kind: 'stored', partition: partition.number, offset, timestamp: timestamp ?? 0 }
-  // The request's ticket serves as the receipt id if the report has none, because the message is gone, or older than the
-  // feature `receiptIds`.
+  // The request's ticket serves as the receipt id if the report has none, because the message is gone, or was stored
+  // without one.
   const ticketId = id?.kind === 'key' && id.ticket !== undefined ? formatJobId(id, topic) : undefined
   const jobId = formatJobId(timestamp === undefined ? (id ?? position) : position, topic)
   const view: Record<string, unknown> = idFieldsOf(jobId, report.receiptId ?? ticketId)

@@ -13,6 +13,7 @@ import {
   type PartitionLoad,
   pinnedPartition,
 } from './partition-chooser.js'
+import type { Placement } from './placement-queue.js'
 import {
   hasOwnEntry,
   isPlacedById,

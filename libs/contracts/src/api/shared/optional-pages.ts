@@ -1,4 +1,4 @@
-/* Pagination for the lists that released programs read in one response. */
+/* Pagination for the lists that are returned whole by default. */
 import Type from 'typebox'
 import { optional } from '../../definition/fields.js'
 import type { RequestParts } from '../../definition/request.js'

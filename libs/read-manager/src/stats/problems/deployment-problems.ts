@@ -19,7 +19,7 @@ export function missingListeners(snapshot: Snapshot, state: MetadataState): read
 }
 
 export function differingVersions(snapshot: Snapshot): readonly Problem[] {
-  const versions = new Set(reportsOf(snapshot).map(({ stats }) => stats.version ?? 'an older version'))
+  const versions = new Set(reportsOf(snapshot).flatMap(({ stats }) => stats.version ?? []))
   if (versions.size <= 1) return []
   return [
     {

@@ -86,7 +86,6 @@ function databaseReasons(snapshot: Snapshot, groups: readonly Voters[]): readonl
   const byServer = new Map<string, readonly number[]>()
   const reasons: string[] = []
   for (const { id, stats } of reportsOf(snapshot)) {
-    // A broker of an older version reports no server. It gets the benefit of the doubt, so that upgrades can proceed.
     const server = stats.databaseServer
     if (server === null) reasons.push(`Broker ${id} has not identified its PostgreSQL server yet.`)
     else if (server !== undefined) byServer.set(server, [...(byServer.get(server) ?? []), id])

@@ -78,7 +78,7 @@ export function gapsOf(snapshot: Snapshot): readonly string[] {
   const gaps = [...snapshot.brokers].flatMap(([id, report]) => {
     if (report === 'unreported') return [`Broker ${id} reported no statistics.`]
     if (report === 'down' || (report.disk !== undefined && report.limits !== undefined)) return []
-    return [`Broker ${id} did not report its disk space or limits. It may run an older version.`]
+    return [`Broker ${id} did not report its disk space or limits.`]
   })
   if (snapshot.lacksKafkaGroups) gaps.push('A coordinator of Kafka groups reported no statistics.')
   const liveCount = omittedGroups(snapshot, 'live')

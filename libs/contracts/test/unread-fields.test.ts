@@ -76,11 +76,13 @@ test('a priority in the query is rejected', () => {
 })
 
 test("a priority in the name of a header is rejected, but an outbox row's ticket is not", () => {
-  const withHeader = (name: string) =>
-    publish(
-      {},
-      { source: { id: 'outbox', position: 1 }, messages: [{ message: 'a', headers: { [name]: null } }] },
-    )
+  const withHeader = (name: string) => () => {
+    const messages = [{ message: 'a', headers: { [name]: null } }]
+    return API.publish.request.parse({
+      params: { topic: 'A' },
+      body: { source: { id: 'outbox', position: 1 }, messages },
+    })
+  }
   expect(withHeader('sluice.priority.4')).toThrow('use the field priority')
   expect(withHeader('sluice.ticket.01234567-89ab-cdef-0123-456789abcdef')).not.toThrow()
 })

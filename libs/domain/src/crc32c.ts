@@ -10,6 +10,7 @@ export const CRC_TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
   return crc
 })
 
+/** `node:zlib` has no CRC-32C, and JavaScript takes three times as long even with eight bytes per step. */
 const native = loadNative()
 
 export const hasNativeCrc: boolean = native !== undefined

@@ -2,14 +2,8 @@ import { setFlagsFromString } from 'node:v8'
 import type { Logger } from 'pino'
 import { EnvReader } from './env-reader.js'
 
-/** Maglev compiles cheaply, so it starts sooner and inlines less. TurboFan is reserved for the hottest functions. */
-const EARLY_MAGLEV = [
-  '--invocation-count-for-maglev=100',
-  '--minimum-invocations-after-ic-update=100',
-  '--max-maglev-inlined-bytecode-size=100',
-  '--min-maglev-inlining-frequency=0.95',
-  '--invocation-count-for-turbofan=20000',
-]
+/** Maglev compiles cheaply, so it starts sooner. */
+const EARLY_MAGLEV = ['--invocation-count-for-maglev=100', '--minimum-invocations-after-ic-update=100']
 
 /** V8's flags change between versions, so a Node version that is not listed keeps its defaults (ADR 75). */
 const FLAGS_BY_NODE_MAJOR: Readonly<Record<number, readonly string[]>> = {
@@ -49,7 +43,7 @@ export function changeV8Flags(
 }
 
 /**
- * Makes V8 optimise functions and free buffers sooner. A request runs hundreds of small functions once each, so a lightly loaded cluster
+ * Makes V8 optimise functions sooner. A request runs hundreds of small functions once each, so a lightly loaded cluster
  * would otherwise stay slow for minutes. Call it after startup, whose code is not worth optimising.
  */
 export function tuneV8(tuning: V8Tuning): void {

@@ -1,6 +1,5 @@
-import { FEATURES } from '@sluice/metadata'
+import { RUNNING_LEVELS } from '@sluice/metadata'
 import { InvalidArgumentError } from 'commander'
-import { PREVIOUS_FEATURE_LEVEL } from '../simulation/simulated-cluster.js'
 
 const FAULTS_SHOWN_MAX = 100
 
@@ -16,8 +15,8 @@ export const parsePositive = numberParser('a positive integer', (n) => Number.is
 export const parseDuration = numberParser('a non-negative number', (n) => n >= 0)
 export const parseBrokers = numberParser('3 or 5', (n) => n === 3 || n === 5)
 export const parseFeatureLevel = numberParser(
-  `${PREVIOUS_FEATURE_LEVEL} or ${FEATURES.max}`,
-  (n) => n === PREVIOUS_FEATURE_LEVEL || n === FEATURES.max,
+  `${RUNNING_LEVELS.min} or ${RUNNING_LEVELS.max}`,
+  (n) => n === RUNNING_LEVELS.min || n === RUNNING_LEVELS.max,
 )
 
 export function say(text: string): void {

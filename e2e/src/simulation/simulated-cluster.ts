@@ -8,9 +8,6 @@ import { brokerPort, SimulatedBroker } from './simulated-broker.js'
 import { SimulatedService } from './simulated-service.js'
 import type { World } from './world/world.js'
 
-/** The feature level of the previous release, which is the lowest at which a cluster serves requests. */
-export const PREVIOUS_FEATURE_LEVEL = FEATURES.max - 1
-
 const CLUSTER_ID = 'simulated'
 const READY_LIMIT_MS = 120_000
 const POLL_MS = 100

@@ -1,5 +1,4 @@
-import { FEATURES } from '@sluice/metadata'
-import { PREVIOUS_FEATURE_LEVEL } from '../../simulation/simulated-cluster.js'
+import { RUNNING_LEVELS } from '@sluice/metadata'
 import type { World } from '../../simulation/world/world.js'
 import { BurstPacer } from '../../workload/pacer.js'
 import { LOW_LIMITS } from '../chaos/chaos-cluster.js'
@@ -17,7 +16,7 @@ import { BackupOperator } from './backup-operator.js'
 const KIB = 1024
 const MIB = 1024 * KIB
 const BROKER_COUNTS = [3, 3, 3, 5]
-const FIRST_LEVELS = [FEATURES.max, PREVIOUS_FEATURE_LEVEL]
+const FIRST_LEVELS = [RUNNING_LEVELS.max, RUNNING_LEVELS.min]
 /** Every nth seed also has jobs with their own options, and ends with the check of progress. None of them is the recorded seed of a mutant. */
 const JOB_OPTIONS_EVERY = 7
 const KINDS_AT_HIGHEST_LEVEL = ALL_FAULT_KINDS.filter((kind) => kind !== 'level-raised')
@@ -67,10 +66,10 @@ function planLevel(
   drawnLevel: number | undefined,
 ): { readonly featureLevel: number; readonly raisesLevel: boolean } {
   if (drawnLevel === undefined || (chosen !== undefined && faults === ''))
-    return { featureLevel: chosen ?? FEATURES.max, raisesLevel: false }
+    return { featureLevel: chosen ?? RUNNING_LEVELS.max, raisesLevel: false }
   // A run that names the fault must start below the highest level.
-  const featureLevel = chosen ?? (faults === '' ? drawnLevel : PREVIOUS_FEATURE_LEVEL)
-  return { featureLevel, raisesLevel: featureLevel < FEATURES.max }
+  const featureLevel = chosen ?? (faults === '' ? drawnLevel : RUNNING_LEVELS.min)
+  return { featureLevel, raisesLevel: featureLevel < RUNNING_LEVELS.max }
 }
 
 async function runChaos(

@@ -165,11 +165,11 @@ export const SWARM_MUTANTS: readonly SwarmMutant[] = [
       { file: 'libs/broker/dist/delivery/acks/final-nacks.js', find: 'waitMs > 0 &&', replace: 'false &&' },
       {
         file: 'libs/broker/dist/delivery/acks/final-nacks.js',
-        find: "if (hasFeature(leader.replica.featureLevel, 'earlyFailures'))",
-        replace: 'if (false)',
+        find: 'among(leader.proposedLeases(consumerId), messages, isFailing).map(',
+        replace: '[].map(',
       },
     ],
-    features: ['deadLetter', 'previousLevel'],
+    features: ['deadLetter'],
     caughtBy: ['late-failure'],
   },
   {

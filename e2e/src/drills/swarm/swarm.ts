@@ -1,10 +1,10 @@
 import { Sluice, SluiceError } from '@sluice/client'
 import { API, type ResponseOf } from '@sluice/contracts'
 import { delay, invariant, type Random } from '@sluice/foundation'
-import { FEATURES } from '@sluice/metadata'
+import { RUNNING_LEVELS } from '@sluice/metadata'
 import type { BlockingSession } from '../../simulation/postgres/blocking-session.js'
 import { SimulatedBackups } from '../../simulation/simulated-backups.js'
-import { PREVIOUS_FEATURE_LEVEL, type SimulatedCluster } from '../../simulation/simulated-cluster.js'
+import type { SimulatedCluster } from '../../simulation/simulated-cluster.js'
 import type { World } from '../../simulation/world/world.js'
 import { type OperationId, USAGES } from './features/operations.js'
 import { drawFields, type Fields, optionsIn } from './features/option-sets.js'
@@ -177,7 +177,7 @@ export class Swarm {
 }
 
 export function firstLevelOf(enabled: ReadonlySet<string>): number {
-  return enabled.has(PREVIOUS_LEVEL) ? PREVIOUS_FEATURE_LEVEL : FEATURES.max
+  return enabled.has(PREVIOUS_LEVEL) ? RUNNING_LEVELS.min : RUNNING_LEVELS.max
 }
 
 export function addressOf({ id, topic }: Pick<Group, 'id' | 'topic'>): Fields {

@@ -2,12 +2,12 @@ import { expect, test } from '@jest/globals'
 import type { RecoveryView } from '@sluice/contracts'
 import { BUILD_VERSION } from '@sluice/foundation'
 import { eventually, until } from '@sluice/foundation/testing'
+import { RUNNING_LEVELS } from '@sluice/metadata'
 import { fetchWithProof } from '@sluice/service'
 import { machineCredentials } from '../../../../apps/cli/src/machine/machine-credentials.js'
 import { checkLoad } from '../../../src/checks/load.js'
 import { FAULT_SETTINGS } from '../../../src/harness/fault-settings.js'
 import type { SimulatedBroker } from '../../../src/simulation/simulated-broker.js'
-import { PREVIOUS_FEATURE_LEVEL } from '../../../src/simulation/simulated-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
 import { BackgroundLoad } from '../../../src/workload/background-load.js'
 import { cluster, onCleanup, useClusterPerTest } from '../fixture.js'
@@ -192,13 +192,13 @@ test("a broker tells a machine that checks its join the broker's version and the
   const token = { clusterId: '', clusterSecret: 's'.repeat(40), adminKey: 'k'.repeat(40) }
   await startEmpty({
     brokers: 1,
-    featureLevel: PREVIOUS_FEATURE_LEVEL,
+    featureLevel: RUNNING_LEVELS.min,
     env: { SLUICE_CLUSTER_SECRET: token.clusterSecret },
   })
   const { url } = cluster.simulated.brokers[0]!
   const response = await fetchWithProof(`${url}/peers`, {}, machineCredentials(token, '127.0.0.1', {}))
   expect(await response.json()).toMatchObject({
     version: BUILD_VERSION,
-    feature_level: PREVIOUS_FEATURE_LEVEL,
+    feature_level: RUNNING_LEVELS.min,
   })
 })

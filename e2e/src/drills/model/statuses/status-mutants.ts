@@ -12,8 +12,13 @@ export const STATUS_MUTANTS: readonly (Omit<Mutant, 'faults'> & { readonly seed:
     changes: [
       {
         file: 'libs/broker/dist/delivery/message-leases.js',
-        find: "hasFeature(replica.featureLevel, 'cancelledLeases')",
-        replace: 'false',
+        find: '{ ...this.#toOperation(settlement), at: replica.appendTime }',
+        replace: '{ ...this.#toOperation(settlement) }',
+      },
+      {
+        file: 'libs/broker/dist/delivery/message-leases.js',
+        find: 'return { rejected, cancelled };',
+        replace: 'return { rejected, cancelled: [] };',
       },
     ],
     caughtBy: ['status-while-running'],

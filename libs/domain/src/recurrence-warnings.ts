@@ -1,4 +1,5 @@
-import { clockOf, hasTrailingYear, type Recurrence } from './recurrence.js'
+import { hasTrailingYear, type Recurrence } from './recurrence.js'
+import { timeZoneIdOf } from './time-zone.js'
 
 const WEEKDAYS = ['Sunday', 'Monday', 'Tuesday', 'Wednesday', 'Thursday', 'Friday', 'Saturday']
 
@@ -21,7 +22,7 @@ function* zoneWarnings(timeZone: string): Generator<string> {
   if (hours !== undefined)
     yield `The time zone ${timeZone} was read as UTC${sign === '+' ? '-' : '+'}${hours.padStart(2, '0')}:00, which is ${sign === '+' ? 'behind' : 'ahead of'} UTC, because Etc/GMT names invert the sign. Use a name such as America/New_York.`
   if (!/^[a-z]{2,3}t$/i.test(timeZone)) return
-  const resolved = clockOf(timeZone).resolvedOptions().timeZone
+  const resolved = timeZoneIdOf(timeZone)
   if (resolved === 'UTC') return
   const note = /^[EMH]ST$/i.test(timeZone) ? ', without daylight saving time' : ''
   yield `The time zone abbreviation ${timeZone} was read as ${resolved}${note}. Use a full IANA name, such as Europe/London or America/New_York.`

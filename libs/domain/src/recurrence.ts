@@ -1,6 +1,8 @@
 import { messageOf } from '@sluice/foundation'
-import { Cron, CronPattern } from 'croner'
+import { CronPattern } from 'croner'
+import { nextCronTick } from './cron-ticks.js'
 import { BrokerError } from './errors.js'
+import { timeZoneIdOf } from './time-zone.js'
 
 /** What a schedule sends for the ticks that an outage made it miss: one message, one for each tick, or none. */
 export const MISSED_TICKS = ['one', 'all', 'none'] as const
@@ -8,7 +10,7 @@ export const MISSED_TICKS = ['one', 'all', 'none'] as const
 export interface Recurrence {
   /** A cron expression, or the `intervalText` of `everyMs`. */
   readonly cron: string
-  /** An IANA time zone, such as `Europe/Berlin`. */
+  /** An IANA time zone, such as `Europe/Berlin`, or an offset, such as `+02:00`. */
   readonly timeZone: string
   readonly missed: (typeof MISSED_TICKS)[number]
   readonly everyMs?: number | undefined
@@ -31,20 +33,6 @@ export function isUtc(timeZone: string): boolean {
 /** Five or six fields, or a name such as `@daily`. The cron library also accepts a year or a date, which do not recur. */
 const RECURRING = /^(?:@[a-z]+|[^\s:]+(?:\s+[^\s:]+){4,5})$/i
 
-/** The amounts by which clocks are set back when daylight saving time ends, in milliseconds. */
-const SETBACKS_MS = [3_600_000, 1_800_000]
-
-/** Formatters by time zone, because creating one is slow. Only valid zones are added, which bounds the cache. */
-const clocks = new Map<string, Intl.DateTimeFormat>()
-
-/** Returns a formatter for the local time of day. @throws RangeError for an unknown time zone */
-export function clockOf(timeZone: string): Intl.DateTimeFormat {
-  const key = timeZone.replace(/[A-Z]/g, (letter) => letter.toLowerCase())
-  const clock = clocks.get(key) ?? new Intl.DateTimeFormat('en', { timeZone, timeStyle: 'short' })
-  clocks.set(key, clock)
-  return clock
-}
-
 /** Recognises Amazon EventBridge's six fields, from the minute to the year, by the `?` in one of their day fields. */
 export function hasTrailingYear(cron: string): boolean {
   const fields = cron.split(/\s+/)
@@ -56,22 +44,11 @@ export function hasTrailingYear(cron: string): boolean {
  * @param anchorAt the time from which an interval without `startAt` is counted
  */
 export function nextTick(recurrence: Recurrence, after: number, anchorAt = after): number | undefined {
-  const { everyMs, startAt } = recurrence
+  const { cron, timeZone, everyMs, startAt } = recurrence
   const from = startAt === undefined ? after : Math.max(after, startAt - 1)
-  if (everyMs === undefined) return nextCronTick(recurrence, from)
+  if (everyMs === undefined) return nextCronTick(cron, timeZone, from)
   const origin = startAt ?? anchorAt
   return origin + (Math.floor((from - origin) / everyMs) + 1) * everyMs
-}
-
-/** As in Unix cron, a local time that occurs twice has one tick, unless the hour field begins with `*`. */
-function nextCronTick({ cron, timeZone }: Recurrence, after: number): number | undefined {
-  // `sloppyRanges` accepts steps such as 0/15, as Quartz and Kubernetes do.
-  const ticks = new Cron(cron, { timezone: timeZone, sloppyRanges: true })
-  const hasFixedHours = cron.toLowerCase() !== '@hourly' && cron.split(/\s+/).at(-4)?.startsWith('*') !== true
-  let tick = ticks.nextRun(new Date(after))
-  while (tick !== null && hasFixedHours && isRepeatedTime(tick.getTime(), timeZone))
-    tick = ticks.nextRun(tick)
-  return tick?.getTime()
 }
 
 /** Counts the ticks of a valid schedule in an hour in which it ticks. */
@@ -79,12 +56,6 @@ export function hourlyTicksOf({ cron, everyMs }: Recurrence): number {
   if (everyMs !== undefined) return Math.ceil(3_600_000 / everyMs)
   const { second, minute } = new CronPattern(cron, undefined, { sloppyRanges: true })
   return second.filter(Boolean).length * minute.filter(Boolean).length
-}
-
-/** Returns whether the local time at `ms` has already occurred on that day, before the clocks were set back. */
-function isRepeatedTime(ms: number, timeZone: string): boolean {
-  const local = clockOf(timeZone)
-  return SETBACKS_MS.some((setbackMs) => local.format(ms - setbackMs) === local.format(ms))
 }
 
 /** Validates a schedule, and returns its `nextTick` after `now`. @throws BrokerError INVALID_REQUEST */
@@ -99,7 +70,7 @@ export function checkRecurrence(recurrence: Recurrence, now: number): number {
 function checkCron(recurrence: Recurrence, now: number): number {
   const { cron, timeZone } = recurrence
   try {
-    clockOf(timeZone)
+    timeZoneIdOf(timeZone)
   } catch {
     throw invalid(
       'time_zone',

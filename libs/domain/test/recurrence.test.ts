@@ -39,6 +39,18 @@ test.each([
     ['10-31T00:00', '10-31T01:00', '10-31T02:00'],
   ],
   ['so does @hourly', '@hourly', '2027-10-30T23:30Z', ['10-31T00:00', '10-31T01:00', '10-31T02:00']],
+  [
+    'so does a question mark',
+    '0 ? * * *',
+    '2027-10-30T23:30Z',
+    ['10-31T00:00', '10-31T01:00', '10-31T02:00'],
+  ],
+  [
+    'a skipped time in a list of hours fires too',
+    '30 2,14 * * *',
+    '2027-03-27T23:00Z',
+    ['03-28T01:00', '03-28T12:30'],
+  ],
   ['a step may start at a number', '5/30 * * * *', '2027-01-01T00:00Z', ['01-01T00:05', '01-01T00:35']],
   [
     'the day of the month or the weekday suffices',
@@ -57,7 +69,28 @@ test('a zone that sets its clocks back by half an hour fires once', () => {
   ])
 })
 
+test('a zone that sets its clocks back by two hours fires each time once', () => {
+  expect(ticks('30 1,2 * * *', 'Antarctica/Troll', '2027-10-30T12:00Z', 3)).toEqual([
+    '10-30T23:30',
+    '10-31T00:30',
+    '11-01T01:30',
+  ])
+})
+
+test('the times of a skipped day share one tick at the start of the next day', () => {
+  expect(ticks('0 9,15 * * *', 'Pacific/Apia', '2011-12-30T02:00Z', 2)).toEqual([
+    '12-30T10:00',
+    '12-30T19:00',
+  ])
+})
+
 test.each([
+  ['+02:00', '01:00'],
+  ['\u221202:00', '05:00'],
+  ['-23:59', '02:59'],
+  ['BST', '21:00'],
+  ['SystemV/HST10', '13:00'],
+  ['systemv/yst9ydt', '12:00'],
   ['Etc/UTC', '03:00'],
   ['Etc/GMT', '03:00'],
   ['GMT', '03:00'],
@@ -78,6 +111,8 @@ test.each([
   ['0 12 ? * MON *', 'UTC', 'remove the year'],
   ['@reboot', 'UTC', 'cron "@reboot" is invalid'],
   ['0 0 30 2 *', 'UTC', 'matches no date'],
+  ['0 3 * * *', '+24:00', 'time_zone must be an IANA time zone'],
+  ['0 3 * * *', '2027-01-01T00:00Z', 'time_zone must be an IANA time zone'],
   ['0 3 * * *', 'Europe/Berln', 'time_zone must be an IANA time zone'],
 ])('%s in %s is rejected', (cron, timeZone, message) => {
   expect(() => checkRecurrence({ cron, timeZone, missed: 'one' }, Date.UTC(2027, 0))).toThrow(message)

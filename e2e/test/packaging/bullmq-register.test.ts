@@ -65,6 +65,16 @@ const FILES = {
       const loaded = await next(url, context)
       return loaded.format === 'commonjs' ? { ...loaded, source: readFileSync(new URL(url)) } : loaded
     }`,
+  // A hook that does not call the next one bypasses the preload's hook.
+  'short-circuit.js': `
+    import { readFileSync } from 'node:fs'
+    import { registerHooks } from 'node:module'
+    registerHooks({
+      load: (url, context, next) =>
+        url.endsWith('/create-backend.js')
+          ? { format: 'commonjs', source: readFileSync(new URL(url), 'utf8'), shortCircuit: true }
+          : next(url, context),
+    })`,
   'add.cjs': `
     const { mail } = require('./queues.cjs')
     mail.add('welcome', {}).then(() => 'added', (error) => error.code).then(console.log).then(() => mail.close())`,
@@ -165,12 +175,15 @@ describe('as a preload,', () => {
   )
 
   // Node has deprecated `register()`, but loaders still use it.
-  test('a BullMQ that a custom loader has loaded is switched too', async () => {
-    expect(
-      await outcomeOf(process.execPath, ['--disable-warning=DEP0205', '--import', './loader.js', 'add.cjs']),
-    ).toEqual(quietly('added\n'))
-    expect(redisConnectionCount).toBe(0)
-  })
+  test.each(['./loader.js', './short-circuit.js'])(
+    'a BullMQ that the custom loader %s has loaded is switched too',
+    async (loader) => {
+      expect(
+        await outcomeOf(process.execPath, ['--disable-warning=DEP0205', '--import', loader, 'add.cjs']),
+      ).toEqual(quietly('added\n'))
+      expect(redisConnectionCount).toBe(0)
+    },
+  )
 
   test('a program without BullMQ needs no settings, and loads only the preload', async () => {
     const list = "Object.keys(require.cache).map((file) => path.basename(file)).join(' ')"

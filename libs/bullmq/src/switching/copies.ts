@@ -1,4 +1,5 @@
-import Module, { createRequire } from 'node:module'
+import { subscribe } from 'node:diagnostics_channel'
+import { createRequire, registerHooks } from 'node:module'
 import { join } from 'node:path'
 import type { BackendFactory } from 'bullmq'
 
@@ -22,10 +23,12 @@ export interface Copy {
   owns(instance: object): boolean
 }
 
-type Compile = (this: NodeJS.Module, source: string, file: string, ...more: unknown[]) => unknown
-
 /** Matches the base class's file in either build. It omits the package's name, which an alias changes. */
 const BASE_CLASS_FILE = /^(.*)[\\/]dist[\\/](cjs|esm)[\\/]classes[\\/]queue-base\.js$/
+const REGISTRY_URL_END = '/dist/cjs/utils/create-backend.js'
+const REGISTRY_CHANNEL = 'sluice.bullmq.registry'
+/** Becomes the last line of a registry's module, because Node has no hook that runs after a module's evaluation. */
+const ANNOUNCEMENT = `\n;require('node:diagnostics_channel').channel('${REGISTRY_CHANNEL}').publish(module)\n`
 
 /** Lists the copies in Node's module cache. BullMQ's entry point is CommonJS, so they include those that ES modules import. */
 export function loadedCopies(): Copy[] {
@@ -53,16 +56,21 @@ export function loadedCopies(): Copy[] {
   })
 }
 
-/** Calls the listener as soon as Node's CommonJS loader has evaluated a copy's registry, before any code can read its default. */
+/** Calls the listener as soon as Node has evaluated a copy's registry, before any code can read its default. */
 export function onRegistryLoaded(listener: (registry: BackendRegistry) => void): void {
-  const prototype = Module.prototype as unknown as { _compile: Compile }
-  const compile = prototype._compile
-  prototype._compile = function (source, file, ...more) {
-    const result = compile.call(this, source, file, ...more)
-    const registry = file.endsWith('create-backend.js') ? registryIn(this) : undefined
+  subscribe(REGISTRY_CHANNEL, (module) => {
+    const registry = registryIn(module as NodeJS.Module)
     if (registry !== undefined) listener(registry)
-    return result
-  }
+  })
+  registerHooks({
+    load(url, context, nextLoad) {
+      const loaded = nextLoad(url, context)
+      const { source } = loaded
+      if (!url.endsWith(REGISTRY_URL_END) || loaded.format === 'module' || !source) return loaded
+      const text = typeof source === 'string' ? source : new TextDecoder().decode(source)
+      return { ...loaded, source: text + ANNOUNCEMENT }
+    },
+  })
 }
 
 export function defaultsToRedis(registry: BackendRegistry | undefined): boolean {

@@ -29,7 +29,7 @@ export class Preload {
 
   /**
    * Schedules the check of an instance whose constructor has just begun, and switches its copy if a custom loader has bypassed
-   * the CommonJS loader. That is in time for BullMQ 6.9, but 6.2 has already read the default for this instance.
+   * the preload's hook. That is in time for BullMQ 6.9, but 6.2 has already read the default for this instance.
    */
   watch(instance: BullmqInstance): void {
     const type = instance.constructor

@@ -34,9 +34,12 @@ test.each([
   [undefined, 'Europe/Oslo'],
   ['local', 'Europe/Oslo'],
   ['Asia/Tokyo', 'Asia/Tokyo'],
-  ['UTC+3', 'Etc/GMT-3'],
-  ['utc-08:00', 'Etc/GMT+8'],
-  ['UTC+5:30', 'Asia/Kolkata'],
+  ['UTC+3', '+03:00'],
+  ['utc-08:00', '-08:00'],
+  ['UTC+5:30', '+05:30'],
+  ['UTC-0:17', '-00:17'],
+  ['UTC-0', 'UTC'],
+  ['UTC+3:75', 'UTC+3:75'],
 ])('the tz %s is the time zone %s', (tz, timeZone) => {
   expect(timeZoneOf(tz, { name: 'Europe/Oslo', offsetMinutes: -60 })).toBe(timeZone)
 })
@@ -44,10 +47,10 @@ test.each([
 test.each([
   ['GMT', '+00:00', 0, 'UTC'],
   ['', 'Etc/Unknown', 0, 'UTC'],
-  ['GMT+2', '+02:00', 120, 'Etc/GMT+2'],
-  ['JST-9', undefined, -540, 'Etc/GMT-9'],
-  [':/usr/share/zoneinfo/Asia/Kolkata', undefined, -330, 'Asia/Kolkata'],
-  [':/usr/share/zoneinfo/America/St_Johns', undefined, 210, 'America/St_Johns'],
+  ['GMT+2', '+02:00', 120, '-02:00'],
+  ['JST-9', undefined, -540, '+09:00'],
+  [':/usr/share/zoneinfo/Asia/Kolkata', undefined, -330, '+05:30'],
+  [':/usr/share/zoneinfo/America/St_Johns', undefined, 210, '-03:30'],
   ['GMT+13', '+13:00', 780, '-13:00'],
   ['GMT+2:10', '+02:10', 130, '-02:10'],
 ])('with TZ=%s, the local zone has the offset that Date applies', (_, name, offsetMinutes, timeZone) => {

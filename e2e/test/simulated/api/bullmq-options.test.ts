@@ -91,7 +91,8 @@ test.each<[object, object]>([
   [{ every: null, pattern: '0 0 * * *', tz: null }, { cron: '0 0 * * *' }],
   [{ pattern: '@weekends' }, { cron: '0 0 * * 0,6' }],
   [{ pattern: 'H/20 3 * * *' }, { cron: expect.stringMatching(/^\d+-59\/20 3 /) }],
-  [{ pattern: '0 9 * * *', tz: 'UTC+3' }, { timeZone: 'Etc/GMT-3' }],
+  [{ pattern: '0 9 * * *', tz: 'UTC+3' }, { timeZone: '+03:00' }],
+  [{ pattern: '0 9 * * *', tz: 'UTC-3:17' }, { timeZone: '-03:17' }],
   [{ pattern: '0 9 * * *', limit: '5' }, { limit: 5 }],
 ])('the scheduler %j is a schedule with %j', async (repeat, schedule) => {
   const id = 5 as never
@@ -247,8 +248,8 @@ test("a worker whose concurrency is raised emits no 'drained' while it takes a b
 
 test('a rejected upsert with a limit that has been reached keeps the scheduler', async () => {
   await queue.upsertJobScheduler('s', { every: HOUR })
-  const rejected = queue.upsertJobScheduler('s', { pattern: '0 0 * * *', tz: 'UTC+3:17', limit: 1 })
-  await expect(rejected).rejects.toThrow('UTC+3:17')
+  const rejected = queue.upsertJobScheduler('s', { pattern: '0 0 * * *', tz: 'UTC+24', limit: 1 })
+  await expect(rejected).rejects.toThrow('+24:00')
   expect(await queue.getJobSchedulers()).toMatchObject([{ key: 's', every: HOUR }])
 })
 

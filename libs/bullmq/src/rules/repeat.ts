@@ -30,31 +30,9 @@ const FIELDS: readonly Field[] = [
   { min: 0, max: 6 },
 ]
 
-/** An IANA time zone for each UTC offset that is not a whole hour, if some zone has that offset all year. */
-const ZONES_BY_OFFSET = new Map([
-  ['-9:30', 'Pacific/Marquesas'],
-  ['+3:30', 'Asia/Tehran'],
-  ['+4:30', 'Asia/Kabul'],
-  ['+5:30', 'Asia/Kolkata'],
-  ['+5:45', 'Asia/Kathmandu'],
-  ['+6:30', 'Asia/Yangon'],
-  ['+8:45', 'Australia/Eucla'],
-  ['+9:30', 'Australia/Darwin'],
-])
-
-/** The zones whose standard offset no zone has all year. A machine with such an offset is in one of them. */
-const SEASONAL_ZONES_BY_OFFSET = new Map([
-  ['-3:30', 'America/St_Johns'],
-  ['+10:30', 'Australia/Lord_Howe'],
-  ['+12:45', 'Pacific/Chatham'],
-])
-
-/** The largest offsets that have a name in `Etc`. */
-const ETC_HOURS_MAX = { '-': 12, '+': 14 }
-
 /** Matches `H`, `H(min-max)`, `H/step` and `H(min-max)/step`, but not the letter in `THU`. */
 const HASHED = /(?<![a-z])H(?![a-z])(?:\((\d+)-(\d+)\))?(?:\/(\d+))?/gi
-const FIXED_OFFSET = /^utc([+-])(\d{1,2})(?::(\d{2}))?$/i
+const FIXED_OFFSET = /^utc([+-])(\d{1,2})(?::([0-5]\d))?$/i
 
 /** Converts numeric strings, as from the environment, and omits what BullMQ treats as absent. */
 export function normalizedRepeat(repeat: RepeatableOptions): RepeatableOptions {
@@ -115,26 +93,23 @@ export function localZone(): LocalZone {
 /** Returns the broker's time zone for BullMQ's `tz`, which can also be an offset such as `UTC+3`. */
 export function timeZoneOf(tz: string | undefined, local: LocalZone): string {
   if (tz === undefined || /^(?:local|system|default)$/i.test(tz)) return localTimeZoneOf(local)
-  const [, sign, hours, minutes = '00'] = FIXED_OFFSET.exec(tz) ?? []
+  const [, sign, hours, minutes = '0'] = FIXED_OFFSET.exec(tz) ?? []
   if (hours === undefined) return tz
-  // The IANA names invert the sign, and exist only for whole hours.
-  if (minutes === '00') return `Etc/GMT${sign === '+' ? '-' : '+'}${Number(hours)}`
-  return ZONES_BY_OFFSET.get(`${sign}${Number(hours)}:${minutes}`) ?? tz
+  return offsetZoneOf((sign === '-' ? -1 : 1) * (Number(hours) * 60 + Number(minutes)))
 }
 
 /**
  * BullMQ follows `Date`. If `TZ` is not an IANA name, such as `JST-9`, `GMT+2` or a path, `Date` applies a fixed offset,
- * and `Intl` reports no name, or the offset with the opposite sign.
+ * and `Intl` reports no name, or the offset with the opposite sign. `Temporal` reports UTC, or that wrong offset.
  */
-function localTimeZoneOf(local: LocalZone): string {
-  const { name = '', offsetMinutes } = local
-  if (/^[a-z]/i.test(name) && name !== 'Etc/Unknown') return name
-  if (offsetMinutes === 0) return 'UTC'
-  const sign = offsetMinutes > 0 ? '-' : '+'
-  const hours = Math.floor(Math.abs(offsetMinutes) / 60)
-  const minutes = String(Math.abs(offsetMinutes) % 60).padStart(2, '0')
-  const offset = `${sign}${hours}:${minutes}`
-  const isNamed = minutes === '00' ? hours <= ETC_HOURS_MAX[sign] : ZONES_BY_OFFSET.has(offset)
-  if (isNamed) return timeZoneOf(`UTC${offset}`, local)
-  return SEASONAL_ZONES_BY_OFFSET.get(offset) ?? `${sign}${String(hours).padStart(2, '0')}:${minutes}`
+function localTimeZoneOf({ name = '', offsetMinutes }: LocalZone): string {
+  return /^[a-z]/i.test(name) && name !== 'Etc/Unknown' ? name : offsetZoneOf(-offsetMinutes)
+}
+
+/** Returns the time zone that is a fixed number of minutes ahead of UTC, such as `+05:30`. */
+function offsetZoneOf(aheadMinutes: number): string {
+  if (aheadMinutes === 0) return 'UTC'
+  const size = Math.abs(aheadMinutes)
+  const parts = [Math.floor(size / 60), size % 60].map((part) => String(part).padStart(2, '0'))
+  return `${aheadMinutes < 0 ? '-' : '+'}${parts.join(':')}`
 }

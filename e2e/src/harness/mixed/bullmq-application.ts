@@ -1,8 +1,9 @@
 /**
  * A BullMQ application on the backend and the client library of any build. It runs one step, and prints the result as JSON:
  *
- *     node bullmq-application.js <root of the build> <cluster URL> <write | read | finish>
+ *     node bullmq-application.js <root of the build> <cluster URL> <queue> <write | read | finish>
  */
+import { topicOf } from '@sluice/bullmq'
 import { type Job, type JobsOptions, Queue, Worker } from 'bullmq'
 import { switchToBuild } from './bullmq-build.js'
 
@@ -11,15 +12,29 @@ const TOKEN = 'token'
 /** With a prefix, the topic's name has a hash, which must not change. */
 const OPTIONS = { connection: {}, prefix: 'shop' }
 const STATES = ['waiting', 'prioritized', 'delayed', 'active', 'completed', 'failed'] as const
-const REMOVED = ['cleaned', 'self-removed', 'removed-completed', 'removed-failed', 'removed-waiting']
+const LIMITER = { max: 2000, duration: 1000 }
+const REMOVED = [
+  'ruled-out',
+  'cleaned',
+  'self-removed',
+  'removed-completed',
+  'removed-failed',
+  'removed-waiting',
+]
 
-const [root, url, step] = process.argv.slice(2) as [string, string, 'write' | 'read' | 'finish']
+const [root, url, queueName, step] = process.argv.slice(2) as [
+  string,
+  string,
+  string,
+  'write' | 'read' | 'finish',
+]
 const sluice = await switchToBuild(root, url)
-const queue = new Queue('mail', OPTIONS)
+const queue = new Queue(queueName, OPTIONS)
 const result = await { write, read, finish }[step]()
 await queue.close()
 await sluice.close()
-console.log(JSON.stringify(result ?? null))
+// The step `write` leaves a worker open.
+process.stdout.write(JSON.stringify(result ?? null), () => process.exit())
 
 function add(name: string, options: JobsOptions = {}): Promise<Job> {
   return queue.add(name, { to: name }, { jobId: name, ...options })
@@ -32,7 +47,7 @@ async function nextJob(worker: Worker): Promise<Job> {
   }
 }
 
-/** Leaves a paused queue with a job in every state that outlasts a worker, and with every kind of note that it can show. */
+/** Leaves a paused queue with a job in every state that outlasts a worker, and with every kind of note that this build writes. */
 async function write(): Promise<void> {
   await writeAttempts()
   await queue.pause()
@@ -46,10 +61,12 @@ async function write(): Promise<void> {
   const template = { name: 'report', data: { pages: 2 }, opts: { attempts: 3 } }
   await queue.upsertJobScheduler('monthly', { every: 30 * DAY_MS, startDate: Date.now() + DAY_MS }, template)
   await queue.setGlobalRateLimit(500, 1000)
+  await queue.rateLimit(DAY_MS)
+  await new Worker(queue.name, null, { ...OPTIONS, name: 'crashed', limiter: LIMITER }).waitUntilReady()
 }
 
 async function writeAttempts(): Promise<void> {
-  const worker = new Worker(queue.name, null, { ...OPTIONS, removeOnFail: { count: 100 } })
+  let worker = new Worker(queue.name, null, { ...OPTIONS, removeOnComplete: { count: 0 } })
   const start = async (name: string, options?: JobsOptions): Promise<Job> => {
     await add(name, options)
     return nextJob(worker)
@@ -57,6 +74,13 @@ async function writeAttempts(): Promise<void> {
   const complete = (job: Job, value: unknown): Promise<unknown> => job.moveToCompleted(value, TOKEN, false)
   const fail = (job: Job): Promise<unknown> => job.moveToFailed(new Error('no paper'), TOKEN, false)
 
+  await complete(await start('ruled-out'), 1)
+  await worker.close()
+  worker = new Worker(queue.name, null, {
+    ...OPTIONS,
+    removeOnComplete: { count: 100 },
+    removeOnFail: { count: 100 },
+  })
   await complete(await start('cleaned'), 1)
   while ((await queue.clean(0, 0, 'completed')).length === 0);
   await complete(await start('self-removed', { removeOnComplete: true }), 1)
@@ -91,17 +115,28 @@ async function read(): Promise<object> {
     reappeared: removed.flatMap((job) => job?.id ?? []),
     counts: await queue.getJobCounts(...STATES),
     isPaused: await queue.isPaused(),
+    isRateLimited: (await queue.getRateLimitTtl()) > 0,
     meta: await queue.getMeta(),
     schedulers: await queue.getJobSchedulers(),
   }
 }
 
-/** Adds duplicates, runs every unfinished or failed job, and returns what the worker has received. */
-async function finish(): Promise<unknown[]> {
+/**
+ * Adds duplicates, reuses the ids of the removed jobs, and runs every unfinished or failed job. Returns what the worker has
+ * received, and the group's settings without the global rate limit.
+ */
+async function finish(): Promise<object> {
+  for (const jobId of REMOVED) await queue.add('reused', jobId, { jobId })
   for (const id of ['sent', 'jammed', 'updated', 'postponed']) await queue.add('duplicate', {}, { jobId: id })
   await queue.add('duplicate', {}, { deduplication: { id: 'once' } })
   await (await queue.getJob('jammed'))!.retry()
   await queue.promoteJobs()
+  await queue.removeRateLimitKey()
+  await queue.removeGlobalRateLimit()
+  const { settings } = await sluice.request(
+    'GET',
+    `/topics/${topicOf(queue.name, OPTIONS.prefix)}/groups/workers`,
+  )
   await queue.resume()
   const worker = new Worker(queue.name, null, OPTIONS)
   const received: unknown[] = []
@@ -112,5 +147,5 @@ async function finish(): Promise<unknown[]> {
     await job.moveToCompleted(null, TOKEN, false)
   }
   await worker.close()
-  return received
+  return { received, settings }
 }

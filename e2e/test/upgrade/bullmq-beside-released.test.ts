@@ -1,7 +1,7 @@
-// The backend of a release hides completed jobs, while the current one discards them. They share a queue at the latest level.
+// The previous release's backend shares a queue with the current one, on that release's cluster and after its upgrade.
 import path from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals'
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals'
 import * as currentBackend from '@sluice/bullmq'
 import * as currentClient from '@sluice/client'
 import { eventually } from '@sluice/foundation/testing'
@@ -14,20 +14,20 @@ import {
   Worker,
   type WorkerOptions,
 } from 'bullmq'
+import { FEATURES } from '@sluice/metadata'
 import { currentBuild, releasedBuild } from '../../src/harness/mixed/build.js'
 import { MixedCluster } from '../../src/harness/mixed/mixed-cluster.js'
 import { POSTGRES_URL } from './mixed-checks.js'
 
 type Version = 'old' | 'new'
 
+const RELEASE = '0.10.0'
 const connection = {}
 const TOKEN = 'token'
 const WAIT_MS = 120_000
 const PAIRS: [Version, Version][] = [
-  ['old', 'old'],
   ['old', 'new'],
   ['new', 'old'],
-  ['new', 'new'],
 ]
 
 let cluster: MixedCluster
@@ -40,13 +40,13 @@ const opened: { close(): Promise<void> }[] = []
 beforeAll(async () => {
   const load = <Module>(library: string): Promise<Module> =>
     import(
-      pathToFileURL(path.join(releasedBuild('0.9.0').root, 'libs', library, 'dist/index.js')).href
+      pathToFileURL(path.join(releasedBuild(RELEASE).root, 'libs', library, 'dist/index.js')).href
     ) as Promise<Module>
   const [client, backend] = [
     await load<typeof currentClient>('client'),
     await load<typeof currentBackend>('bullmq'),
   ]
-  cluster = await MixedCluster.start(currentBuild(), POSTGRES_URL, 1)
+  cluster = await MixedCluster.start(releasedBuild(RELEASE), POSTGRES_URL, 1)
   const url = `http://127.0.0.1:${cluster.loadBalancer.plan.port}`
   clients = { old: new client.Sluice(url), new: new currentClient.Sluice(url) }
   factories = {
@@ -102,57 +102,70 @@ async function expectCompleted(ids: string, gone: string): Promise<void> {
   expect((await clients.new.queue(name).countJobs()).completed.count).toBe(ids.length)
 }
 
-test.each(PAIRS)(
-  'with an %s producer and an %s worker, a removed job is gone and frees its id, and a kept one keeps it',
-  async (producer, consumer) => {
-    const [queue, worker] = [queueOf(producer), workerOf(consumer)]
-    await complete(queue, worker, 'a')
-    for (let count = 0; count < 2; count++) await complete(queue, worker, 'b', { removeOnComplete: true })
-    await expectCompleted('a', 'b')
-    await complete(queue, worker, 'c', { removeOnComplete: true })
-    await worker.close()
-    await expectCompleted('a', 'bc')
-    for (const version of ['old', 'new'] as const) await queueOf(version).add('send', {}, { jobId: 'a' })
-    expect(await queue.getWaitingCount()).toBe(0)
-  },
-  WAIT_MS,
-)
+async function upgrade(): Promise<void> {
+  await cluster.stop()
+  await cluster.up(currentBuild())
+  await eventually(() => cluster.api.must('PATCH', '/settings', { feature_level: FEATURES.max }), WAIT_MS)
+}
 
-test.each(PAIRS.slice(1, 3))(
-  'what an %s process removes, cleans and trims is gone for an %s one, which can use its ids',
-  async (remover, other) => {
-    const [queue, otherQueue, worker] = [queueOf(remover), queueOf(other), workerOf(remover)]
-    for (const id of 'abcd') await complete(queue, worker, id)
-    expect([await queue.clean(0, 1), await queue.remove('c')]).toEqual([['a'], 1])
-    await complete(otherQueue, worker, 'c')
-    await expectCompleted('cdb', 'a')
-    await complete(queue, worker, 'e', { removeOnComplete: 2 })
-    await complete(otherQueue, worker, 'b')
-    await worker.close()
-    await expectCompleted('bec', 'ad')
-  },
-  WAIT_MS,
-)
+describe.each([
+  [`a cluster of ${RELEASE}`, () => Promise.resolve()],
+  ['an upgraded cluster', upgrade],
+])('on %s,', (_, prepare) => {
+  beforeAll(prepare, 2 * WAIT_MS)
 
-test(
-  "the jobs that an old worker's rule has hidden stay hidden when a new worker has another rule",
-  async () => {
-    const [queue, hiding] = [queueOf('new'), workerOf('old', { removeOnComplete: { count: 0 } })]
-    for (const id of 'aba') await complete(queue, hiding, id)
-    await hiding.close()
-    await complete(queue, workerOf('new'), 'c')
-    await expectCompleted('c', 'ab')
-  },
-  WAIT_MS,
-)
+  test.each(PAIRS)(
+    'with an %s producer and an %s worker, a removed job is gone and frees its id, and a kept one keeps it',
+    async (producer, consumer) => {
+      const [queue, worker] = [queueOf(producer), workerOf(consumer)]
+      await complete(queue, worker, 'a')
+      for (let count = 0; count < 2; count++) await complete(queue, worker, 'b', { removeOnComplete: true })
+      await expectCompleted('a', 'b')
+      await complete(queue, worker, 'c', { removeOnComplete: true })
+      await worker.close()
+      await expectCompleted('a', 'bc')
+      for (const version of ['old', 'new'] as const) await queueOf(version).add('send', {}, { jobId: 'a' })
+      expect(await queue.getWaitingCount()).toBe(0)
+    },
+    WAIT_MS,
+  )
 
-test.each(PAIRS.slice(1, 3))(
-  'an %s waitUntilFinished() returns the result of a job that an %s worker has removed',
-  async (waiter, consumer) => {
-    const events = openIn(waiter, () => new QueueEvents(name, { connection }))
-    await events.waitUntilReady()
-    const job = await complete(queueOf(waiter), workerOf(consumer), 'a', { removeOnComplete: true })
-    expect(await job.waitUntilFinished(events)).toBe('a sent')
-  },
-  WAIT_MS,
-)
+  test.each(PAIRS)(
+    'what an %s process removes, cleans and trims is gone for an %s one, which can use its ids',
+    async (remover, other) => {
+      const [queue, otherQueue, worker] = [queueOf(remover), queueOf(other), workerOf(remover)]
+      for (const id of 'abcd') await complete(queue, worker, id)
+      expect([await queue.clean(0, 1), await queue.remove('c')]).toEqual([['a'], 1])
+      await complete(otherQueue, worker, 'c')
+      await expectCompleted('cdb', 'a')
+      await complete(queue, worker, 'e', { removeOnComplete: 2 })
+      await complete(otherQueue, worker, 'b')
+      await worker.close()
+      await expectCompleted('bec', 'ad')
+    },
+    WAIT_MS,
+  )
+
+  test.each(PAIRS)(
+    "the jobs that an %s worker's rule has removed stay gone when an %s worker has another rule",
+    async (first, second) => {
+      const [queue, removing] = [queueOf('new'), workerOf(first, { removeOnComplete: { count: 0 } })]
+      for (const id of 'aba') await complete(queue, removing, id)
+      await removing.close()
+      await complete(queue, workerOf(second), 'c')
+      await expectCompleted('c', 'ab')
+    },
+    WAIT_MS,
+  )
+
+  test.each(PAIRS)(
+    'an %s waitUntilFinished() returns the result of a job that an %s worker has removed',
+    async (waiter, consumer) => {
+      const events = openIn(waiter, () => new QueueEvents(name, { connection }))
+      await events.waitUntilReady()
+      const job = await complete(queueOf(waiter), workerOf(consumer), 'a', { removeOnComplete: true })
+      expect(await job.waitUntilFinished(events)).toBe('a sent')
+    },
+    WAIT_MS,
+  )
+})

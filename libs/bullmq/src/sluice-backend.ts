@@ -20,10 +20,10 @@
 import type { Sluice } from '@sluice/client'
 import type { BackendFactory, QueueOptions } from 'bullmq'
 import { createBackend } from './backend/backend.js'
-import { Levels } from './compat/levels.js'
 import { noFlows } from './errors.js'
 import { warnIfUntested } from './option-warnings.js'
 import { SharedQueue } from './queue/shared-queue.js'
+import { ConvertingStore } from './stored/converting-store.js'
 import { loadedCopies } from './switching/copies.js'
 import { checkManualSwitch, IS_SLUICE } from './switching/not-switched.js'
 import { topicOf } from './topic-name.js'
@@ -50,7 +50,7 @@ export function backendFactoryOf(sluice: Sluice): BackendFactory {
     if (withBlockingConnection) checkWorkerOptions(options)
     const topic = topicOf(name, (options as QueueOptions).prefix)
     const entry = open.get(topic) ?? {
-      queue: new SharedQueue(sluice, topic, (queue) => new Levels(queue)),
+      queue: new SharedQueue(sluice, topic, (queue) => new ConvertingStore(queue)),
       userCount: 0,
     }
     open.set(topic, entry)

@@ -1,4 +1,4 @@
-// The rules for keeping finished jobs, with hidden jobs at feature level 10, and with discards at level 11.
+// The rules for keeping finished jobs.
 import { beforeEach, describe, expect, test } from '@jest/globals'
 import { sluiceBackend } from '@sluice/bullmq'
 import { type JobsOptions, Queue, setDefaultBackendFactory, Worker, type WorkerOptions } from 'bullmq'
@@ -31,12 +31,10 @@ async function finishOne(
 const idsIn = async (state: 'completed' | 'failed') => (await queue.getJobs(state)).map(({ id }) => id)
 
 describe.each([
-  [10, 'completed', 'removeOnComplete'],
-  [10, 'failed', 'removeOnFail'],
-  [11, 'completed', 'removeOnComplete'],
-  [11, 'failed', 'removeOnFail'],
-] as const)('at level %i, %s jobs', (featureLevel, state, option) => {
-  useCluster({ brokers: 1, featureLevel, topics: { prefix: 'keeping' } })
+  ['completed', 'removeOnComplete'],
+  ['failed', 'removeOnFail'],
+] as const)('%s jobs', (state, option) => {
+  useCluster({ brokers: 1, topics: { prefix: 'keeping' } })
   beforeEach(() => {
     // As in separate processes, no two objects share any state.
     setDefaultBackendFactory((...args) => sluiceBackend(sluice)(...args))

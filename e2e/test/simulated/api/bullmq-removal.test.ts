@@ -1,4 +1,4 @@
-// From feature level 11, the broker decides about BullMQ's ids, removals, counts and lists.
+// The broker decides about BullMQ's ids, removals, counts and lists.
 import { expect, jest, test } from '@jest/globals'
 import { sluiceBackend } from '@sluice/bullmq'
 import { type Message, type Sluice, SluiceError } from '@sluice/client'
@@ -19,8 +19,6 @@ import { cluster, connect, onCleanup, sluice, useClusterPerTest } from '../fixtu
 const connection = {}
 const TOKEN = 'token'
 const LARGE = 'x'.repeat(70_000)
-/** Covers a routine verification. */
-const NOTICE_MS = 8000
 
 const start = useClusterPerTest({
   brokers: 1,
@@ -69,6 +67,29 @@ function clientWithoutEvents(): Sluice {
   return Object.assign(client, { publish: lossy })
 }
 
+/** Returns a client whose acks never discard, like those of the releases that hid completed jobs. */
+function clientWithoutDiscards(): Sluice {
+  const client = connect()
+  const nativeWork = client.work.bind(client)
+  const keeping = (topic: string, options: object, handle: (message: Message) => unknown) =>
+    nativeWork(topic, options, (message) => {
+      const ackAndWait = message.ackAndWait.bind(message)
+      return handle(
+        Object.assign(message, { ackAndWait: (given: object) => ackAndWait({ ...given, discard: false }) }),
+      )
+    })
+  return Object.assign(client, { work: keeping })
+}
+
+/** Stores notes as an earlier release has left them. `null` is a tombstone. */
+async function storeNotes(notes: Readonly<Record<string, unknown>>): Promise<void> {
+  for (const [key, value] of Object.entries(notes))
+    await (value === null
+      ? sluice.publish('mail.bullmq-notes', null, { key, tombstone: true })
+      : sluice.publish('mail.bullmq-notes', JSON.stringify(value), { key }))
+}
+
+const statusOfKey = (key: string) => sluice.job({ topic: 'mail', id: `key:${key}` }).status()
 const idsOf = (jobs: readonly Job[]) => jobs.map(({ id }) => id).join('')
 const storedCount = async () => (await sluice.queue('mail').countJobs()).completed.count
 const bulkOf = (ids: string, options: JobsOptions = {}) =>
@@ -98,21 +119,25 @@ test('a failed job keeps its id beyond the deduplication window, and also after 
   expect(await openQueue().getJobState('a')).toBe('waiting')
 })
 
-test('remove() finds a retried job that has lost its key at level 10', async () => {
-  await start({ featureLevel: 10 })
+test.each<[string, (queue: Queue) => Promise<unknown>]>([
+  ["BullMQ's", (queue) => queue.retryJobs()],
+  ['a native', () => sluice.queue('mail').retryJobs({ all: true })],
+])('remove() finds a job of version 0.9.0 that has lost its key, after %s retry', async (_, retry) => {
+  await start()
   const [queue, worker] = [openQueue(), work(null)]
-  await queue.add('send', 1, { jobId: 'a' })
+  await queue.waitUntilReady()
+  const headers = { name: 'send', bullmq: JSON.stringify({ opts: { jobId: 'a' } }) }
+  await sluice.publish('mail', '1', { dedupKey: 'a', dedupUntil: 'finished', headers })
   await sluice.alterTopic('mail', { dedupWindowMs: 1000 })
   await (await worker.getNextJob(TOKEN)).moveToFailed(new Error('bounced'), TOKEN, false)
   await worker.close()
   await eventually(async () => {
     await delay(10_000)
-    expect((await sluice.job({ topic: 'mail', id: 'key:a' }).status()).state).toBe('unknown')
+    expect((await statusOfKey('a')).state).toBe('unknown')
   }, 600_000)
-  await sluice.request('PATCH', '/settings', { feature_level: 11 })
-  await queue.retryJobs()
-  expect(await openQueue().remove('a')).toBe(1)
-  expect(await queue.getWaitingCount()).toBe(0)
+  await retry(queue)
+  expect(await queue.getWaitingCount()).toBe(1)
+  expect([await openQueue().remove('a'), await queue.getWaitingCount()]).toEqual([1, 0])
 })
 
 test('jobs that are added together run once, although the first is removed as it finishes', async () => {
@@ -227,29 +252,71 @@ test('waitUntilFinished() does not return the result of an earlier job with the 
   await expect(second.waitUntilFinished(events)).rejects.toThrow('Missing key for job')
 })
 
-test('running processes notice the raise to level 11, and turn their hidden jobs into discards', async () => {
-  await start({ featureLevel: 10 })
-  const [queue, worker] = [openQueue(), work(null)]
-  await complete(queue, worker, { jobId: 'a' })
-  await delay(10)
-  await queue.clean(0, 0)
-  await complete(queue, worker, { jobId: 'b', removeOnComplete: true })
-  for (const jobId of 'cd') await complete(queue, worker, { jobId })
-  await queue.remove('c')
-  expect([await storedCount(), await queue.getCompletedCount()]).toEqual([4, 1])
+/** Leaves the completed job d, and three hidden ones: a by `clean()`, b by its own rule, and c by `remove()`. */
+async function storeHiddenJobs(): Promise<void> {
+  const [queue, worker] = [openQueue(), work(null, {}, clientWithoutDiscards())]
+  for (const jobId of 'abcd') {
+    await complete(queue, worker, { jobId, removeOnComplete: jobId === 'b' })
+    await delay(10)
+  }
+  await Promise.all([queue.close(), worker.close()])
+  await storeNotes({
+    'time/cleanedBefore': (await statusOfKey('a')).finishedAt! + 1,
+    'flag/removeOnComplete': true,
+    [`removed/${(await statusOfKey('c')).receiptId}`]: true,
+    'converted/completed': null,
+  })
+  expect(await storedCount()).toBe(4)
+}
 
-  await sluice.request('PATCH', '/settings', { feature_level: 11 })
-  await delay(NOTICE_MS)
-  await complete(queue, worker, { jobId: 'b', removeOnComplete: true })
-  await queue.add('send', 1, { jobId: 'd' })
-  expect(await queue.getJobCounts('completed', 'waiting')).toMatchObject({ completed: 1, waiting: 0 })
-  expect(await storedCount()).toBe(1)
-  expect(await queue.getWorkers()).toHaveLength(1)
+test('jobs that an earlier release has hidden are not found, and a count discards them', async () => {
+  await start()
+  await storeHiddenJobs()
+  const queue = openQueue()
+  expect(
+    idsOf((await Promise.all([...'abcd'].map((id) => queue.getJob(id)))).flatMap((job) => job ?? [])),
+  ).toBe('d')
+  expect([await queue.getCompletedCount(), await storedCount()]).toEqual([1, 1])
 })
+
+test('jobs that an earlier release has hidden free their ids', async () => {
+  await start()
+  await storeHiddenJobs()
+  const queue = openQueue()
+  for (const jobId of 'abcd') await queue.add('send', 2, { jobId })
+  expect(idsOf(await queue.getJobs('waiting', 0, -1, true))).toBe('abc')
+})
+
+test('a key with only consume counts and lists a queue with hidden jobs', async () => {
+  await start()
+  await storeHiddenJobs()
+  const { key } = await sluice.request('POST', '/access-keys', { scopes: ['consume:mail*'] })
+  const monitor = openQueue(connect({ key: key as string }))
+  expect([await monitor.getCompletedCount(), idsOf(await monitor.getCompleted())]).toEqual([1, 'd'])
+})
+
+test.each([
+  ['was never checked', { 'converted/completed': null }],
+  ['was checked long ago', { 'converted/completed': { cleanedBefore: 0, scannedTo: 0, checkedAt: 1 } }],
+  ['has had a hiding client since its check', { 'client/hiding': null }],
+])(
+  "the jobs that a worker's rule has hidden stay gone under another rule, in a queue that %s",
+  async (_, notes) => {
+    await start()
+    const [queue, hiding] = [openQueue(), work(null)]
+    for (const jobId of 'ab') await complete(queue, hiding, { jobId })
+    await hiding.close()
+    await storeNotes({ 'keep/completed': { count: 0 }, 'flag/removeOnComplete': true, ...notes })
+    await complete(queue, work(null), { jobId: 'c' })
+    expect([idsOf(await queue.getCompleted()), await storedCount()]).toEqual(['c', 1])
+  },
+)
 
 test('a count reads no job of a queue that has had no hiding client', async () => {
   await start()
   const [queue, worker] = [openQueue(), work(null)]
+  await worker.waitUntilReady()
+  await storeNotes({ 'flag/removeOnComplete': true })
   for (const jobId of 'abc') await complete(queue, worker, { jobId, removeOnComplete: jobId === 'b' })
   const client = connect()
   const native = client.queue('mail')
@@ -257,21 +324,6 @@ test('a count reads no job of a queue that has had no hiding client', async () =
   const lists = jest.spyOn(native, 'jobs')
   expect(await openQueue(client).getCompletedCount()).toBe(2)
   expect(lists).not.toHaveBeenCalled()
-})
-
-test('a worker stores that it discards, and how far no job is hidden', async () => {
-  await start()
-  await work(null).waitUntilReady()
-  const { messages } = await sluice.request('GET', '/topics/mail.bullmq-notes/messages?partition=1&offset=0')
-  const notes = Object.fromEntries(
-    (messages as { key: string; message: string }[]).map(({ key, message }) => [key, message]),
-  )
-  expect(Object.keys(notes)).toContainEqual(expect.stringMatching(/^client\/[\da-f-]{36}\.discards$/))
-  expect(JSON.parse(notes['converted/completed']!)).toEqual({
-    cleanedBefore: 0,
-    scannedTo: 0,
-    checkedAt: expect.any(Number),
-  })
 })
 
 test("clean() returns BullMQ's ids of a scheduler's job, and of jobs with a long or a generated id", async () => {
@@ -319,43 +371,29 @@ test.each([null, Infinity])('an age of %s removes no job', async (age) => {
   expect(idsOf(await queue.getCompleted())).toBe('cb')
 })
 
-test.each([10, 11])(
-  "at level %i, a worker's removeOnFail with a count of 0 spares the jobs that failed earlier, and their ids",
-  async (featureLevel) => {
-    await start({ featureLevel })
-    const queue = openQueue()
-    for (const [jobId, options] of [
-      ['a', {}],
-      ['b', { removeOnFail: { count: 0 } }],
-    ] as const) {
-      const worker = work(null, options)
-      await queue.add('send', 'first', { jobId })
-      await (await worker.getNextJob(TOKEN)).moveToFailed(new Error('bounced'), TOKEN, false)
-      await worker.close()
-    }
-    await queue.addBulk(bulkOf('ab'))
-    expect([idsOf(await queue.getFailed()), idsOf(await queue.getWaiting())]).toEqual(['a', 'b'])
-  },
-)
+test("a worker's removeOnFail with a count of 0 spares the jobs that failed earlier, and their ids", async () => {
+  await start()
+  const queue = openQueue()
+  for (const [jobId, options] of [
+    ['a', {}],
+    ['b', { removeOnFail: { count: 0 } }],
+  ] as const) {
+    const worker = work(null, options)
+    await queue.add('send', 'first', { jobId })
+    await (await worker.getNextJob(TOKEN)).moveToFailed(new Error('bounced'), TOKEN, false)
+    await worker.close()
+  }
+  await queue.addBulk(bulkOf('ab'))
+  expect([idsOf(await queue.getFailed()), idsOf(await queue.getWaiting())]).toEqual(['a', 'b'])
+})
 
-test.each([10, 11])('at level %i, a trim still runs after its job has been removed', async (featureLevel) => {
-  await start({ featureLevel })
+test('a trim still runs after its job has been removed', async () => {
+  await start()
   const [queue, worker] = [openQueue(), work(null, { removeOnComplete: { count: 2 } })]
   for (const jobId of 'abcde') await complete(queue, worker, { jobId })
   await queue.remove('e')
   await delay(3000)
   expect(idsOf(await queue.getCompleted())).toMatch(/^dc?$/)
-})
-
-test("soon after the level is raised, a worker's new count of 0 spares the jobs that completed earlier", async () => {
-  await start({ featureLevel: 10 })
-  const [before, keeping] = [openQueue(), work(null)]
-  await complete(before, keeping, { jobId: 'a' })
-  await keeping.close()
-  await sluice.request('PATCH', '/settings', { feature_level: 11 })
-  const queue = openQueue()
-  await complete(queue, work(null, { removeOnComplete: { count: 0 } }), { jobId: 'b' })
-  expect(idsOf(await queue.getCompleted())).toBe('a')
 })
 
 /** Returns a client whose events arrive a third of a second late. */
@@ -480,21 +518,18 @@ test.each(['add', 'a duplicate add', 'getJob'])(
   },
 )
 
-test.each([10, 11])(
-  'at level %i, a wait after a duplicate add() is not for the job that this process added earlier',
-  async (featureLevel) => {
-    await start({ featureLevel })
-    const { queue, events } = await openWithEvents()
-    const worker = work(null, {}, clientWithoutEvents())
-    const options = { jobId: 'a', removeOnComplete: true }
-    await complete(queue, worker, options, 'old')
-    await openQueue().add('send', 'new', options)
-    await delay(50)
-    const result = (await queue.add('send', 'duplicate', options)).waitUntilFinished(events)
-    await (await worker.getNextJob(TOKEN)).moveToCompleted('new', TOKEN, false)
-    expect(await result).toBe('new')
-  },
-)
+test('a wait after a duplicate add() is not for the job that this process added earlier', async () => {
+  await start()
+  const { queue, events } = await openWithEvents()
+  const worker = work(null, {}, clientWithoutEvents())
+  const options = { jobId: 'a', removeOnComplete: true }
+  await complete(queue, worker, options, 'old')
+  await openQueue().add('send', 'new', options)
+  await delay(50)
+  const result = (await queue.add('send', 'duplicate', options)).waitUntilFinished(events)
+  await (await worker.getNextJob(TOKEN)).moveToCompleted('new', TOKEN, false)
+  expect(await result).toBe('new')
+})
 
 test('a wait passes from a removed job to the job that replaces it', async () => {
   await start()
@@ -542,14 +577,10 @@ test('the next add() does not replace a debounced job that has been promoted', a
   expect((await queue.getWaiting()).map(({ data }) => data as number).sort()).toEqual([1, 2, 3, 4, 5])
 })
 
-test.each([
-  ['add()', 10],
-  ['add()', 11],
-  ['remove()', 11],
-])(
-  '%s at level %i frees the id of a job whose result has outlasted its message',
-  async (method, featureLevel) => {
-    await start({ featureLevel })
+test.each(['add()', 'remove()'])(
+  '%s frees the id of a job whose result has outlasted its message',
+  async (method) => {
+    await start()
     const [queue, worker] = [openQueue(), work(null)]
     await queue.waitUntilReady()
     await sluice.queue('mail').create({ retentionAckedMs: 1000 })
@@ -580,22 +611,19 @@ function clientThatPausesAt(method: 'cancel' | 'retry', action: () => Promise<un
   return Object.assign(client, { job })
 }
 
-test.each([10, 11])(
-  'at level %i, clean() of waiting jobs spares those that finish meanwhile',
-  async (featureLevel) => {
-    await start({ featureLevel })
-    const worker = work(null)
-    const client = clientThatPausesAt('cancel', async () => {
-      await (await worker.getNextJob(TOKEN)).moveToCompleted('sent', TOKEN, false)
-      await (await worker.getNextJob(TOKEN)).moveToFailed(new Error('bounced'), TOKEN, false)
-      await worker.close()
-    })
-    const queue = openQueue(client)
-    await queue.addBulk(bulkOf('abc'))
-    expect(await queue.clean(0, 0, 'wait')).toEqual(['c'])
-    expect([await queue.getJobState('a'), await queue.getJobState('b')]).toEqual(['completed', 'failed'])
-  },
-)
+test('clean() of waiting jobs spares those that finish meanwhile', async () => {
+  await start()
+  const worker = work(null)
+  const client = clientThatPausesAt('cancel', async () => {
+    await (await worker.getNextJob(TOKEN)).moveToCompleted('sent', TOKEN, false)
+    await (await worker.getNextJob(TOKEN)).moveToFailed(new Error('bounced'), TOKEN, false)
+    await worker.close()
+  })
+  const queue = openQueue(client)
+  await queue.addBulk(bulkOf('abc'))
+  expect(await queue.clean(0, 0, 'wait')).toEqual(['c'])
+  expect([await queue.getJobState('a'), await queue.getJobState('b')]).toEqual(['completed', 'failed'])
+})
 
 test('promote() does not redeliver a job that fails meanwhile', async () => {
   await start()
@@ -608,20 +636,17 @@ test('promote() does not redeliver a job that fails meanwhile', async () => {
   expect(await job.getState()).toBe('failed')
 })
 
-test.each([10, 11])(
-  "at level %i, clean() counts a delayed job's age from its latest attempt",
-  async (featureLevel) => {
-    await start({ featureLevel })
-    const [queue, worker] = [openQueue(), work(null)]
-    await queue.addBulk(bulkOf('ab', { attempts: 2, backoff: 3_600_000 }))
-    await delay(60_000)
-    await (await worker.getNextJob(TOKEN)).moveToFailed(new Error('bounced'), TOKEN, false)
-    await (await worker.getNextJob(TOKEN)).moveToDelayed(Date.now() + 3_600_000, TOKEN)
-    expect(await queue.clean(30_000, 0, 'delayed')).toEqual([])
-    await delay(60_000)
-    expect(await queue.clean(30_000, 0, 'delayed')).toEqual(['a', 'b'])
-  },
-)
+test("clean() counts a delayed job's age from its latest attempt", async () => {
+  await start()
+  const [queue, worker] = [openQueue(), work(null)]
+  await queue.addBulk(bulkOf('ab', { attempts: 2, backoff: 3_600_000 }))
+  await delay(60_000)
+  await (await worker.getNextJob(TOKEN)).moveToFailed(new Error('bounced'), TOKEN, false)
+  await (await worker.getNextJob(TOKEN)).moveToDelayed(Date.now() + 3_600_000, TOKEN)
+  expect(await queue.clean(30_000, 0, 'delayed')).toEqual([])
+  await delay(60_000)
+  expect(await queue.clean(30_000, 0, 'delayed')).toEqual(['a', 'b'])
+})
 
 test.each<[string, (queue: Queue) => Promise<unknown>]>([
   ['drain()', (queue) => queue.drain()],
@@ -638,19 +663,6 @@ test.each<[string, (queue: Queue) => Promise<unknown>]>([
   await remove(queue)
   expect(await queue.getWaiting()).toMatchObject([{ name: 'kept' }])
   expect(await queue.getDelayedCount()).toBe(name === 'drain(true)' ? 1 : 2)
-})
-
-test('a key with only consume counts and lists a queue with hidden jobs', async () => {
-  await start({ featureLevel: 10 })
-  const [queue, worker] = [openQueue(), work(null)]
-  await complete(queue, worker, { jobId: 'a', removeOnComplete: true })
-  for (const jobId of 'bc') await complete(queue, worker, { jobId })
-  await queue.remove('b')
-  await Promise.all([queue.close(), worker.close()])
-  await sluice.request('PATCH', '/settings', { feature_level: 11 })
-  const { key } = await sluice.request('POST', '/access-keys', { scopes: ['consume:mail*'] })
-  const monitor = openQueue(connect({ key: key as string }))
-  expect([await monitor.getCompletedCount(), idsOf(await monitor.getCompleted())]).toEqual([1, 'c'])
 })
 
 test("a custom event keeps the fields with which a job's last event names its run", async () => {
@@ -797,8 +809,8 @@ test.each([1, 40])(
   },
 )
 
-test('a completed job whose ticket was evicted stays removed at level 10, after a sweep, and at level 11', async () => {
-  await start({ featureLevel: 10 })
+test('a hidden job whose ticket was evicted stays hidden after a sweep, and is then discarded', async () => {
+  await start()
   const { client } = clientAfter(1_000_000)
   const [queue, worker] = [openQueue(client), work(null, {}, client)]
   const jobs = await queue.addBulk([1, 2].map((data) => ({ name: 'send', data, opts: { delay: 100 } })))
@@ -807,17 +819,15 @@ test('a completed job whose ticket was evicted stays removed at level 10, after 
     await (await worker.getNextJob(TOKEN)).moveToCompleted(1, TOKEN, false)
   await evictTickets()
   expect((await sluice.job({ topic: 'mail', id: jobs[0]!.id! }).status()).state).toBe('unknown')
-  await jobs[0]!.remove()
+  await storeNotes({ [`removed/${jobs[0]!.id!}`]: true })
   await delay(70_000)
-  expect(await queue.getCompleted()).toMatchObject([{ data: 2 }])
-  await sluice.request('PATCH', '/settings', { feature_level: 11 })
-  await delay(NOTICE_MS)
+  expect(await storedCount()).toBe(2)
   expect(await openQueue(client).getCompleted()).toMatchObject([{ data: 2 }])
   expect(await storedCount()).toBe(1)
 })
 
-test('a completed job whose ticket was evicted stays removed at level 10, although a sweep has just read it', async () => {
-  await start({ featureLevel: 10 })
+test('a job whose ticket was evicted stays hidden, although its note arrives after a sweep has read the job', async () => {
+  await start()
   const { client } = clientAfter(1_000_000)
   const queue = openQueue(client)
   const worker = new Worker('mail', null, { connection })
@@ -828,18 +838,20 @@ test('a completed job whose ticket was evicted stays removed at level 10, althou
   await job.updateData(2)
   await job.moveToCompleted(1, TOKEN, false)
   await evictTickets()
-  const [request, results] = [client.request.bind(client), [] as number[]]
+  const request = client.request.bind(client)
   Object.assign(client, {
     async request(method: 'POST', path: string, body?: object) {
       const response = await request(method, path, body)
       if (!path.endsWith('/job-changes')) return response
       Object.assign(client, { request })
-      results.push(await queue.remove(id!), await queue.getCompletedCount())
+      await storeNotes({ [`removed/${id!}`]: true })
+      // It makes the sweep's process read the note.
+      await queue.getMeta()
       return response
     },
   })
   await delay(70_000)
-  expect([results, await openQueue().getCompleted()]).toEqual([[1, 0], []])
+  expect([await storedCount(), await queue.getCompleted()]).toEqual([1, []])
 })
 
 test.each(['running', 'waiting'])(
@@ -1000,21 +1012,6 @@ test('a worker whose lease has expired does not complete a job that has failed a
     nativeWork(topic, given, (message) => handle(Object.assign(message, { ackAndWait: () => lose(message) })))
   const worker = work(null, {}, Object.assign(client, { work: lossy }))
   await expect(complete(openQueue(), worker, options)).rejects.toThrow('Missing key for job')
-})
-
-test('remove() finds a job that has lost its key at level 10, after a native retry', async () => {
-  await start({ featureLevel: 10 })
-  const [queue, worker] = [openQueue(), work(null)]
-  await queue.add('send', 1, { jobId: 'a' })
-  await sluice.alterTopic('mail', { dedupWindowMs: 1000 })
-  await (await worker.getNextJob(TOKEN)).moveToFailed(new Error('bounced'), TOKEN, false)
-  await worker.close()
-  await eventually(async () => {
-    await delay(10_000)
-    expect((await sluice.job({ topic: 'mail', id: 'key:a' }).status()).state).toBe('unknown')
-  }, 600_000)
-  await sluice.queue('mail').retryJobs({ all: true })
-  expect([await queue.remove('a'), await queue.getWaitingCount()]).toEqual([1, 0])
 })
 
 test('drain() spares a job that a stopping worker has released between the days of its delay', async () => {

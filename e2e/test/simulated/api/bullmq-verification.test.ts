@@ -146,24 +146,21 @@ describe('with a key that lacks admin', () => {
     expect(app.errors).toEqual([])
   })
 
-  test.each([11, 10])(
-    'at level %i, a worker and a reader leave the creation to a key with admin',
-    async (featureLevel) => {
-      await start({ featureLevel })
-      recordWarnings()
-      await setDefaultLimit()
-      const app = await applicationWith('publish:mail*', 'consume:mail*')
-      app.worker()
-      await app.queue().waitUntilReady()
-      await delay(NOTICE_MS)
-      await expect(sluice.describeTopic('mail')).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' })
-      expect(app.errors.length).toBeLessThan(20)
-      await application().queue().add('send', 'first')
-      await delay(NOTICE_MS)
-      expect(app.ran).toEqual(['first'])
-      expect((await settings())[0]).toEqual(COMPLETE[0])
-    },
-  )
+  test('a worker and a reader leave the creation to a key with admin', async () => {
+    await start()
+    recordWarnings()
+    await setDefaultLimit()
+    const app = await applicationWith('publish:mail*', 'consume:mail*')
+    app.worker()
+    await app.queue().waitUntilReady()
+    await delay(NOTICE_MS)
+    await expect(sluice.describeTopic('mail')).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' })
+    expect(app.errors.length).toBeLessThan(20)
+    await application().queue().add('send', 'first')
+    await delay(NOTICE_MS)
+    expect(app.ran).toEqual(['first'])
+    expect((await settings())[0]).toEqual(COMPLETE[0])
+  })
 
   test('a producer creates no group, so a key with admin gives it its period', async () => {
     await start()
@@ -206,22 +203,18 @@ describe('with a key that lacks admin', () => {
     expect(await groupSettings()).toMatchObject({ deliveries_max: 5 })
   })
 
-  test.each([11, 10])(
-    'at level %i, add() fails while a default limit could delete the job',
-    async (featureLevel) => {
-      await start({ featureLevel })
-      recordWarnings()
-      await setDefaultLimit()
-      const queue = (await applicationWith('publish:mail*', 'consume:mail*')).queue()
-      await expect(queue.add('send', 'lost')).rejects.toMatchObject({ code: 'FORBIDDEN', outcome: 'no' })
-      // A process of version 0.9.0 removes the limit only if it creates the group.
-      await expect(groupSettings()).rejects.toMatchObject({ code: 'GROUP_NOT_FOUND' })
-      await application().queue().waitUntilReady()
-      await queue.add('send', 'kept')
-      expect((await settings(['']))[0]).not.toHaveProperty('retention_ms')
-      expect(await queue.getWaiting()).toMatchObject([{ data: 'kept' }])
-    },
-  )
+  test('add() fails while a default limit could delete the job', async () => {
+    await start()
+    recordWarnings()
+    await setDefaultLimit()
+    const queue = (await applicationWith('publish:mail*', 'consume:mail*')).queue()
+    await expect(queue.add('send', 'lost')).rejects.toMatchObject({ code: 'FORBIDDEN', outcome: 'no' })
+    await expect(groupSettings()).rejects.toMatchObject({ code: 'GROUP_NOT_FOUND' })
+    await application().queue().waitUntilReady()
+    await queue.add('send', 'kept')
+    expect((await settings(['']))[0]).not.toHaveProperty('retention_ms')
+    expect(await queue.getWaiting()).toMatchObject([{ data: 'kept' }])
+  })
 
   test.each(['mail*', 'mail'])(
     'after a key for %s has created the main topic, every process rejects jobs until the repair',
@@ -310,19 +303,16 @@ describe('with a key that lacks admin', () => {
     expect(await settings([''])).toEqual([{ dedup_window_ms: DAY, partitions_max: 1 }])
   })
 
-  test.each([11, 10])(
-    'at level %i, a running producer accepts the topic that an operator creates',
-    async (featureLevel) => {
-      await start({ featureLevel })
-      recordWarnings()
-      await setDefaultLimit()
-      const queue = (await applicationWith('publish:mail*', 'consume:mail*')).queue()
-      await queue.waitUntilReady()
-      await sluice.createTopic('mail')
-      await queue.add('send', 'first')
-      expect(await sluice.listOffsets('mail')).toMatchObject([{ end: 1 }])
-    },
-  )
+  test('a running producer accepts the topic that an operator creates', async () => {
+    await start()
+    recordWarnings()
+    await setDefaultLimit()
+    const queue = (await applicationWith('publish:mail*', 'consume:mail*')).queue()
+    await queue.waitUntilReady()
+    await sluice.createTopic('mail')
+    await queue.add('send', 'first')
+    expect(await sluice.listOffsets('mail')).toMatchObject([{ end: 1 }])
+  })
 
   test('a topic that a publish has created is repaired after a restore', async () => {
     await start({ env: { SLUICE_READ_MANAGER_COUNT: '1' } })
@@ -336,20 +326,17 @@ describe('with a key that lacks admin', () => {
     expect(await settings()).toEqual(COMPLETE)
   })
 
-  test.each([11, 10])(
-    'at level %i, a native queue accepts jobs from a key that may only publish',
-    async (featureLevel) => {
-      await start({ featureLevel })
-      const warnings = recordWarnings()
-      await setDefaultLimit()
-      await sluice.queue('mail').create()
-      await (await applicationWith('publish:mail*')).queue().add('send', 'first')
-      expect(await sluice.listOffsets('mail')).toMatchObject([{ end: 1 }])
-      expect(warnings()).toContainEqual(
-        expect.stringMatching(/^SLUICE_BULLMQ_DEFAULT_RETENTION: .* in mail\.$/),
-      )
-    },
-  )
+  test('a native queue accepts jobs from a key that may only publish', async () => {
+    await start()
+    const warnings = recordWarnings()
+    await setDefaultLimit()
+    await sluice.queue('mail').create()
+    await (await applicationWith('publish:mail*')).queue().add('send', 'first')
+    expect(await sluice.listOffsets('mail')).toMatchObject([{ end: 1 }])
+    expect(warnings()).toContainEqual(
+      expect.stringMatching(/^SLUICE_BULLMQ_DEFAULT_RETENTION: .* in mail\.$/),
+    )
+  })
 
   test('a producer adds no group to a native topic, and a worker adds one with the native defaults', async () => {
     await start()
@@ -450,42 +437,36 @@ describe('with a key that lacks admin', () => {
   })
 })
 
-test.each([11, 10])(
-  'at level %i, a native queue accepts jobs, and keeps its settings',
-  async (featureLevel) => {
-    await start({ featureLevel })
-    await setDefaultLimit()
-    await sluice.queue('mail').create()
-    // A key without `admin` left such a topic in version 0.9.0.
-    await sluice.publish('mail.bullmq-logs', 'row')
-    recordWarnings()
-    const before = await groupSettings()
-    const app = application()
-    await app.queue().add('send', 'first')
-    app.worker()
-    await delay(NOTICE_MS)
-    expect(app.ran).toEqual(['first'])
-    expect(await groupSettings()).toEqual({ ...(before as object), max_stalls: 2, lease_ms: 30_000 })
-    expect((await settings())[0]).toEqual({ retention_ms: 60_000 })
-  },
-)
+test('a native queue accepts jobs, and keeps its settings', async () => {
+  await start()
+  await setDefaultLimit()
+  await sluice.queue('mail').create()
+  // A key without `admin` left such a topic in version 0.9.0.
+  await sluice.publish('mail.bullmq-logs', 'row')
+  recordWarnings()
+  const before = await groupSettings()
+  const app = application()
+  await app.queue().add('send', 'first')
+  app.worker()
+  await delay(NOTICE_MS)
+  expect(app.ran).toEqual(['first'])
+  expect(await groupSettings()).toEqual({ ...(before as object), max_stalls: 2, lease_ms: 30_000 })
+  expect((await settings())[0]).toEqual({ retention_ms: 60_000 })
+})
 
-test.each([11, 10])(
-  'at level %i, a main topic that a native worker has created again keeps its limit, with a warning',
-  async (featureLevel) => {
-    await start({ featureLevel })
-    const warnings = recordWarnings()
-    const first = application().queue()
-    await first.waitUntilReady()
-    await first.close()
-    await Promise.all([wipe(['']), setDefaultLimit()])
-    await sluice.createTopic('mail')
-    await sluice.request('POST', '/consumer/register', { topic_name: 'mail', group: 'workers', ack: 'each' })
-    await application().queue().add('send', 'first')
-    expect((await settings())[0]).toEqual({ retention_ms: 60_000 })
-    expect(warnings()).toEqual([expect.stringMatching(/^SLUICE_BULLMQ_DEFAULT_RETENTION: /)])
-  },
-)
+test('a main topic that a native worker has created again keeps its limit, with a warning', async () => {
+  await start()
+  const warnings = recordWarnings()
+  const first = application().queue()
+  await first.waitUntilReady()
+  await first.close()
+  await Promise.all([wipe(['']), setDefaultLimit()])
+  await sluice.createTopic('mail')
+  await sluice.request('POST', '/consumer/register', { topic_name: 'mail', group: 'workers', ack: 'each' })
+  await application().queue().add('send', 'first')
+  expect((await settings())[0]).toEqual({ retention_ms: 60_000 })
+  expect(warnings()).toEqual([expect.stringMatching(/^SLUICE_BULLMQ_DEFAULT_RETENTION: /)])
+})
 
 test.each([
   { request: 'publish', send: (client: Sluice) => client.publish('mail', 'job') },
@@ -606,37 +587,33 @@ test('a topic whose group acknowledges automatically accepts jobs', async () => 
 })
 
 test.each([
-  { what: 'all topics', remove: () => wipe(), featureLevel: 11 },
-  { what: 'all topics', remove: () => wipe(), featureLevel: 10 },
-  { what: 'the main topic', remove: () => wipe(['']), featureLevel: 11 },
-  { what: 'the notes', remove: () => wipe(['.bullmq-notes']), featureLevel: 11 },
-  { what: 'the events', remove: () => wipe(['.bullmq-events']), featureLevel: 11 },
-  { what: 'the group', remove: deleteGroup, featureLevel: 11 },
-])(
-  'at level $featureLevel, an application continues after the deletion of $what',
-  async ({ remove, featureLevel }) => {
-    await start({ featureLevel })
-    await setDefaultLimit()
-    const app = application()
-    const queue = app.queue()
-    await Promise.all([
-      app.worker({ limiter: { max: 50, duration: 1000 } }).waitUntilReady(),
-      app.events().waitUntilReady(),
-    ])
-    await queue.add('send', 'before')
-    await eventually(() => expect(app.completed).toEqual(['before']))
-    await remove()
-    await queue.add('send', 'after')
-    await delay(NOTICE_MS)
-    // A new group also runs the jobs that the topic still has.
-    expect(app.ran.filter((data) => data === 'after')).toEqual(['after'])
-    expect(app.completed.at(-1)).toBe('after')
-    expect(await settings()).toEqual(COMPLETE)
-    expect(await groupSettings()).toMatchObject({ deliveries_max: 1, rate_limit: 50 })
-    expect(await queue.getWorkersCount()).toBe(1)
-    expect(app.errors).toEqual([])
-  },
-)
+  { what: 'all topics', remove: () => wipe() },
+  { what: 'the main topic', remove: () => wipe(['']) },
+  { what: 'the notes', remove: () => wipe(['.bullmq-notes']) },
+  { what: 'the events', remove: () => wipe(['.bullmq-events']) },
+  { what: 'the group', remove: deleteGroup },
+])('an application continues after the deletion of $what', async ({ remove }) => {
+  await start()
+  await setDefaultLimit()
+  const app = application()
+  const queue = app.queue()
+  await Promise.all([
+    app.worker({ limiter: { max: 50, duration: 1000 } }).waitUntilReady(),
+    app.events().waitUntilReady(),
+  ])
+  await queue.add('send', 'before')
+  await eventually(() => expect(app.completed).toEqual(['before']))
+  await remove()
+  await queue.add('send', 'after')
+  await delay(NOTICE_MS)
+  // A new group also runs the jobs that the topic still has.
+  expect(app.ran.filter((data) => data === 'after')).toEqual(['after'])
+  expect(app.completed.at(-1)).toBe('after')
+  expect(await settings()).toEqual(COMPLETE)
+  expect(await groupSettings()).toMatchObject({ deliveries_max: 1, rate_limit: 50 })
+  expect(await queue.getWorkersCount()).toBe(1)
+  expect(app.errors).toEqual([])
+})
 
 test.each([0, 1])(
   'jobs that are the first requests after a wipe keep their order, after %i earlier jobs',
@@ -717,9 +694,11 @@ test("a wait for a job that a restore has lost does not return an earlier job's 
   expect(await early).toBeInstanceOf(Error)
 })
 
-test('a queue from below level 11 gets its logs topic with its first row, and causes no warning without it', async () => {
-  await start({ featureLevel: 10 })
-  const first = application().queue()
+test('a queue without a recorded purpose gets its logs topic with its first row, and causes no warning without it', async () => {
+  await start()
+  const first = application(() =>
+    Object.assign(connect(), { declareTopicPurpose: () => () => undefined }),
+  ).queue()
   await first.waitUntilReady()
   await first.close()
   await wipe(['.bullmq-logs'])

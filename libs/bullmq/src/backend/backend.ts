@@ -244,7 +244,7 @@ class BackendCore extends EventEmitter {
     if (this.#parts.isWorker)
       await Promise.all([
         recordLimiter(this.#queue, limiter ? perSecond(limiter) : 0),
-        this.#queue.store.maintain?.(),
+        this.#queue.store.maintain(),
         this.#announce(name === undefined ? '' : `:w:${name}`),
       ])
   }
@@ -263,8 +263,7 @@ class BackendCore extends EventEmitter {
   }
 
   async #announce(suffix: string): Promise<void> {
-    if (this.closing === undefined)
-      await this.#presence.announce(this.clientName(suffix), this.#queue.store.clientSuffix)
+    if (this.closing === undefined) await this.#presence.announce(this.clientName(suffix))
   }
 
   async #close(): Promise<void> {

@@ -235,11 +235,9 @@ export class JobEdits {
     return retried
   }
 
-  /** Retries a job only if it still has this state, and returns whether it did. A cluster before 0.10.0 cannot check that. */
+  /** Retries a job only if it still has this state, and returns whether it did. */
   async #retryIn(state: 'retrying' | 'failed', id: string): Promise<boolean> {
-    const job = this.#queue.job(id)
-    const checked = await job.retry({ states: [state] }).catch(ignoring('UNSUPPORTED_VERSION'))
-    return (checked ?? (await job.retry())).retried
+    return (await this.#queue.job(id).retry({ states: [state] })).retried
   }
 }
 

@@ -77,12 +77,11 @@ export class Processing {
     const queue = this.#queue
     const keep = await this.#ruleFor('completed', removal)
     const lock = await claimLock(queue, id!, token, 'moveToFinished')
-    const { discardsWithAck } = queue.store
-    const completed = complete(queue, lock, value, discardsWithAck && keep.count === 0).then(async () => {
+    const completed = complete(queue, lock, value, keep.count === 0).then(async () => {
       trimSoon(queue, { state: 'completed', keep, jobId: lock.message.jobId, finishedAt: Date.now() })
       // With an age of 0, the ack cannot discard the job, because applying the rule (a trim) needs the job's finish
       // time. The trim therefore runs at once, and removes this job too.
-      if (discardsWithAck && keep.age === 0) await applyTrims(queue).catch(this.#onError)
+      if (keep.age === 0) await applyTrims(queue).catch(this.#onError)
     })
     const restored = this.#restoreRule('completed', removal, keep, lock)
     return this.#finish(

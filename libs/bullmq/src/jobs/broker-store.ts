@@ -1,9 +1,8 @@
 import type { JobCounts, JobQuery, JobStatus, PrioritySelector } from '@sluice/client'
-import { scanPriorities } from '../compat/scans.js'
 import { ignoring } from '../errors.js'
 import { firstOf } from '../first-of.js'
 import { nextRunOf } from '../next-run.js'
-import type { CleanRequest, Counts, JobStore } from '../queue/job-store.js'
+import type { CleanRequest, Counts } from '../queue/job-store.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import type { BriefStatus } from '../queue/statuses.js'
 import { envelopeOf } from '../rules/envelope.js'
@@ -27,9 +26,8 @@ const PRIORITIES = new Map<string, readonly PrioritySelector[]>([
   ['prioritized', [{ min: 1 }, { max: -1 }]],
 ])
 
-/** The store from feature level 11, where the broker decides about ids and removals, and counts and orders the jobs. */
-export class BrokerStore implements JobStore {
-  readonly dedupUntil = 'removed'
+/** The part of a `JobStore` in which the broker decides about ids and removals, and counts and orders the jobs. */
+export class BrokerStore {
   readonly #queue: SharedQueue
   readonly #trimRecent = {
     completed: nextRunOf(() => trimRecent(this.#queue, 'completed')),
@@ -40,16 +38,8 @@ export class BrokerStore implements JobStore {
     this.#queue = queue
   }
 
-  get discardsWithAck(): boolean {
-    return true
-  }
-
-  /**
-   * Returns whether a finished job still holds the custom id, after any removal that is due. Only a job of a bulk is
-   * checked before its publish, because the bulk's later jobs would overtake one that has to be published again.
-   */
-  async isTaken(id: string, isInBulk: boolean): Promise<boolean> {
-    const status = isInBulk ? await this.#statusOf(`key:${keyOf(id)}`) : undefined
+  async isTaken(id: string): Promise<boolean> {
+    const status = await this.#statusOf(`key:${keyOf(id)}`)
     return status !== undefined && isFinished(status) && !(await this.isFreed(status.job_id))
   }
 
@@ -168,8 +158,7 @@ export class BrokerStore implements JobStore {
     for (const left = priorities.map((priority) => 0 - priority); left.length > 0;) {
       const selection = { priorities: left.splice(0, PRIORITIES_MAX) }
       const found = await this.#queue.native.countJobs(selection).catch(ignoring(IGNORES_PRIORITIES))
-      if (found === undefined || found.priorities!.some(isLowerBound))
-        return scanPriorities(this.#queue, priorities)
+      if (found === undefined || found.priorities!.some(isLowerBound)) return this.#scanPriorities(priorities)
       counts.push(...found.priorities!)
     }
     return counts.map(({ count }) => count)
@@ -184,6 +173,16 @@ export class BrokerStore implements JobStore {
       ...(isFinalState(type) && Number.isSafeInteger(end) && { limit: end - skip }),
     }
     return (await firstOf(this.#jobs(type, paging, isAscending), end - skip)).slice(start - skip)
+  }
+
+  async #scanPriorities(priorities: readonly number[]): Promise<number[]> {
+    const counts = new Map<number, number>()
+    const jobs = this.#queue.native.jobs({ state: ['waiting', 'retrying'] })
+    for await (const job of this.#withState(false, jobs)) {
+      const priority = -(job.priority ?? 0)
+      counts.set(priority, (counts.get(priority) ?? 0) + 1)
+    }
+    return priorities.map((priority) => counts.get(priority) ?? 0)
   }
 
   /** Returns `undefined` if no worker has created the group yet, so that no job has finished. */

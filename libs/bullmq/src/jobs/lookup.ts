@@ -1,11 +1,11 @@
 import type { JobData, JobStatus } from '@sluice/client'
-import { findByLostKey } from '../compat/lost-keys.js'
 import { ignoring, missingJob } from '../errors.js'
 import { firstOf } from '../first-of.js'
 import type { Notes } from '../queue/notes.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { isReceiptId, keyOf, parseTickId, tickHeaders } from '../rules/ids.js'
 import { isGone, stateOf } from '../rules/states.js'
+import { findByLostKey } from '../stored/lost-keys.js'
 
 export type FoundJob = JobStatus & { readonly data: JobData }
 

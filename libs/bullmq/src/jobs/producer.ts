@@ -66,15 +66,17 @@ export class Producer {
     await Promise.allSettled(this.#adding)
   }
 
-  /** Prepares the queue for a new job, and returns whether the job's custom id is known to be taken. */
+  /**
+   * Prepares the queue for a new job, and returns whether the job's custom id is known to be taken. Only a job of a bulk is
+   * checked before its publish, because the bulk's later jobs would overtake one that has to be published again.
+   */
   async #prepare(options: JobsOptions, isInBulk: boolean): Promise<boolean> {
     const queue = this.#queue
     await queue.readyFor('hazard')
-    await queue.choice.prepare(options)
     const id = customIdOf(options)
     if (id === undefined) return false
     queue.waits.seen.forget(id)
-    return queue.verifier.recovering(() => queue.store.isTaken(id, isInBulk))
+    return isInBulk && queue.verifier.recovering(() => queue.store.isTaken(id))
   }
 
   /**
@@ -101,7 +103,7 @@ export class Producer {
    */
   async #claim(id: string, options: DelayOptions, data: string): Promise<string> {
     const { locks, sluice, store, waits } = this.#queue
-    const unique = { ...options, dedupKey: keyOf(id), dedupUntil: store.dedupUntil }
+    const unique: DelayOptions = { ...options, dedupKey: keyOf(id), dedupUntil: 'removed' }
     for (let freed: string | undefined; ;) {
       const noteSeen = waits.seen.expect(id)
       const running = locks.get(id)
@@ -114,7 +116,7 @@ export class Producer {
         noteHolder(this.#queue, id, original).then(() => this.#duplicated(id))
       // The job counts as a duplicate if the same original still holds the key after its removal, as it can while
       // another group of the topic has that job.
-      if (original === freed || store.isFreed === undefined) return duplicated()
+      if (original === freed) return duplicated()
       const isFreed = store.isFreed((freed = original))
       await Promise.all([isFreed, this.#republishing.run(() => isFreed)])
       if (!(await isFreed)) return duplicated()

@@ -32,7 +32,7 @@ export async function removeJob(
  * Removes a job that a list has selected by its state, and returns whether it did so. It spares a job that has finished,
  * been retried or become due since, because the selection no longer applies to it.
  */
-export async function removeListed(queue: SharedQueue, job: JobStatus): Promise<boolean> {
+async function removeListed(queue: SharedQueue, job: JobStatus): Promise<boolean> {
   const after = await tryRemove(queue, job)
   return after !== undefined && isGone(after)
 }
@@ -116,7 +116,7 @@ export async function obliterate(queue: SharedQueue, force: boolean): Promise<vo
   })
   await Promise.all((await sluice.schedules(topic)).map(({ id }) => sluice.unschedule(topic, id)))
   await native.cancelJobs({ all: true, forAllGroups: false })
-  await queue.store.endCancelling?.()
+  await queue.store.endCancelling()
   const skipped = await discardFailed()
   if (skipped > 0) {
     const text = `obliterate() could not remove ${skipped} failed jobs of ${topic} yet. Call it again.`

@@ -41,7 +41,6 @@ export async function upsertScheduler(queue: SharedQueue, scheduler: Scheduler):
     )
   const message = messageOptionsOf(name, { opts: { ...jobOptions, repeat } })
   await queue.readyFor('hazard')
-  await queue.choice.prepare(jobOptions)
   const [stored] = await queue.sluice.schedules(queue.topic, { id })
   const restarts = stored !== undefined && hasReachedLimit(stored, repeat)
   // If the stored schedule's only job has not started, the new schedule starts now, and adopts that job.

@@ -32,12 +32,9 @@ export async function recordRule(queue: SharedQueue, state: FinalState, keep: Ke
   if (ruleNameOf(recorded()) === ruleNameOf(keep)) return
   await queue.trimming.run(async () => {
     if (ruleNameOf(recorded()) === ruleNameOf(keep)) return
-    if (state === 'completed') await queue.store.beforeRule?.(recorded(), keep)
-    // Below feature level 11, processes of version 0.9.0 would still hide the earlier completed jobs.
-    const sparesEarlier = keep.count === 0 && (state === 'failed' || queue.store.dedupUntil === 'removed')
-    const [latest] = sparesEarlier
-      ? await firstOf(queue.native.jobs({ state, order: 'finished', limit: 1 }))
-      : []
+    if (state === 'completed') await queue.store.beforeRule(recorded())
+    const [latest] =
+      keep.count === 0 ? await firstOf(queue.native.jobs({ state, order: 'finished', limit: 1 })) : []
     await notes.set('keep', state, { ...keep, sparedTo: latest?.finishedAt })
     await notes.refresh()
   })

@@ -1,5 +1,4 @@
 import type { JobQuery, JobStatus, Queue, Sluice } from '@sluice/client'
-import { ignoring } from '../errors.js'
 import { nextRunOf } from '../next-run.js'
 
 type States = NonNullable<JobQuery['state']>
@@ -36,8 +35,7 @@ export class EvictedTickets {
    */
   async find(id: string, state: JobStatus['state'], isRemoval = false): Promise<string | undefined> {
     if (state !== 'unknown' || !id.startsWith(TICKET)) return undefined
-    // A cluster before 0.10.0 rejects the filter.
-    return (isRemoval ? this.#findAny(id) : this.#findRunnable(id)).catch(ignoring('INVALID_REQUEST'))
+    return isRemoval ? this.#findAny(id) : this.#findRunnable(id)
   }
 
   /** Returns a function that finds a ticket's job in these lists. Its concurrent callers share one scan. */

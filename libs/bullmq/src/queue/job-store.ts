@@ -1,7 +1,5 @@
 import type { JobStatus } from '@sluice/client'
-import type { JobsOptions } from 'bullmq'
 import type { FinalState, Keep } from '../rules/keep.js'
-import type { QueuePart } from './queue-setup.js'
 
 /**
  * The arguments of `clean()`, which removes up to `limit` jobs of a type that finished, or if unfinished were added, at
@@ -16,30 +14,21 @@ export interface CleanRequest {
 /** The counts of BullMQ's states, without the next jobs of schedulers. */
 export type Counts = Record<'waiting' | 'prioritized' | 'delayed' | 'active' | FinalState, number>
 
-/**
- * A queue's ids, removals, counts and lists. From feature level 11, the broker decides them (`jobs/broker-store.ts`). Below
- * it, the backend imitates them (`compat/hiding-store.ts`). Call `SharedQueue.refresh()` before a count, list or removal.
- */
+/** A queue's ids, removals, counts and lists. Call `SharedQueue.refresh()` before a count, list or removal. */
 export interface JobStore {
-  /** Until when the broker keeps a custom id as a dedup key: until its job has finished, or has been removed. */
-  readonly dedupUntil: 'finished' | 'removed'
-  /** The suffix of the ids of this process's `client` notes. It tells other processes how this one removes jobs. */
-  readonly clientSuffix?: string
-  /** Whether a worker discards a job with its ack, if the job's rule keeps nothing. */
-  readonly discardsWithAck: boolean
-  /** Returns true if a new job with this custom id is a duplicate, so that it needs no publish. */
-  isTaken(id: string, isInBulk: boolean): Promise<boolean>
+  /** Returns whether a finished job still holds the custom id, after any removal that is due. */
+  isTaken(id: string): Promise<boolean>
   /** Returns whether the original of a duplicate is gone, once the removals that are due have been applied. */
-  isFreed?(receiptId: string): Promise<boolean>
+  isFreed(receiptId: string): Promise<boolean>
   /** Returns whether BullMQ must not see a job that the broker still has. */
   isHidden(job: JobStatus): boolean
   /** Removes a job if it still has this state, and returns its resulting status. */
   remove(job: JobStatus): Promise<JobStatus>
   /** Ends the attempts of the running jobs that have been cancelled, so that those jobs cannot complete. */
-  endCancelling?(): Promise<void>
+  endCancelling(): Promise<void>
   removeAllCompleted(): Promise<void>
   /** Runs before the workers' `removeOnComplete` changes. */
-  beforeRule?(previous: Keep, next: Keep): Promise<void>
+  beforeRule(previous: Keep): Promise<void>
   /** Removes what Redis would have removed at `time`, when a job with this rule finished. */
   trim(state: FinalState, keep: Keep, time: number): Promise<void>
   /** Removes the jobs that the request selects, and returns BullMQ's ids of the removed jobs. */
@@ -50,16 +39,5 @@ export interface JobStore {
   /** Returns the jobs of a type other than `delayed`, from the index `start` up to, but without, `end`. */
   list(type: string, isAscending: boolean, start: number, end: number): Promise<JobStatus[]>
   /** Runs when a worker opens, and then periodically. */
-  maintain?(): Promise<void>
-}
-
-export interface StoreChoice {
-  readonly store: JobStore
-  /** Runs before a job is published. */
-  prepare(options: JobsOptions): Promise<void>
-  /**
-   * Chooses `store` by the cluster's feature level, and returns whether it has changed. It runs after each
-   * verification.
-   */
-  update(replaced: readonly QueuePart[]): Promise<boolean>
+  maintain(): Promise<void>
 }

@@ -1,13 +1,11 @@
-import { isDeepStrictEqual } from 'node:util'
 import type { Sluice, TopicChange } from '@sluice/client'
 import { ignoring } from '../errors.js'
 
-/** The response of `GET /topics/{topic}`. Version 0.9.0 has none of `topic_lineage`, `purpose` and `unset_settings`. */
+/** The response of `GET /topics/{topic}`. */
 type Description = Readonly<Record<string, unknown>> & {
-  readonly created_at: string
   readonly partitions: readonly string[]
   readonly retention_acked_ms?: number
-  readonly topic_lineage?: string
+  readonly topic_lineage: string
   /** Absent if the topic was created below feature level 11. */
   readonly purpose?: string | null
   readonly unset_settings?: readonly string[]
@@ -31,8 +29,6 @@ export class ManagedTopic {
   readonly #settings: TopicChange
   /** A topic is `hidden` if the access key has no scope for it. */
   #found: Description | 'missing' | 'hidden' = 'missing'
-  /** The description of the topic that `createBare()` has created below feature level 11. */
-  #bare: Description | undefined
 
   constructor(sluice: Sluice, name: string, settings: TopicChange) {
     this.name = name
@@ -52,7 +48,7 @@ export class ManagedTopic {
 
   /** An id of the topic that changes when the topic is created again or restored. */
   get lineage(): string | undefined {
-    return this.#description?.topic_lineage ?? this.#description?.created_at
+    return this.#description?.topic_lineage
   }
 
   /** How long the topic keeps acknowledged messages (`retention_acked_ms`), or 0 if that is not set. */
@@ -72,7 +68,7 @@ export class ManagedTopic {
   get isIncomplete(): boolean {
     const lacks = ([field, value]: [string, unknown]): boolean =>
       value === null ? this.defaultLimits.includes(field) : this.#isUnset(field)
-    return this.#isOwn && (Object.entries(this.#repairs).some(lacks) || this.#lacksMaximum)
+    return this.isRecorded && (Object.entries(this.#repairs).some(lacks) || this.#lacksMaximum)
   }
 
   /** The fields of the limits that the topic has copied from the cluster's default retention. */
@@ -82,7 +78,7 @@ export class ManagedTopic {
 
   /** Whether the backend has created the topic, and a default limit can delete what it stores there. */
   get isUnsafe(): boolean {
-    return this.#isOwn && this.defaultLimits.length > 0
+    return this.isRecorded && this.defaultLimits.length > 0
   }
 
   async inspect(): Promise<void> {
@@ -103,7 +99,6 @@ export class ManagedTopic {
   async createBare(): Promise<void> {
     const id = await this.#sluice.createProducer(this.name)
     await this.inspect()
-    if (this.#description?.purpose === undefined) this.#bare = this.#description
     await this.#sluice.request('POST', '/producer/deregister', { producer_id: id, topic_name: this.name })
   }
 
@@ -136,16 +131,6 @@ export class ManagedTopic {
     )
   }
 
-  /**
-   * Whether the backend has created the topic. Below feature level 11 the broker does not record that, so only a topic
-   * that this process has created without its settings counts.
-   */
-  get #isOwn(): boolean {
-    return (
-      this.isRecorded || (this.#bare !== undefined && this.#bare.created_at === this.#description?.created_at)
-    )
-  }
-
   /** Whether the topic has one partition, and nothing that limits or directs its growth. */
   get #lacksMaximum(): boolean {
     const found = this.#description
@@ -153,9 +138,6 @@ export class ManagedTopic {
   }
 
   #isUnset(field: string): boolean {
-    // Below feature level 11, the broker does not report which settings were never set. If this process has created the
-    // topic with `createBare()`, and the topic has not changed since, none was set.
-    const isBare = this.#bare !== undefined && isDeepStrictEqual(this.#found, this.#bare)
-    return isBare || this.#description?.unset_settings?.includes(field) === true
+    return this.#description?.unset_settings?.includes(field) === true
   }
 }

@@ -41,6 +41,8 @@ const note = <Value>(row: Note<Value>): Note<Value> => row
 
 const SWEEP = 'Housekeeping, once the job is gone, or once it has finished and the notes are crowded'
 const NEVER = 'Nothing. A queue has at most one such note.'
+const HIDING = 'Version 0.9.0, and 0.10.0 below feature level 11'
+const FLAGGING = 'Versions 0.9.0 and 0.10.0'
 const META = 'removeQueueMetaFields() and obliterate()'
 
 /**
@@ -78,7 +80,7 @@ const NOTES = {
   }),
   /** Hides one completed job. */
   'removed/<job>': note<true>({
-    writtenBy: 'HidingStore',
+    writtenBy: HIDING,
     deletedBy: 'ConvertingStore, and Housekeeping once the job is gone',
   }),
 
@@ -92,13 +94,13 @@ const NOTES = {
     writtenBy: 'pause()',
     deletedBy: 'resume(), and a Feed that finds the group resumed',
   }),
-  /** Tells counts and lists to scan the waiting jobs for priorities. */
-  'flag/priorities': note<true>({ writtenBy: 'Flags', deletedBy: NEVER }),
-  /** Tells counts and trims to scan the completed jobs for those that their rule hides. */
-  'flag/removeOnComplete': note<true>({ writtenBy: 'Flags', deletedBy: NEVER }),
+  /** Records that the queue has had jobs with a priority. This version ignores it. */
+  'flag/priorities': note<true>({ writtenBy: FLAGGING, deletedBy: NEVER }),
+  /** Tells `ConvertingStore` to scan the completed jobs for those that their rule has hidden. */
+  'flag/removeOnComplete': note<true>({ writtenBy: FLAGGING, deletedBy: NEVER }),
 
   /** Hides the jobs that completed before this time, in milliseconds since the epoch. */
-  'time/cleanedBefore': note<number>({ writtenBy: 'hideBefore()', deletedBy: NEVER }),
+  'time/cleanedBefore': note<number>({ writtenBy: HIDING, deletedBy: NEVER }),
   /**
    * The progress of turning hidden jobs into discards: the `time/cleanedBefore` that has been applied, the latest
    * scanned finish time, and the time of that scan. All are in milliseconds since the epoch.
@@ -126,7 +128,7 @@ const NOTES = {
   /** Any other field of BullMQ's queue metadata, such as `version` and `opts.maxLenEvents`. */
   'meta/<field>': note<string>({ writtenBy: 'setQueueMeta()', deletedBy: META }),
 
-  /** An open `Worker` or `QueueEvents`, by a random id and its store's `clientSuffix`. */
+  /** An open `Worker` or `QueueEvents`, by a random id and `CLIENT_SUFFIX`. */
   'client/<id>': note<Client>({
     writtenBy: 'Presence, every 30 seconds',
     deletedBy: 'Presence when it closes, and Housekeeping after expiresAt',

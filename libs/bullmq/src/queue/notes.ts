@@ -105,8 +105,7 @@ export class Notes {
    */
   async #update(copy: Copy): Promise<boolean> {
     for await (const { messages, partitions, topic_lineage: lineage } of this.topic.read(copy.offset)) {
-      // During an upgrade from version 0.9.0, only some responses have a lineage.
-      if (lineage !== undefined && lineage !== (copy.lineage ??= lineage)) return false
+      if (lineage !== copy.lineage) return false
       for (const { key = '', message, tombstone, timestamp } of messages) {
         apply(copy, key, tombstone ? undefined : message)
         this.onRead?.(key, timestamp)
@@ -120,13 +119,13 @@ export class Notes {
 
 interface Copy {
   readonly kinds: Map<string, Map<string, string>>
-  lineage: string | undefined
+  readonly lineage: string | undefined
   characters: number
   offset: number
   readAt: number
 }
 
-function emptyCopy({ start = 0, lineage }: { start?: number; lineage?: string | undefined } = {}): Copy {
+function emptyCopy({ start = 0, lineage }: { start?: number; lineage?: string } = {}): Copy {
   return { kinds: new Map(), lineage, characters: 0, offset: start, readAt: Date.now() }
 }
 

@@ -2,27 +2,26 @@ import { randomUUID } from 'node:crypto'
 import { hostname } from 'node:os'
 import type { Notes } from './notes.js'
 
+/** Ends the id of a client that discards the completed jobs that it removes. A client without it has only hidden them. */
+export const CLIENT_SUFFIX = '.discards'
 const HEARTBEAT_MS = 30_000
 
 /** Lists a `Worker` or a `QueueEvents` in its queue's notes while it is open. */
 export class Presence {
   readonly #notes: Notes
-  readonly #uuid = randomUUID()
-  #id = ''
+  readonly #id = randomUUID() + CLIENT_SUFFIX
   #timer: NodeJS.Timeout | undefined
 
   constructor(notes: Notes) {
     this.#notes = notes
   }
 
-  async announce(name: string, idSuffix = ''): Promise<void> {
-    const withdrawn = this.#id !== this.#uuid + idSuffix && this.withdraw()
-    this.#id = this.#uuid + idSuffix
+  async announce(name: string): Promise<void> {
     const client = { name, addr: `${hostname()}:${process.pid}`, openedAt: Date.now() }
     const renew = (): Promise<void> =>
       this.#notes.set('client', this.#id, { ...client, expiresAt: Date.now() + 3 * HEARTBEAT_MS })
     this.#timer ??= setInterval(() => void renew().catch(() => undefined), HEARTBEAT_MS).unref()
-    await Promise.all([withdrawn, renew()])
+    await renew()
   }
 
   /** Deletes the client's note. A failure is ignored, because the note also expires. */

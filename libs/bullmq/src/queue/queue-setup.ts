@@ -31,7 +31,7 @@ const REJECTED_MS = 60_000
  * set. It never changes an existing group.
  *
  * A key without `admin` creates the main topic only for a job, and the group only for a worker. Anything earlier would keep
- * a key with `admin` from creating them with their settings, which below feature level 11 nothing can repair.
+ * a key with `admin` from creating them with their settings.
  */
 export class QueueSetup {
   /**
@@ -229,10 +229,6 @@ export class QueueSetup {
   async #createGroupWith(options: QueueOptions): Promise<void> {
     await this.#native
       .create({ ...options, ifMissing: true })
-      .catch((error: unknown) => {
-        ignoring('UNSUPPORTED_VERSION')(error)
-        return this.#native.create(options)
-      })
       // Another program can have created the group meanwhile, with another way of acknowledging.
       .catch(ignoring('GROUP_MISMATCH'))
   }

@@ -5,7 +5,7 @@ import type { EventReader } from './event-reader.js'
 import { EventWriter } from './event-writer.js'
 import { EvictedTickets } from './evicted-tickets.js'
 import { JobLogs } from './job-logs.js'
-import type { JobStore, StoreChoice } from './job-store.js'
+import type { JobStore } from './job-store.js'
 import type { Lock } from './lock.js'
 import { Notes } from './notes.js'
 import { type Group, type QueuePart, QueueSetup } from './queue-setup.js'
@@ -23,10 +23,7 @@ export class SharedQueue {
     () => this.#verify(),
     () => this.watchers.size > 0,
   )
-  /**
-   * A listener for each worker and event reader. It receives the parts of the queue that have been created again or
-   * restored, or an empty list if `store` has changed.
-   */
+  /** A listener for each worker and event reader. It receives the parts of the queue that were created again or restored. */
   readonly watchers = new Set<(parts: readonly QueuePart[]) => void>()
   readonly notes: Notes
   readonly logs: JobLogs
@@ -45,9 +42,9 @@ export class SharedQueue {
   readonly trims = new Map<string, Trim>()
   /** Runs trims and changes of a rule one at a time. */
   readonly trimming = new Sequence()
-  readonly choice: StoreChoice
+  readonly store: JobStore
 
-  constructor(sluice: Sluice, topic: string, choiceOf: (queue: SharedQueue) => StoreChoice) {
+  constructor(sluice: Sluice, topic: string, storeOf: (queue: SharedQueue) => JobStore) {
     this.sluice = sluice
     this.topic = topic
     this.native = sluice.queue(topic)
@@ -61,12 +58,7 @@ export class SharedQueue {
       events: this.events.topic.managed,
       logs: this.logs.topic.managed,
     })
-    this.choice = choiceOf(this)
-  }
-
-  /** The store for the cluster's feature level. It is valid once the queue is `ready()`. */
-  get store(): JobStore {
-    return this.choice.store
+    this.store = storeOf(this)
   }
 
   /** Resolves when the topics and the group exist, as far as the access key can create them. */
@@ -118,6 +110,5 @@ export class SharedQueue {
     // repeats it.
     if (parts.includes('notes')) this.notes.reload().catch(() => undefined)
     if (parts.length > 0) for (const watcher of this.watchers) watcher(parts)
-    if (await this.choice.update(parts)) for (const watcher of this.watchers) watcher([])
   }
 }

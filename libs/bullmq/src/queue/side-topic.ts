@@ -11,8 +11,8 @@ interface Page {
     readonly tombstone?: true
     readonly timestamp: number
   }[]
-  /** An id that changes when the topic is created again or restored. Version 0.9.0 omits it. */
-  readonly topic_lineage?: string
+  /** An id that changes when the topic is created again or restored. */
+  readonly topic_lineage: string
   readonly partitions: readonly [{ readonly start: number; readonly to: number; readonly end: number }]
 }
 
@@ -26,7 +26,7 @@ export interface Owner {
 interface Bounds {
   readonly start: number
   readonly end: number
-  readonly lineage: string | undefined
+  readonly lineage: string
   /** The timestamp of the newest message, or 0. */
   readonly newestAt: number
 }

@@ -153,8 +153,8 @@ export class Waits {
 }
 
 /**
- * Returns whether an event ends a run. An event has no receipt id if that is its job id, or if a worker of version 0.9.0
- * has published it. Such a worker reports no retries either.
+ * Returns whether an event ends a run. An event has no receipt id if that is its job id, and only a failure has
+ * `retries`.
  */
 function isEndOf(run: Run | undefined, event: QueueEvent): boolean {
   if (run === undefined) return false

@@ -58,7 +58,7 @@ export class Housekeeping {
     const { notes, statuses, store } = this.#queue
     if (!notes.isCrowded && performance.now() < this.#sweepDueAt) return
     this.#sweepDueAt = performance.now() + SWEEP_INTERVAL_MS
-    await Promise.all([notes.refresh(), store.maintain?.()])
+    await Promise.all([notes.refresh(), store.maintain()])
     const expired = notes.names('client').filter((id) => notes.get('client', id)!.expiresAt < Date.now())
     await Promise.all(expired.map((id) => notes.delete('client', id)))
     if (this.#unswept.length === 0)

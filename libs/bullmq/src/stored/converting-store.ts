@@ -4,28 +4,23 @@ import { firstOf } from '../first-of.js'
 import { BrokerStore } from '../jobs/broker-store.js'
 import { ruleOf } from '../jobs/trims.js'
 import { nextRunOf } from '../next-run.js'
-import type { CleanRequest, Counts } from '../queue/job-store.js'
+import type { CleanRequest, Counts, JobStore } from '../queue/job-store.js'
 import type { NoteValue } from '../queue/note-table.js'
+import { CLIENT_SUFFIX } from '../queue/presence.js'
 import type { SharedQueue } from '../queue/shared-queue.js'
 import { DAY_MS } from '../queue/side-topic.js'
 import { type FinalState, type Keep, keepsNothing } from '../rules/keep.js'
-import type { Flags } from './flags.js'
-import { isCleaned } from './hiding.js'
+import { timeOf } from '../rules/states.js'
 
 type Converted = NoteValue<'converted'>
 
 /**
- * The suffix of the `client` note of a process that discards removed completed jobs. Other processes only hide them.
- */
-const DISCARDING_CLIENT = '.discards'
-/**
- * How long after its latest `client` note a process that hides jobs may still complete some. It is longer than the
- * lifetime of that note.
+ * How long after its latest `client` note a hiding client may have completed jobs. It exceeds that note's lifetime.
  */
 const CLIENT_MS = 120_000
 /**
  * How long the latest check for hidden jobs (`checkedAt`) is trusted. The notes keep a closed client's tombstone for
- * only a day, so a client that hides jobs may have come and gone unnoticed since an older check.
+ * only a day, so a hiding client may have come and gone unnoticed since an older check.
  */
 const PROOF_MS = DAY_MS / 2
 const RENEWAL_MS = 3_600_000
@@ -35,60 +30,44 @@ const BATCH_JOBS = 100
 const NOTHING: Converted = { cleanedBefore: 0, scannedTo: 0, checkedAt: 0 }
 
 /**
- * The broker's store for a queue that _hiding clients_ may have used. A hiding client is a process of version 0.9.0, or
- * one that ran below feature level 11: it only hides a removed completed job from BullMQ. This store discards those
+ * The broker's store for a queue that _hiding clients_ may have used. A hiding client was a process of version 0.9.0, or
+ * one of 0.10.0 below feature level 11: it only hid a removed completed job from BullMQ. This store discards those
  * jobs before it relies on the broker.
  *
  * The notes `removed` and `cleanedBefore` identify the jobs that they hide. No note identifies the jobs that a
  * `removeOnComplete` which keeps nothing has hidden. The jobs that have completed since the previous conversion are
- * therefore scanned, but only if a hiding client has been open since.
+ * therefore scanned, but only if the note `flag/removeOnComplete` exists, and a hiding client may have been open since.
  */
-export class ConvertingStore extends BrokerStore {
-  readonly clientSuffix = DISCARDING_CLIENT
+export class ConvertingStore extends BrokerStore implements JobStore {
   /** Discards the completed jobs that are hidden according to the latest refresh of the notes. */
   readonly #convert = nextRunOf(() => this.#run())
-  readonly #flags: Flags
   readonly #queue: SharedQueue
   /** The timestamp of the latest note or tombstone of a hiding client. */
   #clientAt = 0
   /** The progress that this process could not store, because its access key lacks `publish`. */
   #unstored: Converted | undefined
 
-  constructor(queue: SharedQueue, flags: Flags) {
+  constructor(queue: SharedQueue) {
     super(queue)
-    this.#flags = flags
     this.#queue = queue
     queue.notes.onRead = (key, timestamp) => {
-      if (key.startsWith('client/') && !key.endsWith(DISCARDING_CLIENT))
+      if (key.startsWith('client/') && !key.endsWith(CLIENT_SUFFIX))
         this.#clientAt = Math.max(this.#clientAt, timestamp)
     }
-  }
-
-  /**
-   * Whether an ack may discard its job. It is false while a hiding client has a `QueueEvents` open, because that
-   * client's `waitUntilFinished()` would fail for a discarded job.
-   */
-  override get discardsWithAck(): boolean {
-    const { notes } = this.#queue
-    if (Date.now() > this.#clientAt + CLIENT_MS) return true
-    return notes
-      .names('client')
-      .every((id) => id.endsWith(DISCARDING_CLIENT) || !notes.get('client', id)!.name.endsWith(':qe'))
   }
 
   override isHidden(job: JobStatus): boolean {
     const { notes } = this.#queue
     if (job.state !== 'completed') return false
-    if (super.isHidden(job) || isCleaned(notes, job) || notes.get('removed', job.receiptId) === true)
-      return true
+    if (super.isHidden(job) || notes.get('removed', job.receiptId) === true) return true
+    if (timeOf(job) < (notes.get('time', 'cleanedBefore') ?? 0)) return true
     const isUnscanned =
       this.#needsScan && (job.finishedAt ?? Infinity) >= this.#converted.scannedTo - OVERLAP_MS
     // A job that was read without its data stays visible, because it may have a `removeOnComplete` of its own.
     return isUnscanned && job.data !== undefined && keepsNothing(ruleOf(notes, job, 'completed'))
   }
 
-  async beforeRule(previous: Keep, next: Keep): Promise<void> {
-    if (keepsNothing(next)) await this.#flags.raise('removeOnComplete')
+  async beforeRule(previous: Keep): Promise<void> {
     // The jobs that the previous rule has hidden must not reappear.
     if (keepsNothing(previous)) await this.#convert()
   }

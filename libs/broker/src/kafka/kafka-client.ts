@@ -11,8 +11,10 @@ export type Routing =
   /** Rejects every batch, because the broker is stopping. */
   | 'reject'
 
-/** The client that names its software on its first connection only, and does not split a retry between new leaders. */
+/** The client that names its software on its first connection only, and splits a retry between new leaders only once. */
 const PLATFORMATIC = 'platformatic-kafka'
+/** Other clients that send this version of Metadata name their software on every connection. */
+const PLATFORMATIC_METADATA_VERSION = 12
 
 /** What a connection's requests have revealed about its client. */
 export class KafkaClient {
@@ -22,6 +24,8 @@ export class KafkaClient {
   library: ProducerLibrary | undefined
   /** True once the client has produced with acks=0. */
   skipsAcks = false
+  /** True once the client has asked for a transaction's coordinator. */
+  isTransactional = false
   /** The client id of the latest request that could be forwarded. */
   forwardedId: string | undefined
   /** The monotonic time at which a leader last stored a batch that this broker had forwarded. */
@@ -51,6 +55,19 @@ export class KafkaClient {
    */
   needsForwarding(acks: number): boolean {
     return acks === 0 || this.softwareName === undefined || this.softwareName === PLATFORMATIC
+  }
+
+  /**
+   * True if a Metadata response must list stopped brokers that can become coordinators. A transactional producer of
+   * `@platformatic/kafka` looks its coordinator up in the last response, and retries forever without a refresh if it is
+   * missing. Its admin client names no topics before it sends a request to every listed broker.
+   */
+  needsStoppedCoordinators(metadataVersion: number, namesTopics: boolean): boolean {
+    const isPlatformatic =
+      this.softwareName === undefined
+        ? metadataVersion >= PLATFORMATIC_METADATA_VERSION
+        : this.softwareName === PLATFORMATIC
+    return isPlatformatic && (namesTopics || this.isTransactional)
   }
 
   routingOf(acks: number): Routing {

@@ -1,4 +1,4 @@
-import { BrokerError, isTopicName } from '@sluice/domain'
+import { BrokerError, GROUP_LOG, isTopicName } from '@sluice/domain'
 import { TurnBudget } from '@sluice/foundation'
 import {
   DESCRIBE_CLUSTER,
@@ -53,7 +53,7 @@ async function describe(
   request: Request,
   context: RequestContext,
 ): Promise<ResponseOf<typeof METADATA>> {
-  const { access, listener, version } = context
+  const { access, client, listener, version } = context
   const wanted = version === 0 && request.topics?.length === 0 ? null : request.topics
   const topics =
     wanted === null
@@ -68,12 +68,14 @@ async function describe(
   const leading = new Set(Array.from(leaders.values(), ({ leader }) => leader))
   if (leading.has(0) || leading.size === 0 || topics.some((topic) => 'errorCode' in topic))
     parts.leaders.checkNotCutOff()
-  const brokers = nodesOf(parts, listener, leading)
-  const listed = new Set(brokers.map(({ nodeId }) => nodeId))
+  const running = nodesOf(parts, listener, leading)
+  const online = new Set(running.map(({ nodeId }) => nodeId))
   return {
-    brokers,
+    brokers: client.needsStoppedCoordinators(version, wanted !== null && wanted.length > 0)
+      ? nodesOf(parts, listener, leading.union(possibleCoordinators(parts)))
+      : running,
     clusterId: parts.source.state.clusterId,
-    controllerId: listed.has(parts.brokerId) ? parts.brokerId : brokers[0]?.nodeId,
+    controllerId: online.has(parts.brokerId) ? parts.brokerId : running[0]?.nodeId,
     topics: topics.map((topic) =>
       'errorCode' in topic
         ? {
@@ -82,7 +84,7 @@ async function describe(
             topicId: topic.topicId,
           }
         : {
-            ...describeTopic(parts, topic, leaders, listed),
+            ...describeTopic(parts, topic, leaders, online),
             topicAuthorizedOperations: request.includeTopicAuthorizedOperations
               ? topicOperations(access, topic.name)
               : undefined,
@@ -171,40 +173,45 @@ function describeTopic(
   parts: KafkaParts,
   topic: TopicInfo,
   leaders: ReadonlyMap<number, Leadership>,
-  listed: ReadonlySet<number>,
+  online: ReadonlySet<number>,
 ): TopicMetadata {
   const partitions = topic.partitions.map(({ groupId: raftGroupId, replicas }, partitionIndex) => {
     const { leader, term } = leaders.get(raftGroupId)!
-    const hasLeader = listed.has(leader)
+    const hasLeader = online.has(leader)
     return {
       errorCode: hasLeader ? ErrorCode.NONE : ErrorCode.LEADER_NOT_AVAILABLE,
       partitionIndex,
       leaderId: hasLeader ? leader : -1,
       leaderEpoch: term,
       replicaNodes: replicas,
-      isrNodes: replicas.filter((id) => listed.has(id)),
-      offlineReplicas: replicas.filter((id) => !listed.has(id)),
+      isrNodes: replicas.filter((id) => online.has(id)),
+      offlineReplicas: replicas.filter((id) => !online.has(id)),
     }
   })
   return { name: topic.name, topicId: parts.topics.idOf(topic), partitions }
 }
 
+function possibleCoordinators({ source }: KafkaParts): ReadonlySet<number> {
+  return new Set(source.state.partitionsOf(GROUP_LOG).flatMap(({ replicas }) => replicas))
+}
+
+/** Returns the reachable brokers, and those in `required`. */
 function nodesOf(
   { source, leaders, brokerId, isLagging }: KafkaParts,
   listener: string,
-  leading: ReadonlySet<number>,
+  required: ReadonlySet<number>,
 ): readonly Node[] {
   // Clients forget the brokers that are not listed, which may be the only ones that can serve them.
   const listsAll = leaders.isInMinority
   const nodes = source.state.brokers().flatMap(({ id, rack }) => {
     const address = leaders.addressOf(id, listener)
     // A KafkaJS consumer stops permanently if its coordinator is not listed.
-    const isNeeded = leading.has(id) || leaders.isSilentCoordinator(id)
+    const isNeeded = required.has(id) || leaders.isSilentCoordinator(id)
     if (address === undefined || !(listsAll || leaders.isReachable(id) || isNeeded)) return []
     return { nodeId: id, host: address.host, port: address.port, rack: rack === '' ? null : rack }
   })
   // Clients then send their next requests for the metadata, and their changes to it, to other brokers.
-  const omitsSelf = isLagging() && !leading.has(brokerId) && nodes.length > 1
+  const omitsSelf = isLagging() && !required.has(brokerId) && nodes.length > 1
   return omitsSelf ? nodes.filter(({ nodeId }) => nodeId !== brokerId) : nodes
 }
 

@@ -20,7 +20,8 @@ interface Found {
 export function findCoordinator(parts: GroupParts): Handler {
   return handle(
     FIND_COORDINATOR,
-    async ({ key, keyType, coordinatorKeys }, { version, listener, tenant }) => {
+    async ({ key, keyType, coordinatorKeys }, { version, listener, tenant, client }) => {
+      if (keyType === KeyType.TRANSACTION) client.isTransactional = true
       const task = new Task('Kafka coordinator lookup', { owner: tenant })
       const keys = version < BATCHED_VERSION ? [key] : coordinatorKeys
       const found = await locate(parts, { keys, keyType, listener }, task).catch((error: unknown) =>

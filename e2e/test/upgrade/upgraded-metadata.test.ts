@@ -15,11 +15,14 @@ const RETRY = { delayMs: 0, growth: 'fixed', delayMsMax: 1, jitter: false }
 type Command = Readonly<Record<string, unknown>>
 
 let released: typeof current
+/** Version 0.10.0 is the last one that enforces the retentions of level 10. */
+let lastAtLevel10: { groupFailureRetentionMsOf: typeof failurePeriodOf }
 
 beforeAll(async () => {
   released = (await import(
     path.join(releasedBuild('0.9.0').root, 'libs/metadata/dist/index.js')
   )) as typeof current
+  lastAtLevel10 = await import(path.join(releasedBuild('0.10.0').root, 'libs/metadata/dist/index.js'))
 }, 120_000)
 
 function apply(build: typeof current, state: current.MetadataState, command: Command): unknown {
@@ -131,6 +134,16 @@ function reloaded(state: current.MetadataState): current.MetadataState {
   return current.MetadataState.fromJSON(JSON.parse(JSON.stringify(state)))
 }
 
+function failurePeriodOf(
+  state: current.MetadataState,
+  group: current.ConsumerInfo,
+  topic: current.TopicInfo,
+): number | undefined {
+  return state.settings.featureLevel === 10
+    ? lastAtLevel10.groupFailureRetentionMsOf(state, group, topic)
+    : current.groupFailureRetentionMsOf(group, topic)
+}
+
 /** Returns the age at which each topic and each group deletes something, by a name for the rule. */
 function periodsOf(state: current.MetadataState): ReadonlyMap<string, number> {
   const periods = state
@@ -141,7 +154,7 @@ function periodsOf(state: current.MetadataState): ReadonlyMap<string, number> {
       [`${topic.name}: all`, current.settingsForTrimming(topic).retentionMs],
       ...Array.from(state.groupConsumers(), (group) => [
         `${topic.name}: consumer ${group.id}`,
-        current.groupFailureRetentionMsOf(state, group, topic),
+        failurePeriodOf(state, group, topic),
       ]),
     ]) as readonly (readonly [string, number | undefined])[]
   return new Map(periods.map(([rule, ms]) => [rule, ms ?? Infinity]))

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { BrokerError, hasFeature, METADATA_GROUP } from '@sluice/domain'
+import { BrokerError, hadFeature, METADATA_GROUP } from '@sluice/domain'
 import { BUILD_VERSION, Closers, systemClock } from '@sluice/foundation'
 import {
   FEATURES,
@@ -150,7 +150,7 @@ async function restoreReplicas(stores: Stores, backup: BackupContents, brokerId:
       yield chunk
     }
   }
-  const skippedTerms = hasFeature(backup.metadata.settings.featureLevel, 'restoredTerms') ? SKIPPED_TERMS : 0
+  const skippedTerms = hadFeature(backup.metadata.settings.featureLevel, 'restoredTerms') ? SKIPPED_TERMS : 0
   const groupIds = new Set(
     backup.metadata.topics.flatMap(({ partitions }) => partitions.map(({ groupId }) => groupId)),
   )
@@ -169,7 +169,7 @@ async function restoreReplicas(stores: Stores, backup: BackupContents, brokerId:
         },
       )
       saved = withoutOrphanedSources(saved, groupIds)
-      if (hasFeature(backup.metadata.settings.featureLevel, 'jobOptions'))
+      if (hadFeature(backup.metadata.settings.featureLevel, 'jobOptions'))
         saved = await withDroppedSpans(saved, partition, () => backup.partition(groupId))
       if (partition.lost !== undefined)
         saved = await withoutLostKeys(saved, topic.name, await backup.partition(groupId))

@@ -222,6 +222,11 @@ export const FEATURE_LEVELS = {
 
 export type Feature = keyof typeof FEATURE_LEVELS
 
+/** Returns true if data of this feature level was written with the feature. Only the metadata's replay and the restore need this. */
+export function hadFeature(featureLevel: number, feature: Feature): boolean {
+  return featureLevel >= FEATURE_LEVELS[feature]
+}
+
 export function hasFeature(featureLevel: number, feature: Feature): boolean {
   return featureLevel >= FEATURE_LEVELS[feature]
 }

@@ -123,7 +123,7 @@ export class ExpiredRetention {
       for (const letterTopic of owners.length === 0 ? [] : letters.topicsOf({ topic })) {
         const periodsMs = owners.map((owner) => [
           this.#atLeastMin(owner.leases?.expiredRetentionMs),
-          groupFailureRetentionMsOf(state, owner, letterTopic),
+          groupFailureRetentionMsOf(owner, letterTopic),
         ])
         const version = owners.map(({ id, isPaused }, i) => [id, periodsMs[i], isPaused].join()).join(' ')
         add(

@@ -1,4 +1,4 @@
-import { type BrokerId, hasFeature } from '@sluice/domain'
+import type { BrokerId } from '@sluice/domain'
 import type { CommandOf, MetadataCommand } from '../command/command.js'
 import { type BrokerInfo, isLeaving } from '../entities/entities.js'
 import { isHolder } from '../entities/replica-move.js'
@@ -231,7 +231,7 @@ function repairFor(state: MetadataState, view: LeaderView): MetadataCommand | un
       ? startOf({ reason: 'replicas-surplus', goal: 'repair' }, state, view)
       : undefined) ??
     (hasColocatedReplicas(state)
-      ? startOf({ reason: spreadReason(state), goal: 'spread' }, state, view)
+      ? startOf({ reason: 'replicas-colocated', goal: 'spread' }, state, view)
       : undefined)
   if (plan === undefined) soundWith.set(state, looked)
   return plan
@@ -243,15 +243,6 @@ function takersOf(state: MetadataState, { joiners = NO_JOINERS }: LeaderView): r
     .flatMap((broker) => (mayTake(state, broker) && !joiners.absent.includes(broker.id) ? [broker.id] : []))
 }
 
-/**
- * Returns the most accurate reason that all brokers can parse. A less accurate one does no harm, because brokers
- * execute the listed moves instead of deriving them from the reason.
- */
-function spreadReason({ settings }: MetadataState): PlanReason {
-  if (hasFeature(settings.featureLevel, 'rackPlacement')) return 'replicas-colocated'
-  return hasFeature(settings.featureLevel, 'missingReplicas') ? 'replicas-missing' : 'asked-for'
-}
-
 function startOf(
   plan: { readonly reason: PlanReason; readonly goal: PlanGoal; readonly brokerId?: number },
   state: MetadataState,
@@ -261,7 +252,7 @@ function startOf(
   const moves = feasibleOrders(state, goal, view)
   if (moves.length === 0) return undefined
   const about = brokerId === undefined ? {} : { brokerId }
-  const limits = planLimits({ bySize: hasFeature(state.settings.featureLevel, 'bulkMoves') })
+  const limits = planLimits({ bySize: true })
   return { kind: 'start-plan', at: view.now, reason, ...about, ...limits, moves }
 }
 

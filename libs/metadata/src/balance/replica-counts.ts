@@ -1,4 +1,4 @@
-import { type BrokerId, hasFeature } from '@sluice/domain'
+import type { BrokerId } from '@sluice/domain'
 import type { PartitionInfo, TopicInfo } from '../entities/entities.js'
 import { mayHold } from '../entities/replica-move.js'
 import { isRunning, type PlannedMove } from '../plan/plan.js'
@@ -9,7 +9,6 @@ import type { MetadataState } from '../state/metadata-state.js'
  * happens when the factor was raised, or when the partition was created while too few brokers were alive.
  */
 export function lacksReplicas(state: MetadataState, takers: readonly BrokerId[]): boolean {
-  if (!hasFeature(state.settings.featureLevel, 'missingReplicas')) return false
   return state
     .topics()
     .some(({ replicationFactor, partitions }) =>
@@ -24,7 +23,6 @@ export function lacksReplicas(state: MetadataState, takers: readonly BrokerId[])
 
 /** Returns true if a partition has more replicas than its replication factor, which happens when the factor was lowered. */
 export function hasSurplusReplicas(state: MetadataState): boolean {
-  if (!hasFeature(state.settings.featureLevel, 'replicationChange')) return false
   return state
     .topics()
     .some(({ replicationFactor, partitions }) =>

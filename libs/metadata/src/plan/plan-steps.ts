@@ -53,7 +53,7 @@ export function planLimits(chosen: {
 
 /**
  * Returns `undefined` if the plan limits the number of its moves instead. No operator has chosen that number for an
- * automatic plan, so it limits bytes even at a feature level that cannot record this.
+ * automatic plan, so it limits bytes even if an earlier version stored it without that limit.
  */
 export function byteLimitOf(plan: Pick<BalancePlan, 'reason' | 'bytesAtOnce'>): number | undefined {
   return plan.bytesAtOnce ?? (plan.reason === 'asked-for' ? undefined : BYTES_AT_ONCE)

@@ -1,4 +1,4 @@
-import { type ConsumerId, hasFeature, type LeaseTerms, type ProducerId, type TopicName } from '@sluice/domain'
+import { type ConsumerId, hadFeature, type LeaseTerms, type ProducerId, type TopicName } from '@sluice/domain'
 import type { CommandOf, MetadataCommand } from '../command/command.js'
 import type { AuditEvent } from '../entities/audit-trail.js'
 import { changedSettings, type ConsumerChange, withConsumerChange } from '../entities/consumer-settings.js'
@@ -97,7 +97,7 @@ function withRetentionsOf(predecessor: ConsumerInfo | undefined, terms: LeaseTer
 }
 
 function firstHost(tables: ClusterTables, host: string | undefined): { readonly hosts?: readonly string[] } {
-  return host === undefined || !hasFeature(tables.settings.featureLevel, 'clientHosts')
+  return host === undefined || !hadFeature(tables.settings.featureLevel, 'clientHosts')
     ? {}
     : { hosts: [host] }
 }
@@ -270,7 +270,7 @@ function notRegistered(
 export function noteActivity(tables: ClusterTables, command: CommandOf<'activity'>): MetadataOutcome {
   const healthChecks: HealthCheck[] = []
   const auditEvents: AuditEvent[] = []
-  const goesBack = hasFeature(tables.settings.featureLevel, 'lastSeenCorrection')
+  const goesBack = hadFeature(tables.settings.featureLevel, 'lastSeenCorrection')
   const seen = { producer: command.producers, consumer: command.consumers, broker: command.brokers }
   for (const type of ['producer', 'consumer', 'broker'] as const) {
     const deadAfterMs = tables.settings.deadAfterMs[type]
@@ -327,6 +327,6 @@ function recordFormerDeadLetterTopic(
 ): TopicInfo[] {
   const former = before.leases?.deadLetterTopic
   if (former === undefined || former === after.leases?.deadLetterTopic) return []
-  if (!hasFeature(tables.settings.featureLevel, 'ackedRetention')) return []
+  if (!hadFeature(tables.settings.featureLevel, 'ackedRetention')) return []
   return [recordDeadLetterTopic(tables, before.topic, former)]
 }

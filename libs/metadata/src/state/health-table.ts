@@ -114,25 +114,22 @@ export class HealthTable {
   /**
    * Returns the brokers, producers and consumers that count as alive but have exceeded their inactivity timeout. Each
    * call checks all brokers, and up to `CHECKED_PER_ROUND` live producers and as many consumers, round-robin.
-   * @param heardSince when the leader started tracking activity; inactivity is counted from this time at the earliest
-   * @param goesBack how to treat a last-seen time in the future: if true, inactivity is counted from `heardSince`; if
-   *   false, from that future time
+   * @param heardSince when the leader started tracking activity; inactivity is counted from this time at the earliest,
+   *   and also if the last-seen time is in the future
    */
   silent(
     now: number,
     {
       heardSince,
       deadAfterMs,
-      goesBack,
     }: {
       readonly heardSince: number
       readonly deadAfterMs: ClusterSettings['deadAfterMs']
-      readonly goesBack: boolean
     },
   ): readonly Mark[] {
     const marks: Mark[] = []
     const look = ({ type, id, status, lastSeenAt }: HealthCheck): void => {
-      const silentMs = now - (goesBack && lastSeenAt > now ? heardSince : Math.max(lastSeenAt, heardSince))
+      const silentMs = now - (lastSeenAt > now ? heardSince : Math.max(lastSeenAt, heardSince))
       if (status === 'alive' && silentMs > deadAfterMs[type])
         marks.push({ type, id, status: 'dead', reason: `silent for ${silentMs} ms` })
     }

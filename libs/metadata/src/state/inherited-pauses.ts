@@ -1,4 +1,4 @@
-import { hasFeature } from '@sluice/domain'
+import { hadFeature } from '@sluice/domain'
 import type { MetadataCommand } from '../command/command.js'
 import type { ConsumerInfo } from '../entities/entities.js'
 import type { Change } from './outcome.js'
@@ -21,7 +21,7 @@ export function inheritedPauseOf(
   const isHeld = ({ id, topic, isPaused, takeoverAttemptAt }: ConsumerInfo): boolean =>
     isPaused === true && takeoverAttemptAt === undefined && successorsOf(consumers, topic, id).length === 0
   if (groups.length === 0 || !groups.every(isHeld)) return {}
-  if (!hasFeature(settings.featureLevel, 'pauseSources')) return { isPaused: true }
+  if (!hadFeature(settings.featureLevel, 'pauseSources')) return { isPaused: true }
   return { isPaused: true, pauseSources: groups.map(({ id }) => id) }
 }
 

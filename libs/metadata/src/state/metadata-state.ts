@@ -1,4 +1,4 @@
-import { hasFeature, METADATA_GROUP, scheduleLogOf } from '@sluice/domain'
+import { METADATA_GROUP, scheduleLogOf } from '@sluice/domain'
 import { invariant, unreachable } from '@sluice/foundation'
 import { levelOf, type MetadataCommand, settingAtLevel } from '../command/command.js'
 import type { AccessKey } from '../entities/access-key.js'
@@ -179,15 +179,10 @@ export class MetadataState {
     return lost.has(brokerId) || (brokerId < nextIds.broker && !brokers.has(brokerId))
   }
 
-  /** Includes consumers that were deleted with their topic. Always false without the feature `deregistration`. */
+  /** Includes consumers that were deleted with their topic. */
   wasDeregistered(consumerId: number): boolean {
-    const { settings, nextIds, consumers } = this.#tables
-    return (
-      hasFeature(settings.featureLevel, 'deregistration') &&
-      consumerId > 0 &&
-      consumerId < nextIds.consumer &&
-      consumers.get(consumerId) === undefined
-    )
+    const { nextIds, consumers } = this.#tables
+    return consumerId > 0 && consumerId < nextIds.consumer && consumers.get(consumerId) === undefined
   }
 
   /** The number of consumer ids that are no longer registered. It never decreases. */
@@ -337,12 +332,8 @@ export class MetadataState {
    * its clock last jumped
    */
   silentActors(now: number, heardSince: number): readonly Mark[] {
-    const { deadAfterMs, featureLevel } = this.#tables.settings
-    return this.#tables.health.silent(now, {
-      heardSince,
-      deadAfterMs,
-      goesBack: hasFeature(featureLevel, 'lastSeenCorrection'),
-    })
+    const { deadAfterMs } = this.#tables.settings
+    return this.#tables.health.silent(now, { heardSince, deadAfterMs })
   }
 
   apply(

@@ -1,4 +1,4 @@
-import { hasFeature } from '@sluice/domain'
+import { hadFeature } from '@sluice/domain'
 import type { AuditEvent } from '../entities/audit-trail.js'
 import type { ConsumerInfo, Removal } from '../entities/entities.js'
 import type { MetadataOutcome } from './outcome.js'
@@ -35,7 +35,7 @@ export function removeClients(tables: ClusterTables, command: CommandOf<'remove-
   if (count > 0)
     auditEvents.push(tables.record(command, `clients-${cause}`, 'cluster', `dead ${type}s: ${count}`))
   // Earlier levels have ignored the removal of other consumers than groups.
-  const deleted = hasFeature(tables.settings.featureLevel, 'longestRetention')
+  const deleted = hadFeature(tables.settings.featureLevel, 'longestRetention')
     ? [...groups, ...standalone]
     : groups
   return {

@@ -1,4 +1,4 @@
-import { type BrokerId, hasFeature } from '@sluice/domain'
+import { type BrokerId, hadFeature } from '@sluice/domain'
 import { unreachable } from '@sluice/foundation'
 import type { CommandOf, MetadataCommand, MoveCommand, MoveReport, PlanCommand } from '../command/command.js'
 import type { AuditEvent, AuditKind } from '../entities/audit-trail.js'
@@ -16,7 +16,7 @@ import type { PlanChange } from '../plan/live-plan.js'
 import type { EndedMove } from './plan-record.js'
 import { type MetadataOutcome, rejected } from './outcome.js'
 import type { ClusterTables } from './tables.js'
-import { briefMoveEvent, briefPlanEvents } from '../compat/brief-audit.js'
+import { briefMoveEvent, briefPlanEvents } from '../stored/brief-audit.js'
 
 interface ReplicaChanges {
   readonly partitions: PartitionInfo[]
@@ -80,7 +80,7 @@ function endPlannedMoves(
 }
 
 function tellsEveryStep({ settings }: ClusterTables): boolean {
-  return hasFeature(settings.featureLevel, 'detailedAudit')
+  return hadFeature(settings.featureLevel, 'detailedAudit')
 }
 
 /** `move-settled` is internal bookkeeping, and has no event. */

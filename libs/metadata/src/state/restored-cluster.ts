@@ -4,7 +4,7 @@ import { placeReplicas } from './placement.js'
 import { beginRecovery, endRecovery } from './recovery-commands.js'
 import { type MetadataSnapshot, restored, snapshotOf } from './snapshot.js'
 import type { ClusterTables } from './tables.js'
-import type { StoredPartition } from '../compat/stored-topic.js'
+import type { StoredPartition } from '../stored/stored-topic.js'
 
 const FIRST_VERSION = 1
 

@@ -1,7 +1,7 @@
-import { hasFeature } from '@sluice/domain'
+import { hadFeature } from '@sluice/domain'
 import { FIRST_FEATURES, supports } from '../entities/feature-level.js'
 import { withoutNulls } from '../entities/topic-settings.js'
-import { upgradeRetentions } from './compat/retention-upgrade.js'
+import { upgradeRetentions } from './stored/retention-upgrade.js'
 import { merged, type MetadataOutcome, rejected } from './outcome.js'
 import type { ClusterTables } from './tables.js'
 import { renewTicketBases } from './ticket-bases.js'
@@ -30,15 +30,15 @@ export function raiseLevel(
 ): MetadataOutcome {
   const { featureLevel } = tables.settings
   if (command.level <= featureLevel) return { result: { featureLevel }, changes: {} }
-  const raisedAt = hasFeature(command.level, 'raiseTime') ? { featureLevelRaisedAt: command.at } : {}
+  const raisedAt = hadFeature(command.level, 'raiseTime') ? { featureLevelRaisedAt: command.at } : {}
   tables.settings = { ...tables.settings, featureLevel: command.level, ...raisedAt }
   const reason = `from ${featureLevel} to ${command.level}`
   const raised = tables.record(command, 'feature-level-raised', 'cluster', reason)
-  const topics = hasFeature(featureLevel, 'ticketBases')
+  const topics = hadFeature(featureLevel, 'ticketBases')
     ? []
     : renewTicketBases(tables, `raise ${command.at}`)
   const upgradesRetentions =
-    hasFeature(command.level, 'longestRetention') && !hasFeature(featureLevel, 'longestRetention')
+    hadFeature(command.level, 'longestRetention') && !hadFeature(featureLevel, 'longestRetention')
   const changes = merged([
     { topics, auditEvents: [raised] },
     upgradesRetentions ? upgradeRetentions(tables) : {},

@@ -13,7 +13,7 @@ import type {
 } from '../entities/entities.js'
 import type { PlansSnapshot } from './plan-record.js'
 import { ClusterTables } from './tables.js'
-import { fromStoredTopic, type StoredTopic, toStoredTopic } from '../compat/stored-topic.js'
+import { fromStoredTopic, type StoredTopic, toStoredTopic } from '../stored/stored-topic.js'
 
 /** Adding an optional field does not require a new version. */
 const SNAPSHOT_FORMAT = 1

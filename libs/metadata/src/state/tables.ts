@@ -1,7 +1,7 @@
 import {
   type BrokerId,
   type GroupId,
-  hasFeature,
+  hadFeature,
   METADATA_GROUP,
   partitionName,
   type TopicName,
@@ -73,13 +73,13 @@ export class ClusterTables {
     subject: string,
     reason: string,
   ): AuditEvent {
-    const isNamed = by !== undefined && hasFeature(this.settings.featureLevel, 'detailedAudit')
+    const isNamed = by !== undefined && hadFeature(this.settings.featureLevel, 'detailedAudit')
     return this.audit.record({ at, kind, subject, reason, ...(isNamed ? { by } : {}) })
   }
 
   recordOfGroup(command: MetadataCommand, kind: AuditKind, consumerId: number, reason: string): AuditEvent {
     const subject = `consumer/${consumerId}`
-    if (!hasFeature(this.settings.featureLevel, 'clientExpiry'))
+    if (!hadFeature(this.settings.featureLevel, 'clientExpiry'))
       return this.record(command, kind, subject, reason)
     const { at, by } = command
     return this.audit.record({ at, kind, subject, reason, ...(by !== undefined && { by }), isOfGroup: true })
@@ -106,7 +106,7 @@ export class ClusterTables {
   placeable(): readonly BrokerLoad[] {
     const loads: BrokerLoad[] = []
     // Earlier versions place by load alone, and every version must compute the same replicas from the same log.
-    const usesDomains = hasFeature(this.settings.featureLevel, 'rackPlacement')
+    const usesDomains = hadFeature(this.settings.featureLevel, 'rackPlacement')
     for (const { id, state, rack, host } of this.brokers.values())
       if ((state === 'active' || state === 'joining') && this.health.get('broker', id)?.status === 'alive')
         loads.push({
@@ -136,8 +136,8 @@ export class ClusterTables {
       replicationFactor,
       settings,
       ...(Object.keys(settings).length > 0 && { hasDefaultRetention: true }),
-      ...(hasFeature(this.settings.featureLevel, 'ifMissing') && { givenKeys: [] }),
-      ...(hasFeature(this.settings.featureLevel, 'topicPurpose') && purpose !== undefined && { purpose }),
+      ...(hadFeature(this.settings.featureLevel, 'ifMissing') && { givenKeys: [] }),
+      ...(hadFeature(this.settings.featureLevel, 'topicPurpose') && purpose !== undefined && { purpose }),
       trimmed: false,
       createdAt: at,
       partitions,
@@ -176,7 +176,7 @@ export class ClusterTables {
   /** A join may be abandoned, which would lose a partition whose only replica is on the joining broker. */
   #candidates(replicationFactor: number): readonly BrokerLoad[] {
     const loads = this.placeable()
-    if (replicationFactor > 1 || !hasFeature(this.settings.featureLevel, 'soleReplicaPlacement')) return loads
+    if (replicationFactor > 1 || !hadFeature(this.settings.featureLevel, 'soleReplicaPlacement')) return loads
     const active = loads.filter(({ id }) => this.brokers.get(id)!.state === 'active')
     return active.length > 0 ? active : loads
   }

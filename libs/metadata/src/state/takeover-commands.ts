@@ -1,4 +1,4 @@
-import { hasFeature, type TopicName } from '@sluice/domain'
+import { hadFeature, type TopicName } from '@sluice/domain'
 import type { CommandOf } from '../command/command.js'
 import type { ConsumerInfo, TopicInfo } from '../entities/entities.js'
 import { type Change, merged, type MetadataOutcome, rejected } from './outcome.js'
@@ -71,7 +71,7 @@ export function mayTakeOver(
   const predecessor = first && consumers.get(first.id)
   if (predecessor === undefined) return false
   const shares = sharesAmong(successorsOf(consumers, topic, predecessor.id), predecessor.id)
-  if (!hasFeature(settings.featureLevel, 'groupSplits')) return shares.length === 0
+  if (!hadFeature(settings.featureLevel, 'groupSplits')) return shares.length === 0
   const groups = {
     settings,
     consumer: (id: number) => consumers.get(id),
@@ -85,7 +85,7 @@ export function commitTakeover(
   { consumers, settings }: ClusterTables,
   { id: takerId, predecessors, leases }: ConsumerInfo,
 ): readonly ConsumerInfo[] {
-  if (!hasFeature(settings.featureLevel, 'groupSplits')) return []
+  if (!hadFeature(settings.featureLevel, 'groupSplits')) return []
   const predecessor = consumers.get(predecessors![0]!.id)!
   const filter = leases?.filter
   const takers = [...(predecessor.takers ?? []), { id: takerId, ...(filter && { filter }) }].slice(
@@ -98,7 +98,7 @@ export function commitTakeover(
 
 /** Records what the successors of deleted groups still need: their dead-letter topics and filters. Their retention ends. */
 export function recordDeletedGroups(tables: ClusterTables, deleted: readonly ConsumerInfo[]): Change {
-  if (!hasFeature(tables.settings.featureLevel, 'groupSplits')) return {}
+  if (!hadFeature(tables.settings.featureLevel, 'groupSplits')) return {}
   const topics = new Map<string, TopicInfo>()
   const consumers = new Map<number, ConsumerInfo>()
   for (const { id, topic, leases, isPaused, predecessors = [] } of deleted) {

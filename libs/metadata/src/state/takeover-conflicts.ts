@@ -1,4 +1,4 @@
-import { filtersCover, filtersOverlap, hasFeature, type OptionalFilter } from '@sluice/domain'
+import { filtersCover, filtersOverlap, hadFeature, type OptionalFilter } from '@sluice/domain'
 import type { ConsumerInfo } from '../entities/entities.js'
 import { isOrReplaces, sharesAmong } from './takeovers.js'
 
@@ -15,7 +15,7 @@ export function takeoverConflict(
   filter: OptionalFilter,
 ): string | undefined {
   const taken = successorConflict(groups, group, filter)
-  if (taken !== undefined || !hasFeature(groups.settings.featureLevel, 'groupSplits')) return taken
+  if (taken !== undefined || !hadFeature(groups.settings.featureLevel, 'groupSplits')) return taken
   if (filtersCover([group.leases?.filter], filter)) return undefined
   return siblingConflict(groups, group, filter) ?? restConflict(groups, group, filter)
 }

@@ -1,4 +1,4 @@
-import { hasFeature, type LeaseTerms, type OptionalFilter } from '@sluice/domain'
+import { hadFeature, type LeaseTerms, type OptionalFilter } from '@sluice/domain'
 import type { ConsumerInfo, Predecessor } from '../entities/entities.js'
 import type { TopicActors } from './topic-actors.js'
 
@@ -6,7 +6,7 @@ type Consumers = Pick<TopicActors<ConsumerInfo>, 'get' | 'of'>
 
 /** Per group. A read manager rejects a takeover that would forget the oldest one, which version 0.6.0 allowed. */
 export function predecessorsMaxAt(featureLevel: number): number {
-  return hasFeature(featureLevel, 'groupSplits') ? 256 : 16
+  return hadFeature(featureLevel, 'groupSplits') ? 256 : 16
 }
 
 export function predecessorsAfter(

@@ -1,4 +1,4 @@
-import { hasFeature, ticketBaseOf, topicOfScheduleLog } from '@sluice/domain'
+import { hadFeature, ticketBaseOf, topicOfScheduleLog } from '@sluice/domain'
 import type { TopicInfo } from '../entities/entities.js'
 import type { ClusterTables } from './tables.js'
 
@@ -10,7 +10,7 @@ export const NO_TICKET_BASES: readonly number[] = [0]
 
 /** Gives a new schedule log its only ticket base. */
 export function withFirstTicketBase(tables: ClusterTables, log: TopicInfo): TopicInfo {
-  return hasFeature(tables.settings.featureLevel, 'ticketBases') ? addBase(tables, log, [], '') : log
+  return hadFeature(tables.settings.featureLevel, 'ticketBases') ? addBase(tables, log, [], '') : log
 }
 
 /**
@@ -21,7 +21,7 @@ export function withFirstTicketBase(tables: ClusterTables, log: TopicInfo): Topi
  * @param cause differs between any two histories that share a cluster id and the logs' entries up to this point
  */
 export function renewTicketBases(tables: ClusterTables, cause: string): TopicInfo[] {
-  if (!hasFeature(tables.settings.featureLevel, 'ticketBases')) return []
+  if (!hadFeature(tables.settings.featureLevel, 'ticketBases')) return []
   return [...tables.topics.values()]
     .filter(({ name }) => topicOfScheduleLog(name) !== undefined)
     .map((log) => addBase(tables, log, log.ticketBases ?? NO_TICKET_BASES, cause))

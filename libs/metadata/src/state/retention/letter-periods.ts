@@ -1,5 +1,3 @@
-import { hasFeature } from '@sluice/domain'
-import { level10OverrideOf } from '../../compat/retention-override.js'
 import type { ConsumerInfo, SharedRetentionKey, TopicInfo } from '../../entities/entities.js'
 import { neededMsIn, periodMsIn } from '../../entities/group-periods.js'
 import { isReplacedByGroup, ownPeriodMsOf } from '../../entities/own-retention.js'
@@ -18,7 +16,7 @@ export function failureRetentionMsOf(
   writer: Writer,
   letterTopic: TopicInfo,
 ): number | undefined {
-  return longestAmongOwners(state, writer, (owner) => groupFailureRetentionMsOf(state, owner, letterTopic))
+  return longestAmongOwners(state, writer, (owner) => groupFailureRetentionMsOf(owner, letterTopic))
 }
 
 /** Returns the period that `expiredRetentionMs` gives the dead letters of a writer's expired jobs. */
@@ -27,30 +25,17 @@ export function expiredRetentionMsOf(state: MetadataState, writer: Writer): numb
 }
 
 /** Returns the longer of a group's period for a dead-letter topic and that topic's own, if the group has one. */
-export function groupFailureRetentionMsOf(
-  state: MetadataState,
-  group: ConsumerInfo,
-  letterTopic: TopicInfo,
-): number | undefined {
+export function groupFailureRetentionMsOf(group: ConsumerInfo, letterTopic: TopicInfo): number | undefined {
   if (periodMsIn(group, letterTopic.name, 'retentionMs') === undefined) return undefined
-  const hasRecords = hasFeature(state.settings.featureLevel, 'longestRetention')
-  if (!hasRecords && level10OverrideOf(letterTopic, 'retentionMs') === 'removed') return undefined
   return Math.max(
     neededMsIn(group, letterTopic.name, 'retentionMs'),
-    appliedOwnMsOf(state, letterTopic, 'retentionMs'),
+    appliedOwnMsOf(letterTopic, 'retentionMs'),
   )
 }
 
 /** Returns a topic's own period, or 0 if it has none or a lone group has replaced it. */
-export function appliedOwnMsOf(
-  { settings }: MetadataState,
-  topic: TopicInfo,
-  key: SharedRetentionKey,
-): number {
-  const isReplaced = hasFeature(settings.featureLevel, 'longestRetention')
-    ? isReplacedByGroup(topic, key)
-    : level10OverrideOf(topic, key) === 'replaced'
-  return isReplaced ? 0 : (ownPeriodMsOf(topic, key) ?? 0)
+export function appliedOwnMsOf(topic: TopicInfo, key: SharedRetentionKey): number {
+  return isReplacedByGroup(topic, key) ? 0 : (ownPeriodMsOf(topic, key) ?? 0)
 }
 
 /** After a split, several groups own the writer's jobs. Every one of them must have a period, and the longest applies. */

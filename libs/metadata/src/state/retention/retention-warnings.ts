@@ -1,4 +1,4 @@
-import { hasFeature, type TopicSettingsChange } from '@sluice/domain'
+import type { TopicSettingsChange } from '@sluice/domain'
 import { durationText } from '@sluice/foundation'
 import type { ConsumerInfo, GroupPeriods, SharedRetentionKey, TopicInfo } from '../../entities/entities.js'
 import { GROUP_KEYS, neededMsIn, periodMsIn, SHARED_KEYS } from '../../entities/group-periods.js'
@@ -36,7 +36,7 @@ export function topicRetentionWarnings(
         ? groupsThatHaveAsked(state, topic.name, key)
         : groupsWithLongerPeriod(state, topic.name, key, askedMs)
     if (holders.length === 0) return []
-    if (askedMs === null) return [mayReturn(state, topic, key, holders)]
+    if (askedMs === null) return [mayReturn(topic, key, holders)]
     const keptMs = topic.settings[key] ?? askedMs
     return keptMs > askedMs ? [keptLonger(topic, key, { askedMs, keptMs, holders, isOwn: false })] : []
   })
@@ -69,7 +69,7 @@ function finishedWarning(
   const topic = state.topic(group.topic)
   const keptMs = topic?.settings[key] ?? askedMs
   if (topic === undefined || keptMs <= askedMs) return undefined
-  const isOwn = appliedOwnMsOf(state, topic, key) > askedMs
+  const isOwn = appliedOwnMsOf(topic, key) > askedMs
   const holders = groupsWithLongerPeriod(state, topic.name, key, askedMs)
   return keptLonger(topic, key, { askedMs, keptMs, holders, isOwn })
 }
@@ -81,7 +81,7 @@ function letterWarning(
   askedMs: number,
 ): RetentionWarning | undefined {
   const topic = group.leases && state.topic(group.leases.deadLetterTopic)
-  const keptMs = (topic && groupFailureRetentionMsOf(state, group, topic)) ?? askedMs
+  const keptMs = (topic && groupFailureRetentionMsOf(group, topic)) ?? askedMs
   if (topic === undefined || keptMs <= askedMs) return undefined
   return keptLonger(topic, 'retentionMs', { askedMs, keptMs, holders: [], isOwn: true })
 }
@@ -167,17 +167,13 @@ function keptLonger(
 }
 
 function mayReturn(
-  { settings }: MetadataState,
   { name }: TopicInfo,
   key: SharedRetentionKey,
   holders: readonly ConsumerInfo[],
 ): RetentionWarning {
-  const end = hasFeature(settings.featureLevel, 'longestRetention')
-    ? "a request passes a group's period again, as queue.create() may do when a service starts"
-    : 'the next queue.create() or change of a group'
   return {
     code: 'RETENTION_MAY_RETURN',
-    message: `Topic ${name} keeps ${WORDS[key].kept} only until ${end}. That can happen for ${groupsText(name, holders)}. To keep them regardless, give the topic a long retention instead.`,
+    message: `Topic ${name} keeps ${WORDS[key].kept} only until a request passes a group's period again, as queue.create() may do when a service starts. That can happen for ${groupsText(name, holders)}. To keep them regardless, give the topic a long retention instead.`,
   }
 }
 

@@ -1,4 +1,4 @@
-import { hasFeature, type TopicSettingsChange } from '@sluice/domain'
+import { hadFeature, type TopicSettingsChange } from '@sluice/domain'
 import type { ConsumerInfo, SharedRetentionKey, TopicInfo } from '../../entities/entities.js'
 import { isWorkerGroup } from '../../entities/group-periods.js'
 import {
@@ -15,7 +15,7 @@ import type { RetentionRules } from '../retention/retention-rules.js'
 import type { ClusterTables } from '../tables.js'
 
 /**
- * The rules of version 0.9.0, which every broker must apply alike until the feature level is raised. A topic's only
+ * The rules of version 0.9.0, by which the commands from before the raise are replayed. A topic's only
  * worker group always replaces its period, and a group's dead-letter period reaches all of its dead-letter topics.
  */
 export const LEVEL_10_RETENTION: RetentionRules = {
@@ -30,7 +30,7 @@ export const LEVEL_10_RETENTION: RetentionRules = {
 
 /** `null` turns a retention off until a group's retention is applied again. */
 function topicAltered(tables: ClusterTables, before: TopicInfo, change: TopicSettingsChange): Change {
-  if (!hasFeature(tables.settings.featureLevel, 'groupRetention')) return {}
+  if (!hadFeature(tables.settings.featureLevel, 'groupRetention')) return {}
   const { name } = before
   const consumers = overrideOnlyGroup(tables, name, change)
   tables.topics.set(name, withOwnRetention(before, tables.topics.get(name)!, change))

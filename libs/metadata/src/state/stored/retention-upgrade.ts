@@ -1,5 +1,5 @@
 import { hasDeadLetterName } from '@sluice/domain'
-import { level10OverrideOf } from '../../compat/retention-override.js'
+import { level10OverrideOf } from '../../stored/retention-override.js'
 import type { ConsumerInfo, TopicInfo } from '../../entities/entities.js'
 import { GROUP_KEYS, periodMsIn, SHARED_KEYS, withEarlierLetterTopics } from '../../entities/group-periods.js'
 import { ownPeriodMsOf, withReplacement } from '../../entities/own-retention.js'

@@ -276,7 +276,7 @@ export {
 } from './client-batch.js'
 export { GROUP_LOG, isInternalTopic } from './internal-topics.js'
 export { MESSAGE_BYTES_CEILING, RECORDS_BYTES_MAX } from './size-limits.js'
-export { type Feature, FEATURE_LEVELS, hadFeature, hasFeature, requireFeature } from './features.js'
+export { FEATURE_LEVELS, hadFeature } from './features.js'
 export { JOB_PROGRESS_BYTES_MAX, JOB_RESULT_BYTES_MAX, WORKER_NAME_MAX } from './job-limits.js'
 export { findHeaders } from './header-search.js'
 export {

@@ -1,7 +1,6 @@
 import { ALL_PRIORITIES } from './delivery-order.js'
 import { asBuffer } from '@sluice/foundation'
 import { ORIGIN_HEADER } from './dead-letter-origin.js'
-import type { Feature } from './features.js'
 import { GROUP_SETTINGS, type GroupSetting } from './group-settings.js'
 import { type LeaseTerms, withLeaseChange } from './lease-terms.js'
 import type { RecordData, RecordHeader } from './record-batch.js'
@@ -15,23 +14,18 @@ export const RETRY_HEADER = 'sluice.retry'
 /** The settings of its groups that a job overrides. */
 export type RetryOptions = RetryDefaults
 
-/** What a publisher chooses for one job. It needs the feature `jobOptions`. */
+/** What a publisher chooses for one job. */
 export interface JobOptions extends RetryOptions {
   readonly priority?: number | undefined
 }
 
 /** `field` names the option in the HTTP API and the outbox, and in camelCase in the client library. */
-interface Definition extends Required<
-  Pick<GroupSetting, 'type' | 'field' | 'request' | 'response' | 'flag'>
-> {
-  readonly feature: Feature
-}
+type Definition = Required<Pick<GroupSetting, 'type' | 'field' | 'request' | 'response' | 'flag'>>
 
 /** Headers and the schedule log store the keys, and idempotency keys depend on their order, so only append rows. */
 const TABLE = {
   priority: {
     type: { kind: 'count', ...ALL_PRIORITIES },
-    feature: 'jobOptions',
     field: 'priority',
     request:
       "A group with `ack: each` and `order: any` receives a partition's jobs with a higher priority first. The default is 0.",
@@ -41,7 +35,6 @@ const TABLE = {
   deliveriesMax: {
     // The bound is below a group's, so that one publisher cannot keep a group busy for long.
     type: { ...GROUP_SETTINGS.deliveriesMax.type, max: 100 },
-    feature: 'jobOptions',
     field: 'max_deliveries',
     request:
       "The number of failed deliveries after which the job is dead-lettered. It overrides each group's setting.",
@@ -59,9 +52,9 @@ function overrideOf<Field extends string>({
   field,
   response,
   flag,
-}: Omit<Definition, 'feature'> & { readonly field: Field }): Definition & { readonly field: Field } {
+}: Definition & { readonly field: Field }): Definition & { readonly field: Field } {
   const description = `${response} It overrides each group's setting for this job.`
-  return { type, feature: 'jobOptions', field, request: description, response: description, flag }
+  return { type, field, request: description, response: description, flag }
 }
 
 type Key = keyof typeof TABLE

@@ -14,7 +14,7 @@ export interface JobSearch {
   readonly filter?: string | undefined
   readonly dedupKey?: string | undefined
   readonly text?: string | undefined
-  /** A part of the job's value, name, dedup key or error. It needs the feature `jobSearch`. */
+  /** A part of the job's value, name, dedup key or error. */
   readonly search?: string | undefined
 }
 

@@ -20,7 +20,7 @@ export interface KeyHold {
   readonly group?: string | undefined
   /** The group's id, if it exists. It distinguishes a deleted group from one that has not been created yet. */
   readonly consumerId?: number | undefined
-  /** The key lasts until the job is removed. It needs the feature `keptKeys`. */
+  /** The key lasts until the job is removed. */
   readonly isKept?: true | undefined
   /** Set for a schedule's tick, which is skipped while the key is held. Other released messages never are. */
   readonly isTick?: true | undefined

@@ -3,7 +3,7 @@ import type { RecordData, RecordHeader } from './record-batch.js'
 
 /**
  * The job id that a delayed or outbox message got before it had an offset. Nothing else in a topic can supply it: tickets
- * are stored only as hashes, and a schedule id is not stored at all. It needs the feature `receiptIds`.
+ * are stored only as hashes, and a schedule id is not stored at all.
  */
 export const RECEIPT_HEADER = 'sluice.receipt'
 const HEADER_BYTES = Buffer.from(RECEIPT_HEADER)

@@ -39,7 +39,7 @@ export interface ScheduledDetails extends Expiry {
   readonly isKeyFreed?: true | undefined
   /** The ticket that the message's source chose. */
   readonly ticket?: string | undefined
-  /** The base of the job's ticket. It needs the feature `ticketBases`. */
+  /** The base of the job's ticket. */
   readonly ticketBase?: number | undefined
   /** The job's ticket, once it has been moved or cancelled. */
   readonly firstTicket?: string | undefined
@@ -53,7 +53,7 @@ export interface ScheduledDetails extends Expiry {
   readonly cancelledFor?: CancelledFor | undefined
   /** The group that must finish the message before its dedup key is free, or before its schedule ticks again. */
   readonly dedupGroup?: string | undefined
-  /** The dedup key lasts until the job is removed. It needs the feature `keptKeys`. */
+  /** The dedup key lasts until the job is removed. */
   readonly isKeyKept?: true | undefined
   /** Set if the message is the next occurrence of a recurring schedule. */
   readonly recurrence?: Recurrence | undefined
@@ -64,7 +64,7 @@ export interface ScheduledDetails extends Expiry {
     | undefined
 }
 
-/** The state of a recurring schedule that outlasts a change of its definition. It needs the feature `scheduleControls`. */
+/** The state of a recurring schedule that outlasts a change of its definition. */
 export interface ScheduleProgress {
   /** Tells the schedule from a deleted one with the same id. */
   readonly createdAt?: number | undefined

@@ -42,7 +42,6 @@ export {
   hasRetention,
   settingsForTrimming,
   tombstoneRetentionMsOf,
-  messageBytesMaxOf,
 } from './entities/topic-settings.js'
 export { isHolder, wantedReplicas } from './entities/replica-move.js'
 export { MetadataState } from './state/metadata-state.js'
@@ -83,10 +82,8 @@ export { ERASED_MESSAGES_MAX, ERASED_RUNS_MAX, erasedOf } from './state/erase-me
 export { fromStoredTopic, type StoredPartition, type StoredTopic } from './stored/stored-topic.js'
 export { awaitedGroups } from './state/awaited-groups.js'
 export { type JobRunner, type RunnerChoices, runnerChoices, runnersOf } from './state/job-runners.js'
-export { activeTermsOf, isOrReplaces, lineageOf, predecessorsMaxAt } from './state/takeovers.js'
+export { activeTermsOf, isOrReplaces, lineageOf, PREDECESSORS_MAX } from './state/takeovers.js'
 export { takeoverConflict } from './state/takeover-conflicts.js'
-export { removalFence } from './compat/closing-seek.js'
-export { commandsBeforeDeletion, dependentPredecessor } from './state/compat/deleted-group.js'
 export {
   checkNotReplaced,
   consumerIdOfGroup,

@@ -259,10 +259,6 @@ describe('health', () => {
     seen(1, AT + 400_000)
     expect(state.silentActors(AT + 400_000, AT + 200_000)).toEqual([])
     expect(state.silentActors(AT + 500_001, AT + 200_000).map(({ id }) => id)).toEqual([2, 3])
-    // Below that feature level, live and dead actors cannot be told apart.
-    const earlier = founded(3, { ...DEFAULT_SETTINGS, featureLevel: 2 })
-    next(earlier, { kind: 'activity', at: AHEAD, producers: [], consumers: [], brokers: [[2, AHEAD]] })
-    expect(earlier.silentActors(AT + 500_001, AT + 200_000).map(({ id }) => id)).toEqual([1, 3])
   })
 
   test('inactivity counts only from when the leader started tracking', () => {

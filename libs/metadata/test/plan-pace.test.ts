@@ -21,9 +21,9 @@ class Cluster {
   missingBrokers: readonly number[] = []
   longMissingBrokers: readonly number[] = []
 
-  constructor({ brokers = 3, partitions = 1000, featureLevel = DEFAULT_SETTINGS.featureLevel } = {}) {
+  constructor({ brokers = 3, partitions = 1000 } = {}) {
     const seats = Array.from({ length: brokers }, (_, i) => ({ id: i + 1, host: `h${i}`, port: 1, uuid: '' }))
-    const settings = { ...DEFAULT_SETTINGS, featureLevel }
+    const settings = DEFAULT_SETTINGS
     this.do({ kind: 'bootstrap', at: AT, clusterId: 'c', brokers: seats, settings })
     this.do({ kind: 'create-topic', at: AT, topic: 'orders', partitions })
   }
@@ -100,14 +100,9 @@ function replacing(options?: ConstructorParameters<typeof Cluster>[0]): Cluster 
 }
 
 describe('the number of moves in flight', () => {
-  test.each([9, 10])(
-    'grows from 4 to 256 if the partitions are empty, at feature level %i',
-    (featureLevel) => {
-      const cluster = replacing({ featureLevel })
-      expect(cluster.waves()).toEqual([4, 12, 36, 108, 256, 256, 256, 72])
-      expect('bytesAtOnce' in cluster.plan).toBe(featureLevel === 10)
-    },
-  )
+  test('grows from 4 to 256 if the partitions are empty', () => {
+    expect(replacing({}).waves()).toEqual([4, 12, 36, 108, 256, 256, 256, 72])
+  })
 
   test.each([
     [MIB, 32],

@@ -184,12 +184,11 @@ describe('a partition that was created while a broker was dead', () => {
     expect(topics).not.toHaveBeenCalled()
   })
 
-  test('waits for the feature level, because the previous version cannot parse the reason', () => {
+  test('was not rebalanced at a feature level that lacked the reason', () => {
     const cluster = new Cluster([1, 2, 3], { ...DEFAULT_SETTINGS, featureLevel: 2 })
     die(cluster, 3)
     cluster.do({ kind: 'add-partition', at: cluster.now, topic: 'orders' })
     cluster.seen(3)
-    expect(cluster.lead()).toEqual([])
     const plan = { kind: 'start-plan', at: AT, reason: 'replicas-missing', ...LIMITS, moves: [] } as const
     expect(cluster.errorOf(plan)).toBe('UNSUPPORTED_VERSION')
   })

@@ -149,17 +149,13 @@ describe('a new partition', () => {
 })
 
 describe('partitions with replicas in one rack', () => {
-  test.each([
-    [5, 'replicas-colocated'],
-    [4, 'replicas-missing'],
-    [2, 'asked-for'],
-  ])('are repaired at feature level %i by one plan with the reason %s', (level, reason) => {
-    const cluster = colocated(level)
+  test('are repaired by one plan', () => {
+    const cluster = colocated()
     const leaders = (): unknown => cluster.partitions.map(({ replicas }) => replicas[0])
     const before = leaders()
     cluster.settle()
     expect(cluster.racks).toEqual(Array(12).fill('abc'))
-    expect(cluster.plans).toEqual([reason])
+    expect(cluster.plans).toEqual(['replicas-colocated'])
     expect(leaders()).toEqual(before)
   })
 
@@ -170,7 +166,7 @@ describe('partitions with replicas in one rack', () => {
   })
 
   test('stay after an operator cancels the plan, until another partition violates the rule', () => {
-    const cluster = colocated(4)
+    const cluster = colocated()
     cluster.decide()
     cluster.do({ kind: 'cancel-plan', at: AT, planId: cluster.state.plan!.id })
     cluster.settle()
@@ -192,8 +188,8 @@ describe('partitions with replicas in one rack', () => {
     expect(cluster.racks).toEqual(Array(12).fill('abc'))
   })
 
-  test.each([5, 4])('wait at feature level %i while the replicas of a dead broker are rebuilt', (level) => {
-    const cluster = colocated(level)
+  test('wait while the replicas of a dead broker are rebuilt', () => {
+    const cluster = colocated()
     cluster.decide()
     cluster.mark('dead', [9])
     cluster.decide(true)

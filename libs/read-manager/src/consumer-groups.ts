@@ -13,14 +13,7 @@ import {
   withFirstDelay,
 } from '@sluice/domain'
 import { type Clock, Task } from '@sluice/foundation'
-import {
-  changedSettings,
-  commandsBeforeDeletion,
-  type ConsumerInfo,
-  dependentPredecessor,
-  groupRetentionWarnings,
-  isReplaced,
-} from '@sluice/metadata'
+import { changedSettings, type ConsumerInfo, groupRetentionWarnings, isReplaced } from '@sluice/metadata'
 import type { ConsumerOffsets, PartitionPosition, ResolvedStart } from './consumer-offsets.js'
 import { GroupNotFound } from './group-not-found.js'
 import { inheritedPauseWarnings } from './inherited-pause-warnings.js'
@@ -132,18 +125,13 @@ export class ConsumerGroups {
     let left: LeftBehind | undefined
     if (consumer?.topic === request.topic) {
       left = await this.#takeovers.leftBehind(consumer)
-      const earlier = dependentPredecessor(this.#metadata.state, consumer)
-      const text =
-        leftBehindText(consumer, left) ??
-        (earlier && leftBehindText(earlier, await this.#takeovers.leftBehind(earlier)))
+      const text = leftBehindText(consumer, left)
       if (text !== undefined && !request.discardsJobs)
         throw new BrokerError(
           'GROUP_NOT_EMPTY',
           `${text} To discard them, use "sluice group delete --discard-jobs" (HTTP: "discard_jobs": true).`,
           { outcome: 'no' },
         )
-      for (const command of commandsBeforeDeletion(this.#metadata.state, consumer, this.#clock.now()))
-        await this.#metadata.propose(command, { timeoutMs: this.#timeoutMs, retriable: true })
     }
     await this.#offsets.deregister(request)
     return left

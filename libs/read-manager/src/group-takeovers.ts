@@ -7,7 +7,7 @@ import {
 import type { RegisterConsumerRequest } from '@sluice/contracts'
 import { BrokerError, type ConsumerId, filtersOverlap } from '@sluice/domain'
 import { type Clock, delay } from '@sluice/foundation'
-import { type ConsumerInfo, type PartitionInfo, predecessorsMaxAt, takeoverConflict } from '@sluice/metadata'
+import { type ConsumerInfo, type PartitionInfo, PREDECESSORS_MAX, takeoverConflict } from '@sluice/metadata'
 import type { ConsumerOffsets } from './consumer-offsets.js'
 import { GroupNotFound } from './group-not-found.js'
 import { countLeftBehind, type LeftBehind } from './jobs/left-behind.js'
@@ -50,11 +50,10 @@ export class GroupTakeovers {
       )
     const conflict = takeoverConflict(state, consumer, settings.filter)
     if (conflict !== undefined) throw rejection('GROUP_MISMATCH', conflict)
-    const countMax = predecessorsMaxAt(state.settings.featureLevel)
-    if (consumer.predecessors?.length === countMax)
+    if (consumer.predecessors?.length === PREDECESSORS_MAX)
       throw rejection(
         'GROUP_LIMIT',
-        `Group ${groupName} of topic ${topic} follows ${countMax} replacements, which is the limit. Let it finish its jobs, and start the new group at a time instead.`,
+        `Group ${groupName} of topic ${topic} follows ${PREDECESSORS_MAX} replacements, which is the limit. Let it finish its jobs, and start the new group at a time instead.`,
       )
     return consumer
   }

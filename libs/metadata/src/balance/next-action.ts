@@ -152,7 +152,7 @@ function cancellationOf(
   return undefined
 }
 
-/** Without the feature `rackPlacement`, a spreading plan has the reason `replicas-missing` and adds no replicas. */
+/** A stored spreading plan may have the reason `replicas-missing`, but then adds no replicas. */
 function isSpreading({ reason, moves }: BalancePlan): boolean {
   if (reason === 'replicas-colocated') return true
   return reason === 'replicas-missing' && moves.every(({ from, to }) => from.length === to.length)

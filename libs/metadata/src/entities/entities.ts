@@ -224,7 +224,7 @@ export interface ConsumerInfo {
   readonly predecessors?: readonly Predecessor[]
   /** Set while only an unfinished takeover keeps the group paused: the time of its latest attempt. */
   readonly takeoverAttemptAt?: number
-  /** The latest groups that have started from this one, also deleted ones, until it is resumed. It needs the feature `groupSplits`. */
+  /** The latest groups that have started from this one, also deleted ones, until it is resumed. */
   readonly takers?: readonly { readonly id: ConsumerId; readonly filter?: FilterJson }[]
   /** The latest IP addresses from which the consumer registered or members joined its group, oldest first. */
   readonly hosts?: readonly string[]

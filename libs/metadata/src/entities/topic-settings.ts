@@ -1,5 +1,4 @@
 import {
-  hasFeature,
   RETENTION_SETTINGS,
   type RetentionChange,
   type TopicSetting,
@@ -87,13 +86,4 @@ export function dedupWindowMsOf(settings: TopicSettings): number {
 
 export function tombstoneRetentionMsOf(settings: TopicSettings): number {
   return settings.tombstoneRetentionMs ?? TOMBSTONE_RETENTION_MS
-}
-
-export function messageBytesMaxOf(
-  settings: TopicSettings | undefined,
-  featureLevel: number,
-  clusterDefault: number,
-): number {
-  const limit = settings?.messageBytesMax ?? clusterDefault
-  return hasFeature(featureLevel, 'largeMessages') ? limit : Math.min(limit, clusterDefault)
 }

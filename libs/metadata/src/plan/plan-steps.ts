@@ -41,7 +41,7 @@ export interface PlanFront {
   readonly recentCount: number
 }
 
-/** Returns the limits of a new plan. `bySize` needs the feature `bulkMoves`. */
+/** Returns the limits of a new plan. */
 export function planLimits(chosen: {
   readonly bySize: boolean
   readonly movesAtOnce?: number | undefined

@@ -4,16 +4,15 @@ import type { TopicActors } from './topic-actors.js'
 
 type Consumers = Pick<TopicActors<ConsumerInfo>, 'get' | 'of'>
 
-/** Per group. A read manager rejects a takeover that would forget the oldest one, which version 0.6.0 allowed. */
-export function predecessorsMaxAt(featureLevel: number): number {
-  return hadFeature(featureLevel, 'groupSplits') ? 256 : 16
-}
+/** Per group. A read manager rejects a takeover that would forget the oldest one. */
+export const PREDECESSORS_MAX = 256
 
 export function predecessorsAfter(
   { id, groupName, predecessors = [] }: ConsumerInfo,
   featureLevel: number,
 ): readonly Predecessor[] {
-  return [{ id, groupName: groupName! }, ...predecessors].slice(0, predecessorsMaxAt(featureLevel))
+  const countMax = hadFeature(featureLevel, 'groupSplits') ? PREDECESSORS_MAX : 16
+  return [{ id, groupName: groupName! }, ...predecessors].slice(0, countMax)
 }
 
 /** The share of a group's jobs that a successor has, directly or through the groups between them. */

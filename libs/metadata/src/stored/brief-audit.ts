@@ -2,7 +2,7 @@ import type { MoveCommand, PlanCommand } from '../command/command.js'
 import type { AuditEvent } from '../entities/audit-trail.js'
 import type { PartitionInfo } from '../entities/entities.js'
 
-// Without the feature `detailedAudit`, the audit trail must match that of older brokers, which record only these events.
+// A command from before the feature `detailedAudit` is replayed with only the events that it had.
 
 type BriefEvent = Pick<AuditEvent, 'kind' | 'reason'>
 

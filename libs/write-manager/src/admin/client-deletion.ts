@@ -2,12 +2,7 @@ import { type MetadataFollower, topicNotFound } from '@sluice/broker-client'
 import type { ClientDeletion } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { type Clock, expiryAgeMs } from '@sluice/foundation'
-import {
-  commandsBeforeDeletion,
-  dependentPredecessor,
-  mayHaveLeftJobs,
-  REMOVED_CLIENTS_MAX,
-} from '@sluice/metadata'
+import { mayHaveLeftJobs, REMOVED_CLIENTS_MAX } from '@sluice/metadata'
 import { searchHealth } from './health-search.js'
 
 interface DeletionParts {
@@ -39,12 +34,7 @@ export async function deleteDeadClients(
   let count = 0
   await searchHealth(metadata.state, search, ({ id }) => {
     const consumer = includesGroups ? metadata.state.consumer(id) : undefined
-    if (
-      consumer !== undefined &&
-      (mayHaveLeftJobs(metadata.state, consumer) ||
-        dependentPredecessor(metadata.state, consumer) !== undefined)
-    )
-      return true
+    if (consumer !== undefined && mayHaveLeftJobs(metadata.state, consumer)) return true
     if (++count > REMOVED_CLIENTS_MAX) return isDryRun
     ids.push(id)
     return true
@@ -58,8 +48,6 @@ export async function deleteDeadClients(
       .map((consumer) => ({ group: consumer.groupName!, topic: consumer.topic }))
   if (isDryRun || count === 0) return { count, groups: groups(), hasMore: false }
   const hasMore = count > REMOVED_CLIENTS_MAX
-  for (const command of consumers.flatMap((one) => commandsBeforeDeletion(metadata.state, one, now)))
-    await metadata.propose(command, { timeoutMs, retriable: true })
   const lastSeenAtMax = inactiveMs === undefined ? Number.MAX_SAFE_INTEGER : now - inactiveMs
   const result = await metadata.propose(
     { kind: 'remove-clients', at: now, type, ids, lastSeenAtMax, includesGroups, cause: 'deleted', by },

@@ -12,13 +12,10 @@ const RULES_FILE = 'scripts/prose/rules.js'
 /** A line after this comment keeps its wording, because clients of an older system match on it. */
 const KEPT_WORDING = '// Clients of the earlier system match on this wording.'
 
-/** Rules out nearly every passage with one match, instead of one for each rule. */
-const ANY_RULE = new RegExp(RULES.map(({ pattern }) => pattern.source).join('|'), 'i')
-
 /** @type {(path: string) => Generator<string>} */
 function* findings(path) {
   const source = readFileSync(path, 'utf8')
-  for (const { start, text } of passagesOf(path, source).filter(({ text }) => ANY_RULE.test(text)))
+  for (const { start, text } of passagesOf(path, source))
     for (const { pattern, advice } of RULES)
       for (const match of text.matchAll(pattern)) {
         const lines = source.slice(0, start + match.index).split('\n')

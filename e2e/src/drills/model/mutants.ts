@@ -115,8 +115,8 @@ export const MUTANTS: readonly (Omit<Mutant, 'faults'> & { readonly seed: number
     changes: [
       {
         file: 'libs/read-manager/dist/redrive/redrive-router.js',
-        find: "to === 'topic' ||",
-        replace: 'true ||',
+        find: "this.#isToTopic = to === 'topic'",
+        replace: 'this.#isToTopic = true',
       },
     ],
     caughtBy: ['other-group'],

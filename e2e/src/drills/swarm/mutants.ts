@@ -396,8 +396,8 @@ export const SWARM_MUTANTS: readonly SwarmMutant[] = [
     changes: [
       {
         file: 'libs/read-manager/dist/jobs/job-commands.js',
-        find: "request.states.includes('failed')",
-        replace: 'true',
+        find: "report.state === 'failed' && request.states.includes('failed')",
+        replace: "report.state === 'failed'",
       },
     ],
     features: ['deadLetterAndRetry'],

@@ -20,7 +20,14 @@ const NOW = 1_800_000_000_000
 const HOUR_MS = 3_600_000
 const GIB = 2 ** 30
 const DISK = { user: 'database', freeBytes: 50 * GIB, totalBytes: 100 * GIB, freeBytesMin: GIB / 4 }
-const IDLE: BrokerStats = { partitions: [], kafkaGroups: [], groupLogs: [], disk: DISK, limits: [] }
+const IDLE: BrokerStats = {
+  partitions: [],
+  kafkaGroups: [],
+  groupLogs: [],
+  disk: DISK,
+  limits: [],
+  version: '1.0.0',
+}
 const STALLS = { id: 'a', count: 3, windowMs: 300_000, longestMs: 1400, activity: 'job search' }
 const SLOW = { latencyMs: 300, peersMs: 2 }
 const logger = pino({ level: 'silent' })

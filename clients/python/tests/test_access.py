@@ -2,6 +2,7 @@
 
 import functools
 import os
+import socketserver
 
 import pytest
 
@@ -25,6 +26,22 @@ def test_an_untrusted_certificate_is_rejected(url, topic):
     with Sluice(url) as sluice, pytest.raises(SluiceError, match="CERTIFICATE_VERIFY_FAILED") as caught:
         sluice.publish(topic, "a")
     assert (caught.value.retriable, caught.value.outcome) == (False, "no")
+
+
+def test_a_handshake_that_the_server_interrupts_sends_nothing(topic):
+    class HangUp(socketserver.BaseRequestHandler):
+        def handle(self):
+            self.request.recv(1)
+
+    with socketserver.TCPServer(("127.0.0.1", 0), HangUp) as server:
+        in_thread(server.serve_forever)
+        address = f"https://127.0.0.1:{server.server_address[1]}"
+        try:
+            with Sluice(address, timeout=0.5) as sluice, pytest.raises(SluiceError) as caught:
+                sluice.publish(topic, "a")
+        finally:
+            server.shutdown()
+    assert (caught.value.code, caught.value.retriable, caught.value.outcome) == ("UNREACHABLE", True, "no")
 
 
 def test_a_publisher_and_a_worker_need_only_their_own_scope(connect, topic):

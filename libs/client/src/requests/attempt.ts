@@ -3,21 +3,9 @@ import { parseHttpDate, parseRetryAfter } from '../retry-after.js'
 import { SluiceError } from '../sluice-error.js'
 import type { Reply, Attempt } from './request.js'
 import type { ClusterAddress } from './cluster-address.js'
-import { TunnelError } from './connector.js'
-import { parseReply, replyOf, unreachable } from './response.js'
+import { ConnectError } from './connector.js'
+import { connectionLost, parseReply, replyOf } from './response.js'
 
-/** Codes of errors that occur before a connection is established, so the request was not sent. */
-const NOT_SENT = new Set([
-  'ECONNREFUSED',
-  'EHOSTUNREACH',
-  'ENETUNREACH',
-  'ENOTFOUND',
-  'EAI_AGAIN',
-  'UND_ERR_CONNECT_TIMEOUT',
-])
-/** Matches the codes with which Node rejects a server's certificate during the TLS handshake. */
-const UNTRUSTED =
-  /^(?:CERT_|ERROR_IN_CERT_|UNABLE_TO_|ERR_TLS_CERT_ALTNAME_|INVALID_(?:CA|PURPOSE)$|PATH_LENGTH_EXCEEDED$|HOSTNAME_MISMATCH$)|SELF_SIGNED_CERT/
 /** The longest timer in Node.js. */
 const RETRY_AFTER_MS_MAX = 2 ** 31 - 1
 
@@ -54,24 +42,17 @@ export async function attempt(
   } catch (error) {
     signal?.throwIfAborted()
     if (error instanceof SluiceError) throw error
-    throw connectionFailure(base, error as NodeJS.ErrnoException)
+    throw error instanceof ConnectError ? notConnected(base, error) : connectionLost(base, error)
   }
 }
 
-function connectionFailure(base: string, cause: NodeJS.ErrnoException): SluiceError {
-  const lasting = (reason: string): SluiceError =>
-    new SluiceError('UNREACHABLE', `${base} cannot be reached: ${reason}`, {
-      retriable: false,
-      outcome: 'no',
-      cause,
-    })
-  if (cause instanceof TunnelError)
-    return cause.isDenied ? lasting(cause.message) : unreachable(base, cause, 'no')
-  if (UNTRUSTED.test(cause.code ?? ''))
-    return lasting(
-      `its TLS certificate is not trusted (${cause.message}). If a private CA issued it, set "caFile" or --ca-file.`,
-    )
-  return unreachable(base, cause, NOT_SENT.has(cause.code ?? '') ? 'no' : 'unknown')
+/** undici never moves a request that it has begun to write to another connection, so this one was not sent. */
+function notConnected(base: string, error: ConnectError): SluiceError {
+  return new SluiceError('UNREACHABLE', `${base} cannot be reached: ${error.message}`, {
+    retriable: !error.isPermanent,
+    outcome: 'no',
+    cause: error.cause ?? error,
+  })
 }
 
 /** Returns 0 without a valid Retry-After header. A date counts from the response's own, because the clocks may differ. */

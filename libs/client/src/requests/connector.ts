@@ -1,8 +1,10 @@
 import { request as requestHttp } from 'node:http'
 import { request as requestHttps } from 'node:https'
 import type { Socket } from 'node:net'
+import type { TLSSocket } from 'node:tls'
 import { buildConnector } from 'undici'
 import { decodeCredential } from './cluster-address.js'
+import { reasonOf } from './response.js'
 
 export interface ConnectOptions {
   /** In milliseconds. */
@@ -16,18 +18,18 @@ interface ProxyAddress {
   readonly authorization: string | undefined
 }
 
-/** The proxy did not open a tunnel, so nothing was sent to the cluster. */
-export class TunnelError extends Error {
-  override readonly name = 'TunnelError'
-  /** True if the proxy rejected the client or the destination, which a retry does not change. */
-  readonly isDenied: boolean
+/** The connection, the proxy's tunnel or the TLS handshake has failed, so no request was sent. */
+export class ConnectError extends Error {
+  override readonly name = 'ConnectError'
+  /** True if the certificate is not trusted, or the proxy has denied access. A retry changes neither. */
+  readonly isPermanent: boolean
 
   constructor(
     message: string,
-    { status = 0, cause }: { readonly status?: number; readonly cause?: unknown },
+    { isPermanent = false, cause }: { readonly isPermanent?: boolean; readonly cause?: unknown },
   ) {
     super(message, { cause })
-    this.isDenied = status >= 400 && status < 500 && status !== 408 && status !== 429
+    this.isPermanent = isPermanent
   }
 }
 
@@ -46,9 +48,10 @@ export function parseProxy(text: string | URL = ''): ProxyAddress | undefined {
   return { origin: url.origin, authorization }
 }
 
+/** Returns a connector whose every failure is a `ConnectError`. */
 export function connectorFor({ proxy, ...options }: ConnectOptions): buildConnector.connector {
   // The checks of liveness write HTTP/1.1, and a lost connection must not take every request with it.
-  const connect = buildConnector({ ...options, allowH2: false })
+  const connect = withConnectErrors(buildConnector({ ...options, allowH2: false }))
   if (proxy === undefined) return connect
   return (target, callback) => {
     const isSecure = target.protocol === 'https:'
@@ -63,7 +66,27 @@ export function connectorFor({ proxy, ...options }: ConnectOptions): buildConnec
   }
 }
 
-/** Opens a tunnel to `host:port` with a CONNECT request. @throws TunnelError */
+function withConnectErrors(connect: buildConnector.connector): buildConnector.connector {
+  // undici's types omit that a connector returns its socket, with which the pool cancels a connection that it no longer needs.
+  const open = connect as (...given: Parameters<typeof connect>) => unknown
+  return (target, callback) => {
+    const socket = open(target, (cause, connected) => {
+      if (cause === null) callback(null, connected)
+      else callback(connectErrorOf(cause, socket as Partial<TLSSocket>), null)
+    })
+    return socket
+  }
+}
+
+function connectErrorOf(cause: Error, { authorizationError }: Partial<TLSSocket>): ConnectError {
+  if (!authorizationError) return new ConnectError(reasonOf(cause), { cause })
+  return new ConnectError(
+    `its TLS certificate is not trusted (${cause.message}). If a private CA issued it, set "caFile" or --ca-file.`,
+    { isPermanent: true, cause },
+  )
+}
+
+/** Opens a tunnel to `host:port` with a CONNECT request. @throws ConnectError */
 function openTunnel(
   { origin, authorization }: ProxyAddress,
   authority: string,
@@ -83,9 +106,9 @@ function openTunnel(
       () => request.destroy(new Error(`no response within ${timeoutMs} ms`)),
       timeoutMs,
     )
-    request.on('error', (cause: NodeJS.ErrnoException) => {
+    request.on('error', (cause) => {
       clearTimeout(timer)
-      reject(new TunnelError(`the proxy ${origin} failed: ${cause.message || cause.code}`, { cause }))
+      reject(new ConnectError(`the proxy ${origin} failed: ${reasonOf(cause)}`, { cause }))
     })
     request.once('connect', ({ statusCode: status = 0 }, socket) => {
       clearTimeout(timer)
@@ -94,7 +117,10 @@ function openTunnel(
         return
       }
       socket.destroy()
-      reject(new TunnelError(`the proxy ${origin} responded to CONNECT with HTTP ${status}`, { status }))
+      const isPermanent = status >= 400 && status < 500 && status !== 408 && status !== 429
+      reject(
+        new ConnectError(`the proxy ${origin} responded to CONNECT with HTTP ${status}`, { isPermanent }),
+      )
     })
     request.end()
   })

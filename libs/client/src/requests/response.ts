@@ -49,15 +49,19 @@ export function replyOf(
   )
 }
 
-export function unreachable(base: string, cause: unknown, outcome: SluiceError['outcome']): SluiceError {
-  const { code, message } = cause as NodeJS.ErrnoException
-  // Node leaves the message empty when it tried several addresses of one host.
-  const reason = message === '' ? (code ?? String(cause)) : message
-  return new SluiceError('UNREACHABLE', `${base} cannot be reached: ${reason}`, {
+/** Returns the error for a connection that has failed after a request may have been sent over it. */
+export function connectionLost(base: string, cause: unknown): SluiceError {
+  return new SluiceError('UNREACHABLE', `${base} cannot be reached: ${reasonOf(cause)}`, {
     retriable: true,
-    outcome,
+    outcome: 'unknown',
     cause,
   })
+}
+
+export function reasonOf(error: unknown): string {
+  const { code, message } = error as NodeJS.ErrnoException
+  // Node leaves the message empty when it tried several addresses of one host.
+  return message === '' ? (code ?? String(error)) : message
 }
 
 /** Sets the outcome of an error to `unknown`, because an earlier attempt may have taken effect. */

@@ -1,11 +1,9 @@
 import type { createConnection, Socket } from 'node:net'
 import { WebSocket } from 'ws'
-import { onOwnAbort } from '../../on-abort.js'
-import type { SluiceError } from '../../sluice-error.js'
 import type { ClusterAddress } from '../cluster-address.js'
 import { type ConnectOptions, connectorFor } from '../connector.js'
 import type { Probe } from '../probe.js'
-import { unreachable } from '../response.js'
+import { connectionLost } from '../response.js'
 import {
   decodeServerFrames,
   encodeCancel,
@@ -33,7 +31,8 @@ interface Pending {
   readonly timeoutMs: number
   /** Monotonic time. */
   readonly deadline: number
-  readonly stopListening: (() => void) | undefined
+  readonly signal: AbortSignal | undefined
+  readonly cancel: () => void
 }
 
 /**
@@ -106,8 +105,9 @@ export class Connection {
     if (frame.length > this.#bytesMax) return undefined
     return new Promise((resolve, reject) => {
       const deadline = performance.now() + timeoutMs
-      const stopListening = signal && onOwnAbort(signal, () => this.#cancel(id, signal.reason))
-      this.#pending.set(id, { resolve, reject, timeoutMs, deadline, stopListening })
+      const cancel = (): void => this.#cancel(id, signal!.reason)
+      signal?.addEventListener('abort', cancel)
+      this.#pending.set(id, { resolve, reject, timeoutMs, deadline, signal, cancel })
       if (deadline < this.#timerAt) this.#checkAt(deadline)
       else this.#timer!.ref()
       this.#send(frame)
@@ -187,7 +187,7 @@ export class Connection {
   #take(id: number): Pending | undefined {
     const pending = this.#pending.get(id)
     this.#pending.delete(id)
-    pending?.stopListening?.()
+    pending?.signal?.removeEventListener('abort', pending.cancel)
     if (this.#pending.size === 0) this.#timer?.unref()
     if (this.#isRetired) this.retire()
     return pending
@@ -196,7 +196,7 @@ export class Connection {
   #fail(cause: Error): void {
     clearTimeout(this.#timer)
     this.#webSocket.terminate()
-    const error: SluiceError = unreachable(this.#base, cause, 'unknown')
+    const error = connectionLost(this.#base, cause)
     for (const id of [...this.#pending.keys()]) this.#take(id)?.reject(error)
   }
 }

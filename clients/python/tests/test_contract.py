@@ -156,7 +156,7 @@ def test_every_route_and_field_is_in_the_api(sluice, topic, proxy, proxied, prox
     assert {check_against_the_api(request) for request in proxy.requests} == {
         "DELETE /topics/{topic}/scheduled/{schedule_id}",
         "GET /groups/{group}",
-        "GET /settings",
+        "GET /topics/{topic}",
         "GET /topics/{topic}/jobs/{job_id}",
         "GET /topics/{topic}/jobs/{job_id}/data",
         *(f"POST /consumer/{name}" for name in ("ack", "consume", "extend", "nack", "register", "release")),

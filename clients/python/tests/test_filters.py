@@ -1,5 +1,3 @@
-import dataclasses
-import json
 import queue
 
 import pytest
@@ -34,15 +32,3 @@ def test_a_malformed_filter_creates_nothing(sluice, topic, malformed):
     with pytest.raises(SluiceError, match="INVALID_REQUEST"):
         in_thread(sluice.work, topic, print, filter=malformed).result(LIMIT)
     assert topic not in topics(sluice)
-
-
-def test_a_worker_fetches_nothing_from_a_cluster_that_ignores_its_filter(proxy, proxied, topic):
-    def without_filter(request):
-        raw = json.dumps({name: value for name, value in request.body.items() if name != "filter"}).encode()
-        headers = {**request.headers, "Content-Length": len(raw)}
-        return dataclasses.replace(request, raw=raw, headers=headers).forward()
-
-    proxy.rules["/register"] = without_filter
-    with pytest.raises(SluiceError, match="UNSUPPORTED_VERSION: A filter"):
-        in_thread(proxied.work, topic, print, filter={"key": "a"}).result(LIMIT)
-    assert proxy.sent("/consume") == []

@@ -2,10 +2,9 @@ from datetime import timedelta
 
 import pytest
 
-from sluice import JobError, Sluice, SluiceError
+from sluice import JobError, Sluice
 from sluice.testing import make_message
 
-from proxy import failure
 from running import LIMIT, Workers, until
 
 
@@ -38,16 +37,6 @@ def test_a_listed_schedule_keeps_the_options_of_its_jobs(sluice, topic):
     }
     assert info.options.items() >= expected.items()
     assert not sluice.schedule(topic, info.id, info.value, **info.options).changed
-
-
-def test_a_cluster_that_does_not_know_an_option_is_reported_as_too_old(proxy, proxied, topic):
-    rejection = failure("INVALID_REQUEST")
-    rejection.body |= {"message": 'unknown field "priority"', "field": "priority"}
-    proxy.rules["/messages"] = proxy.rules["/schedules/s"] = lambda _: rejection
-    with pytest.raises(SluiceError, match="UNSUPPORTED_VERSION"):
-        proxied.publish(topic, "a", priority=1)
-    with pytest.raises(SluiceError, match="UNSUPPORTED_VERSION"):
-        proxied.schedule(topic, "s", "a", every=60, priority=1)
 
 
 def test_a_test_message_has_a_priority_and_a_limit():

@@ -8,7 +8,6 @@ import pytest
 
 from sluice import JobError, SluiceError, UnrecoverableError
 
-from proxy import failure
 from running import LIMIT
 
 IDS = json.loads((Path(__file__).parents[3] / "libs/contracts/test/job-ids.json").read_bytes())
@@ -61,24 +60,6 @@ def test_a_job_that_its_ack_discards_is_unknown_but_has_its_result(sluice, topic
     workers.start(lambda message: message.ack(result=42, discard=True))
     assert (job.result(LIMIT), job.status().state) == (42, "unknown")
     assert (job.result(LIMIT), asyncio.run(job.result_async(LIMIT))) == (42, 42)
-
-
-def test_an_older_cluster_receives_a_plain_ack_instead_of_a_discard(
-    proxy, proxied, topic, proxied_workers, caplog
-):
-    rejections = [failure("UNSUPPORTED_VERSION")]
-    proxy.rules["/ack"] = lambda request: rejections.pop() if rejections else request.forward()
-    job = proxied.job(proxied.publish(topic, "question"))
-    proxied_workers.start(lambda message: message.ack(result=42, discard=True))
-    assert (job.result(LIMIT), job.status().state) == (42, "completed")
-    assert "are not discarded" in caplog.text
-
-
-@pytest.mark.parametrize(("method", "end"), [("data", "/data?group=workers"), ("discard", "/discard")])
-def test_an_older_cluster_must_be_upgraded(proxy, proxied, method, end):
-    proxy.rules[end] = lambda _: failure("ROUTE_NOT_FOUND")
-    with pytest.raises(SluiceError, match="UNSUPPORTED_VERSION"):
-        getattr(proxied.job("t.1:0:0"), method)()
 
 
 @pytest.mark.parametrize("name", IDS["valid"])

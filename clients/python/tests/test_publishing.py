@@ -155,7 +155,6 @@ def test_an_error_after_a_lost_response_has_an_unknown_outcome(proxy, proxied, t
         (Response(200, "welcome"), "NOT_SLUICE"),
         (Response(200, {"status": "success"}), "NOT_SLUICE"),
         (Response(413, "too large"), "PAYLOAD_TOO_LARGE"),
-        (failure("METHOD_NOT_ALLOWED"), "UNSUPPORTED_VERSION"),
         (failure("RATE_LIMITED", retriable=True, headers={"Retry-After": 600}), "RATE_LIMITED"),
     ],
 )
@@ -280,12 +279,3 @@ def test_a_key_until_removed_is_free_once_its_job_is_cancelled(sluice, topic):
     assert publish().duplicate
     sluice.job(first).cancel()
     assert not publish().duplicate
-
-
-def test_a_cluster_that_does_not_know_keys_until_removed_is_reported_as_too_old(proxy, proxied, topic):
-    rejection = failure("INVALID_REQUEST")
-    field = "messages[0].dedup_until"
-    rejection.body |= {"message": f'{field} must be window or finished, not "removed"', "field": field}
-    proxy.rules["/messages"] = lambda _: rejection
-    with pytest.raises(SluiceError, match="UNSUPPORTED_VERSION"):
-        proxied.publish(topic, "a", dedup_key="k", dedup_until="removed")

@@ -160,27 +160,3 @@ def test_the_max_stalls_at_each_delivery_applies(group, before, after, charges):
     until(lambda: len(running) == 2)
     client.close(timeout=0)
     assert ([charge_of(earlier), charge_of(later)], group.failures) == (charges, [True])
-
-
-@pytest.mark.parametrize(
-    ("avoid_prefetch", "max_deliveries", "charge"),
-    [(False, 2, STALLED), (True, 2, ("retrying", 1, 0, STOP_ERROR)), (True, 1, STALLED)],
-)
-def test_without_stalls_left_only_a_last_attempt_risks_an_expiry(
-    group, proxy, proxied, topic, avoid_prefetch, max_deliveries, charge
-):
-    def as_0_9_0(request):
-        response = request.forward()
-        for message in response.body["messages"]:
-            del message["stalls_left"]
-        response.body["avoid_prefetch"] = avoid_prefetch
-        return response
-
-    group.create(max_deliveries=max_deliveries, max_stalls=1)
-    job = group.add()
-    proxy.once("/consume", as_0_9_0)
-    running = []
-    in_thread(proxied.work, topic, lambda message: (running.append(message), return_at_stop(message)))
-    until(lambda: running)
-    proxied.close(timeout=0)
-    assert charge_of(job) == charge

@@ -15,7 +15,7 @@ import pytest
 
 from sluice import JobError, Sluice, SluiceError, UnrecoverableError
 
-from proxy import Response, drop_response, failure
+from proxy import drop_response, failure
 from running import LIMIT, group_of, in_thread, topics, until
 
 NOON = datetime(2026, 3, 1, 12, tzinfo=timezone.utc)
@@ -604,13 +604,6 @@ def test_a_group_in_partition_order_is_rejected_and_unchanged(sluice, topic):
         with pytest.raises(SluiceError, match="order 'partition'"):
             in_thread(sluice.work, topic, print, group=topic, **options).result(LIMIT)
     assert group_of(sluice, topic, topic)["settings"]["lease_ms"] == 30_000
-
-
-def test_an_older_cluster_is_named(proxy, proxied, topic):
-    proxy.rules["/settings"] = lambda request: Response(200, {**request.forward().body, "feature_level": 6})
-    with pytest.raises(SluiceError, match="UNSUPPORTED_VERSION"):
-        in_thread(proxied.work, topic, print).result(LIMIT)
-    assert proxy.sent("/register") == []
 
 
 def test_a_job_can_expire_while_it_waits_for_the_event_loop(sluice, topic, workers):

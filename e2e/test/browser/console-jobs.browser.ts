@@ -444,24 +444,7 @@ test('a whole queue is counted first, and its cancellation resumes after a stop 
   await page.getByText('No waiting jobs.').waitFor()
 })
 
-test('a cluster that cannot count jobs or order them by finish time still cancels and lists those of a key', async () => {
-  await createQueue('older')
-  for (const key of ['gone', 'kept']) await sluice.publish('older', 'v', { key, dedupKey: key })
-  const page = await open('jobs/older/workers/waiting/gone')
-  await page.route(/cancel-jobs|order=finished/, (route) =>
-    route.request().postData()?.includes('states') === false
-      ? route.continue()
-      : route.fulfill({ status: 400, json: { code: 'UNSUPPORTED_VERSION' } }),
-  )
-  await click(page, 'Cancel all')
-  await page.getByText('This includes all waiting, active and retrying jobs.').waitFor()
-  expect(await confirm(page, 'Cancel all')).toBe('status: Cancelled 1 job.')
-  await openTab(page, 'Cancelled')
-  await page.locator('.job-facts').getByText('cancelled').waitFor()
-  expect(await titlesOf(page)).toEqual(['gone'])
-})
-
-test('waiting jobs are listed in the order of their delivery, or by age if the cluster cannot do that', async () => {
+test('waiting jobs are listed in the order of their delivery, or by age at the limit of prioritised jobs', async () => {
   await createQueue('ranked')
   for (const [dedupKey, priority] of [
     ['low', -1],
@@ -471,9 +454,7 @@ test('waiting jobs are listed in the order of their delivery, or by age if the c
     await sluice.publish('ranked', 'v', { dedupKey, priority })
   const page = await open('jobs/ranked/workers/waiting')
   expect(await titlesOf(page)).toEqual(['high', 'plain', 'low'])
-  await page.route(/order=delivery/, (route) =>
-    route.fulfill({ status: 400, json: { code: 'UNSUPPORTED_VERSION' } }),
-  )
+  await page.route(/order=delivery/, (route) => route.fulfill({ status: 400, json: { code: 'JOB_LIMIT' } }))
   await page.reload()
   expect(await titlesOf(page)).toEqual(['low', 'plain', 'high'])
 })

@@ -6,8 +6,7 @@ import { lettersOf, resolveLetters, type Verb } from './resolve.js'
 
 const ERRORS_SHOWN = 5
 
-export const RETRY_EFFECT =
-  'Each message is redelivered to the group that failed to process it. In a cluster that was upgraded from 0.3 or earlier, it goes to every group until you raise the feature level to 5.'
+export const RETRY_EFFECT = 'Each message is redelivered to the group that failed to process it.'
 const DISCARD_EFFECT =
   'The messages are not redelivered, and keys or partitions that they block resume. This cannot be undone.'
 

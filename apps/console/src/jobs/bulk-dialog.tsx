@@ -47,13 +47,10 @@ export function BulkDialog({
     ...(states.includes('delayed') && { for_all_groups: isForAll }),
   }
   const { counted, failure } = useDryRun(path, fields)
-  // Below feature level 8, only all jobs of a key can be changed, and they cannot be counted first.
-  const isWholeKey = failure?.code === 'UNSUPPORTED_VERSION' && search?.by === 'key' && verb !== 'Discard'
-  const wholeKey = { group, key: search?.text, ...(verb === 'Cancel' && { delayed: isForAll }) }
   const total = counted.changed + counted.cancelling
   // More jobs can finish while the dialog is open.
   const confirmed = verb === 'Discard' ? { ...fields, limit: total } : fields
-  const { done, run, stop } = useBulkRun(verb, path, isWholeKey ? wholeKey : confirmed)
+  const { done, run, stop } = useBulkRun(verb, path, confirmed)
   const question = (
     <>
       <p>
@@ -71,15 +68,8 @@ export function BulkDialog({
         {verb !== 'Retry' && ' This cannot be undone.'}
       </p>
       <fieldset class="toolbar" aria-label="Which jobs" disabled={done !== undefined}>
-        {isWholeKey ? (
-          <span>
-            This includes all {verb === 'Cancel' ? 'waiting, active and retrying' : 'retrying and failed'}{' '}
-            jobs.
-          </span>
-        ) : (
-          verb !== 'Discard' && <StateChoice allowed={allowed} states={states} onChange={setStates} />
-        )}
-        {verb === 'Cancel' && may('cancelScheduled', topic) && (isWholeKey || states.includes('delayed')) && (
+        {verb !== 'Discard' && <StateChoice allowed={allowed} states={states} onChange={setStates} />}
+        {verb === 'Cancel' && may('cancelScheduled', topic) && states.includes('delayed') && (
           <AllGroupsChoice isChecked={isForAll} onChange={setForAll} />
         )}
       </fieldset>
@@ -99,7 +89,7 @@ export function BulkDialog({
           {otherGroupsText(counted.otherGroups)} {skippedText(verb, counted)}
         </p>
       ) : (
-        !isWholeKey && <Failure failure={failure} />
+        <Failure failure={failure} />
       )}
       {done === undefined && <ExpiredNotice jobCount={counted.expired} />}
     </>
@@ -109,7 +99,7 @@ export function BulkDialog({
       label={`${verb} all`}
       retryLabel="Resume"
       isDangerous={verb !== 'Retry'}
-      isDisabled={done?.isComplete ?? !(isWholeKey || (counted.isComplete && total > 0))}
+      isDisabled={done?.isComplete ?? !(counted.isComplete && total > 0)}
       question={question}
       run={() => run().finally(onDone)}
       onStop={stop}

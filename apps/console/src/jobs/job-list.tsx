@@ -11,15 +11,13 @@ import { useResponse } from '../use-response.js'
 import { useBulkActions } from './bulk-actions.js'
 import { useJobActions } from './job-actions.js'
 import { JobFacts, JobTimes, JobTitle, Previews, Progress } from './job-facts.js'
-import { ALL_STATES, type JobPlace, jobsLink } from './job-place.js'
+import { type JobPlace, jobsLink } from './job-place.js'
 import { type JobSearch, listFieldsOf } from './job-search.js'
 import type { ListedState } from './job-tabs.js'
 
 /** The polling interval of the lists for which brokers may have to search messages. */
 const SEARCH_EVERY_MS = 10_000
 const FINISHED: readonly ListedState[] = ['completed', 'failed', 'cancelled']
-/** An order fails in these ways below its feature level, on an older read manager, and at the limit of prioritised jobs. */
-const ORDER_FAILURES = ['UNSUPPORTED_VERSION', 'INVALID_REQUEST', 'JOB_LIMIT']
 
 interface JobListParts extends JobPlace {
   /** Absent in a list of all states. */
@@ -57,9 +55,6 @@ export function JobList({ onChange, ...parts }: JobListParts) {
       )}
       {(data ?? failure) === undefined && <p class="nothing">Loading…</p>}
       {failure?.code !== 'GROUP_NOT_FOUND' && <Failure failure={failure} />}
-      {search?.by === 'search' && failure?.code === 'UNSUPPORTED_VERSION' && (
-        <a href={jobsLink(parts, state ?? ALL_STATES, { ...search, by: 'text' })}>Search only the payloads</a>
-      )}
       {data?.jobs.length === 0 && (
         <p class="nothing">
           No {search && 'matching '}
@@ -147,15 +142,16 @@ function useJobs({ topic, group, state, search }: Omit<JobListParts, 'onChange'>
     getPage,
   )
   useEffect(() => {
-    if (ORDER_FAILURES.includes(response.failure?.code ?? '') && after === undefined) setPlain(true)
+    // The order of delivery is unavailable at the limit of prioritised jobs.
+    if (response.failure?.code === 'JOB_LIMIT' && after === undefined) setPlain(true)
   }, [response.failure])
   return response
 }
 
-/** @param isPlain whether the list must be ordered by publish time, which every cluster can do */
+/** @param isPlain whether waiting jobs must be ordered by publish time */
 function orderOf(state: ListedState | undefined, isPlain: boolean): string {
   if (state === undefined) return 'newest'
-  if (FINISHED.includes(state)) return isPlain ? 'newest' : 'finished'
+  if (FINISHED.includes(state)) return 'finished'
   return state === 'waiting' && !isPlain ? 'delivery' : 'oldest'
 }
 

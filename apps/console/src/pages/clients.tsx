@@ -30,8 +30,7 @@ interface ListParts {
 
 interface Page {
   readonly health_checks: readonly HealthCheck[]
-  /** Absent in the responses of managers before 0.5.0. */
-  readonly counts?: Readonly<Record<ListParts['type'], Readonly<Record<HealthCheck['status'], number>>>>
+  readonly counts: Readonly<Record<ListParts['type'], Readonly<Record<HealthCheck['status'], number>>>>
   readonly next_after: string | null
 }
 
@@ -62,7 +61,7 @@ function ClientList({ type, title, filter }: ListParts) {
     `health-checks${query({ type, limit: 20, ...filter, ...start })}`,
     5000,
   )
-  const counts = data?.counts?.[type]
+  const counts = data?.counts[type]
   return (
     <section aria-label={title}>
       <h2>{title}</h2>

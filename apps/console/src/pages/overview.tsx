@@ -51,22 +51,18 @@ function Health({
   readonly isCurrent: boolean
 }) {
   const [isExpanded, setExpanded] = useState(false)
-  const { problems, problem_count: total, incomplete } = overview
-  // A read manager of version 0.4.0 returns neither field.
-  const { verdict, unchecked } = overview as Partial<ClusterOverview>
-  // It is absent before version 0.9.0.
-  const { group_topic_count: groupCount = overview.group_count } = overview as Partial<ClusterOverview>
+  const { problems, problem_count: total, incomplete, verdict, unchecked } = overview
   const shown = isExpanded ? problems : problems.slice(0, PROBLEMS_SHOWN)
   return (
     <section class="health">
       <p>
         <a href="#/topics">{counted(overview.topic_count, 'topic')}</a> ·{' '}
         {counted(overview.partition_count, 'partition')} ·{' '}
-        <a href="#/groups">{counted(groupCount, 'consumer group')}</a>
+        <a href="#/groups">{counted(overview.group_topic_count, 'consumer group')}</a>
       </p>
       {total > 0 ? <h2>{counted(total, 'problem')}</h2> : null}
       {verdict === 'healthy' && isCurrent ? <p class="all-clear">No problems found.</p> : null}
-      {incomplete === true ? <p role="status">Problems may be missing. {unchecked?.join(' ')}</p> : null}
+      {incomplete === true ? <p role="status">Problems may be missing. {unchecked.join(' ')}</p> : null}
       <Problems problems={shown} />
       {shown.length < problems.length ? (
         <button type="button" onClick={() => setExpanded(true)}>

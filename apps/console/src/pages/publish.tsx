@@ -110,13 +110,9 @@ function headersOf(fields: FormData): Readonly<Record<string, unknown>> {
 
 async function publishOne(topic: string, message: object): Promise<Stored> {
   const of = { topic_name: topic }
-  const register = (body: object) =>
-    request<{ readonly producer_id: number }>('POST', 'producer/register', body)
-  const { producer_id } = await register({ ...of, ephemeral: true }).catch((error: unknown) => {
-    // Ephemeral registrations require feature level 6.
-    if (error instanceof ApiFailure && ['UNSUPPORTED_VERSION', 'INVALID_REQUEST'].includes(error.code))
-      return register(of)
-    throw error
+  const { producer_id } = await request<{ readonly producer_id: number }>('POST', 'producer/register', {
+    ...of,
+    ephemeral: true,
   })
   try {
     return await request<Stored>('POST', 'producer/produce', { ...of, producer_id, ...message })

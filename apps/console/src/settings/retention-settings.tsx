@@ -45,8 +45,7 @@ export const RETENTION_SETTINGS: readonly Setting<Retention>[] = [
 ]
 
 export function DefaultRetention() {
-  // A write manager of an older version returns no default.
-  const { data, failure, reload } = useResponse<Partial<ClusterSettings>>('settings', 10_000)
+  const { data, failure, reload } = useResponse<ClusterSettings>('settings', 10_000)
   const save = async (changes: Readonly<Record<string, string | null>>): Promise<Retention> => {
     const saved = await request<ClusterSettings>('PATCH', 'settings', { default_retention: changes }).finally(
       reload,
@@ -61,7 +60,7 @@ export function DefaultRetention() {
         <SettingsForm
           subject="new topics"
           settings={RETENTION_SETTINGS}
-          source={data.default_retention ?? {}}
+          source={data.default_retention}
           save={save}
         />
       )}

@@ -41,8 +41,7 @@ const SETTINGS: readonly Setting<Defaults>[] = [
 ]
 
 export function RetryDefaults() {
-  // A write manager of an older version returns no defaults.
-  const { data, failure, reload } = useResponse<Partial<ClusterSettings>>('settings', 10_000)
+  const { data, failure, reload } = useResponse<ClusterSettings>('settings', 10_000)
   const save = async (changes: Readonly<Record<string, string | null>>): Promise<Defaults> =>
     (await request<ClusterSettings>('PATCH', 'settings', { default_retry: changes }).finally(reload))
       .default_retry
@@ -51,12 +50,7 @@ export function RetryDefaults() {
       <p>Applies to new groups. A group with its own retry delay inherits only the maximum deliveries.</p>
       <Failure failure={failure} />
       {data && (
-        <SettingsForm
-          subject="new groups"
-          settings={SETTINGS}
-          source={data.default_retry ?? {}}
-          save={save}
-        />
+        <SettingsForm subject="new groups" settings={SETTINGS} source={data.default_retry} save={save} />
       )}
     </>
   )

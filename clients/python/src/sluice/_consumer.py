@@ -1,7 +1,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, Literal
+from typing import Any
 
 from ._clock import monotonic
 from ._delivery import Delivery
@@ -11,7 +11,6 @@ from ._json import to_json
 from ._requests import Requests
 from ._work_options import WorkerSettings
 
-_FEATURE_LEVEL = 7
 _GROUP_LOOKUP_SECONDS = 10
 #: How long a worker does not prefetch after a response with `avoid_prefetch`.
 _AVOID_PREFETCH_SECONDS = 5
@@ -35,7 +34,7 @@ class Consumer:
 
     @property
     def promises_starts(self) -> bool:
-        """Whether a fetch should have `starts_at_once` if that is true. An older cluster would reject it."""
+        """Whether a fetch should have `starts_at_once` if that is true."""
         return self._warned_at is not None or self.max_stalls == 0
 
     @property
@@ -48,20 +47,16 @@ class Consumer:
         limit: int = delivery.fields.get("max_deliveries", self.max_deliveries)
         return delivery.count >= limit
 
-    def expiry_cost(self, delivery: Delivery) -> Literal["attempt", "stall", "failure", "stall-or-failure"]:
-        """What the expiry of the lease would cost the job. Only a cluster of 0.9.0 can leave it open."""
-        if "stalls_left" in delivery.fields:
-            return "stall" if delivery.fields["stalls_left"] > 0 else "failure"
-        if delivery.max_stalls is None:
-            return "failure" if self.is_exhausted(delivery) else "attempt"
-        if delivery.max_stalls == 0 or delivery.fields.get("last_attempt"):
-            return "failure"
-        return "stall-or-failure" if delivery.may_be_fragile else "stall"
+    def survives_expiry(self, delivery: Delivery) -> bool:
+        """Whether the job is redelivered if its lease expires."""
+        stalls_left: int | None = delivery.fields.get("stalls_left")
+        return not self.is_exhausted(delivery) if stalls_left is None else stalls_left > 0
 
     def update(self, fetched: Mapping[str, Any]) -> None:
         """Adapts to the response of a fetch."""
         self.lease = fetched.get("lease_ms", self.lease * 1000) / 1000
         self.max_deliveries = fetched.get("max_deliveries", self.max_deliveries)
+        # A failed recall reports no settings.
         if "max_deliveries" in fetched:
             self.max_stalls = fetched.get("max_stalls")
         if fetched.get("avoid_prefetch"):
@@ -71,12 +66,10 @@ class Consumer:
 
     def register(self, interrupt: Interrupt) -> None:
         """Joins the group. Creates it and the topic if they do not exist."""
-        self._check_cluster(interrupt)
+        if self.settings.group_fields and "order" not in self.settings.group_fields:
+            # The registration would change the group's settings before its order is known.
+            self._check_order(self._existing_settings(interrupt))
         response = self._join(interrupt)
-        if "topic_lineage" not in response:
-            raise _unsupported("The Python client")
-        if "filter" in self.settings.group_fields and "filter" not in response["settings"]:
-            raise _unsupported("A filter")
         self._check_order(response["settings"])
         log_warnings(response)
         self.identity = {"consumer_id": response["consumer_id"], "topic_name": self.settings.topic}
@@ -91,26 +84,19 @@ class Consumer:
         timeout = self.requests.registration_timeout
         return self.requests.send(method, path, body, timeout=timeout, interrupt=interrupt)
 
-    def _check_cluster(self, interrupt: Interrupt) -> None:
-        """Rejects what it can before the registration changes the group's settings."""
-        try:
-            cluster = self._send_at_startup("GET", "/settings", None, interrupt)
-        except SluiceError as error:
-            # A worker does not need the scope `view`.
-            if error.code == "FORBIDDEN":
-                return
-            raise
-        if cluster.get("feature_level", 0) < _FEATURE_LEVEL:
-            raise _unsupported("The Python client")
-        if self.settings.group_fields and "order" not in self.settings.group_fields:
-            self._check_order(self._existing_settings(interrupt))
-
     def _existing_settings(self, interrupt: Interrupt) -> Mapping[str, Any]:
+        try:
+            # Unlike the lookup of the group, this waits for a cluster that is still starting.
+            self._send_at_startup("GET", f"/topics/{self.settings.topic}", None, interrupt)
+        except SluiceError as error:
+            if error.code in ("TOPIC_NOT_FOUND", "FORBIDDEN"):
+                return {}
+            raise
         path = f"/groups/{self.settings.group}"
         try:
             group = self.requests.send("GET", path, timeout=_GROUP_LOOKUP_SECONDS, interrupt=interrupt)
         except SluiceError:
-            # The group is new, or its lag is unknown because a partition is unavailable.
+            # The group is new, the access key lacks the scope `view`, or a partition is unavailable.
             return {}
         return next((one["settings"] for one in group["topics"] if one["topic"] == self.settings.topic), {})
 
@@ -138,10 +124,6 @@ class Consumer:
                 elif error.code == "TOPIC_NOT_FOUND" and may_create:
                     may_create = False
                     self._create_topic(interrupt)
-                elif error.code == "INVALID_REQUEST" and error.message.startswith('unknown field "filter"'):
-                    raise _unsupported("A filter") from error
-                elif error.code == "INVALID_REQUEST" and error.response.get("field") == "max_stalls":
-                    raise _unsupported("max_stalls", "0.9.0") from error
                 else:
                     raise
 
@@ -155,8 +137,3 @@ class Consumer:
                 raise SluiceError("FORBIDDEN", text, response=error.response) from error
             if error.code != "TOPIC_EXISTS":
                 raise
-
-
-def _unsupported(subject: str, version: str = "0.6.0") -> SluiceError:
-    text = f"{subject} needs Sluice {version} or later, at its feature level. Upgrade the cluster."
-    return SluiceError("UNSUPPORTED_VERSION", text)

@@ -37,8 +37,6 @@ class Delivery:
         "job_id",
         "last_from",
         "max_deliveries",
-        "max_stalls",
-        "may_be_fragile",
         "outcome",
         "progress",
         "sent_progress",
@@ -49,24 +47,13 @@ class Delivery:
     )
 
     def __init__(
-        self,
-        fields: Mapping[str, Any],
-        expires_at: float,
-        leased_at: float,
-        max_deliveries: int,
-        max_stalls: int | None = None,
-        *,
-        may_be_fragile: bool = False,
+        self, fields: Mapping[str, Any], expires_at: float, leased_at: float, max_deliveries: int
     ) -> None:
         self.fields = fields
         self.ack_id: str = fields["ack_id"]
         self.job_id: str = fields["job_id"]
         self.count: int = fields["delivery_count"]
         self.max_deliveries: int = fields.get("max_deliveries", max_deliveries)
-        #: The group's setting at this delivery. The lease records it, so a later change does not apply.
-        self.max_stalls = max_stalls
-        #: Whether the response had `avoid_prefetch`, so that the job may lack a stall without being marked.
-        self.may_be_fragile = may_be_fragile
         #: The monotonic time from which no attempt follows a failure. It is never too early.
         self.last_from = math.inf
         if self.count >= self.max_deliveries:

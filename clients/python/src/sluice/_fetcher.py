@@ -40,8 +40,6 @@ class Fetched:
     is_stale: bool
     #: Whether it has a message that must run alone.
     has_isolated: bool
-    #: Whether the cluster has delivered or withheld a job that a crash would fail.
-    has_fragile: bool
     #: Whether the cluster has withheld a message until the worker holds no others.
     last_attempt_waits: bool
     #: Whether it has withheld a job that a fetch with `starts_at_once` can receive without a drain.
@@ -109,7 +107,6 @@ class Fetcher:
                 one.get("last_attempt") and (not has_fragile or one.get("previous_lease_expired"))
                 for one in messages
             ),
-            has_fragile=has_fragile,
             last_attempt_waits=has_withheld and not awaits_promise,
             awaits_promise=awaits_promise,
             leased_at=leased_at,

@@ -8,8 +8,7 @@ import math
 import re
 import threading
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
 from typing import Any, Literal
 from urllib.parse import quote, urlencode
@@ -198,15 +197,7 @@ class Job:
         if not isinstance(for_all_groups, bool):
             raise TypeError(f"for_all_groups must be True or False, not {for_all_groups!r}")
         job_id = self._await_relay() if _OUTBOX_ID.match(self.id) else self._permanent_id()
-        # An older cluster rejects the field, so its default is not sent.
-        fields = {} if for_all_groups else {"for_all_groups": False}
-        try:
-            status = _status_of(self._post(job_id, "cancel", fields)["job"])
-        except SluiceError as error:
-            if 'unknown field "for_all_groups"' not in str(error):
-                raise
-            text = "Cancelling a delayed job for one group needs Sluice 0.8.0. Upgrade the cluster."
-            raise SluiceError("UNSUPPORTED_VERSION", text) from error
+        status = _status_of(self._post(job_id, "cancel", {"for_all_groups": for_all_groups})["job"])
         if status.state == "unknown":
             raise _unknown(status)
         return status
@@ -220,22 +211,13 @@ class Job:
         """
         Deletes a failed job and its dead letter. Returns false if it is in another state.
 
-        With `states`, it can also delete a completed job and its result, from feature level 11.
+        With `states`, it can also delete a completed job and its result.
         """
         if isinstance(states, str):
             raise TypeError(f"states must be a list of job states, not {states!r}")
-        job_id = self._permanent_id()
-        # An older cluster rejects the field, so its default is not sent.
-        fields = {} if list(states) == ["failed"] else {"states": list(states)}
-        try:
-            with _new_route("Discarding a job"):
-                # After a lost response, a repeated request would return false.
-                return bool(self._post(job_id, "discard", fields, is_repeatable=False)["discarded"])
-        except SluiceError as error:
-            if 'unknown field "states"' not in str(error):
-                raise
-            text = "Discarding a completed job needs Sluice 0.10.0. Upgrade the cluster."
-            raise SluiceError("UNSUPPORTED_VERSION", text) from error
+        # After a lost response, a repeated request would return false.
+        response = self._post(self._permanent_id(), "discard", {"states": list(states)}, is_repeatable=False)
+        return bool(response["discarded"])
 
     def promote(self) -> JobStatus:
         """Makes a delayed job due now, for every group. It keeps its id. Raises JOB_NOT_DELAYED."""
@@ -274,8 +256,7 @@ class Job:
 
     def _read_data(self, interrupt: Interrupt | None = None) -> JobData:
         path = f"{self._path(self.id)}/data?{urlencode({'group': self.group})}"
-        with _new_route("Reading a job's data"):
-            return JobData(self._requests.send("GET", path, interrupt=interrupt), self.id)
+        return JobData(self._requests.send("GET", path, interrupt=interrupt), self.id)
 
     def _move(self, command: str, due: Mapping[str, int]) -> JobStatus:
         path = f"{self._path(self._await_relay() if _OUTBOX_ID.match(self.id) else self.id)}/{command}"
@@ -401,8 +382,6 @@ def locate_job(requests: Requests, reference: object, topic: str | None, group: 
     topics = {topic}
     message = reference if isinstance(reference, Message) else None
     if isinstance(reference, Receipt | Message):
-        if reference.job_id is None:
-            raise ValueError("Below feature level 8, a delayed message has a job id only with a dedup_key")
         topics.add(reference.topic)
         group = reference.group if group is None else group
         reference = reference.job_id
@@ -430,17 +409,6 @@ def locate_job(requests: Requests, reference: object, topic: str | None, group: 
     if message is not None and message.group == job.group:
         job._message = message
     return job
-
-
-@contextmanager
-def _new_route(action: str) -> Iterator[None]:
-    try:
-        yield
-    except SluiceError as error:
-        if error.code != "ROUTE_NOT_FOUND":
-            raise
-        text = f"{action} needs Sluice 0.8.0. Upgrade the cluster."
-        raise SluiceError("UNSUPPORTED_VERSION", text, outcome=error.outcome) from error
 
 
 def _status_of(job: Mapping[str, Any]) -> JobStatus:

@@ -7,7 +7,6 @@ from functools import partial
 from typing import Any, Literal, TypedDict
 
 from . import _checks as checks
-from ._errors import SluiceError
 from ._time import DAY, Duration, to_ms
 
 
@@ -50,16 +49,3 @@ def expand_backoff(checked: dict[str, Any]) -> dict[str, Any]:
         raise ValueError("Pass either backoff or retry_delay")
     delay = checked["retry_delay"] = checked.pop("backoff")
     return {"retry_backoff": "exponential", "retry_jitter": True, **checked} if delay > 0 else checked
-
-
-def check_supported(error: SluiceError) -> None:
-    """Raises UNSUPPORTED_VERSION if an older cluster has rejected a job's option as unknown or invalid."""
-    option = str(error.response.get("field")).rpartition(".")[2].removesuffix("_ms")
-    if error.code == "INVALID_REQUEST" and option in JOB_CHECKS and "unknown field" in error.message:
-        text = f"A job's own {option} needs Sluice 0.9.0 or later, at its feature level. Upgrade the cluster."
-        raise SluiceError("UNSUPPORTED_VERSION", text, outcome=error.outcome) from error
-    if error.code == "INVALID_REQUEST" and option == "dedup_until" and '"removed"' in error.message:
-        text = (
-            "dedup_until='removed' needs Sluice 0.10.0 or later, at its feature level. Upgrade the cluster."
-        )
-        raise SluiceError("UNSUPPORTED_VERSION", text, outcome=error.outcome) from error

@@ -18,8 +18,7 @@ _COLUMNS = """outbox text, topic text, value text, key text, headers jsonb, dela
   expires_at bigint, job_options jsonb"""
 _ARGUMENTS = """topic, decode(value, 'base64'), key => decode(key, 'base64'), headers => headers,
   deliver_at => coalesce(to_timestamp(deliver_at / 1000.0), clock_timestamp() + delay * interval '1 ms')"""
-_PUBLISH = f"sluice.publish_bytes({_ARGUMENTS}, schedule_id => schedule_id)"
-_PUBLISH_TO = f"sluice.publish_bytes_to(outbox, {_ARGUMENTS}, schedule_id => schedule_id)"
+_PUBLISH = f"sluice.outbox_add('message', outbox, {_ARGUMENTS}, schedule_id => schedule_id)"
 _PUBLISH_UNIQUE = f"""sluice.publish_unique_bytes({_ARGUMENTS}, dedup_key => dedup_key,
   dedup_until => dedup_until, dedup_group => dedup_group, outbox => outbox, ticket => ticket)"""
 _EXPIRE = "sluice.expire(topic, {}, expires_in * interval '1 ms', to_timestamp(expires_at / 1000.0), outbox)"
@@ -56,7 +55,7 @@ class Outbox:
         headers = options.get("headers", {})
         _check_storable(*headers, *headers.values(), _name_in(options))
         ticket = str(uuid.uuid4())
-        # Older schemas, relays and clusters ignore a header whose value is null.
+        # The cluster does not store a header whose value is null.
         stored = headers if "dedup_key" in options else {**headers, f"sluice.ticket.{ticket}": None}
         job_options = {
             f"{name}_ms" if name in RETRY_DURATIONS else name: value
@@ -76,7 +75,7 @@ class Outbox:
 
 
 def _call_for(row: _Row) -> str:
-    call = _PUBLISH_UNIQUE if "dedup_key" in row else _PUBLISH if row["outbox"] is None else _PUBLISH_TO
+    call = _PUBLISH_UNIQUE if "dedup_key" in row else _PUBLISH
     if "job_options" in row:
         call = _SET_OPTIONS.format(call)
     return _EXPIRE.format(call) if "expires_in" in row or "expires_at" in row else call

@@ -33,7 +33,7 @@ class PublishOptions(JobOptions, total=False):
     #: The topic stores one message with this dedup key, until `dedup_until`.
     dedup_key: str | UUID | None
     #: `window` (default): the topic's deduplication window. `finished`: until the job has finished.
-    #: `removed` (feature level 11): until the job is cancelled, discarded or `unknown`.
+    #: `removed`: until the job is cancelled, discarded or `unknown`.
     dedup_until: Literal["window", "finished", "removed"] | None
     #: The consumer group for `dedup_until="finished"` or `"removed"`.
     dedup_group: str | None

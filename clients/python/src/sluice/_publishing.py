@@ -6,7 +6,7 @@ from typing import Any
 
 from ._errors import PartialPublishError, SluiceError
 from ._interrupt import Interrupt
-from ._job_options import RETRY_DURATIONS, check_supported
+from ._job_options import RETRY_DURATIONS
 from ._json import to_json
 from ._outgoing import OutgoingMessage
 from ._receipt import Receipt
@@ -71,14 +71,7 @@ def request_fields(value: str | bytes, options: Mapping[str, Any]) -> dict[str, 
 
 def _send(requests: Requests, topic: str, batch: _Batch, interrupt: Interrupt | None) -> list[Receipt]:
     body = b'{"messages":[%b]}' % b",".join(encoded for _, encoded in batch)
-    try:
-        response = requests.send("POST", f"/topics/{topic}/messages", body, interrupt=interrupt)
-    except SluiceError as error:
-        check_supported(error)
-        if error.code not in ("ROUTE_NOT_FOUND", "METHOD_NOT_ALLOWED"):
-            raise
-        text = "Publishing needs Sluice 0.6.0 or later. Check the URL's path, or upgrade the cluster."
-        raise SluiceError("UNSUPPORTED_VERSION", text, outcome=error.outcome) from error
+    response = requests.send("POST", f"/topics/{topic}/messages", body, interrupt=interrupt)
     stored = response.get("messages", ())
     if len(stored) != len(batch):
         text = f"The response confirms {len(stored)} of {len(batch)} messages."
@@ -92,9 +85,7 @@ def _receipt(topic: str, message: OutgoingMessage, fields: Mapping[str, Any]) ->
     is_own = "dedup_key" not in message.options or fields.get("retried", False)
     return Receipt(
         topic,
-        job_id="{partition}:{offset}:{timestamp}".format_map(fields)
-        if has_position
-        else fields.get("job_id"),
+        job_id="{partition}:{offset}:{timestamp}".format_map(fields) if has_position else fields["job_id"],
         partition=fields.get("partition"),
         offset=fields.get("offset"),
         deliver_at=optional_time(fields.get("deliver_at")),

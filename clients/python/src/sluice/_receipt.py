@@ -9,8 +9,7 @@ class Receipt:
     """The result of a publish. A delayed or outbox message has no position yet."""
 
     topic: str
-    #: Below feature level 8, a delayed message has one only with a `dedup_key`.
-    job_id: str | None = None
+    job_id: str
     partition: str | None = None
     offset: int | None = None
     deliver_at: datetime | None = None

@@ -155,7 +155,7 @@ def _named_errors() -> Iterator[None]:
             raise
         text = str(error).removeprefix(_INVALID_PREFIX).splitlines()[0]
         code = "MESSAGE_TOO_LARGE" if "message_bytes_max" in text else "INVALID_REQUEST"
-        # Programs for version 0.6.0 catch the driver's error.
+        # The application may catch the driver's error, or a SluiceError.
         extend_error(error, SluiceError(code, text))
         raise
 

@@ -29,7 +29,7 @@ class ScheduleInfo:
     state: Literal["active", "paused", "finished"]
     #: `None` unless the schedule is active.
     next_run_at: datetime | None
-    #: The ticks that have counted towards `limit`. `None` below feature level 8.
+    #: The ticks that have counted towards `limit`.
     tick_count: int | None
     #: When the newest tick or extra run was published.
     last_run_at: datetime | None
@@ -49,29 +49,17 @@ class ScheduleInfo:
 
 def list_schedules(requests: Requests, topic: str, schedule_id: str | UUID | None) -> list[ScheduleInfo]:
     path = f"/topics/{checks.resource_name(topic, 'topic')}/schedules?limit=1000"
-    if schedule_id is None:
-        return _read_pages(requests, path)
-    wanted = checks.schedule_id(schedule_id, "schedule_id")
-    try:
-        return _read_pages(requests, f"{path}&schedule_id={quote(wanted, safe='')}")
-    except SluiceError as error:
-        # Clusters before 0.8.0 reject the parameter.
-        if error.response.get("field") != "schedule_id":
-            raise
-        return _read_pages(requests, path, wanted)
-
-
-def _read_pages(requests: Requests, path: str, wanted: str | None = None) -> list[ScheduleInfo]:
+    if schedule_id is not None:
+        path += f"&schedule_id={quote(checks.schedule_id(schedule_id, 'schedule_id'), safe='')}"
     schedules = []
     room = _MESSAGES_BYTES_MAX
     after = ""
     while True:
         page = requests.send("GET", path + after)
         for entry in page["schedules"]:
-            if wanted in (None, entry["schedule_id"]):
-                size = _size_of(entry)
-                schedules.append(_info_of(entry, fits=size <= room))
-                room -= size if size <= room else 0
+            size = _size_of(entry)
+            schedules.append(_info_of(entry, fits=size <= room))
+            room -= size if size <= room else 0
         if "next" not in page:
             return schedules
         after = f"&after={quote(page['next'], safe='')}"
@@ -99,8 +87,7 @@ def _info_of(entry: Mapping[str, Any], *, fits: bool) -> ScheduleInfo:
         **{name: message.get(name) for name in ("headers", "tombstone")},
         "key": _text_or_bytes(message, "key"),
     }
-    # Sluice 0.6.0 has only active schedules.
-    state = entry.get("state", "active")
+    state = entry["state"]
     last_run = entry.get("last_run", {})
     return ScheduleInfo(
         entry["schedule_id"],

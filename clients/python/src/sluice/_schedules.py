@@ -9,7 +9,7 @@ from uuid import UUID
 
 from . import _checks as checks
 from ._errors import SluiceError, log
-from ._job_options import JOB_CHECKS, JobOptions, check_supported, expand_backoff
+from ._job_options import JOB_CHECKS, JobOptions, expand_backoff
 from ._json import to_json
 from ._outgoing import PUBLISH_CHECKS
 from ._publishing import request_fields
@@ -63,11 +63,7 @@ class ScheduleEditor:
         checked = expand_backoff(checks.check_options(options, _CHECKS))
         if checked.keys().isdisjoint({"cron", "every"}):
             raise ValueError("Pass either cron or every")
-        try:
-            response = self._requests.send("PUT", self._path, to_json(request_fields(value, checked)))
-        except SluiceError as error:
-            check_supported(error)
-            raise
+        response = self._requests.send("PUT", self._path, to_json(request_fields(value, checked)))
         schedule = _schedule_of(response)
         for warning in schedule.warnings:
             log.warning("Schedule %r: %s", self._id, warning)
@@ -86,8 +82,7 @@ class ScheduleEditor:
 
 
 def _schedule_of(response: Mapping[str, Any]) -> Schedule:
-    # Sluice 0.6.0 has only active schedules.
-    state = response.get("state", "active")
+    state = response["state"]
     next_run_at = optional_time(response["deliver_at"] if state == "active" else None)
     return Schedule(state, next_run_at, response["changed"], tuple(response.get("warnings", ())))
 

@@ -13,7 +13,7 @@ from ._json import join_object, to_json
 from ._leases import Leases
 from ._outcome_hooks import OutcomeHooks
 from ._pending_nacks import PendingNack
-from ._settlement import ACK, STALL, Result, Settlement
+from ._settlement import STALL, Result, Settlement
 from ._work_options import MESSAGES_MAX
 
 #: Half of a read manager's limit for a request.
@@ -22,10 +22,6 @@ _RESULTS_BYTES_MAX = 512 * 1024
 _RESULT_OVERHEAD_BYTES = 300
 _TIMEOUT_SECONDS_MIN = 2
 _REJECTIONS = ("INVALID_REQUEST", "MALFORMED_JSON", "PAYLOAD_TOO_LARGE")
-_NOT_DISCARDED = (
-    "UNSUPPORTED_VERSION: %d jobs complete, but are not discarded. "
-    "That needs Sluice 0.10.0 and feature level 11. Upgrade the cluster."
-)
 
 _CANCELLED = Settlement("nack", error="The handler stopped, because the job was cancelled.")
 SHUTDOWN = Settlement("nack", delay_ms=0, error="The worker shut down before the handler had finished.")
@@ -140,12 +136,9 @@ class Settlements:
 
     def _interrupted(self, delivery: Delivery, nack: Settlement) -> Settlement:
         """Ends an attempt that a crash or a stop has interrupted, with a stall if the job has one left."""
-        if delivery.max_stalls is None or delivery.stop_reason == "cancelled":
+        if "stalls_left" not in delivery.fields or delivery.stop_reason == "cancelled":
             return nack
-        cost = self._consumer.expiry_cost(delivery)
-        # A stop risks an expiry that may fail the job only if a nack would certainly fail it.
-        may_risk = nack.is_crash or self._consumer.is_exhausted(delivery)
-        if cost == "stall" or (cost == "stall-or-failure" and may_risk):
+        if self._consumer.survives_expiry(delivery):
             return STALL
         # Unlike a last expiry, a nack stores the reason, and calls `on_failed`. Only a crash is final.
         return nack._replace(dead_letter=True) if nack.is_crash else nack
@@ -212,11 +205,6 @@ class Settlements:
                 self._request(settlement, entries)
                 return
             except SluiceError as error:
-                if settlement.discard and _lacks_discard(error):
-                    # The jobs are acknowledged all the same, because they would otherwise run again.
-                    log.error(_NOT_DISCARDED, len(entries))
-                    self._send(ACK, entries)
-                    return
                 if error.code not in _REJECTIONS or not any(result and result.json for _, result in entries):
                     _report(settlement, entries, error)
                     if self._hooks is not None:
@@ -256,15 +244,11 @@ class Settlements:
             if result and result.problem:
                 log.error("Job %s has completed without its result: %s", delivery.job_id, result.problem)
             # The cluster confirms the ack of a finished message, even if it finished as a dead letter.
-            is_final = self._consumer.expiry_cost(delivery) == "failure"
+            is_final = not self._consumer.survives_expiry(delivery)
             if action == "ack" and is_final and delivery.expires_at <= sent_at:
                 log.warning("Job %s outlasted its last lease, and may be a dead letter.", delivery.job_id)
         if self._hooks is not None:
             self._hooks.confirm(settlement, entries, response)
-
-
-def _lacks_discard(error: SluiceError) -> bool:
-    return error.code == "UNSUPPORTED_VERSION" or 'unknown field "discard"' in str(error)
 
 
 def _accepted(entries: Sequence[_Entry], error: SluiceError) -> Sequence[_Entry]:

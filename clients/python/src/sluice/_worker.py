@@ -324,14 +324,7 @@ class Worker:
     def _start(self, fetched: Fetched, *, may_start: bool) -> None:
         consumer, size = self._consumer, self._settings.batch_size or 1
         deliveries = [
-            Delivery(
-                fields,
-                fetched.expires_at,
-                fetched.leased_at,
-                consumer.max_deliveries,
-                consumer.max_stalls,
-                may_be_fragile=fetched.has_fragile,
-            )
+            Delivery(fields, fetched.expires_at, fetched.leased_at, consumer.max_deliveries)
             for fields in fetched.messages
         ]
         # A crash would dead-letter prefetched jobs, and a release would waste a permit or break the order.

@@ -4,12 +4,7 @@ import { createInterface } from 'node:readline'
 const respond = (id, fields) => process.stdout.write(`${JSON.stringify({ id, ...fields })}\n`)
 const { startTestBroker } = await import(process.argv[2])
 let broker
-function outbox() {
-  const found = broker[Symbol.for('sluice.testOutbox')]
-  if (found !== undefined) return found
-  const message = "The outbox in tests needs version 0.8.0 of Sluice's Node package. Upgrade it."
-  throw Object.assign(new Error(message), { code: 'UNSUPPORTED_VERSION' })
-}
+const outbox = () => broker[Symbol.for('sluice.testOutbox')]
 const actions = {
   async start(options) {
     broker = await startTestBroker(options)

@@ -27,6 +27,13 @@ import { Sluice } from '@sluice/client'
 
 // @ts-expect-error -- a misspelt option
 void new Sluice('http://127.0.0.1:8080').publish('orders', 1, { kee: 'a' })
+
+export async function run(pool: object): Promise<void> {
+  await using sluice = new Sluice('http://127.0.0.1:8080')
+  await using relay = sluice.outbox(pool)
+  await using worker = sluice.work('orders', () => undefined)
+  await Promise.all([relay.start(), worker])
+}
 `
 
 let tarball: string

@@ -1,3 +1,4 @@
+/// <reference lib="esnext.disposable" preserve="true" />
 import { parseAddresses } from './requests/cluster-address.js'
 import type { BrokerDescription, PartitionOffsets, TopicDescription } from './requests/cluster-info.js'
 import { ClusterRequests, DEFAULT_TIMEOUT_MS } from './requests/cluster-requests.js'
@@ -435,7 +436,7 @@ export class Sluice {
 
   /**
    * Declares the `purpose` that a topic records if this client creates it, whether explicitly or by publishing, scheduling or
-   * consuming. A library recognises its own topics by it. Topics record it from feature level 11 on. A queue
+   * consuming. A library recognises its own topics by it. A queue
    * with several topics records a purpose only if they all have the same one.
    * @param purpose 1 to 32 lowercase letters, digits or hyphens
    * @param onRequest called at the end of each request that names the purpose, after which the topic may be a new one
@@ -525,6 +526,11 @@ export class Sluice {
     await this.#publisher.close()
     await this.#edits.flush()
     this.#requests.close()
+  }
+
+  /** Calls `close()` at the end of the scope of an `await using` declaration. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
   }
 
   #openConsumers(): OpenConsumers {

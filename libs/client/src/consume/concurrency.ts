@@ -1,3 +1,4 @@
+/// <reference lib="esnext.disposable" preserve="true" />
 import { checkConcurrency } from './option-checks.js'
 import type { CloseOptions } from './options.js'
 
@@ -21,6 +22,8 @@ export interface Worker extends Promise<void> {
    * for running handlers. A handler must not await it without a `timeoutMs`. A failure of the worker rejects only the worker's own promise.
    */
   close(options?: CloseOptions): Promise<void>
+  /** Calls `close()` at the end of the scope of an `await using` declaration. */
+  [Symbol.asyncDispose](): Promise<void>
 }
 
 /** The number of handlers that a worker may run at once. */
@@ -44,13 +47,13 @@ export class Concurrency {
     this.#onChange = onChange
   }
 
-  /** Adds `concurrency`, `setConcurrency()` and `close()` to a worker's promise, and returns that promise. */
+  /** Adds the members of `Worker` to a worker's promise, and returns that promise. */
   attachTo(running: Promise<void>, close: Worker['close']): Worker {
     return Object.defineProperties(running, {
       concurrency: { get: () => this.#requested },
       setConcurrency: { value: (requested: number) => this.#set(requested) },
-      // `close` is writable, because programs written for earlier versions may assign their own `close` to the promise.
-      close: { value: close, writable: true, configurable: true },
+      close: { value: close },
+      [Symbol.asyncDispose]: { value: () => close() },
     }) as Worker
   }
 

@@ -119,6 +119,10 @@ export class OutboxRelay implements Outbox {
     this.#forgetRun()
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop()
+  }
+
   /** Polls quickly for a while, because this process has inserted a row that is about to be committed. */
   expectRows(): void {
     const now = performance.now()

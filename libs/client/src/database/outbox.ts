@@ -1,3 +1,5 @@
+/// <reference lib="esnext.disposable" preserve="true" />
+
 /** The options of `outbox()`. */
 export interface OutboxOptions {
   /** The topics whose messages this relay publishes. Default: all topics of the client's outbox. */
@@ -18,6 +20,8 @@ export interface Outbox {
   start(): Promise<void>
   /** Stops the relay after the request in flight. Unpublished messages stay in the table. `close()` also stops it. */
   stop(): Promise<void>
+  /** Calls `stop()` at the end of the scope of an `await using` declaration. */
+  [Symbol.asyncDispose](): Promise<void>
   /**
    * Resolves when the outbox has no committed message left for this relay's topics, whichever relay published them. It is
    * meant for tests, and needs real timers.

@@ -84,7 +84,7 @@ test('workers share the messages, and failed ones are redelivered until they are
   await sluice.publishAll('jobs', values)
   const stop = new AbortController()
   const onError = (error: unknown): void => void failures.push((error as Error).message)
-  const options = { concurrency: 8, deliveriesMax: 3, signal: stop.signal, onError }
+  const options = { concurrency: 8, maxDeliveries: 3, signal: stop.signal, onError }
   const handler = async (message: Message): Promise<void> => {
     const value = message.json<number>()
     await new Promise((resolve) => setTimeout(resolve, 5))

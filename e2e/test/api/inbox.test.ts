@@ -422,7 +422,6 @@ describe('the database', () => {
     closers.add('client', () => old.close())
     await old.outbox(options.database).start()
     void old.work('upgraded', options, record)
-    void sluice.work('upgraded', options, record)
     let count = 0
     const traffic = async () => {
       for (const n of range(count, (count += 30)))
@@ -435,6 +434,7 @@ describe('the database', () => {
     await waitsFor('PgSleep')
     await traffic()
     await Promise.all([dump.query('COMMIT'), upgrade, traffic()])
+    void sluice.work('upgraded', options, record)
     await traffic()
     await pool.query(released.DATABASE_SCHEMA)
     await pool.query(

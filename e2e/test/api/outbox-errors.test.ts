@@ -17,7 +17,7 @@ import {
 } from '../../src/harness/drivers/setups.js'
 import { releasedBuild } from '../../src/harness/mixed/build.js'
 
-const SCHEMAS = ['current', '0.7.0', '0.4.0'] as const
+const SCHEMAS = ['current', '0.7.0'] as const
 /** No request is sent to it. */
 const CLUSTER_URL = 'http://127.0.0.1:1'
 const DAY_MS = 86_400_000
@@ -34,7 +34,7 @@ let closers: Closers
 let driver: OpenDriver
 let observer: pg.Client
 
-const releasedClient = async (version: '0.7.0' | '0.4.0') =>
+const releasedClient = async (version: '0.7.0') =>
   (await import(path.join(releasedBuild(version).root, 'libs/client/dist/index.js'))) as typeof Client
 
 beforeAll(async () => {
@@ -194,15 +194,14 @@ describe.each(DRIVER_NAMES)('%s', (name) => {
       )
       await publish('t', 'after')()
     })
-    const addedLater = schema === '0.4.0' ? 'SCHEMA_MISSING' : '55P03'
     expect(codes).toEqual({
       first: 'INVALID_MESSAGE',
       far: 'INVALID_MESSAGE',
       batch: 'INVALID_MESSAGE',
       lock: '55P03',
       tombstone: '55P03',
-      expiry: addedLater,
-      cancel: addedLater,
+      expiry: '55P03',
+      cancel: '55P03',
       statement: '57014',
       role: '42501',
       schema: 'SCHEMA_MISSING',
@@ -291,7 +290,7 @@ test('a nested transaction of Prisma cannot hide a timeout during parsing', asyn
   expect(await orders()).toEqual([])
 })
 
-describe.each(['current', '0.7.0'] as const)('in the extended protocol, with the schema %s', (schema) => {
+describe.each(SCHEMAS)('in the extended protocol, with the schema %s', (schema) => {
   let db: Kysely<unknown>
   /** Sends the publisher's statements through a middleware that can delay them. */
   let delayOf: (text: string) => Promise<unknown> | undefined

@@ -135,7 +135,7 @@ interface Produce {
 const produce = (body: Produce) => sluice.request('POST', '/producer/produce', body)
 
 /**
- * Starts a proxy, and returns its URL. Like a cluster of 0.4.0, it does not serve a source's positions.
+ * Starts a proxy, and returns its URL.
  * @param statusOf returns the status of an HTML error page for a produce request, or `undefined` to forward it
  */
 async function proxy(
@@ -144,8 +144,8 @@ async function proxy(
   const server = createServer((request, response) => {
     const forward = async () => {
       const body = await readText(request)
-      let status = request.method === 'GET' && request.url!.includes('/sources/') ? 404 : undefined
-      if (request.url === '/producer/produce') status = await statusOf(JSON.parse(body) as Produce)
+      const status =
+        request.url === '/producer/produce' ? await statusOf(JSON.parse(body) as Produce) : undefined
       if (status !== undefined) return response.writeHead(status).end('<html>Error</html>')
       const headers = { 'content-type': 'application/json' }
       const upstream = await fetch(url + request.url!, body === '' ? {} : { method: 'POST', headers, body })
@@ -186,29 +186,24 @@ function spawnRelay(address: string, ...flags: string[]): () => Promise<void> {
 
 describe('after a restore', () => {
   test.each([
-    { rounds: 1, isOpen: false, isOldCluster: false },
-    { rounds: 1, isOpen: false, isOldCluster: true },
-    { rounds: 3, isOpen: false, isOldCluster: true },
-    { rounds: 3, isOpen: true, isOldCluster: false },
-    { rounds: 1, isOpen: true, isOldCluster: true },
-  ])(
-    'of the database, running relays publish new messages once: %j',
-    async ({ rounds, isOpen, isOldCluster }) => {
-      await commit('old')
-      await (isOpen ? openRound() : relayAll())
-      const restore = await backUp()
-      const owner = isOldCluster ? client(await proxy()) : sluice
-      const [relay] = [await startRelay(owner), await startRelay(owner)]
-      for (let round = 0; round < rounds; round++) {
-        await commit(`lost-${round}`, 1)
-        await relay.drained(WAIT)
-      }
-      await restore()
-      const values = await commit('new')
+    { rounds: 1, isOpen: false },
+    { rounds: 3, isOpen: false },
+    { rounds: 3, isOpen: true },
+    { rounds: 1, isOpen: true },
+  ])('of the database, running relays publish new messages once: %j', async ({ rounds, isOpen }) => {
+    await commit('old')
+    await (isOpen ? openRound() : relayAll())
+    const restore = await backUp()
+    const [relay] = [await startRelay(), await startRelay()]
+    for (let round = 0; round < rounds; round++) {
+      await commit(`lost-${round}`, 1)
       await relay.drained(WAIT)
-      expect([await stored('new'), codes()]).toEqual([values, ['SOURCE_BEHIND']])
-    },
-  )
+    }
+    await restore()
+    const values = await commit('new')
+    await relay.drained(WAIT)
+    expect([await stored('new'), codes()]).toEqual([values, ['SOURCE_BEHIND']])
+  })
 
   test('of the database, a relay that is killed during the recovery duplicates nothing', async () => {
     await commit('old')
@@ -307,8 +302,8 @@ describe('a round that is too large for a proxy', () => {
   })
 })
 
-test.each(['0.4.0', 'this version'])('a failing relay of %s gives way', async (version) => {
-  await startRelay(client(await proxy(() => 403), {}, version === '0.4.0' ? released.Sluice : Sluice))
+test('a failing relay gives way', async () => {
+  await startRelay(client(await proxy(() => 403)))
   const values = await commit('a')
   await eventually(() => expect(codes()).toEqual(['NOT_SLUICE']), WAIT.timeoutMs)
   await expect(sluice.outbox(pool).drained({ timeoutMs: 50 })).rejects.toMatchObject({ code: 'NOT_DRAINED' })
@@ -411,36 +406,33 @@ test('publishAll inserts a long iterable in order, and needs a transaction', asy
   expect(await stored()).toEqual(values)
 })
 
-test('the schema of 0.4.0 carries messages and tombstones, and is upgraded under a running relay', async () => {
+test('the schema of 0.4.0 is rejected with the name of the migration, after which its rows are published once', async () => {
   await createSchema(released.DATABASE_SCHEMA)
-  const missing = { code: 'SCHEMA_MISSING' }
-  await expect(startRelay(client(url, { outbox: 'billing' }))).rejects.toMatchObject(missing)
-  await expect(transact((options) => sluice.cancel(topic, 'a', options))).rejects.toMatchObject(missing)
-  await expect(
-    transact((options) => sluice.publish(topic, '', { ...options, dedupKey: 'a' })),
-  ).rejects.toMatchObject(missing)
-  const tombstones = new Set<string>()
-  const address = await proxy(({ messages }) => {
-    for (const message of messages)
-      if (message['tombstone'] === true) tombstones.add(atob(String(message['key_base64'])))
-    return undefined
-  })
-  const relay = await startRelay(client(address))
-  const typed = sluice.topic(topic, ANY, { tombstones: true })
-  await transact((options) =>
-    typed.publishAll(
-      [
-        { value: null, key: 'a' },
-        { value: 1, key: 'b' },
-      ],
-      options,
-    ),
-  )
-  await relay.drained(WAIT)
+  const missing = { code: 'SCHEMA_MISSING', message: expect.stringContaining('sluice outbox sql') }
+  await expect(startRelay()).rejects.toMatchObject(missing)
+  await expect(transact((options) => sluice.publish(topic, 'new', options))).rejects.toMatchObject(missing)
+  await expect(sluice.work(topic, { database: pool }, () => undefined)).rejects.toMatchObject(missing)
+  await pool.query("SELECT sluice.publish($1, 'a')", [topic])
+  await pool.query('SELECT sluice.outbox_next($1, gen_random_uuid(), NULL, true)', [topic])
+  await pool.query("SELECT sluice.publish($1, 'b')", [topic])
+  await expect(startRelay()).rejects.toMatchObject(missing)
   await pool.query(DATABASE_SCHEMA)
-  await pool.query("SELECT sluice.publish_tombstone($1, 'c')", [topic])
-  await relay.drained(WAIT)
-  expect([await stored(), [...tombstones], codes()]).toEqual([['', '', '1'], ['a', 'c'], []])
+  await transact((options) => sluice.publish(topic, 'c', options))
+  await relayAll()
+  expect([await stored(), codes()]).toEqual([['a', 'b', 'c'], []])
+})
+
+test('a relay that was declared with await using stops at the end of its scope', async () => {
+  {
+    await using relay = await startRelay()
+    await commit('a', 1)
+    await relay.drained(WAIT)
+  }
+  await commit('b', 1)
+  await expect(sluice.outbox(pool).drained({ timeoutMs: 1000 })).rejects.toMatchObject({
+    code: 'NOT_DRAINED',
+  })
+  expect(await stored()).toEqual(['a-100'])
 })
 
 test('a relay whose pool shares a connection with a transaction publishes no uncommitted row', async () => {

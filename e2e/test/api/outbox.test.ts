@@ -211,7 +211,8 @@ describe('the outbox', () => {
       await relayed()
       await outbox.stop()
     }
-    await pool.query(`SELECT sluice.publish('restored', 'a'); SELECT sluice.outbox_next('restored', gen_random_uuid(), NULL, true);
+    await pool.query(`SELECT sluice.publish('restored', 'a')`)
+    await pool.query(`SELECT sluice.outbox_claim('restored', gen_random_uuid(), NULL, true, NULL, '{}', 1000);
       CREATE TABLE dump_rounds AS TABLE sluice.outbox_rounds; CREATE TABLE dump_rows AS TABLE sluice.outbox`)
     await relay()
     await restore('dump')

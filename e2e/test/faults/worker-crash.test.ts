@@ -30,7 +30,7 @@ test('messages that crash their worker take no others to the dead-letter topic',
   )
   const program = `
     import { Sluice } from '${pathToFileURL(path.join(ROOT, 'libs/client/dist/index.js')).href}'
-    const options = { group: 'crash', concurrency: 8, deliveriesMax: 2, leaseMs: 1000 }
+    const options = { group: 'crash', concurrency: 8, maxDeliveries: 2, leaseMs: 1000 }
     await new Sluice('${url}').work('crash', options, async ({ text }) => {
       if (text === '3') process.kill(process.pid, 'SIGKILL')
       await new Promise((resolve) => setTimeout(resolve, 20))

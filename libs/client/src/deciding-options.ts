@@ -22,7 +22,7 @@ export const ORDINARY_WORDS =
 /** Options that select nothing, and that programs share between their workers and other calls. */
 export const SHARED_OPTIONS =
   setOf(`signal timeout timeoutMs logger onError onRetry onProgress onSkipped concurrency batchSize
-  prefetch aheadMax results resultRetentionMs expiredRetentionMs leaseMs handlerTimeoutMs maxDeliveries deliveriesMax maxStalls deadLetterTopic onDeadLetter
+  prefetch aheadMax results resultRetentionMs expiredRetentionMs leaseMs handlerTimeoutMs maxDeliveries maxStalls deadLetterTopic onDeadLetter
   backoffMs retryDelayMs retryBackoff retryDelayMaxMs retryJitter rateLimit keyRateLimit sharedRateLimit keyConcurrency`)
 
 /** In a table row, these usually describe the data, not its delivery. */
@@ -117,7 +117,7 @@ const OWN_RETRIES: readonly Rule[] = [
   ],
 ]
 
-/** Released programs spread table rows into the messages of `publishAll()`, so these rules must not gain a name. */
+/** Programs spread table rows into the messages of `publishAll()`, so these rules reject fewer names than those of `publish()`. */
 const ROW: readonly Rule[] = [
   ['Use "delayMs" or "deliverAt".', `${DELAY} ${START}`],
   ['Use "expiresInMs" or "expiresAt".', `${EXPIRY} ${END}`],
@@ -217,6 +217,7 @@ const TOPIC_SETTINGS: DecidingOptions = {
     ],
     ['Set "delayMs" in the options of publish().', DELAY],
     ['Use "dedupWindowMs".', 'dedupWindowMs'],
+    ['Use "compacted".', 'retentionByKey'],
     ...GROUP_RETRIES,
   ],
 }

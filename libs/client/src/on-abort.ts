@@ -6,8 +6,8 @@ interface Watch {
 const watches = new WeakMap<AbortSignal, Watch>()
 
 /**
- * Calls back when a signal aborts, or at once if it has. All callbacks share one listener, because Node warns of more than ten,
- * and many workers may share a signal.
+ * Calls back when a signal aborts, or at once if it has. Use it where any number of calls can wait on one signal. Their
+ * callbacks share a listener, because Node searches all of a signal's listeners whenever one is added or removed.
  * @returns a function that removes the callback
  */
 export function onAbort(signal: AbortSignal, callback: () => void): () => void {
@@ -19,16 +19,6 @@ export function onAbort(signal: AbortSignal, callback: () => void): () => void {
     signal.removeEventListener('abort', listener)
     watches.delete(signal)
   }
-}
-
-/**
- * Like `onAbort`, for a signal of the library that has not aborted. The listener stays, so that the next request need not
- * add it again.
- */
-export function onOwnAbort(signal: AbortSignal, callback: () => void): () => void {
-  const { callbacks } = watches.get(signal) ?? watch(signal)
-  callbacks.add(callback)
-  return () => void callbacks.delete(callback)
 }
 
 function watch(signal: AbortSignal): Watch {

@@ -157,8 +157,6 @@ export interface ErrorDetails {
   readonly outcome: 'no' | 'unknown'
   readonly retryAfterMs?: number | undefined
   readonly response?: Readonly<Record<string, unknown>> | undefined
-  /** The older name of `response`. */
-  readonly answer?: Readonly<Record<string, unknown>> | undefined
   readonly progress?: BulkProgress | undefined
   readonly cause?: unknown
 }
@@ -179,8 +177,6 @@ export class SluiceError extends Error {
   readonly retryAfterMs: number
   /** The body of the cluster's error response, or an empty object if there was no response. */
   readonly response: Readonly<Record<string, unknown>>
-  /** The older name of `response`. */
-  declare readonly answer: Readonly<Record<string, unknown>>
   /** Present if a bulk operation may have changed jobs. The counts can omit jobs of the step that failed. */
   declare readonly progress?: BulkProgress
 
@@ -190,10 +186,8 @@ export class SluiceError extends Error {
     this.retriable = details.retriable
     this.outcome = details.outcome
     this.retryAfterMs = details.retryAfterMs ?? 0
-    this.response = details.response ?? details.answer ?? {}
+    this.response = details.response ?? {}
     if (details.progress !== undefined) this.progress = details.progress
-    // Not enumerable, so that a printed error shows the body once.
-    Object.defineProperty(this, 'answer', { value: this.response })
   }
 }
 

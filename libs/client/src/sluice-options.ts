@@ -5,7 +5,6 @@ import { isName } from './database/outbox-table.js'
 import { hasTransaction } from './database/transaction-guard.js'
 import { tagOf } from './publish/value-json.js'
 import { isKeyText, type KeyFunction } from './requests/key-cache.js'
-import { shown } from './shown.js'
 import type { SluiceError } from './sluice-error.js'
 import { type Check, checker, hintsFor, mustBe, number, ofType } from './value-checks.js'
 
@@ -170,7 +169,6 @@ function checkProxy(value: unknown, name: string): void {
 }
 
 function isProducerMap(value: unknown): boolean {
-  const isId = (id: unknown): boolean =>
-    id === undefined || /^\d+$/.test(typeof id === 'string' ? id : shown(id))
+  const isId = (id: unknown): boolean => id === undefined || (Number.isSafeInteger(id) && Number(id) >= 0)
   return tagOf(value) === 'Object' && Object.values(value as object).every(isId)
 }

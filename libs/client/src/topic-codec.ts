@@ -1,6 +1,6 @@
 import type { JobData } from './jobs/job-data.js'
 import type { PublishOptions } from './publish/publish-options.js'
-import { TOMBSTONE } from './publish/tombstone.js'
+import { TOMBSTONE } from './publish/outgoing-message.js'
 import { jsonOf } from './publish/value-json.js'
 import { invalidMessage } from './sluice-error.js'
 import { type StandardSchema, validate, type Validated } from './standard-schema.js'

@@ -43,8 +43,6 @@ export interface TopicOptions {
    * so are messages without a key. Default `false`.
    */
   readonly compacted?: boolean | undefined
-  /** The older name of `compacted`. */
-  readonly retentionByKey?: boolean | undefined
   /** How long a compacted topic keeps a message with a null value, in milliseconds. Default: one day. */
   readonly tombstoneRetentionMs?: number | undefined
   /** The maximum size of a message with its key and headers, in bytes, up to 10 MiB. Default: the cluster's limit. */
@@ -86,8 +84,7 @@ const FIELDS: Readonly<Record<keyof TopicOptions, string>> = {
   retentionBytes: 'retention_bytes',
   retentionMessages: 'retention_messages',
   retentionAckedMs: 'retention_acked_ms',
-  compacted: 'retention_by_key',
-  retentionByKey: 'retention_by_key',
+  compacted: 'compacted',
   tombstoneRetentionMs: 'tombstone_retention_ms',
   messageBytesMax: 'message_bytes_max',
   dedupWindowMs: 'dedup_window_ms',
@@ -108,7 +105,7 @@ const NAMES: Omit<OptionNames, 'method'> = {
 
 /**
  * Converts the options to the fields of `POST /topics` or `PATCH /topics/{topic}`. The cluster checks their ranges.
- * @throws SluiceError INVALID_REQUEST for a value that JSON would drop, or for an option and its alias that disagree
+ * @throws SluiceError INVALID_REQUEST for a value that JSON would drop
  */
 export function topicFieldsOf(options: TopicChange, method: string): Readonly<Record<string, unknown>> {
   const given: unknown = options
@@ -120,13 +117,8 @@ export function topicFieldsOf(options: TopicChange, method: string): Readonly<Re
     const value = (options as Record<string, unknown>)[name]
     if (Number.isNaN(value) || ['bigint', 'function', 'symbol'].includes(typeof value))
       throw invalid(`${name} cannot be ${shown(value)}`)
-    if (value !== undefined) fields[field] ??= value
+    if (value !== undefined) fields[field] = value
   }
-  const { compacted, retentionByKey } = options
-  if (typeof compacted === 'boolean' && retentionByKey === !compacted)
-    throw invalid(
-      'retentionByKey is the older name of compacted, and their values differ; pass only one of them',
-    )
   return fields
 }
 

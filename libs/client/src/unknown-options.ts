@@ -15,7 +15,7 @@ export interface OptionNames {
   readonly known: ReadonlySet<string>
   /** Option names of other libraries, each with advice on what to use instead. */
   readonly hints: Readonly<Record<string, string>>
-  /** Set if released programs spread table rows into the options, so that an invalid job option causes only a warning. */
+  /** Set if programs spread table rows into the options, so that an invalid job option causes only a warning. */
   readonly isRow?: true
   /** Creates the error for a rejected option. Default: a `TypeError`. */
   readonly toError?: (message: string) => Error
@@ -46,7 +46,7 @@ const verdicts = new Map<string, Rule | undefined>()
 
 /**
  * Rejects an unknown option that decides when or how often a job runs, or which jobs are affected. Any other causes one
- * process warning, because programs written for earlier versions may pass it.
+ * process warning.
  * @throws TypeError, or the result of `names.toError`
  */
 export function checkUnknownOptions(options: object, names: OptionNames): void {
@@ -81,7 +81,7 @@ function isSame(own: unknown, other: unknown): boolean {
   return a === b || (typeof b === 'number' && a === String(b))
 }
 
-/** Like `rejectUnknownOptions`, for a method to which released programs may pass options that select nothing. */
+/** Like `rejectUnknownOptions`, for a method to which a program may pass options that select nothing. */
 export function rejectUnknownSelectors(options: object, names: OptionNames): void {
   rejectUnknownOptions(
     Object.fromEntries(Object.entries(options).filter(([name]) => !SHARED_OPTIONS.has(name))),
@@ -98,8 +98,8 @@ export function rejectUnknownOptions(options: object, names: OptionNames): void 
 }
 
 /**
- * Rejects `false` in place of `{ forAllGroups: false }`. Other values that are not objects are ignored, because released
- * programs may pass a reason, or use the method as a callback.
+ * Rejects `false` in place of `{ forAllGroups: false }`. Other values that are not objects are ignored, because a
+ * program may pass a reason, or use the method as a callback.
  * @throws TypeError
  */
 export function checkCancelArgument(method: string, options: unknown): void {

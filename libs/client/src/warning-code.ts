@@ -3,8 +3,6 @@ export type WarningCode = LibraryWarningCode | `SLUICE_${string}`
 
 /** `docs/reference/error-codes.md` lists these codes. */
 type LibraryWarningCode =
-  /** `message.nack()` read a string in `delayMs` as milliseconds. Pass a number, or pass a `Retry-After` header as `retryAfter`. */
-  | 'SLUICE_AMBIGUOUS_DELAY'
   /** A schedule's cron expression or time zone may not mean what was intended. The warning says how it was read. */
   | 'SLUICE_AMBIGUOUS_SCHEDULE'
   /** A BullMQ rate limit spaces jobs by more than a second, where Redis would start them in a burst. */
@@ -17,12 +15,8 @@ type LibraryWarningCode =
   | 'SLUICE_GROUP_TAKEOVER'
   /** A message used up its attempts without a pause, because its group has no retry delay. Set `backoffMs`, or `retryDelayMs: 0` to keep immediate retries. */
   | 'SLUICE_NO_BACKOFF'
-  /** Postponing a message requires feature level 6, so it was nacked with the delay, which used up an attempt. */
-  | 'SLUICE_NOT_POSTPONED'
   /** The inbox's schema in the application's database is outdated. Run the SQL that `sluice outbox sql` prints. */
   | 'SLUICE_OLD_SCHEMA'
-  /** A job was published without its `priority`, because the cluster is below feature level 10. */
-  | 'SLUICE_OPTION_IGNORED'
   /** A handler waits for the result of its own job, which cannot finish before the handler does. For another group's job, pass `{ group }` to `job()`. */
   | 'SLUICE_OWN_RESULT'
   /** A BullMQ queue lacks settings that its access key cannot apply. Open it once with a key that has `admin`. */
@@ -31,5 +25,5 @@ type LibraryWarningCode =
   | 'SLUICE_BULLMQ_DEFAULT_RETENTION'
   /** A BullMQ worker cannot apply `removeOnFail`, because its access key lacks `admin`. */
   | 'SLUICE_BULLMQ_JOBS_KEPT'
-  /** An option is ignored, because its name or its value is unknown. */
+  /** An option is ignored, because its name is unknown, or its value is invalid. */
   | 'SLUICE_UNKNOWN_OPTION'

@@ -35,7 +35,7 @@ const failWith = (code: string) => () => ({ status: 'failure', code, message: co
 test.each([
   ['succeeds', true, succeed],
   ['finds its job finished', false, () => ({ already_finished: ['0'] })],
-  ['reaches an older cluster', false, () => ({})],
+  ['gets no report of its effect', false, () => ({})],
   ['finds the lease expired', false, failWith('LEASE_EXPIRED')],
   ['is forbidden', false, failWith('FORBIDDEN')],
 ])('an awaited ack that %s resolves to %j', async (_, isConfirmed, respond) => {

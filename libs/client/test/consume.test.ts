@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import { type Message, Sluice } from '../src/index.js'
 import { stopClock } from './stopped-clock.js'
-import { type ReceivedRequest, failure, StubCluster } from './stub-cluster.js'
+import { type ReceivedRequest, failure, registered, StubCluster } from './stub-cluster.js'
 
 let stub: StubCluster | undefined
 let clock: ReturnType<typeof stopClock>
@@ -31,7 +31,7 @@ function given(
   respond: (request: ReceivedRequest) => ReturnType<typeof failure> = () => ({}),
 ) {
   return (request: ReceivedRequest, nth: number) => {
-    if (request.path === '/consumer/register') return { consumer_id: 7 }
+    if (request.path === '/consumer/register') return registered(request)
     if (request.path === '/consumer/consume') return { messages: nth === 1 ? messages : [] }
     return respond(request)
   }
@@ -39,14 +39,6 @@ function given(
 
 const idsOf = (requests: readonly ReceivedRequest[]): unknown[] =>
   requests.flatMap(({ body }) => body['ack_ids'] as unknown[])
-
-test('a cluster without release gets nacks for what the loop left or never saw', async () => {
-  stub = await StubCluster.start(given([0, 1, 2, 3].map((offset) => leased(offset))))
-  const sluice = new Sluice(stub.url)
-  for await (const { offset } of sluice.subscribe('t', { group: 'g' })) if (offset === 2) break
-  expect(idsOf(stub.of('/consumer/ack'))).toEqual(['id-0', 'id-1'])
-  expect(idsOf(stub.of('/consumer/nack')).sort()).toEqual(['id-2', 'id-3'])
-})
 
 test('an error with half a character is nacked as text that the cluster accepts', async () => {
   stub = await StubCluster.start(given([leased(0)]))
@@ -61,18 +53,6 @@ test('an error with half a character is nacked as text that the cluster accepts'
   expect(stub.of('/consumer/nack')).toMatchObject([{ body: { error: 'bad name: \ufffd' } }])
 })
 
-test('without release, a member that stops still runs a last attempt, which a nack would dead-letter untried', async () => {
-  stub = await StubCluster.start(given([leased(0), leased(1), leased(2, { delivery_count: 5 })]))
-  const stop = new AbortController()
-  const read: number[] = []
-  for await (const { offset } of new Sluice(stub.url).subscribe('t', { group: 'g', signal: stop.signal })) {
-    read.push(offset)
-    stop.abort()
-  }
-  expect(read).toEqual([0, 2])
-  expect(idsOf(stub.of('/consumer/nack'))).toEqual(['id-1'])
-})
-
 test('leases are extended while handlers run, and a lost lease is signalled', async () => {
   const extensions = new EventEmitter()
   // An extension is due every 300 ms, so the first lease would have expired by the fourth.
@@ -80,7 +60,7 @@ test('leases are extended while handlers run, and a lost lease is signalled', as
   let count = 0
   stub = await StubCluster.start(
     given([leased(0), leased(1)], ({ path }) => {
-      if (path !== '/consumer/extend') return {}
+      if (path !== '/consumer/extend') return { changes: [] }
       clock.advance(300)
       extensions.emit(String(++count))
       return failure('LEASE_EXPIRED', { ack_ids: ['id-1'] })
@@ -120,6 +100,26 @@ test('close waits for running handlers', async () => {
   await sluice.close()
   expect(isDone).toBe(true)
   expect(idsOf(stub.of('/consumer/ack'))).toEqual(['id-0'])
+})
+
+test('the end of a scope closes a worker that was declared with await using, and then its client', async () => {
+  stub = await StubCluster.start(given([leased(0)]))
+  const begun = Promise.withResolvers<undefined>()
+  let client: Sluice
+  {
+    await using sluice = new Sluice(stub.url)
+    client = sluice
+    {
+      await using _worker = sluice.work('t', () => {
+        begun.resolve(undefined)
+        return delay(100)
+      })
+      await begun.promise
+    }
+    expect(idsOf(stub.of('/consumer/ack'))).toEqual(['id-0'])
+    expect(() => sluice.subscribe('t')).not.toThrow()
+  }
+  await expect(client.publish('t', 'late')).rejects.toMatchObject({ code: 'CLOSED' })
 })
 
 test('a topic with a schema publishes and delivers typed values', async () => {
@@ -167,8 +167,9 @@ test('a subscription that is aborted during its registration leaves no consumer 
 })
 
 test('a missing topic fails the loop with its error code, but is created for a group', async () => {
-  stub = await StubCluster.start(({ path }, nth) => {
-    if (path === '/consumer/register') return nth < 3 ? failure('TOPIC_NOT_FOUND') : { consumer_id: 1 }
+  stub = await StubCluster.start((request, nth) => {
+    if (request.path === '/consumer/register')
+      return nth < 3 ? failure('TOPIC_NOT_FOUND') : registered(request)
     return { messages: [], partitions: [] }
   })
   const sluice = new Sluice(stub.url)

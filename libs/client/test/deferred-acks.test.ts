@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from '@jest/globals'
 import { eventually } from '@sluice/foundation/testing'
 import { Sluice } from '../src/index.js'
-import { failure, StubCluster } from './stub-cluster.js'
+import { StubCluster } from './stub-cluster.js'
 
 let stub: StubCluster
 let sluice: Sluice
@@ -10,31 +10,22 @@ afterEach(async () => {
   await stub.stop()
 })
 
-test.each([
-  ['a cluster of 0.6.0 never receives may_wait', undefined, {}, ['a', 'b']],
-  [
-    'an ack is resent without may_wait if a read manager rejects it',
-    true,
-    failure('INVALID_REQUEST', { field: 'may_wait' }),
-    ['a may wait', 'a', 'b'],
-  ],
-  ['an unconfirmed deferred ack does not hold back the next', true, 'silence' as const, ['a may wait', 'b']],
-])('%s', async (_, accepts_may_wait, reply, expected) => {
+test('an unconfirmed deferred ack does not hold back the next', async () => {
   const messages = ['a', 'b'].map((id, offset) => ({ partition: 't.1', offset, message: id, ack_id: id }))
   const settings = { lease_ms: 30_000, deliveries_max: 5, order: 'any' }
   const acks: string[] = []
   stub = await StubCluster.start(({ path, body }, nth) => {
     if (path === '/consumer/consume') return nth === 2 ? 'silence' : { messages: nth === 1 ? messages : [] }
-    if (path !== '/consumer/ack') return { consumer_id: 7, settings, accepts_may_wait }
+    if (path !== '/consumer/ack') return { consumer_id: 7, settings }
     acks.push(String(body['ack_ids']) + (body['may_wait'] === true ? ' may wait' : ''))
-    return body['may_wait'] === true ? reply : {}
+    return body['may_wait'] === true ? 'silence' : {}
   })
   sluice = new Sluice(stub.url)
   const errors: unknown[] = []
   void sluice.work('t', { concurrency: 8, onError: (error) => errors.push(error) }, async ({ text }) => {
     await eventually(() => expect(stub.of('/consumer/consume')).toHaveLength(2))
-    if (text === 'b') await eventually(() => expect(acks).toHaveLength(expected.length - 1))
+    if (text === 'b') await eventually(() => expect(acks).toHaveLength(1))
   })
-  await eventually(() => expect(acks).toEqual(expected))
+  await eventually(() => expect(acks).toEqual(['a may wait', 'b']))
   expect(errors).toEqual([])
 })

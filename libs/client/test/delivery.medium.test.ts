@@ -49,7 +49,7 @@ async function start(
       return { consumer_id: 7, settings: { lease_ms: 30_000, deliveries_max: 5, order: 'any', ...settings } }
     if (request.path === '/consumer/consume') return { messages: fetches[nth - 1] ?? [] }
     if (request.path === '/producer/produce') return placesOf(request)
-    return { producer_id: 1, undelivered: 0, partitions: [] }
+    return { producer_id: 1, undelivered: 0, partitions: [], changes: [] }
   })
   sluice = new Sluice(stub.url)
 }
@@ -89,24 +89,6 @@ test('a fetch that races with the stop is retried under its key, and its message
   expect(second).toMatchObject({ key: first!.key, body: { wait_ms: 0 } })
   expect(idsOf('release')).toEqual([0])
   expect(handler).not.toHaveBeenCalled()
-})
-
-test('a cluster below feature level 5 gets nacks in place of releases and immediate dead letters', async () => {
-  await start([range(2)], {
-    respond: ({ path, body }) =>
-      path === '/consumer/release' || 'dead_letter' in body ? failure('UNSUPPORTED_VERSION') : undefined,
-  })
-  for await (const message of sluice.subscribe('t', { group: 'g' })) {
-    message.nack({ error: new UnrecoverableError('bad') })
-    break
-  }
-  const accepted = stub.of('/consumer/nack').filter(({ body }) => !('dead_letter' in body))
-  expect(accepted.map(({ body }) => body)).toEqual(
-    expect.arrayContaining([
-      expect.objectContaining({ ack_ids: ['0'], error: 'bad' }),
-      expect.objectContaining({ ack_ids: ['1'], delay_ms: 0 }),
-    ]),
-  )
 })
 
 test('only the named settings are sent, and the order of the group applies', async () => {
@@ -198,25 +180,6 @@ test.each([
   })
   await until(() => idsOf('ack').length > 0)
   expect(errors).toMatchObject(expected)
-})
-
-test('a read manager of 0.3.0 behind a new load balancer is asked again without the newer fields', async () => {
-  await start([[leased(0)]], {
-    respond: ({ body }) => {
-      const field = ['has_others', 'stack'].find((name) => name in body)
-      return field === undefined ? undefined : failure('INVALID_REQUEST', { field })
-    },
-  })
-  const working = sluice.work('t', quiet, () => Promise.reject(new Error('no')))
-  await until(() => stub.of('/consumer/nack').length === 2)
-  await sluice.close()
-  await expect(working).resolves.toBeUndefined()
-  expect(stub.of('/consumer/nack')[1]!.body).toEqual({
-    consumer_id: 7,
-    topic_name: 't',
-    ack_ids: ['0'],
-    error: 'no',
-  })
 })
 
 test('with a single attempt nothing is prefetched, and each ack precedes the next fetch', async () => {
@@ -361,11 +324,10 @@ test.each([
   expect(warn).toHaveBeenCalledTimes(count)
 })
 
-test('a job is cancelled on a cluster that reports only a lost lease', async () => {
+test('a job whose lease a forced cancellation has ended is cancelled, and not lost', async () => {
   const replies: Record<string, ReturnType<typeof failure>> = {
     '/consumer/register': {
       consumer_id: 7,
-      topic_lineage: '1/a',
       settings: { lease_ms: 30_000, deliveries_max: 5 },
     },
     '/consumer/extend': failure('LEASE_EXPIRED', { ack_ids: ['0'] }),

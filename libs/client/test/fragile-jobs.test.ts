@@ -7,7 +7,7 @@ import { HeldDeliveries, type HeldDeliveriesParts } from '../src/consume/held/he
 import type { Registration } from '../src/consume/registration/registration.js'
 import { type Message, Sluice } from '../src/index.js'
 import { stopClock } from './stopped-clock.js'
-import { failure, type ReceivedRequest, StubCluster } from './stub-cluster.js'
+import { type ReceivedRequest, StubCluster } from './stub-cluster.js'
 
 type Body = ReceivedRequest['body']
 
@@ -198,7 +198,7 @@ test.each([
   ['three attempts', { max_deliveries: 3, delivery_count: 1 }, 64],
   ['two stalls left', { max_deliveries: 2, stalls_left: 2, delivery_count: 1 }, 64],
 ])('jobs with %s decide whether a grown prefetch shrinks', (_, fields, expected) => {
-  const policy = policyWith({ deliveriesMax: 5, isLegacy: false }, 64)
+  const policy = policyWith({ deliveriesMax: 5 }, 64)
   const starved = { ...BUSY, freeCount: 4, isRunning: false }
   const fetch = (extra: object, load: typeof BUSY): void => {
     const count = policy.countFor(load, true)
@@ -212,7 +212,7 @@ test.each([
 
 test("a worker notices the removal of its group's maxStalls", () => {
   const policy = policyWith({ deliveriesMax: 1, stallsMax: 1 })
-  const avoids = [{}, { max_deliveries: 1 }].map((settings) => {
+  const avoids = [{ max_stalls: 1 }, {}].map((settings) => {
     policy.fetched({ messages: [], ...settings }, 1, BUSY)
     return policy.avoidsPrefetch
   })
@@ -236,11 +236,6 @@ test("a message follows its own limit, or else its group's", async () => {
     [0, 9, false],
     [0, 5, true],
   ])
-  expect(Object.keys(started[0]!)).not.toContain('priority')
-  expect(Object.assign(started[0]!, { priority: 8, maxDeliveries: 7 })).toMatchObject({
-    priority: 8,
-    maxDeliveries: 7,
-  })
 })
 
 test.each([
@@ -255,29 +250,15 @@ test.each([
   expect(held.start(0)!.map(({ message }) => message.offset)).toEqual(offsets)
 })
 
-test('maxStalls fails on a cluster that does not know it', async () => {
-  stub = await StubCluster.start(() => failure('INVALID_REQUEST', { field: 'max_stalls' }))
-  sluice = new Sluice(stub.url)
-  await expect(sluice.work('t', { maxStalls: 1 }, endless)).rejects.toMatchObject({
-    code: 'UNSUPPORTED_VERSION',
-  })
-})
-
 test.each([
-  { route: 'extend', delivery_count: 4, avoid_prefetch: false },
-  { route: 'nack', delivery_count: 4, avoid_prefetch: true },
-  { route: 'extend', delivery_count: 5, avoid_prefetch: true },
-])(
-  'without stalls_left, a stop sends $route for attempt $delivery_count of 5 if avoid_prefetch is $avoid_prefetch',
-  async ({ route, delivery_count, avoid_prefetch }) => {
-    const messages = [job({ delivery_count })]
-    const client = await start(
-      () => (messages.length > 0 ? { avoid_prefetch, messages: messages.splice(0) } : undefined),
-      { max_stalls: 1 },
-    )
-    void client.work('t', { onError: () => undefined }, endless)
-    await untilStarted(1)
-    await client.close({ timeoutMs: 0 })
-    expect(['extend', 'nack'].filter((one) => stub!.of(`/consumer/${one}`).length > 0)).toEqual([route])
-  },
-)
+  { route: 'extend', fields: { stalls_left: 1 } },
+  { route: 'nack', fields: { stalls_left: 0 } },
+  { route: 'nack', fields: {} },
+])('a stop sends $route for a running job with $fields', async ({ route, fields }) => {
+  const messages = [job(fields)]
+  const client = await start(() => (messages.length > 0 ? { messages: messages.splice(0) } : undefined))
+  void client.work('t', { onError: () => undefined }, endless)
+  await untilStarted(1)
+  await client.close({ timeoutMs: 0 })
+  expect(['extend', 'nack'].filter((one) => stub!.of(`/consumer/${one}`).length > 0)).toEqual([route])
+})

@@ -4,7 +4,7 @@ import { StubCluster } from './stub-cluster.js'
 
 test.each<[Delivery['state'][], string]>([
   [['running', 'acked', 'nacked'], 'a delivery never moves from acked to nacked'],
-  [['running', 'released', 'prefetched'], 'a delivery starts at most once'],
+  [['running', 'released', 'prefetched'], 'a delivery never moves from released to prefetched'],
 ])('a delivery that becomes %j fails its test, but the library does not throw', async (states, violation) => {
   const stub = await StubCluster.start(() => ({}))
   const fields = { partition: 't.1', offset: 0, timestamp: 0 }

@@ -2,32 +2,18 @@ import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import { Sluice } from '../src/index.js'
 import { jobOptionFields } from '../src/publish/job-options.js'
 import { createTestMessage } from '../src/testing/index.js'
-import { failure, placesOf, StubCluster } from './stub-cluster.js'
+import { placesOf, StubCluster } from './stub-cluster.js'
 
 let stub: StubCluster
 let sluice: Sluice
-let stored: object[]
 let warnings: unknown[]
 
-// The stub rejects the new fields as version 0.8.0 does.
 beforeEach(async () => {
-  stored = []
   warnings = []
   jest.spyOn(process, 'emitWarning').mockImplementation((text) => void warnings.push(text))
-  stub = await StubCluster.start((request) => {
-    const messages = request.body['messages'] as object[] | undefined
-    if (messages === undefined) return { producer_id: 1 }
-    for (const [i, message] of messages.entries()) {
-      const name = Object.keys(message).find((field) => field !== 'message')
-      if (name !== undefined)
-        return failure('INVALID_REQUEST', {
-          field: `messages[${i}].${name}`,
-          message: `messages[${i}]: unknown field "${name}"`,
-        })
-    }
-    stored.push(...messages)
-    return placesOf(request)
-  })
+  stub = await StubCluster.start((request) =>
+    'messages' in request.body ? placesOf(request) : { producer_id: 1 },
+  )
   sluice = new Sluice(stub.url)
 })
 afterEach(async () => {
@@ -36,24 +22,11 @@ afterEach(async () => {
   await stub.stop()
 })
 
-test('with an older cluster, a priority only warns, and a retry option fails only its own message', async () => {
-  const results = await Promise.allSettled(
-    [{ priority: 1 }, { priority: 2, maxDeliveries: 2 }, {}].map((options, i) =>
-      sluice.publish('t', i, options),
-    ),
-  )
-  expect(results).toMatchObject([
-    { status: 'fulfilled' },
-    { reason: { code: 'UNSUPPORTED_VERSION', outcome: 'no' } },
-    { status: 'fulfilled' },
-  ])
-  expect(stored).toEqual([{ message: '0' }, { message: '2' }])
-  expect(warnings).toEqual([expect.stringContaining('"priority" has no effect')])
-})
-
 test('an invalid priority is not sent, and causes one warning', async () => {
   for (const priority of ['high', '5', 1.5, Number.NaN, 2 ** 31]) await sluice.publish('t', '', { priority })
-  expect(stub.of('/producer/produce')).toHaveLength(5)
+  expect(stub.of('/producer/produce').map(({ body }) => body['messages'])).toEqual(
+    new Array(5).fill([{ message: '' }]),
+  )
   expect(warnings).toEqual([expect.stringMatching(/ignores an invalid "priority".*high/)])
 })
 

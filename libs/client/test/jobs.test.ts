@@ -1,3 +1,4 @@
+import { getEventListeners } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { afterEach, expect, test } from '@jest/globals'
 import { API } from '@sluice/contracts'
@@ -70,7 +71,6 @@ test('the library and the cluster accept the same job ids', async () => {
     codes.add(code)
   }
   expect(codes).toEqual(new Set(['valid', 'INVALID_REQUEST']))
-  expect(() => sluice.job({ deliverAt: 1, durability: 'quorum' })).toThrow('needs a dedupKey')
 })
 
 test.each(['status', 'cancel', 'retry', 'result'] as const)(
@@ -98,16 +98,22 @@ test('1,000 result() calls share ten requests, and small polls are merged', asyn
   expect(stub.requests.at(-1)!.body['jobs']).toHaveLength(9)
 })
 
-test.each(['ROUTE_NOT_FOUND', 'UNSUPPORTED_VERSION'])(
-  'a worker with results does not register if job routes fail with %s',
-  async (code) => {
-    await connect(() => failure(code))
-    const unsupported = { code: 'UNSUPPORTED_VERSION' }
-    await expect(sluice.work('t', { results: true }, () => 1)).rejects.toMatchObject(unsupported)
-    await expect(sluice.job('t.1:0:0').result()).rejects.toMatchObject(unsupported)
-    expect(stub.of('/consumer/register')).toEqual([])
-  },
-)
+test('thousands of calls that wait on one signal add only the listeners of the requests in flight', async () => {
+  await connect(() => 'silence')
+  const stop = new AbortController()
+  const { signal } = stop
+  const waits = Array.from({ length: 2000 }, (_, offset) => [
+    sluice.job(`t.1:${offset}:0`).result({ signal }),
+    sluice.jobs('t', { signal }).next(),
+  ]).flat()
+  const ended = Promise.allSettled(waits)
+  await eventually(() => expect(stub.requests.length).toBeGreaterThan(64))
+  expect(getEventListeners(signal, 'abort').length).toBeLessThan(100)
+  stop.abort()
+  expect(new Set((await ended).map((one) => one.status === 'rejected' && one.reason))).toEqual(
+    new Set([signal.reason]),
+  )
+})
 
 test('commands by dedup key are sent, and sent again, for the job that had the key', async () => {
   const job = { job_id: 't.1:0:0', state: 'waiting' }
@@ -130,16 +136,7 @@ test("a message that the library's earlier attempt stored is no duplicate", asyn
   expect(receipts.map(({ duplicate }) => duplicate)).toEqual([undefined, true])
 })
 
-test('below feature level 8, publishAll() rejects a delayed message without a job id before sending it', async () => {
-  await connect(() => ({ feature_level: 7 }))
-  await expect(sluice.publishAll('t', [{ value: 'a', delayMs: 1 }], { jobIds: true })).rejects.toMatchObject({
-    code: 'INVALID_MESSAGE',
-    outcome: 'no',
-  })
-  expect(stub.requests.map(({ path }) => path)).toEqual(['/settings'])
-})
-
-test('the error for an unknown job mentions the outbox and feature level 8 only where they can be the cause', async () => {
+test('the error for an unknown job mentions the outbox only where it can be the cause', async () => {
   await connect(() => 'silence')
   const messageOf = (id: string): string =>
     unknownJobError({ id, receiptId: id, topic: 't', group: 'workers', state: 'unknown', attempts: 0 })
@@ -149,6 +146,5 @@ test('the error for an unknown job mentions the outbox and feature level 8 only 
     'Topic t has no job with the dedup key "order-7". None has arrived yet, its group\'s filter skips it, or its outcome is no longer stored.',
   )
   expect(messageOf(`${ticket}order-7`)).toMatch(/sluice\.outbox_failed\.$/)
-  expect(messageOf(ticket)).toMatch(/sluice\.outbox_failed.*feature level 8/)
-  expect(() => sluice.job({ topic: 't' } as never)).toThrow(/^(?!.*feature level).*expects the result/)
+  expect(() => sluice.job({ topic: 't' } as never)).toThrow('expects the result')
 })

@@ -1,13 +1,13 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
 import { groupSettings } from '@sluice/domain'
 import { Sluice, type SubscribeOptions } from '../src/index.js'
-import { failure, StubCluster } from './stub-cluster.js'
+import { failure, registered, StubCluster } from './stub-cluster.js'
 
 let stub: StubCluster
 let sluice: Sluice
 beforeEach(async () => {
-  stub = await StubCluster.start(({ path }) =>
-    path === '/consumer/consume' ? failure('OFFSET_OUT_OF_RANGE') : { consumer_id: 7 },
+  stub = await StubCluster.start((request) =>
+    request.path === '/consumer/consume' ? failure('OFFSET_OUT_OF_RANGE') : registered(request),
   )
   sluice = new Sluice(stub.url)
 })
@@ -18,17 +18,14 @@ async function registrationWith(options: SubscribeOptions): Promise<unknown> {
   return stub.of('/consumer/register')[0]!.body
 }
 
-test.each([{ maxDeliveries: 3 }, { deliveriesMax: 3 }, { maxDeliveries: 3, deliveriesMax: 3 }])(
-  '%j is sent as deliveries_max, which every cluster version accepts',
-  async (options) => {
-    expect(await registrationWith({ group: 'g', ...options })).toEqual({
-      topic_name: 't',
-      group: 'g',
-      ack: 'each',
-      deliveries_max: 3,
-    })
-  },
-)
+test('maxDeliveries is sent as max_deliveries', async () => {
+  expect(await registrationWith({ group: 'g', maxDeliveries: 3 })).toEqual({
+    topic_name: 't',
+    group: 'g',
+    ack: 'each',
+    max_deliveries: 3,
+  })
+})
 
 test('every group setting that a worker can set has an option, which is validated and sent as its API field', async () => {
   const options: SubscribeOptions = {
@@ -57,16 +54,11 @@ test('every group setting that a worker can set has an option, which is validate
   for (const [i, [name, value]] of Object.entries(options).entries()) {
     const { field, type } = settings[i]!
     const subscribeWith = (given: unknown) => () => sluice.subscribe('t', { [name]: given })
-    expect(body).toHaveProperty(field, value)
+    expect(body).toHaveProperty(field === 'deliveries_max' ? 'max_deliveries' : field, value)
     expect(subscribeWith(-1)).toThrow(
       `${name} must be ${'min' in type ? `an integer from ${type.min} to ${type.max},` : ''}`,
     )
   }
-})
-
-test("autoOffsetReset: 'latest', which 0.3.0 ignored, is still ignored", async () => {
-  const options = { autoOffsetReset: 'latest' } as unknown as SubscribeOptions
-  expect(await registrationWith(options)).not.toHaveProperty('auto_offset_reset')
 })
 
 test.each([{}, { group: 'g' }])('autoOffsetReset is sent for a consumer with %j', async (options) => {
@@ -77,8 +69,12 @@ test.each([{}, { group: 'g' }])('autoOffsetReset is sent for a consumer with %j'
 
 test.each([
   ['maxDeliveries must be an integer from 1 to 1000, not 0', { maxDeliveries: 0 }],
-  ['their values differ', { maxDeliveries: 3, deliveriesMax: 4 }],
-  ['the start position is set by "from"', { autoOffsetReset: 'newest' }],
+  ['no option "deliveriesMax". Use "maxDeliveries"', { deliveriesMax: 4 }],
+  ["leaseMs must be an integer from 1000 to 86400000, not '5000'", { leaseMs: '5000' }],
+  ["retryJitter must be true or false, not 'true'", { retryJitter: 'true' }],
+  ['prefetched messages by "aheadMax"), not 10', { prefetch: 10 }],
+  ['from must be', { from: '1772271000000' }],
+  ['the start position is set by "from"', { autoOffsetReset: 'latest' }],
 ])('an invalid consumer option throws before any request: %s', (message, options) => {
   expect(() => sluice.subscribe('t', options as SubscribeOptions)).toThrow(message)
   expect(stub.requests).toEqual([])
@@ -100,14 +96,9 @@ test('growth, retention and size limits of a topic are sent as their API fields'
   })
 })
 
-test.each([
-  [{ compacted: true }, true],
-  [{ compacted: false }, false],
-  [{ retentionByKey: true }, true],
-  [{ compacted: true, retentionByKey: true }, true],
-])('%j is sent as retention_by_key, which every cluster version accepts', async (options, sent) => {
-  await sluice.createTopic('t', options)
-  expect(stub.of('/topics')[0]!.body).toEqual({ topic_name: 't', retention_by_key: sent })
+test.each([true, false])('compacted: %s is sent under the same name', async (compacted) => {
+  await sluice.createTopic('t', { compacted })
+  expect(stub.of('/topics')[0]!.body).toEqual({ topic_name: 't', compacted })
 })
 
 test('a topic change sends only the given settings, and null to remove a limit', async () => {
@@ -120,11 +111,19 @@ test('a topic change sends only the given settings, and null to remove a limit',
   expect(stub.requests).toHaveLength(1)
 })
 
-test('a topic is not created when compacted and retentionByKey disagree', async () => {
-  await expect(sluice.createTopic('t', { compacted: true, retentionByKey: false })).rejects.toMatchObject({
-    code: 'INVALID_REQUEST',
-  })
+test('retentionByKey and deliveriesMax are rejected with the names of the options', async () => {
+  for (const retentionByKey of [true, false]) {
+    await expect(sluice.createTopic('t', { retentionByKey } as object)).rejects.toThrow('Use "compacted"')
+    await expect(sluice.alterTopic('t', { retentionByKey } as object)).rejects.toThrow('Use "compacted"')
+  }
+  await expect(sluice.queue('t').create({ deliveriesMax: 3 } as object)).rejects.toThrow(
+    'Use "maxDeliveries"',
+  )
   expect(stub.requests).toEqual([])
+})
+
+test("a producer's id must be a number", () => {
+  expect(() => new Sluice(stub.url, { producers: { t: '7' as never } })).toThrow('producers must be')
 })
 
 test.each([

@@ -95,7 +95,7 @@ test.each<[Reply, number[]]>([
   [{ state: 'completed', attempts: 1, result: 'of another worker' }, []],
   [{ state: 'failed', attempts: 1 }, []],
 ])(
-  'an older cluster confirms a timely ack of jobs that are %j, which runs the hooks of %j',
+  'a response without already_finished to a timely ack of jobs that are %j runs the hooks of %j',
   async (job, offsets) => {
     expect(await hooked('ack', {}, job)).toEqual(offsets)
   },

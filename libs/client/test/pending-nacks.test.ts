@@ -18,7 +18,6 @@ function nack({ delayMs, ...fields }: Job, throwsAt: number): object[] {
   )
   const message = { partition: 't.1', offset: 0, timestamp: 0, ack_id: 'a', ...fields }
   const delivery = new Delivery({ topic: 't', deliveriesMax: 5 } as DeliveryOwner, message, false)
-  if (fields.expires_in_ms !== undefined) delivery.startBy = performance.now() + fields.expires_in_ms
   delivery.isRedelivered = !delivery.isLastWith(delayMs)
   nacks.add(delivery, delayMs)
   jest.advanceTimersByTime(throwsAt)
@@ -33,7 +32,7 @@ test.each<[Job, object]>([
   [{ delayMs: 60_000 }, { at: 5000, delayMs: 55_500 }],
   [{ expires_in_ms: 4000, retry_delay_ms: 0 }, { at: 400 }],
   [{ expires_in_ms: 4000, retry_delay_ms: 3900 }, { at: 10 }],
-  [{ expires_in_ms: 300 }, { at: 30 }],
+  [{ expires_in_ms: 300, retry_delay_ms: 0 }, { at: 30 }],
   [
     { expires_in_ms: 2100, retry_delay_ms: 0, delayMs: 2000 },
     { at: 2000, delayMs: 10 },

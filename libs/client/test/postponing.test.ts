@@ -21,7 +21,7 @@ async function handle(handler: BatchHandler, replies: Record<string, ReturnType<
   const settings = { lease_ms: 30_000, deliveries_max: 5, order: 'any' }
   stub = await StubCluster.start(({ path }, nth) => {
     if (path === '/consumer/consume') return { messages: nth === 1 ? messages : [] }
-    return replies[path] ?? { consumer_id: 7, settings }
+    return replies[path] ?? { consumer_id: 7, settings, changes: [] }
   })
   sluice = new Sluice(stub.url)
   const stop = new AbortController()
@@ -47,7 +47,6 @@ test.each([
   ['release', { retryAfter: 'Fri, 31 Dec 9999 23:59:59 GMT' }, 86_400_000],
   ['release', { retryAfter: 'Fri Dec 31 23:59:59 9999' }, 86_400_000],
   ['nack', { delayMs: 0.5 }, 1],
-  ['nack', { delayMs: '250' }, 250],
   ['nack', { retryAfter: '2' }, 2000],
 ] as const)('%s(%j) delays the message by %i ms', async (method, options, delayMs) => {
   expect(await handle(([a]) => a![method](options as never))).toEqual({
@@ -63,6 +62,7 @@ test.each([
   ['release', { retryAfter: '-5' }, 'seconds or an HTTP date'],
   ['release', { delay: 5 }, 'no option "delay"'],
   ['release', 5000, 'must be an object'],
+  ['nack', { delayMs: '250' }, 'retryAfter'],
   ['nack', { delayMs: -1 }, 'not -1'],
   ['nack', { delayMs: 1e12 }, 'from 0 to 86400000'],
   ['nack', { delay: 5000 }, 'no option "delay"'],
@@ -75,18 +75,6 @@ test.each([
     expect(settled).toEqual([`${method} a 30000`, 'release b 1000'])
   },
 )
-
-test.each([
-  failure('UNSUPPORTED_VERSION'),
-  failure('ROUTE_NOT_FOUND'),
-  failure('INVALID_REQUEST', { field: 'delay_ms' }),
-])('a cluster that cannot postpone gets a nack with the delay, which is reported: $code', async (reply) => {
-  const { errors, settled } = await handle(([a]) => a!.release({ delayMs: 700 }), {
-    '/consumer/release': reply,
-  })
-  expect(settled).toContain('nack a 700')
-  expect(errors).toMatchObject([{ code: 'UNSUPPORTED_VERSION' }])
-})
 
 test('release() warns of an unknown option that is not a delay', async () => {
   const warn = jest.spyOn(process, 'emitWarning')

@@ -151,39 +151,6 @@ test('a slow loop of a group releases its prefetch once', async () => {
   expect(fetchSizes()).toEqual([200, 1])
 })
 
-test('a cluster that cannot release gets no nack for a surplus, which is handled in order', async () => {
-  await start({}, ({ path }) => (path === '/consumer/release' ? failure('UNSUPPORTED_VERSION') : undefined))
-  const messages = sluice.subscribe('t', { group: 'g' })
-  await messages.next()
-  await afterTime(() => expect(idsOf('release')).toHaveLength(199))
-  expect(await messages.next()).toMatchObject({ value: { offset: 1 } })
-  expect(idsOf('nack')).toEqual([])
-})
-
-test('a surplus that cannot be released does not overtake a message of its partition that failed meanwhile', async () => {
-  await start({ order: 'partition' }, ({ path }, nth) => {
-    if (path === '/consumer/consume' && nth === 4) return 'silence'
-    if (path !== '/consumer/release') return undefined
-    started[0]!.nack({ error: 'failed' })
-    return failure('UNSUPPORTED_VERSION')
-  })
-  void sluice.work('t', { order: 'partition', concurrency: 2, prefetch: false }, slow)
-  await eventually(() => expect(fetchSizes()).toHaveLength(4), 30_000)
-  await afterTime(() => expect(idsOf('nack').sort()).toEqual([0, 1, 2]))
-})
-
-test('a read manager of 0.4.0 is asked once to share last attempts, and is still told of held messages', async () => {
-  const field = 'share_last_attempts'
-  await start({}, ({ body }) => (field in body ? failure('INVALID_REQUEST', { field }) : undefined))
-  void sluice.work({ a: 2, b: 1 }, { strict: true }, slow)
-  await finishSlowly(1, 1)
-  expect(stub.of('/consumer/consume').map(({ body }) => [body[field], body['has_others']])).toEqual([
-    [true, true],
-    [undefined, true],
-    [undefined, true],
-  ])
-})
-
 test('aheadMax limits the prefetch of a worker', async () => {
   await start()
   void sluice.work('t', { concurrency: 2, aheadMax: 10 }, () => undefined)

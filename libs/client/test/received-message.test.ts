@@ -15,11 +15,3 @@ test('headerList keeps a null header value distinct from an empty one', () => {
     { name: 'a', value: Buffer.alloc(0) },
   ])
 })
-
-test("a message's group is not in its copies, and a program can still add a property of that name", () => {
-  const fields = { partition: 'a.1', offset: 0, timestamp: 0 }
-  const message = new ReceivedMessage(fields, { topic: 'a', group: 'billing' } as MessageDelivery)
-  expect(message.group).toBe('billing')
-  expect(Object.keys(message)).not.toContain('group')
-  expect(Object.entries(Object.assign(message, { group: 'admins' }))).toContainEqual(['group', 'admins'])
-})

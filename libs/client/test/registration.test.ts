@@ -11,10 +11,9 @@ afterEach(async () => {
 })
 
 /** Publishes to a cluster that loses the first response and then deletes the producer. */
-async function publishInDoubt(rejection?: ReturnType<typeof failure>): Promise<unknown> {
+async function publishInDoubt(): Promise<unknown> {
   stub = await StubCluster.start((request, nth) => {
-    if (request.path !== '/producer/produce')
-      return rejection && request.body['ephemeral'] === true ? rejection : { producer_id: nth }
+    if (request.path !== '/producer/produce') return { producer_id: nth }
     return nth === 1 ? 'hang up' : nth === 2 ? failure('PRODUCER_NOT_FOUND') : placesOf(request)
   })
   sluice = new Sluice(stub.url)
@@ -27,19 +26,20 @@ test('a batch in doubt keeps its idempotency key and its message ids when the pr
   expect(sent.map(({ body, key }) => [body['producer_id'], key])).toEqual(
     [1, 1, 2].map((id) => [id, sent[0]!.key]),
   )
+  expect(sent.map(({ body }) => body['unique_key'])).toEqual([true, true, true])
   expect(stub.of('/producer/register')[1]!.body).toMatchObject({ original_id: 1 })
 })
 
-test.each([failure('UNSUPPORTED_VERSION'), failure('INVALID_REQUEST', { field: 'ephemeral' })])(
-  'an older cluster gets a permanent producer, and no batch that it could store twice (%#)',
-  async (rejection) => {
-    await expect(publishInDoubt(rejection)).rejects.toMatchObject({
-      code: 'PRODUCER_NOT_FOUND',
-      outcome: 'unknown',
-    })
-    expect(stub.of('/producer/produce')).toHaveLength(2)
-  },
-)
+test('each batch has its own idempotency key, which it declares unique', async () => {
+  stub = await StubCluster.start((request) =>
+    'messages' in request.body ? placesOf(request) : { producer_id: 1 },
+  )
+  sluice = new Sluice(stub.url)
+  for (const value of ['a', 'a']) await sluice.publish('t', value)
+  const sent = stub.of('/producer/produce')
+  expect(sent.map(({ body }) => body['unique_key'])).toEqual([true, true])
+  expect(sent[0]!.key).not.toBe(sent[1]!.key)
+})
 
 test('a consumer that was suspended during its first fetch continues at its start position', async () => {
   const now = performance.now.bind(performance)
@@ -65,11 +65,11 @@ test('a worker that may not create its topic says that the topic is missing', as
   })
 })
 
-test("from: 'kafka' fails on an older cluster, and without a group", async () => {
-  stub = await StubCluster.start(() => failure('INVALID_REQUEST', { field: 'start' }))
+test("from: 'kafka' needs a group", async () => {
+  stub = await StubCluster.start(() => failure('GROUP_NOT_FOUND'))
   sluice = new Sluice(stub.url)
   await expect(sluice.work('t', { from: 'kafka' }, () => undefined)).rejects.toMatchObject({
-    code: 'UNSUPPORTED_VERSION',
+    code: 'GROUP_NOT_FOUND',
   })
   await expect(async () => sluice.subscribe('t', { from: 'kafka' }).next()).rejects.toThrow('Set group')
   expect(stub.of('/consumer/register')).toMatchObject([{ body: { start: 'kafka' } }])

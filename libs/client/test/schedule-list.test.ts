@@ -1,12 +1,12 @@
 import { expect, test } from '@jest/globals'
 import { optionsOfListed } from '../src/publish/listed-schedule.js'
 import { listSchedules } from '../src/publish/schedule-list.js'
-import { SluiceError } from '../src/sluice-error.js'
 
 const entryOf = (id: string, message: string) => ({
   schedule_id: id,
   cron: '@daily',
   time_zone: 'UTC',
+  state: 'active',
   deliver_at: 1,
   message,
 })
@@ -27,21 +27,4 @@ test('a list omits the messages beyond 64 MiB, and such an entry is not set agai
 test('a listed schedule has no field that schedule() would warn of', async () => {
   const [listed] = await listSchedules(() => Promise.resolve({ schedules: [entryOf('a', 'v')] }), 't', {})
   expect(optionsOfListed(listed!, false)).toEqual({ cron: '@daily', timeZone: 'UTC', value: 'v' })
-})
-
-test('a schedule is found by its id in a cluster that cannot select one', async () => {
-  const get = (path: string) => {
-    if (path.includes('schedule_id'))
-      throw new SluiceError('INVALID_REQUEST', 'unknown field', {
-        retriable: false,
-        outcome: 'no',
-        response: { field: 'schedule_id' },
-      })
-    return Promise.resolve(
-      path.endsWith('after=a')
-        ? { schedules: [entryOf('b', '2')] }
-        : { schedules: [entryOf('a', '1')], next: 'a' },
-    )
-  }
-  expect(await listSchedules(get, 't', { id: 'b' })).toMatchObject([{ id: 'b', value: '2' }])
 })

@@ -86,9 +86,18 @@ export class StubCluster {
   }
 }
 
+/** The response to a consumer's registration. */
+export function registered({ body }: ReceivedRequest): Record<string, unknown> {
+  const settings = { lease_ms: body['lease_ms'] ?? 30_000, deliveries_max: 5, order: 'any' }
+  return { consumer_id: 7, ...(body['ack'] === 'each' && { settings }) }
+}
+
 export function placesOf({ body }: ReceivedRequest): Record<string, unknown> {
   const messages = body['messages'] as unknown[]
-  return { messages: messages.map((_, offset) => ({ partition: 't.1', offset, timestamp: 0 })) }
+  return {
+    durability: 'quorum',
+    messages: messages.map((_, offset) => ({ partition: 't.1', offset, timestamp: 0 })),
+  }
 }
 
 export function failure(

@@ -99,7 +99,7 @@ test.each<[keyof typeof CALLS, string]>([
   ['createTopic', SETTINGS],
   ['retry', SETTINGS],
   ['client', 'attempts retryLimit maxDeliveries maxAttempts max_attempts backoff retryDelay'],
-  ['work', `${ATTEMPTS} max_deliveries maxStalledCount`],
+  ['work', `${ATTEMPTS} max_deliveries deliveriesMax maxStalledCount`],
   ['workBatch', ATTEMPTS],
   ['subscribe', ATTEMPTS],
 ])('%s rejects an option for retries, even 0 or false, and names the right one', async (call, names) => {

@@ -22,9 +22,9 @@ export const MUTANTS: readonly (Omit<Mutant, 'faults'> & { readonly seed: number
     bug: 'A last attempt runs beside other messages, whose crash would dead-letter it.',
     changes: [
       {
-        file: 'libs/client/dist/consume/compat/legacy-cluster.js',
-        find: 'return last_attempt === true;',
-        replace: 'return false;',
+        file: 'libs/client/dist/consume/intake.js',
+        find: 'fields.last_attempt === true',
+        replace: 'false',
       },
       {
         file: 'libs/client/dist/consume/fetch/fetch-loop.js',
@@ -40,7 +40,7 @@ export const MUTANTS: readonly (Omit<Mutant, 'faults'> & { readonly seed: number
     bug: 'A last attempt stops its worker although no lease has expired.',
     changes: [
       {
-        file: 'libs/client/dist/consume/compat/last-attempt-sharing.js',
+        file: 'libs/client/dist/consume/fetch/fetcher.js',
         find: 'share_last_attempts: true',
         replace: 'share_last_attempts: false',
       },

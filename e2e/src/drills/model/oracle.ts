@@ -11,8 +11,8 @@ import { checkLiveness } from './liveness.js'
 import { DELAY_MS_MAX, type Plan } from './plan.js'
 
 export interface Terms extends Pick<Plan, 'order' | 'blocks' | 'keyConcurrency'> {
-  /** Every value that `deliveriesMax` has had. */
-  readonly deliveriesMax: readonly number[]
+  /** Every value that `maxDeliveries` has had. */
+  readonly maxDeliveries: readonly number[]
 }
 
 interface Life {
@@ -111,7 +111,7 @@ function* checkFinished(
 }
 
 /** The delivery count goes up by one for each attempt, and for nothing else but a lease that a fault let expire. */
-function* checkAttempts(life: Life, { deliveriesMax }: Terms): Iterable<Violation> {
+function* checkAttempts(life: Life, { maxDeliveries }: Terms): Iterable<Violation> {
   const { attempts, lostCounts, deaths } = life
   const counted = attempts.filter(({ outcome }) => outcome !== 'released')
   const highest = Math.max(0, ...deaths, ...counted.map(({ deliveryCount }) => deliveryCount))
@@ -120,12 +120,12 @@ function* checkAttempts(life: Life, { deliveriesMax }: Terms): Iterable<Violatio
     if (runs === 0 && !lostCounts.has(count))
       yield violation('untried-attempt', life, `used up attempt ${count}, which no code saw`)
     // A last attempt that was not isolated is repeated if its lease expires.
-    const isRepeatable = count > 1 && deliveriesMax.includes(count) && lostCounts.has(count)
+    const isRepeatable = count > 1 && maxDeliveries.includes(count) && lostCounts.has(count)
     if (runs > (isRepeatable ? 2 : 1))
       yield violation('uncounted-attempt', life, `ran ${runs} times as attempt ${count}`)
   }
-  if (highest > Math.max(...deliveriesMax))
-    yield violation('too-many-attempts', life, 'exceeded deliveriesMax')
+  if (highest > Math.max(...maxDeliveries))
+    yield violation('too-many-attempts', life, 'exceeded maxDeliveries')
   for (const [i, attempt] of attempts.entries()) {
     if (lostCounts.has(attempt.deliveryCount)) continue
     const isFollowed = i < attempts.length - 1
@@ -142,17 +142,17 @@ function* checkAttempts(life: Life, { deliveriesMax }: Terms): Iterable<Violatio
   }
 }
 
-function* checkDeath(life: Life, { deliveriesMax }: Terms): Iterable<Violation> {
+function* checkDeath(life: Life, { maxDeliveries }: Terms): Iterable<Violation> {
   const [deliveries, ...others] = life.deaths
   if (deliveries === undefined) return
   if (others.length > 0) yield violation('dead-twice', life, 'has several dead letters')
   // An expired last attempt is not repeated if the limit was lowered meanwhile.
   const highest =
-    deliveriesMax.length > 1 && life.lostCounts.has(deliveries + 1) ? deliveries + 1 : deliveries
+    maxDeliveries.length > 1 && life.lostCounts.has(deliveries + 1) ? deliveries + 1 : deliveries
   if (life.attempts.some(({ deliveryCount, outcome }) => outcome !== 'released' && deliveryCount > highest))
     yield violation('dead-count', life, 'had more attempts than its dead letter states')
   const wasRejected = life.attempts.some(({ outcome }) => outcome === 'unrecoverable')
-  if (!wasRejected && deliveries < Math.min(...deliveriesMax))
+  if (!wasRejected && deliveries < Math.min(...maxDeliveries))
     yield violation('dead-early', life, 'was dead-lettered with attempts left')
 }
 
@@ -177,8 +177,8 @@ function* checkOrder(lives: readonly Life[], { order, blocks }: Terms): Iterable
 }
 
 /** A message is isolated only after an expired lease, and a crash dead-letters only an isolated message. */
-function* checkIsolation(life: Life, { deliveriesMax }: Terms): Iterable<Violation> {
-  const [max, ...others] = new Set(deliveriesMax)
+function* checkIsolation(life: Life, { maxDeliveries }: Terms): Iterable<Violation> {
+  const [max, ...others] = new Set(maxDeliveries)
   if (max === 1 || others.length > 0) return
   const wasIsolated = life.deliveries.some(({ isIsolated }) => isIsolated)
   if (wasIsolated && life.lostCounts.size === 0)

@@ -27,7 +27,7 @@ export class PlanRun {
   readonly #topics: ScenarioTopics
   readonly #outages: Outages
   readonly #app: Application
-  readonly #deliveriesMax: number[]
+  readonly #maxDeliveries: number[]
   readonly #scripts = new Map<number, readonly Behaviour[]>()
   /** By message: how often user code was called in this round. */
   readonly #callCounts = new Map<number, number>()
@@ -41,7 +41,7 @@ export class PlanRun {
     this.#plan = plan
     this.#admin = admin
     this.#topics = new ScenarioTopics(admin, plan)
-    this.#deliveriesMax = [plan.settings.deliveriesMax]
+    this.#maxDeliveries = [plan.settings.maxDeliveries]
     this.#app = {
       relay,
       topic: this.#topics.topic,
@@ -126,7 +126,7 @@ export class PlanRun {
     this.#workers = []
     await jobs?.readAll()
     await this.#topics.finishRound(history)
-    const terms = { ...this.#plan, deliveriesMax: this.#deliveriesMax }
+    const terms = { ...this.#plan, maxDeliveries: this.#maxDeliveries }
     this.#violations.push(...checkRound(history, terms), ...checkBrokers())
     if (round.isFlood) this.#violations.push(...checkFairness(history))
   }
@@ -158,7 +158,7 @@ export class PlanRun {
         break
       case 'start':
         if (action.worker.settings !== undefined)
-          this.#deliveriesMax.push(action.worker.settings.deliveriesMax)
+          this.#maxDeliveries.push(action.worker.settings.maxDeliveries)
         this.#workers.push(new Worker(this.#app, action.worker))
         break
       case 'close-with-timeout':

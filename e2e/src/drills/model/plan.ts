@@ -38,7 +38,7 @@ export interface PlannedMessage {
 }
 
 interface Settings {
-  readonly deliveriesMax: number
+  readonly maxDeliveries: number
   readonly leaseMs: number
   readonly retryDelayMs: number
 }
@@ -197,8 +197,8 @@ class Planner {
   }
 
   /** Messages reach their last attempt together, and one of them then crashes the worker. */
-  #crashRound({ deliveriesMax }: Settings): Round {
-    const failures = Array.from({ length: deliveriesMax - 1 }, (): Behaviour => 'throw')
+  #crashRound({ maxDeliveries }: Settings): Round {
+    const failures = Array.from({ length: maxDeliveries - 1 }, (): Behaviour => 'throw')
     const messages = (['wait', 'wait', 'wait', 'crash'] as const).map((last) => ({
       id: this.#nextId++,
       key: undefined,
@@ -242,7 +242,7 @@ class Planner {
 
   #settings(): Settings {
     return {
-      deliveriesMax: this.#pick([1, 2, 2, 3, 4]),
+      maxDeliveries: this.#pick([1, 2, 2, 3, 4]),
       leaseMs: LEASE_MS + this.#pick([0, 0, 500]),
       retryDelayMs: this.#pick([0, 0, 20, 150]),
     }

@@ -49,7 +49,7 @@ export class ScenarioTopics {
       key_concurrency: keyConcurrency,
       filter: isFiltered ? { headers: { type: { not: UNWANTED.type } } } : undefined,
       lease_ms: settings.leaseMs,
-      deliveries_max: settings.deliveriesMax,
+      deliveries_max: settings.maxDeliveries,
       retry_delay_ms: settings.retryDelayMs,
     })
     this.#consumerId = Number(group['consumer_id'])

@@ -35,7 +35,7 @@ test('loops that stop early use up no attempts, and keep the order of the partit
   const seen: [value: number, attempt: number][] = []
   for (let run = 0; run < 8; run++) {
     const stop = new AbortController()
-    const options = { group: 'early', order: 'partition', deliveriesMax: 2, signal: stop.signal } as const
+    const options = { group: 'early', order: 'partition', maxDeliveries: 2, signal: stop.signal } as const
     for await (const message of sluice.subscribe('early', options)) {
       message.ack()
       if (seen.push([message.json(), message.deliveryCount]) % 5 > 0) continue
@@ -139,7 +139,7 @@ test("onDeadLetter: 'block' holds up the key of a dead letter, and no other", as
 test('a last attempt after an ordinary failure runs beside a slow handler', async () => {
   await fill('shared', 2)
   const slow = Promise.withResolvers<undefined>()
-  const options = { group: 'shared', concurrency: 8, deliveriesMax: 2, onError: () => undefined }
+  const options = { group: 'shared', concurrency: 8, maxDeliveries: 2, onError: () => undefined }
   void sluice.work('shared', options, ({ text }) =>
     text === '0' ? slow.promise : Promise.reject(new Error('bad')),
   )
@@ -195,7 +195,7 @@ test('a handler that outlasts handlerTimeoutMs fails its attempt, and frees its 
   const onError = (error: unknown): number => errors.push(error)
   void sluice.work(
     'hung',
-    { group: 'hung', deliveriesMax: 2, handlerTimeoutMs: 100, onError },
+    { group: 'hung', maxDeliveries: 2, handlerTimeoutMs: 100, onError },
     ({ text, signal }) => {
       if (text !== '0') return handled.push(text)
       signal.addEventListener('abort', () => reasons.push(signal.reason))

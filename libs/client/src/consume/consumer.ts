@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { areInvariantsChecked, invariant } from '../invariant.js'
 import type { SluiceError } from '../sluice-error.js'
@@ -64,7 +63,6 @@ export class Consumer {
   constructor(registration: Registration, parts: ConsumerParts) {
     const { signal } = this.#cancelling
     const { kind, capacity, pool, throttle } = parts
-    setMaxListeners(0, signal)
     this.registration = registration
     this.#parts = parts
     const lifecycle = (this.#lifecycle = new Lifecycle(pool?.onChange))
@@ -207,7 +205,6 @@ export class Consumer {
   close(): Promise<void> {
     this.stop()
     if (!this.#lifecycle.isClosing) this.#lifecycle.moveTo('closing')
-    this.settler.releasePrefetched(() => true)
     this.#hooks?.close()
     this.#beginClosing()
     return this.closed

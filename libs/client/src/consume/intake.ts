@@ -1,5 +1,4 @@
 import { areInvariantsChecked, invariant } from '../invariant.js'
-import { type IsolationRule, isolationRuleOf } from './compat/legacy-cluster.js'
 import { FetchLoop, type FetchLoopParts } from './fetch/fetch-loop.js'
 import type { FetchPolicy } from './fetch/fetch-policy.js'
 import type { Fetched } from './fetch/fetcher.js'
@@ -39,13 +38,11 @@ export class Intake {
   readonly policy: FetchPolicy
   readonly #parts: IntakeParts
   readonly #workload: Workload
-  readonly #isIsolated: IsolationRule
 
   constructor(parts: IntakeParts) {
     const { held, settler } = parts
     this.policy = parts.policy
     this.#parts = parts
-    this.#isIsolated = isolationRuleOf(parts.registration)
     this.#workload = { held, isSettling: () => settler.isSettling }
     parts.isolation.add(this.#workload)
     this.fetches = new FetchLoop({
@@ -135,11 +132,8 @@ export class Intake {
     const hasFragile = fetched.avoid_prefetch === true && this.policy.avoidsPrefetch
     const deliveries = fetched.messages.map((fields) => {
       const isIsolated =
-        this.#isIsolated(fields, this.policy.deliveriesMax) &&
-        (!hasFragile || fields.previous_lease_expired === true)
+        fields.last_attempt === true && (!hasFragile || fields.previous_lease_expired === true)
       const delivery = new Delivery(settler, fields, isIsolated)
-      delivery.stallsMax = this.policy.stallsMax
-      delivery.mayBeFragile = fetched.avoid_prefetch === true
       if (fields.expires_in_ms !== undefined) delivery.startBy = leasedAt + fields.expires_in_ms
       return delivery
     })

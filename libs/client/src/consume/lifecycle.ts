@@ -18,7 +18,7 @@ type ConsumerState =
   /**
    * `signal` has aborted, the client is closing, a callback such as `onError` has thrown, or the inbox or the shared
    * rate limit has failed permanently. The consumer recalls its fetch and releases its prefetched messages, and running
-   * handlers continue. Only the messages that an older cluster cannot release still start.
+   * handlers continue.
    */
   | 'stopped'
   /**

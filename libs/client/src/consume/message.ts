@@ -4,7 +4,7 @@ export interface AckOptions<Result = unknown> {
   readonly result?: Result
   /**
    * Discards the job as it completes, so that it is `unknown` at once. Its result is not stored, but `job.result()` still
-   * receives it for up to a minute. Requires a group, and feature level 11.
+   * receives it for up to a minute. Requires a group.
    */
   readonly discard?: boolean | undefined
 }
@@ -120,7 +120,7 @@ export interface Message {
   ack(options?: AckOptions): void
   /**
    * Like `ack()`, but waits for the cluster's response. Resolves to true if this ack has completed the job, with its result.
-   * After false, only the job's status tells whether it has completed. Requires a group, and always resolves to false below feature level 10.
+   * After false, only the job's status tells whether it has completed. Requires a group.
    */
   ackAndWait(options?: AckOptions): Promise<boolean>
   /**

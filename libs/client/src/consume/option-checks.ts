@@ -1,5 +1,5 @@
 import { types } from 'node:util'
-import { rejectUnknownOptions, warnOnce } from '../unknown-options.js'
+import { rejectUnknownOptions } from '../unknown-options.js'
 import {
   abortSignal,
   type Check,
@@ -19,20 +19,9 @@ const WORKER_NAME_MAX = 64
 const TOPICS_MAX = 100
 const DAY_MS = 86_400_000
 
-/**
- * Validates an integer option that may also be a string of digits. The API accepts such strings, and existing programs
- * may pass them from environment variables.
- */
-function integerOrDigits(min: number, max: number): Check {
-  const check = integer(min, max)
-  return (value, name) =>
-    check(typeof value === 'string' && /^\d+$/.test(value) ? Number(value) : value, name)
-}
-
 const text = mustBe('a non-empty string', (value) => typeof value === 'string' && value !== '')
 const callback = ofType('function')
-const delay = integerOrDigits(0, DAY_MS)
-const attempts = integerOrDigits(1, 1000)
+const delay = integer(0, DAY_MS)
 export const checkConcurrency = integer(1, Number.POSITIVE_INFINITY)
 
 /**
@@ -43,22 +32,14 @@ const onlyInWork: Check = (_value, name) => {
   throw new TypeError(`Only work() and workBatch() support the ${name} option.`)
 }
 
-/**
- * Validates `prefetch`. A number, as in RabbitMQ's prefetch count, is ignored with a warning, because programs written
- * for earlier versions may pass one.
- */
-const prefetch: Check = (value, name) => {
-  if (!/^\d+$/.test(String(value))) oneOf(true, false)(value, name)
-  else
-    warnOnce(
-      'A number in the prefetch option is ignored.',
-      () =>
-        'Use "concurrency" for the number of handlers, "aheadMax" to limit prefetching, or prefetch: false to turn it off.',
-    )
-}
+/** In RabbitMQ, `prefetch` is a count. */
+const prefetch = mustBe(
+  'true or false (the number of handlers is set by "concurrency", and that of prefetched messages by "aheadMax")',
+  (value) => typeof value === 'boolean',
+)
 
 function isStart(value: unknown): boolean {
-  if (typeof value === 'string') return ['earliest', 'latest', 'kafka'].includes(value) || /^\d/.test(value)
+  if (typeof value === 'string') return ['earliest', 'latest', 'kafka'].includes(value)
   const { group, offset } = value as { group?: unknown; offset?: unknown }
   if (group !== undefined) return typeof group === 'string' && offset === undefined
   const position = types.isDate(value) ? value.getTime() : (offset ?? value)
@@ -72,18 +53,17 @@ const GROUP = {
     isStart,
   ),
   order: oneOf('any', 'key', 'partition', 'time', 'fair'),
-  windowMs: integerOrDigits(1, 60_000),
-  leaseMs: integerOrDigits(1000, DAY_MS),
-  maxDeliveries: attempts,
-  deliveriesMax: attempts,
+  windowMs: integer(1, 60_000),
+  leaseMs: integer(1000, DAY_MS),
+  maxDeliveries: integer(1, 1000),
   maxStalls: integer(0, 100),
   deadLetterTopic: text,
   onDeadLetter: oneOf('skip', 'block'),
-  backoffMs: integerOrDigits(1, DAY_MS),
+  backoffMs: integer(1, DAY_MS),
   retryDelayMs: delay,
   retryBackoff: oneOf('fixed', 'exponential'),
   retryDelayMaxMs: delay,
-  retryJitter: mustBe('true or false', (value) => ['true', 'false'].includes(String(value))),
+  retryJitter: oneOf(true, false),
   rateLimit: number(0, 1_000_000),
   keyConcurrency: integer(0, 10_000),
   keyRateLimit: number(0, 1_000_000),
@@ -95,8 +75,7 @@ const CONSUMER = {
   ...GROUP,
   autoOffsetReset: mustBe(
     "'earliest' or 'none' (the start position is set by \"from\")",
-    // Kafka's 'latest' is ignored with a warning, because programs written for earlier versions may pass it.
-    (value) => value === 'earliest' || value === 'none' || value === 'latest',
+    (value) => value === 'earliest' || value === 'none',
   ),
   signal: abortSignal,
   prefetch,
@@ -110,7 +89,7 @@ const WORK = {
   ...CONSUMER,
   concurrency: checkConcurrency,
   sharedRateLimit: number(0.0001, 1_000_000),
-  aheadMax: integerOrDigits(1, MESSAGES_MAX),
+  aheadMax: integer(1, MESSAGES_MAX),
   results: oneOf(true, false),
   handlerTimeoutMs: integer(1, TIMER_MS_MAX),
   onError: callback,
@@ -145,11 +124,6 @@ function consumerChecker(
       throw new TypeError('backoffMs and retryDelayMs both set the first retry delay. Pass only one of them.')
     if (options.prefetch === false && 'aheadMax' in options && options.aheadMax !== undefined)
       throw new TypeError('aheadMax has no effect with prefetch: false. Pass only one of them.')
-    const { maxDeliveries, deliveriesMax } = options
-    if (new Set([maxDeliveries, deliveriesMax].filter(Boolean).map(String)).size > 1)
-      throw new TypeError(
-        'deliveriesMax is the older name of maxDeliveries, and their values differ. Pass only one of them.',
-      )
   }
 }
 
@@ -164,7 +138,7 @@ export const checkSubscribeOptions = consumerChecker(
       'true, false or a Date',
       (value) => typeof value === 'boolean' || (types.isDate(value) && !Number.isNaN(value.getTime())),
     ),
-    aheadMax: integerOrDigits(1, MESSAGES_MAX),
+    aheadMax: integer(1, MESSAGES_MAX),
     onLost: callback,
   },
   {
@@ -196,7 +170,7 @@ export const checkQueueOptions = consumerChecker(
   {
     ...CONSUMER_HINTS,
     ...hintsFor({
-      '"maxDeliveries"': ['attempts'],
+      '"maxDeliveries"': ['attempts', 'deliveriesMax'],
       '"backoffMs"': ['backoff'],
       '"retentionAckedMs"': ['removeOnComplete'],
       '"deadLetterRetentionMs"': ['removeOnFail'],

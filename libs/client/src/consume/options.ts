@@ -27,8 +27,6 @@ export interface GroupOptions {
   readonly leaseMs?: number | undefined
   /** The number of delivery attempts before a message is moved to the dead-letter topic, 1 to 1000. Default 5. */
   readonly maxDeliveries?: number | undefined
-  /** The older name of `maxDeliveries`. */
-  readonly deliveriesMax?: number | undefined
   /**
    * How often a job's lease may expire without using an attempt, for example because its worker crashed, 0 to 100. One
    * more expiry fails the job. By default, every expired lease uses an attempt, and `null` restores that.

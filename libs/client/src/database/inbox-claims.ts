@@ -14,13 +14,11 @@ export interface Run {
 export interface Claimant {
   readonly registration: Registration
   readonly group: string
-  /** False while the database has the schema of version 0.4.0. */
-  readonly hasEpochs: boolean
 }
 
 export interface Claim {
   readonly transactionId: string
-  /** The value of `sluice.database_instance()`, or empty with the schema of version 0.4.0. */
+  /** The value of `sluice.database_instance()`. */
   readonly instance: string
   /** The deliveries that no earlier transaction has applied. */
   readonly fresh: ReadonlySet<Delivery>
@@ -30,21 +28,20 @@ export interface Claim {
 /**
  * Records in a transaction that it applies these deliveries. If another message has used an offset before a restore of the
  * cluster, the new one is recorded in a separate stream for its log epoch, so that neither is forgotten.
- * @throws SluiceError INBOX_MISMATCH, UNSUPPORTED_VERSION
+ * @throws SluiceError INBOX_MISMATCH
  */
 export async function claim(
   session: SqlSession,
   claimant: Claimant,
   deliveries: readonly Delivery[],
 ): Promise<Claim> {
-  const { registration, group, hasEpochs } = claimant
+  const { registration, group } = claimant
   const fresh = new Set<Delivery>()
   const reused: Delivery[] = []
   const record = async (runs: readonly Run[]): Promise<readonly string[]> => {
-    const calls = runs.flatMap((run) => callsOf(run, claimant)).join()
-    const instance = hasEpochs ? 'sluice.database_instance()' : "''"
+    const calls = runs.map((run) => callOf(run, claimant)).join()
     const result = await session.select(
-      `concat_ws(' ', array_to_string(ARRAY[${calls}], ''), pg_current_xact_id(), ${instance})`,
+      `concat_ws(' ', array_to_string(ARRAY[${calls}], ''), pg_current_xact_id(), sluice.database_instance())`,
     )
     const [letters, ...facts] = result!.split(' ')
     let at = 0
@@ -53,7 +50,7 @@ export async function claim(
         const letter = letters![at++]
         if (letter === 'n') fresh.add(delivery)
         else if (letter === 'o') reused.push(delivery)
-        else if (letter !== 'a') throw mismatch(run.stream, delivery, hasEpochs)
+        else if (letter !== 'a') throw mismatch(run.stream, delivery)
       }
     return facts
   }
@@ -66,14 +63,8 @@ export async function claim(
   return { transactionId: transactionId!, instance: instance!, fresh, runs: [...runs, ...separate] }
 }
 
-/** Identifies a consumer. A topic or group that is created again has another one. @throws SluiceError UNSUPPORTED_VERSION */
+/** Identifies a consumer. A topic or group that is created again has another one. */
 export function consumerKeyOf({ clusterId, identity }: Registration): string {
-  if (clusterId === undefined)
-    throw new SluiceError(
-      'UNSUPPORTED_VERSION',
-      'The database option needs a cluster of version 0.4.0 or later.',
-      { retriable: false, outcome: 'no' },
-    )
   return `${clusterId}/${identity.consumer_id}`
 }
 
@@ -112,30 +103,16 @@ function runsOf(deliveries: readonly Delivery[], streamFor: (first: Delivery) =>
   return runs
 }
 
-function callsOf(
-  { stream, deliveries }: Run,
-  { registration, group, hasEpochs }: Claimant,
-): readonly string[] {
+function callOf({ stream, deliveries }: Run, { registration, group }: Claimant): string {
   const { message: first, logEpoch = 'NULL' } = deliveries[0]!
   const names = `${sqlText(group)}, ${sqlText(first.partition)}`
-  if (!hasEpochs)
-    return deliveries.map(
-      ({ message }) =>
-        `left(sluice.inbox_claim(${stream}, ${message.offset}, ${message.timestamp}, ${names}), 1)`,
-    )
   const timestamps = deliveries.map(({ message }) => message.timestamp).join()
   const owner = `${sqlText(consumerKeyOf(registration))}, ${sqlText(registration.lineage)}`
-  return [
-    `sluice.inbox_claim_range(${stream}, ${first.offset}, ${logEpoch}, '{${timestamps}}', ${names}, ${owner})`,
-  ]
+  return `sluice.inbox_claim_range(${stream}, ${first.offset}, ${logEpoch}, '{${timestamps}}', ${names}, ${owner})`
 }
 
-function mismatch(
-  stream: bigint,
-  { message: { offset, partition }, logEpoch }: Delivery,
-  hasEpochs: boolean,
-): SluiceError {
-  const rows = `stream IN (${stream}, ${~stream})${hasEpochs && logEpoch !== undefined ? ' AND log_epoch IS NULL' : ''}`
+function mismatch(stream: bigint, { message: { offset, partition }, logEpoch }: Delivery): SluiceError {
+  const rows = `stream IN (${stream}, ${~stream})${logEpoch !== undefined ? ' AND log_epoch IS NULL' : ''}`
   return new SluiceError(
     'INBOX_MISMATCH',
     `The inbox has applied a different message at offset ${offset} of ${partition}, so the cluster was probably restored from a backup. ` +

@@ -48,7 +48,7 @@ export function duplicateWarnings(fresh: Batch): readonly SluiceError[] {
 function rowsOf({ registration, group }: Check): string {
   return `sluice.inbox WHERE group_name = ${sqlText(group)}
     AND regexp_replace(partition_name, '[.][0-9]+$', '') = ${sqlText(registration.identity.topic_name)}
-    AND (consumer IS NULL OR starts_with(consumer, ${sqlText(`${registration.clusterId!}/`)}))`
+    AND (consumer IS NULL OR starts_with(consumer, ${sqlText(`${registration.clusterId}/`)}))`
 }
 
 /** A group that is missing from a cluster's backup is created again, and would apply the backup's messages twice. */

@@ -145,18 +145,7 @@ CREATE OR REPLACE FUNCTION sluice.inbox_transfer(of_group text, from_consumer te
   WHERE group_name = of_group AND (consumer = from_consumer OR sluice.inbox_stream(from_consumer, partition_name) IN (stream, ~stream))
 $$;
 
--- The functions that workers of Sluice 0.4.0 call.
-CREATE OR REPLACE FUNCTION sluice.inbox_claim(of_stream bigint, at_offset bigint, dated bigint, by_group text, in_partition text)
-RETURNS text LANGUAGE sql AS $$
-  SELECT CASE sluice.inbox_claim_range(of_stream, at_offset, NULL, ARRAY[dated], by_group, in_partition, NULL, NULL)
-    WHEN 'n' THEN 'new' WHEN 'a' THEN 'applied' ELSE 'mismatch' END
-$$;
-
-CREATE OR REPLACE FUNCTION sluice.inbox_merge(of_stream bigint, from_offset bigint) RETURNS bigint LANGUAGE sql AS $$
-  SELECT sluice.inbox_merge_ranges(of_stream, from_offset)
-$$;
-
--- The script of Sluice 0.4.0 brings back a merge that would drop log epochs and bitmaps. This makes it leave such rows alone.
+-- A database that Sluice 0.4.0 has set up has a merge that would drop log epochs and bitmaps. This makes it leave such rows alone.
 CREATE OR REPLACE FUNCTION sluice.inbox_guard() RETURNS trigger LANGUAGE plpgsql AS $$
 DECLARE
   callers text;
@@ -171,7 +160,7 @@ DROP TRIGGER IF EXISTS guard ON sluice.inbox;
 CREATE TRIGGER guard BEFORE DELETE ON sluice.inbox FOR EACH ROW
 WHEN ((OLD.log_epoch IS NOT NULL OR OLD.bitmap IS NOT NULL) AND current_query() LIKE '%inbox_merge(%') EXECUTE FUNCTION sluice.inbox_guard();
 
--- It also brings back a claim that ignores bitmaps. This makes its INSERT succeed exactly if the message is new.
+-- It also has a claim that ignores bitmaps. This makes its INSERT succeed exactly if the message is new.
 CREATE OR REPLACE FUNCTION sluice.inbox_redirect() RETURNS trigger LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
   callers text;

@@ -20,7 +20,6 @@ const FATAL_CODES = [
   'INBOX_BEHIND',
   'SCHEMA_MISSING',
   'UNSAFE_DATABASE',
-  'UNSUPPORTED_VERSION',
   'CONSUMER_NOT_FOUND',
   'TOPIC_NOT_FOUND',
 ]
@@ -81,10 +80,9 @@ export class Inbox {
   readonly #applying = new Map<Batch, Applying>()
   #consumers: readonly Consumer[] = []
   readonly #closed = new AbortController()
-  #hasEpochs = false
   #hasBitmaps = false
   #sweeping: Promise<void> | undefined
-  /** The database instance that has passed `checkRestores`. Empty with the schema of version 0.4.0. */
+  /** The database instance that has passed `checkRestores`. */
   #instance: string | undefined
   #checking: Promise<void> | undefined
   /** True from a failure until the next transaction begins, so that an outage is reported once. */
@@ -103,10 +101,9 @@ export class Inbox {
     await this.#parts.pool.verify()
     await this.#parts.pool.select('SELECT 1 FROM sluice.inbox LIMIT 0')
     await this.#readVersion()
-    const risk = this.#hasEpochs ? 'grow by a row per message' : 'skip messages after a restore'
     if (!this.#hasBitmaps)
       process.emitWarning(
-        `The schema "sluice" is outdated, so the inbox can ${risk}. Run the SQL that \`npx sluice outbox sql\` prints.`,
+        `The schema "sluice" is outdated, so the inbox can grow by a row per message. Run the SQL that \`npx sluice outbox sql\` prints.`,
         { type: 'SluiceWarning', code: 'SLUICE_OLD_SCHEMA' },
       )
   }
@@ -184,7 +181,7 @@ export class Inbox {
     let runs: readonly Run[] = []
     await pool.transact(
       async (session, transaction, endHandler) => {
-        const claimant = { registration: consumer.registration, group, hasEpochs: this.#hasEpochs }
+        const claimant = { registration: consumer.registration, group }
         const claimed = await claim(session, claimant, part)
         this.#isDown = false
         runs = claimed.runs
@@ -229,20 +226,17 @@ export class Inbox {
       const { pool, group } = this.#parts
       const report = (error: unknown): void => this.#report(error)
       let first: string | undefined
-      for (const { registration } of this.#hasEpochs ? this.#consumers : []) {
+      for (const { registration } of this.#consumers) {
         const instance = await checkRestores({ pool, registration, group, written: this.#written, report })
         first ??= instance
       }
-      this.#instance = first ?? ''
+      this.#instance = first
     }
     return (this.#checking ??= check().finally(() => (this.#checking = undefined)))
   }
 
   async #readVersion(): Promise<void> {
-    if (this.#hasBitmaps) return
-    const version = await schemaVersion(this.#parts.pool)
-    this.#hasEpochs ||= version >= 2
-    this.#hasBitmaps ||= version >= 4
+    this.#hasBitmaps ||= (await schemaVersion(this.#parts.pool)) >= 4
   }
 
   #sweepOnce(): void {
@@ -256,9 +250,7 @@ export class Inbox {
     try {
       await this.#readVersion()
       this.#sweepOnce()
-      await this.#parts.pool.select(
-        `sluice.${this.#hasEpochs ? 'inbox_merge_ranges' : 'inbox_merge'}(${stream}, ${offset})`,
-      )
+      await this.#parts.pool.select(`sluice.inbox_merge_ranges(${stream}, ${offset})`)
       return true
     } catch (error) {
       if (isSerializationFailure(error)) return false

@@ -5,10 +5,7 @@ import { describeType, JOB_OPTIONS, type JobOption, type JobOptionFields } from 
  * name, so an older relay cannot publish the row without them.
  */
 const OPTIONS_HEADER = 'sluice.options'
-/**
- * The rest of the name is the priority, and the value is null. Released programs may pass a priority, so an older relay
- * must still publish the row. It sends this header, from which the cluster reads the priority.
- */
+/** The rest of the name is the priority, and the value is null. */
 const PRIORITY_HEADER_PREFIX = 'sluice.priority.'
 
 type Headers = Readonly<Record<string, unknown>>

@@ -1,13 +1,10 @@
-/*
- * The functions of version 0.4.0 fail if `sluice.outbox` has more columns, so reserved headers mark the rows that are not
- * ordinary messages.
- */
+/* Reserved headers mark the rows that are not ordinary messages. */
 export const CANCEL_HEADER = 'sluice.cancel'
-/** Its value is null, which the cluster omits. A relay of version 0.4.0 therefore publishes an empty value. */
+/** Its value is null, which the cluster omits. */
 export const TOMBSTONE_HEADER = 'sluice.tombstone'
 /** Its value is an object with the dedup fields of a produce request. */
 export const DEDUP_HEADER = 'sluice.dedup'
-/** The rest of the name is the ticket of a message without a dedup key. Its value is null, so older versions ignore it. */
+/** The rest of the name is the ticket of a message without a dedup key. Its value is null. */
 export const TICKET_HEADER_PREFIX = 'sluice.ticket.'
 
 const UNIQUE = `headers jsonb DEFAULT NULL, deliver_at timestamptz DEFAULT NULL,

@@ -105,11 +105,8 @@ export class OutboxWriter {
       const receipt = { topic: this.#topic, id: `ticket:${ticket}:${dedup_key}` }
       return { ...insert, receipt: dedup_group === undefined ? receipt : { ...receipt, group: dedup_group } }
     }
-    const parameters = [...required, ...optional, sqlText(schedule_id)].join(', ')
-    const call =
-      this.#outbox === undefined
-        ? `sluice.publish_bytes(${parameters})`
-        : `sluice.publish_bytes_to(${sqlText(this.#outbox)}, ${parameters})`
+    const parameters = [sqlText(this.#outbox), ...required, ...optional, sqlText(schedule_id)]
+    const call = `sluice.outbox_add('message', ${parameters.join(', ')})`
     if (ticket === undefined) return { call, marks }
     return { call, marks, receipt: { topic: this.#topic, id: `ticket:${ticket}:${schedule_id ?? ''}` } }
   }
@@ -118,7 +115,6 @@ export class OutboxWriter {
   async #insert(inserts: readonly Insert[]): Promise<void> {
     if (inserts.every(({ marks }) => marks === undefined))
       return this.#select(inserts.map(({ call }) => call))
-    // Marking a row after its insert also works with the schema of version 0.4.0.
     const topic = sqlText(this.#outbox === undefined ? this.#topic : `${this.#outbox}/${this.#topic}`)
     const mark = (marks: object): string =>
       `UPDATE sluice.outbox SET headers = coalesce(headers, '{}') || ${sqlText(JSON.stringify(marks))}::jsonb WHERE topic = ${topic} AND id = added;`

@@ -63,53 +63,6 @@ RETURNS TABLE (place tid, message sluice.outbox) LANGUAGE sql STABLE AS $$
   ) AS found
 $$;
 
--- What relays of version 0.4.0 call instead of sluice.outbox_claim.
-CREATE OR REPLACE FUNCTION sluice.outbox_next(for_topic text, by_relay uuid, published uuid, opens boolean)
-RETURNS json LANGUAGE plpgsql SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off AS $$
-DECLARE
-  round sluice.outbox_rounds;
-  messages json;
-BEGIN
-  PERFORM sluice.commit_durably();
-  INSERT INTO sluice.outbox_rounds (topic) VALUES (for_topic) ON CONFLICT DO NOTHING;
-  SELECT * INTO round FROM sluice.outbox_rounds WHERE topic = for_topic FOR UPDATE;
-  IF round.token = published THEN
-    DELETE FROM sluice.outbox WHERE ctid = ANY (ARRAY(SELECT place FROM sluice.outbox_rows(for_topic, round.ids)));
-    round.ids := '{}';
-  END IF;
-  IF round.ids <> '{}' AND (NOT opens OR (round.relay <> by_relay AND round.leased_until > clock_timestamp())) THEN
-    RETURN NULL;
-  END IF;
-  -- Rows of an open round are missing only if they were rejected, or deleted by hand.
-  round.ids := ARRAY(SELECT (message).id FROM sluice.outbox_rows(for_topic, round.ids) ORDER BY 1);
-  IF round.ids = '{}' THEN
-    round.number := round.number + 1;
-    round.token := gen_random_uuid();
-    round.ids := ARRAY(
-      SELECT id FROM (
-        SELECT id, sum(size_bytes) OVER (ORDER BY id) AS total_bytes, row_number() OVER (ORDER BY id) AS place
-        FROM (
-          SELECT id, octet_length(value) + coalesce(octet_length(key), 0) + coalesce(octet_length(headers::text), 0) AS size_bytes
-          FROM sluice.outbox WHERE topic = for_topic AND opens ORDER BY id LIMIT 1000
-        ) AS oldest
-      ) AS sized
-      WHERE place = 1 OR total_bytes <= 524288 ORDER BY id
-    );
-  END IF;
-  UPDATE sluice.outbox_rounds
-  SET number = round.number, token = round.token, ids = round.ids, relay = by_relay,
-    leased_until = clock_timestamp() + interval '3 seconds'
-  WHERE topic = for_topic;
-  IF round.ids = '{}' THEN
-    RETURN NULL;
-  END IF;
-  SELECT json_agg(json_build_array(
-    id::text, encode(value, 'base64'), encode(key, 'base64'), headers,
-    CASE WHEN deliver_at IS NOT NULL THEN ceil(extract(epoch FROM greatest(deliver_at, created_at)) * 1000) END, schedule_id
-  ) ORDER BY id) INTO messages FROM (SELECT (message).* FROM sluice.outbox_rows(for_topic, round.ids)) AS chosen;
-  RETURN json_build_object('source', round.source, 'number', round.number, 'token', round.token, 'messages', messages);
-END $$;
-
 -- Moves a row of the open round to sluice.outbox_failed. Returns false if that round is no longer open.
 CREATE OR REPLACE FUNCTION sluice.outbox_reject(for_topic text, of_round uuid, row_id bigint, why text)
 RETURNS boolean LANGUAGE plpgsql AS $$
@@ -120,14 +73,6 @@ BEGIN
   END IF;
   WITH rejected AS (DELETE FROM sluice.outbox WHERE topic = for_topic AND id = row_id RETURNING *)
   INSERT INTO sluice.outbox_failed SELECT *, why FROM rejected;
-  RETURN FOUND;
-END $$;
-
--- What relays of version 0.4.0 call instead of sluice.outbox_freeze.
-CREATE OR REPLACE FUNCTION sluice.outbox_restart(for_topic text, of_round uuid) RETURNS boolean LANGUAGE plpgsql AS $$
-BEGIN
-  UPDATE sluice.outbox_rounds SET source = gen_random_uuid(), token = gen_random_uuid()
-  WHERE topic = for_topic AND token = of_round;
   RETURN FOUND;
 END $$;
 

@@ -1,9 +1,6 @@
 import { ImplicitProducer } from '../publish/implicit-producer.js'
 import { emitPublishWarnings } from '../publish/publish-warnings.js'
-import { rejectsTombstone } from '../publish/tombstone.js'
-import { asUnsupportedVersion, giveUpOption } from '../publish/unsupported-options.js'
 import type { ClusterRequests, RequestOptions } from '../requests/cluster-requests.js'
-import { needsUpgrade, withoutIndex } from '../requests/compat/needs-upgrade.js'
 import { isCode, SluiceError } from '../sluice-error.js'
 import { EXPIRY_HEADER, expiryFields, type StoredExpiry } from './outbox-expiry.js'
 import { unpackOptions } from './outbox-options.js'
@@ -15,8 +12,6 @@ const SEND_MS = 2000
 const PERMANENT = new Set(['INVALID_REQUEST', 'MESSAGE_TOO_LARGE', 'PAYLOAD_TOO_LARGE'])
 /** The producer has expired, a restored cluster has reused its id, or the topic was deleted. */
 const STALE_PRODUCER = ['PRODUCER_NOT_FOUND', 'PRODUCER_TOPIC_MISMATCH', 'TOPIC_NOT_FOUND']
-/** How a cluster of version 0.4.0, or a proxy that was set up for one, rejects a route that it lacks. */
-const NO_ROUTE = new Set(['ROUTE_NOT_FOUND', 'METHOD_NOT_ALLOWED', 'FORBIDDEN', 'NOT_SLUICE'])
 
 /** The newest request that a partition has stored from a source. The entry for delayed messages has no partition. */
 interface StoredPosition {
@@ -31,7 +26,7 @@ export class RejectedRow extends Error {
   declare readonly cause: SluiceError
 
   constructor([id]: Row, cause: SluiceError) {
-    super(withoutIndex(cause.message), { cause })
+    super(cause.message.replace(/^messages\[\d+\][.:] ?/, ''), { cause })
     this.id = id
   }
 }
@@ -71,14 +66,14 @@ export class OutboxSender {
       )
     }
     try {
-      return await this.#produceWithFallback(round, messages, signal)
+      return await this.#produce(round, messages, signal)
     } catch (error) {
-      throw explained(asUnsupportedVersion(error), round.messages)
+      throw explained(error, round.messages)
     }
   }
 
-  /** Returns what the partitions have stored from a round's source, or `undefined` if the cluster is too old to tell. */
-  async positionsOf({ source }: Round, signal: AbortSignal): Promise<readonly StoredPosition[] | undefined> {
+  /** Returns what the partitions have stored from a round's source. */
+  async positionsOf({ source }: Round, signal: AbortSignal): Promise<readonly StoredPosition[]> {
     const path = `topics/${this.#topic}/sources/outbox-${source}`
     try {
       return (await this.#requests.request('GET', path, undefined, limited(signal)))[
@@ -86,34 +81,12 @@ export class OutboxSender {
       ] as StoredPosition[]
     } catch (error) {
       if (isCode(error, 'TOPIC_NOT_FOUND')) return []
-      if (error instanceof SluiceError && !error.retriable && NO_ROUTE.has(error.code)) return undefined
       throw error
     }
   }
 
   close(): Promise<void> {
     return this.#producer.deregister({ deadline: 0, signal: AbortSignal.timeout(SEND_MS) })
-  }
-
-  /** Below feature level 6, a delayed tombstone is an empty value, and below level 10, a job has no priority. */
-  async #produceWithFallback(
-    round: Round,
-    messages: readonly Record<string, unknown>[],
-    signal: AbortSignal,
-  ): Promise<ReadonlySet<string>> {
-    try {
-      return await this.#produce(round, messages, signal)
-    } catch (error) {
-      const field = rejectsTombstone(error) ? 'tombstone' : giveUpOption(error)
-      if (field === undefined || (error as SluiceError).outcome !== 'no') throw error
-      const affected = messages.filter(
-        (message) =>
-          message[field] !== undefined && (field !== 'tombstone' || message['deliver_at'] !== undefined),
-      )
-      if (affected.length === 0) throw error
-      for (const message of affected) message[field] = undefined
-      return this.#produceWithFallback(round, messages, signal)
-    }
   }
 
   async #produce(
@@ -167,12 +140,6 @@ function messageOf([, value, key, headers, deliverAt, scheduleId]: Row): Record<
 /** Converts an error that names a row which the cluster cannot accept. */
 function explained(error: unknown, rows: readonly Row[]): unknown {
   if (!(error instanceof SluiceError) || !PERMANENT.has(error.code) || error.outcome !== 'no') return error
-  if (needsUpgrade(error))
-    return new SluiceError(
-      'UNSUPPORTED_VERSION',
-      'A cancellation or a dedup key in the outbox requires feature level 6, and a deadline level 8. Upgrade the cluster, or delete that row.',
-      { retriable: false, outcome: 'no', cause: error },
-    )
   const [, index] = /^messages\[(\d+)\]/.exec(String(error.response['field'])) ?? []
   const row = rows[error.code === 'PAYLOAD_TOO_LARGE' && rows.length === 1 ? 0 : Number(index)]
   return row === undefined ? error : new RejectedRow(row, error)

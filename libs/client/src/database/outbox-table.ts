@@ -23,22 +23,22 @@ export type Positions = Record<string, number>
 /** What follows a frozen round: smaller rounds, or rounds under a new source id. */
 export type Recovery = 'split' | 'restart'
 
-/** Rows that are published together. The schema of version 0.4.0 omits the optional fields. */
+/** Rows that are published together. */
 export interface Round {
   readonly source: string
   readonly number: number
   readonly token: string
   readonly messages: readonly Row[]
-  readonly sizeBytes?: number
+  readonly sizeBytes: number
   /** True if no relay has received this round before. */
-  readonly isNew?: boolean
+  readonly isNew: boolean
   /** True if the source id was copied from another database. */
-  readonly isCopy?: boolean
+  readonly isCopy: boolean
   /** The last round that each partition has confirmed. */
-  readonly positions?: Readonly<Positions>
-  readonly recovery?: Recovery | null
+  readonly positions: Readonly<Positions>
+  readonly recovery: Recovery | null
   /** The token under which a frozen round may have been sent. */
-  readonly sentToken?: string | null
+  readonly sentToken: string | null
 }
 
 export interface ClosedRound {
@@ -57,7 +57,6 @@ export class OutboxTable {
   readonly #prefix: string
   readonly #isOwn: string
   readonly #relay = uuid(randomUUID())
-  #isUpgraded = false
 
   constructor(session: SqlSession, outbox: string | undefined, topics: readonly string[] | undefined) {
     this.#session = session
@@ -68,21 +67,14 @@ export class OutboxTable {
         : `topic IN (${topics.map((topic) => sqlText(this.#prefix + topic)).join(', ')})`
   }
 
-  /** False if the last call of `backlog` found the schema of version 0.4.0. */
-  get isUpgraded(): boolean {
-    return this.#isUpgraded
-  }
-
   /** Returns the age in seconds of the oldest row of each topic that has rows. @throws SluiceError SCHEMA_MISSING */
   async backlog(): Promise<ReadonlyMap<string, number>> {
-    // A named outbox needs the current schema, and the cast fails without it.
-    const claim = this.#prefix === '' ? `to_regproc('sluice.outbox_claim')` : `'sluice.outbox_claim'::regproc`
+    // The cast fails if the schema is too old for a relay.
     const json = await this.#session.select(
-      `SELECT json_build_array(${claim} IS NOT NULL, json_object_agg(topic, oldest_age_seconds)) FROM sluice.outbox_backlog WHERE ${this.#isOwn}`,
+      `SELECT json_object_agg(topic, oldest_age_seconds) FROM sluice.outbox_backlog WHERE ${this.#isOwn} AND 'sluice.outbox_claim'::regproc IS NOT NULL`,
     )
-    const [isUpgraded, ages] = JSON.parse(json!) as [boolean, Record<string, number> | null]
-    this.#isUpgraded = isUpgraded
-    return new Map(Object.entries(ages ?? {}).map(([topic, age]) => [topic.slice(this.#prefix.length), age]))
+    const ages = JSON.parse(json ?? '{}') as Record<string, number>
+    return new Map(Object.entries(ages).map(([topic, age]) => [topic.slice(this.#prefix.length), age]))
   }
 
   /** Returns the number of rejected rows, and the topic and reason of one of them. */
@@ -99,15 +91,14 @@ export class OutboxTable {
     closed: ClosedRound | undefined,
     { opens, bytesMax }: { readonly opens: boolean; readonly bytesMax: number },
   ): Promise<Round | undefined> {
-    const common = [this.#relay, uuid(closed?.token), String(opens)]
-    const json = await (this.#isUpgraded
-      ? this.#call('outbox_claim', topic, [
-          ...common,
-          `${sqlText(closed?.storedIds && `{${closed.storedIds.join()}}`)}::bigint[]`,
-          `${sqlText(JSON.stringify(closed?.positions ?? {}))}::jsonb`,
-          String(bytesMax),
-        ])
-      : this.#call('outbox_next', topic, common))
+    const json = await this.#call('outbox_claim', topic, [
+      this.#relay,
+      uuid(closed?.token),
+      String(opens),
+      `${sqlText(closed?.storedIds && `{${closed.storedIds.join()}}`)}::bigint[]`,
+      `${sqlText(JSON.stringify(closed?.positions ?? {}))}::jsonb`,
+      String(bytesMax),
+    ])
     return json === undefined ? undefined : (JSON.parse(json) as Round)
   }
 
@@ -116,18 +107,13 @@ export class OutboxTable {
    * @param isUnsent true if this relay's attempt has certainly stored nothing
    */
   async freeze(topic: string, round: Round, recovery: Recovery, isUnsent: boolean): Promise<void> {
-    const isUnused = isUnsent && round.isNew === true
+    const isUnused = isUnsent && round.isNew
     await this.#call('outbox_freeze', topic, [
       this.#relay,
       uuid(round.token),
       sqlText(recovery),
       String(isUnused),
     ])
-  }
-
-  /** Gives a round a new source id, in the schema of version 0.4.0. Returns false if it is no longer open. */
-  async restart(topic: string, { token }: Round): Promise<boolean> {
-    return (await this.#call('outbox_restart', topic, [uuid(token)])) === 'true'
   }
 
   /** Moves a row to `sluice.outbox_failed`. Returns false if its round is no longer open. */
@@ -144,7 +130,7 @@ export class OutboxTable {
 
   /** Lets other relays take the open round at once. */
   async release(topic: string): Promise<void> {
-    if (this.#isUpgraded) await this.#call('outbox_release', topic, [this.#relay])
+    await this.#call('outbox_release', topic, [this.#relay])
   }
 
   async #call(name: string, topic: string, parameters: readonly string[]): Promise<string | undefined> {

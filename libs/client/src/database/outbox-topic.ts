@@ -76,7 +76,7 @@ export class OutboxTopic {
   }
 
   async #publish(round: Round, signal: AbortSignal): Promise<void> {
-    const { source, number, token, recovery = null } = round
+    const { source, number, token, recovery } = round
     const { probe, positions } = this.#progressOf(round)
     if (recovery === null && (await this.#isBehind(round, signal))) return this.#restart(round, true)
     // It is reported before the round is closed, so that a crash cannot hide it.
@@ -94,14 +94,13 @@ export class OutboxTopic {
   /** Returns whether another database has used the round's source id, and reports rounds that the cluster has lost. */
   async #isBehind(round: Round, signal: AbortSignal): Promise<boolean> {
     const now = performance.now()
-    const isCopy = round.isNew === true && round.isCopy === true
+    const isCopy = round.isNew && round.isCopy
     const isNext = this.#closed?.source === round.source && this.#closed.number + 1 === round.number
     if (isNext && now - this.#comparedAt < COMPARE_MS) return isCopy
     const stored = await this.#sender.positionsOf(round, signal)
     this.#comparedAt = now
-    if (stored === undefined) return isCopy
     const actual = new Map(stored.map(({ partition = '', position }) => [partition, position]))
-    for (const [partition, confirmed] of Object.entries(round.positions ?? {})) {
+    for (const [partition, confirmed] of Object.entries(round.positions)) {
       const position = actual.get(partition) ?? 0
       if (position >= confirmed) continue
       this.#progressOf(round).positions[partition] = position
@@ -120,18 +119,16 @@ export class OutboxTopic {
       report(new SluiceError(cause.code, text, { retriable: false, outcome: 'no', cause }))
       return
     }
-    if (!(error instanceof SluiceError) || typeof round.recovery === 'string') throw error
+    if (!(error instanceof SluiceError) || round.recovery !== null) throw error
     if (isCode(error, 'SOURCE_BEHIND')) return this.#restart(round, error.outcome === 'no')
     if (!isCode(error, 'PAYLOAD_TOO_LARGE') || round.messages.length === 1) throw error
     await table.freeze(this.#topic, round, 'split', error.outcome === 'no')
-    this.#bytesMax = Math.min(this.#bytesMax, Math.floor((round.sizeBytes ?? Infinity) / 2))
+    this.#bytesMax = Math.min(this.#bytesMax, Math.floor(round.sizeBytes / 2))
   }
 
   /** Continues under a new source id, unless the round is no longer open because another relay has simply gone ahead. */
   async #restart(round: Round, isUnsent: boolean): Promise<void> {
-    const { table } = this.#parts
-    if (table.isUpgraded) await table.freeze(this.#topic, round, 'restart', isUnsent)
-    else if (await table.restart(this.#topic, round)) this.#reportRestore(round, 'SOURCE_BEHIND')
+    await this.#parts.table.freeze(this.#topic, round, 'restart', isUnsent)
   }
 
   #progressOf(round: Round): Progress {

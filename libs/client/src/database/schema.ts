@@ -5,7 +5,7 @@ import { OPTIONS_SCHEMA } from './outbox-options.js'
 import { OUTBOX_SCHEMA } from './outbox-schema.js'
 import type { SqlSession } from './sql-session.js'
 
-/** Raise it in every release that changes the script, which does nothing in a database that has this version. */
+/** The script does nothing in a database that has this version. Raise it in a release whose changes existing databases need. */
 const VERSION = 7
 /** The key of the advisory lock that serialises the script: "sluice" in ASCII. */
 const LOCK_KEY = 0x736c_7569_6365
@@ -112,8 +112,7 @@ END LOOP;
 END $schema$;
 `
 
-/** Returns the version of the database's schema `sluice`: 1 if it is that of Sluice 0.4.0, or is missing. */
+/** @throws SluiceError SCHEMA_MISSING if the schema `sluice` is missing, or too old to have a version */
 export async function schemaVersion(session: SqlSession): Promise<number> {
-  const found = await session.select("pg_catalog.to_regprocedure('sluice.schema_version()')")
-  return found === undefined ? 1 : Number(await session.select('sluice.schema_version()'))
+  return Number(await session.select('sluice.schema_version()'))
 }

@@ -1,23 +1,23 @@
 import { hasOnlyEmptyPrefixes, messageFilter } from '../consume/message-filter.js'
 import type { RequestOptions } from '../requests/cluster-requests.js'
 import type { Reply } from '../requests/request.js'
-import { isCode, SluiceError } from '../sluice-error.js'
 import { rejectUnknownOptions } from '../unknown-options.js'
 import { abortSignal, checker, hintsFor, integer, mustBe, ofType, oneOf } from '../value-checks.js'
 import type {
   BulkCancelOptions,
   BulkDiscardOptions,
   BulkJobsOptions,
+  BulkPromoteOptions,
   BulkRetryOptions,
   CancelledJobs,
   DiscardedJobs,
   JobSelection,
+  PromotedJobs,
   RetriedJobs,
 } from './bulk-options.js'
 import { runSteps } from './bulk-steps.js'
-import { sendSelection } from './compat/all-with-filter.js'
 import { checkAge } from './job-list.js'
-import { discardUnsupported, type JobRequests } from './job-requests.js'
+import type { JobRequests } from './job-requests.js'
 import type { JobFields } from './job-status.js'
 
 type DiscardedJob = NonNullable<DiscardedJobs['jobs']>[number]
@@ -80,10 +80,7 @@ export function cancelJobs(
   const fields = { ...fieldsOf(options), delayed, for_all_groups: forAllGroups }
   return runSteps<CancelledJobs>(topics, options, {
     start: { cancelled: 0, cancelling: 0 },
-    send: (topic, step) =>
-      sendSelection({ ...fields, ...step }, (body) => topic.cancelMany(body, { ...limits(), signal })).catch(
-        explainOldCluster,
-      ),
+    send: (topic, step) => topic.cancelMany({ ...fields, ...step }, { ...limits(), signal }),
     // Any request may have cancelled jobs, even with counts of 0, because the counts omit the jobs of an attempt whose
     // response was lost.
     isChange: () => true,
@@ -111,9 +108,7 @@ export function retryJobs(
   return runSteps<RetriedJobs>(topics, options, {
     start: { retried: 0, skipped: 0 },
     send: (topic, step) =>
-      sendSelection({ key, ...others, ...step }, (body) =>
-        topic.retryMany(body, { ...limits(), signal: options.signal }, { isIdempotent }),
-      ).catch(explainOldCluster),
+      topic.retryMany({ key, ...others, ...step }, { ...limits(), signal: options.signal }, { isIdempotent }),
     isChange: (reply) => countOf(reply, 'retried') > 0,
     add: ({ retried, skipped }, reply) => ({
       retried: retried + countOf(reply, 'retried'),
@@ -139,10 +134,7 @@ export function discardJobs(
   const listed = returnJobs === true && { jobs }
   return runSteps<DiscardedJobs>(topics, options, {
     start: { discarded: 0, skipped: 0, ...listed },
-    send: (topic, step) =>
-      sendSelection({ ...fields, ...step }, (body) =>
-        topic.discardMany(body, { ...limits(), signal: options.signal }),
-      ).catch((cause: unknown) => explainOldDiscard(cause, options)),
+    send: (topic, step) => topic.discardMany({ ...fields, ...step }, { ...limits(), signal: options.signal }),
     isChange: (reply) => countOf(reply, 'discarded') > 0,
     add({ discarded, skipped }, reply, { topic, group }) {
       for (const job of (reply['jobs'] ?? []) as readonly (JobFields & Pick<DiscardedJob, 'headers'>)[]) {
@@ -162,6 +154,20 @@ export function discardJobs(
         ...listed,
       }
     },
+  })
+}
+
+export function promoteJobs(
+  topics: readonly JobRequests[],
+  options: BulkPromoteOptions,
+  limits: () => RequestOptions,
+): Promise<PromotedJobs> {
+  const fields = fieldsOf(options)
+  return runSteps<PromotedJobs>(topics, options, {
+    start: { promoted: 0 },
+    send: (topic, step) => topic.promoteMany({ ...fields, ...step }, { ...limits(), signal: options.signal }),
+    isChange: (reply) => countOf(reply, 'promoted') > 0,
+    add: ({ promoted }, reply) => ({ promoted: promoted + countOf(reply, 'promoted') }),
   })
 }
 
@@ -198,7 +204,7 @@ export function checkSelection(
     )
 }
 
-export function fieldsOf(
+function fieldsOf(
   options: Omit<BulkJobsOptions<string, never>, 'onProgress'>,
 ): Readonly<Record<string, unknown>> {
   const { all, key, filter, dedupKey, text, search, olderThanMs, states, dryRun } = options
@@ -215,38 +221,7 @@ export function fieldsOf(
   }
 }
 
-/**
- * Rethrows the error of a bulk discard, as `UNSUPPORTED_VERSION` if an older cluster has rejected a newer option.
- * Before 0.10.0, that includes `completed` in `states`.
- */
-function explainOldDiscard(cause: unknown, { states }: BulkDiscardOptions): never {
-  if (!isCode(cause, 'INVALID_REQUEST')) return explainOldCluster(cause)
-  const { message, response } = cause as SluiceError
-  if (/^unknown field "(keep|finished_by|order|return_jobs)"/.test(message))
-    throw discardUnsupported('A bulk discard with keep, finishedBy, order or returnJobs', cause)
-  const areKnown = states?.every((state) => ['completed', 'failed'].includes(state)) === true
-  if (
-    areKnown &&
-    states.includes('completed') &&
-    new Set(states).size === states.length &&
-    String(response['field']).startsWith('states')
-  )
-    throw discardUnsupported('Discarding completed jobs', cause)
-  return explainOldCluster(cause)
-}
-
-function explainOldCluster(cause: unknown): never {
-  if (!(cause instanceof SluiceError) || !cause.message.startsWith('unknown field')) throw cause
-  const earlier = /^unknown field "(dedup_key|text|search|limit)"/.test(cause.message)
-    ? 'A bulk operation with dedupKey, text, search or limit needs Sluice 0.8.0. Upgrade the cluster.'
-    : 'A bulk operation with options other than a key needs Sluice 0.7.0. Upgrade the cluster.'
-  const text = cause.message.startsWith('unknown field "older_than_ms"')
-    ? 'A bulk operation with olderThanMs needs Sluice 0.9.0. Upgrade the cluster.'
-    : earlier
-  throw new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause })
-}
-
-export function countOf(reply: Reply, field: string): number {
+function countOf(reply: Reply, field: string): number {
   return (reply[field] ?? 0) as number
 }
 

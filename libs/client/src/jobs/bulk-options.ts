@@ -50,7 +50,7 @@ export type BulkDiscardOptions = Omit<
   BulkJobsOptions<'completed' | 'failed', DiscardedJobs>,
   'group' | 'states'
 > & {
-  /** The states in which a job is discarded. `completed` needs feature level 11, like the next four options. Default: only `failed`. */
+  /** The states in which a job is discarded. Default: only `failed`. */
   readonly states?: readonly ('completed' | 'failed')[]
   /** Spares this many of the matching jobs in each topic: those that have finished last, whatever their age. Jobs without a finish time count separately, in the order of the log. It needs no `all`. */
   readonly keep?: number
@@ -62,7 +62,7 @@ export type BulkDiscardOptions = Omit<
   readonly returnJobs?: boolean | undefined
 }
 
-/** The options of `promoteJobs()`. `states`, `dryRun`, `onProgress` and `cursor` need feature level 10. */
+/** The options of `promoteJobs()`. */
 export type BulkPromoteOptions = Omit<BulkJobsOptions<'delayed' | 'retrying', PromotedJobs>, 'group'>
 
 /** The result of `cancelJobs()`. */

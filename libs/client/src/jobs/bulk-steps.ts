@@ -78,7 +78,7 @@ export async function runSteps<Counts>(
  * Returns the error for a bulk operation that may have changed jobs before a request failed: a copy with `progress`,
  * and the outcome `unknown`. An error other than a `SluiceError` is returned unchanged.
  */
-export function withProgress(cause: unknown, progress: BulkProgress): unknown {
+function withProgress(cause: unknown, progress: BulkProgress): unknown {
   if (!(cause instanceof SluiceError)) return cause
   const { code, message, retriable, retryAfterMs, response } = cause
   return new SluiceError(code, message, {

@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events'
 import { ReceivedMessage } from '../consume/handler/received-message.js'
 import { topicsOf } from '../consume/option-checks.js'
 import { DEFAULT_GROUP } from '../consume/options.js'
@@ -25,6 +24,7 @@ import {
   checkRetryOptions,
   checkSelection,
   discardJobs,
+  promoteJobs,
   retryJobs,
 } from './bulk-jobs.js'
 import type {
@@ -38,7 +38,6 @@ import type {
   PromotedJobs,
   RetriedJobs,
 } from './bulk-options.js'
-import { promoteJobs } from './bulk-promotion.js'
 import { allEnded } from './bulk-steps.js'
 import { type JobData, jobDataOf } from './job-data.js'
 import type { Job } from './job.js'
@@ -111,7 +110,6 @@ export class JobClient {
   constructor(requests: ClusterRequests, timeoutMs: number) {
     this.#requests = requests
     this.#timeoutMs = timeoutMs
-    setMaxListeners(0, this.closed)
   }
 
   job(reference: unknown, options: JobOptions, typed?: TypedTopic): Job {

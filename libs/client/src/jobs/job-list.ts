@@ -1,6 +1,6 @@
 import { messageFilter } from '../consume/message-filter.js'
 import type { RequestOptions } from '../requests/cluster-requests.js'
-import { isCode, SluiceError } from '../sluice-error.js'
+import { isCode, type SluiceError } from '../sluice-error.js'
 import { rejectUnknownSelectors } from '../unknown-options.js'
 import { abortSignal, checker, hintsFor, integer, ofType, oneOf } from '../value-checks.js'
 import { jobDataOf } from './job-data.js'
@@ -82,8 +82,8 @@ export function checkListOptions(options: JobQuery): void {
     if ((options as Record<string, unknown>)[name] === null) check(null, name)
   if (options.priority !== undefined && !isDeliveryOrder(options.order))
     throw new TypeError('The option "priority" of jobs() needs the order "delivery" or "reverse-delivery".')
-  // A criterion without a value is an error. The exception is `key` together with a `state`, which has been accepted
-  // without a value since 0.6.0.
+  // A criterion without a value is an error. The exception is `key` together with a `state`, which already
+  // narrows the list.
   const criteria = options.state === undefined ? ([...CRITERIA, 'key'] as const) : CRITERIA
   for (const name of criteria) {
     const value: unknown = options[name]
@@ -173,9 +173,7 @@ async function* listTopic(
       data: data === true && shared.skipCount < PAGE_JOBS ? 'true' : undefined,
       limit: String(Math.min(left, PAGE_JOBS)),
     }).filter((entry): entry is [string, string] => typeof entry[1] === 'string')
-    const page = await requests
-      .list(Object.fromEntries(query), { ...requestOptions(), signal })
-      .catch((cause: unknown) => explainOldCluster(cause, order))
+    const page = await requests.list(Object.fromEntries(query), { ...requestOptions(), signal })
     shared.cutoffAt ??= page.cutoff_at
     for (const job of page.jobs) {
       signal?.throwIfAborted()
@@ -190,22 +188,4 @@ async function* listTopic(
     if (page.next === undefined) return
     after = page.next
   }
-}
-
-/**
- * Rethrows an error, as `UNSUPPORTED_VERSION` if the cluster has rejected an option of the list. The client has checked
- * the options, so only an older cluster rejects them in these ways.
- */
-function explainOldCluster(cause: unknown, order: JobQuery['order']): never {
-  const isInvalid = cause instanceof SluiceError && cause.code === 'INVALID_REQUEST'
-  if (!isInvalid || !/^(unknown field|state |order must be)/.test(cause.message)) throw cause
-  const text = `The cluster is too old for these options of jobs(): ${cause.message}. Upgrade it to Sluice ${versionFor(cause.message, order)}.`
-  throw new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause })
-}
-
-/** Returns the first version that accepts what an older cluster has rejected with this message. */
-function versionFor(message: string, order: JobQuery['order']): string {
-  if (order === 'earliest-finished' || isDeliveryOrder(order)) return '0.10.0'
-  if (/^unknown field "(states|older_than_ms|skip|data)"/.test(message)) return '0.9.0'
-  return message.startsWith('unknown field "search"') ? '0.8.0' : '0.7.0'
 }

@@ -10,15 +10,15 @@ export interface JobOptions {
 export interface CancelOptions {
   /** Whether a delayed job is cancelled for every group. With `false`, the other groups still receive it. Default: true. */
   readonly forAllGroups?: boolean | undefined
-  /** Whether an active job is cancelled too. With `false`, it stays `active`, which needs feature level 11. Default: true. */
+  /** Whether an active job is cancelled too. With `false`, it stays `active`. Default: true. */
   readonly active?: boolean | undefined
-  /** Whether a job that could start now is cancelled too. With `false`, it stays, which needs feature level 11. Default: true. */
+  /** Whether a job that could start now is cancelled too. With `false`, it stays. Default: true. */
   readonly ready?: boolean | undefined
-  /** Whether a job that is delayed or backs off is cancelled too. With `false`, it stays, which needs feature level 11. Default: true. */
+  /** Whether a job that is delayed or backs off is cancelled too. With `false`, it stays. Default: true. */
   readonly delayed?: boolean | undefined
   /**
-   * Whether a running job is `cancelled` at once. Its ack is then rejected, although its handler may still run. It needs
-   * feature level 11. Default: false.
+   * Whether a running job is `cancelled` at once. Its ack is then rejected, although its handler may still run.
+   * Default: false.
    */
   readonly force?: boolean | undefined
 }
@@ -31,7 +31,7 @@ export interface JobRetryOptions {
 
 /** The options of `job.discard()`. */
 export interface DiscardOptions {
-  /** The states in which the job is discarded. `completed` needs feature level 11. Default: only `failed`. */
+  /** The states in which the job is discarded. Default: only `failed`. */
   readonly states?: readonly ('completed' | 'failed')[] | undefined
 }
 
@@ -62,7 +62,7 @@ export interface JobListOptions extends JobOptions {
   readonly search?: string
   /**
    * Selects the jobs that are at least this old when the operation begins, by the cluster's clock. The age counts from `finishedAt` for a
-   * finished job, and otherwise from `publishedAt`. A job without that time, such as a delayed one, is not selected. It needs feature level 10.
+   * finished job, and otherwise from `publishedAt`. A job without that time, such as a delayed one, is not selected.
    */
   readonly olderThanMs?: number
   /** Selects the jobs with this priority, or in this range. It needs the order `delivery` or `reverse-delivery`. */
@@ -99,7 +99,7 @@ export interface JobQuery extends Omit<JobListOptions, 'state'> {
 
 /** The options of `countJobs()` for priorities. */
 export interface PriorityCountOptions extends JobOptions {
-  /** The priorities, or ranges of them, to count. It needs feature level 11, and a group with the order `any`. */
+  /** The priorities, or ranges of them, to count. It needs a group with the order `any`. */
   readonly priorities: readonly PrioritySelector[]
 }
 
@@ -137,7 +137,7 @@ export type JobCounts = Readonly<
   >
 > & {
   readonly retrying: {
-    /** The number of these jobs whose backoff has ended. A cluster that has brokers before 0.10.0 can omit it. */
+    /** The number of these jobs whose backoff has ended. */
     readonly due?: number | undefined
   }
 }

@@ -49,13 +49,10 @@ export function locateJob(
     Record<string, unknown>
   >
   const id = idOf(fields)
-  if (typeof id !== 'string') {
-    const hint =
-      fields['deliverAt'] === undefined ? '' : ' Below feature level 8, a delayed message needs a dedupKey.'
+  if (typeof id !== 'string')
     throw invalid(
-      `job() expects the result of publish(), a job id or { topic, dedupKey }, not ${shown(reference)}.${hint}`,
+      `job() expects the result of publish(), a job id or { topic, dedupKey }, not ${shown(reference)}.`,
     )
-  }
   const position = POSITION.exec(id)
   if (position === null && !(KEYED.test(id) && id.isWellFormed()))
     throw invalid(

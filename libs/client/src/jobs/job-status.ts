@@ -188,13 +188,9 @@ export function unknownJobError(job: JobStatus): JobError {
 }
 
 function outboxHint(id: string): string {
-  if (!isOutboxId(id)) return ''
-  const hint =
-    ' It was published in a transaction, so it may still run: check the commit, the relay, and the tables sluice.outbox and sluice.outbox_failed.'
-  const hasDedupKey = !/^ticket:[^:]+:$/.test(id)
-  return hasDedupKey
-    ? hint
-    : `${hint} Without a dedupKey, its receipt needs feature level 8 and the current outbox schema.`
+  return isOutboxId(id)
+    ? ' It was published in a transaction, so it may still run: check the commit, the relay, and the tables sluice.outbox and sluice.outbox_failed.'
+    : ''
 }
 
 /** Returns why a job that has ended has no result, or undefined if it has one or has not ended. */

@@ -7,12 +7,6 @@ import type { EncodedMessage, PublishResult } from './outgoing-message.js'
 import { produceBody, publishedOf } from './produce-body.js'
 import type { PublishOptions } from './publish-options.js'
 import { emitPublishWarnings } from './publish-warnings.js'
-import {
-  asUnsupportedVersion,
-  fallbackFor,
-  rejectsKeptKey,
-  unsupportedOption,
-} from './unsupported-options.js'
 
 export interface BatchSenderParts {
   readonly topic: string
@@ -54,8 +48,6 @@ interface SendOptions {
   /** The previous batch, if it is still in flight. */
   readonly after?: Flight | undefined
   readonly isRetry?: boolean
-  /** It must be the same in every attempt, because the cluster derives other deduplication ids with it. */
-  readonly hasUniqueKey: boolean
 }
 
 /**
@@ -94,8 +86,6 @@ export class BatchSender {
   readonly #open = new Map<string, OpenRequest>()
   /** The monotonic time before which no batch is pipelined. */
   #pipelineAt = 0
-  /** Set once a response has said that the cluster accepts `unique_key`. */
-  #acceptsUniqueKey = false
 
   constructor(parts: BatchSenderParts) {
     this.#parts = parts
@@ -115,14 +105,14 @@ export class BatchSender {
    * the first attempt fails, the retry waits until the previous batch has ended, so retries cannot reorder messages.
    */
   send<Message extends QueuedMessage>(batch: readonly Message[], after?: Flight): Flight<Message> {
-    const options = this.#newRequest(after)
+    const options = { idempotencyKey: newKey(), after }
     const sent = this.#send(batch, options).then((results) => ({ batch, results }))
     return { idempotencyKey: options.idempotencyKey, batch, sent }
   }
 
   /**
    * Finds out which messages of a slow batch are stored, by retrying it with a short wait. Returns `undefined` if the
-   * batch has ended or the retry fails, as it does in a cluster before version 0.6.0.
+   * batch has ended or the retry fails.
    */
   async progressOf({ idempotencyKey, batch }: Flight): Promise<Progress | undefined> {
     const open = this.#open.get(idempotencyKey)
@@ -146,35 +136,27 @@ export class BatchSender {
     return this.#implicit.deregister({ deadline: performance.now() + END_MS })
   }
 
-  #newRequest(after?: Flight): SendOptions {
-    return { idempotencyKey: newKey(), after, hasUniqueKey: this.#acceptsUniqueKey }
-  }
-
   /** Never throws. */
-  async #send(batch: readonly QueuedMessage[], options = this.#newRequest()): Promise<Sent['results']> {
+  async #send(
+    batch: readonly QueuedMessage[],
+    options: SendOptions = { idempotencyKey: newKey() },
+  ): Promise<Sent['results']> {
     try {
       const { producerId } = this.#parts
       return await (producerId === undefined
         ? this.#sendAsImplicit(batch, options)
         : this.#sendBatch(batch, producerId, options))
     } catch (error) {
-      // The feature level never falls, so no earlier attempt can have stored the batch.
-      const fallback = fallbackFor(error, batch)
-      if (fallback !== undefined) return this.#send(fallback)
-      const { code, outcome } =
-        error instanceof SluiceError ? error : { code: 'INTERNAL', outcome: 'unknown' }
-      // The address now leads to an older cluster.
-      if (options.hasUniqueKey && rejectsUniqueKey(error)) {
-        this.#acceptsUniqueKey = false
-        return outcome === 'no' ? this.#send(batch) : batch.map(() => ({ error }))
-      }
-      const isPerMessage =
-        PER_MESSAGE_CODES.has(code) || unsupportedOption(error) !== undefined || rejectsKeptKey(error)
-      if (batch.length > 1 && outcome === 'no' && isPerMessage) {
+      if (
+        batch.length > 1 &&
+        error instanceof SluiceError &&
+        error.outcome === 'no' &&
+        PER_MESSAGE_CODES.has(error.code)
+      ) {
         const middle = batch.length >> 1
         return [...(await this.#send(batch.slice(0, middle))), ...(await this.#send(batch.slice(middle)))]
       }
-      const failure = { error: asUnsupportedVersion(error) }
+      const failure = { error }
       return batch.map(() => failure)
     }
   }
@@ -187,7 +169,6 @@ export class BatchSender {
     const producer = this.#implicit
     const { deadline } = batch.at(-1)!
     const id = producer.id ?? (await producer.register({ deadline }))
-    const { originalId } = producer
     try {
       return await this.#sendBatch(batch, id, options)
     } catch (failure) {
@@ -198,7 +179,7 @@ export class BatchSender {
       try {
         const newId = producer.id ?? (await producer.register({ deadline }))
         // The batch may be stored, and the cluster might not recognise it again.
-        if (isInDoubt && (producer.originalId !== originalId || performance.now() > deadline)) throw failure
+        if (isInDoubt && performance.now() > deadline) throw failure
         return await this.#sendBatch(batch, newId, { ...options, after: undefined, isRetry: true })
       } catch (error) {
         throw isInDoubt && error instanceof SluiceError ? inDoubt(error) : error
@@ -211,13 +192,12 @@ export class BatchSender {
     producerId: number,
     options: SendOptions,
   ): Promise<readonly PublishResult[]> {
-    const open: OpenRequest = { head: this.#headOf(batch, producerId, options), after: options.after }
+    const open: OpenRequest = { head: this.#headOf(batch, producerId), after: options.after }
     this.#open.set(options.idempotencyKey, open)
     try {
       const response = await this.#post(batch, open.head, options).finally(() =>
         this.#open.delete(options.idempotencyKey),
       )
-      if (response['accepts_unique_key'] === true) this.#acceptsUniqueKey = true
       return positionsOf(response, batch, this.#parts.topic)
     } catch (error) {
       throw error instanceof SluiceError && (await open.mayCopyHaveStored) === true ? inDoubt(error) : error
@@ -250,18 +230,13 @@ export class BatchSender {
   }
 
   /** Returns the JSON of a batch's produce request up to its `messages` field. */
-  #headOf(batch: readonly QueuedMessage[], producerId: number, { hasUniqueKey }: SendOptions): string {
+  #headOf(batch: readonly QueuedMessage[], producerId: number): string {
     const { topic, clockOffsetMs = 0 } = this.#parts
     const offset = clockOffsetMs === 0 ? '' : `,"clock_offset_ms":${clockOffsetMs}`
     const acks = acksOf(batch)
     const wait = acks === undefined ? '' : `,"acks":${JSON.stringify(acks)}`
-    const unique = hasUniqueKey ? ',"unique_key":true' : ''
-    return `{"producer_id":${producerId},"topic_name":${JSON.stringify(topic)}${offset}${wait}${unique}`
+    return `{"producer_id":${producerId},"topic_name":${JSON.stringify(topic)}${offset}${wait},"unique_key":true`
   }
-}
-
-function rejectsUniqueKey(error: unknown): boolean {
-  return error instanceof SluiceError && error.response['field'] === 'unique_key'
 }
 
 function positionsOf(

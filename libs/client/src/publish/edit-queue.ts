@@ -1,9 +1,6 @@
 import { notSent, RequestPacer } from '../requests/request-pacer.js'
 
-/**
- * A lane's limit is enough for the broker to batch, and low enough that a 0.4.0 broker, which commits each edit alone,
- * responds in time.
- */
+/** A lane's limit is enough for the broker to batch its edits. */
 const LIMITS = { laneMax: 32, sharedMax: 64, totalMax: 64 }
 const EDITS_MAX = 500_000
 

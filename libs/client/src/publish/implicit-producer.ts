@@ -1,5 +1,4 @@
 import type { ClusterRequests, RequestOptions } from '../requests/cluster-requests.js'
-import { registerEphemeral } from '../requests/register-ephemeral.js'
 
 /** A producer that the library registers on demand, and registers again when the cluster has deleted it. */
 export class ImplicitProducer {
@@ -19,24 +18,19 @@ export class ImplicitProducer {
     return this.#id
   }
 
-  get originalId(): number | undefined {
-    return this.#originalId
-  }
-
   /** Concurrent calls share one registration. */
   register(options: RequestOptions): Promise<number> {
     return (this.#registering ??= this.#register(options).finally(() => (this.#registering = undefined)))
   }
 
   async #register(options: RequestOptions): Promise<number> {
-    const [requests, topic, newer] = [this.#requests, this.#topic, { original_id: this.#originalId }]
-    const { response, isEphemeral } = await requests.purposes.naming(
-      [topic],
-      { topic_name: topic },
-      (fields) => registerEphemeral(requests, 'producer/register', { fields, newer }, options),
+    const requests = this.#requests
+    const body = { topic_name: this.#topic, ephemeral: true, original_id: this.#originalId }
+    const response = await requests.purposes.naming([this.#topic], body, (fields) =>
+      requests.post('producer/register', fields, options),
     )
     this.#id = Number(response['producer_id'])
-    if (!isEphemeral || this.#originalId === undefined) this.#originalId = this.#id
+    this.#originalId ??= this.#id
     return this.#id
   }
 

@@ -2,11 +2,11 @@ import { shown } from '../shown.js'
 import { invalidMessage } from '../sluice-error.js'
 import { type OptionNames, warnOnce } from '../unknown-options.js'
 
-/** A job's own options, for `publish()`, a message of `publishAll()` and `schedule()`. They need feature level 10. */
+/** A job's own options, for `publish()`, a message of `publishAll()` and `schedule()`. */
 export interface PerJobOptions {
   /**
    * A signed 32-bit integer. Workers in the order `any` receive a partition's jobs with a higher priority first. Default 0.
-   * Any other value, such as a table row's `'high'`, is ignored with a warning, as is a priority below feature level 10.
+   * Any other value, such as a table row's `'high'`, is ignored with a warning.
    */
   readonly priority?: number | string | null | undefined
   /** The job's attempts in each group, from 1 to 100, including the first. Like the retry options, it overrides the group's setting. */
@@ -30,7 +30,7 @@ export interface JobOption {
   readonly type:
     | { readonly min: number; readonly max: number }
     | { readonly choices: readonly (string | boolean)[] }
-  /** Released programs may pass the option, so an invalid value or an older cluster causes only a warning. */
+  /** Set if an invalid value causes only a warning. */
   readonly isTolerated?: true
 }
 
@@ -87,7 +87,7 @@ export function describeType(type: JobOption['type']): string {
 
 /** Listing a message's few properties is faster than looking up each option, but misses the getters of a class. */
 function mayHaveJobOptions(options: object): boolean {
-  // Released programs may republish a received message, whose `maxDeliveries` is usually its group's.
+  // A program may republish a received message, whose `maxDeliveries` is usually its group's.
   if (options.constructor !== Object) return !('isLastAttempt' in options)
   for (const name in options) if (JOB_OPTION_NAMES.has(name as keyof PerJobOptions)) return true
   return false

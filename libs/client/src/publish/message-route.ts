@@ -56,9 +56,7 @@ export function hasId(message: EncodedMessage): boolean {
 
 /** Returns a copy of a message with the route `any` that goes to this partition. */
 export function pinned<Message extends EncodedMessage>(message: Message, partition: number): Message {
-  const field = `,"partition":${partition}`
-  const { fields, fallbackFields } = message
-  return { ...message, fields: fields + field, fallbackFields: fallbackFields?.concat(field) }
+  return { ...message, fields: `${message.fields},"partition":${partition}` }
 }
 
 /** Routes are rarely needed, so messages do not carry them. */

@@ -1,7 +1,6 @@
 import { invalidMessage } from '../sluice-error.js'
 import type { JobOptionFields } from './job-options.js'
 import { bytesOf, type DelayOptions, PLAUSIBLE_TIME_MIN_MS, type PublishOptions } from './publish-options.js'
-import { TOMBSTONE } from './tombstone.js'
 import { jsonOf } from './value-json.js'
 
 /** A message for `publishAll`: its value, and the options of `publish`. */
@@ -38,10 +37,10 @@ export interface Delayed extends Pick<Published, 'duplicate' | 'durability' | 'g
   readonly deliverAt: number
   /** The delayed message's name, if one was passed to `publish`. */
   readonly scheduleId?: string
-  /** The id of the job. Below feature level 8, only a message with a `dedupKey` has one. */
-  readonly id?: string
-  /** Set together with `id`. */
-  readonly topic?: string
+  /** The id of the job. */
+  readonly id: string
+  /** The name of the job's topic. */
+  readonly topic: string
 }
 
 /** The result of publishing in a transaction, which `job()` accepts. */
@@ -59,13 +58,14 @@ export interface EncodedMessage {
   readonly valueBytes: number
   /** The message's other fields in a produce request, as JSON, each with a comma before it. */
   readonly fields: string
-  /** Set for a typed topic's tombstone: the `fields` that store an empty value where a null value is not supported. */
-  readonly fallbackFields?: string | undefined
   readonly sizeBytes: number
   readonly acks: PublishOptions['acks']
   readonly scheduleId?: string | undefined
   readonly dedupGroup?: string | undefined
 }
+
+/** The encoded form of a typed topic's `null`, which is stored as a null value. */
+export const TOMBSTONE: unique symbol = Symbol('tombstone')
 
 const ENTRY_BYTES = '{"message":""}'.length
 
@@ -80,12 +80,8 @@ export function encodeMessage(
   options: DelayOptions,
   commonHeaders: PublishOptions['headers'],
 ): EncodedMessage {
-  if (given === TOMBSTONE) {
-    // An explicit `tombstone` option allows no fallback.
-    if (typeof options.tombstone === 'boolean') return encodeMessage('', options, commonHeaders)
-    const message = encodeMessage('', { ...options, tombstone: true }, commonHeaders)
-    return { ...message, fallbackFields: fieldsOf(options, commonHeaders) }
-  }
+  if (given === TOMBSTONE)
+    return encodeMessage('', { ...options, tombstone: options.tombstone ?? true }, commonHeaders)
   const bytes = typeof given === 'string' ? undefined : bytesOf(given)
   // The bytes are copied, because the caller may reuse its buffer.
   const value = bytes === undefined ? textOf(given, options) : Buffer.from(bytes)
@@ -111,9 +107,7 @@ export function withJobOptions(
 ): EncodedMessage {
   if (options === undefined) return message
   const added = `,${JSON.stringify(options).slice(1, -1)}`
-  const { fields, fallbackFields, sizeBytes } = message
-  const extended = { ...message, fields: fields + added, sizeBytes: sizeBytes + added.length }
-  return fallbackFields === undefined ? extended : { ...extended, fallbackFields: fallbackFields + added }
+  return { ...message, fields: message.fields + added, sizeBytes: message.sizeBytes + added.length }
 }
 
 function fieldsOf(options: DelayOptions, commonHeaders: PublishOptions['headers']): string {
@@ -140,8 +134,7 @@ function fieldsOf(options: DelayOptions, commonHeaders: PublishOptions['headers'
     partition,
     message_id: id,
     dedup_key: dedupKey,
-    // Older clusters reject the field, so the default is omitted.
-    dedup_until: options.dedupUntil === 'window' ? undefined : (options.dedupUntil ?? undefined),
+    dedup_until: options.dedupUntil ?? undefined,
     dedup_group: options.dedupGroup ?? undefined,
     // Both are rounded up, so that the message is never early.
     delay_ms: delayMs === undefined ? undefined : Math.ceil(delayMs),

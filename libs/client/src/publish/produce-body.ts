@@ -53,8 +53,7 @@ export function publishedOf(
   const count = batch.length
   const runs = response['messages']
   if (!Array.isArray(runs)) return undefined
-  // An older cluster does not report the durability, and always waits for a quorum.
-  const durability = response['durability'] === 'leader' ? 'leader' : 'quorum'
+  const durability = response['durability'] as Published['durability']
   const published: PublishResult[] = []
   for (const run of runs as readonly Run[]) {
     const {
@@ -75,7 +74,8 @@ export function publishedOf(
         deliverAt !== undefined
           ? {
               deliverAt,
-              ...(id !== undefined && { topic, id }),
+              topic,
+              id: id!,
               ...(scheduleId !== undefined && { scheduleId }),
               ...(duplicate && { duplicate }),
               durability,

@@ -1,7 +1,6 @@
 import { hasTransaction } from '../database/transaction-guard.js'
 import { shown } from '../shown.js'
-import { invalidMessage, SluiceError } from '../sluice-error.js'
-import type { DelayedIds } from './delayed-ids.js'
+import { invalidMessage } from '../sluice-error.js'
 import type { EncodedMessage, OutgoingMessage, PublishResult } from './outgoing-message.js'
 import type { QueueBytes } from './queue-bytes.js'
 
@@ -19,7 +18,6 @@ export interface PublishAllParts {
   readonly inFlightMax: number
   /** If given, it receives the id of each message's job. */
   readonly jobIds?: string[] | undefined
-  readonly delayedIds: DelayedIds
 }
 
 /**
@@ -49,7 +47,6 @@ export async function publishAll(messages: Messages, parts: PublishAllParts): Pr
   try {
     for await (const message of messages) {
       const encoded = encode(checkOutgoing(message))
-      if (jobIds !== undefined && isKeylessDelay(message)) await parts.delayedIds.check()
       // No await separates the last check from `publish`, so a concurrent call cannot take the room.
       while (!queueBytes.hasRoomFor(encoded.sizeBytes)) await queueBytes.freed()
       if (errors.length > 0) break
@@ -65,21 +62,10 @@ export async function publishAll(messages: Messages, parts: PublishAllParts): Pr
   return publishedCount
 }
 
-function isKeylessDelay({ delayMs, deliverAt, dedupKey }: OutgoingMessage): boolean {
-  return (delayMs ?? deliverAt ?? undefined) !== undefined && typeof dedupKey !== 'string'
-}
-
 async function noteJobId(published: Promise<PublishResult>, jobIds: string[]): Promise<void> {
   const index = jobIds.push('') - 1
   const result = await published
-  const id = 'offset' in result ? `${result.partition}:${result.offset}:${result.timestamp}` : result.id
-  if (id === undefined)
-    throw new SluiceError(
-      'UNSUPPORTED_VERSION',
-      'A delayed message was published, but has no job id. Raise the cluster to feature level 8, or pass a dedupKey.',
-      { retriable: false, outcome: 'unknown' },
-    )
-  jobIds[index] = id
+  jobIds[index] = 'offset' in result ? `${result.partition}:${result.offset}:${result.timestamp}` : result.id
 }
 
 /** @throws SluiceError INVALID_MESSAGE unless the item is an object with a `value` property */

@@ -36,7 +36,7 @@ export interface PublishOptions extends PerJobOptions {
   /**
    * How long `dedupKey` rejects duplicates once the message is in the topic. `window` (default): for `dedupWindowMs`.
    * `finished`: until the job has completed, failed or been cancelled in `dedupGroup`, or is waiting past its deadline.
-   * `removed` (feature level 11): until the job is cancelled, discarded or `unknown`.
+   * `removed`: until the job is cancelled, discarded or `unknown`.
    */
   readonly dedupUntil?: 'window' | 'finished' | 'removed' | undefined
   /** The group for `dedupUntil: 'finished'` or `'removed'`. Default `workers` if the topic has it, and otherwise all of its groups. */

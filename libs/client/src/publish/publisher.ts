@@ -2,7 +2,6 @@ import type { ClusterRequests } from '../requests/cluster-requests.js'
 import { clientClosed } from '../sluice-error.js'
 import type { SluiceOptions } from '../sluice-options.js'
 import type { OptionNames } from '../unknown-options.js'
-import { DelayedIds } from './delayed-ids.js'
 import type { EditQueue } from './edit-queue.js'
 import { jobOptionFields } from './job-options.js'
 import { type EncodedMessage, encodeMessage, withJobOptions } from './outgoing-message.js'
@@ -30,14 +29,12 @@ interface PublisherParts {
 export class Publisher {
   readonly #parts: PublisherParts
   readonly #queueBytes: QueueBytes
-  readonly #delayedIds: DelayedIds
   readonly #producers = new Map<string, TopicProducer>()
 
   constructor(parts: PublisherParts) {
     const { queueBytesMax = 64 * KIB * KIB } = parts.options
     this.#parts = parts
     this.#queueBytes = new QueueBytes(queueBytesMax)
-    this.#delayedIds = new DelayedIds(parts.requests, parts.timeoutMs)
   }
 
   encode(value: unknown, options: DelayOptions, names: OptionNames): EncodedMessage {
@@ -80,7 +77,6 @@ export class Publisher {
     return publishAll(messages, {
       encode,
       jobIds,
-      delayedIds: this.#delayedIds,
       publish: (message) => this.producerOf(topic).publish(message),
       queueBytes: this.#queueBytes,
       inFlightMax: BATCHES_AHEAD * (this.#parts.options.batchMessagesMax ?? BATCH_MESSAGES_MAX),

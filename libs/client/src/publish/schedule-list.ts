@@ -1,6 +1,5 @@
 import { segmentOf } from '../requests/path-segment.js'
 import type { Reply } from '../requests/request.js'
-import { SluiceError } from '../sluice-error.js'
 import { rejectUnknownSelectors } from '../unknown-options.js'
 import { checker, ofType } from '../value-checks.js'
 import { type PerJobOptions, jobOptionsOf } from './job-options.js'
@@ -49,7 +48,7 @@ export interface ScheduleInfo extends ScheduleStatus, Omit<PerJobOptions, 'backo
   readonly expiresInMs?: number
   /** Absent if it is 0. */
   readonly priority?: number
-  /** The number of ticks that have counted towards `limit`. Absent below feature level 8. */
+  /** The number of ticks that have counted towards `limit`. */
   readonly tickCount?: number
   /** The newest tick or extra run that was published. `job()` accepts its `jobId`. */
   readonly lastRun?: { readonly publishedAt: number; readonly jobId: string }
@@ -61,7 +60,7 @@ export interface ScheduleInfo extends ScheduleStatus, Omit<PerJobOptions, 'backo
   readonly group?: string
   /** The existing groups that must finish each tick. While the group is missing, all ticks after the first are skipped. */
   readonly awaitedGroups?: readonly string[]
-  /** The credential that last set the schedule. Absent if it was set without access control, or below feature level 6. */
+  /** The credential that last set the schedule. Absent if it was set without access control. */
   readonly setBy?: {
     /** Its name in the audit trail, such as `key 3fa9c1d20b7e` or `admin key`. */
     readonly name: string
@@ -86,7 +85,7 @@ interface Entry {
   readonly key_base64?: string
   readonly headers?: Readonly<Record<string, string>>
   readonly deliver_at: number
-  readonly state?: ScheduleStatus['state']
+  readonly state: ScheduleStatus['state']
   readonly missed?: 'one' | 'all' | 'none'
   readonly every_ms?: number
   readonly start_at?: number
@@ -110,33 +109,20 @@ export async function listSchedules(
   topic: string,
   options: ScheduleListOptions,
 ): Promise<ScheduleInfo[]> {
-  // Released programs may use the method as a callback of `map`, which passes an index.
+  // A program may use the method as a callback of `map`, which passes an index.
   const selection: ScheduleListOptions = Object(options) === options ? options : {}
   checkOptions(selection)
   const id = selection.id ?? undefined
   const path = `/topics/${segmentOf(topic, 'topic')}/schedules?limit=1000`
-  if (id === undefined) return readPages(get, path)
-  try {
-    return await readPages(get, `${path}&schedule_id=${segmentOf(id, 'id')}`)
-  } catch (error) {
-    // Clusters before 0.8.0 reject the parameter.
-    if (error instanceof SluiceError && error.response['field'] === 'schedule_id')
-      return readPages(get, path, id)
-    throw error
-  }
+  return readPages(get, id === undefined ? path : `${path}&schedule_id=${segmentOf(id, 'id')}`)
 }
 
-async function readPages(
-  get: (path: string) => Promise<Reply>,
-  path: string,
-  id?: string,
-): Promise<ScheduleInfo[]> {
+async function readPages(get: (path: string) => Promise<Reply>, path: string): Promise<ScheduleInfo[]> {
   const all: ScheduleInfo[] = []
   let roomBytes = MESSAGES_BYTES_MAX
   for (let after = ''; ;) {
     const { schedules, next } = await get(path + after)
     for (const entry of schedules as readonly Entry[]) {
-      if (id !== undefined && entry.schedule_id !== id) continue
       const message = messageOf(entry)
       const sizeBytes = sizeOf(message)
       const fits = sizeBytes <= roomBytes
@@ -148,9 +134,8 @@ async function readPages(
   }
 }
 
-/** Clusters before 0.7.0 send no state. */
 export function scheduleStatusOf(response: object): ScheduleStatus {
-  const { state = 'active', deliver_at: deliverAt } = response as Entry
+  const { state, deliver_at: deliverAt } = response as Entry
   return { state, ...(state === 'active' && { nextRunAt: deliverAt }), deliverAt }
 }
 

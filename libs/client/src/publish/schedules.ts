@@ -8,12 +8,11 @@ import { checker, integer, mustBe, oneOf, ofType } from '../value-checks.js'
 import type { Edit, EditQueue } from './edit-queue.js'
 import { JOB_OPTION_NAMES, jobOptionFields } from './job-options.js'
 import { optionsOfListed } from './listed-schedule.js'
-import { type EncodedMessage, encodeMessage, type Published, withJobOptions } from './outgoing-message.js'
+import { encodeMessage, type Published, withJobOptions } from './outgoing-message.js'
 import { entryOf } from './produce-body.js'
 import { checkPublishOptions, PUBLISH_OPTIONS } from './publish-options.js'
 import { listSchedules, type ScheduleStatus, scheduleStatusOf } from './schedule-list.js'
 import type { ScheduleOptions } from './schedule-options.js'
-import { asUnsupportedVersion, fallbackFor } from './unsupported-options.js'
 
 /** The result of `runSchedule()`, which `job()` accepts. */
 export interface ScheduleRun extends Omit<Published, 'duplicate'> {
@@ -79,39 +78,30 @@ export async function setSchedule(
   const { value: ownValue = '' } = options
   const { value = ownValue } = given
   const { cron, every, startAt, endAt, limit, timeZone, missed, group, key, headers, tombstone } = options
-  // Older clusters reject the field, so the default is omitted.
-  const overlap = options.overlap === 'skip' ? 'skip' : undefined
   checkPublishOptions({ key, headers, tombstone }, PUBLISH_OPTIONS)
   const message = withJobOptions(
     encodeMessage(value, { key, headers, tombstone }, undefined),
     jobOptionFields(options, { method: 'schedule()' }),
   )
   const path = pathOf('schedules', target)
-  const put = (tick: EncodedMessage, deadline: number): Promise<Reply> => {
-    const body = {
-      ...(JSON.parse(entryOf(tick)) as object),
-      cron,
-      every_ms: every ?? undefined,
-      start_at: wholeMs(startAt),
-      end_at: wholeMs(endAt),
-      limit: limit ?? undefined,
-      expires_in_ms: options.expiresInMs ?? undefined,
-      time_zone: timeZone,
-      missed,
-      overlap,
-      group,
-    }
-    const send = (fields: object): Promise<Reply> =>
-      requests.send('PUT', path, fields, requests.startup.forSetup(deadline))
-    return requests.purposes.naming([target.topic], body, send).catch((error: unknown) => {
-      const fallback = fallbackFor(error, [tick])
-      if (fallback === undefined) throw asUnsupportedVersion(error)
-      return put(fallback[0]!, deadline)
-    })
+  const body = {
+    ...(JSON.parse(entryOf(message)) as object),
+    cron,
+    every_ms: every ?? undefined,
+    start_at: wholeMs(startAt),
+    end_at: wholeMs(endAt),
+    limit: limit ?? undefined,
+    expires_in_ms: options.expiresInMs ?? undefined,
+    time_zone: timeZone,
+    missed,
+    overlap: options.overlap ?? undefined,
+    group,
   }
   const response = await edits.add(editOf('schedules', target), async (deadline) => {
     if (hasOnlyData) await checkNoValueIsErased(requests, target, deadline)
-    return put(message, deadline)
+    return requests.purposes.naming([target.topic], body, (fields) =>
+      requests.send('PUT', path, fields, requests.startup.forSetup(deadline)),
+    )
   })
   const warnings = response['warnings'] as Schedule['warnings']
   for (const warning of warnings ?? [])
@@ -128,7 +118,7 @@ export async function setSchedule(
 }
 
 /**
- * `data` is BullMQ's name for the value. Released programs may pass it, so it is ignored with a warning like any unknown
+ * `data` is BullMQ's name for the value. It is ignored with a warning like any unknown
  * option, unless the empty default would then replace a stored value.
  * @throws TypeError, SluiceError
  */

@@ -16,9 +16,9 @@ import type { JobStatus } from '../jobs/job-status.js'
 export interface QueueOptions extends GroupOptions, Pick<ConsumerOptions, 'from'> {
   /** Deletes a job's message this long after every group has finished it, in milliseconds, but by default no sooner than ten minutes after. If another group or the topic itself has a longer period, that one applies. */
   readonly retentionAckedMs?: number | undefined
-  /** Deletes a failed job and its dead letter this long after the failure, in milliseconds. From feature level 10 on, it applies only to this group, even if others share its dead-letter topic. */
+  /** Deletes a failed job and its dead letter this long after the failure, in milliseconds. It applies only to this group, even if others share its dead-letter topic. */
   readonly deadLetterRetentionMs?: number | undefined
-  /** Applies the settings only in the topics that lack the group. The new group shortens no period of its topic, and takes over one that a deleted group has left. An existing group's `order` and `filter` must still match. It needs feature level 11. */
+  /** Applies the settings only in the topics that lack the group. The new group shortens no period of its topic, and takes over one that a deleted group has left. An existing group's `order` and `filter` must still match. */
   readonly ifMissing?: boolean | undefined
 }
 

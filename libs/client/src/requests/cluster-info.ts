@@ -10,7 +10,7 @@ export interface TopicDescription {
   readonly partitions: readonly string[]
   /** The number of replicas that each partition should have. */
   readonly replicationFactor: number
-  /** Whether every partition has that many replicas, and none is being moved. Clusters before 0.4.0 report `false`. */
+  /** Whether every partition has that many replicas, and none is being moved. */
   readonly isReplicationSettled: boolean
   /** How long a message is kept, in milliseconds. `null` if there is no time limit. */
   readonly retentionMs: number | null

@@ -1,4 +1,3 @@
-import { setMaxListeners } from 'node:events'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Endpoint } from './endpoint.js'
 
@@ -17,7 +16,6 @@ export async function findReady(
 ): Promise<number | undefined> {
   const ended = new AbortController()
   const { signal } = ended
-  setMaxListeners(0, signal)
   const checks = endpoints.map(async (endpoint, index) => {
     if (index !== current) await delay(HEAD_START_MS, undefined, { signal })
     await endpoint.checkReady(CHECK_MS, signal)

@@ -1,5 +1,3 @@
-import { SluiceError } from '../sluice-error.js'
-
 const PURPOSE = /^[a-z0-9-]{1,32}$/
 
 interface Declaration {
@@ -29,7 +27,7 @@ export class TopicPurposes {
     }
   }
 
-  /** Sends a request with the purpose that all of its topics have. A cluster of version 0.9.0 rejects the field, and gets it without. */
+  /** Sends a request with the purpose that all of its topics have. */
   naming<Response>(
     topics: readonly string[],
     fields: object,
@@ -37,13 +35,8 @@ export class TopicPurposes {
   ): Promise<Response> {
     const [purpose, ...others] = new Set(topics.map((topic) => this.#declared.get(topic)?.at(-1)?.purpose))
     if (purpose === undefined || others.length > 0) return send(fields)
-    return send({ ...fields, topic_purpose: purpose })
-      .catch((error: unknown) => {
-        if (!(error instanceof SluiceError) || error.response['field'] !== 'topic_purpose') throw error
-        return send(fields)
-      })
-      .finally(() => {
-        for (const { onRequest } of topics.flatMap((topic) => this.#declared.get(topic) ?? [])) onRequest?.()
-      })
+    return send({ ...fields, topic_purpose: purpose }).finally(() => {
+      for (const { onRequest } of topics.flatMap((topic) => this.#declared.get(topic) ?? [])) onRequest?.()
+    })
   }
 }

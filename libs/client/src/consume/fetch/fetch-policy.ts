@@ -1,4 +1,3 @@
-import { canRelease } from '../compat/legacy-cluster.js'
 import { FairPrefetch } from './fair-prefetch.js'
 import type { Fetched } from './fetcher.js'
 import { expiriesLeft } from '../held/expiries-left.js'
@@ -126,11 +125,11 @@ export class FetchPolicy {
     this.#window = new PrefetchWindow({ min: aheadMax, max: grownMax, isPaced })
     this.#deliveriesMax = leases?.deliveriesMax ?? Infinity
     this.#stallsMax = leases?.stallsMax
-    // A larger prefetch may leave a surplus to release, so the prefetch grows only if that is possible. An older cluster
-    // cannot release messages, and in partition order a release would hold up the partition.
-    this.#mayGrow = !isPartitionOrdered && canRelease(registration)
+    // A larger prefetch may leave a surplus to release. That needs leases, and in partition order it would hold up the
+    // partition.
+    this.#mayGrow = !isPartitionOrdered && leases !== undefined
     const mayOverlap = isGroup && leases?.isUnordered === true && capacity.followsUntil === Infinity
-    this.#overlap = mayOverlap && this.#mayGrow ? new Overlap() : undefined
+    this.#overlap = mayOverlap ? new Overlap() : undefined
     this.#capacity = capacity
     this.#isPartitionOrdered = isPartitionOrdered
     this.#isTimeOrdered = isTimeOrdered
@@ -179,8 +178,7 @@ export class FetchPolicy {
   }
 
   /**
-   * Whether a fetch should send `starts_at_once` when a free handler waits for each of its messages. It is never true
-   * on a cluster that would reject the field.
+   * Whether a fetch should send `starts_at_once` when a free handler waits for each of its messages.
    */
   get promisesStarts(): boolean {
     return (this.#warnedAt !== undefined || this.#stallsMax === 0) && this.avoidsPrefetch
@@ -288,8 +286,7 @@ export class FetchPolicy {
     this.#overlap?.fetched(fetched, this.#hasBacklog)
     if (wasStarved && this.#hasBacklog && !load.isRunning) this.#window.resume()
     this.#deliveriesMax = max_deliveries ?? this.#deliveriesMax
-    // A response that reports the group's settings omits `max_stalls` once it is removed.
-    if (max_deliveries !== undefined) this.#stallsMax = fetched.max_stalls
+    this.#stallsMax = fetched.max_stalls
     if (fetched.avoid_prefetch === true) this.#warnedAt = performance.now()
     else if (this.#warnedAt !== undefined && performance.now() - this.#warnedAt >= AVOID_PREFETCH_MS)
       this.#warnedAt = undefined

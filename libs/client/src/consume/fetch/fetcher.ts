@@ -1,9 +1,6 @@
 import { type RequestOptions, newKey } from '../../requests/cluster-requests.js'
 import { isCode, SluiceError } from '../../sluice-error.js'
 import { lagOf } from '../registration/consumer-identity.js'
-import { LastAttemptSharing } from '../compat/last-attempt-sharing.js'
-import { canRelease } from '../compat/legacy-cluster.js'
-import { postWithNewerFields } from '../compat/newer-fields.js'
 import type { MessageFields } from '../handler/received-message.js'
 import { cleanupOptions, type Registration } from '../registration/registration.js'
 
@@ -23,7 +20,7 @@ export interface Fetched {
   readonly avoid_prefetch?: boolean
   readonly max_stalls?: number
   readonly lease_ms?: number
-  /** The group's `maxDeliveries`. Clusters before 0.4.0 do not report it. */
+  /** The group's `maxDeliveries`. */
   readonly max_deliveries?: number
   /** How long the request waited before its messages were leased, in milliseconds. */
   readonly waited_ms?: number
@@ -58,7 +55,6 @@ export class Fetcher {
   readonly #stopping = new AbortController()
   readonly #onFailure: (error: SluiceError) => void
   readonly #onSkipped: (skipped: Skipped | undefined) => void
-  readonly #sharing: LastAttemptSharing<Fetched>
   #previousLag: number | undefined
   /** The earliest monotonic time at which the latest attempt of a fetch can have been sent. */
   #sentAt = 0
@@ -70,7 +66,6 @@ export class Fetcher {
    */
   constructor(registration: Registration, onSkipped: (skipped: Skipped | undefined) => void) {
     this.#registration = registration
-    this.#sharing = new LastAttemptSharing(registration, this.#consume.bind(this))
     this.#onSkipped = (skipped) => {
       registration.ephemeral?.skipped(skipped)
       onSkipped(skipped)
@@ -85,10 +80,8 @@ export class Fetcher {
    * Returns the monotonic time at which the leases of the latest response began, in milliseconds. The response may be
    * much older than it seems, if this process was paused or its event loop was blocked while the fetch was waiting.
    */
-  leasedAt({ waited_ms, max_deliveries }: Fetched): number {
-    const now = performance.now()
-    // Clusters before 0.4.0 report neither field, so their leases count from now.
-    return max_deliveries === undefined ? now : Math.min(this.#sentAt + (waited_ms ?? 0), now)
+  leasedAt({ waited_ms = 0 }: Fetched): number {
+    return Math.min(this.#sentAt + waited_ms, performance.now())
   }
 
   get isStopped(): boolean {
@@ -113,9 +106,14 @@ export class Fetcher {
    * @throws SluiceError
    */
   async fetch(countMax: number, waitMs: number, holding: object, isInterruptible: boolean): Promise<Fetched> {
-    const { member, leases, ephemeral } = this.#registration
+    const { member, leases, ephemeral, workerName } = this.#registration
     const { signal } = this.#stopping
-    const fields = { member, max_messages: countMax, wait_ms: waitMs }
+    const polling = { member, max_messages: countMax, wait_ms: waitMs }
+    // With `share_last_attempts`, a last attempt runs alone only if its message may have crashed a process.
+    const fields =
+      leases === undefined
+        ? polling
+        : { share_last_attempts: true, worker: workerName, ...polling, ...holding }
     for (;;) {
       const deadline = leases === undefined ? performance.now() + RETRY_MS : Number.POSITIVE_INFINITY
       const idempotencyKey = newKey()
@@ -123,8 +121,8 @@ export class Fetcher {
       try {
         const options = { deadline, waitMs, signal, idempotencyKey, onFailure: this.#onFailure }
         const fetched = await (isInterruptible
-          ? this.#consumeInterruptibly(fields, holding, options)
-          : this.#sharing.consume(fields, holding, options))
+          ? this.#consumeInterruptibly(fields, options)
+          : this.#consume(fields, options))
         ephemeral?.skipped(fetched.skipped)
         ephemeral?.received(fetched.messages)
         return fetched
@@ -152,6 +150,13 @@ export class Fetcher {
       backing_off,
       partitions,
     } = await lagOf(requests, identity, options)
+    if (undelivered === undefined) {
+      // A consumer without leases has only a lag. Its topic also counts as drained once the lag stops changing.
+      const lag = partitions.reduce((sum, partition) => sum + partition.lag, 0)
+      const isSteady = lag === this.#previousLag
+      this.#previousLag = lag
+      return lag === 0 || isSteady
+    }
     // The group is blocked if every remaining message waits for a dead letter (`onDeadLetter: 'block'`). That is an error only
     // when two consecutive checks agree, because a message may have arrived just after the fetch.
     const isBlocked = parked > 0 && undelivered !== 0 && leased === 0 && backing_off === 0
@@ -161,14 +166,8 @@ export class Fetcher {
         `${undelivered} messages of ${identity.topic_name} are blocked by ${parked} dead letters. Redrive or discard the dead letters.`,
         { retriable: false, outcome: 'no' },
       )
-    if (undelivered !== undefined) this.#previousLag = isBlocked ? undelivered : undefined
-    if (undelivered !== undefined) return undelivered === 0
-    // An older cluster reports only the lag, which includes the messages that other members hold. The topic therefore
-    // also counts as drained once the lag stops changing.
-    const lag = partitions.reduce((sum, partition) => sum + partition.lag, 0)
-    const isSteady = lag === this.#previousLag
-    this.#previousLag = lag
-    return lag === 0 || isSteady
+    this.#previousLag = isBlocked ? undelivered : undefined
+    return undelivered === 0
   }
 
   /**
@@ -178,37 +177,42 @@ export class Fetcher {
    */
   async #recall(idempotencyKey: string): Promise<Fetched> {
     const { member, isGroup } = this.#registration
-    if (!isGroup || !canRelease(this.#registration)) return NOTHING
-    const fields = { member, max_messages: 1, wait_ms: 0 }
-    return this.#consume(
-      fields,
-      { has_others: true },
-      { ...cleanupOptions(), idempotencyKey, isRetry: true, onFailure: this.#onFailure },
-    ).catch(() => NOTHING)
+    if (!isGroup) return NOTHING
+    const fields = { member, max_messages: 1, wait_ms: 0, has_others: true }
+    return this.#consume(fields, {
+      ...cleanupOptions(),
+      idempotencyKey,
+      isRetry: true,
+      onFailure: this.#onFailure,
+    }).catch(() => NOTHING)
   }
 
   /**
    * Sends a fetch that `interrupt` can abort. It is then retried without a wait, so that the cluster requeues the
    * messages that it had leased to the aborted request.
    */
-  async #consumeInterruptibly(fields: object, holding: object, options: RequestOptions): Promise<Fetched> {
+  async #consumeInterruptibly(fields: object, options: RequestOptions): Promise<Fetched> {
     const { signal } = (this.#interrupting = new AbortController())
     try {
-      return await this.#sharing.consume(fields, holding, { ...options, signal })
+      return await this.#consume(fields, { ...options, signal })
     } catch (error) {
       if (!signal.aborted || this.isStopped) throw error
       this.#sentAt = performance.now()
-      return this.#sharing.consume({ ...fields, wait_ms: 0 }, holding, {
-        ...options,
-        waitMs: 0,
-        isRetry: true,
-      })
+      return this.#consume(
+        { ...fields, wait_ms: 0 },
+        {
+          ...options,
+          waitMs: 0,
+          isRetry: true,
+        },
+      )
     }
   }
 
-  async #consume(fields: object, newer: object, options: RequestOptions): Promise<Fetched> {
-    const body = { fields, newer }
-    const response = await postWithNewerFields(this.#registration, 'consumer/consume', body, options)
+  async #consume(fields: object, options: RequestOptions): Promise<Fetched> {
+    const { requests, identity } = this.#registration
+    // A literal that starts with a spread and adds properties gets a new hidden class each time, which is far slower.
+    const response = await requests.post('consumer/consume', Object.assign({}, identity, fields), options)
     return response as unknown as Fetched
   }
 }

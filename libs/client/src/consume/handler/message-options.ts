@@ -1,7 +1,7 @@
 import { hasTransaction } from '../../database/transaction-guard.js'
 import { parseRetryAfter } from '../../retry-after.js'
 import { shown } from '../../shown.js'
-import { checkUnknownOptions, warnOnce } from '../../unknown-options.js'
+import { checkUnknownOptions } from '../../unknown-options.js'
 import { checker, hintsFor, number, oneOf } from '../../value-checks.js'
 import type { ExtendOptions, NackOptions, ReleaseOptions } from '../message.js'
 
@@ -31,14 +31,7 @@ const checkExtend = messageChecker('message.extend()', { leaseMs: number(1, DAY_
  */
 export function nackDelayOf(options: NackOptions): number | undefined {
   checkNack(options)
-  const delayMs: unknown = options.delayMs
-  // Programs written for earlier versions may pass null, or digits in a string.
-  if (typeof delayMs !== 'string' || !/^\d+$/.test(delayMs))
-    return delayOf(delayMs ?? undefined, options.retryAfter)
-  warnOnce('message.nack() reads a string in delayMs as milliseconds.', () => USE_RETRY_AFTER, {
-    code: 'SLUICE_AMBIGUOUS_DELAY',
-  })
-  return delayOf(Number(delayMs), options.retryAfter)
+  return delayOf(options.delayMs ?? undefined, options.retryAfter)
 }
 
 /**
@@ -61,7 +54,7 @@ export function leaseMsOf(options: ExtendOptions): number {
 }
 
 /**
- * Warns of an ack's unknown options. Only a plain object counts as options, because released programs may use the method
+ * Warns of an ack's unknown options. Only a plain object counts as options, because a program may use the method
  * as a callback, which receives any value.
  */
 export function checkAckOptions(method: string, options: object): void {

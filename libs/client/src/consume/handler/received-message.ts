@@ -39,8 +39,7 @@ export interface MessageFields {
   readonly has_own_delay?: boolean
   readonly priority?: number
   /**
-   * How many more of the job's leases may expire without failing it. Present only in a group with `maxStalls`, from
-   * version 0.10.0.
+   * How many more of the job's leases may expire without failing it. Present only in a group with `maxStalls`.
    */
   readonly stalls_left?: number
   readonly last_attempt?: boolean
@@ -111,32 +110,16 @@ export class ReceivedMessage implements Message {
     this.#delivery = delivery
   }
 
-  /**
-   * `group`, `priority` and `maxDeliveries` are accessors, because own properties would change the copies and the JSON
-   * of a message in programs written for earlier versions.
-   */
   get group(): string | undefined {
     return this.#delivery.group
-  }
-
-  set group(value: string | undefined) {
-    shadow(this, 'group', value)
   }
 
   get priority(): number {
     return this.#priority
   }
 
-  set priority(value: number) {
-    shadow(this, 'priority', value)
-  }
-
   get maxDeliveries(): number {
     return this.#delivery.ackId === undefined ? 1 : this.#delivery.deliveriesMax
-  }
-
-  set maxDeliveries(value: number) {
-    shadow(this, 'maxDeliveries', value)
   }
 
   get jobId(): string {
@@ -276,12 +259,4 @@ export class ReceivedMessage implements Message {
     const message = `the message at offset ${this.offset} of ${this.partition} ${reason}`
     return new SluiceError('INVALID_MESSAGE', message, { retriable: false, outcome: 'no', cause })
   }
-}
-
-/**
- * Hides a getter behind an own property. Programs written for earlier versions may assign a property whose name a newer
- * getter has taken.
- */
-function shadow(message: Message, name: keyof Message, value: unknown): void {
-  Object.defineProperty(message, name, { value, writable: true, enumerable: true, configurable: true })
 }

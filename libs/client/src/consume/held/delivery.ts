@@ -17,8 +17,7 @@ import { type AttemptFields, expiriesLeft } from './expiries-left.js'
  *
  * If the handler of a `lost` delivery succeeds, the worker reports the loss and marks the delivery as `nacked`, but sends
  * nothing. If a delivery outlasts the timeout of `close()` and its `expiryCost` is a stall, the worker shortens its lease
- * to one second, so the cluster charges it like a crash. A released delivery returns to `prefetched` only if it has not
- * started, and the cluster is too old to release it.
+ * to one second, so the cluster charges it like a crash.
  */
 type DeliveryState = 'prefetched' | 'running' | 'acked' | 'nacked' | 'released' | 'lost'
 
@@ -27,8 +26,7 @@ const NEXT_STATES: Readonly<Record<DeliveryState, readonly DeliveryState[]>> = {
   running: ['acked', 'nacked', 'released', 'lost'],
   acked: [],
   nacked: [],
-  // A delivery that has not started returns to the queue if the cluster is too old to release it.
-  released: ['prefetched'],
+  released: [],
   // If the handler of a lost delivery succeeds, the worker reports the loss and marks it as nacked, but sends no request.
   lost: ['nacked'],
 }
@@ -61,13 +59,6 @@ export class Delivery implements MessageDelivery {
   readonly ownDeliveriesMax: number | undefined
   /** Whether the job was published with a retry delay, which can be 0. */
   readonly hasOwnDelay: boolean
-  /** The group's `maxStalls` at the time of this delivery. The lease records it, so a later change does not apply. */
-  stallsMax: number | undefined
-  /**
-   * Whether the fetch response had `avoid_prefetch`, which warns that a lease expiry would fail some job. Any job of
-   * that response may then have no stall left, even one without `last_attempt`.
-   */
-  mayBeFragile = false
   /** When the lease may expire, in monotonic milliseconds. */
   expiresAt = Number.POSITIVE_INFINITY
   /** The deadline for starting the job, in monotonic milliseconds. */
@@ -104,8 +95,6 @@ export class Delivery implements MessageDelivery {
   result: JobValue | undefined
   /** Whether the ack discards the job. */
   discards = false
-  /** Set if the cluster could not discard the job, and has received a plain ack instead. */
-  isKept: true | undefined
   /** The handler's return value. */
   returned: unknown
   /** The first error that the handler threw or nacked the message with, or that aborted its signal. */
@@ -159,15 +148,11 @@ export class Delivery implements MessageDelivery {
   }
 
   moveTo(state: DeliveryState): void {
-    if (areInvariantsChecked()) {
+    if (areInvariantsChecked())
       invariant(
         NEXT_STATES[this.#state].includes(state),
         `a delivery never moves from ${this.#state} to ${state}`,
       )
-      // A started delivery never returns to the queue. It would be settled a second time, and that request could undo
-      // or contradict the first.
-      invariant(state !== 'prefetched' || !this.wasStarted, 'a delivery starts at most once')
-    }
     this.#state = state
     if (state === 'running') this.wasStarted = true
   }
@@ -205,16 +190,10 @@ export class Delivery implements MessageDelivery {
     return this.message.deliveryCount < this.deliveriesMax
   }
 
-  /**
-   * What the expiry of this lease would cost the job. It is `stall-or-failure` only on a cluster of 0.9.0, which does
-   * not report `stalls_left`. There, the cost is unknown for a job without `last_attempt` whose response had
-   * `avoid_prefetch`. If `close()` interrupts such a job, the worker nacks it, unless it has no attempt left.
-   */
-  get expiryCost(): 'attempt' | 'stall' | 'failure' | 'stall-or-failure' {
+  /** What the expiry of this lease would cost the job. */
+  get expiryCost(): 'attempt' | 'stall' | 'failure' {
     if (this.isIsolated || expiriesLeft(this.#attempt, this) === 0) return 'failure'
-    if (this.#attempt.stalls_left !== undefined) return 'stall'
-    if (this.stallsMax === undefined) return 'attempt'
-    return this.mayBeFragile ? 'stall-or-failure' : 'stall'
+    return this.#attempt.stalls_left === undefined ? 'attempt' : 'stall'
   }
 
   get canExpire(): boolean {
@@ -259,9 +238,7 @@ export class Delivery implements MessageDelivery {
   }
 
   requestSucceeded(): void {
-    this.#resolveAck?.(
-      this.hasTakenEffect === true && this.result?.problem === undefined && this.isKept !== true,
-    )
+    this.#resolveAck?.(this.hasTakenEffect === true && this.result?.problem === undefined)
   }
 
   requestFailed(): void {

@@ -8,13 +8,12 @@ export type AttemptFields = Pick<
 
 export interface GroupLimits {
   readonly deliveriesMax: number
-  readonly stallsMax: number | undefined
+  readonly stallsMax?: number | undefined
 }
 
 /**
  * Returns how many crashes a job survives, from this delivery on. With 0, a crash fails it. With 1, it must run alone
- * after a crash. A cluster of 0.9.0 omits `stalls_left`, so in its groups with `maxStalls` the result is an upper
- * bound.
+ * after a crash.
  */
 export function expiriesLeft(job: AttemptFields, group: GroupLimits): number {
   if (job.stalls_left !== undefined) return job.stalls_left

@@ -222,7 +222,7 @@ export class Leases {
       if (delivery.state === 'running' && delivery.cancellation === undefined)
         delivery.cancel(jobCancelled(delivery))
     const running = lost.filter(({ state }) => state === 'running')
-    // Below feature level 7, the lease of a cancelled job cannot be extended, and looks like a lost one.
+    // A forced cancellation ends the job's lease, which then looks like a lost one.
     for (const delivery of await this.#parts.jobs.findCancelled(running)) {
       if (!this.#held.has(delivery)) continue
       this.delete(delivery)

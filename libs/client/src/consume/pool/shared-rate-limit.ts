@@ -1,7 +1,7 @@
 import { randomInt } from 'node:crypto'
 import type { RequestOptions } from '../../requests/cluster-requests.js'
 import type { Reply } from '../../requests/request.js'
-import { isCode, SluiceError } from '../../sluice-error.js'
+import { SluiceError } from '../../sluice-error.js'
 import type { Consumer } from '../consumer.js'
 import { endsWithin } from '../ends-within.js'
 import { MESSAGES_MAX } from '../options.js'
@@ -82,7 +82,7 @@ export class SharedRateLimit {
       if (signal.aborted) return
       this.#pauseFor(PAUSE_MS.max)
       if (!(error instanceof SluiceError && error.retriable))
-        for (const consumer of this.#parts.consumers) consumer.stopWith(explained(error))
+        for (const consumer of this.#parts.consumers) consumer.stopWith(error)
     } finally {
       this.#inFlight = undefined
     }
@@ -112,10 +112,4 @@ export class SharedRateLimit {
       this.#parts.onChange()
     }, pauseMs)
   }
-}
-
-function explained(error: unknown): unknown {
-  if (!isCode(error, 'ROUTE_NOT_FOUND')) return error
-  const text = 'sharedRateLimit needs Sluice 0.5.0 and feature level 6. Upgrade the cluster.'
-  return new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause: error })
 }

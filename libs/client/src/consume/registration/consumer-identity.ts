@@ -12,7 +12,7 @@ interface Lag {
     readonly lag: number
     readonly last_acked?: { readonly offset: number; readonly log_epoch: number }
   }[]
-  /** The number of messages that were never delivered to the consumer. Clusters before 0.4.0 do not report it. */
+  /** The number of messages that were never delivered to the consumer. Only a consumer with leases has it. */
   readonly undelivered?: number
   readonly leased?: number
   readonly backing_off?: number

@@ -1,17 +1,11 @@
 import { randomBytes } from 'node:crypto'
 import { hostname } from 'node:os'
-import { JobRequests } from '../../jobs/job-requests.js'
 import type { Reply } from '../../requests/request.js'
 import type { RequestOptions, ClusterRequests } from '../../requests/cluster-requests.js'
 import { createTopic } from '../../requests/create-topic.js'
-import { registerEphemeral } from '../../requests/register-ephemeral.js'
 import { emitWarnings } from '../../requests/response-warnings.js'
 import { millisecondsOf } from '../../publish/outgoing-message.js'
 import { isCode, SluiceError } from '../../sluice-error.js'
-import { warnOnce } from '../../unknown-options.js'
-import { assumedSettingsOf } from '../compat/legacy-cluster.js'
-import { withOtherTopics } from '../compat/other-topics.js'
-import { checkSupported } from '../compat/unsupported.js'
 import type { ConsumerIdentity } from './consumer-identity.js'
 import { type AbortableOptions, EphemeralConsumer, type EphemeralTerms } from './ephemeral-consumer.js'
 import type { ConsumerOptions, WorkOptions } from '../options.js'
@@ -22,8 +16,6 @@ interface LeaseSettings {
   readonly leaseMs: number
   readonly deliveriesMax: number
   readonly stallsMax?: number | undefined
-  /** Whether the cluster is older than 0.4.0. Only the folder `compat` reads it. */
-  readonly isLegacy: boolean
   readonly isRateLimited: boolean
   readonly isFair?: boolean
   readonly isUnordered?: boolean
@@ -38,11 +30,9 @@ export interface Registration {
   /** The consumer's id and topic. The id changes when an ephemeral consumer registers again. */
   readonly identity: ConsumerIdentity
   readonly ephemeral: EphemeralConsumer | undefined
-  /** The id of the cluster. Clusters before 0.4.0 do not report it. */
-  readonly clusterId: string | undefined
-  /** The topic's creation time, a slash, and an id of the cluster's latest restore. Clusters before 0.5.0 do not report it. */
+  readonly clusterId: string
+  /** The topic's creation time, a slash, and an id of the cluster's latest restore. Undefined without leases. */
   readonly lineage?: string | undefined
-  readonly acceptsMayWait?: boolean
   readonly isGroup: boolean
   readonly group?: string | undefined
   readonly workerName?: string | undefined
@@ -58,14 +48,9 @@ export interface RegistrationRequest {
   readonly requests: ClusterRequests
   readonly timeoutMs: number
   readonly topic: string
-  readonly options: ConsumerOptions & Pick<WorkOptions, 'results' | 'onError'>
+  readonly options: ConsumerOptions & Pick<WorkOptions, 'onError'>
   /** The worker's other topics. A new group starts paused if it is paused in all of those that have it. */
   readonly otherTopics?: readonly string[] | undefined
-  /**
-   * Whether the request only creates the group. It then waits for the cluster no longer than the creation of a topic
-   * does.
-   */
-  readonly isSetup?: boolean
 }
 
 /** The timeout of a cleanup request after a consumer has stopped. */
@@ -76,7 +61,7 @@ export const CLEANUP_MS = 2000
  * @throws SluiceError, or the abort reason of `signal`
  */
 export async function register(request: RegistrationRequest, signal: AbortSignal): Promise<Registration> {
-  const { requests, timeoutMs, topic, options } = request
+  const { requests, timeoutMs, topic, options, otherTopics = [] } = request
   const { group } = options
   const from = options.from ?? undefined
   const hasLeases =
@@ -86,22 +71,16 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
   const body = {
     topic_name: topic,
     start: from === undefined ? undefined : startOf(from),
-    auto_offset_reset: offsetResetOf(options.autoOffsetReset),
+    auto_offset_reset: options.autoOffsetReset,
+    other_topics: otherTopics.length === 0 ? undefined : otherTopics,
     ...(hasLeases ? { group, ack: 'each', ...groupFields(options) } : {}),
   }
   const nextOptions = (): AbortableOptions => {
     const deadline = performance.now() + timeoutMs
-    return request.isSetup === true
-      ? { ...requests.startup.forSetup(deadline), isPaced: true, signal }
-      : { ...requests.startup.forConsumer(deadline, options.onError ?? undefined), signal }
+    return { ...requests.startup.forConsumer(deadline, options.onError ?? undefined), signal }
   }
   const requestOptions = nextOptions()
-  if (options.results === true)
-    await requireJobs(new JobRequests(requests, { topic, group: group! }), requestOptions)
-  const join = (given: RequestOptions): Promise<Reply> =>
-    withOtherTopics(request.otherTopics ?? [], (fields) =>
-      requests.post('consumer/register', { ...body, ...fields }, given),
-    )
+  const join = (given: RequestOptions): Promise<Reply> => requests.post('consumer/register', body, given)
   const post = (): Promise<Reply> =>
     group === undefined
       ? registerStandalone(requests, { fields: body, hasLeases }, requestOptions)
@@ -109,7 +88,6 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
         ? registerSuccessor(() => join(nextOptions()))
         : join(requestOptions)
   const response = await post().catch(async (error: unknown) => {
-    checkSupported(error, options)
     if (from === 'kafka' || isGroupStart(from)) throw error
     // A missing topic is created for a group, which may start before the first publish. Without a group, the topic's name is
     // more likely misspelt.
@@ -128,7 +106,7 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
   })
   emitWarnings(response)
   const settings = response['settings'] as ReportedSettings | undefined
-  const order = settings?.order ?? options.order
+  const order = settings?.order
   const isPartitionOrdered = order === 'partition'
   const identity = { consumer_id: Number(response['consumer_id']), topic_name: topic }
   const terms = response['ephemeral'] as EphemeralTerms | undefined
@@ -149,16 +127,15 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
       return ephemeral?.identity ?? identity
     },
     ephemeral,
-    clusterId: response['cluster_id'] as string | undefined,
+    clusterId: response['cluster_id'] as string,
     lineage: response['topic_lineage'] as string | undefined,
-    acceptsMayWait: response['accepts_may_wait'] === true,
     isGroup: group !== undefined,
     group,
     workerName: group === undefined ? undefined : (options.workerName ?? processName()),
     member: group !== undefined && isPartitionOrdered ? newMember() : undefined,
     isPartitionOrdered,
     isTimeOrdered: order === 'time',
-    leases: hasLeases ? leaseSettingsOf(settings, options) : undefined,
+    leases: hasLeases ? leaseSettingsOf(settings!, options) : undefined,
   }
   if (isOffset(from))
     await startAtOffset(requests, identity, from.offset, requestOptions).then(
@@ -171,29 +148,18 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
   return registration
 }
 
-/**
- * Throws if the cluster cannot store results, before anything is registered. A missing topic or group is no error here,
- * because the cluster checks its support for results before it looks for the group.
- */
-async function requireJobs(jobs: JobRequests, options: RequestOptions): Promise<void> {
-  await jobs.checkGroup(options).catch((error: unknown) => {
-    if (!isCode(error, 'TOPIC_NOT_FOUND') && !isCode(error, 'GROUP_NOT_FOUND')) throw error
-  })
-}
-
 function registerStandalone(
   requests: ClusterRequests,
   { fields, hasLeases }: { readonly fields: object; readonly hasLeases: boolean },
   { signal, ...limits }: AbortableOptions,
 ): Promise<Reply> {
+  // A consumer with leases is not ephemeral, because a new registration could not restore its acknowledgements, its
+  // delivery counts or the owner of its dead letters.
+  const body = hasLeases ? fields : { ...fields, ephemeral: true }
   // An abort takes effect only after `CLEANUP_MS`, because the consumer cannot be deregistered without the response.
-  return withLateAbort(signal, CLEANUP_MS, async (late) => {
-    const options = { ...limits, signal: late }
-    // A consumer with leases is not ephemeral, because a new registration could not restore its acknowledgements, its
-    // delivery counts or the owner of its dead letters.
-    if (hasLeases) return requests.post('consumer/register', fields, options)
-    return (await registerEphemeral(requests, 'consumer/register', { fields }, options)).response
-  })
+  return withLateAbort(signal, CLEANUP_MS, (late) =>
+    requests.post('consumer/register', body, { ...limits, signal: late }),
+  )
 }
 
 /**
@@ -238,18 +204,16 @@ interface ReportedSettings {
   readonly key_rate_limit?: number
 }
 
-function leaseSettingsOf(reported: ReportedSettings | undefined, options: ConsumerOptions): LeaseSettings {
-  const assumed = assumedSettingsOf(options)
+function leaseSettingsOf(reported: ReportedSettings, options: ConsumerOptions): LeaseSettings {
   return {
-    leaseMs: reported?.lease_ms ?? assumed.leaseMs,
-    deliveriesMax: reported?.deliveries_max ?? assumed.deliveriesMax,
-    stallsMax: reported?.max_stalls,
-    isLegacy: reported === undefined,
-    isRateLimited: reported?.rate_limit !== undefined,
-    isFair: reported?.order === 'fair',
-    isUnordered: reported?.order === 'any',
-    hasKeyLimits: (reported?.key_concurrency ?? reported?.key_rate_limit) !== undefined,
-    lacksBackoff: reported?.retry_delay_ms === 0 && (options.retryDelayMs ?? undefined) === undefined,
+    leaseMs: reported.lease_ms,
+    deliveriesMax: reported.deliveries_max,
+    stallsMax: reported.max_stalls,
+    isRateLimited: reported.rate_limit !== undefined,
+    isFair: reported.order === 'fair',
+    isUnordered: reported.order === 'any',
+    hasKeyLimits: (reported.key_concurrency ?? reported.key_rate_limit) !== undefined,
+    lacksBackoff: reported.retry_delay_ms === 0 && (options.retryDelayMs ?? undefined) === undefined,
   }
 }
 
@@ -263,7 +227,7 @@ export function groupFields(options: ConsumerOptions): object {
     order: options.order,
     window_ms: options.windowMs,
     lease_ms: options.leaseMs,
-    deliveries_max: options.maxDeliveries ?? options.deliveriesMax,
+    max_deliveries: options.maxDeliveries,
     max_stalls: options.maxStalls,
     dead_letter_topic: options.deadLetterTopic,
     on_dead_letter: options.onDeadLetter,
@@ -301,12 +265,6 @@ function processName(): string {
     .replaceAll(/[^A-Za-z0-9-]/g, '-')
     .slice(0, 53)
   return `${host}-${process.pid}`
-}
-
-function offsetResetOf(value: string | undefined): string | undefined {
-  if (value !== 'latest') return value
-  warnOnce("autoOffsetReset: 'latest' is ignored.", () => "To start with new messages, use from: 'latest'.")
-  return undefined
 }
 
 /**

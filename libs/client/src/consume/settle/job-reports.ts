@@ -1,4 +1,4 @@
-import { JobRequests, jobsUnsupported, WATCHED_JOBS_MAX } from '../../jobs/job-requests.js'
+import { JobRequests, WATCHED_JOBS_MAX } from '../../jobs/job-requests.js'
 import type { JobFields } from '../../jobs/job-status.js'
 import type { RequestOptions } from '../../requests/cluster-requests.js'
 import { textBody } from '../../requests/request.js'
@@ -9,10 +9,8 @@ import type { Delivery } from '../held/delivery.js'
 import {
   encodeProgress,
   encodeResult,
-  isUnsupported,
   type JobValue,
   jsonByAckId,
-  NO_RESULT,
   RESULT_SCHEMA,
   sendValues,
   unstorable,
@@ -54,13 +52,8 @@ export class JobReports {
     this.#parts = parts
   }
 
-  /**
-   * Whether the consumer's jobs can be cancelled. That needs a group, and a cluster from 0.5.0 on, which is one that
-   * reports a lineage.
-   */
   get areCancellable(): boolean {
-    const { group, lineage } = this.#parts.registration
-    return group !== undefined && lineage !== undefined
+    return this.#parts.registration.isGroup
   }
 
   /** A client for the job API of this consumer's topic and group. Only a consumer with a group may use it. */
@@ -95,8 +88,8 @@ export class JobReports {
   }
 
   /**
-   * Sends the acks of deliveries together with their results, or with `discard`. If the cluster rejects a result, or
-   * does not support results or discards, that is reported, and the job is still acked.
+   * Sends the acks of deliveries together with their results, or with `discard`. If the cluster rejects a result,
+   * that is reported, and the job is still acked.
    */
   ack(
     deliveries: readonly Delivery[],
@@ -104,36 +97,23 @@ export class JobReports {
     onLost: (error: unknown, part: readonly Delivery[]) => void,
   ): Promise<void> {
     const { registration, signal } = this.#parts
-    const post = (part: readonly Delivery[], values: string): Promise<void> =>
+    const post = (part: readonly Delivery[]): Promise<void> =>
       this.#post(
         'ack',
         part,
-        { fields, values },
+        { fields, values: resultFields(part) },
         { deadline: performance.now() + registration.timeoutMs, signal },
       )
-    for (const delivery of deliveries) if (delivery.isKept !== true) this.#reportResult(delivery)
+    for (const delivery of deliveries) this.#reportResult(delivery)
     return sendValues(deliveries, {
       bytesOf: ({ result }) => result?.bytes ?? 0,
-      send: (part) => post(part, resultFields(part)),
+      send: post,
       onRejected: (delivery, problem) => {
         delivery.result = unstorable(problem)
         this.#reportResult(delivery)
-        return post([delivery], resultFields([delivery])).catch((error: unknown) => onLost(error, [delivery]))
+        return post([delivery]).catch((error: unknown) => onLost(error, [delivery]))
       },
-      onError: async (error, part) => {
-        if (fields.discard === true && isUnsupported(error)) {
-          // The cluster cannot discard the jobs, so they get a plain ack. Without one, they would run again.
-          for (const delivery of part) {
-            delivery.isKept = true
-            this.#report(notDiscarded(delivery, error), delivery)
-          }
-          await this.ack(part, { log_epoch: fields.log_epoch }, onLost)
-        } else if (isUnsupported(error)) {
-          for (const delivery of part)
-            if (delivery.result !== NO_RESULT) this.#report(jobsUnsupported(error), delivery)
-          await post(part, '').catch((second: unknown) => onLost(second, part))
-        } else onLost(error, part)
-      },
+      onError: onLost,
     })
   }
 
@@ -150,11 +130,7 @@ export class JobReports {
         return this.#post('extend', part, { fields: {}, values }, options)
       },
       onRejected: (delivery, problem) => this.#rejectProgress(delivery, problem),
-      onError: async (error, part) => {
-        if (isUnsupported(error))
-          for (const delivery of part) this.#reportOnce(jobsUnsupported(error), delivery)
-        else await onError(error, part)
-      },
+      onError,
     })
   }
 
@@ -211,13 +187,10 @@ export class JobReports {
   }
 
   #rejectProgress(delivery: Delivery, problem: string): void {
-    const text = `The progress of job ${delivery.message.jobId} is not stored: ${problem}`
-    this.#reportOnce(new SluiceError('INVALID_PROGRESS', text, { retriable: false, outcome: 'no' }), delivery)
-  }
-
-  #reportOnce(error: SluiceError, delivery: Delivery): void {
-    if (!this.#warned.has(delivery)) this.#report(error, delivery)
+    if (this.#warned.has(delivery)) return
     this.#warned.add(delivery)
+    const text = `The progress of job ${delivery.message.jobId} is not stored: ${problem}`
+    this.#report(new SluiceError('INVALID_PROGRESS', text, { retriable: false, outcome: 'no' }), delivery)
   }
 
   #report(error: SluiceError, { message }: Delivery): void {
@@ -226,11 +199,6 @@ export class JobReports {
       options.onError ? options.onError(error, message) : console.error(`Sluice: ${error.message}`),
     )
   }
-}
-
-function notDiscarded({ message }: Delivery, cause: unknown): SluiceError {
-  const text = `Job ${message.jobId} completes, but is not discarded: that needs Sluice 0.10.0 and feature level 11. Upgrade the cluster.`
-  return new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause })
 }
 
 function resultFields(deliveries: readonly Delivery[]): string {

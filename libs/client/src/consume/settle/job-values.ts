@@ -1,5 +1,4 @@
 import { jsonOf } from '../../publish/value-json.js'
-import { needsUpgrade } from '../../requests/compat/needs-upgrade.js'
 import { isCode } from '../../sluice-error.js'
 import { type StandardSchema, validate } from '../../standard-schema.js'
 import { UNMATCHED } from '../handler/batch-results.js'
@@ -86,15 +85,8 @@ export async function sendValues<Item>(items: readonly Item[], sender: Sender<It
   await sendValues(items.slice(half), sender)
 }
 
-export function isUnsupported(error: unknown): boolean {
-  return isCode(error, 'UNSUPPORTED_VERSION') || needsUpgrade(error)
-}
-
 function isRejection(error: unknown): boolean {
-  return (
-    !isUnsupported(error) &&
-    ['INVALID_REQUEST', 'MALFORMED_JSON', 'PAYLOAD_TOO_LARGE'].some((code) => isCode(error, code))
-  )
+  return ['INVALID_REQUEST', 'MALFORMED_JSON', 'PAYLOAD_TOO_LARGE'].some((code) => isCode(error, code))
 }
 
 function encode(value: unknown, bytesMax: number, schema: StandardSchema | undefined): JobValue {

@@ -105,9 +105,8 @@ export class OutcomeHooks {
   }
 
   expectNack(delivery: Delivery, failure: Failure | undefined): void {
-    // Not every nack is a failure: a nack also ends a cancelled job, and replaces a release on an older cluster.
-    const hasFailed = delivery.state === 'nacked' && delivery.cancellation === undefined
-    if (!hasFailed || this.#parts.callbacks.onFailed === undefined) return
+    // Not every nack is a failure: a nack also ends a cancelled job.
+    if (delivery.cancellation !== undefined || this.#parts.callbacks.onFailed === undefined) return
     const mayExpire = delivery.canExpire && delivery.hasAttemptsLeft && failure?.isUnrecoverable !== true
     this.#unconfirmed.set(delivery, { kind: 'failed', failure, mayExpire })
   }

@@ -43,10 +43,7 @@ export class PendingNacks {
   }
 
   add(delivery: Delivery, delayMs: number | undefined): void {
-    // The time until the deadline is also computed from `startBy`, because `slackMsWith` needs the group's retry delay,
-    // which a delivery does not report below feature level 9.
-    const untilDeadlineMs = (delivery.startBy ?? Infinity) - performance.now() - (delayMs ?? 0)
-    const shareMs = Math.ceil(Math.min(delivery.slackMsWith(delayMs), untilDeadlineMs) * LATENESS_SHARE_MAX)
+    const shareMs = Math.ceil(delivery.slackMsWith(delayMs) * LATENESS_SHARE_MAX)
     const latenessMs = delivery.isLastAttempt ? WAIT_MS_MAX : Math.max(Math.min(shareMs, LATENESS_MS_MAX), 1)
     const waitMs = Math.min(Math.max(latenessMs, delayMs ?? 0), WAIT_MS_MAX)
     const timer = setTimeout(() => this.send(delivery), waitMs)

@@ -2,7 +2,6 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { invariant } from '../../invariant.js'
 import type { Reply } from '../../requests/request.js'
 import { isCode, SluiceError } from '../../sluice-error.js'
-import { warnOnce } from '../../unknown-options.js'
 import { recordEffects } from './confirmation.js'
 import type { Delivery } from '../held/delivery.js'
 import type { Failure } from '../handler/failure.js'
@@ -10,9 +9,6 @@ import type { JobReports } from './job-reports.js'
 import { NO_RESULT } from './job-values.js'
 import { extensionsOf } from '../held/leases.js'
 import { FALLBACK_DELAY_MS } from '../handler/message-options.js'
-import { canRelease } from '../compat/legacy-cluster.js'
-import { postWithNewerFields } from '../compat/newer-fields.js'
-import { isSupported } from '../compat/unsupported.js'
 import { MESSAGES_MAX } from '../options.js'
 import type { OutcomeHooks } from './outcome-hooks.js'
 import type { Registration } from '../registration/registration.js'
@@ -27,8 +23,6 @@ export interface SettlementsParts {
    * expire.
    */
   readonly onLost: (error: SluiceError) => void
-  /** Called with the deliveries that could not be released, because the cluster's version has no release operation. */
-  readonly onUnreleased: (deliveries: readonly Delivery[]) => void
   /** Returns true if nothing in the consumer would wait for the response to an ack that is sent now. */
   readonly mayAckWait: () => boolean
   /** Called when `isSending` has become false, or `isIdle` true. */
@@ -49,9 +43,6 @@ const REST_OF_BATCH_DELAY_MS = 1000
 const QUEUED_RESULT_BYTES_MAX = 1024 * 1024
 /** The lease to which `stall` shortens a delivery. It is the shortest that an extension accepts. */
 const STALL_LEASE_MS = 1000
-const NOT_POSTPONED =
-  'Postponing a message requires feature level 6, so it was nacked with the delay, which used up an attempt.'
-const UPGRADE = 'Upgrade the cluster and raise its feature level.'
 
 type Send = (deliveries: readonly Delivery[]) => Promise<unknown>
 
@@ -67,12 +58,10 @@ export class Settlements {
   /** Resolves the `nacked` of each delivery whose nack is queued or in flight. */
   readonly #awaited = new Map<Delivery, () => void>()
   #queuedResultBytes = 0
-  #acceptsMayWait: boolean
   #hasDeferredAck = false
 
   constructor(parts: SettlementsParts) {
     this.#parts = parts
-    this.#acceptsMayWait = parts.registration.acceptsMayWait === true
   }
 
   get isIdle(): boolean {
@@ -106,14 +95,16 @@ export class Settlements {
         this.#parts.jobs.ack(all, { log_epoch: logEpoch }, this.#lose),
       )
     else if (logEpoch === undefined) this.#enqueue('ack', delivery, this.#sendAck)
-    else
-      this.#enqueue(`ack ${logEpoch}`, delivery, (all) => this.#post('ack', all, {}, { log_epoch: logEpoch }))
+    else this.#enqueue(`ack ${logEpoch}`, delivery, (all) => this.#post('ack', all, { log_epoch: logEpoch }))
   }
 
   release(delivery: Delivery, delayMs = 0): void {
     // The release of a running delivery would let its job be redelivered while it runs. The same holds for a stall and
-    // a nack.
-    invariant(isReturned(delivery), 'a release is sent only for a nacked or released delivery')
+    // a nack. A nacked delivery is released if its handler has passed invalid options.
+    invariant(
+      delivery.state === 'released' || delivery.state === 'nacked',
+      'a release is sent only for a nacked or released delivery',
+    )
     if (delivery.wasStarted) delivery.isRedelivered = true
     if (delayMs === 0) this.#enqueue('release', delivery, this.#sendRelease)
     else this.#enqueue(`release ${delayMs}`, delivery, (deliveries) => this.#postpone(deliveries, delayMs))
@@ -121,7 +112,7 @@ export class Settlements {
 
   /** Ends an attempt with a stall. Only the expiry of a lease uses a stall, so this shortens the lease to its minimum. */
   stall(delivery: Delivery): void {
-    invariant(isReturned(delivery), 'a stall is sent only for a nacked or released delivery')
+    invariant(delivery.state === 'nacked', 'a stall is sent only for a nacked delivery')
     delivery.isRedelivered = true
     this.#enqueue('stall', delivery, this.#sendStall)
   }
@@ -133,7 +124,7 @@ export class Settlements {
    * @param delayMs the delay before redelivery, or undefined for the consumer group's retry delay
    */
   nack(delivery: Delivery, failure: Failure | undefined, delayMs: number | undefined): void {
-    invariant(isReturned(delivery), 'a nack is sent only for a nacked or released delivery')
+    invariant(delivery.state === 'nacked', 'a nack is sent only for a nacked delivery')
     const { rejectedCall } = delivery
     if ((delayMs ?? 0) > 0 || failure?.isUnrecoverable === true) this.#nack(delivery, failure, delayMs)
     else if (rejectedCall === 'release') this.release(delivery, FALLBACK_DELAY_MS)
@@ -149,24 +140,21 @@ export class Settlements {
     this.#parts.hooks?.expectNack(delivery, failure)
     if (isLast || delivery.canExpire)
       delivery.nacked = new Promise((resolve) => this.#awaited.set(delivery, resolve))
-    const fields = { error: failure?.error, delay_ms: delayMs }
-    const newer = { stack: failure?.stack }
+    const fields = {
+      error: failure?.error,
+      stack: failure?.stack,
+      delay_ms: delayMs,
+      dead_letter: failure?.isUnrecoverable === true ? true : undefined,
+    }
     // Nacks that no retry follows have their own queue, because the cluster responds only once their dead letters are
     // stored, which would hold back the other nacks.
     this.#enqueue(JSON.stringify([failure, delayMs, isLast]), delivery, async (deliveries) => {
       // The extensions in flight end first, because one that arrived after the nack would replace its delay.
       await extensionsOf(deliveries)
-      const nack = async (more?: object): Promise<void> => {
-        const final = new Set(
-          (await this.#post('nack', deliveries, fields, { ...newer, ...more }))['final'] as
-            | readonly unknown[]
-            | undefined,
-        )
-        for (const one of deliveries) if (final.has(one.ackId)) one.isRedelivered = false
-      }
       try {
-        if (failure?.isUnrecoverable !== true || !(await isSupported(nack({ dead_letter: true }))))
-          await nack()
+        const reply = await this.#post('nack', deliveries, fields)
+        const final = new Set(reply['final'] as readonly unknown[] | undefined)
+        for (const one of deliveries) if (final.has(one.ackId)) one.isRedelivered = false
       } finally {
         for (const one of deliveries) {
           this.#awaited.get(one)?.()
@@ -189,12 +177,7 @@ export class Settlements {
     try {
       await this.#post('ack', deliveries, { may_wait: true })
     } catch (error) {
-      // The acks are resent without `may_wait` if that field is rejected. During an upgrade, the request may reach an
-      // older read manager than the registration did.
-      if (error instanceof SluiceError && error.response['field'] === 'may_wait') {
-        this.#acceptsMayWait = false
-        for (const delivery of deliveries) this.ack(delivery)
-      } else this.#lose(error, deliveries)
+      this.#lose(error, deliveries)
     }
     this.#hasDeferredAck = false
     if (this.isIdle) this.#parts.onIdle()
@@ -203,8 +186,7 @@ export class Settlements {
   readonly #sendRelease: Send = async (deliveries) => {
     await extensionsOf(deliveries)
     try {
-      if (!canRelease(this.#parts.registration) || !(await isSupported(this.#post('release', deliveries))))
-        this.#parts.onUnreleased(deliveries)
+      await this.#post('release', deliveries)
     } catch (error) {
       // An expired lease is no error here: its message is already available to others, which is all that a release would do.
       if (!isCode(error, 'LEASE_EXPIRED')) throw error
@@ -224,14 +206,7 @@ export class Settlements {
 
   async #postpone(deliveries: readonly Delivery[], delayMs: number): Promise<void> {
     await extensionsOf(deliveries)
-    if (await isSupported(this.#post('release', deliveries, { delay_ms: delayMs }))) return
-    await this.#post('nack', deliveries, { delay_ms: delayMs, error: NOT_POSTPONED })
-    // The error is also a warning, because a loop may have no callback that would receive it.
-    warnOnce(NOT_POSTPONED, () => UPGRADE, { code: 'SLUICE_NOT_POSTPONED' })
-    throw new SluiceError('UNSUPPORTED_VERSION', `${NOT_POSTPONED} ${UPGRADE}`, {
-      retriable: false,
-      outcome: 'no',
-    })
+    await this.#post('release', deliveries, { delay_ms: delayMs })
   }
 
   #enqueue(kind: string, delivery: Delivery, send: Send): void {
@@ -261,7 +236,7 @@ export class Settlements {
   }
 
   #mayDefer(acked: readonly Delivery[]): boolean {
-    return this.#acceptsMayWait && !this.#hasDeferredAck && this.#parts.mayAckWait() && !acked.some(isAwaited)
+    return !this.#hasDeferredAck && this.#parts.mayAckWait() && !acked.some(isAwaited)
   }
 
   #dequeue(queue: Delivery[]): readonly Delivery[] {
@@ -285,23 +260,14 @@ export class Settlements {
     await jobs.sendProgress(progress, { deadline, signal }, () => Promise.resolve())
   }
 
-  async #post(action: string, deliveries: readonly Delivery[], more = {}, newer = {}): Promise<Reply> {
+  async #post(action: string, deliveries: readonly Delivery[], more = {}): Promise<Reply> {
     const { registration, signal } = this.#parts
-    const fields = { ack_ids: deliveries.map(({ ackId }) => ackId), ...more }
+    const fields = { ack_ids: deliveries.map(({ ackId }) => ackId), ...registration.identity, ...more }
     const deadline = performance.now() + registration.timeoutMs
-    const path = `consumer/${action}`
-    const reply = await postWithNewerFields(registration, path, { fields, newer }, { deadline, signal })
+    const reply = await registration.requests.post(`consumer/${action}`, fields, { deadline, signal })
     recordEffects(deliveries, reply)
     return reply
   }
-}
-
-/**
- * Returns whether a delivery is nacked or released. Either state allows either request: a nack replaces a release on an
- * older cluster, and a release can replace the nack that follows invalid options.
- */
-function isReturned({ state }: Delivery): boolean {
-  return state === 'nacked' || state === 'released'
 }
 
 function isAwaited({ isAckAwaited }: Delivery): boolean {

@@ -1,5 +1,3 @@
-import { canRelease } from '../compat/legacy-cluster.js'
-import { keepOrNack } from '../compat/unreleased.js'
 import type { Capacity, FetchPolicy } from '../fetch/fetch-policy.js'
 import { type Failure, failureOf } from '../handler/failure.js'
 import type { Delivery, DeliveryOwner } from '../held/delivery.js'
@@ -14,9 +12,7 @@ import { Settlements, type SettlementsParts } from './settlements.js'
 import { Surplus, type SurplusParts } from './surplus.js'
 
 interface SettlerParts
-  extends
-    Omit<SettlementsParts, 'onUnreleased' | 'onIdle' | 'onRoom'>,
-    Pick<SurplusParts, 'neededCount' | 'onRelease'> {
+  extends Omit<SettlementsParts, 'onIdle' | 'onRoom'>, Pick<SurplusParts, 'neededCount' | 'onRelease'> {
   readonly kind: 'worker' | 'loop'
   readonly capacity: Pick<Capacity, 'prefetch'>
   readonly policy: Pick<FetchPolicy, 'deliveriesMax'>
@@ -55,19 +51,13 @@ export class Settler implements DeliveryOwner {
     this.#leases = leases
     const settling = {
       ...parts,
-      onUnreleased: (deliveries: readonly Delivery[]) =>
-        keepOrNack(deliveries, {
-          mayKeep: !lifecycle.isClosing,
-          keep: (delivery) => this.#keep([delivery]),
-          nack: (delivery) => this.#settlements.nack(delivery, undefined, 0),
-        }),
       onIdle: lifecycle.wake,
       onRoom: lifecycle.wake,
     }
     this.#settlements = new Settlements(settling)
     this.surplus =
-      registration.isGroup && canRelease(registration) && capacity.prefetch !== 'fixed'
-        ? new Surplus({ ...settling, leases: leases!, onKept: (deliveries) => this.#keep(deliveries) })
+      registration.isGroup && capacity.prefetch !== 'fixed'
+        ? new Surplus({ ...settling, leases: leases! })
         : undefined
   }
 
@@ -166,7 +156,6 @@ export class Settler implements DeliveryOwner {
   }
 
   releasePrefetched(isReleased: (delivery: Delivery) => boolean): void {
-    this.surplus?.abandon(isReleased)
     this.releaseAll(this.#parts.held.remove(isReleased))
     this.#parts.lifecycle.wake()
   }
@@ -196,11 +185,8 @@ export class Settler implements DeliveryOwner {
    * is left to expire. Any other job is nacked, which stores the reason, and retries the job if it has attempts left.
    */
   #interrupt(delivery: Delivery, reason: Error): void {
-    const { expiryCost, hasAttemptsLeft, cancellation } = delivery
-    // If the cost of an expiry is unknown, the lease is left to expire only when the job has no attempt left, because a
-    // nack would then certainly fail the job.
-    const usesStall = expiryCost === 'stall' || (expiryCost === 'stall-or-failure' && !hasAttemptsLeft)
-    if (usesStall && cancellation === undefined) this.#settlements.stall(delivery)
+    if (delivery.expiryCost === 'stall' && delivery.cancellation === undefined)
+      this.#settlements.stall(delivery)
     else this.#settlements.nack(delivery, { error: reason.message }, 0)
     this.#holdBackPartition(delivery)
   }
@@ -228,14 +214,6 @@ export class Settler implements DeliveryOwner {
   #markFollowers({ message: { partition, offset } }: Delivery): void {
     for (const other of this.#parts.held.runningIn(partition))
       if (other.message.partition === partition && other.message.offset > offset) other.followsFailure = true
-  }
-
-  #keep(deliveries: readonly Delivery[]): void {
-    for (const delivery of deliveries) {
-      delivery.moveTo('prefetched')
-      this.#leases!.add(delivery)
-    }
-    this.#parts.held.add(deliveries)
   }
 }
 

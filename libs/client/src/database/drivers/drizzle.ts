@@ -64,7 +64,7 @@ async function recreateError(transaction: Drizzle, caught: CaughtError, statemen
   if (cause === undefined) return undefined
   const session = sessionOn(transaction, { unsafe: () => Promise.reject(cause) })
   const failing = Object.create(transaction, { session: { value: session } }) as Drizzle
-  // Since 0.8.0, applications can read the SQLSTATE without unwrapping the error.
+  // Applications can read the SQLSTATE without unwrapping the error.
   return failing
     .execute(statement)
     .catch((error: unknown) => Object.assign(error as Error, { code: caught.code }))

@@ -62,7 +62,7 @@ export const prisma: Driver<Prisma> = {
   },
 }
 
-/** Has the shape of a failed raw query, except that `code` is the SQLSTATE, as it is since 0.8.0, instead of P2010. */
+/** Has the shape of a failed raw query, except that `code` is the SQLSTATE instead of P2010. */
 function requestError(transaction: Prisma, { code, message }: CaughtError): unknown {
   const cause = { kind: 'postgres', code, message, originalCode: code, originalMessage: message }
   const driverAdapterError = Object.assign(new Error(message, { cause }), { name: 'DriverAdapterError' })

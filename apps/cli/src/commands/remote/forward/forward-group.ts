@@ -5,7 +5,7 @@ import type { SettingFlags } from '../topic-flags.js'
 
 /** The retries of a new group last 21 to 43 minutes. */
 const NEW_GROUP: GroupOptions = {
-  deliveriesMax: 10,
+  maxDeliveries: 10,
   retryDelayMs: 5000,
   retryBackoff: 'exponential',
   retryJitter: true,

@@ -6,7 +6,7 @@ import { createCommandContext } from './commands/command-context.js'
 import { loadEnvFile } from './settings/env-file.js'
 import { groupCommands } from './help-groups.js'
 import { isInstalledPackage } from './installation.js'
-import { retryFlagAdvice } from './retry-advice.js'
+import { unknownFlagAdvice } from './flag-advice.js'
 import {
   addBrokerCommand,
   addStartCommand,
@@ -43,9 +43,7 @@ export function createProgram(context = createCommandContext()): Command {
   const program = new Command('sluice')
     .description('Run and manage Sluice, a pub/sub message broker.')
     .version(BUILD_VERSION, '-v, --version')
-    // Keeps the help wrapped at 80 columns even next to a flag with two long names.
-    .configureHelp({ minWidthToWrap: 30 })
-    .configureOutput({ outputError: (text, write) => write(text + retryFlagAdvice(text)) })
+    .configureOutput({ outputError: (text, write) => write(text + unknownFlagAdvice(text)) })
     .hook('preAction', (_, command) => context.setFlags(command.optsWithGlobals()))
 
   addStartCommand(program, context)

@@ -10,9 +10,3 @@ export function retryAdvice(name: string): string | undefined {
     `For retries, use sluice group alter ${FLAGS[setting]}, or the same flag of sluice produce or sluice schedule set`
   )
 }
-
-/** Returns a line to append to one of Commander's errors, or an empty string. */
-export function retryFlagAdvice(error: string): string {
-  const advice = retryAdvice(/unknown option '--([\w-]+)/.exec(error)?.[1] ?? '')
-  return advice === undefined ? '' : `${advice}\n`
-}

@@ -55,11 +55,6 @@ describe('the check of the Kafka addresses', () => {
     const { findings } = await checkKafka(mixed, true, reaching(101, 201))
     expect(findings).toMatchObject([{ code: 'kafka-listener-missing', subject: 'broker/3' }])
   })
-
-  test('is skipped for a cluster whose version does not report listeners', async () => {
-    const older = { broker_id: 1, status: 'alive', state: 'active', version: '0.3.0' } as BrokerView
-    expect(await checkKafka([older], true, reaching())).toMatchObject({ findings: [], isSkipped: true })
-  })
 })
 
 describe('the Kafka probe', () => {

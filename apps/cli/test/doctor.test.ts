@@ -266,7 +266,6 @@ test.each([
   [false, 2, ['transact-scope-optional']],
   [false, 1, []],
   [true, 2, []],
-  [undefined, 2, []],
 ])('with require_transact_scope %s and %i keys, the warnings are %j', async (isRequired, keyCount, codes) => {
   const response = { require_transact_scope: isRequired, access_keys: Array.from({ length: keyCount }) }
   const { findings, warnings = [] } = await checkAccess({ request: () => Promise.resolve(response) })

@@ -74,16 +74,6 @@ test('messages are prefetched only during a run of failures without a pause', ()
   ])
 })
 
-test('a run of 500s is an outage if the cluster cannot postpone messages', () => {
-  const policy = new SendPolicy(new ManualClock(0))
-  const failFive = (from: number) =>
-    Array.from({ length: 5 }, (_, i) => policy.record(jobOf(from + i), responseOf(500)))
-  failFive(0)
-  policy.canPostpone = false
-  expect(failFive(5).filter((delayMs) => delayMs !== undefined)).toEqual([])
-  expect(policy.state).toBe('down')
-})
-
 test('retries of bad messages let new messages pass, and still end as dead letters', () => {
   const sent: number[] = []
   const statusOf = (id: number): number => {

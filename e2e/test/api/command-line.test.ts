@@ -150,7 +150,7 @@ test('enabling compaction warns only if the topic has grown or is set to grow', 
   await respond('sluice topic create grown && sluice topic alter grown --partitions 2')
   expect((await type('sluice topic alter grown --compacted')).errors).toContain('was created with 1')
   await cluster.api.must('POST', '/topics', { topic: 'growing', growth: 'rate', growth_limit: 5 })
-  expect((await type('sluice topic alter growing --retention-by-key on')).errors).toContain(
+  expect((await type('sluice topic alter growing --compacted')).errors).toContain(
     'growing can gain partitions automatically',
   )
 })

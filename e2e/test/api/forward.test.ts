@@ -612,19 +612,17 @@ test('a job whose deadline passes during a pause is not sent', async () => {
   expect(requests.map(({ job }) => job['message'])).toEqual(['0'])
 })
 
-test('a recreated topic has new webhook ids, except with --legacy-ids-before', async () => {
+test('a recreated topic has new webhook ids', async () => {
   const { url, requests } = await serve()
-  for (const flags of [[], [], ['--legacy-ids-before', '2020-01-01T00:00:00Z']]) {
+  for (let i = 0; i < 2; i++) {
     await fill('recreated', [{ value: 'job', timestamp: 1000 }])
-    const forwarder = forward('recreated', ['--to', url, ...flags])
+    const forwarder = forward('recreated', ['--to', url])
     await finished(forwarder, 'recreated', 1)
     await forwarder.stop()
     await sluice.request('DELETE', '/topics/recreated')
   }
   const ids = requests.map(({ headers }) => headers['webhook-id'])
-  expect(new Set(ids).size).toBe(3)
-  // Version 0.6.0 sends this id.
-  expect(ids[2]).toBe('msg_c843a4ec9b458a2b9f8c25f7f41a9059')
+  expect(new Set(ids).size).toBe(2)
 })
 
 test('a forwarder warns of the default group, and says when it is replaced', async () => {

@@ -55,7 +55,7 @@ export type { TopicRequest } from './api/shared/topic.js'
 export type { TopicChangeRequest } from './api/shared/topic-settings.js'
 export { type StreamRequest, UNSETTLED_MESSAGES } from './api/stream.js'
 export type { HttpMethod, Operation, ResponseBody } from './definition/operation.js'
-export { withClientSpelling } from './definition/renamed-fields.js'
+export { currentNameOf, withClientSpelling } from './definition/renamed-fields.js'
 export { RETRY_RULES, type RetryRule } from './definition/retry-rules.js'
 export {
   type AckRequest,

@@ -77,10 +77,7 @@ export const GROUP_SETTINGS = {
     field: 'deliveries_max',
     request: `With \`ack: each\`: the number of failed deliveries after which a message moves to the dead-letter topic. The default is ${LEASE_DEFAULTS.deliveriesMax}.`,
     response: 'The delivery limit, which requests set with `max_deliveries`.',
-    flag: [
-      '--deliveries-max, --max-deliveries <number>',
-      'delivery attempts before a message is dead-lettered',
-    ],
+    flag: ['--max-deliveries <number>', 'delivery attempts before a message is dead-lettered'],
   },
   deadLetterTopic: {
     type: { kind: 'topic' },

@@ -68,7 +68,7 @@ export function addBackupCommands(program: Command, context: CommandContext): vo
     .action((source: string, flags: RestoreFlags) => context.guarded(() => restore(source, flags, context)))
 }
 
-/** SLUICE_URL alone does not override a local cluster, because earlier versions ignored it. */
+/** SLUICE_URL alone does not override a local cluster. */
 function wantsOnline(flags: BackupFlags): boolean {
   if (flags.url !== undefined || flags.incremental !== undefined || flags.allowIncomplete === true)
     return true
@@ -192,7 +192,7 @@ async function warnIfTorn(directory: string, terminal: CommandContext['terminal'
   if (await hasTransactions(await openContents(directory, manifest)))
     terminal.notice(
       'Warning: a Kafka transaction that committed during this backup may be in only some of its partitions and groups. ' +
-        'To prevent that, upgrade the cluster and the sluice command to version 0.6.0 or later, and take a new backup.',
+        'A new backup of a healthy cluster prevents that.',
     )
 }
 

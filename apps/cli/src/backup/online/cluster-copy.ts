@@ -155,7 +155,7 @@ export class ClusterCopy {
     })
     const { middle, later } = result
     for (const topics of later) await pass(topics, toEnd)
-    if (pause === 'unsupported') return { middle, tear: undefined, mayBeTorn: true }
+    if (pause === 'unavailable') return { middle, tear: undefined, mayBeTorn: true }
     // A group log that is created during the round is left out, with the offsets that transactions have committed.
     const unprotected =
       groupLog.length === 0 && hasGroupLog(middle) ? middle.topics.filter(isPublic) : later.flat()

@@ -15,7 +15,7 @@ interface Offsets {
 export interface Page extends Offsets {
   readonly term: number
   readonly compactedIndex: number
-  /** None of the page's messages before this offset is open or aborted. Absent below feature level 7. */
+  /** None of the page's messages before this offset is open or aborted. */
   readonly committedTo?: number | undefined
   /** The partition has removed the aborted messages before this offset, and no longer records which they were. */
   readonly abortsRemovedTo?: number | undefined
@@ -23,11 +23,10 @@ export interface Page extends Offsets {
 }
 
 interface CapturedState extends Offsets, Pick<Page, 'abortsRemovedTo'> {
-  /** The state no longer records which earlier messages were aborted. Absent before version 0.5.0. */
+  /** The state no longer records which earlier messages were aborted. */
   readonly restorableFrom?: number
   /** Set if the state's job outcomes must be read too. */
   readonly outcomes?: AsyncIterable<Uint8Array>
-  /** Absent before version 0.6.0. */
   readonly hasTransactions?: boolean | undefined
   readonly bytes: Uint8Array
 }
@@ -45,7 +44,7 @@ export interface ClusterReader {
   state(groupId: number, part: StatePart): Promise<CapturedState>
   /**
    * Pauses the commits of Kafka transactions for at most `durationMs`.
-   * @returns a function that resumes them and tells whether the pause lasted, or `undefined` if the cluster is too old
+   * @returns a function that resumes them and tells whether the pause lasted, or `undefined` if a coordinator is damaged
    */
   pauseCommits(durationMs: number): Promise<(() => Promise<boolean>) | undefined>
   /** Returns the damaged data that the reads of a partition have left out. Absent if the reader never does that. */
@@ -76,21 +75,16 @@ export class HttpClusterReader implements ClusterReader {
   }
 
   async hasAccessControl(): Promise<boolean> {
-    const response = await this.#metadataChunk('').catch((error: unknown) => this.#wholeMetadata(error))
-    return response.access_control
+    return (await this.#metadataChunk('')).access_control
   }
 
   async metadata(): Promise<MetadataSnapshot> {
-    try {
-      const { state } = await downloadSnapshot(async (next) => {
-        const query = next.snapshot === undefined ? '' : `?snapshot=${next.snapshot}&chunk=${next.chunk}`
-        const { snapshot, last, data } = await this.#metadataChunk(query)
-        return { head: { snapshot, isLast: last }, bytes: Buffer.from(data, 'base64') }
-      })
-      return state.toJSON()
-    } catch (error) {
-      return (await this.#wholeMetadata(error)).metadata as MetadataSnapshot
-    }
+    const { state } = await downloadSnapshot(async (next) => {
+      const query = next.snapshot === undefined ? '' : `?snapshot=${next.snapshot}&chunk=${next.chunk}`
+      const { snapshot, last, data } = await this.#metadataChunk(query)
+      return { head: { snapshot, isLast: last }, bytes: Buffer.from(data, 'base64') }
+    })
+    return state.toJSON()
   }
 
   async batches(groupId: number, offset: number): Promise<Page> {
@@ -135,20 +129,19 @@ export class HttpClusterReader implements ClusterReader {
     const resume = (): Promise<string | undefined> => this.#commits('resume', { pause_id: id })
     const token = await this.#commits('pause', { pause_id: id, duration_ms: durationMs })
     if (token !== undefined) return async () => (await resume()) === token
-    // During an upgrade, some coordinators may have paused.
+    // The other coordinators may have paused.
     await resume()
     return undefined
   }
 
-  /** Returns the response's token, or `undefined` if the cluster is too old. Both requests are idempotent. */
+  /** Returns the response's token, or `undefined` if a coordinator is damaged. Both requests are idempotent. */
   async #commits(action: 'pause' | 'resume', body: object): Promise<string | undefined> {
     for (let attempt = 1; ; attempt++)
       try {
         const response = await this.#client.request('POST', `/backup/commits/${action}`, body)
         return (response as ResponseOf<'pauseCommits'>).token
       } catch (error) {
-        if (isUnsupported(error)) return undefined
-        // A damaged coordinator cannot pause, which the backup records as it does for an old cluster.
+        // A damaged coordinator cannot pause, which the backup records.
         if (this.#allowsIncomplete && isDamaged(error)) return undefined
         const isUnknown = error instanceof SluiceError && error.outcome === 'unknown'
         if (!isUnknown || attempt === POSTS_MAX) throw error
@@ -156,12 +149,7 @@ export class HttpClusterReader implements ClusterReader {
   }
 
   async #stateChunk(groupId: number, path: string): Promise<ResponseOf<'getBackupState'>> {
-    const response = await this.#get(groupId, `${path}&reads_outcomes=true`).catch((error: unknown) => {
-      // Versions before 0.6.0 reject the field, and have their outcomes in the snapshot.
-      if (error instanceof SluiceError && error.code === 'INVALID_REQUEST') return this.#get(groupId, path)
-      throw error
-    })
-    return response as ResponseOf<'getBackupState'>
+    return (await this.#get(groupId, `${path}&reads_outcomes=true`)) as ResponseOf<'getBackupState'>
   }
 
   async *#outcomes(groupId: number, end: number): AsyncIterable<Uint8Array> {
@@ -181,12 +169,6 @@ export class HttpClusterReader implements ClusterReader {
     return response as ResponseOf<'getBackupMetadataChunk'>
   }
 
-  /** Reads the metadata in one response if `error` comes from a version without chunks, and otherwise throws `error`. */
-  async #wholeMetadata(error: unknown): Promise<ResponseOf<'getBackupMetadata'>> {
-    if (!isUnsupported(error)) throw error
-    return (await this.#client.request('GET', '/backup/metadata')) as ResponseOf<'getBackupMetadata'>
-  }
-
   async #get(groupId: number, path: string): Promise<unknown> {
     try {
       const option = this.#allowsIncomplete ? '&allow_incomplete=true' : ''
@@ -200,10 +182,6 @@ export class HttpClusterReader implements ClusterReader {
       throw cause
     }
   }
-}
-
-function isUnsupported(error: unknown): boolean {
-  return error instanceof SluiceError && ['ROUTE_NOT_FOUND', 'UNSUPPORTED_VERSION'].includes(error.code)
 }
 
 function isDamaged(error: unknown): boolean {

@@ -16,9 +16,9 @@ export class CommitPauses {
   /** Runs `capture` even if the cluster cannot pause. After an interruption, the next pause may last twice as long. */
   async during<Result>(
     capture: () => Promise<Result>,
-  ): Promise<{ readonly result: Result; readonly pause: 'whole' | 'interrupted' | 'unsupported' }> {
+  ): Promise<{ readonly result: Result; readonly pause: 'whole' | 'interrupted' | 'unavailable' }> {
     const resume = await this.#reader.pauseCommits(this.#durationMs)
-    if (resume === undefined) return { result: await capture(), pause: 'unsupported' }
+    if (resume === undefined) return { result: await capture(), pause: 'unavailable' }
     const result = await capture().catch(async (error: unknown) => {
       await resume().catch(() => undefined)
       throw error

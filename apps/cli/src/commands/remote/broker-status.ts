@@ -9,7 +9,7 @@ export interface BrokerStatus {
   readonly version: string
   readonly database_failure: string | null
   readonly partitions: readonly PartitionStatus[]
-  /** Absent before 0.6.0, and until the broker has opened its Raft groups. */
+  /** Absent until the broker has opened its Raft groups. */
   readonly elections?: { readonly groups: readonly ElectionStatus[] }
 }
 

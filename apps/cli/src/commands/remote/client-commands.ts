@@ -127,12 +127,10 @@ function addExpiry(client: Command, context: RemoteContext): void {
     const change = Object.fromEntries(
       given.map((kind) => [kind, flags[kind] === 'default' ? null : flags[kind]]),
     )
-    const settings: Partial<ResponseOf<'getSettings'>> = await (given.length === 0
+    const settings = await (given.length === 0
       ? sluice.request('GET', '/settings')
       : sluice.request('PATCH', '/settings', { expire_after_ms: change }))
-    const { expire_after_ms } = settings
-    if (expire_after_ms === undefined)
-      throw new Error('client expiry requires a cluster of version 0.5.0 or later')
+    const { expire_after_ms } = settings as ResponseOf<'getSettings'>
     const rows = Object.entries(expire_after_ms).map(([kind, ms]) => [
       kind,
       ms === null ? 'never' : durationText(ms),

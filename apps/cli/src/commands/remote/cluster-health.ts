@@ -14,14 +14,8 @@ export const STRICT_HELP = 'also exit with 1 for an error of a single consumer g
 /** Returns the verdict of `GET /overview`, or `unknown` if the cluster does not give one. */
 export async function clusterHealth(sluice: Pick<Sluice, 'request'>): Promise<ClusterHealth> {
   try {
-    const overview: Partial<ClusterHealth> = await sluice.request('GET', '/overview')
-    const { verdict, problems = [], unchecked = [] } = overview
-    if (verdict !== undefined) return { verdict, problems, unchecked }
-    return {
-      verdict: problems.some(({ severity }) => severity === 'error') ? 'error' : 'unknown',
-      problems,
-      unchecked: ['The cluster runs an older version, which does not check disk space, limits or handlers.'],
-    }
+    const { verdict, problems, unchecked } = (await sluice.request('GET', '/overview')) as ClusterHealth
+    return { verdict, problems, unchecked }
   } catch (error) {
     return {
       verdict: 'unknown',

@@ -96,7 +96,7 @@ async function groupViews(sluice: Sluice): Promise<readonly GroupView[]> {
       })),
     )
   } catch (error) {
-    // A cluster at an older feature level has no groups, and a group may be deleted between the requests.
+    // A group may be deleted between the requests.
     if (error instanceof SluiceError) return []
     throw error
   }

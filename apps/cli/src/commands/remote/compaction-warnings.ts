@@ -7,14 +7,14 @@ const MOVED_KEYS =
  * Returns the warnings for a change that sets the partitions of a compacted topic, or enables compaction. Compaction works
  * within each partition, so a key must stay in one. The keys of HTTP producers always do (ADR 12).
  * @param change the fields of the request
- * @param topic the response, in which older clusters omit some fields
+ * @param topic the response
  */
 export function compactionWarnings(
-  change: { readonly partitions?: unknown; readonly retention_by_key?: unknown },
+  change: { readonly partitions?: unknown; readonly compacted?: unknown },
   topic: Partial<ResponseOf<'alterTopic'>>,
 ): readonly string[] {
   const { name, partitions = [], closing = [], key_partitions: initialCount = Infinity, growth } = topic
-  const enablesCompaction = change.retention_by_key === true
+  const enablesCompaction = change.compacted === true
   if (topic.retention_by_key !== true || (change.partitions === undefined && !enablesCompaction)) return []
   const warnings: string[] = []
   if (partitions.length > initialCount)

@@ -44,13 +44,7 @@ export async function printFaultTolerance(
 
 async function faultTolerance(sluice: Pick<Sluice, 'request'>): Promise<FaultTolerance> {
   try {
-    const overview: { readonly fault_tolerance?: FaultTolerance } = await sluice.request('GET', '/overview')
-    return (
-      overview.fault_tolerance ?? {
-        tolerant: false,
-        reasons: ['It runs an older version, which does not check this.'],
-      }
-    )
+    return ((await sluice.request('GET', '/overview')) as ResponseOf<'getOverview'>).fault_tolerance
   } catch (error) {
     if (!(error instanceof SluiceError) || !error.retriable) throw error
     return { tolerant: false, reasons: [`Could not check the cluster: ${networkReason(error)}`] }

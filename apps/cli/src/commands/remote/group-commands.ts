@@ -30,8 +30,7 @@ interface GroupConsumer {
   readonly consumer_id: number
   readonly ack: string
   readonly paused: boolean
-  /** Absent if the cluster runs version 0.3.0. */
-  readonly settings?: Readonly<Record<string, string | number | boolean | object>>
+  readonly settings: Readonly<Record<string, string | number | boolean | object>>
 }
 
 interface GroupTopic extends GroupConsumer {
@@ -171,7 +170,7 @@ async function describeGroup(
     const rest = left === undefined ? '' : ` Left behind: ${leftBehindText(left)}.`
     if (successors.length > 0) context.say(`${topic}: Replaced by ${successors.join(', ')}.${rest}`)
   }
-  if (topics.length > 0 && topics.every(({ settings }) => settings !== undefined)) {
+  if (topics.length > 0) {
     context.say('')
     printRows(context, flags, { rows: settingsRows(topics), response })
   }
@@ -211,13 +210,13 @@ function offsetRows(
 }
 
 function settingsRows(consumers: readonly GroupConsumer[]): readonly (readonly string[])[] {
-  const fields = new Set(consumers.flatMap(({ settings = {} }) => Object.keys(settings)))
+  const fields = new Set(consumers.flatMap(({ settings }) => Object.keys(settings)))
   return [
     ['setting', ...consumers.map(({ topic }) => topic)],
     ['ack', ...consumers.map(({ ack }) => ack)],
     ...Array.from(fields, (field) => [
       field,
-      ...consumers.map(({ settings }) => settingText(settings?.[field] ?? '-')),
+      ...consumers.map(({ settings }) => settingText(settings[field] ?? '-')),
     ]),
   ]
 }

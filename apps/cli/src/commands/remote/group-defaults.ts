@@ -1,4 +1,4 @@
-import type { ResponseOf } from '@sluice/contracts'
+import { currentNameOf, type ResponseOf } from '@sluice/contracts'
 import { RETRY_SETTINGS } from '@sluice/domain'
 import type { Command } from 'commander'
 import { givenSettings, withGroupSettings } from './group-settings.js'
@@ -11,14 +11,14 @@ export function addGroupDefaultsCommand(group: Command, context: RemoteContext):
     RETRY_SETTINGS,
   ).option('--reset', 'restore the built-in defaults of the settings that are not given')
   remoteCommand<SettingFlags>(command, context, async (sluice, flags) => {
-    const removed = flags['reset'] === true ? RETRY_SETTINGS.map(({ field }) => [field, null] as const) : []
+    const removed =
+      flags['reset'] === true ? RETRY_SETTINGS.map(({ field }) => [currentNameOf(field), null] as const) : []
     const change = { ...Object.fromEntries(removed), ...givenSettings(flags) }
     const response =
       Object.keys(change).length > 0
         ? await sluice.request('PATCH', '/settings', { default_retry: change })
         : await sluice.request('GET', '/settings')
-    // Older clusters have no defaults.
-    const { default_retry: defaults = {} } = response as Partial<ResponseOf<'getSettings'>>
+    const { default_retry: defaults } = response as ResponseOf<'getSettings'>
     const rows = Object.entries(defaults).map(([field, value]) => [field, String(value)])
     printRows(context, flags, {
       rows:

@@ -1,3 +1,4 @@
+import { currentNameOf } from '@sluice/contracts'
 import { type GroupSetting, groupSettings } from '@sluice/domain'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { parseDuration, parseNatural, parseWhole } from './quantity.js'
@@ -63,8 +64,9 @@ export function givenSettings(
   for (const { type, field, flag } of settings) {
     const value = flags[new Option(...flag).attributeName()]
     // Commander would replace a parser's null with an empty string.
-    if (value === 'none' && 'min' in type) fields[field] = null
-    else if (value !== undefined) fields[field] = type.kind === 'boolean' ? value === 'on' : value
+    if (value === 'none' && 'min' in type) fields[currentNameOf(field)] = null
+    else if (value !== undefined)
+      fields[currentNameOf(field)] = type.kind === 'boolean' ? value === 'on' : value
   }
   return fields
 }

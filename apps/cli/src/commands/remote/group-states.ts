@@ -1,4 +1,4 @@
-import { type Sluice, SluiceError } from '@sluice/client'
+import type { Sluice } from '@sluice/client'
 import { messageOf } from '@sluice/foundation'
 import type { Command } from 'commander'
 import { confirmDeletion } from './group-deletion.js'
@@ -103,13 +103,7 @@ async function changeAll(
 
 async function resumeUnlessReplaced(sluice: Sluice, consumer: ListedConsumer): Promise<TopicResult> {
   if (consumer.replaced_by !== undefined) return stillReplaced(consumer.topic, consumer.replaced_by)
-  try {
-    return await change(sluice, 'resume', consumer, { keepsReplacement: true })
-  } catch (error) {
-    if (!(error instanceof SluiceError) || error.response['field'] !== 'keep_replacement') throw error
-    const detail = 'If the group was replaced, this undid it: a cluster before 0.7.0 cannot check that.'
-    return { detail, ...(await change(sluice, 'resume', consumer, {})) }
-  }
+  return change(sluice, 'resume', consumer, { keepsReplacement: true })
 }
 
 function stillReplaced(topic: string, successors: readonly string[]): TopicResult {

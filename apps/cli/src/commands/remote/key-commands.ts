@@ -17,7 +17,6 @@ interface CreateFlags {
   readonly burst?: number
 }
 
-/** A cluster before version 0.5.0 responds to a revocation without these fields. */
 type KeySchedules = Partial<ResponseOf<'listKeySchedules'>>
 
 /**
@@ -119,7 +118,7 @@ function addTransactScopeCommand(key: Command, context: RemoteContext): void {
   })
 }
 
-/** Joins the pages of the key list, which can exceed one response. A cluster before version 0.5.0 sends only one. */
+/** Joins the pages of the key list, which can exceed one response. */
 async function listKeys(sluice: Sluice): Promise<Record<string, unknown>> {
   const pages: unknown[] = []
   for (let after = ''; ;) {

@@ -1,4 +1,4 @@
-import { type Sluice, SluiceError } from '@sluice/client'
+import type { Sluice } from '@sluice/client'
 import type { ResponseOf } from '@sluice/contracts'
 import { bytesText, durationText } from '../../terminal/amount-text.js'
 import { allGroupPages } from './group-pages.js'
@@ -10,16 +10,14 @@ export type GroupStats = ResponseOf<'listGroupStats'>['groups'][number]
 export const TOPIC_STATS_HEADING = ['messages', 'size', 'msg/s', 'groups', 'lag']
 export const GROUP_STATS_HEADING = ['members', 'lag', 'oldest', 'msg/s', 'in-flight', 'backing-off', 'dead']
 
-/** Returns the statistics of all topics, or none if the cluster runs a version without them. */
 export async function topicStats(sluice: Sluice): Promise<readonly TopicStats[]> {
-  return ((await orNone(sluice.request('GET', '/topic-stats')))['topics'] ?? []) as readonly TopicStats[]
+  return (await sluice.request('GET', '/topic-stats'))['topics'] as readonly TopicStats[]
 }
 
-/** Returns the statistics of all groups or of those with one name, or none if the cluster runs a version without them. */
+/** Returns the statistics of all groups or of those with one name. */
 export async function groupStats(sluice: Sluice, name?: string): Promise<readonly GroupStats[]> {
   const query = name === undefined ? '' : `?group=${encodeURIComponent(name)}`
-  return ((await orNone(allGroupPages(sluice, `/group-stats${query}`, 'groups')))['groups'] ??
-    []) as readonly GroupStats[]
+  return (await allGroupPages(sluice, `/group-stats${query}`, 'groups'))['groups'] as readonly GroupStats[]
 }
 
 export function topicStatsCells(stats: TopicStats | undefined): string[] {
@@ -46,13 +44,4 @@ export function groupStatsCells(stats: GroupStats | undefined): string[] {
 
 function cell(value: number | null | undefined, format: (value: number) => string = String): string {
   return value === null || value === undefined ? '-' : format(value)
-}
-
-async function orNone(response: Promise<Record<string, unknown>>): Promise<Record<string, unknown>> {
-  try {
-    return await response
-  } catch (error) {
-    if (error instanceof SluiceError && error.code === 'ROUTE_NOT_FOUND') return {}
-    throw error
-  }
 }

@@ -28,7 +28,7 @@ export function addRebalanceCommand(program: Command, context: OperatorContext):
       'spread replicas and leaders evenly over the brokers, and show the progress; the rebalance continues after Ctrl-C',
     )
     .option('--dry-run', 'show the planned moves without changing anything')
-    .option('--by-size', 'move up to 256 small partitions at a time instead of 4; needs feature level 10')
+    .option('--by-size', 'move up to 256 small partitions at a time instead of 4')
     .addOption(
       new Option(
         '--cancel',

@@ -60,7 +60,6 @@ export function addTopicCommands(program: Command, context: TopicContext): void 
     .argument('<name>')
   remoteCommand<object, [string]>(describe, context, async (sluice, flags, name) => {
     const response = await sluice.request('GET', pathOf(name))
-    // Older clusters return none of these fields.
     const {
       replicas,
       kafka_partitions: indexes,

@@ -1,3 +1,4 @@
+import { currentNameOf } from '@sluice/contracts'
 import type { TopicSetting } from '@sluice/domain'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { parseDuration, parseSize } from './quantity.js'
@@ -11,18 +12,7 @@ const QUANTITIES = {
 export type SettingFlags = Readonly<Record<string, unknown>>
 
 export function withSettingFlags(command: Command, settings: readonly TopicSetting[]): Command {
-  for (const setting of settings) {
-    for (const option of optionsOf(setting)) command.addOption(option)
-    if (setting.key === 'retentionByKey')
-      command.addOption(
-        new Option(
-          '--retention-by-key <state>',
-          'older spelling of --compacted (on) and --no-compacted (off)',
-        )
-          .choices(['on', 'off'])
-          .conflicts('compacted'),
-      )
-  }
+  for (const option of settings.flatMap(optionsOf)) command.addOption(option)
   return command
 }
 
@@ -34,9 +24,8 @@ export function settingFieldsOf(
   const fields: Record<string, unknown> = {}
   for (const { field, flag } of settings) {
     const value = flags[new Option(`--${flag.name}`).attributeName()]
-    fields[field] = value === 'none' && flag.reset !== undefined ? null : value
+    fields[currentNameOf(field)] = value === 'none' && flag.reset !== undefined ? null : value
   }
-  if (flags['retentionByKey'] !== undefined) fields['retention_by_key'] = flags['retentionByKey'] === 'on'
   return fields
 }
 

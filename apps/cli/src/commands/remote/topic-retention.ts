@@ -17,8 +17,7 @@ export function addDefaultsCommand(topic: Command, context: RemoteContext): void
     const response = Object.values(change).some((limit) => limit !== undefined)
       ? await sluice.request('PATCH', '/settings', { default_retention: change })
       : await sluice.request('GET', '/settings')
-    // Older clusters have no default.
-    const { default_retention: defaults = {} } = response as Partial<ResponseOf<'getSettings'>>
+    const { default_retention: defaults } = response as ResponseOf<'getSettings'>
     context.say(
       flags.json === true
         ? JSON.stringify(response, null, 2)

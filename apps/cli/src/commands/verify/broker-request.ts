@@ -45,7 +45,5 @@ export async function request(
   const reply = (await response.json()) as Record<string, unknown>
   if (response.ok) return reply
   const { message, code } = reply
-  if (response.status === 404 && path.startsWith('/verify/'))
-    throw new Rejection("its leader's version cannot compare state", code)
   throw new Rejection(typeof message === 'string' ? message : `HTTP ${response.status}`, code)
 }

@@ -4,16 +4,14 @@ import { delay, networkReason } from '@sluice/foundation'
 import { Rejection, request } from './broker-request.js'
 import type { SkipOptions } from './lost-state.js'
 import { ELECTION, METADATA, type Survey, topicOf } from './survey.js'
-import { uncheckedText } from './version-conflict.js'
 
 type Ask = (path: string, body: object) => Promise<unknown>
 type Reasons = readonly { readonly broker: number; readonly reason: string }[]
 
-/** For job outcomes, version 0.6.0 omits `same` and `repaired`. */
 interface Vote {
-  readonly same?: readonly number[]
+  readonly same: readonly number[]
   readonly different: readonly number[]
-  readonly repaired?: readonly number[]
+  readonly repaired: readonly number[]
   readonly unchecked: Reasons
 }
 
@@ -33,8 +31,7 @@ interface RangeResponse extends Vote {
   readonly to: number
   readonly end: number
   readonly has_outcomes?: true
-  /** Absent before version 0.6.0. */
-  readonly damaged?: readonly {
+  readonly damaged: readonly {
     readonly from: number
     readonly to: number
     readonly state: string
@@ -88,7 +85,7 @@ export async function verifyPartition(found: Found, survey: Survey, options: Ski
     else unchecked.add(networkReason(error))
   }
   const hasOutcomes = partition !== METADATA && (await verifyMessages(found, ask, options).catch(noteFailure))
-  await verifyState(found, ask, survey).catch(noteFailure)
+  await verifyState(found, ask).catch(noteFailure)
   if (hasOutcomes === true) await verifyOutcomes(found, ask).catch(noteFailure)
   // Replicas delete their rows at different times, so a deletion can look like any fault.
   if (differences.length + unchecked.size > 0 && (await survey.wasDeleted(partition))) {
@@ -100,18 +97,13 @@ export async function verifyPartition(found: Found, survey: Survey, options: Ski
 
 /** Follows the leadership, which moves when the leader itself is repaired. */
 function leaderRequests(partition: string, survey: Survey, options: SkipOptions): Ask {
-  const leaderless = (): string => {
-    if (partition !== METADATA) return 'the partition has no leader'
-    // An older broker does not report its role in the metadata.
-    const mayLeadUnseen = survey.statuses.some(({ metadata }) => metadata?.role === undefined)
-    return mayLeadUnseen ? 'it has no leader whose version can compare state' : 'it has no leader'
-  }
+  const leaderless = `${partition === METADATA ? 'it' : 'the partition'} has no leader`
   return async (path, body) => {
     for (let attempt = 1; ; attempt++)
       try {
         if (survey.leaderOf(partition) === undefined) await survey.refreshIfOld()
         const leader = survey.leaderOf(partition)
-        if (leader === undefined) throw new Rejection(leaderless(), 'NOT_LEADER')
+        if (leader === undefined) throw new Rejection(leaderless, 'NOT_LEADER')
         return await request(options, leader, path, { partition, ...body })
       } catch (error) {
         // A lost response may have reported a repair, which a retry would hide. Only later requests avoid that broker.
@@ -141,8 +133,6 @@ async function verifyMessages(
   const lost = skipsLost && isScheduleLog ? `LOST on every replica. ${lostSchedulesAdvice(owner)}` : LOST
   for (let from = 0; ;) {
     const range = (await ask('/verify', { from, ...skip })) as RangeResponse
-    if (skipsLost && range.damaged === undefined)
-      found.unchecked.add("its leader's version cannot skip messages")
     note(found, range, lost)
     from = range.to
     if (from >= range.end) return range.has_outcomes === true
@@ -150,24 +140,23 @@ async function verifyMessages(
 }
 
 /** Returns the next slice, if one was given. */
-async function verifyStored(found: Found, ask: Ask, survey: Survey, slice?: unknown): Promise<unknown> {
+async function verifyStored(found: Found, ask: Ask, slice?: unknown): Promise<unknown> {
   const stored = (await ask('/verify/stored', { slice })) as StoredResponse
   noteDamage(found, stored)
-  noteUnchecked(found, stored, survey)
+  noteUnchecked(found, stored.unchecked)
   return stored.next
 }
 
-async function verifyState(found: Found, ask: Ask, survey: Survey): Promise<void> {
-  await verifyStored(found, ask, survey)
+async function verifyState(found: Found, ask: Ask): Promise<void> {
+  await verifyStored(found, ask)
   // A slice has batches of many partitions, and every broker has a replica of the metadata.
   let slice: unknown = found.partition === METADATA ? 0 : undefined
-  while (slice !== undefined) slice = await verifyStored(found, ask, survey, slice)
+  while (slice !== undefined) slice = await verifyStored(found, ask, slice)
   let next: unknown
   do {
     const page = (await ask('/verify/state', { schedules_from: next })) as StateResponse
     noteDamage(found, page)
-    noteUnchecked(found, page, survey)
-    noteVote(found, page.parts.join(', '), { ...page, unchecked: [] })
+    noteVote(found, page.parts.join(', '), page)
     next = page.next
   } while (next !== undefined)
 }
@@ -188,7 +177,7 @@ function note(found: Found, range: RangeResponse, lost: string): void {
   if (to === from) return
   found.first ??= from
   found.last = to
-  for (const { state, reason, ...offsets } of range.damaged ?? []) {
+  for (const { state, reason, ...offsets } of range.damaged) {
     const result = state === 'skipped' ? 'skipped' : state === 'lost' ? lost : `DAMAGED: ${reason}`
     const line = `${offsets.from} to ${offsets.to - 1} ${result}`
     if (found.differences.includes(line)) continue
@@ -205,19 +194,18 @@ function noteDamage({ differences }: Found, { damaged }: StoredResponse): void {
   }
 }
 
-function noteUnchecked(found: Found, { unchecked }: Pick<Vote, 'unchecked'>, survey: Survey): void {
-  const leader = survey.leaderStatusOf(found.partition)
-  for (const replica of unchecked) found.unchecked.add(uncheckedText(replica, leader, survey.statuses))
+function noteUnchecked(found: Found, unchecked: Reasons): void {
+  for (const { broker, reason } of unchecked) found.unchecked.add(`broker ${broker}: ${reason}`)
 }
 
-function noteVote(found: Found, subject: string, { same, different, repaired = [], unchecked }: Vote): void {
-  for (const broker of [...(same ?? []), ...different]) found.brokers.add(broker)
-  for (const { broker, reason } of unchecked) found.unchecked.add(`broker ${broker}: ${reason}`)
+function noteVote(found: Found, subject: string, { same, different, repaired, unchecked }: Vote): void {
+  for (const broker of [...same, ...different]) found.brokers.add(broker)
+  noteUnchecked(found, unchecked)
   const add = (result: string, brokers: readonly number[]): void => {
     const line = `${subject} ${result} ${brokers.join(', ')}`
     if (brokers.length > 0 && !found.differences.includes(line)) found.differences.push(line)
   }
-  const hasMajority = same?.length !== 0 || repaired.length > 0
+  const hasMajority = same.length > 0 || repaired.length > 0
   add(
     hasMajority ? 'DIFFERENT on broker' : 'DIFFERENT, without a majority, on brokers',
     different.filter((broker) => !repaired.includes(broker)),

@@ -16,19 +16,17 @@ export interface LostState {
 interface PartitionStatus {
   readonly name: string
   readonly role: string
-  /** Absent up to version 0.7.0. */
+  /** Absent for the metadata, and for a partition that the broker has not opened. */
   readonly group_id?: number
 }
 
 export interface BrokerStatus {
   readonly brokerId: number
-  readonly version?: string
   readonly partitions: readonly PartitionStatus[]
   readonly recovering?: readonly { readonly partition: string }[]
   readonly metadata?: { readonly role?: string }
   readonly lost_state?: readonly Pick<LostState, 'partition' | 'topic'>[]
-  /** This field and the following ones are absent up to version 0.7.0. */
-  readonly verify_concurrency?: number
+  readonly verify_concurrency: number
   readonly damage?: readonly { readonly partition?: string; readonly reason: string }[]
   readonly different_partitions?: readonly string[]
 }
@@ -89,17 +87,12 @@ export class Survey {
 
   /** Every check can load every broker, so the lowest limit applies. */
   get concurrency(): number {
-    const limits = this.statuses.map((status) => status.verify_concurrency ?? 1)
+    const limits = this.statuses.map((status) => status.verify_concurrency)
     return limits.length === 0 ? 1 : Math.min(...limits)
   }
 
   leaderOf(partition: string): Address | undefined {
     return this.#groups.get(partition)?.leader
-  }
-
-  leaderStatusOf(partition: string): BrokerStatus | undefined {
-    const address = this.leaderOf(partition)
-    return address === undefined ? undefined : this.#statuses.get(address)
   }
 
   /** False if a partition has lost its state, or has lacked a leader for longer than an election takes. */
@@ -116,13 +109,11 @@ export class Survey {
     const id = this.#groups.get(partition)?.id
     if (id === undefined) return false
     const replies = await Promise.all(
-      this.#responding
-        .filter((address) => this.#statuses.get(address)!.verify_concurrency !== undefined)
-        .map((address) =>
-          request(this.#caller, address, `/verify/removed/${id}`).catch(() =>
-            this.refresh().then(() => undefined),
-          ),
+      this.#responding.map((address) =>
+        request(this.#caller, address, `/verify/removed/${id}`).catch(() =>
+          this.refresh().then(() => undefined),
         ),
+      ),
     )
     return replies.some((reply) => reply?.['is_removed'] === true)
   }

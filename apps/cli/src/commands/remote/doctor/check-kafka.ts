@@ -27,7 +27,7 @@ export async function checkKafka(
   const results = await Promise.all(brokers.flatMap((broker) => probeBroker(broker, probe)))
   if (results.length === 0)
     return { findings: [], isSkipped: true, summary: 'no running broker has a Kafka listener' }
-  const missing = brokers.filter((broker) => listenersOf(broker).length === 0).map(missingListener)
+  const missing = brokers.filter((broker) => broker.kafka_listeners.length === 0).map(missingListener)
   const failed = results.filter(({ failure }) => failure !== undefined)
   const reached = new Set(
     results.filter(({ failure }) => failure === undefined).map(({ listener }) => listener),
@@ -49,15 +49,8 @@ export async function checkKafka(
   }
 }
 
-/** A cluster of an earlier version does not report the field. */
-function listenersOf({
-  kafka_listeners: listeners = [],
-}: Partial<BrokerView>): BrokerView['kafka_listeners'] {
-  return listeners
-}
-
 function probeBroker(broker: BrokerView, probe: KafkaProbe): Promise<ProbeResult>[] {
-  return listenersOf(broker).map(async (listener) => ({
+  return broker.kafka_listeners.map(async (listener) => ({
     brokerId: broker.broker_id,
     listener: listener.name,
     address: addressOf(listener),

@@ -20,7 +20,6 @@ interface ForwardFlags extends RemoteFlags, EndpointFlags, MetricsFlags, Setting
   readonly group: string
   readonly concurrency: number
   readonly timeout: number
-  readonly legacyIdsBefore?: number
   readonly results?: true
   readonly order?: WorkOptions['order']
   readonly filter?: WorkOptions['filter']
@@ -64,11 +63,6 @@ export function addForwardCommand(program: Command, context: MessageContext): vo
       'with --raw: media type of messages that name none, such as application/json',
     )
     .option('--use-env-proxy', 'reach the endpoint as HTTPS_PROXY, HTTP_PROXY and NO_PROXY specify')
-    .option(
-      '--legacy-ids-before <time>',
-      'send the webhook-id of version 0.6.0 for messages with an earlier timestamp',
-      parseFixedTime,
-    )
     .option('--results', "store the JSON of a successful response as the job's result")
     .addOption(
       new Option('--order <order>', 'delivery order of the group (default: unchanged, or any)').choices(
@@ -111,7 +105,6 @@ async function forward(
     topic,
     group,
     firstGroup: (existing ?? predecessor)?.firstName ?? group,
-    legacyIdsBefore: flags.legacyIdsBefore ?? -Infinity,
     pauseNotice: new PauseNotice({ sluice, topic, group, log }),
     endpoint,
     timeoutMs: flags.timeout,
@@ -182,13 +175,6 @@ function parseTimeout(text: string): number {
   const ms = parseDuration(text)
   if (ms >= 1 && ms <= TIMEOUT_MS.max) return ms
   throw new InvalidArgumentError('It must be from 1ms to 24h.')
-}
-
-/** A relative or local time could change the ids at a restart. */
-function parseFixedTime(text: string): number {
-  const ms = /^\d{4}-\d\d-\d\dT.+(Z|[+-]\d\d:\d\d)$/.test(text) ? Date.parse(text) : Number.NaN
-  if (!Number.isNaN(ms)) return ms
-  throw new InvalidArgumentError('It must be a time with a zone, such as 2027-01-31T12:00:00Z.')
 }
 
 function parseFrom(text: string, now: number): WorkOptions['from'] {

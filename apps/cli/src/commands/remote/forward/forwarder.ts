@@ -15,8 +15,6 @@ interface ForwarderParts {
   readonly group: string
   /** Determines the webhook ids, so that a job keeps its id when its group is replaced. */
   readonly firstGroup: string
-  /** Messages with an earlier timestamp have the webhook ids of version 0.6.0. */
-  readonly legacyIdsBefore: number
   readonly pauseNotice: PauseNotice
   readonly endpoint: Endpoint
   readonly timeoutMs: number
@@ -74,8 +72,7 @@ export class Forwarder {
   }
 
   fetched({ consumerId, isPaused, deliveryMs, origins }: FetchReport): void {
-    for (const [message, origin] of origins)
-      if (message.timestamp >= this.#parts.legacyIdsBefore) this.#origins.set(message, origin)
+    for (const [message, origin] of origins) this.#origins.set(message, origin)
     this.#policy.guard.setDeliveryMs(deliveryMs)
     void this.#parts.pauseNotice.update(consumerId, isPaused)
   }
@@ -110,7 +107,6 @@ export class Forwarder {
 
   reportError(error: unknown): void {
     const code = error instanceof SluiceError ? error.code : undefined
-    if (code === 'UNSUPPORTED_VERSION') this.#policy.canPostpone = false
     this.#parts.log('error', code === undefined ? messageOf(error) : `${code}: ${messageOf(error)}`)
   }
 

@@ -11,8 +11,6 @@ const LONG_RUN = { requestsMin: 50, delayMs: 10_000, rememberedMax: 100_000 } as
 export class SendPolicy {
   readonly breaker: CircuitBreaker
   readonly guard: AttemptGuard
-  /** Below feature level 6, postponing a message uses an attempt, so only the circuit breaker can protect the backlog. */
-  canPostpone = true
   readonly #requestNumbers = new WeakMap<Job, number>()
   readonly #yielded = new RecentIds(LONG_RUN.rememberedMax)
   #requestsSinceSuccess = 0
@@ -35,12 +33,11 @@ export class SendPolicy {
   /** Returns the milliseconds by which to postpone a message, or undefined if it may be sent. `record` must then follow. */
   admit(job: Job): number | undefined {
     const isLongRun = this.#requestsSinceSuccess >= LONG_RUN.requestsMin && this.state === 'up'
-    if (this.canPostpone && isLongRun && job.deliveryCount > 1 && !this.#yielded.has(job.jobId)) {
+    if (isLongRun && job.deliveryCount > 1 && !this.#yielded.has(job.jobId)) {
       this.#yielded.add(job.jobId)
       return LONG_RUN.delayMs + this.guard.postpone()
     }
-    const delayMs =
-      this.canPostpone && this.guard.mustWait(job) ? this.guard.postpone() : this.breaker.admit(job)
+    const delayMs = this.guard.mustWait(job) ? this.guard.postpone() : this.breaker.admit(job)
     if (delayMs === undefined) this.#requestNumbers.set(job, this.guard.start(job))
     return delayMs
   }
@@ -59,11 +56,9 @@ export class SendPolicy {
       if (outcome?.kind === 'postponed' && outcome.isRateLimit) breaker.slowDown(job, outcome.retryAfter)
       return undefined
     }
-    const maySearch = this.canPostpone && !guard.isExhausted
-    const isOutage = outcome.cause === 'endpoint' || (outcome.cause === 'unknown' && !maySearch)
+    const isOutage = outcome.cause === 'endpoint' || (outcome.cause === 'unknown' && guard.isExhausted)
     breaker.record(job, isOutage ? 'failed' : 'reached')
-    if (this.canPostpone && outcome.cause !== 'message')
-      return guard.failed(job) ? undefined : guard.postpone()
+    if (outcome.cause !== 'message') return guard.failed(job) ? undefined : guard.postpone()
     guard.forget(job)
     return undefined
   }

@@ -3,7 +3,7 @@ import { createHash, createHmac } from 'node:crypto'
 /** What determines a webhook id besides the job id. */
 export interface IdScope {
   readonly group: string
-  /** The cluster and log epoch of the message. Without it, the id is the one that version 0.6.0 sends. */
+  /** The cluster and log epoch of the message. A message that was stored without a log epoch has none. */
   readonly origin?: string | undefined
 }
 

@@ -37,10 +37,7 @@ async function readData({ sluice, job, flags, context }: DataCall): Promise<Data
     const { status: _status, ...data } = await sluice.request('GET', path)
     return data
   } catch (error) {
-    if (!(error instanceof SluiceError)) throw error
-    if (error.code === 'ROUTE_NOT_FOUND')
-      throw new Error("reading a job's data needs Sluice 0.8.0: upgrade the cluster", { cause: error })
-    if (error.code !== 'JOB_DATA_NOT_FOUND') throw error
+    if (!(error instanceof SluiceError) || error.code !== 'JOB_DATA_NOT_FOUND') throw error
     fail(context, EXIT.unknown, error.message)
     return undefined
   }

@@ -1,7 +1,7 @@
 import { printable } from '../../../terminal/printable.js'
 import type { Place } from './message-sender.js'
 
-/** Returns one line for each message: its job id, or `-` for a delayed message without a dedup key below feature level 8. */
+/** Returns one line for each message: its job id, or `-` if the response has none. */
 export function jobIdLines(places: readonly Place[]): string {
   return places.map((place) => printable(jobIdOf(place))).join('\n')
 }

@@ -19,7 +19,7 @@ export class RunProducer {
   async originalId(): Promise<number> {
     this.#originalId ??= await this.#register().catch((error: unknown) => {
       // Unlike `request`, `createProducer` retries when the outcome is unknown.
-      if (error instanceof SluiceError && (isUnsupported(error) || error.outcome === 'unknown'))
+      if (error instanceof SluiceError && error.outcome === 'unknown')
         return this.#sluice.createProducer(this.#topic)
       throw error
     })
@@ -35,9 +35,7 @@ export class RunProducer {
     } catch (error) {
       if (!(error instanceof SluiceError) || error.code !== 'PRODUCER_NOT_FOUND' || error.outcome !== 'no')
         throw error
-      this.#replacementId = await this.#register().catch((failure: unknown) => {
-        throw failure instanceof SluiceError && isUnsupported(failure) ? error : failure
-      })
+      this.#replacementId = await this.#register()
       return send()
     }
   }
@@ -56,8 +54,4 @@ export class RunProducer {
     const body = { topic_name: this.#topic, ephemeral: true, original_id: this.#originalId }
     return Number((await this.#sluice.request('POST', '/producer/register', body))['producer_id'])
   }
-}
-
-function isUnsupported({ code, response }: SluiceError): boolean {
-  return code === 'UNSUPPORTED_VERSION' || response['field'] === 'ephemeral'
 }

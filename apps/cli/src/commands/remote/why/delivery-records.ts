@@ -173,24 +173,17 @@ async function readRecord(
 }
 
 async function isAborted(client: pg.Client, groupId: number, offset: number): Promise<boolean> {
-  if (!(await hasTable(client, 'aborted_ranges'))) return false
   if ((await client.query(ABORTED, [groupId, offset])).rowCount !== 0) return true
   const { rows } = await client.query<{ bytes: Buffer | null }>(SHORT_BATCH, [groupId, offset])
   return rows.some(({ bytes }) => bytes !== null && isAbortedGap(bytes))
 }
 
-async function hasTable(client: pg.Client, name: string): Promise<boolean> {
-  return (await client.query('SELECT WHERE to_regclass($1) IS NOT NULL', [name])).rowCount !== 0
-}
-
-/** Reads `consumer_leases`, which brokers write from feature level 5 on. */
 async function readLeases(
   client: pg.Client,
   groupId: number,
   offset: number,
 ): Promise<ReadonlyMap<number, readonly OpenMessages[]>> {
   const found = new Map<number, readonly OpenMessages[]>()
-  if (!(await hasTable(client, 'consumer_leases'))) return found
   const { rows } = await client.query<{ consumer: number; lease: string }>(LEASES, [groupId, offset])
   for (const { consumer, lease: json } of rows) {
     const stored = JSON.parse(json) as StoredLease

@@ -36,8 +36,7 @@ export async function withHolds(
     }
   } catch (error) {
     if (!(error instanceof SluiceError)) throw error
-    // Neither an older cluster nor a deleted topic has transactions.
-    if (error.code === 'ROUTE_NOT_FOUND' || error.code === 'TOPIC_NOT_FOUND') return explanation
+    if (error.code === 'TOPIC_NOT_FOUND') return explanation
     return {
       ...explanation,
       unknown: [...explanation.unknown, `Could not check for open transactions: ${error.code}.`],

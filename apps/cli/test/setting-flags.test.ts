@@ -4,19 +4,29 @@ import type { AddressInfo } from 'node:net'
 import { json } from 'node:stream/consumers'
 import { expect, test } from '@jest/globals'
 import { Command } from 'commander'
+import { createProgram } from '../src/command-line.js'
 import { groupOptionsOf } from '../src/commands/remote/forward/forward-group.js'
 import { settingsFields, withGroupSettings } from '../src/commands/remote/group-settings.js'
 import { addTopicCommands } from '../src/commands/remote/topic-commands.js'
 import { addRunCommand } from '../src/commands/run-command.js'
 
+test('--max-deliveries sets the delivery limit of a group', () => {
+  const flags = withGroupSettings(new Command()).parse(['--max-deliveries', '7'], { from: 'user' }).opts()
+  expect(settingsFields(flags)).toEqual({ max_deliveries: 7 })
+})
+
 test.each([
-  ['--max-deliveries', '7'],
-  ['--deliveries-max', '7'],
-])('%s sets the delivery limit of a group', (flag, value) => {
-  for (const words of [[flag, value], [`${flag}=${value}`]]) {
-    const flags = withGroupSettings(new Command()).parse(words, { from: 'user' }).opts()
-    expect(settingsFields(flags)).toEqual({ deliveries_max: 7 })
-  }
+  ['group alter workers --deliveries-max 7', 'Use --max-deliveries instead'],
+  ['topic alter orders --retention-by-key=on', 'Use --compacted or --no-compacted instead'],
+])('sluice %s fails, and names the new flag', async (line, advice) => {
+  const [noun, verb, ...words] = line.split(' ')
+  const command = createProgram()
+    .commands.find((one) => one.name() === noun)!
+    .commands.find((one) => one.name() === verb)!
+  let errors = ''
+  command.exitOverride().configureOutput({ writeErr: (text) => (errors += text) })
+  await expect(command.parseAsync(words, { from: 'user' })).rejects.toThrow('unknown option')
+  expect(errors).toContain(advice)
 })
 
 test.each([
@@ -62,15 +72,10 @@ function quietProgram(): Command {
 test.each([
   ['--compacted', true],
   ['--no-compacted', false],
-  ['--retention-by-key on', true],
-  ['--retention-by-key off', false],
-  ['--retention-by-key=off', false],
 ])('%s sets the compaction of a topic, before or after its name', async (flag, isCompacted) => {
   for (const words of [`${flag} orders`, `orders ${flag}`]) {
-    expect(await requestsOf(`create ${words}`)).toEqual([
-      { topic_name: 'orders', retention_by_key: isCompacted },
-    ])
-    expect(await requestsOf(`alter ${words}`)).toEqual([{ retention_by_key: isCompacted }])
+    expect(await requestsOf(`create ${words}`)).toEqual([{ topic_name: 'orders', compacted: isCompacted }])
+    expect(await requestsOf(`alter ${words}`)).toEqual([{ compacted: isCompacted }])
   }
 })
 
@@ -78,12 +83,8 @@ test('a change of another setting leaves the compaction of a topic alone', async
   expect(await requestsOf('alter orders --partitions 2')).toEqual([{ partitions: 2 }])
 })
 
-test.each([
-  ['--compacted off', 'too many arguments'],
-  ['--compacted --retention-by-key off', 'cannot be used with'],
-  ['--no-compacted --retention-by-key on', 'cannot be used with'],
-])('%s is rejected', async (flags, reason) => {
-  await expect(requestsOf(`alter orders ${flags}`)).rejects.toThrow(reason)
+test('--compacted takes no value', async () => {
+  await expect(requestsOf('alter orders --compacted off')).rejects.toThrow('too many arguments')
 })
 
 test.each([

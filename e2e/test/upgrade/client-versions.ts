@@ -1,15 +1,9 @@
-import path from 'node:path'
 import { expect } from '@jest/globals'
-import * as current from '@sluice/client'
-import type { Build } from '../../src/harness/mixed/build.js'
+import { Sluice } from '@sluice/client'
 import type { MixedCluster } from '../../src/harness/mixed/mixed-cluster.js'
 
-/** Has a client library publish a job, fail it once, and complete it. Without a build, it uses the current library. */
-export async function runsJob(cluster: MixedCluster, topic: string, build?: Build): Promise<void> {
-  const { Sluice } =
-    build === undefined
-      ? current
-      : ((await import(path.join(build.root, 'libs/client/dist/index.js'))) as typeof current)
+/** Publishes a job, fails it once, and completes it. */
+export async function runsJob(cluster: MixedCluster, topic: string): Promise<void> {
   const sluice = new Sluice(`http://127.0.0.1:${cluster.loadBalancer.plan.port}`)
   const stopping = new AbortController()
   const attempts: unknown[] = []

@@ -5,6 +5,7 @@ import path from 'node:path'
 import { afterAll, expect, test } from '@jest/globals'
 import { Closers } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
+import { Api } from '../../src/harness/api.js'
 import { CLI } from '../../src/harness/cli-program.js'
 import { sluice } from '../../src/harness/command.js'
 import { freePort } from '../../src/harness/free-port.js'
@@ -25,10 +26,10 @@ async function oldDirectory(): Promise<{ readonly directory: string; readonly da
   const { port, env } = old.brokers[0]!.plan
   const alone = { SLUICE_BOOTSTRAP_BROKERS: `1=127.0.0.1:${port}`, SLUICE_BROKERS: `127.0.0.1:${port}` }
   await Promise.all([old.brokers[0]!, old.writeManagers[0]!].map((one) => one.start(build, alone)))
-  const url = `http://127.0.0.1:${old.writeManagers[0]!.plan.port}`
-  expect(await sluice(['produce', 'orders', 'from 0.4.0', '--url', url], directory)).toMatchObject({
-    code: 0,
-  })
+  const api = new Api(old.writeManagers[0]!.plan.port)
+  const producer_id = await api.registerProducer('orders')
+  await api.must('POST', '/producer/produce', { producer_id, topic: 'orders', message: 'from 0.4.0' })
+  api.close()
   await old.stop()
   const processes = [{ name: 'broker-1', kind: 'broker', id: 1, pid: null, port }]
   const state = {

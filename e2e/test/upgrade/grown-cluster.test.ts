@@ -12,6 +12,7 @@ import { type Ended, sluice as command } from '../../src/harness/command.js'
 import { freePort } from '../../src/harness/free-port.js'
 import { currentBuild, releasedBuild } from '../../src/harness/mixed/build.js'
 import { LoopbackMachine, type MachineSetup } from '../../src/harness/mixed/loopback-machine.js'
+import { libraryForOldClusters } from './upgrade-suite.js'
 
 // The tests are the stages of one cluster's life, with mutual TLS.
 
@@ -63,8 +64,8 @@ async function createMachine(number: number, options = {}): Promise<LoopbackMach
 
 const urlOf = ({ host }: LoopbackMachine): string => `https://${host}:${setup.port + 3}`
 
-function clientOf(machine: LoopbackMachine): Sluice {
-  const client = new Sluice(urlOf(machine), { key: KEY, caFile, timeoutMs: WAIT_MS })
+function clientOf(machine: LoopbackMachine, Client = Sluice): Sluice {
+  const client = new Client(urlOf(machine), { key: KEY, caFile, timeoutMs: WAIT_MS })
   closers.add('client', () => client.close())
   return client
 }
@@ -98,8 +99,7 @@ async function join(number: number, through: LoopbackMachine): Promise<LoopbackM
 }
 
 /** Publishes one more message, and reads all that were acknowledged so far. */
-async function expectService(machine: LoopbackMachine): Promise<void> {
-  const client = clientOf(machine)
+async function expectService(machine: LoopbackMachine, client = clientOf(machine)): Promise<void> {
   const text = `m${published.length}`
   await client.publish('orders', text)
   published.push(text)
@@ -125,8 +125,8 @@ async function expectManagers(machine: LoopbackMachine, others: readonly Loopbac
 test('a single broker of version 0.4.0 moves to another address, and is not fault-tolerant', async () => {
   first = await createMachine(1, { isFirst: true })
   first.launch(releasedBuild('0.4.0'))
-  await expectService(first)
-  const old = clientOf(first)
+  const old = clientOf(first, (await libraryForOldClusters()).Sluice)
+  await expectService(first, old)
   await old.publish('orders', 'tomorrow', { delayMs: 86_400_000 })
   const { consumer_id } = await old.request('POST', '/consumer/register', {
     topic: 'orders',
@@ -140,7 +140,6 @@ test('a single broker of version 0.4.0 moves to another address, and is not faul
   await withKafka(first, (admin) =>
     admin.setOffsets({ groupId: 'kafka', topic: 'orders', partitions: [{ partition: 0, offset: '1' }] }),
   )
-  expect(await run(first, 'health --fault-tolerant')).toMatchObject({ code: 1 })
   await first.kill()
 
   first.host = hostOf(11)

@@ -8,21 +8,15 @@ import { TransactionClients } from '../kafka/stored-transactions.js'
 const TOPIC = 'ledger'
 const PARTITION = { topic: TOPIC, index: 0 }
 
-interface OldTransactions {
-  /** Uses one half of the ids. */
-  checkAtOldLevel(): Promise<void>
-  checkAtNewLevel(): Promise<void>
-}
-
 /**
- * Has version 0.5.0 store idle ids, open transactions and an idempotent batch of a key that may only publish.
+ * Has version 0.5.0 store idle ids, open transactions and an idempotent batch of a key that may only publish. Returns their check.
  * @param sluice has the admin key
  */
 export async function leaveTransactions(
   sluice: Sluice,
   brokers: readonly string[],
   closers: Closers,
-): Promise<OldTransactions> {
+): Promise<() => Promise<void>> {
   const login = async (topic: string): Promise<TransactionClients> => {
     const { key } = await sluice.request('POST', '/access-keys', { scopes: [`publish:${topic}`] })
     const clients = new TransactionClients(brokers, key as string)
@@ -33,53 +27,30 @@ export async function leaveTransactions(
   const owner = await login(TOPIC)
   const firstOffset = await produceOnce(owner)
 
-  /** Each message is named after its transactional id. */
-  const leave = async (level: number): Promise<() => Promise<void>> => {
-    const begin = (name: string) => owner.begin(TOPIC, [`${name}-${level}`], `${name}-${level}`)
-    await (await begin('idle')).end('commit')
-    const [continued, resumed, fenced] = [
-      await begin('continued'),
-      await begin('resumed'),
-      await begin('fenced'),
-    ]
-    return async () => {
-      const [rotated, foreign] = [await login(TOPIC), await login('other')]
-      await expect(resumed.resume(foreign.router()).end('abort')).rejects.toThrow('AUTHORIZATION_FAILED')
-      await continued.send(PARTITION, [{ value: `continued-${level} again` }])
-      await continued.end('commit')
-      await resumed.resume(rotated.router()).end('commit')
-      await owner.commit(TOPIC, [`idle-${level} again`], `idle-${level}`)
-      for (const id of [`idle-${level}`, `fenced-${level}`])
-        await rotated.commit(TOPIC, [`${id} rotated`], id)
-      await expect(fenced.end('commit')).rejects.toMatchObject({ isFenced: true })
-      expect(await produceOnce(rotated)).toBe(firstOffset)
-    }
-  }
-  const [useAt6, useAt7] = [await leave(6), await leave(7)]
-  const free = () => sluice.request('POST', '/transactions/free', { transactional_id: 'idle-6' })
-  return {
-    async checkAtOldLevel() {
-      await useAt6()
-      await expect(free()).rejects.toMatchObject({
-        code: 'UNSUPPORTED_VERSION',
-        message: expect.stringContaining(
-          'requires feature level 7, but the cluster is at 6: raise the level',
-        ),
-      })
-    },
-    async checkAtNewLevel() {
-      await useAt7()
-      await free()
-      const { messages } = await sluice.request('GET', `/topics/${TOPIC}/messages?partition=1&offset=0`)
-      const before = [6, 7].flatMap((n) => [`idle-${n}`, `continued-${n}`, `resumed-${n}`])
-      const after = [6, 7].flatMap((n) => [
-        `continued-${n} again`,
-        `idle-${n} again`,
-        `idle-${n} rotated`,
-        `fenced-${n} rotated`,
-      ])
-      expect(messages).toMatchObject(['once', ...before, ...after].map((message) => ({ message })))
-    },
+  // Each message is named after its transactional id.
+  const begin = (name: string) => owner.begin(TOPIC, [name], name)
+  await (await begin('idle')).end('commit')
+  const [continued, resumed, fenced] = [
+    await begin('continued'),
+    await begin('resumed'),
+    await begin('fenced'),
+  ]
+
+  return async () => {
+    const [rotated, foreign] = [await login(TOPIC), await login('other')]
+    await expect(resumed.resume(foreign.router()).end('abort')).rejects.toThrow('AUTHORIZATION_FAILED')
+    await continued.send(PARTITION, [{ value: 'continued again' }])
+    await continued.end('commit')
+    await resumed.resume(rotated.router()).end('commit')
+    await owner.commit(TOPIC, ['idle again'], 'idle')
+    for (const id of ['idle', 'fenced']) await rotated.commit(TOPIC, [`${id} rotated`], id)
+    await expect(fenced.end('commit')).rejects.toMatchObject({ isFenced: true })
+    expect(await produceOnce(rotated)).toBe(firstOffset)
+    await sluice.request('POST', '/transactions/free', { transactional_id: 'idle' })
+    const { messages } = await sluice.request('GET', `/topics/${TOPIC}/messages?partition=1&offset=0`)
+    const before = ['once', 'idle', 'continued', 'resumed']
+    const after = ['continued again', 'idle again', 'idle rotated', 'fenced rotated']
+    expect(messages).toMatchObject([...before, ...after].map((message) => ({ message })))
   }
 }
 

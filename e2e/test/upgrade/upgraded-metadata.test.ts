@@ -11,6 +11,7 @@ const SOURCES = ['orders', 'refunds']
 const LETTER_TOPICS = ['orders.dead', 'archive', 'refunds']
 const GROUPS = ['billing', 'mail']
 const RETRY = { delayMs: 0, growth: 'fixed', delayMsMax: 1, jitter: false }
+const RAISE = { kind: 'raise-held-level', level: current.FEATURES.max }
 
 type Command = Readonly<Record<string, unknown>>
 
@@ -165,7 +166,7 @@ test('level 10 derives the retentions and pauses of 0.9.0, and raising the level
   for (const seed of SEEDS) {
     const state = stateOfRelease(new SeededRandom(seed))
     const before = periodsOf(state)
-    expect(apply(current, state, { kind: 'raise-feature-level', level: 11 })).toEqual({ featureLevel: 11 })
+    expect(apply(current, state, RAISE)).toEqual({ featureLevel: RAISE.level })
     const after = [...periodsOf(state)]
     expect({ seed, shortened: after.filter(([rule, ms]) => ms < before.get(rule)!) }).toEqual({
       seed,
@@ -176,13 +177,12 @@ test('level 10 derives the retentions and pauses of 0.9.0, and raising the level
   expect(lengthenedCount).toBeGreaterThan(0)
 }, 120_000)
 
-test('at level 11, a replica that loads a snapshot before each command stays equal to one that never does', () => {
+test('after the raise, a replica that loads a snapshot before each command stays equal to one that never does', () => {
   for (const seed of SEEDS.slice(0, 50)) {
     const random = new SeededRandom(seed)
     const state = stateOfRelease(random)
-    const raise = { kind: 'raise-feature-level', level: 11 }
     for (let count = 0; count < COMMAND_COUNT; count++)
-      for (const command of count === 0 ? [raise] : randomRequest(random, state)) {
+      for (const command of count === 0 ? [RAISE] : randomRequest(random, state)) {
         const loaded = reloaded(state)
         expect(apply(current, loaded, command)).toEqual(apply(current, state, command))
         expect(loaded.toJSON()).toEqual(state.toJSON())
@@ -246,8 +246,7 @@ test('after the level is raised at any point, nothing that 0.9.0 kept for its ow
     const history: Command[] = []
     let writers: readonly Writer[] = []
     for (let count = 0; count < COMMAND_COUNT; count++) {
-      if (count === raisedAt)
-        history.push(apply(current, own, { kind: 'raise-feature-level', level: 11 }) as Command)
+      if (count === raisedAt) history.push(apply(current, own, RAISE) as Command)
       for (const command of randomRequest(random, own)) {
         apply(released, old, command)
         apply(current, own, command)

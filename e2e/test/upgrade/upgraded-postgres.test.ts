@@ -1,10 +1,10 @@
 import { rmSync } from 'node:fs'
 import path from 'node:path'
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
 import { Closers } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { makeTemporaryFolder, startPostgres } from '@sluice/postgres'
+import { Api } from '../../src/harness/api.js'
 import { sluice } from '../../src/harness/command.js'
 import { databaseUrl, inDatabase } from '../../src/harness/in-database.js'
 import { LocalCluster } from '../../src/harness/local-cluster.js'
@@ -33,8 +33,8 @@ const select = (url: string, text: string): Promise<unknown[]> =>
 
 /** Publishes the values, and checks that a new consumer and the database have them after the earlier ones. */
 async function expectAppended(port: number, database: string, earlier: readonly string[]): Promise<void> {
-  const client = new Sluice(`http://127.0.0.1:${port}`)
-  const post = (route: string, body = {}) => client.request('POST', route, { topic_name: 'events', ...body })
+  const api = new Api(port)
+  const post = (route: string, body = {}) => api.must('POST', route, { topic_name: 'events', ...body })
   const all = [...earlier, ...VALUES]
   try {
     const { producer_id } = await post('/producer/register')
@@ -46,7 +46,7 @@ async function expectAppended(port: number, database: string, earlier: readonly 
     const { messages } = await post('/consumer/consume', { consumer_id, max_messages: 10 })
     expect(messages).toMatchObject(all.map((message) => ({ message })))
   } finally {
-    await client.close()
+    api.close()
   }
   await eventually(async () => expect(await select(database, MESSAGES)).toEqual(all), WAIT_MS)
 }

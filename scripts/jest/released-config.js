@@ -1,5 +1,5 @@
 /**
- * Runs the tests of the released example in the folder SLUICE_TEST_EXAMPLE. `released-examples.test.ts` starts this run, which
+ * Runs the released tests in the folder SLUICE_TEST_RELEASED_FOLDER. `released-jest.ts` starts this run, which
  * inherits the PostgreSQL server and the programs of the outer run.
  */
 import { fileURLToPath } from 'node:url'
@@ -8,7 +8,7 @@ import config from '../../jest.config.js'
 export default {
   ...config.projects.find(({ displayName }) => displayName === 'unit'),
   rootDir: fileURLToPath(new URL('../..', import.meta.url)),
-  roots: [process.env.SLUICE_TEST_EXAMPLE],
+  roots: [process.env.SLUICE_TEST_RELEASED_FOLDER],
   testMatch: ['**/test/**/*.test.ts'],
   modulePathIgnorePatterns: ['/dist/'],
   maxWorkers: 1,

@@ -44,13 +44,18 @@ const SHARED_MAILER = `
     }
   }`
 
+/** Runs a named case. The tests of the last release pass one that excuses its intended breaks. */
+type CaseRunner = (name: string, body: () => Promise<void>) => Promise<void>
+
+const runStrictly: CaseRunner = (_, body) => body()
+
 /** Defines the tests that run the examples of the pages under `root` against the current library and cluster. */
-export function describeExamples(root: string, pages: readonly string[]): void {
-  describePages(root, pages)
-  describeRoles(ROLES.exec(textOf('README.md', root))![0])
+export function describeExamples(root: string, pages: readonly string[], runCase = runStrictly): void {
+  describePages(root, pages, runCase)
+  describeRoles(ROLES.exec(textOf('README.md', root))![0], runCase)
 }
 
-function describePages(root: string, pages: readonly string[]): void {
+function describePages(root: string, pages: readonly string[], runCase: CaseRunner): void {
   // Nothing is seeded or reset between pages, so each page finds what the earlier pages have left.
   describe('in reading order on one cluster, the examples of', () => {
     let session: ReaderSession
@@ -64,7 +69,7 @@ function describePages(root: string, pages: readonly string[]): void {
     test.each(pages.filter((page) => runnableOf(root, page).length > 0))(
       '%s do what the page says',
       async (page) => {
-        expect(await followPage(session, root, page)).toEqual([])
+        await expect(followPage(session, root, page, runCase)).resolves.toBeUndefined()
       },
     )
 
@@ -78,15 +83,16 @@ function describePages(root: string, pages: readonly string[]): void {
       await session.runCommand(`"${path.join(ROOT, 'node_modules/.bin/tsc')}" -p nest >&2`)
     }
 
-    test('NestJS compile, start a worker, and finish its job after SIGTERM', async () => {
-      await compileNestRecipe()
-      await session.runCommand('npx sluice produce welcomes ada --dedup-key ada')
-      // After its hooks, Nest ends the process with the signal that it received.
-      await session.runCommand('node nest/main.js || test $? = 143', ['welcomed ada'])
-      await session.runCommand("curl -s 'localhost:8080/topics/welcomes/jobs/key:ada?group=workers'", [
-        '…"state":"completed"…',
-      ])
-    })
+    test('NestJS compile, start a worker, and finish its job after SIGTERM', () =>
+      runCase('NestJS', async () => {
+        await compileNestRecipe()
+        await session.runCommand('npx sluice produce welcomes ada --dedup-key ada')
+        // After its hooks, Nest ends the process with the signal that it received.
+        await session.runCommand('node nest/main.js || test $? = 143', ['welcomed ada'])
+        await session.runCommand("curl -s 'localhost:8080/topics/welcomes/jobs/key:ada?group=workers'", [
+          '…"state":"completed"…',
+        ])
+      }))
 
     // A released recipe may have only one worker.
     if (root === ROOT)
@@ -105,24 +111,31 @@ function describePages(root: string, pages: readonly string[]): void {
   })
 }
 
-/** Runs the examples of a page. Returns the failures of its workers, and the outputs that differ from their comments. */
-export async function followPage(session: ReaderSession, root: string, page: string): Promise<string[]> {
-  for (const example of runnableOf(root, page)) {
-    if (example.language === 'js') await session.runProgram(example.text)
-    else if (example.language === 'sql') await session.runSql(example.text)
-    else {
-      const steps = stepsOf(example).filter(({ command }) => isRunHere(command))
-      // Background jobs must stay in one shell with the commands that use them.
-      if (/ &$/m.test(example.text)) await session.runCommand(steps.map((step) => step.command).join('\n'))
-      else
-        for (const { command, output } of steps)
-          await session.runCommand(command, USER_PAGES.test(page) ? output : [])
-    }
-  }
-  return [...(await session.stopWorkers()), ...session.outputs.takeMismatches()]
+/** Runs the examples of a page. Then checks that its workers stop cleanly, and that the outputs match their comments. */
+export async function followPage(
+  session: ReaderSession,
+  root: string,
+  page: string,
+  runCase: CaseRunner,
+): Promise<void> {
+  for (const [i, example] of runnableOf(root, page).entries())
+    await runCase(`${page}, example ${i + 1}`, () => runExample(session, page, example))
+  await runCase(`${page}, outputs`, async () => {
+    expect([...(await session.stopWorkers()), ...session.outputs.takeMismatches()]).toEqual([])
+  })
 }
 
-function describeRoles(roles: string): void {
+async function runExample(session: ReaderSession, page: string, example: Example): Promise<void> {
+  if (example.language === 'js') return session.runProgram(example.text)
+  if (example.language === 'sql') return session.runSql(example.text)
+  const steps = stepsOf(example).filter(({ command }) => isRunHere(command))
+  // Background jobs must stay in one shell with the commands that use them.
+  if (/ &$/m.test(example.text)) return session.runCommand(steps.map((step) => step.command).join('\n'))
+  for (const { command, output } of steps)
+    await session.runCommand(command, USER_PAGES.test(page) ? output : [])
+}
+
+function describeRoles(roles: string, runCase: CaseRunner): void {
   describe("in the README's roles,", () => {
     const [program, ...blocks] = examplesIn(roles)
     const [clients, addition, health, loadTest] = blocks.map(stepsOf)
@@ -137,15 +150,17 @@ function describeRoles(roles: string): void {
       expect(blocks.map((block) => stepsOf(block).length)).toEqual([1, 2, 3, 1])
     })
 
-    test('a producer publishes, a consumer consumes, and an operator adds a broker and sees all three dead', async () => {
-      await session.runProgram(program!.text)
-      await session.startCommand(/`(npx sluice broker [^`]+)`/.exec(roles)![1]!, 'A broker is waiting')
-      for (const { command, output } of [...clients!, ...addition!]) await session.runCommand(command, output)
-      expect(await session.stopWorkers()).toEqual([])
-      const [list, ...cleanup] = health!
-      await session.awaitOutput(list!.command, list!.output)
-      for (const { command, output } of cleanup) await session.runCommand(command, output)
-    })
+    test('a producer publishes, a consumer consumes, and an operator adds a broker and sees all three dead', () =>
+      runCase('README.md, roles', async () => {
+        await session.runProgram(program!.text)
+        await session.startCommand(/`(npx sluice broker [^`]+)`/.exec(roles)![1]!, 'A broker is waiting')
+        for (const { command, output } of [...clients!, ...addition!])
+          await session.runCommand(command, output)
+        expect(await session.stopWorkers()).toEqual([])
+        const [list, ...cleanup] = health!
+        await session.awaitOutput(list!.command, list!.output)
+        for (const { command, output } of cleanup) await session.runCommand(command, output)
+      }))
 
     test('the load test passes, and writes its report', async () => {
       const { scripts } = JSON.parse(textOf('package.json')) as { scripts: unknown }

@@ -10,6 +10,7 @@ import { freePort } from '../../src/harness/free-port.js'
 import { inDatabase } from '../../src/harness/in-database.js'
 import { LocalCluster } from '../../src/harness/local-cluster.js'
 import { examplesOf, ROOT, textOf } from '../packaging/documented-code.js'
+import { expectIntendedBreaks } from '../upgrade/intended-breaks.js'
 import { releasedSources } from '../upgrade/released-sources.js'
 import { LIMIT_MS, Programs, PYTHON } from './python.js'
 
@@ -109,10 +110,7 @@ test("the guide shows the example's files", () => {
   )
 })
 
-test.each([
-  ['current', ROOT],
-  ["last release's", releasedSources(['examples/django'])],
-])("the %s example's test runs a view with its job", async (_, root) => {
+async function passesOwnTest(root: string): Promise<void> {
   const pytest = [
     PYTHON,
     '-m',
@@ -126,6 +124,17 @@ test.each([
   ]
   const cwd = path.join(root, 'examples/django')
   expect(await workers.run(pytest, { ...options, cwd })).toContain('1 passed')
+}
+
+test("the example's test runs a view with its job", async () => {
+  await expect(passesOwnTest(ROOT)).resolves.toBeUndefined()
+})
+
+const breaks = expectIntendedBreaks('django')
+const released = releasedSources(['examples/django'])
+
+test("so does that of the last release's example", async () => {
+  await expect(breaks.run('examples/django', () => passesOwnTest(released))).resolves.toBeUndefined()
 })
 
 test('a restart of the database costs only the running job an attempt', async () => {

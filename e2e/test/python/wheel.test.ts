@@ -5,6 +5,7 @@ import path from 'node:path'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { Closers } from '@sluice/foundation'
 import { ROOT, textOf } from '../packaging/documented-code.js'
+import { expectIntendedBreaks } from '../upgrade/intended-breaks.js'
 import { releasedSources } from '../upgrade/released-sources.js'
 import { followGuide, GUIDE, guideExamplesOf, PURCHASES } from './guide-examples.js'
 import { CLIENT, Programs, PYTHON } from './python.js'
@@ -13,10 +14,9 @@ const { version } = JSON.parse(textOf('package.json')) as { version: string }
 const WHEEL = `sluice_client-${version}-py3-none-any.whl`
 const PIP = [PYTHON, '-m', 'pip', '--disable-pip-version-check', '--no-cache-dir']
 const OFFLINE = ['--no-index', '--no-build-isolation']
-const GUIDES = Object.entries({ current: ROOT, "last release's": releasedSources([GUIDE]) }).map(
-  ([name, root]) => ({ name, examples: guideExamplesOf(root) }),
-)
 
+const breaks = expectIntendedBreaks('python-types')
+const released = releasedSources([GUIDE])
 const closers = new Closers()
 const programs = new Programs()
 let cwd: string
@@ -59,16 +59,22 @@ test('installing from a git URL gives the same modules', async () => {
   expect(await run('diff', '--recursive', 'from-git/sluice', path.join(packages, 'sluice'))).toBe('')
 })
 
-test.each(GUIDES)(
-  "mypy --strict accepts the $name guide's examples with the wheel's types",
-  async ({ examples }) => {
-    for (const [file, text] of examples) writeFileSync(path.join(cwd, file), text)
-    const command = [PYTHON, '-m', 'mypy', '--strict', ...examples.keys()]
-    expect(await programs.run(command, { cwd, env: { PYTHONPATH: packages } })).toContain(
-      `no issues found in ${examples.size}`,
-    )
-  },
-)
+async function checkTypes(root: string): Promise<void> {
+  const examples = guideExamplesOf(root)
+  for (const [file, text] of examples) writeFileSync(path.join(cwd, file), text)
+  const command = [PYTHON, '-m', 'mypy', '--strict', ...examples.keys()]
+  expect(await programs.run(command, { cwd, env: { PYTHONPATH: packages } })).toContain(
+    `no issues found in ${examples.size}`,
+  )
+}
+
+test("mypy --strict accepts the guide's examples with the wheel's types", async () => {
+  await expect(checkTypes(ROOT)).resolves.toBeUndefined()
+})
+
+test("it also accepts those of the last release's guide", async () => {
+  await expect(breaks.run(GUIDE, () => checkTypes(released))).resolves.toBeUndefined()
+})
 
 test("the current guide's examples do what it says", async () => {
   const purchases = await followGuide(ROOT, { programs, closers, cwd, packages, python: isolated })

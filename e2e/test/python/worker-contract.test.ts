@@ -1,5 +1,4 @@
 /** Runs each promise of `docs/reference/workers.md` against every worker that makes it. */
-import path from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals'
 import {
   WORKER_KINDS,
@@ -8,8 +7,7 @@ import {
   type WorkerPromise,
 } from '../../src/checks/worker-promises.js'
 import { LocalCluster } from '../../src/harness/local-cluster.js'
-import { releasedBuild } from '../../src/harness/mixed/build.js'
-import { type Adapter, ADAPTERS, workerCommandOf } from './worker-contract/adapters.js'
+import { type Adapter, ADAPTERS } from './worker-contract/adapters.js'
 import { SCENARIOS } from './worker-contract/scenarios.js'
 import { Stage } from './worker-contract/stage.js'
 
@@ -50,29 +48,3 @@ test.concurrent.each(['threads', 'processes'] as const)(
     await expect(play('stopTimeout', WORKER_KINDS[name], adapter)).resolves.toBeUndefined()
   },
 )
-
-describe('the worker command of version 0.7.0', () => {
-  test.concurrent.each<[WorkerPromise, string]>([
-    ['cancelledWhileWaiting', 'startedAfterCancellation'],
-    ['kill', 'failedWithoutStarting'],
-    ['sharing', 'keptByBusyWorker'],
-    ['pause', 'startedWhilePaused'],
-  ])('breaks %s', async (promise, finding) => {
-    const adapter = workerCommandOf(path.join(releasedBuild('0.7.0').root, 'clients/python'))
-    await expect(play(promise, WORKER_KINDS.processes, adapter)).rejects.toMatchObject({
-      matcherResult: { actual: { [finding]: expect.arrayContaining(['waiting-1', 'waiting-2']) } },
-    })
-  })
-})
-
-test('the worker command of version 0.8.0 keeps singleAttempt', async () => {
-  const adapter = workerCommandOf(path.join(releasedBuild('0.8.0').root, 'clients/python'))
-  await expect(play('singleAttempt', WORKER_KINDS.processes, adapter)).resolves.toBeUndefined()
-})
-
-test('the worker command of version 0.9.0 breaks stopTimeout', async () => {
-  const adapter = workerCommandOf(path.join(releasedBuild('0.9.0').root, 'clients/python'))
-  await expect(play('stopTimeout', WORKER_KINDS.processes, adapter)).rejects.toMatchObject({
-    matcherResult: { actual: { failedByStop: ['slow 0', 'slow 1'] } },
-  })
-})

@@ -1,11 +1,14 @@
-import { afterEach, expect, test } from '@jest/globals'
+import { afterAll, expect, test } from '@jest/globals'
+import { Closers } from '@sluice/foundation'
 import { FEATURES } from '@sluice/metadata'
 import { until } from '../../src/index.js'
 import { Api } from '../../src/harness/api.js'
-import { currentBuild, releasedBuild, RELEASES } from '../../src/harness/mixed/build.js'
+import { type Build, currentBuild, LAST_RELEASE, releasedBuild } from '../../src/harness/mixed/build.js'
 import { fingerprint } from '../../src/harness/mixed/fingerprint.js'
 import { MixedCluster } from '../../src/harness/mixed/mixed-cluster.js'
 import { MixedLoad } from '../../src/workload/mixed-load.js'
+import { ROOT } from '../packaging/documented-code.js'
+import { Applications } from './applications.js'
 import {
   allInDatabases,
   everyRequest,
@@ -17,44 +20,42 @@ import {
   TOPIC,
 } from './mixed-checks.js'
 
-const PREVIOUS = RELEASES.at(-1)!
-const OLD_LEVEL = PREVIOUS.featureLevel
+const OLD_LEVEL = LAST_RELEASE.featureLevel
 const NEW_LEVEL = FEATURES.max
 
-let cluster: MixedCluster | undefined
-let load: MixedLoad | undefined
+const closers = new Closers()
+afterAll(() => closers.closeAll())
 
-afterEach(async () => {
-  await load?.abort()
-  await cluster?.destroy()
-  load = undefined
-  cluster = undefined
-})
-
-test('a rolling upgrade under load, with one downgrade, loses, duplicates and reorders nothing', async () => {
-  const [previous, current] = [releasedBuild(PREVIOUS.version), currentBuild()]
+test('a rolling upgrade and its rollback lose, duplicate and reorder nothing, under the load of programs of both versions', async () => {
+  const [previous, current] = [releasedBuild(LAST_RELEASE.version), currentBuild()]
   expect(previous.version).not.toBe(current.version)
   const running = await MixedCluster.start(previous, POSTGRES_URL)
-  cluster = running
+  closers.add('cluster', () => running.destroy())
   const { api } = running
   const [writeManagerA, writeManagerB] = running.writeManagers
   const [readManagerA, readManagerB] = running.readManagers
 
-  // Only the previous version runs.
+  // The cluster runs only the previous version.
   await api.must('POST', '/topics', { name: TOPIC, partitions: PARTITIONS })
   const busy = await MixedLoad.start(api, TOPIC)
-  load = busy
+  closers.add('load', () => busy.abort())
+  const applications = new Applications(`http://127.0.0.1:${running.loadBalancer.plan.port}`, closers)
+  applications.start(previous.root, 'old')
+  applications.start(ROOT, 'new')
+  const expectProgress = async (...leaders: readonly Build[]): Promise<void> => {
+    await Promise.all([movesOn(busy, await ledBy(running, busy, ...leaders)), applications.expectProgress()])
+  }
   const producer_id = await api.registerProducer('once')
   const once = { producer_id, topic_name: 'once', message: 'once', message_id: 'the only one' }
   const first = await api.must('POST', '/producer/produce', once)
-  await movesOn(busy, await ledBy(running, busy, previous))
+  await expectProgress(previous)
 
   // Upgrade half of the managers, the load balancer and one broker.
   for (const process of [writeManagerA!, readManagerA!, running.loadBalancer])
     await running.replace(process, current)
-  await movesOn(busy, await ledBy(running, busy, previous))
+  await expectProgress(previous)
   await running.replace(running.broker(1), current)
-  await movesOn(busy, await ledBy(running, busy, previous, current))
+  await expectProgress(previous, current)
   await everyRequest(running, 'one-of-three')
   expect(await api.must('POST', '/producer/produce', once)).toMatchObject({
     offset: first['offset'],
@@ -63,24 +64,16 @@ test('a rolling upgrade under load, with one downgrade, loses, duplicates and re
 
   // Most brokers are upgraded. Features of the new level are rejected while one broker lacks it.
   await running.replace(running.broker(2), current)
-  await movesOn(busy, await ledBy(running, busy, previous, current))
+  await expectProgress(previous, current)
   await everyRequest(running, 'two-of-three')
   const early = await api.raw('PATCH', '/settings', JSON.stringify({ feature_level: NEW_LEVEL }))
   expect(early.body).toMatchObject({ code: 'UNSUPPORTED_VERSION', field: 'feature_level', outcome: 'no' })
   expect(early.body['message']).toContain('broker 3')
-  await movesOn(busy, await ledBy(running, busy, previous, current))
-
-  // Downgrade one broker, on a log and a database that the new version wrote, and let it lead.
-  await running.replace(running.broker(2), previous)
-  await movesOn(busy, await ledBy(running, busy, previous, current))
-  await everyRequest(running, 'one-went-back')
-  const migrations = await running.query<{ name: string }>(2, 'SELECT name FROM kysely_migration')
-  expect(migrations.map(({ name }) => name)).toContain('0019_fenced_keys')
-  expect(await incompleteTables(running, 2)).toEqual([])
+  await expectProgress(previous, current)
 
   // Every broker is upgraded. The older managers prevent the raise, also if one of them receives the request.
-  for (const id of [2, 3]) await running.replace(running.broker(id), current)
-  await movesOn(busy, await ledBy(running, busy, current))
+  await running.replace(running.broker(3), current)
+  await expectProgress(current)
   for (const { plan } of running.writeManagers) {
     const direct = new Api(plan.port)
     const { body } = await direct.raw('PATCH', '/settings', JSON.stringify({ feature_level: NEW_LEVEL }))
@@ -95,7 +88,25 @@ test('a rolling upgrade under load, with one downgrade, loses, duplicates and re
 
   // Upgrade everything, but keep the feature level.
   for (const process of [writeManagerB!, readManagerB!]) await running.replace(process, current)
-  await movesOn(busy, await ledBy(running, busy, current))
+  await expectProgress(current)
+  expect((await api.get('/settings')).body['feature_level']).toBe(OLD_LEVEL)
+
+  // Roll everything back, on logs and databases that the new version wrote.
+  await running.replace(running.broker(3), previous)
+  await expectProgress(previous, current)
+  for (const process of running.processes().filter(({ build }) => build?.version !== previous.version))
+    await running.replace(process, previous)
+  await expectProgress(previous)
+  await everyRequest(running, 'rolled-back')
+  for (const id of [1, 2, 3]) expect(await incompleteTables(running, id)).toEqual([])
+
+  // Upgrade again, this time the brokers first.
+  for (const broker of running.brokers) await running.replace(broker, current)
+  await expectProgress(current)
+  await everyRequest(running, 'brokers-first')
+  for (const process of [...running.writeManagers, ...running.readManagers, running.loadBalancer])
+    await running.replace(process, current)
+  await expectProgress(current)
   expect((await api.get('/settings')).body['feature_level']).toBe(OLD_LEVEL)
 
   // Raise the feature level.
@@ -111,7 +122,7 @@ test('a rolling upgrade under load, with one downgrade, loses, duplicates and re
     60_000,
     () => 'not every broker has noted the level',
   )
-  await movesOn(busy, await ledBy(running, busy, current))
+  await expectProgress(current)
   await everyRequest(running, 'raised')
   expect(await api.must('POST', '/producer/produce', once)).toMatchObject({
     offset: first['offset'],
@@ -127,7 +138,7 @@ test('a rolling upgrade under load, with one downgrade, loses, duplicates and re
     () => readManagerB!.output,
   )
   expect((await fetch(`http://127.0.0.1:${readManagerB!.plan.port}/health/ready`)).status).toBe(503)
-  await movesOn(busy, await ledBy(running, busy, current))
+  await expectProgress(current)
   await running.replace(readManagerB!, current)
 
   // A downgrade is now impossible: the old version is rejected before it changes anything.
@@ -149,8 +160,10 @@ test('a rolling upgrade under load, with one downgrade, loses, duplicates and re
     expect(running.broker(3).output).toContain(text)
   expect(await state()).toEqual(before)
   await running.broker(3).start(current)
-  await movesOn(busy, await ledBy(running, busy, current))
+  await expectProgress(current)
 
+  for (const name of ['old', 'new']) await applications.expectCleanStop(name)
+  await applications.expectEachJobRanOnce()
   await until(
     () => busy.acknowledged > 1000,
     60_000,
@@ -159,4 +172,4 @@ test('a rolling upgrade under load, with one downgrade, loses, duplicates and re
   expect(await busy.finish()).toEqual([])
   expect(busy.delivered).toEqual([busy.acknowledged, busy.acknowledged])
   await allInDatabases(running, busy)
-}, 400_000)
+}, 600_000)

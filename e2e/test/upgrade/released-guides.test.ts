@@ -1,6 +1,7 @@
 import { expect, test } from '@jest/globals'
 import { indexedPagesOf } from '../packaging/documented-code.js'
 import { describeExamples, USER_PAGES } from '../packaging/example-suites.js'
+import { expectIntendedBreaks } from './intended-breaks.js'
 import { releasedSources } from './released-sources.js'
 
 const root = releasedSources(['README.md', 'docs'])
@@ -16,4 +17,4 @@ test('a clone that lacks the commit of a release is told how to get it', () => {
   )
 })
 
-describeExamples(root, pages)
+describeExamples(root, pages, expectIntendedBreaks('guides').run)

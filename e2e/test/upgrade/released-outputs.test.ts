@@ -4,8 +4,10 @@ import { hasCommentedOutput } from '../packaging/commented-outputs.js'
 import { examplesIn, indexedPagesOf, textOf } from '../packaging/documented-code.js'
 import { followPage, USER_PAGES } from '../packaging/example-suites.js'
 import { ReaderSession } from '../packaging/reader-session.js'
+import { IntendedBreaks } from './intended-breaks.js'
 import { releasedSources } from './released-sources.js'
 
+const breaks = new IntendedBreaks('guides')
 const root = releasedSources(['README.md', 'docs'])
 const pages = ['README.md', ...indexedPagesOf(root)].filter(
   (page) =>
@@ -41,5 +43,5 @@ test('a call is reported if it prints another value, prints twice or never runs'
 })
 
 test.each(pages)("the examples of the last release's %s print the values in their comments", async (page) => {
-  expect(await followPage(session, root, page)).toEqual([])
+  await expect(followPage(session, root, page, breaks.run)).resolves.toBeUndefined()
 })

@@ -2,7 +2,7 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { afterAll } from '@jest/globals'
-import { type Release, RELEASES } from '../../src/harness/mixed/build.js'
+import { LAST_RELEASE, type Release } from '../../src/harness/mixed/build.js'
 import { ROOT } from '../packaging/documented-code.js'
 
 /** Inside the checkout, so that imports resolve to its packages. Git and the outer Jest run ignore this folder. */
@@ -14,7 +14,7 @@ const PARENT = path.join(ROOT, '.sluice/released')
  */
 export function releasedSources(
   paths: readonly string[],
-  { version, commit }: Pick<Release, 'version'> & { readonly commit: string } = RELEASES.at(-1)!,
+  { version, commit }: Pick<Release, 'version'> & { readonly commit: string } = LAST_RELEASE,
 ): string {
   if (spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: ROOT }).status !== 0)
     throw new Error(

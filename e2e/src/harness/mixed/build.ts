@@ -1,7 +1,6 @@
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import {
-  cpSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -10,11 +9,9 @@ import {
   renameSync,
   rmSync,
   symlinkSync,
-  writeFileSync,
 } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { FEATURES } from '@sluice/metadata'
 import { CLI } from '../cli-program.js'
 
 const ROOT = fileURLToPath(new URL('../../../../', import.meta.url))
@@ -34,11 +31,9 @@ export const RELEASES = [
   { version: '0.10.0', featureLevel: 11, commit: '904abcb9e8c0e0ea11ca516b6a3ebccce695f150' },
 ] as const
 
-export type Release = (typeof RELEASES)[number]
+export const LAST_RELEASE = RELEASES.at(-1)!
 
-const LATER_VERSION = '0.99.0'
-/** The highest feature level that `laterBuild` supports. */
-export const LATER_LEVEL = 99
+export type Release = (typeof RELEASES)[number]
 
 export type App = 'broker' | 'write-manager' | 'read-manager' | 'load-balancer'
 
@@ -62,33 +57,6 @@ export function releasedBuild(version: Release['version']): Build {
   const root = path.join(UNPACKED, `${version}-${hash}`)
   if (!existsSync(root)) unpack(archive, root)
   return buildAt(root)
-}
-
-/**
- * Copies the current bundles and patches them to claim a much later version and feature level, without new features.
- * The caller must delete the copy.
- */
-export function laterBuild(): Build {
-  mkdirSync(UNPACKED, { recursive: true })
-  const root = mkdtempSync(path.join(UNPACKED, 'later-'))
-  const current = currentBuild()
-  for (const folder of ['apps', 'migrations'])
-    cpSync(path.join(current.root, folder), path.join(root, folder), { recursive: true })
-  writeFileSync(path.join(root, 'package.json'), JSON.stringify({ type: 'module', version: LATER_VERSION }))
-  rewrite(root, `"${current.version}"`, `"${LATER_VERSION}"`)
-  const { min, max } = FEATURES
-  rewrite(root, new RegExp(`min: ?${min}, ?max: ?${max}\\b`), `min: ${min}, max: ${LATER_LEVEL}`)
-  return buildAt(root)
-}
-
-function rewrite(root: string, from: string | RegExp, to: string): void {
-  const folder = path.join(root, 'apps/shared/dist')
-  const found = readdirSync(folder)
-    .map((name) => path.join(folder, name))
-    .map((file) => ({ file, parts: readFileSync(file, 'utf8').split(from) }))
-    .filter(({ parts }) => parts.length > 1)
-  if (found.length === 0) throw new Error(`no file in ${folder} contains ${String(from)}`)
-  for (const { file, parts } of found) writeFileSync(file, parts.join(to))
 }
 
 function buildAt(root: string): Build {

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { type JobsOptions, Queue, Worker } from 'bullmq'
 import { switchToBuild } from './bullmq-build.js'
 
-const INTERVAL_MS = 20
+const INTERVAL_MS = 100
 /** The jobs take turns with these options. One with `attempts` fails its first attempt. */
 const OPTIONS: readonly JobsOptions[] = [
   {},

@@ -53,9 +53,16 @@ const NODE_WORKER = `
     if (!response.ok) throw new Error('The endpoint has failed.')
   })`
 
-/** @param client the folder of a Python client */
-export function workerCommandOf(client: string): Adapter {
-  return (plan) => ({
+export const ADAPTERS: Readonly<Record<keyof typeof WORKER_KINDS, Adapter>> = {
+  node: (plan) => ({
+    command: [process.execPath, '--input-type=module', '--eval', NODE_WORKER],
+    env: { PLAN: JSON.stringify(plan) },
+  }),
+  threads: (plan) => ({
+    command: [PYTHON, path.join(PROGRAMS, 'contract_jobs.py')],
+    env: { PLAN: JSON.stringify(plan) },
+  }),
+  processes: (plan) => ({
     command: [
       PYTHON,
       '-m',
@@ -69,21 +76,9 @@ export function workerCommandOf(client: string): Adapter {
     ],
     env: {
       PLAN: JSON.stringify(plan),
-      PYTHONPATH: [path.join(client, 'src'), PROGRAMS].join(path.delimiter),
+      PYTHONPATH: [path.join(CLIENT, 'src'), PROGRAMS].join(path.delimiter),
     },
-  })
-}
-
-export const ADAPTERS: Readonly<Record<keyof typeof WORKER_KINDS, Adapter>> = {
-  node: (plan) => ({
-    command: [process.execPath, '--input-type=module', '--eval', NODE_WORKER],
-    env: { PLAN: JSON.stringify(plan) },
   }),
-  threads: (plan) => ({
-    command: [PYTHON, path.join(PROGRAMS, 'contract_jobs.py')],
-    env: { PLAN: JSON.stringify(plan) },
-  }),
-  processes: workerCommandOf(CLIENT),
   forward: ({ url, endpoint, topics, concurrency, timeLimitMs = 3_600_000 }) => {
     const flags = { url, to: endpoint, group: 'workers', concurrency, timeout: `${timeLimitMs}ms` }
     const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`)

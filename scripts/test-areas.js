@@ -107,5 +107,6 @@ export const GATE = [
   'e2e/test/upgrade/upgraded-metadata.test.ts',
   // The examples of the previous release
   'e2e/test/python/released-guide.test.ts',
+  'e2e/test/upgrade/intended-breaks.test.ts',
   'e2e/test/upgrade/released-outputs.test.ts',
 ]

@@ -98,7 +98,8 @@ export function describeUpgrade(
   })
 
   test.each(Object.keys(scenarios))('%s', async (title) => {
-    await expect(checks.get(title)!(upgraded)).resolves.toBeUndefined()
+    expect.hasAssertions()
+    await checks.get(title)!(upgraded)
   })
 }
 

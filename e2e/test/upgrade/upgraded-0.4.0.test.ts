@@ -143,7 +143,9 @@ const queue: Scenario = async (old) => {
     await sluice.request('PATCH', '/settings', defaults)
     for (const key of ['old', 'new']) await publishUnique(key)
     await sluice.runSchedule('unique', 'leap')
-    expect(await statesOf(receipts, 'mail')).toEqual(jobs.map(() => 'unknown'))
+    // The release stored no outcomes, but a dead letter shows that its job has failed.
+    const states = ['unknown', 'failed', 'failed', 'failed', 'unknown', 'unknown']
+    await eventually(async () => expect(await statesOf(receipts, 'mail')).toEqual(states), WAIT_MS)
     expect(await statesOf(receipts.slice(4), 'audit')).toEqual(['retrying', 'unknown'])
     const reports = await endJobs()
     expect(await takeTurns()).toEqual(['a1', 'b1'])
@@ -176,7 +178,7 @@ const queue: Scenario = async (old) => {
       republished: 0,
     })
     expect([await mail(), await audit()]).toEqual([['redriven'], []])
-    expect(await statesOf(receipts.slice(1, 4), 'mail')).toEqual(['unknown', 'completed', 'unknown'])
+    expect(await statesOf(receipts.slice(1, 4), 'mail')).toEqual(['unknown', 'completed', 'failed'])
     expect(await statesOf(reports, 'workers')).toEqual(['completed', 'failed', 'waiting', 'cancelled'])
     expect(await sluice.job(reports[0]!).result()).toEqual({ pages: 7 })
     await stores('jobs', jobs.slice(3))

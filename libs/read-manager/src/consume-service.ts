@@ -1,4 +1,4 @@
-import type { ActivityReporter, MetadataFollower } from '@sluice/broker-client'
+import type { ActivityReporter } from '@sluice/broker-client'
 import { type AttemptClock, ATTEMPTS_PER_MS, type DeliveryReceipt } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { type Random, systemClock } from '@sluice/foundation'
@@ -35,7 +35,6 @@ interface Read {
 interface ConsumeParts extends ModeParts {
   readonly directory: ConsumerDirectory
   readonly activity: Pick<ActivityReporter, 'seen'>
-  readonly metadata: Pick<MetadataFollower, 'state'>
   readonly longPoll: LongPoll
   readonly pushWaits: PushWaits
   readonly permits: RatePermits

@@ -1,17 +1,10 @@
 import { afterEach, expect, test } from '@jest/globals'
-import { TestCluster } from '@sluice/broker/testing'
 import { eventually } from '@sluice/foundation/testing'
 import { PRODUCE_TIMEOUT_MS, type Running, runWriteManager } from './running-write-manager.js'
 
 let running: Running
-/** A cluster that a test started itself, which stopping the manager leaves running. */
-let cluster: TestCluster | undefined
 
-afterEach(async () => {
-  await running.stop()
-  await cluster?.close()
-  cluster = undefined
-})
+afterEach(() => running.stop())
 
 async function produceTo(topic: string): Promise<(more: object, id?: number) => Promise<Reply>> {
   const producer = await running.register(topic)

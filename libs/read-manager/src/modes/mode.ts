@@ -1,4 +1,4 @@
-import type { LeaseClient, MetadataFollower, PartitionClient } from '@sluice/broker-client'
+import type { LeaseClient, PartitionClient } from '@sluice/broker-client'
 import type { Random } from '@sluice/foundation'
 import type { DeliveryReceipt } from '@sluice/contracts'
 import type { DeliveryCounts } from '../consume/delivery-counts.js'
@@ -17,7 +17,6 @@ export interface ModeParts extends PassParts {
   readonly deadLetters: Pick<DeadLetters, 'move'>
   readonly members: Pick<MemberPartitions, 'readBy' | 'lastReadBy' | 'watch'>
   readonly counts: DeliveryCounts
-  readonly metadata: Pick<MetadataFollower, 'state'>
   readonly random: Random
 }
 

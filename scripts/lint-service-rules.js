@@ -121,7 +121,7 @@ const RESTRICTIONS = [
     allowedIn: {
       'kafka-protocol': ['compression/lz4', 'compression/snappy'],
       raft: ['admin/raft-admin'],
-      service: ['http-proof', 'tracing/open-tracing'],
+      service: ['http-client', 'tracing/open-tracing'],
     },
   },
 ]

@@ -4,6 +4,7 @@ import type { Clock } from '@sluice/foundation'
 import type { AccessKey } from '@sluice/metadata'
 import { exportJWK, exportSPKI, generateKeyPair, SignJWT } from 'jose'
 import { parsePublicKeys, parseSecret } from '../src/token-keys.js'
+import type { TokenVerifier } from '../src/token-verifier.js'
 import { fixedVerifier } from './fixed-verifier.js'
 
 const ADMIN_KEY = 'x'.repeat(40)

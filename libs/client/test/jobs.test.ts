@@ -106,13 +106,11 @@ test('thousands of calls that wait on one signal add only the listeners of the r
     sluice.job(`t.1:${offset}:0`).result({ signal }),
     sluice.jobs('t', { signal }).next(),
   ]).flat()
-  const ended = Promise.allSettled(waits)
+  const ended = Promise.all(waits.map((wait) => wait.catch((reason: unknown) => reason)))
   await eventually(() => expect(stub.requests.length).toBeGreaterThan(64))
   expect(getEventListeners(signal, 'abort').length).toBeLessThan(100)
   stop.abort()
-  expect(new Set((await ended).map((one) => one.status === 'rejected' && one.reason))).toEqual(
-    new Set([signal.reason]),
-  )
+  expect(new Set(await ended)).toEqual(new Set([signal.reason]))
 })
 
 test('commands by dedup key are sent, and sent again, for the job that had the key', async () => {

@@ -7,7 +7,7 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream'
-import { afterEach, beforeAll, expect, test } from '@jest/globals'
+import { afterEach, beforeAll, expect, jest, test } from '@jest/globals'
 import { Closers } from '@sluice/foundation'
 import { generate } from 'selfsigned'
 import { Sluice, type SluiceOptions } from '../src/index.js'
@@ -28,7 +28,10 @@ let requestCount: number
 beforeAll(async () => {
   valid = await issue()
 })
-afterEach(() => closers.closeAll())
+afterEach(async () => {
+  jest.restoreAllMocks()
+  await closers.closeAll()
+})
 
 async function issue({ caBits = 2048, ip = '127.0.0.1' } = {}): Promise<Identity> {
   const ca = await generate([{ name: 'commonName', value: 'ca' }], {
@@ -135,11 +138,12 @@ test('a message is not sent if the handshakes of both the WebSocket connection a
 })
 
 test('a request that was sent stays in doubt when the handshakes of its retries fail', async () => {
-  let retryCount = 0
-  const onRetry = (): void => void retryCount++
-  const sluice = clientOf(await startGateway(valid, hangUp, 1), valid.ca, { timeoutMs: 2000, onRetry })
-  await expect(sluice.createTopic('t')).rejects.toMatchObject(IN_DOUBT)
-  expect([requestCount, retryCount > 0]).toEqual([1, true])
+  const now = performance.now.bind(performance)
+  // The timeout expires during the first retry.
+  const onRetry = (): void => void jest.spyOn(performance, 'now').mockImplementation(() => now() + 60_000)
+  const sluice = clientOf(await startGateway(valid, hangUp, 1), valid.ca, { timeoutMs: 60_000, onRetry })
+  await expect(sluice.createTopic('t')).rejects.toMatchObject({ ...IN_DOUBT, cause: NOT_SENT })
+  expect(requestCount).toBe(1)
 })
 
 test('a request that was sent is in doubt, even if its connection fails with the code of a failed connect', async () => {

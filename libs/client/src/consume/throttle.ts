@@ -39,7 +39,7 @@ export function reportOf(
   { messages, paused, rate_limit = Infinity }: Fetched,
   deliveries: readonly Delivery[],
   leasedAt: number,
-  { clusterId = '', identity }: Registration,
+  { clusterId, identity }: Registration,
 ): FetchReport {
   const origins = new Map<Message, string>()
   for (const { message, logEpoch = 0 } of deliveries)

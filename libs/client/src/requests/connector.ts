@@ -68,7 +68,7 @@ export function connectorFor({ proxy, ...options }: ConnectOptions): buildConnec
 
 function withConnectErrors(connect: buildConnector.connector): buildConnector.connector {
   // undici's types omit that a connector returns its socket, with which the pool cancels a connection that it no longer needs.
-  const open = connect as (...given: Parameters<typeof connect>) => unknown
+  const open: (...given: Parameters<typeof connect>) => unknown = connect
   return (target, callback) => {
     const socket = open(target, (cause, connected) => {
       if (cause === null) callback(null, connected)

@@ -316,14 +316,10 @@ export class MetadataFollower {
     const entries = response.entries.map(
       ([index, command]) => [index, parseMetadataCommand(command)] as const,
     )
-    const included =
-      response.snapshot === undefined || response.snapshot === null
-        ? undefined
-        : MetadataState.fromJSON(response.snapshot)
     const { snapshot, version } =
       response.needsSnapshot === true
         ? await this.#download(source)
-        : { snapshot: included, version: response.version }
+        : { snapshot: undefined, version: response.version }
     const before = this.#state.version
     const replaced = snapshot !== undefined && snapshot.version > before
     if (replaced) this.#state = snapshot

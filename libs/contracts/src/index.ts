@@ -190,8 +190,6 @@ export type {
   LeaseChosenRequest,
   LeaseCounts,
   LeasedRange,
-  ResolveDeadOutcome,
-  ResolveDeadRequest,
   SettleCall,
   SettleRequest,
   SettleResponse,

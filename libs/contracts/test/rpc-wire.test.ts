@@ -51,7 +51,7 @@ test.each<[RpcName, Sample[2], unknown, string]>([
   ['SQL', 'request', { query: 'q', rowsMax: 0 }, 'body.rowsMax'],
   ['ACTIVITY', 'request', { brokers: [[1, -1]] }, 'body.brokers.0.1'],
   ['META_PROPOSE', 'response', { version: 1, result: [] }, 'body.result'],
-  ['RESOLVE_DEAD', 'response', ['done', 'lost'], 'body.1'],
+  ['RESOLVE_FAILURES', 'response', ['done', 'lost'], 'body.1'],
   ['KAFKA_GROUPS', 'response', { groups: [] }, 'body'],
 ])('%s rejects the %s %j, and names %s', (name, side, value, path) => {
   const failure =

@@ -9,8 +9,8 @@ export interface RpcConnection {
 export interface RpcCaller {
   readonly connection: RpcConnection
   /**
-   * Aborts when the caller has timed out, cancelled the request or disconnected. A caller before version 0.8.0 reports
-   * only the last of these. The signal is created on first use, so a handler that ignores it pays nothing.
+   * Aborts when the caller has timed out, cancelled the request or disconnected. The signal is created on first use,
+   * so a handler that ignores it pays nothing.
    */
   readonly signal: AbortSignal
 }

@@ -9,21 +9,18 @@ import type {
   LeaseRequest,
   LeaseResponse,
   NackExpiringRequest,
-  ResolveDeadOutcome,
-  ResolveDeadRequest,
   Settlement,
   SettleRequest,
   SettleResponse,
 } from '@sluice/contracts'
-import { BrokerError, JOB_PROGRESS_BYTES_MAX, type LeaseTerms } from '@sluice/domain'
+import { BrokerError, JOB_PROGRESS_BYTES_MAX } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
-import { CONSUMER_LEASE_BYTES_MAX, LEASE_MS_MAX, leaseKeyOf, type LoggedSettlement } from '@sluice/partition'
+import { CONSUMER_LEASE_BYTES_MAX, LEASE_MS_MAX, type LoggedSettlement } from '@sluice/partition'
 import type { ConsumerFilters } from './filters/consumer-filters.js'
 import { confirmConsumer, confirmEmpty } from './groups/consumer-state.js'
 import { requeueEarlier } from './leasing/lease-cleanup.js'
 import type { FetchFences } from './groups/fetch-fences.js'
 import type { KeyQueues } from './filing/key-queues.js'
-import { KeyRuns } from './reading/key-runs.js'
 import { expireOverdue, findLateRetries } from './acks/late-retries.js'
 import { LeasePass } from './choosing/lease-pass.js'
 import { awaitOutcomeRoom } from './acks/outcome-room.js'
@@ -185,55 +182,6 @@ export class MessageLeases {
         if (lease.state === 'leased' && lease.requestId === requestId && lease.cancellation !== undefined)
           cancelled.push({ requestId, from: lease.from, to: lease.to })
     return { rejected, cancelled }
-  }
-
-  /** Redrives or discards dead-lettered messages. */
-  async resolveDead(
-    { consumerId, action, offsets }: ResolveDeadRequest,
-    terms: Pick<LeaseTerms, 'order' | 'keyRateLimit' | 'deliveriesMax'>,
-  ): Promise<readonly ResolveDeadOutcome[]> {
-    const leader = this.#leader
-    await confirmConsumer(leader, consumerId)
-    const keys = new Map<number, number | undefined>()
-    for (const offset of offsets.filter((one) => one < leader.replica.stableOffset)) {
-      const range = await this.#parts.reader.readExactly(leader.replica, offset, offset + 1)
-      if (range?.count === 1) keys.set(offset, new KeyRuns(range).keyAt(offset))
-    }
-    const proposed: Promise<unknown>[] = []
-    const resolve = (offset: number): ResolveDeadOutcome => {
-      const leases = leader.proposedLeases(consumerId)
-      const key = leaseKeyOf(terms, keys.get(offset))
-      const lease = leases.find(offset, keys.get(offset))
-      // A job can still have a lease here, because its dead letter is stored before the lease is acknowledged. A lease
-      // with attempts left means that the job is being retried instead.
-      const isDead =
-        lease !== undefined &&
-        lease.state !== 'blocked' &&
-        (lease.isDead === true || lease.deliveries > (lease.deliveriesMax ?? terms.deliveriesMax))
-      if (action === 'discard') {
-        if (!isDead) return 'done'
-        const messages = [{ requestId: lease.requestId, from: offset, to: offset + 1 }]
-        proposed.push(acknowledge(leader, this.#parts.reader, { consumerId, messages, discards: true }))
-        return 'done'
-      }
-      if (!keys.has(offset) || offset < leader.projection.logStart) return 'deleted'
-      if (offset >= leases.cursor || (lease !== undefined && !isDead)) return 'done'
-      // The job was redriven before, and then cancelled.
-      if (leases.isCancelled(offset)) return 'done'
-      if (lease === undefined && leases.counts.bytes >= CONSUMER_LEASE_BYTES_MAX) return 'full'
-      proposed.push(
-        leader.updateConsumer({
-          kind: 'redrive',
-          consumerId,
-          offset,
-          ...(key === undefined ? {} : { key }),
-        }),
-      )
-      return 'done'
-    }
-    const outcomes = offsets.map(resolve)
-    await Promise.all([...proposed, confirmConsumer(leader, consumerId)])
-    return outcomes
   }
 
   async counts(consumerId: number): Promise<LeaseCounts> {

@@ -97,11 +97,7 @@ export class OtherReplicas {
       if (begin > from && pending !== undefined)
         return { kind: 'unknown', reason: `${pending.reason} (reported by broker ${broker})` }
       if (begin > from) return { kind: 'absent', to: begin, isLagging: false }
-      // An older version also sends the batches after a gap.
-      const gap = batches.findIndex(
-        ({ baseOffset }, i) => i > 0 && baseOffset !== batches[i - 1]!.lastOffset + 1,
-      )
-      return { kind: 'found', batches: gap === -1 ? batches : batches.slice(0, gap), sourceIndex }
+      return { kind: 'found', batches, sourceIndex }
     } catch (error) {
       const known = metadata().broker(broker)
       if (known !== undefined && isLeaving(known)) return { kind: 'absent', to, isLagging: true }

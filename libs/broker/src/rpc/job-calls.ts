@@ -60,6 +60,7 @@ export const JOB_HANDLERS = handlers({
     withJobs(parts, call, (jobs) => jobs.countPriorities(call.request, deliveryOf(parts, call)), caller),
   COUNT_LEFT_JOBS: (parts, call, caller) =>
     withJobs(parts, call, (jobs) => jobs.countLeft(call.request), caller),
+  // Only 0.10.0 sends this. Remove it in the release after 0.11.0.
   CANCEL_KEY_JOBS: (parts, call) => withJobs(parts, call, (jobs) => jobs.cancelKey(call.request)),
   CANCEL_JOB_RANGE: (parts, call) => withJobs(parts, call, (jobs) => jobs.cancelRange(call.request)),
   async JOBS_END(parts, { raftGroupId }) {
@@ -71,14 +72,6 @@ export const JOB_HANDLERS = handlers({
     const terms = termsOf(parts, raftGroupId, request.consumerId)
     const leader = leaderOf(parts, raftGroupId)
     return readingState(parts, leader.replica, () => parts.failures.resolve(leader, request, terms))
-  },
-  async FIND_LETTER(parts, { raftGroupId, request: { consumerId, offset } }) {
-    const [letter] = await lettersOf(parts, raftGroupId, {
-      consumerId,
-      offsets: [offset],
-      includesErrors: true,
-    })
-    return { letter: letter ?? undefined }
   },
   FIND_LETTERS: (parts, { raftGroupId, request }) => lettersOf(parts, raftGroupId, request),
   RETRY_TALLY: (parts, { raftGroupId, request }) => readTally(leaderOf(parts, raftGroupId), request),

@@ -133,11 +133,6 @@ export const LEASE_HANDLERS = handlers({
     }
     return reading(() => leases.leaseDead(request))
   },
-
-  RESOLVE_DEAD(parts, { raftGroupId, request }) {
-    const terms = termsOf(parts, raftGroupId, request.consumerId)
-    return reading(() => leasesOf(parts, raftGroupId).resolveDead(request, terms))
-  },
 })
 
 /** @throws BrokerError CONSUMER_NOT_FOUND */

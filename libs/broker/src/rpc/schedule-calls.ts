@@ -18,6 +18,7 @@ export const SCHEDULE_HANDLERS = handlers({
     reading(() => schedulerOf(parts, raftGroupId).cancel(request, signal)),
   CANCEL_DELAYED: (parts, { raftGroupId, request }, { signal }) =>
     reading(() => schedulerOf(parts, raftGroupId).delayed.cancel(request, signal)),
+  // Only 0.10.0 sends this. Remove it in the release after 0.11.0.
   CANCEL_FILTERED: (parts, { raftGroupId, request }, { signal }) =>
     reading(() => schedulerOf(parts, raftGroupId).delayed.cancel(request, signal)),
   DELAYED_END: (parts, { raftGroupId }) => reading(() => schedulerOf(parts, raftGroupId).sequenceEnd()),

@@ -1,16 +1,23 @@
-import { decodeJson, encodeJson } from '@sluice/contracts'
+import { decodeJson, encodeJson, RPC } from '@sluice/contracts'
 import {
   type MetadataCommand,
   type MetadataResult,
   MetadataState,
   parseMetadataCommand,
 } from '@sluice/metadata'
+import { SnapshotDownloads } from '../metadata/snapshot-downloads.js'
 
 /** An in-memory stand-in for the replicated metadata, which commits every command immediately. */
 export class MemoryMetadata {
   readonly state = new MetadataState()
   readonly log: (readonly [number, MetadataCommand])[] = []
   readonly #waiters = new Set<() => void>()
+  readonly #downloads = new SnapshotDownloads(() => ({
+    index: this.#index,
+    term: 1,
+    configuration: 'AA==',
+    state: this.state.snapshot(),
+  }))
   #index = 0
   /** Managers that request the metadata changes from before this log index receive a snapshot instead. */
   truncatedIndex = 0
@@ -43,16 +50,17 @@ export class MemoryMetadata {
   async respondToFollow(payload: Uint8Array): Promise<Uint8Array> {
     const { from, waitMs } = decodeJson(payload) as { from: number; waitMs: number }
     if (this.#index <= from) await this.#updates(waitMs)
-    const isOld = from < this.truncatedIndex
-    return encodeJson({
-      ...(isOld ? { snapshot: this.state.toJSON() } : {}),
-      entries: isOld ? [] : this.log.filter(([index]) => index > from),
-      version: this.#index,
-    })
+    if (from < this.truncatedIndex) return encodeJson({ needsSnapshot: true, entries: [], version: from })
+    return encodeJson({ entries: this.log.filter(([index]) => index > from), version: this.#index })
+  }
+
+  respondToChunk(payload: Uint8Array): Uint8Array {
+    return RPC.META_CHUNK.response.encode(this.#downloads.read(RPC.META_CHUNK.request.decode(payload)))
   }
 
   /** Ends all long polls. */
   close(): void {
+    this.#downloads.close()
     this.#wake()
   }
 

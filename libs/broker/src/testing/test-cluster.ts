@@ -110,6 +110,8 @@ export class TestCluster {
     switch (method) {
       case RpcMethod.META_FOLLOW:
         return this.metadata.respondToFollow(payload)
+      case RpcMethod.META_CHUNK:
+        return this.metadata.respondToChunk(payload)
       case RpcMethod.META_PROPOSE:
         this.#leads(this.metadataLeader, brokerId)
         return this.metadata.respondToPropose(payload)

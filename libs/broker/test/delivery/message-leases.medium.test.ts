@@ -3,6 +3,7 @@ import type { LeaseResponse, LeasedRange, LeaseRequest, Settlement } from '@slui
 import { decodeRecords, encodeRecordBatch, keyHashes } from '@sluice/domain'
 import { SeededRandom } from '@sluice/foundation'
 import { encodeLease } from '@sluice/partition'
+import { LetterVerdicts } from '../../src/dead-letters/letter-verdicts.js'
 import { batchOf, requestId as id, SingleReplica } from '../single-replica.js'
 
 const CONSUMER = 1
@@ -407,8 +408,11 @@ describe('leased messages', () => {
       hasOthers: false,
       ...byKey,
     })
-  const resolve = (action: 'redrive' | 'discard', ...offsets: readonly number[]) =>
-    partition.leases.resolveDead({ consumerId: CONSUMER, action, offsets }, byKey)
+  const resolve = (action: 'redrive' | 'unblock', ...offsets: readonly number[]) =>
+    new LetterVerdicts(partition.replica.leader(), partition.reader, CONSUMER, byKey).resolve({
+      action,
+      letters: offsets.map((offset) => ({ offset, attemptAt: 0 })),
+    })
   const restart = async (): Promise<void> => {
     await partition.flushed()
     await partition.close()
@@ -472,7 +476,7 @@ describe('leased messages', () => {
     ])
     partition.clock.advance(LEASE_MS)
     expect([await take(3, byKey), (await leaseDead(4)).parts]).toEqual([[], []])
-    expect([await resolve('redrive', 0), await resolve('discard', 2)]).toEqual([['done'], ['done']])
+    expect([await resolve('redrive', 0), await resolve('unblock', 2)]).toEqual([['done'], ['done']])
     expect(await take(5, byKey)).toEqual(['a1', 'b2'])
   })
 

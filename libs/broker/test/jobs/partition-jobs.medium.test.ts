@@ -80,10 +80,7 @@ test('a cancelling job keeps its key, and a late ack is rejected once it is canc
   partition.clock.advance(LEASE_MS)
   await queue.enforceRetention()
   expect(await queue.complete([held!], '1')).toBe(false)
-  await partition.leases.resolveDead(
-    { consumerId: 1, action: 'redrive', offsets: [0] },
-    { order: 'key', deliveriesMax: 2 },
-  )
+  expect(await queue.resolve('redrive', 0)).toEqual(['stale'])
   expect(await queue.states()).toBe('cancelled retrying waiting')
 })
 
@@ -93,10 +90,7 @@ test('a parked job stays failed when it is cancelled, discarded or unparked', as
   await queue.settle(REJECT, await queue.lease(2))
   await queue.settle({ kind: 'park' }, await queue.leaseDead())
   expect((await queue.cancel(0)).state).toBe('failed')
-  await partition.leases.resolveDead(
-    { consumerId: 1, action: 'discard', offsets: [0] },
-    { order: 'any', deliveriesMax: 2 },
-  )
+  await queue.resolve('unblock', 0)
   await partition.leases.unpark(1)
   expect(await queue.states()).toBe('failed failed')
   await partition.replica.leader().updateConsumer({ kind: 'forget', consumerId: 1 })

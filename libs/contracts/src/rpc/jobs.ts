@@ -265,7 +265,8 @@ export type ResolveFailuresRequest = json.Of<typeof resolveFailuresRequest>
 /**
  * A dead letter is `replayed` if its job waits because of a seek, and `stale` if the job has otherwise been reopened since.
  * It is `discarded` after an earlier discard, and `dropped` if its failure has ended because it was missing. A discard returns
- * `claimed` once a redrive has begun to republish the dead letter. The others are as for RESOLVE_DEAD.
+ * `claimed` once a redrive has begun to republish the dead letter. A redrive fails if the original was `deleted`, or the
+ * consumer's lease table is `full`.
  */
 const resolvedFailure = json.oneOf(
   'done',
@@ -398,14 +399,7 @@ export const JOB_RPCS = {
     request: resolveFailuresRequest,
     response: json.array(resolvedFailure),
   }),
-  /** Returns the dead letter of a failed job. If that is gone, the job becomes `unknown`. */
-  FIND_LETTER: partitionRpc({
-    method: 341,
-    retry: 'query',
-    request: jobRequest,
-    response: json.object({ letter: json.optional(foundLetter) }),
-  }),
-  /** `FIND_LETTER` for many jobs. */
+  /** Returns the dead letters of failed jobs. If one is gone, its job becomes `unknown`. */
   FIND_LETTERS: partitionRpc({
     method: 600,
     retry: 'query',
@@ -443,7 +437,7 @@ export const JOB_RPCS = {
     request: countPrioritiesRequest,
     response: json.array(jobCount),
   }),
-  /** Cancels the next unfinished jobs of a message key. */
+  /** Only 0.10.0 sends this. Remove it in the release after 0.11.0. */
   CANCEL_KEY_JOBS: partitionRpc({
     method: 352,
     retry: 'idempotent',

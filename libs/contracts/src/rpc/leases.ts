@@ -32,9 +32,6 @@ import {
   settlement,
 } from './lease-fields.js'
 
-/** Maximum number of offsets in one RESOLVE_DEAD request. */
-const RESOLVED_DEAD_MAX = 1000
-
 const leasedRange = struct({ requestId: hexId, ...RANGE })
 export type LeasedRange = Decoded<typeof leasedRange>
 
@@ -203,18 +200,6 @@ export type ChosenRange = LeaseChosenRequest['ranges'][number]
 const deadBacklog = json.object({ groupId: json.number, consumerId: json.number })
 export type DeadBacklog = json.Of<typeof deadBacklog>
 
-const resolveDeadRequest = struct({
-  consumerId: u32,
-  /** `redrive` redelivers to this consumer only, with fresh attempts. `discard` unblocks the key or partition. */
-  action: oneOf('redrive', 'discard'),
-  offsets: list(natural, RESOLVED_DEAD_MAX),
-})
-export type ResolveDeadRequest = Decoded<typeof resolveDeadRequest>
-
-/** Only a redrive can fail: the original was `deleted`, or the consumer's table of unacknowledged messages is `full`. */
-const resolveDeadOutcome = json.oneOf('done', 'deleted', 'full')
-export type ResolveDeadOutcome = json.Of<typeof resolveDeadOutcome>
-
 export const LEASE_RPCS = {
   /** Leases the next messages to one worker. A retry first requeues what an earlier attempt received. */
   LEASE: partitionRpc({
@@ -367,12 +352,5 @@ export const LEASE_RPCS = {
     isCommonPath: true,
     request: leaseRequest,
     response: leaseResponse,
-  }),
-  /** Goes to the partition that the dead letters came from, and returns one outcome per offset. */
-  RESOLVE_DEAD: partitionRpc({
-    method: 43,
-    retry: 'idempotent',
-    request: resolveDeadRequest,
-    response: json.array(resolveDeadOutcome),
   }),
 }

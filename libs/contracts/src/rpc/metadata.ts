@@ -83,8 +83,6 @@ export const METADATA_RPCS = {
     response: json.object({
       /** The broker no longer has the log entries. */
       needsSnapshot: json.optional(json.boolean),
-      /** Replaces `needsSnapshot` if either side is older than version 0.5.0. */
-      snapshot: json.opaque,
       entries: json.array(json.pair(json.natural, json.opaque)),
       /** The log index up to which this response and the earlier ones are complete. */
       version: json.natural,

@@ -15,7 +15,10 @@ export type CancelScheduledCall = json.Of<typeof cancelCall>
 const cancelDelayedCall = json.object({
   /** The due time and the sequence at which the page starts. */
   from: json.pair(json.number, json.number),
-  /** The message key. Without it, the call concerns only the message at `from`. */
+  /**
+   * The message key. Without it, the call concerns only the message at `from`.
+   * Only 0.10.0 sends this. Remove it in the release after 0.11.0.
+   */
   key: json.optional(json.string),
   /** The JSON of a group's filter. Only `CANCEL_FILTERED` may have it. */
   filter: json.optional(json.string),
@@ -182,7 +185,7 @@ export const SCHEDULE_RPCS = {
     request: cancelDelayedCall,
     response: cancelledDelayed,
   }),
-  /** `CANCEL_DELAYED` with a filter, which an older broker would ignore. */
+  /** Only 0.10.0 sends this. Remove it in the release after 0.11.0. */
   CANCEL_FILTERED: partitionRpc({
     method: 354,
     retry: 'idempotent',

@@ -17,8 +17,8 @@ import {
 import type { PriorityIndex } from './priority-index.js'
 
 /**
- * The most messages that one consumer may have leased in one partition. Below feature level 5, the limit counts all
- * unacknowledged messages.
+ * The most messages that one consumer may have leased in one partition. While the leases share one row, the limit
+ * counts all unacknowledged messages.
  */
 export const LEASED_MESSAGES_MAX = 10_000
 /**
@@ -55,7 +55,7 @@ export interface ConsumerLeasesParts {
   /** The leader's time, in milliseconds since the epoch. */
   readonly now: number
   /**
-   * The size of all consumers' leases. Infinite at a feature level without the lease table, so that
+   * The size of all consumers' leases. Infinite while a consumer's leases share one row, so that
    * `LEASED_MESSAGES_MAX` applies.
    */
   readonly partitionBytes: () => number

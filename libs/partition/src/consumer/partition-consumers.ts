@@ -17,8 +17,8 @@ export class PartitionConsumers {
   readonly all = new Map<number, Consumer>()
   readonly leasing = new Map<number, Consumer>()
   /**
-   * True once each lease has its own database row: when such rows are loaded, or a lease entry of feature level 5 is
-   * applied. By then no broker runs version 0.3.0, which cannot read them.
+   * True once each lease has its own database row: when such rows are loaded, or an entry of the kind `LEASES` is
+   * applied.
    */
   hasLeaseRows = false
   /** The consumers' newest outcomes, or `undefined` until an `OutcomeLog` changes. */

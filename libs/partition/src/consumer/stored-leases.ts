@@ -1,11 +1,11 @@
 /*
- * Below feature level 5, a consumer's leases are stored in the `grants` column of its row, where version 0.3.0 reads them.
- * From level 5 on, each lease has its own row, so that a flush writes only the changed ones. The count of skipped messages
- * is stored in `grants` at both levels.
+ * Each lease has its own row, so that a flush writes only the changed ones. The count of skipped messages is stored in the
+ * `grants` column of the consumer's row.
  */
 import type { CursorDelivery, CursorRow } from '../rows.js'
+import { addGrantedLease, grantsOf } from '../stored/granted-leases.js'
 import { LeaseTable } from './lease-table.js'
-import { type Lease, NO_REQUEST } from './lease.js'
+import { NO_REQUEST } from './lease.js'
 
 export function loadRow(stored: CursorRow): {
   readonly row: CursorRow
@@ -44,7 +44,7 @@ export function rowWithChanges(row: CursorRow, table: LeaseTable): CursorRow {
 
 /**
  * Returns a consumer's row with all its leases and outcome pages.
- * @param asDeliveries stores the leases in `grants` instead of `leases`, as feature level 4 does
+ * @param asDeliveries stores the leases in `grants` instead of `leases`
  */
 export function wholeRow(row: CursorRow, table: LeaseTable, asDeliveries: boolean): CursorRow {
   const deliveries = [...row.grants, ...skipCounts(table)]
@@ -52,10 +52,7 @@ export function wholeRow(row: CursorRow, table: LeaseTable, asDeliveries: boolea
   const jobs = table.outcomes && { knownFrom: table.outcomes.knownFrom, outcomes: table.outcomes.pages() }
   if (!asDeliveries)
     return { ...row, grants: deliveries, leases, ...lastAckOf(table), ...jobs, ...summaryOf(table) }
-  return {
-    ...row,
-    grants: [...deliveries, ...joined(leases.flatMap(deliveriesOf).sort((a, b) => a.from - b.from))],
-  }
+  return { ...row, grants: [...deliveries, ...grantsOf(leases)] }
 }
 
 function lastAckOf({ lastAcked }: LeaseTable): Pick<CursorRow, 'lastAcked'> {
@@ -79,50 +76,10 @@ function skipCounts({ skipped, reports }: LeaseTable): readonly CursorDelivery[]
 }
 
 function addDelivery(table: LeaseTable, delivery: CursorDelivery): void {
-  const { requestId, from, to, holder: attempt, lease } = delivery
+  const { requestId, holder: attempt } = delivery
   if (isSkipCount(delivery)) {
     if (attempt === undefined) table.skipped = delivery.skipped!
     else table.reports = [...table.reports, { requestId, attempt, count: delivery.skipped! }]
   }
-  if (lease === undefined) return
-  if (lease.key !== undefined && requestId === NO_REQUEST) table.setAside(from, to, lease.key)
-  else if (attempt !== undefined) table.add({ ...lease, state: 'leased', from, to, requestId, attempt })
-  else table.add({ ...lease, state: lease.until === 0 ? 'ready' : 'backing-off', from, to, requestId })
-}
-
-function deliveriesOf(lease: Lease): readonly CursorDelivery[] {
-  if (lease.state === 'blocked') {
-    const waiting = { until: 0, deliveries: 0, deliveredAt: [], key: lease.key }
-    return lease.offsets.map((from) => ({
-      requestId: NO_REQUEST,
-      from,
-      to: from + 1,
-      released: true,
-      lease: waiting,
-    }))
-  }
-  const { requestId, from, to, attempt, until, deliveries, deliveredAt, error, key } = lease
-  const optional = { ...(error === undefined ? {} : { error }), ...(key === undefined ? {} : { key }) }
-  const delivery = {
-    requestId,
-    from,
-    to,
-    released: true,
-    lease: { until, deliveries, deliveredAt, ...optional },
-  } as const
-  return [attempt === undefined ? delivery : { ...delivery, holder: attempt }]
-}
-
-/** Merges adjacent ranges with the same lease, because version 0.3.0 accepts a lease only within one stored range. */
-function joined(deliveries: readonly CursorDelivery[]): readonly CursorDelivery[] {
-  const result: CursorDelivery[] = []
-  for (const delivery of deliveries) {
-    const last = result.at(-1)
-    const isAlike =
-      last?.to === delivery.from && last.requestId === delivery.requestId && last.holder === delivery.holder
-    if (isAlike && JSON.stringify(last.lease) === JSON.stringify(delivery.lease))
-      result[result.length - 1] = { ...last, to: delivery.to }
-    else result.push(delivery)
-  }
-  return result
+  addGrantedLease(table, delivery)
 }

@@ -27,8 +27,7 @@ const ENDED = new OffsetExtents<MarkPage>((page) => ({
 
 /**
  * The bitmaps that record which of one consumer's jobs were discarded, have lost their dead letter, or are claimed by a
- * redrive (ADR 81). `MarkBits` defines the marks. Only `discard` joins pages into runs, and feature level 10 never
- * calls it, so at that level older brokers store the same pages.
+ * redrive (ADR 81). `MarkBits` defines the marks. Only `discard` joins pages into runs.
  */
 export class FailureMarks {
   readonly #pages: PairTree<MarkPage>

@@ -274,7 +274,7 @@ export class OutcomeLog implements TrackedOutcomes {
     this.#unmarkedTo = unmarkedTo
   }
 
-  /** Makes a finished job `unknown`, unless it was cancelled. From feature level 10 on, `mark` does that. */
+  /** Makes a finished job `unknown`, unless it was cancelled. Only stored logs need it, because `mark` has replaced it. */
   drop(offset: number): void {
     if (this.#cancelled.next(offset) === offset) return
     this.remove(offset)

@@ -42,7 +42,7 @@ function including(oldestAt: Page['oldestAt'], kind: Kind, at: number): Page['ol
 }
 
 /** What a leader reads from the outcomes of feature level 6. Later levels read outcomes from the database. */
-export type ResidentOutcomes = Pick<JobOutcomes, 'get' | 'startingAt' | 'bytes' | 'oldestAt'>
+export type ResidentOutcomes = Pick<JobOutcomes, 'get' | 'startingAt'>
 
 /**
  * The results, failures and cancellations of one consumer in one partition at feature level 6, all in memory. A page is
@@ -81,11 +81,6 @@ export class JobOutcomes implements TrackedOutcomes {
 
   get bytes(): number {
     return this.#bytes
-  }
-
-  /** The time of the oldest outcome that can be evicted, or infinity. */
-  get oldestAt(): number {
-    return Math.min(this.#oldestAtOf('completed'), this.#oldestAtOf('unsuccessful'))
   }
 
   get pageCount(): number {

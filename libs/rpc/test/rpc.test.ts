@@ -508,7 +508,7 @@ test('an unknown kind of frame closes the connection with PROTOCOL', async () =>
   opened.push(() => socket.destroy())
   socket.on('error', () => undefined)
   const closed = new Promise((resolve) => socket.once('close', resolve))
-  socket.once('data', () => socket.write(Buffer.from('0800000063000000' + '00000000', 'hex')))
+  socket.once('data', () => socket.write(Buffer.from('0800000063020000' + '00000000', 'hex')))
   socket.write(
     'GET /rpc HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: sluice-rpc/2\r\nx-sluice-cluster: c1\r\nx-sluice-node: m\r\nx-sluice-role: manager\r\n\r\n',
   )

@@ -39,7 +39,7 @@ const found: MetadataCommand = {
 }
 const topic = (name: string): MetadataCommand => ({ kind: 'create-topic', at: 2, topic: name, partitions: 1 })
 
-test('a command above the feature level is rejected before it reaches the log', async () => {
+test('a command that is above the feature level, or must wait for its raise, does not reach the log', async () => {
   const leader = new MetadataReplica(undefined, () => Promise.resolve(), LIMITS)
   const logged: unknown[] = []
   const propose = (commands: readonly Uint8Array[]): { readonly kind: 'overloaded' } => {
@@ -50,14 +50,17 @@ test('a command above the feature level is rejected before it reaches the log', 
   apply(leader, { ...found, settings: { ...DEFAULT_SETTINGS, featureLevel: 3 } }, topic('a'))
   leader.stateChanged({ role: Role.LEADER, term: 2, leader: 1 as never })
   leader.apply([{ index: 3, term: 2, kind: EntryKind.NOOP, data: new Uint8Array() }])
-  const deregister = { kind: 'deregister', at: 3, actor: 'consumer', id: 1, topic: 'a' } as const
-  expect(await leader.propose(deregister)).toMatchObject({
+  const update = { kind: 'update-broker', at: 3, ...brokers[0]! } as const
+  expect(
+    await leader.propose({ ...update, kafka: [{ name: 'plain', host: 'h', port: 9092 }] }),
+  ).toMatchObject({
     version: 3,
     result: { error: { code: 'UNSUPPORTED_VERSION', outcome: 'no' } },
   })
+  await expect(leader.propose(topic('b'))).rejects.toMatchObject({ code: 'NO_QUORUM' })
   expect(logged).toEqual([])
-  await expect(leader.propose(topic('b'))).rejects.toMatchObject({ code: 'OVERLOADED' })
-  expect(logged).toMatchObject([topic('b')])
+  await expect(leader.propose(update)).rejects.toMatchObject({ code: 'OVERLOADED' })
+  expect(logged).toMatchObject([update])
 })
 
 test('a late broker persists a snapshot before it installs it, and continues from there', async () => {

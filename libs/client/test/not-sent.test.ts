@@ -7,7 +7,7 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream'
-import { afterEach, beforeAll, expect, jest, test } from '@jest/globals'
+import { afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals'
 import { Closers } from '@sluice/foundation'
 import { generate } from 'selfsigned'
 import { Sluice, type SluiceOptions } from '../src/index.js'
@@ -21,12 +21,15 @@ interface Identity {
 const NOT_SENT = { code: 'UNREACHABLE', outcome: 'no' }
 const IN_DOUBT = { code: 'UNREACHABLE', outcome: 'unknown' }
 
-const closers = new Closers()
+let closers: Closers
 let valid: Identity
 let requestCount: number
 
 beforeAll(async () => {
   valid = await issue()
+})
+beforeEach(() => {
+  closers = new Closers()
 })
 afterEach(async () => {
   jest.restoreAllMocks()

@@ -23,16 +23,22 @@ const DISGUISE = `
   })
 `
 
+function runAfter(preload: string, program: string): { status: number | null; stderr: string } {
+  const file = fileURLToPath(new URL(`../../../${program}`, import.meta.url))
+  const args = ['--import', `data:text/javascript,${encodeURIComponent(preload)}`, file]
+  return spawnSync(process.execPath, args, { encoding: 'utf8', env: {} })
+}
+
 test.each(PROGRAMS)('%s says which Node it needs when it is started with an older one', (program) => {
-  const { status, stderr } = spawnSync(
-    process.execPath,
-    [
-      '--import',
-      `data:text/javascript,${encodeURIComponent(DISGUISE)}`,
-      fileURLToPath(new URL(`../../../${program}`, import.meta.url)),
-    ],
-    { encoding: 'utf8', env: {} },
-  )
-  expect(stderr).toBe(`Sluice requires Node 26.12 or later. ${process.execPath} is Node 18.20.8.\n`)
-  expect(status).toBe(1)
+  expect(runAfter(DISGUISE, program)).toMatchObject({
+    status: 1,
+    stderr: `Sluice requires Node 26.12 or later. ${process.execPath} is Node 18.20.8.\n`,
+  })
+})
+
+test('a broker does not start on a Node that was built without Temporal', () => {
+  expect(runAfter('delete globalThis.Temporal', 'apps/broker/dist/main.js')).toMatchObject({
+    status: 1,
+    stderr: `Sluice requires Temporal, which ${process.execPath} lacks. Use an official build of Node.\n`,
+  })
 })

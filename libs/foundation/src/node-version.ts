@@ -17,9 +17,15 @@ export function isSupportedNode(version: string): boolean {
 export function requireSupportedNode(): void {
   const { node, bun, deno } = process.versions
   // Bun and Deno report a version of Node that says little about their features.
-  if (isSupportedNode(node) || (bun ?? deno) !== undefined) return
-  console.error(
-    `Sluice requires Node ${MAJOR_MIN}.${MINOR_MIN} or later. ${process.execPath} is Node ${node}.`,
-  )
+  if ((bun ?? deno) !== undefined) return
+  if (!isSupportedNode(node))
+    exitWith(`Sluice requires Node ${MAJOR_MIN}.${MINOR_MIN} or later. ${process.execPath} is Node ${node}.`)
+  // Some distributions build Node without it. A broker would then fail only at its first schedule.
+  if (!('Temporal' in globalThis))
+    exitWith(`Sluice requires Temporal, which ${process.execPath} lacks. Use an official build of Node.`)
+}
+
+function exitWith(message: string): never {
+  console.error(message)
   process.exit(1)
 }

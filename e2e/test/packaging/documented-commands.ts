@@ -3,6 +3,7 @@ export const RUN_ELSEWHERE: readonly (readonly [command: RegExp, file: string, c
   [/^npm ci\b/, '.ci/run', 'npm ci'],
   [/^npm pack\b/, 'e2e/test/packaging/packed-package.ts', "'npm', 'pack'"],
   [/^(npm install|cd)\b/, 'e2e/test/packaging/packed-package.ts', "'npm', 'install'"],
+  [/^pnpm add\b/, 'e2e/test/packaging/installations.test.ts', "startsWith('pnpm add')"],
   [/^np(m|x sluice) start\b/, 'e2e/test/packaging/package.test.ts', "'sluice', 'start'"],
   [/^SLUICE_NTP_SERVERS=/, 'libs/service/test/clock-sync.test.ts', 'SLUICE_NTP_SERVERS:'],
   [/^curl -N\b/, 'e2e/test/simulated/api/streams.test.ts', '/consumer/stream?'],

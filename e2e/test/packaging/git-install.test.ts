@@ -22,7 +22,7 @@ test('installing from a git URL builds the same package', async () => {
   await run(repository, 'git', ...author, 'commit', '--quiet', '-m', 'test')
 
   const project = emptyFolder()
-  await install(project, `git+file://${repository}`)
+  await install(project, `git+file://${repository}`, '--allow-git=root')
   expect(await run(project, 'npx', 'sluice', '--help')).toContain('start')
   const installed = path.join(project, 'node_modules/sluice')
   const files = readdirSync(installed, { recursive: true, withFileTypes: true })

@@ -428,6 +428,8 @@ describe('the database', () => {
         await options.database.query(`SELECT sluice.publish('upgraded', '${n}')`)
       await eventually(async () => expect(await effectsOf('upgraded')).toEqual(range(0, count)), WAIT_MS)
     }
+    // The upgrade dates the existing rows at its own start, which the topic's log epoch must precede.
+    await traffic()
     await begin("SELECT sluice.publish('uncommitted', 'x')")
     const dump = await begin('LOCK sluice.inbox, sluice.outbox IN ACCESS SHARE MODE')
     const upgrade = pool.query(DATABASE_SCHEMA)

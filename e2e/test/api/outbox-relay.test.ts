@@ -135,7 +135,8 @@ interface Produce {
 const produce = (body: Produce) => sluice.request('POST', '/producer/produce', body)
 
 /**
- * Starts a proxy, and returns its URL.
+ * Starts a proxy, and returns its URL. It reports the source positions that the database expects. A relay then notices a
+ * restore only by a rejected round, as it does between two comparisons with the cluster.
  * @param statusOf returns the status of an HTML error page for a produce request, or `undefined` to forward it
  */
 async function proxy(
@@ -144,6 +145,13 @@ async function proxy(
   const server = createServer((request, response) => {
     const forward = async () => {
       const body = await readText(request)
+      if (request.method === 'GET' && request.url!.includes('/sources/')) {
+        const { rows } = await pool.query(
+          'SELECT key AS partition, value AS position FROM sluice.outbox_rounds, jsonb_each(positions) WHERE topic = $1',
+          [topic],
+        )
+        return response.end(JSON.stringify({ status: 'success', partitions: rows }))
+      }
       const status =
         request.url === '/producer/produce' ? await statusOf(JSON.parse(body) as Produce) : undefined
       if (status !== undefined) return response.writeHead(status).end('<html>Error</html>')
@@ -186,24 +194,29 @@ function spawnRelay(address: string, ...flags: string[]): () => Promise<void> {
 
 describe('after a restore', () => {
   test.each([
-    { rounds: 1, isOpen: false },
-    { rounds: 3, isOpen: false },
-    { rounds: 3, isOpen: true },
-    { rounds: 1, isOpen: true },
-  ])('of the database, running relays publish new messages once: %j', async ({ rounds, isOpen }) => {
-    await commit('old')
-    await (isOpen ? openRound() : relayAll())
-    const restore = await backUp()
-    const [relay] = [await startRelay(), await startRelay()]
-    for (let round = 0; round < rounds; round++) {
-      await commit(`lost-${round}`, 1)
+    { rounds: 1, isOpen: false, isProxied: false },
+    { rounds: 1, isOpen: false, isProxied: true },
+    { rounds: 3, isOpen: false, isProxied: true },
+    { rounds: 3, isOpen: true, isProxied: false },
+    { rounds: 1, isOpen: true, isProxied: true },
+  ])(
+    'of the database, running relays publish new messages once: %j',
+    async ({ rounds, isOpen, isProxied }) => {
+      await commit('old')
+      await (isOpen ? openRound() : relayAll())
+      const restore = await backUp()
+      const owner = isProxied ? client(await proxy()) : sluice
+      const [relay] = [await startRelay(owner), await startRelay(owner)]
+      for (let round = 0; round < rounds; round++) {
+        await commit(`lost-${round}`, 1)
+        await relay.drained(WAIT)
+      }
+      await restore()
+      const values = await commit('new')
       await relay.drained(WAIT)
-    }
-    await restore()
-    const values = await commit('new')
-    await relay.drained(WAIT)
-    expect([await stored('new'), codes()]).toEqual([values, ['SOURCE_BEHIND']])
-  })
+      expect([await stored('new'), codes()]).toEqual([values, ['SOURCE_BEHIND']])
+    },
+  )
 
   test('of the database, a relay that is killed during the recovery duplicates nothing', async () => {
     await commit('old')

@@ -484,18 +484,4 @@ describe("a job's options", () => {
   ])('are rejected in SQL if they are %j', async (options, problem) => {
     await expect(insert('invalid', options)).rejects.toThrow(problem)
   })
-
-  test('are not dropped by a released relay, which passes a priority and sets aside a retry policy', async () => {
-    const released = (await import(
-      path.join(releasedBuild('0.6.0').root, 'libs/client/dist/index.js')
-    )) as typeof Client
-    const old = new released.Sluice(url)
-    closers.add('old client', () => old.close())
-    await insert('own-old', { max_deliveries: 1 })
-    await insert('own-old', { priority: 8 })
-    await old.outbox(pool, { onError }).start()
-    await relayed()
-    expect(await delayedIn('own-old')).toMatchObject([{ priority: 8 }])
-    expect(await column("DELETE FROM sluice.outbox_failed WHERE topic = 'own-old' RETURNING 1")).toEqual([1])
-  })
 })

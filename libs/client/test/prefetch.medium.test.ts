@@ -132,13 +132,11 @@ test('prefetch: false fetches one message per iteration of a loop', async () => 
   expect(fetchSizes()).toEqual([1, 1, 1])
 })
 
-test('prefetch rejects a contradiction, and warns of a count', async () => {
+test('prefetch rejects a contradiction and a count', async () => {
   await start()
   expect(() => sluice.work('t', { prefetch: false, aheadMax: 5 }, slow)).toThrow('Pass only one')
   expect(() => sluice.work('t', { prefetch: 'no' as never }, slow)).toThrow('prefetch must be')
-  const warn = jest.spyOn(process, 'emitWarning').mockReturnValue()
-  sluice.subscribe('t', { prefetch: 16 as never })
-  expect(warn.mock.calls[0]![0]).toContain('"concurrency"')
+  expect(() => sluice.subscribe('t', { prefetch: 16 as never })).toThrow('"concurrency"')
 })
 
 test('a slow loop of a group releases its prefetch once', async () => {

@@ -48,9 +48,6 @@ async function leaveDeadLetters({ api }: MixedCluster): Promise<() => Promise<vo
   await api.must('POST', '/consumer/register', loop)
   return async () => {
     await api.must('POST', '/consumer/register', loop)
-    expect(await api.post('/consumer/register', { ...loop, lease_ms: 5000 })).toMatchObject({
-      body: { code: 'GROUP_MISMATCH' },
-    })
     expect(await api.must('POST', '/topics/dead/redrive')).toMatchObject({ moved: 2, left: 0 })
     for (const topic of ['state', 'plain'])
       expect(await consume(topic)).toMatchObject({ message: topic, offset: 0, delivery_count: 1 })

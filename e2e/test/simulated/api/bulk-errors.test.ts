@@ -55,7 +55,21 @@ test('if one topic rejects a cancellation, the error counts the jobs of the othe
   expect(await countOf('cancelled')).toBe(50)
 })
 
-test('a request that fails in its second partition reports the jobs of the first', async () => {
+test('a request that fails after its first step reports the jobs of that step', async () => {
+  const group = await joinGroup(sluice, topic)
+  await add(1)
+  await group.settle('nack', await group.take(), { delay_ms: HOUR_MS })
+  await add(1, { delayMs: HOUR_MS })
+  const worker = await connectWorker(topic)
+
+  const error = await errorOf(worker.queue(topic).promoteJobs({ all: true }))
+  const { cursor } = error.progress!
+  expect(error).toMatchObject({ code: 'FORBIDDEN', outcome: 'unknown', progress: { promoted: 1 } })
+  expect(error.response).toMatchObject({ outcome: 'unknown', progress: { promoted: 1, next: cursor } })
+  expect(await sluice.queue(topic).promoteJobs({ all: true, cursor })).toEqual({ promoted: 1 })
+})
+
+test('a retry that fails in its second partition reports the jobs of the first', async () => {
   const group = await joinGroup(sluice, topic)
   await add(1, { key: 'ada', partition: 1 })
   await group.settle('nack', await group.take(), { delay_ms: HOUR_MS })
@@ -67,11 +81,28 @@ test('a request that fails in its second partition reports the jobs of the first
   const error = await errorOf(worker.retryJobs(topic, { key: 'ada' }))
   const { cursor } = error.progress!
   expect(error).toMatchObject({ code: 'FORBIDDEN', outcome: 'unknown', progress: { retried: 1 } })
-  expect(error.response).toMatchObject({ outcome: 'unknown', progress: { retried: 1, next: cursor } })
   expect(await errorOf(worker.retryJobs(topic, { all: true, states: ['failed'] }))).toMatchObject({
     outcome: 'no',
   })
   expect(await sluice.retryJobs(topic, { key: 'ada', cursor })).toEqual({ retried: 1, skipped: 0 })
+})
+
+test('a resent retry by key leaves alone a job that has failed again', async () => {
+  const group = await joinGroup(sluice, topic)
+  const fail = async (): Promise<void> => {
+    await group.settle('nack', await group.take(), { dead_letter: true })
+    await eventually(async () => expect(await countOf('failed')).toBe(1), WAIT_MS)
+  }
+  const step = (after?: unknown) =>
+    sluice.request('POST', `/topics/${topic}/retry-jobs`, { key: 'ada', after })
+  await add(1, { key: 'ada' })
+  await fail()
+  const { retried, next } = await step()
+  expect(retried).toBe(0)
+  expect(await step(next)).toMatchObject({ retried: 1 })
+  await fail()
+  await step(next)
+  expect(await countOf('failed')).toBe(1)
 })
 
 test('if the cluster stops between two requests, the error has the counts and a cursor', async () => {

@@ -11,7 +11,7 @@ const STORED = [
 ]
 const RELAYED = {
   source: { id: 'outbox', position: 1 },
-  messages: [{ message: 'a', headers: { 'sluice.priority.4': null } }],
+  messages: [{ message: 'a', priority: '4' }],
 }
 
 const post = (body: object) => sluice.request('POST', `/topics/${topic}/messages`, body)

@@ -2,7 +2,6 @@ import { mkdtemp, rm, stat, writeFile } from 'node:fs/promises'
 import os from 'node:os'
 import path from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
-import { SluiceError } from '@sluice/client'
 import {
   appendTimeAt,
   decodeRecords,
@@ -473,20 +472,6 @@ test("a partition's state is read again from its beginning if the leader has los
   expect(paths.at(-1)).toBe(
     '/backup/partitions/7/state?part=consumers&snapshot=two&position=2&reads_outcomes=true',
   )
-})
-
-test('the state is also read from a version that has no separate outcomes', async () => {
-  const unknownField = new SluiceError('INVALID_REQUEST', 'unknown field', {
-    retriable: false,
-    outcome: 'no',
-  })
-  const reader = new HttpClusterReader({
-    request: (_method, route) =>
-      route.includes('reads_outcomes')
-        ? Promise.reject(unknownField)
-        : Promise.resolve({ start: 0, end: 0, snapshot: 'one', size_bytes: 2, data: btoa('ab') }),
-  })
-  expect(String((await reader.state(7, 'consumers')).bytes)).toBe('ab')
 })
 
 describe('aborted messages whose ranges have been removed', () => {

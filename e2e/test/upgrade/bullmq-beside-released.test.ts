@@ -115,7 +115,7 @@ describe.each([
   beforeAll(prepare, 2 * WAIT_MS)
 
   test.each(PAIRS)(
-    'with an %s producer and an %s worker, a removed job is gone and frees its id, and a kept one keeps it',
+    'with the %s producer and the %s worker, a removed job is gone and frees its id, and a kept one keeps it',
     async (producer, consumer) => {
       const [queue, worker] = [queueOf(producer), workerOf(consumer)]
       await complete(queue, worker, 'a')
@@ -131,7 +131,7 @@ describe.each([
   )
 
   test.each(PAIRS)(
-    'what an %s process removes, cleans and trims is gone for an %s one, which can use its ids',
+    'what the %s process removes, cleans and trims is gone for the %s one, which can use its ids',
     async (remover, other) => {
       const [queue, otherQueue, worker] = [queueOf(remover), queueOf(other), workerOf(remover)]
       for (const id of 'abcd') await complete(queue, worker, id)
@@ -147,7 +147,7 @@ describe.each([
   )
 
   test.each(PAIRS)(
-    "the jobs that an %s worker's rule has removed stay gone when an %s worker has another rule",
+    "the jobs that the %s worker's rule has removed stay gone when the %s worker has another rule",
     async (first, second) => {
       const [queue, removing] = [queueOf('new'), workerOf(first, { removeOnComplete: { count: 0 } })]
       for (const id of 'aba') await complete(queue, removing, id)
@@ -159,7 +159,7 @@ describe.each([
   )
 
   test.each(PAIRS)(
-    'an %s waitUntilFinished() returns the result of a job that an %s worker has removed',
+    'the %s waitUntilFinished() returns the result of a job that the %s worker has removed',
     async (waiter, consumer) => {
       const events = openIn(waiter, () => new QueueEvents(name, { connection }))
       await events.waitUntilReady()

@@ -274,7 +274,9 @@ test('jobs that an earlier release has hidden are not found, and a count discard
   await storeHiddenJobs()
   const queue = openQueue()
   expect(
-    idsOf((await Promise.all([...'abcd'].map((id) => queue.getJob(id)))).flatMap((job) => job ?? [])),
+    idsOf(
+      (await Promise.all(['a', 'b', 'c', 'd'].map((id) => queue.getJob(id)))).flatMap((job) => job ?? []),
+    ),
   ).toBe('d')
   expect([await queue.getCompletedCount(), await storedCount()]).toEqual([1, 1])
 })

@@ -88,7 +88,7 @@ const shared = {
       '@swc/jest',
       {
         jsc: {
-          target: 'es2022',
+          target: 'esnext',
           parser: { syntax: 'typescript', decorators: true },
           transform: { decoratorVersion: '2022-03' },
         },

@@ -123,7 +123,7 @@ async function huntByTest(
 function jestConfig(cacheDirectory: string): object {
   const swc = {
     jsc: {
-      target: 'es2022',
+      target: 'esnext',
       parser: { syntax: 'typescript', decorators: true },
       transform: { decoratorVersion: '2022-03' },
     },

@@ -2,6 +2,8 @@ import { messageOf } from '../errors.js'
 
 const PAUSE_MS_MIN = 15
 const PAUSE_MS_MAX = 200
+/** A long wait polls less often, and so ends at most this much later. In virtual time, no probe looks expensive. */
+const PAUSE_SHARE_OF_WAIT = 0.02
 
 /** A probe throws this to stop `eventually` or `until` immediately, because the condition can no longer come true. */
 export class WaitAbortedError extends Error {
@@ -10,18 +12,22 @@ export class WaitAbortedError extends Error {
 
 /** Calls `probe` until it returns without throwing, and returns its result. Throws after `limitMs`. */
 export async function eventually<T>(probe: () => T | Promise<T>, limitMs = 10_000): Promise<T> {
-  const end = performance.now() + limitMs
+  const startedAt = performance.now()
   for (;;) {
     const probedAt = performance.now()
     try {
       return await probe()
     } catch (error) {
       if (error instanceof WaitAbortedError) throw error
-      if (performance.now() > end)
+      if (performance.now() - startedAt > limitMs)
         throw new Error(`still failing after ${limitMs} ms: ${messageOf(error)}`, { cause: error })
     }
     // An expensive probe runs less often, to leave CPU time to the work that it is waiting for.
-    const pauseMs = Math.min(Math.max(PAUSE_MS_MIN, 3 * (performance.now() - probedAt)), PAUSE_MS_MAX)
+    const wantedMs = Math.max(
+      3 * (performance.now() - probedAt),
+      PAUSE_SHARE_OF_WAIT * (probedAt - startedAt),
+    )
+    const pauseMs = Math.min(Math.max(PAUSE_MS_MIN, wantedMs), PAUSE_MS_MAX)
     await new Promise((resolve) => setTimeout(resolve, pauseMs))
   }
 }

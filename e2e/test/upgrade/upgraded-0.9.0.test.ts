@@ -123,6 +123,38 @@ const uniqueJobs: Scenario = async ({ sluice: old }) => {
   }
 }
 
+async function failJob(sluice: Sluice, topic: string, group: string): Promise<void> {
+  const member = await joinGroup(sluice, topic, { group })
+  const job = sluice.job(await sluice.publish(topic, group), { group })
+  await member.settle('nack', await member.take(), { dead_letter: true })
+  await eventually(async () => expect((await job.status()).state).toBe('failed'), WAIT_MS)
+}
+
+const deletedGroups: Scenario = async ({ sluice: old }) => {
+  const periods = { 'deleted-without-period': undefined, 'deleted-with-period': HOUR_MS }
+  for (const [topic, deadLetterRetentionMs] of Object.entries(periods)) {
+    await old.createTopic(topic, { partitions: 1 })
+    for (const group of ['billing', 'mail'])
+      await old.queue(topic, { group }).create({ deadLetterRetentionMs })
+    await failJob(old, topic, 'billing')
+    await (await joinGroup(old, topic, { group: 'mail' })).drain()
+    await failJob(old, topic, 'mail')
+    const billing = await joinGroup(old, topic, { group: 'billing' })
+    await billing.drain()
+    await billing.send('deregister')
+  }
+
+  return async ({ sluice }) => {
+    for (const topic of Object.keys(periods)) {
+      await sluice.queue(topic, { group: 'mail' }).create({ deadLetterRetentionMs: 1 })
+      await eventually(async () => {
+        const { messages } = await sluice.request('GET', `/topics/${topic}.dead/messages`)
+        expect(messages).toMatchObject([{ message: 'billing' }])
+      }, WAIT_MS / 3)
+    }
+  }
+}
+
 // A graceful stop flushes the outcomes and the dedup keys to the database.
 describeUpgrade(
   '0.9.0',
@@ -131,6 +163,7 @@ describeUpgrade(
     'its finished jobs are counted exactly': finishedJobs,
     'its completed jobs can be discarded': completedJobs,
     'the raise brings back the periods that a queue had cut, and keeps the others': cutRetentions,
+    'the dead letters of a group that it deleted outlast a shorter period of another group': deletedGroups,
     "its unique jobs reject a publish with dedupUntil: 'removed'": uniqueJobs,
   },
 )

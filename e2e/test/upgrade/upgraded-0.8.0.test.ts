@@ -119,11 +119,11 @@ const queueRetention: Scenario = async ({ sluice: old }) => {
       retentionMs: null,
       retentionAckedMs: HOUR_MS,
     })
+    // The period that 0.8.0 has written is the dead-letter topic's own, so it protects the failed jobs of both groups.
+    await sluice.alterTopic('orders.dead', { retentionMs: null })
     await sluice
       .queue('orders', { group: 'mail' })
       .create({ retentionAckedMs: HOUR_MS, deadLetterRetentionMs: 1 })
-    // The period that 0.8.0 has written is the dead-letter topic's own, so it protects the failed jobs of both groups.
-    await sluice.alterTopic('orders.dead', { retentionMs: null })
     await billing.create({ deadLetterRetentionMs: 30 * DAY_MS })
     await hasFailed(sluice, [1, 0])
     expect(await sluice.describeTopic('orders')).toMatchObject({ retentionAckedMs: 30 * DAY_MS })

@@ -75,7 +75,7 @@ const floors = {
   },
   'libs/broker/src/delivery': {
     base: ['ids', 'offset-errors'],
-    folders: ['compat', 'reading', 'groups', 'acks', 'leasing', 'filters', 'filing', 'choosing'],
+    folders: ['reading', 'groups', 'acks', 'leasing', 'filters', 'filing', 'choosing'],
   },
   'libs/persistence/src': {
     base: [],
@@ -110,7 +110,7 @@ const floors = {
   },
   'libs/metadata/src': {
     base: [],
-    folders: ['entities', 'plan', 'command', 'compat', 'state', 'balance', 'transfer'],
+    folders: ['entities', 'plan', 'command', 'stored', 'state', 'balance', 'transfer'],
   },
 }
 const floorRules = Object.entries(floors).flatMap(([source, { base, folders }]) =>

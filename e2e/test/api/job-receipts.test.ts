@@ -190,7 +190,7 @@ test('an outbox receipt without a dedup key leads to the result, and adds no hea
 
 test("an id with a waiting job's sequence and another due time is unknown, and is not taken for damage", async () => {
   const receipt = await sluice.publish(topic, 'a', { delayMs: LATER.delayMs })
-  expect(await stateOf({ topic, id: receipt.id!.replace('.', '.1') })).toBe('unknown')
+  expect(await stateOf({ topic, id: receipt.id.replace('.', '.1') })).toBe('unknown')
   expect(await stateOf(receipt)).toBe('delayed')
 })
 

@@ -90,12 +90,12 @@ async function withKafkaClients(use: (clients: TransactionClients) => Promise<vo
 
 /** Starts the brokers, and kills them as soon as one has logged `text`. */
 async function killBrokersAt(text: string): Promise<void> {
-  const logged = Promise.withResolvers<void>()
+  const logged = Promise.withResolvers<undefined>()
   for (const broker of cluster.brokers) {
     const { stdout, stderr } = broker.launch(currentBuild(), KAFKA)
     for (const stream of [stdout, stderr])
       stream?.on('data', () => {
-        if (broker.output.includes(text)) logged.resolve()
+        if (broker.output.includes(text)) logged.resolve(undefined)
       })
   }
   await logged.promise

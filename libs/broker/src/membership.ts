@@ -65,7 +65,7 @@ export class Membership {
       state: this.#member === undefined ? 'waiting' : 'serving',
       protocol: CLUSTER_PROTOCOL,
       groups: this.#member?.partitions.replicas.size ?? 0,
-      // An older cluster below these levels then refuses to add this broker.
+      // An older cluster below these levels then rejects a request to add this broker.
       features: RUNNING_LEVELS,
       version: BUILD_VERSION,
       featureLevel: savedLevel,

@@ -143,8 +143,16 @@ test.each([
     Buffer.concat([LZ4_HEADER, hex('00000080'), LZ4_HELLO, LZ4_END]),
   ],
   ['zstd with bytes after the frame', CODECS.zstd, hex('28b52ffd 2002 110000 6865 0102030405')],
-  ['zstd with a truncated second frame', CODECS.zstd, hex('28b52ffd 2002 110000 6865  28b52ffd 2003 190000 6c')],
-  ['zstd with a truncated skippable frame', CODECS.zstd, hex('28b52ffd 2002 110000 6865  502a4d18 09000000 00')],
+  [
+    'zstd with a truncated second frame',
+    CODECS.zstd,
+    hex('28b52ffd 2002 110000 6865  28b52ffd 2003 190000 6c'),
+  ],
+  [
+    'zstd with a truncated skippable frame',
+    CODECS.zstd,
+    hex('28b52ffd 2002 110000 6865  502a4d18 09000000 00'),
+  ],
   [
     'zstd that declares 1 TiB and holds two bytes',
     CODECS.zstd,

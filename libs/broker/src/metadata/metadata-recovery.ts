@@ -1,7 +1,7 @@
 import { callRpc, RPC } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { delay, messageOf } from '@sluice/foundation'
-import { downloadSnapshot, MetadataState } from '@sluice/metadata'
+import { downloadSnapshot, type MetadataState } from '@sluice/metadata'
 import type { MetadataDelta, StoredMetadata } from '@sluice/persistence'
 import type { RpcLink } from '@sluice/rpc'
 import type { GroupStorage, SnapshotMeta } from '@sluice/raft'

@@ -59,7 +59,7 @@ export async function* repairRange(
     }
     const stored = await stores.ranges.digest({ groupId, from: 0, to: 0 })
     if (stored === undefined || at >= stored.nextOffset) return
-    const { logStart, nextOffset, appliedIndex = 0 } = stored
+    const { logStart, nextOffset, appliedIndex } = stored
     if (at < logStart) {
       at = logStart
       continue

@@ -1,8 +1,9 @@
 import { expect, test } from '@jest/globals'
-import { ManualClock } from '@sluice/foundation/testing'
+import { eventually, ManualClock } from '@sluice/foundation/testing'
 import { DEFAULT_SETTINGS, FEATURES, type MetadataCommand, MetadataState } from '@sluice/metadata'
 import { pino } from 'pino'
 import { LevelHold } from '../../src/joining/level-hold.js'
+import { LIMITS, SingleReplica } from '../single-replica.js'
 
 const brokers = [1, 2].map((id) => ({ id, host: 'h', port: 7000 + id, uuid: '' }))
 
@@ -28,7 +29,7 @@ function brokerAt(featureLevel: number) {
       propose: (command) => Promise.resolve({ result: apply(command), version: state.version }),
     },
     peers: { versions },
-    replicas: () => [{ leadIfAllowed: () => void seen.releases++ }],
+    replicas: () => [{ leadIfAllowed: () => seen.releases++ }],
     featureLevel: () => seen.savedLevel,
     saveLevel: () => {
       if (seen.isDiskFull) return Promise.reject(new Error('ENOSPC'))
@@ -88,4 +89,21 @@ test('no replica leads before the new level is saved', async () => {
   seen.isDiskFull = false
   await run()
   expect([hold.reason, seen.releases]).toEqual([undefined, 1])
+})
+
+test('a replica that wins its election during a hold leads only after it', async () => {
+  const single = await SingleReplica.start()
+  const { replica: before } = single
+  await single.close()
+  let level = 10
+  const opened = single.open({ ...LIMITS, featureLevel: () => level })
+  try {
+    await eventually(() => expect(single.replica.appliedIndex).toBeGreaterThan(before.appliedIndex))
+    single.replica.leadIfAllowed()
+    expect([single.replica.group.isLeader, single.replica.isLeading]).toEqual([true, false])
+  } finally {
+    level = FEATURES.max
+    single.replica.leadIfAllowed()
+    await opened.finally(() => single.destroy())
+  }
 })

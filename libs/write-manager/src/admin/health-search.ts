@@ -31,7 +31,7 @@ export async function searchHealth(
 }
 
 /** Applies the filters that depend on what a client does. Its type and topic never change. */
-export function matches(state: MetadataState, check: HealthCheck, search: HealthSearch): boolean {
+function matches(state: MetadataState, check: HealthCheck, search: HealthSearch): boolean {
   const { status = check.status, inactiveMs = -Infinity, includesGroups, now } = search
   if (check.status !== status || now - check.lastSeenAt < inactiveMs) return false
   return includesGroups || check.type !== 'consumer' || state.consumer(check.id)?.groupName === undefined

@@ -113,7 +113,7 @@ export class ForwardQueue {
       }
       for (const { result } of this.#waiting.splice(0)) result.resolve(NOT_LEADER)
     } catch (error) {
-      for (const { result } of this.#waiting.splice(0)) result.reject(error as Error)
+      for (const { result } of this.#waiting.splice(0)) result.reject(error)
     }
     this.#isSending = false
     this.#advance()

@@ -18,7 +18,7 @@ const below = {
   access: ['foundation', 'domain', 'metadata', 'contracts', 'service'],
   persistence: ['foundation', 'domain', 'partition', 'metadata'],
   client: [],
-  bullmq: ['client'],
+  bullmq: ['client', 'foundation'],
   'broker-client': ['foundation', 'domain', 'rpc', 'metadata', 'contracts', 'service', 'access'],
   'load-balancer': [...forServices, 'relay'],
   'write-manager': forManagers,

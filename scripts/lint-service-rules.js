@@ -46,7 +46,7 @@ const RESTRICTIONS = [
         'metrics/describe-storage',
         'storage',
       ],
-      foundation: ['durable-file', 'plug-and-play', 'process-table'],
+      foundation: ['durable-file', 'env-file', 'plug-and-play', 'process-table'],
       'load-balancer': ['pages'],
       persistence: ['migrations'],
       raft: [
@@ -58,7 +58,7 @@ const RESTRICTIONS = [
         'wal/lock',
         'wal/open-or-replace',
       ],
-      service: ['certificates', 'cluster-credentials', 'env-reader', 'stalls/thread-cpu'],
+      service: ['certificates', 'cluster-credentials', 'env-reader', 'setting-names', 'stalls/thread-cpu'],
     },
   },
   {

@@ -9,7 +9,14 @@ import { build } from 'esbuild'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const FOLDER = join(root, 'node_modules/.cache/jest-dependencies')
-const DEPENDENCIES = ['jose', 'kysely', 'typebox', 'typebox/compile', 'typebox/value']
+const DEPENDENCIES = [
+  '@exodus/bytes/encoding-lite.js',
+  'jose',
+  'kysely',
+  'typebox',
+  'typebox/compile',
+  'typebox/value',
+]
 
 /** The entry of Jest's `moduleNameMapper` that replaces each dependency with its bundle. */
 export const BUNDLED_DEPENDENCIES = { [`^(${DEPENDENCIES.join('|')})$`]: join(FOLDER, '$1.mjs') }

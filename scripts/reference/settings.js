@@ -3,7 +3,6 @@
  * heading, a note, or one setting: its description, an optional "Default:" line, and `#NAME=value`.
  */
 import { readFileSync } from 'node:fs'
-import { SETTING_ALIASES } from '../../libs/service/dist/setting-aliases.js'
 
 const HEADING = ['| Setting | Default | Description |', '| --- | --- | --- |']
 /** The settings that the page shows first, in addition to their own sections. */
@@ -31,6 +30,8 @@ export default async () => {
       'working directory, for which [`.env.example`](../../.env.example) is a template. A [CLI flag](cli.md) overrides the ' +
       'environment, and the environment overrides the file. An empty variable counts as unset. Sizes are in bytes and times ' +
       'in milliseconds. In a project that has installed the package, only names that begin with `SLUICE_` are read from the file.',
+    "A near miss of a setting's name is an error. So are a line of the file that names a setting but is not `NAME=value`, " +
+      'typographic quotes around a value, and a quote that is not closed. Save the file as UTF-8, or as UTF-16 with a byte-order mark.',
     ...productionSection(example),
     ...sections.flatMap(section),
   ]
@@ -69,12 +70,7 @@ function row(block) {
   if (match === null)
     throw new Error(`.env.example: expected a description followed by exactly one setting:\n${block}`)
   const [, description, defaultText, name, value] = match
-  const alias = SETTING_ALIASES[name]
-  const notes = [
-    prose(description),
-    ...(defaultText === 'none' ? [`Example: \`${value}\`.`] : []),
-    ...(alias === undefined ? [] : [`Alias: [\`${alias.name}\`](#aliases).`]),
-  ]
+  const notes = [prose(description), ...(defaultText === 'none' ? [`Example: \`${value}\`.`] : [])]
   const fallback = value === '' ? 'none' : `\`${value}\``
   return `| \`${name}\` | ${prose(defaultText ?? fallback)} | ${notes.join(' ')} |`
 }

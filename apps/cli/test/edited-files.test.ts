@@ -33,20 +33,28 @@ function saveAgain(path: string, form: number): void {
   writeFileSync(path, savedAs(readFileSync(path, 'utf8'))[form]![1])
 }
 
-test.each(FORMS)('the files of a data directory are read from %s', (_name, form) => {
-  writeClusterFile(join(directory, 'cluster.json'), STATE)
-  saveAgain(join(directory, 'cluster.json'), form)
-  expect(readClusterFile(join(directory, 'cluster.json'))).toEqual(STATE)
+test.each(FORMS.filter(([name]) => !name.includes('UTF-16')))(
+  'the files of a data directory are read from %s',
+  (_name, form) => {
+    writeClusterFile(join(directory, 'cluster.json'), STATE)
+    saveAgain(join(directory, 'cluster.json'), form)
+    expect(readClusterFile(join(directory, 'cluster.json'))).toEqual(STATE)
 
-  noteGivenUp(directory, ID, [3])
-  saveAgain(join(directory, 'given-up.json'), form)
-  expect([...givenUpBrokers(directory, ID)]).toEqual([3])
+    noteGivenUp(directory, ID, [3])
+    saveAgain(join(directory, 'given-up.json'), form)
+    expect([...givenUpBrokers(directory, ID)]).toEqual([3])
 
-  const node = join(directory, 'broker-1', 'node.json')
-  mkdirSync(join(directory, 'broker-1'))
-  writeFileSync(node, `${JSON.stringify({ clusterId: ID, brokerId: 1, isPlaced: true }, null, 2)}\n`)
-  saveAgain(node, form)
-  expect(knownBrokers(directory, ID).bootstrapMemberCount).toBe(1)
+    const node = join(directory, 'broker-1', 'node.json')
+    mkdirSync(join(directory, 'broker-1'))
+    writeFileSync(node, `${JSON.stringify({ clusterId: ID, brokerId: 1, isPlaced: true }, null, 2)}\n`)
+    saveAgain(node, form)
+    expect(knownBrokers(directory, ID).bootstrapMemberCount).toBe(1)
+  },
+)
+
+test('a file of a data directory that is not UTF-8 is named in the error', () => {
+  writeFileSync(join(directory, 'cluster.json'), JSON.stringify({ ...STATE, host: 'café' }), 'latin1')
+  expect(() => readClusterFile(join(directory, 'cluster.json'))).toThrow('cluster.json cannot be read')
 })
 
 test.each(FORMS)('a recovery plan is read from %s', async (_name, form) => {

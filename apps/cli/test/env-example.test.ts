@@ -34,7 +34,7 @@ test('.env.example lists every setting, and no unused one', () => {
   const listed = new Set([...text.matchAll(/^#?([A-Z][A-Z0-9_]+)=/gm)].map(([, name]) => name!))
   const read = new Set(readdirSync(join(root, 'apps')).flatMap(settingsReadBy))
   // The settings that all processes share.
-  for (const name of settingsIn(join(root, 'libs/service/src'), /(credentials|certificates|aliases)\.ts$/))
+  for (const name of settingsIn(join(root, 'libs/service/src'), /(credentials|certificates)\.ts$/))
     read.add(name)
   for (const [, name] of compose.matchAll(/\$\{([A-Z0-9_]+):-/g)) read.add(name!)
   expect([...read].filter((name) => !listed.has(name))).toEqual([])

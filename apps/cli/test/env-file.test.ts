@@ -1,9 +1,8 @@
-import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import * as fc from 'fast-check'
-import { decodeText } from '@sluice/foundation'
 import { loadEnvFile } from '../src/settings/env-file.js'
 import { savedAs } from './saved-text.js'
 
@@ -35,10 +34,7 @@ function load(bytes: string | Uint8Array, env: NodeJS.ProcessEnv = {}) {
 const swapped = (text: string): Buffer => Buffer.from(text, 'utf16le').swap16()
 
 describe('a settings file', () => {
-  test.each([
-    ...savedAs(SAMPLE),
-    ['typographic quotes', Buffer.from(SAMPLE.replaceAll(/"(.*?)"|'(.*?)'/g, '“$1$2”'))],
-  ])('is read in %s', (_name, bytes) => {
+  test.each(savedAs(SAMPLE))('is read in %s', (_name, bytes) => {
     expect(load(bytes)).toEqual({ env: SETTINGS, notices: [] })
   })
 
@@ -52,37 +48,88 @@ describe('a settings file', () => {
     expect(env).toEqual({})
   })
 
-  test('names the line of each setting that has no effect', () => {
-    const { notices, env } = load(
-      'SLUICE_PROT=1\nsluice-host=a\nBROKER_SHOE_SIZE=43\nMY_OWN=1\nSLUICE_PORT 80\nSLUICE_LOG_LEVEL: debug\nSLUICE_PORT=2\n',
-    )
-    expect(notices).toEqual([
-      `${path}, line 1: SLUICE_PROT is not a setting; did you mean SLUICE_PORT?`,
-      `${path}, line 2: sluice-host is not a setting; did you mean SLUICE_HOST?`,
-      `${path}, line 3: BROKER_SHOE_SIZE is not a Sluice setting`,
-      `${path}, line 5 is ignored: write a setting as NAME=value`,
-      `${path}, line 6 is ignored: write a setting as NAME=value`,
-    ])
-    expect(env['SLUICE_PORT']).toBe('2')
+  const SECRET = '0123456789abcdef'.repeat(2)
+  const OWN_LINE = 'write SLUICE_ADMIN_KEY=value, on a line of its own'
+
+  test.each([
+    ['SLUICE_ADMIN_KEY: %', OWN_LINE],
+    ['SLUICE_ADMIN_KEY: %==', OWN_LINE],
+    ['SLUICE_ADMIN_KEY %', OWN_LINE],
+    ['SLUICE_ADMIN_KEY%=', OWN_LINE],
+    ['set SLUICE_ADMIN_KEY=%', OWN_LINE],
+    ['$env:SLUICE_ADMIN_KEY = "%"', OWN_LINE],
+    ['  - SLUICE_ADMIN_KEY=%', OWN_LINE],
+    ['"SLUICE_ADMIN_KEY": "%",', OWN_LINE],
+    ['\u00a0SLUICE_ADMIN_KEY=%', OWN_LINE],
+    ['SLUICE_PORT=1 SLUICE_ADMIN_KEY=%', OWN_LINE],
+    ['SLUICE_ADMIN KEY=%', 'has no spaces'],
+    ['SLUICE_ADMINKEY=%', 'SLUICE_ADMINKEY is not a setting; did you mean SLUICE_ADMIN_KEY?'],
+    ['SLUCE_ADMIN_KEY=%', 'did you mean SLUICE_ADMIN_KEY?'],
+    ['sluice-admin-key: %', 'did you mean SLUICE_ADMIN_KEY?'],
+    ['SLUICE_ADMINKEYS=%', 'did you mean SLUICE_ADMIN_KEY?'],
+    ['SLUICE_PROT=1', 'did you mean SLUICE_PORT?'],
+    ['SLUICE_TLS_PLAIN=taken', 'did you mean SLUICE_TLS_OPTIONAL?'],
+    ['SLUICE_ADMIN_KEY=“%”', 'typographic quotes'],
+    ['SLUICE_ADMIN_KEY = ‘%’ # new', 'typographic quotes'],
+    ['SLUICE_ADMIN_KEY="%', 'is not closed'],
+    ['SLUICE_PORT="1\nPASSWORD=%\nNAME="shop"', 'is not closed'],
+  ])('is rejected for the line %j, whose value is not printed', (line, reason) => {
+    writeFileSync(path, `SLUICE_HOST=a\n${line.replace('%', SECRET)}\n`)
+    for (const isShared of [false, true]) {
+      const env = {}
+      const { failure } = loadEnvFile(path, env, isShared)
+      expect(failure).toContain(`${path}, line 2: `)
+      expect(failure).toContain(reason)
+      expect(failure).not.toContain(SECRET.slice(0, 8))
+      expect(env).toEqual({})
+    }
   })
 
-  test('is loaded with warnings about misspelt names in the environment', () => {
-    const { notices } = load('', {
-      SLUICE_BROKERS_COUNT: '5',
-      SLUICE_URL: 'http://x',
-      HOST: 'x',
-      SLUICE_PORT: '1',
+  test("is rejected if an earlier line's open quote swallows a setting", () => {
+    writeFileSync(path, `NAME="shop\nSLUICE_ADMIN_KEY=${SECRET}\nCITY="Oslo"\n`)
+    expect(loadEnvFile(path, {}, true).failure).toContain('line 2: SLUICE_ADMIN_KEY is inside the value')
+  })
+
+  test("may have an application's own names, and values of several lines", () => {
+    const own = ['SLUICE_TOPIC', 'SLUICE_TTL', 'SLUICE_HOME', 'SLUICE_TEST_CA_FILE', 'SLUICE_URL_2']
+    const text = `${own.map((name) => `${name}=1\n`).join('')}NOTE="one\ntwo"\nOTHER: 1\nSLUICE_PORT=2 # or SLUICE_HOST=a\n`
+    expect(load(text)).toEqual({
+      env: { ...Object.fromEntries(own.map((name) => [name, '1'])), NOTE: 'one\ntwo', SLUICE_PORT: '2' },
+      notices: [
+        `${path}, line 8 is ignored: write a setting as NAME=value`,
+        ...own.toSorted().map((name) => `${path}: ${name} is not a Sluice setting`),
+      ],
     })
-    expect(notices).toEqual([
-      'The variable SLUICE_BROKERS_COUNT is not a setting; did you mean SLUICE_BROKER_COUNT?',
-    ])
+  })
+
+  test('may set everything that .env.example lists', () => {
+    const example = readFileSync(new URL('../../../.env.example', import.meta.url), 'utf8')
+    expect(load(example.replaceAll(/^#(?=[A-Z])/gm, ''))).toEqual({ env: expect.anything(), notices: [] })
+  })
+
+  test.each([
+    ['SLUICE_BROKERS_COUNT', 'SLUICE_BROKER_COUNT'],
+    ['SLUICE_PARTITION_PATIENCE_MS', 'SLUICE_PARTITION_TIMEOUT_MS'],
+    ['SLUICE_ANSWER_BYTES_MAX', 'SLUICE_RESPONSE_BYTES_MAX'],
+    ['LOAD_BALANCER_ANSWER_BYTES_MAX', 'LOAD_BALANCER_RESPONSE_BYTES_MAX'],
+  ])('is not loaded if the environment has %s', (name, meant) => {
+    expect(load('', { [name]: '5' }).failure).toContain(`${name} is not a setting; did you mean ${meant}?`)
+  })
+
+  test("is loaded beside empty variables, other programs' variables and Kubernetes' service links", () => {
+    const env = { SLUICE_TLS_PLAIN: '', BROKER_HOSTS: 'a', SLUICE_KAFKA_0_PORT: 'tcp://127.0.0.1:9092' }
+    expect(load('', env)).toEqual({ env, notices: [] })
+  })
+
+  test('in UTF-16 without a byte-order mark is rejected', () => {
+    expect(load(Buffer.from(SAMPLE, 'utf16le')).failure).toContain('not valid text. Save it as UTF-8')
   })
 
   test('in another encoding is rejected only if that changes a value', () => {
     expect(load(Buffer.from(SAMPLE, 'latin1'))).toEqual({
       env: {},
       notices: [],
-      failure: `${path}, line 6: the value of SLUICE_DATA_DIR is not valid UTF-8. Save the file as UTF-8.`,
+      failure: `${path}, line 6: the value of SLUICE_DATA_DIR is not valid text. Save the file as UTF-8.`,
     })
     const comment = load(Buffer.from('# Größe\nSLUICE_PORT=1\n', 'latin1'))
     expect(comment).toEqual({ env: { SLUICE_PORT: '1' }, notices: [] })
@@ -90,20 +137,18 @@ describe('a settings file', () => {
 
   test('that is shared with another program supplies only Sluice settings', () => {
     const text =
-      'DATABASE_URL=mysql://shop\nBROKER_PORT=1883\nNAME=Jos\xe9\nnot a setting\nSLUICE_PORT=8090\nSLUICE_PROT=1\n'
+      'DATABASE_URL=mysql://shop\nBROKER_PORT=1883\nNAME=Jos\xe9\nnot a setting\nSLUICE_PORT=8090\nBROKER_PORTS=1\n'
     writeFileSync(path, Buffer.from(text, 'latin1'))
     const env = {}
-    expect(loadEnvFile(path, env, true)).toEqual({
-      notices: [`${path}, line 6: SLUICE_PROT is not a setting; did you mean SLUICE_PORT?`],
-    })
-    expect(env).toEqual({ SLUICE_PORT: '8090', SLUICE_PROT: '1' })
+    expect(loadEnvFile(path, env, true)).toEqual({ notices: [] })
+    expect(env).toEqual({ SLUICE_PORT: '8090' })
   })
 
   test('that is shared names the broker settings that it does not supply', () => {
     writeFileSync(path, 'BROKER_COMPRESSION=off\n')
     const env = {}
     expect(loadEnvFile(path, env, true).notices).toEqual([
-      expect.stringContaining('line 1: BROKER_COMPRESSION is not read'),
+      expect.stringContaining('BROKER_COMPRESSION is not read'),
     ])
     expect(env).toEqual({})
   })
@@ -147,15 +192,6 @@ describe('a settings file', () => {
         },
       ),
       { seed: 19, numRuns: 50 },
-    )
-  })
-
-  test('is decoded without failing, whatever its bytes are', async () => {
-    await fc.assert(
-      fc.property(fc.uint8Array({ maxLength: 50 }), (bytes) => {
-        expect(typeof decodeText(bytes)).toBe('string')
-      }),
-      { seed: 19 },
     )
   })
 })

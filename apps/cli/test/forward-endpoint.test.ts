@@ -6,6 +6,7 @@ import type { Message } from '@sluice/client'
 import { messageOf } from '@sluice/foundation'
 import { type EndpointFlags, readEndpoint } from '../src/commands/remote/forward/endpoint.js'
 import { requestOf } from '../src/commands/remote/forward/request.js'
+import { savedAs } from './saved-text.js'
 
 // These tests only parse: nothing connects to a URL, or resolves its name.
 const LOCAL = 'http://127.0.0.1:3000/jobs'
@@ -68,21 +69,24 @@ describe('the endpoint', () => {
     expect(error).not.toContain('hidden')
   })
 
-  test("gets its headers from flags, a file and the URL's credentials", () => {
-    const folder = mkdtempSync(join(tmpdir(), 'sluice-headers-'))
-    try {
-      const headerFile = join(folder, 'headers')
-      writeFileSync(headerFile, 'X-Key: from a file\r\n\r\n')
-      const to = 'http://ada:pass%40word@127.0.0.1/?code=a%2Fbc'
-      const { url, headers, secrets } = readEndpoint({ to, header: ['X-Team:shop'], headerFile }, {})
-      expect(url.href).toBe('http://127.0.0.1/?code=a%2Fbc')
-      const token = btoa('ada:pass@word')
-      expect(headers).toEqual({ 'x-team': 'shop', 'x-key': 'from a file', authorization: `Basic ${token}` })
-      expect(secrets).toEqual(expect.arrayContaining(['pass@word', token, 'a%2Fbc', 'a/bc', 'from a file']))
-    } finally {
-      rmSync(folder, { recursive: true })
-    }
-  })
+  test.each(savedAs('X-Key: from a file\n\n'))(
+    "gets its headers from flags, the URL's credentials and a file in %s",
+    (_name, bytes) => {
+      const folder = mkdtempSync(join(tmpdir(), 'sluice-headers-'))
+      try {
+        const headerFile = join(folder, 'headers')
+        writeFileSync(headerFile, bytes)
+        const to = 'http://ada:pass%40word@127.0.0.1/?code=a%2Fbc'
+        const { url, headers, secrets } = readEndpoint({ to, header: ['X-Team:shop'], headerFile }, {})
+        expect(url.href).toBe('http://127.0.0.1/?code=a%2Fbc')
+        const token = btoa('ada:pass@word')
+        expect(headers).toEqual({ 'x-team': 'shop', 'x-key': 'from a file', authorization: `Basic ${token}` })
+        expect(secrets).toEqual(expect.arrayContaining(['pass@word', token, 'a%2Fbc', 'a/bc', 'from a file']))
+      } finally {
+        rmSync(folder, { recursive: true })
+      }
+    },
+  )
 })
 
 describe('a raw request', () => {

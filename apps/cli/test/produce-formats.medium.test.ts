@@ -143,7 +143,7 @@ describe('--csv', () => {
     ['sep=;\na', { delimiter: ',' }, 0, 'line 1: the input declares the delimiter ";"'],
     ['a\r1\r\xe9', {}, 1, 'line 3: invalid UTF-8; if the input is Windows-1252'],
     ['a\n\x81', { encoding: 'windows-1252' }, 0, 'line 2: invalid Windows-1252'],
-    ['\xef\xbb\xbfa', { encoding: 'windows-1252' }, 0, 'byte-order mark of utf-8'],
+    ['a\n"1\r\n2\n\xe9"', {}, 0, 'line 4: invalid UTF-8'],
   ])('rejects %j with %j after %i rows', (bytes, flags, count, reason) => {
     const { lines, error } = read(Buffer.from(bytes, 'latin1'), { csv: true, ...flags })
     expect(error).toContain(reason)
@@ -152,6 +152,7 @@ describe('--csv', () => {
 
   test.each([
     ['windows-1252', Buffer.from('a\n\x80\x93\xe9\x9f', 'latin1')],
+    ['windows-1252', Buffer.from('\ufeffa\n€“éŸ')],
     ['utf-16le', Buffer.from('a\n€“éŸ', 'utf16le')],
   ] as const)('decodes %s', (encoding, bytes) => {
     expect(read(bytes, { csv: true, encoding })).toEqual({ lines: ['2:{"a":"€“éŸ"}'] })
@@ -243,10 +244,31 @@ describe('--key-field and --time-field', () => {
   test.each([
     ['"007"', '007'],
     ['9007199254740993', '9007199254740993'],
+    ['9007199254740993.0', '9007199254740993'],
+    ['12.0', '12'],
+    ['1.2E+1', '12'],
+    ['1200e-2', '12'],
+    ['1200', '1200'],
+    ['"12.0"', '12.0'],
+    ['-0.0', '0'],
+    ['-0.0150', '-0.015'],
+    ['10e999999999', '1e1000000000'],
+    ['true', 'true'],
     ['null', undefined],
   ])('the field %s gives the key %s', (source, key) => {
     const message = `{"__proto__":${source},"at":"1970-01-01T00:00:01Z"}`
     expect(fieldsOf(message)).toEqual({ message, key, timestamp: 1000 })
+  })
+
+  test('match a CSV column whatever its case and spaces, unless several columns match', () => {
+    const format = { headers: {}, isJson: false, isCsv: true, keyField: 'id', timeField: 'At ' }
+    const at = '"at":"1970-01-01T00:00:01Z"'
+    expect(messageOfLine(`{" ID ":"7",${at}}`, format)).toMatchObject({ key: '7', timestamp: 1000 })
+    expect(messageOfLine(`{"ID":"7","id":"8",${at}}`, format).key).toBe('8')
+    expect(() => messageOfLine(`{"ID":"7","Id":"8",${at}}`, format)).toThrow(
+      'matches the columns ["ID","Id"]',
+    )
+    expect(() => messageOfLine(`{"ID":"7",${at}}`, { ...format, isCsv: false })).toThrow('"id" is missing')
   })
 
   test.each([

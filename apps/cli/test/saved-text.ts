@@ -6,7 +6,6 @@ export function savedAs(text: string): readonly (readonly [string, Buffer])[] {
     ['UTF-8', Buffer.from(text)],
     ['UTF-8 with a byte-order mark', Buffer.from(`\ufeff${text}`)],
     ['UTF-16, as PowerShell writes it', Buffer.from(`\ufeff${text}`, 'utf16le')],
-    ['UTF-16 without a byte-order mark', Buffer.from(text, 'utf16le')],
     ['big-endian UTF-16', swapped(`\ufeff${text}`)],
     ['the line ends of Windows', Buffer.from(text.replaceAll('\n', '\r\n'))],
     ['the line ends of old Macs', Buffer.from(text.replaceAll('\n', '\r'))],

@@ -45,17 +45,13 @@ test.each(Array.from({ length: 100 }, (_, seed) => seed))(
 )
 
 test.each([
-  ['a byte of Latin-1', Buffer.from('fine\ncaf\xe9 au lait\n', 'latin1'), 'line 2, byte 4: invalid UTF-8'],
-  [
-    'a character that is cut off',
-    Buffer.from('fine\r\n\r\n€€').subarray(0, -1),
-    'line 3, byte 4: invalid UTF-8',
-  ],
-  ['UTF-16 without a mark', Buffer.from('ab\n', 'utf16le'), 'line 1, byte 2: unexpected NUL byte'],
-  ['a zero byte behind text', Buffer.from('ab\nc\0\xff', 'latin1'), 'line 2, byte 2: unexpected NUL byte'],
-  ['half a pair', Buffer.from('\ufeffab\nc\ud83d!\n', 'utf16le'), 'line 2, byte 3: invalid UTF-16'],
-  ['half a unit', Buffer.from('\ufeffab\ncd', 'utf16le').subarray(0, -1), 'line 2, byte 3: invalid UTF-16'],
-])('%s is rejected with its line and byte position', (_what, bytes, message) => {
+  ['a byte of Latin-1', Buffer.from('fine\ncaf\xe9 au lait\n', 'latin1'), 'line 2: invalid UTF-8'],
+  ['a character that is cut off', Buffer.from('fine\r\n\r\n€€').subarray(0, -1), 'line 3: invalid UTF-8'],
+  ['UTF-16 without a mark', Buffer.from('ab\n', 'utf16le'), 'line 1: unexpected NUL byte'],
+  ['a zero byte behind text', Buffer.from('ab\nc\0\n\xff', 'latin1'), 'line 2: unexpected NUL byte'],
+  ['half a pair', Buffer.from('\ufeffab\nc\ud83d!\n', 'utf16le'), 'line 2: invalid UTF-16'],
+  ['half a unit', Buffer.from('\ufeffab\ncd', 'utf16le').subarray(0, -1), 'line 2: invalid UTF-16'],
+])('%s is rejected with its line', (_what, bytes, message) => {
   expect(() => linesOf([bytes])).toThrow(message)
   expect(() => linesOf([bytes.subarray(0, 5), bytes.subarray(5)])).toThrow(message)
 })

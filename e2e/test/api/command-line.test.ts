@@ -155,6 +155,13 @@ test('enabling compaction warns only if the topic has grown or is set to grow', 
   )
 })
 
+test('a service that is started without the CLI also rejects a former setting', async () => {
+  const program = path.join(CLI, '../../../write-manager/dist/main.js')
+  const { code, out, errors } = await type(`SLUICE_TLS_PLAIN=taken node ${program}`)
+  expect(code).toBe(1)
+  expect(out + errors).toContain('SLUICE_TLS_PLAIN is not a setting; did you mean SLUICE_TLS_OPTIONAL?')
+})
+
 test('NODE_USE_ENV_PROXY sends no command to the proxy', async () => {
   let connectionCount = 0
   const proxy = createServer((socket) => {
@@ -184,8 +191,7 @@ test('a file gives the same messages however it is saved, and a binary file is r
   expect(rejected).toEqual({
     code: 1,
     out: '',
-    errors:
-      'line 2, byte 3: invalid UTF-8; if the input is Windows-1252 or Latin-1, add --encoding windows-1252\n',
+    errors: 'line 2: invalid UTF-8; if the input is Windows-1252 or Latin-1, add --encoding windows-1252\n',
   })
   expect((await type('sluice consume unsaved')).errors).toContain('topic unsaved does not exist')
 })

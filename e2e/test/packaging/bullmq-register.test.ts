@@ -230,6 +230,17 @@ describe('the settings of the preload', () => {
     expect(redisConnectionCount).toBe(0)
   })
 
+  test('fail if .env has a malformed line with one of them', async () => {
+    save('.env', `SLUICE_KEY: ${ADMIN_KEY}\n`)
+    try {
+      const printed = JSON.stringify(await node('add.cjs', { SLUICE_KEY: undefined }))
+      expect(printed).toContain('.env, line 1: write SLUICE_KEY=value')
+      expect(printed).not.toContain(ADMIN_KEY)
+    } finally {
+      rmSync(path.join(project, '.env'))
+    }
+  })
+
   test('come from .env, unless the environment has them', async () => {
     save('.env', `\ufeffSLUICE_URL=${settings['SLUICE_URL']!}\nSLUICE_KEY=a-wrong-key\n`)
     try {

@@ -1,5 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { parseEnv } from 'node:util'
+import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js'
 
 type Variables = Readonly<Record<string, string | undefined>>
 
@@ -29,5 +30,11 @@ export function clusterAddress(
 }
 
 function envFile(): Variables {
-  return existsSync('.env') ? parseEnv(readFileSync('.env', 'utf8')) : {}
+  if (!existsSync('.env')) return {}
+  const bytes = readFileSync('.env')
+  try {
+    return parseEnv(new TextDecoder(getBOMEncoding(bytes) ?? 'utf-8', { fatal: true }).decode(bytes))
+  } catch (cause) {
+    throw new Error('.env is not valid text. Save it as UTF-8.', { cause })
+  }
 }

@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs'
+import { decodeText, messageOf } from '@sluice/foundation'
 import type { EnvReader } from '@sluice/service'
 import { ADMIN_KEY_CHARACTERS_MIN, splitAdminKeys } from './admin-keys.js'
 import { hashOfKey } from './key-text.js'
@@ -36,10 +37,14 @@ function readAdminKeys(reader: EnvReader): readonly string[] {
   if (file === '') return []
   const path = reader.path('SLUICE_ADMIN_KEY_FILE')
   try {
-    return parseKeys(readFileSync(path, 'utf8').trim(), 'the file of SLUICE_ADMIN_KEY_FILE', reader)
+    return parseKeys(
+      decodeText(readFileSync(path), 'the file').trim(),
+      'the file of SLUICE_ADMIN_KEY_FILE',
+      reader,
+    )
   } catch (error) {
     reader.reject(
-      `SLUICE_ADMIN_KEY_FILE cannot be read: ${(error as NodeJS.ErrnoException).code ?? 'no file'}`,
+      `SLUICE_ADMIN_KEY_FILE cannot be read: ${(error as NodeJS.ErrnoException).code ?? messageOf(error)}`,
     )
     return []
   }

@@ -73,7 +73,6 @@ export function parsePublicKeys(file: Buffer): KeySet {
  */
 export function parseSecret(file: Buffer): KeySet {
   const text = textOf(file)
-  if (text.includes('\ufffd')) throw new KeyFileError('it is not text')
   const jwk: JsonWebKey = jsonOf(text) ?? {}
   if (jwk.kty === 'oct' && typeof jwk.k === 'string')
     return { keys: [secretKey(Buffer.from(jwk.k, 'base64url'), jwk.alg)] }
@@ -97,7 +96,7 @@ export function parseJwks(text: string): KeySet {
 
 function textOf(file: Buffer): string {
   try {
-    return decodeText(file).trim()
+    return decodeText(file, 'the file').trim()
   } catch (cause) {
     throw new KeyFileError(messageOf(cause), { cause })
   }

@@ -87,6 +87,7 @@ test.each<[string, string | Buffer]>([
   ['a secret for RS256', secretJwkOf(Buffer.alloc(64, 'a'), 'RS256')],
   ['a short secret for HS512', secretJwkOf(Buffer.alloc(63, 'a'), 'HS512')],
   ['a short RSA key', pemOf(generateKeyPairSync('rsa', { modulusLength: 1024 }).publicKey)],
+  ['a passphrase in Latin-1', Buffer.from('correct horse battery staple, zwölf Äpfel', 'latin1')],
   ['an empty file', ''],
 ])('%s is neither a public key nor a secret', (_form, file) => {
   for (const parse of [parsePublicKeys, parseSecret])

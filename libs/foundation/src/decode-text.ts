@@ -1,19 +1,29 @@
+import { getBOMEncoding, legacyHookDecode } from '@exodus/bytes/encoding-lite.js'
+
+/** Matches what invalid bytes, or UTF-16 without a byte-order mark, leave in decoded text. */
+export const UNDECODABLE = /[\ufffd\0]/
+
 /**
- * Decodes a text file in UTF-8 or UTF-16, with or without a byte-order mark. Invalid bytes become U+FFFD.
+ * Decodes a user's file, as UTF-8 unless its byte-order mark says UTF-16.
+ * @param name names the file in the error, which quotes nothing from it
+ * @throws Error if the bytes are not valid text
  */
-export function decodeText(bytes: Uint8Array): string {
-  return new TextDecoder(encodingOf(bytes)).decode(bytes)
+export function decodeText(bytes: Uint8Array, name: string): string {
+  const text = legacyHookDecode(bytes)
+  const at = text.search(UNDECODABLE)
+  if (at === -1) return text
+  const line = text.slice(0, at).split('\n').length
+  throw new Error(`line ${line} of ${name} is not valid text; save it as UTF-8`)
 }
 
-export function hasByteOrderMark([first, second, third]: Uint8Array): boolean {
-  const isUtf16 = (first === 0xff && second === 0xfe) || (first === 0xfe && second === 0xff)
-  return isUtf16 || (first === 0xef && second === 0xbb && third === 0xbf)
+/**
+ * Decodes a file that Sluice has written.
+ * @throws TypeError if the bytes are not UTF-8
+ */
+export function decodeUtf8(bytes: Uint8Array): string {
+  return new TextDecoder('utf-8', { fatal: true }).decode(bytes)
 }
 
-/** UTF-16 without a byte-order mark is recognised by the zero byte in its first character. */
-function encodingOf([first, second]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
-  if (first === undefined || second === undefined) return 'utf-8'
-  if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le'
-  if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0)) return 'utf-16be'
-  return 'utf-8'
+export function hasByteOrderMark(bytes: Uint8Array): boolean {
+  return getBOMEncoding(bytes) !== null
 }

@@ -43,10 +43,12 @@ describe('the packed library', () => {
     await Promise.all([
       run('npm', [...pack, '--workspace', 'libs/foundation', '--workspace', 'libs/raft'], { cwd: ROOT }),
       // A dependency's publish scripts need its own development tools.
-      run('npm', [...pack, '--ignore-scripts'], { cwd: join(ROOT, 'node_modules/@msgpack/msgpack') }),
+      ...['@exodus/bytes', '@msgpack/msgpack', 'leven'].map((name) =>
+        run('npm', [...pack, '--ignore-scripts'], { cwd: join(ROOT, 'node_modules', name) }),
+      ),
     ])
     const files = (await readdir(directory)).filter((name) => name.endsWith('.tgz'))
-    expect(files).toHaveLength(3)
+    expect(files).toHaveLength(5)
     await writeFile(join(project, 'package.json'), '{ "private": true, "type": "module" }')
     await writeFile(join(project, 'main.js'), PROGRAM)
     const install = ['install', '--offline', '--no-audit', '--no-fund', ...files.map((name) => `../${name}`)]

@@ -156,7 +156,7 @@ describe('several messages at a time', () => {
 
   test('a response is bounded in bytes', async () => {
     await running.stop()
-    running = await runReadManager({ SLUICE_ANSWER_BYTES_MAX: '2000' })
+    running = await runReadManager({ SLUICE_RESPONSE_BYTES_MAX: '2000' })
     await running.createTopic('A', 2)
     await publish(running.cluster, { topic: 'A', partition: 1 }, ['x'.repeat(2000)])
     await publish(running.cluster, { topic: 'A', partition: 2 }, ['y'])

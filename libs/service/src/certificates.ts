@@ -186,7 +186,7 @@ export function readCertificates(
 }
 
 function readAll({ cert, key, ca }: CertificateFiles): CertificateTexts {
-  const read = (file: string): string => decodeText(readFileSync(file))
+  const read = (file: string): string => decodeText(readFileSync(file), file)
   return { cert: read(cert), key: read(key), ca: ca === undefined ? undefined : read(ca) }
 }
 

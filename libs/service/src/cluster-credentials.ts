@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs'
+import { decodeText } from '@sluice/foundation'
 import { ClusterSecrets, type RpcCredentials } from '@sluice/rpc'
 import { type Certificates, readCertificates } from './certificates.js'
 import type { EnvReader } from './env-reader.js'
@@ -26,7 +27,7 @@ function readSecrets(reader: EnvReader): ClusterSecrets {
   if (file === undefined) return written
   if (written !== ClusterSecrets.NONE)
     reader.reject(`SLUICE_CLUSTER_SECRET and ${SECRET_FILE} are both set; set only one of them`)
-  const parse = (): ClusterSecrets => ClusterSecrets.parse(readFileSync(file, 'utf8'))
+  const parse = (): ClusterSecrets => ClusterSecrets.parse(decodeText(readFileSync(file), file))
   return reader.parse(SECRET_FILE, parse, ClusterSecrets.NONE)
 }
 

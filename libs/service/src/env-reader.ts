@@ -2,7 +2,6 @@ import { existsSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { messageOf } from '@sluice/foundation'
-import { SETTING_ALIASES } from './setting-aliases.js'
 
 export class ConfigError extends Error {
   override readonly name = 'ConfigError'
@@ -107,22 +106,7 @@ export class EnvReader {
     if (this.#mistakes.length > 0) throw new ConfigError(this.#mistakes)
   }
 
-  /** Returns the value of a setting, or else of its alias. The two must not disagree. */
   #text(name: string): string | undefined {
-    const text = this.#variable(name)
-    const alias = SETTING_ALIASES[name]
-    const aliasText = alias === undefined ? undefined : this.#variable(alias.name)
-    if (alias === undefined || aliasText === undefined) return text
-    const value =
-      alias.values === undefined
-        ? aliasText
-        : alias.values[this.choice(alias.name, Object.keys(alias.values), '')]
-    if (text !== undefined && value !== undefined && findChoice(text, [value]) === undefined)
-      this.reject(`${name}=${text} conflicts with its alias ${alias.name}=${aliasText}; set only one of them`)
-    return text ?? value
-  }
-
-  #variable(name: string): string | undefined {
     const text = this.#env[name]?.trim()
     return text === '' || isServiceLink(name, text) ? undefined : text
   }
@@ -137,7 +121,7 @@ export class EnvReader {
  * Recognises a variable that Kubernetes defines in every pod of a namespace. A Service named `sluice` causes
  * `SLUICE_PORT=tcp://…`, which is not meant as a setting.
  */
-function isServiceLink(name: string, text: string | undefined): boolean {
+export function isServiceLink(name: string, text: string | undefined): boolean {
   return name.endsWith('_PORT') && text?.startsWith('tcp://') === true
 }
 

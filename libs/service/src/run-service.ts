@@ -1,6 +1,7 @@
 import { tuneV8 } from './v8-settings.js'
 import { createLogger } from './logger.js'
 import { logStartFailure, type Service, type StartService } from './service.js'
+import { checkSettingNames } from './setting-names.js'
 import { watchStalls } from './stalls/stall-watch.js'
 import { startStopDeadline, STOP_DEADLINE_MS } from './stop-deadline.js'
 
@@ -50,6 +51,7 @@ export async function runService(component: string, start: StartService): Promis
     end(1)
   })
   try {
+    checkSettingNames(env)
     service = await start({ env, logger, signal: starting.signal })
   } catch (err) {
     if (state.stopping) end(0)

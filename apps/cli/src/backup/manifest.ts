@@ -3,7 +3,7 @@ import { createReadStream, readFileSync } from 'node:fs'
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Omission } from '@sluice/contracts'
-import { decodeText, makeDirectoryDurably, messageOf, writeDurably } from '@sluice/foundation'
+import { decodeUtf8, makeDirectoryDurably, messageOf, writeDurably } from '@sluice/foundation'
 import type { DatabaseShape } from '@sluice/persistence'
 import { counted } from '../terminal/amount-text.js'
 
@@ -114,9 +114,9 @@ export async function writeManifest(directory: string, manifest: Manifest): Prom
 /** @throws BackupError if the manifest is missing or damaged, or has a newer format */
 export function readManifest(directory: string): Manifest {
   const path = join(directory, FILE_NAME)
-  let text: string
+  let bytes: Buffer
   try {
-    text = decodeText(readFileSync(path))
+    bytes = readFileSync(path)
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code !== 'ENOENT') throw cause
     throw new BackupError(
@@ -126,7 +126,7 @@ export function readManifest(directory: string): Manifest {
   }
   let fields: Record<string, unknown>
   try {
-    fields = JSON.parse(text) as Record<string, unknown>
+    fields = JSON.parse(decodeUtf8(bytes)) as Record<string, unknown>
   } catch (cause) {
     throw new BackupError(`${path} is damaged: ${messageOf(cause)}`, { cause })
   }

@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { decodeText } from '@sluice/foundation'
+import { decodeUtf8 } from '@sluice/foundation'
 import type { MachineAddress } from '../machine/machine-address.js'
 import { isAddress } from '../machine/machine-record.js'
 
@@ -90,7 +90,7 @@ export function predatesCredentials(dataDirectory: string, clusterId: string): b
 /** @returns undefined if the file is missing or unreadable; the broker reports a damaged file when it starts */
 function readIdentity(directory: string): Identity | undefined {
   try {
-    return (JSON.parse(decodeText(readFileSync(join(directory, 'node.json')))) ?? undefined) as
+    return (JSON.parse(decodeUtf8(readFileSync(join(directory, 'node.json')))) ?? undefined) as
       | Identity
       | undefined
   } catch {

@@ -82,7 +82,7 @@ export interface RecoverApplyOptions {
 
 export async function recoverApply(options: RecoverApplyOptions): Promise<void> {
   const { dataDirectory, file, confirm, operator, say, fetchBroker } = options
-  const plan = parsePlan(decodeText(readFileSync(file)))
+  const plan = parsePlan(decodeText(readFileSync(file), file))
   for (const line of describePlan(plan)) say(line)
   const typed = confirm ?? (await ask(plan.id))
   await applyPlan({ plan, confirm: typed, operator, say, fetchBroker })

@@ -73,5 +73,5 @@ export function adminKeysOf(
 
 /** @throws Error if the file cannot be read */
 export function readKeyFile(path: string): string {
-  return decodeText(readFileSync(path)).trim()
+  return decodeText(readFileSync(path), path).trim()
 }

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { decodeText, messageOf } from '@sluice/foundation'
+import { decodeUtf8, messageOf } from '@sluice/foundation'
 import { type MachineRecord, parseMachineRecord } from '../machine/machine-record.js'
 import { dataPaths } from './data-paths.js'
 import { redactedUrl } from '../supervisor/database-url.js'
@@ -56,15 +56,15 @@ export function newClusterId(): string {
 
 /** Returns undefined if the file does not exist, and throws an error that names the file if it is invalid. */
 export function readClusterFile(path: string): ClusterState | undefined {
-  let text: string
+  let bytes: Buffer
   try {
-    text = decodeText(readFileSync(path))
+    bytes = readFileSync(path)
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
     throw error
   }
   try {
-    return parseClusterState(JSON.parse(text))
+    return parseClusterState(JSON.parse(decodeUtf8(bytes)))
   } catch (cause) {
     throw new Error(`${path} cannot be read (${messageOf(cause)}); ${remedyFor(path, cause)}`, { cause })
   }

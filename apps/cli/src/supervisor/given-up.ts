@@ -1,6 +1,6 @@
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { decodeText, messageOf } from '@sluice/foundation'
+import { decodeUtf8, messageOf } from '@sluice/foundation'
 import { readClusterFile } from '../data-directory/cluster-file.js'
 import { dataPaths } from '../data-directory/data-paths.js'
 
@@ -13,15 +13,15 @@ const FILE_NAME = 'given-up.json'
  */
 export function givenUpBrokers(dataDirectory: string, clusterId: string): ReadonlySet<number> {
   const file = join(dataDirectory, FILE_NAME)
-  let text: string
+  let bytes: Buffer
   try {
-    text = decodeText(readFileSync(file))
+    bytes = readFileSync(file)
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return new Set()
     throw error
   }
   try {
-    const { cluster_id, brokers } = JSON.parse(text) as Record<string, unknown>
+    const { cluster_id, brokers } = JSON.parse(decodeUtf8(bytes)) as Record<string, unknown>
     if (!Array.isArray(brokers) || !brokers.every(Number.isSafeInteger))
       throw new Error('brokers is not a list of ids')
     return new Set(cluster_id === clusterId ? (brokers as number[]) : [])

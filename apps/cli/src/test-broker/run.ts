@@ -1,7 +1,8 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { DATABASE_SCHEMA, Sluice } from '@sluice/client'
-import { freePort, messageOf, systemClock, unreachable } from '@sluice/foundation'
+import { freePort, messageOf, systemClock, unreachable, nameMistake } from '@sluice/foundation'
+import { settingNames } from '@sluice/service'
 import { makeTemporaryFolder } from '@sluice/postgres'
 import { httpAddress } from '../supervisor/address.js'
 import { adminKeyOf } from '../data-directory/admin-key.js'
@@ -9,7 +10,7 @@ import type { Cluster } from '../supervisor/cluster.js'
 import { readClusterFile } from '../data-directory/cluster-file.js'
 import { dataPaths } from '../data-directory/data-paths.js'
 import { databaseOpener } from '../supervisor/database-opener.js'
-import { nameMistake } from '../settings/env-file.js'
+import { unknownSetting } from '../settings/env-file.js'
 import { explainFailure } from '../terminal/failure-text.js'
 import { kafkaBrokers } from '../supervisor/kafka-listener.js'
 import { ProcessStartError } from '../supervisor/managed-process.js'
@@ -62,10 +63,11 @@ function defaultCacheDirectory(): string {
 
 /** @throws Error for a setting that would have no effect, or would leave data behind */
 function checkSettingNames(): void {
+  const names = settingNames()
   for (const name of Object.keys(env)) {
     if (NOT_FOR_TESTS.includes(name))
       throw new Error(`A test broker has its own PostgreSQL and its own folder. Remove ${name} from env.`)
-    const mistake = nameMistake(name)
+    const mistake = nameMistake(name, names) ?? unknownSetting(name, names)
     if (mistake !== undefined) throw new Error(mistake)
   }
 }

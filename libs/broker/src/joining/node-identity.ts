@@ -3,7 +3,7 @@ import path from 'node:path'
 import { BrokerError } from '@sluice/domain'
 import {
   BUILD_VERSION,
-  decodeText,
+  decodeUtf8,
   makeDirectoryDurably,
   randomId,
   systemClock,
@@ -74,9 +74,9 @@ export async function openIdentity(
 ): Promise<NodeIdentity> {
   await makeDirectoryDurably(dataDirectory, 0o777)
   const file = path.join(dataDirectory, FILE_NAME)
-  let text: string
+  let bytes: Buffer
   try {
-    text = decodeText(await readFile(file))
+    bytes = await readFile(file)
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
     const identity = {
@@ -93,7 +93,7 @@ export async function openIdentity(
     await saveIdentity(dataDirectory, identity)
     return identity
   }
-  return parseIdentity(text, file, features)
+  return parseIdentity(bytes, file, features)
 }
 
 /** Replaces node.json atomically and durably: after a crash, it holds either the old or the new identity. */
@@ -109,10 +109,10 @@ export async function markRestored(dataDirectory: string): Promise<void> {
   await saveIdentity(dataDirectory, { ...(await openIdentity(dataDirectory)), restoredAt: systemClock.now() })
 }
 
-function parseIdentity(text: string, file: string, features: FeatureRange): NodeIdentity {
+function parseIdentity(bytes: Buffer, file: string, features: FeatureRange): NodeIdentity {
   let value: unknown
   try {
-    value = JSON.parse(text)
+    value = JSON.parse(decodeUtf8(bytes))
   } catch (cause) {
     throw new NodeIdentityError(
       `${file} is not valid JSON: restore it, or start this broker with an empty data directory`,

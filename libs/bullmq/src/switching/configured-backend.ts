@@ -1,10 +1,11 @@
-import { readFileSync, statSync } from 'node:fs'
-import { parseEnv } from 'node:util'
+import { statSync } from 'node:fs'
 import { Sluice } from '@sluice/client'
+import { readEnvFile } from '@sluice/foundation'
 import type { BackendFactory } from 'bullmq'
 import { backendFactoryOf } from '../sluice-backend.js'
 
 const ENV_FILE = '.env'
+const SETTINGS = new Set(['SLUICE_URL', 'SLUICE_KEY', 'SLUICE_TLS_CA_FILE'])
 
 /**
  * Returns a factory for the cluster that the CLI's settings name. Its client is never closed, because an idle client does not
@@ -14,10 +15,11 @@ const ENV_FILE = '.env'
  * instead of adding its jobs to whichever cluster is nearby.
  *
  * @throws TypeError if the address is missing, or a setting is invalid
+ * @throws EnvFileError if a setting in `.env` is malformed or misspelt
  */
 export function configuredBackend(env: NodeJS.ProcessEnv): BackendFactory {
   const setting = (name: string): string | undefined =>
-    (env[name] ?? readEnvFile()[name])?.trim() || undefined
+    (env[name] ?? settingInFile(name))?.trim() || undefined
   const url = setting('SLUICE_URL')
   if (url === undefined)
     throw new TypeError(
@@ -34,9 +36,8 @@ export function configuredBackend(env: NodeJS.ProcessEnv): BackendFactory {
   }
 }
 
-/** Returns the variables of `.env` in the working directory. That name can also be a Python virtual environment. */
-function readEnvFile(): NodeJS.Dict<string> {
-  if (statSync(ENV_FILE, { throwIfNoEntry: false })?.isFile() !== true) return {}
-  // The decoder removes a byte order mark, which would become part of the first name.
-  return parseEnv(new TextDecoder().decode(readFileSync(ENV_FILE)))
+/** Reads `.env` in the working directory. That name can also be a Python virtual environment. */
+function settingInFile(name: string): string | undefined {
+  if (statSync(ENV_FILE, { throwIfNoEntry: false })?.isFile() !== true) return undefined
+  return readEnvFile(ENV_FILE, { known: SETTINGS }, (found) => found === name).variables.get(name)
 }

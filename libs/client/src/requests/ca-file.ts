@@ -1,5 +1,6 @@
 import { X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
+import { legacyHookDecode } from '@exodus/bytes/encoding-lite.js'
 
 const CERTIFICATE_BEGIN = /(?=-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----)/
 
@@ -10,8 +11,7 @@ const CERTIFICATE_BEGIN = /(?=-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----)/
  * @throws Error when the file cannot be read, has no certificate, or has a damaged one
  */
 export function readCaFile(path: string): string[] {
-  // PEM is ASCII, so dropping zero bytes decodes UTF-16 too.
-  const text = readFileSync(path, 'latin1').replaceAll('\0', '')
+  const text = legacyHookDecode(readFileSync(path))
   const blocks = `\n${text}`.split(CERTIFICATE_BEGIN).slice(1)
   if (blocks.length === 0) throw new Error(`the CA file ${path} contains no certificate in PEM format`)
   for (const [index, block] of blocks.entries()) {

@@ -81,7 +81,7 @@ async function recover(
 /** Undoes what editors add: a byte-order mark, UTF-16 encoding and trailing line breaks. */
 async function readSecret(path: string): Promise<Uint8Array> {
   const file = await readFile(path)
-  const bytes = hasByteOrderMark(file) ? Buffer.from(decodeText(file)) : file
+  const bytes = hasByteOrderMark(file) ? Buffer.from(decodeText(file, path)) : file
   let end = bytes.length
   while (end > 0 && (bytes[end - 1] === 10 || bytes[end - 1] === 13)) end -= 1
   if (end === 0) throw new AdminUsageError(`the secret file ${path} is empty`)
@@ -90,7 +90,7 @@ async function readSecret(path: string): Promise<Uint8Array> {
 
 async function readTls(files: { ca: string; cert: string; key: string }): Promise<TransportTls> {
   const [ca, cert, key] = await Promise.all(
-    [files.ca, files.cert, files.key].map((path) => readFile(path).then(decodeText)),
+    [files.ca, files.cert, files.key].map(async (path) => decodeText(await readFile(path), path)),
   )
   return { ca: ca!, cert: cert!, key: key! }
 }

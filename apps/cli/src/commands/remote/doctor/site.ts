@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Sluice, SluiceError } from '@sluice/client'
-import { decodeText, networkReason } from '@sluice/foundation'
+import { decodeUtf8, networkReason } from '@sluice/foundation'
 import { type ClusterState, readClusterFile } from '../../../data-directory/cluster-file.js'
 import { hostAndPort } from '../../../supervisor/address.js'
 import { INTERNAL_HOST } from '../../../supervisor/cluster-plan.js'
@@ -147,7 +147,7 @@ function brokerDirectories(directory: string): readonly BrokerDirectory[] {
 /** Empty if the broker has not joined a cluster or the file is unreadable. */
 function clusterOf(file: string): string {
   try {
-    const { clusterId } = JSON.parse(decodeText(readFileSync(file))) as { readonly clusterId?: unknown }
+    const { clusterId } = JSON.parse(decodeUtf8(readFileSync(file))) as { readonly clusterId?: unknown }
     return typeof clusterId === 'string' ? clusterId : ''
   } catch {
     return ''

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { isIPv4 } from 'node:net'
 import { unescape } from 'node:querystring'
+import { decodeText } from '@sluice/foundation'
 import { readForwardSettings } from '../../../settings/forward-settings.js'
 import { type GivenHeader, parseHeaders } from './operator-headers.js'
 import { isMediaType } from './media-type.js'
@@ -93,7 +94,8 @@ function parseUrl(text: string): URL {
 }
 
 function headersOfFlags({ header = [], headerFile }: EndpointFlags): GivenHeader[] {
-  const lines = headerFile === undefined ? [] : readFileSync(headerFile, 'utf8').split(/\r?\n/)
+  const lines =
+    headerFile === undefined ? [] : decodeText(readFileSync(headerFile), '--header-file').split(/\r\n?|\n/)
   return [
     ...header.map((line, i) => ({ source: `--header number ${i + 1}`, line })),
     ...lines.flatMap((line, i) =>

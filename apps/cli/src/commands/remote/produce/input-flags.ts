@@ -1,11 +1,10 @@
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { unescapeText } from '../escapes.js'
 import { type CsvOptions, CsvParser, type HeaderListener } from './csv-parser.js'
-import { InputDecoder } from './input-decoder.js'
+import { type EncodingName, ENCODINGS, InputDecoder } from './input-decoder.js'
 import { JsonArrayParser } from './json-array-parser.js'
 import type { InputReader } from './produce-input.js'
 import { RecordReader } from './record-reader.js'
-import { type EncodingName, ENCODINGS } from './text-encoding.js'
 import { TextLines } from './text-lines.js'
 import { parseNatural } from '../quantity.js'
 
@@ -55,7 +54,7 @@ export function addInputOptions(command: Command): Command {
       new Option(
         '--encoding <name>',
         'encoding of an input without a byte-order mark, if it is not UTF-8',
-      ).choices(Object.keys(ENCODINGS)),
+      ).choices(ENCODINGS),
     )
 }
 

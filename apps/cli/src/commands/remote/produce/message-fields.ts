@@ -3,6 +3,7 @@ import type { JobOptionFields } from '@sluice/domain'
 import { memberSources } from '@sluice/foundation'
 import { retryAdvice } from '../../../retry-advice.js'
 import { checkedJobFields } from '../job-option-flags.js'
+import { numberKey } from './number-key.js'
 
 interface DelayFields {
   readonly delay_ms?: number | undefined
@@ -49,6 +50,8 @@ export interface LineFormat {
   /** If either is set, each line is a JSON object that is published whole, and these members give its key and time. */
   readonly keyField?: string | undefined
   readonly timeField?: string | undefined
+  /** Whether those two name CSV columns, which match whatever their case and surrounding spaces. */
+  readonly isCsv?: boolean
 }
 
 /** Fields that `sluice consume --json` writes and that are ignored when publishing. */
@@ -95,13 +98,20 @@ function messageOfRecord(text: string, format: LineFormat): MessageFields {
   const record = parseJson(text) as Readonly<Record<string, unknown>>
   return {
     ...messageOfText(text, format),
-    ...(keyField !== undefined && keyOf(keyField, memberOf(record, keyField), text)),
-    ...(timeField !== undefined && { timestamp: timeOf(timeField, memberOf(record, timeField)) }),
+    ...(keyField !== undefined && keyOf(keyField, memberOf(record, keyField, format), text)),
+    ...(timeField !== undefined && { timestamp: timeOf(timeField, memberOf(record, timeField, format)) }),
   }
 }
 
-function memberOf(record: Readonly<Record<string, unknown>>, name: string): unknown {
+function memberOf(record: Readonly<Record<string, unknown>>, name: string, { isCsv }: LineFormat): unknown {
   if (Object.hasOwn(record, name)) return record[name]
+  const plain = (text: string): string => text.trim().toLowerCase()
+  const columns = isCsv === true ? Object.keys(record).filter((column) => plain(column) === plain(name)) : []
+  if (columns.length === 1) return record[columns[0]!]
+  if (columns.length > 1)
+    throw new Error(
+      `the field ${JSON.stringify(name)} matches the columns ${JSON.stringify(columns)}; name one exactly`,
+    )
   const names = Object.keys(record).slice(0, LISTED_FIELDS_MAX)
   throw new Error(`the field ${JSON.stringify(name)} is missing; found ${JSON.stringify(names)}`)
 }
@@ -110,7 +120,9 @@ function keyOf(field: string, value: unknown, line: string): MessageFields {
   if (value === null) return {}
   if (typeof value === 'object')
     throw new Error(`the key field ${JSON.stringify(field)} must not be an object or an array`)
-  return { key: typeof value === 'string' ? value : memberSources(line).get(field)! }
+  if (typeof value === 'string') return { key: value }
+  const source = memberSources(line).get(field)!
+  return { key: typeof value === 'number' ? numberKey(source) : source }
 }
 
 function timeOf(field: string, value: unknown): number {

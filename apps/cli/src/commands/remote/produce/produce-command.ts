@@ -267,6 +267,7 @@ function formatOf(flags: ProduceFlags): LineFormat {
     isJson: json === true,
     keyField,
     timeField,
+    isCsv: flags.csv === true,
   }
 }
 

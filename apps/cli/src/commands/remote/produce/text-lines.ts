@@ -41,7 +41,7 @@ export class TextLines {
 
   /**
    * Returns the lines that end in this chunk. The caller must not modify the chunk afterwards.
-   * @throws Error with the line and byte position of invalid text
+   * @throws Error with the line of invalid text
    */
   write(piece: Buffer): readonly Line[] {
     return this.#split(this.#decoder.write(piece))
@@ -49,7 +49,7 @@ export class TextLines {
 
   /**
    * Returns the last line if it has no line ending.
-   * @throws Error with the line and byte position of invalid text
+   * @throws Error with the line of invalid text
    */
   end(): readonly Line[] {
     const lines = this.#split(this.#decoder.end())
@@ -66,9 +66,9 @@ export class TextLines {
       this.#restBytes = 0
     }
     this.#rest += last
-    this.#restBytes += this.#decoder.byteLength(last)
+    this.#restBytes += Buffer.byteLength(last)
     const lines = this.#linesOf(parts)
-    if (fault !== undefined) throw new Error(`line ${this.#count + 1}, byte ${this.#restBytes + 1}: ${fault}`)
+    if (fault !== undefined) throw new Error(`line ${this.#count + 1}: ${fault}`)
     if (this.#restBytes > this.#lineBytesMax)
       throw new Error(
         `line ${this.#count + 1} is longer than ${this.#lineBytesMax} bytes: without --csv or --json-array, the input must be text with one message per line`,

@@ -1,0 +1,91 @@
+import { readFileSync } from 'node:fs'
+import { parseEnv } from 'node:util'
+import { legacyHookDecode } from '@exodus/bytes/encoding-lite.js'
+import { UNDECODABLE } from './decode-text.js'
+import { nameMistake, type SettingNames } from './setting-names.js'
+
+/** The message contains no value, because any of them may be a secret. */
+export class EnvFileError extends Error {
+  override readonly name = 'EnvFileError'
+}
+
+export interface EnvFile {
+  readonly variables: ReadonlyMap<string, string>
+  /** The numbers of the malformed lines that do not name a setting. */
+  readonly ignoredLines: readonly number[]
+}
+
+const ASSIGNMENT = /^[ \t]*(?:export )?([\w.-]+)[ \t]*=[ \t]*(.?)/
+/** Captures a line's first word, after a shell's or YAML's prefix, and then the words up to a `=` or `:`. */
+const LEADING_NAME = /^\W*(?:(?:export|setx?|env)\b\W*)?(([\w.-]+)[\w .-]*)/i
+const TYPOGRAPHIC_QUOTES = /^[“”„‘’‚«»]|[“”‘’«»]$/
+
+/**
+ * Reads a file in `.env` format. Node's parser skips a malformed line, so each line that names a setting is checked too.
+ * @param isWanted selects the variables to return, if the file also has those of another application
+ * @throws EnvFileError if a setting would be ignored or altered
+ */
+export function readEnvFile(path: string, names: SettingNames, isWanted: (name: string) => boolean): EnvFile {
+  const lines = legacyHookDecode(read(path)).split(/\r\n?|\n/)
+  const parsed = new Map(Object.entries(parseEnv(lines.join('\n')) as Record<string, string>))
+  const multiline = [...parsed.values()].filter((value) => value.includes('\n')).join('\n')
+  const ignoredLines: number[] = []
+  for (const [index, line] of lines.entries()) {
+    if (/^\s*(#|$)/.test(line)) continue
+    const mistake = line.includes('\0')
+      ? 'the file is not valid text. Save it as UTF-8.'
+      : (lineMistake(line, names, parsed) ?? valueMistake(line, parsed, isWanted))
+    if (mistake !== undefined) throw new EnvFileError(`${path}, line ${index + 1}: ${mistake}`)
+    if (!ASSIGNMENT.test(line) && !multiline.includes(line.replace(/["'`]\s*(#.*)?$/, '')))
+      ignoredLines.push(index + 1)
+  }
+  const variables = new Map([...parsed].filter(([name]) => /^[\w.-]+$/.test(name) && isWanted(name)))
+  return { variables, ignoredLines }
+}
+
+function read(path: string): Buffer {
+  try {
+    return readFileSync(path)
+  } catch (cause) {
+    const { code } = cause as NodeJS.ErrnoException
+    const reason = code === 'EACCES' ? 'permission denied' : (code ?? 'unknown error')
+    throw new EnvFileError(`The settings in ${path} cannot be read: ${reason}`, { cause })
+  }
+}
+
+function lineMistake(line: string, names: SettingNames, parsed: EnvFile['variables']): string | undefined {
+  const { known } = names
+  const [, words = '', word = ''] = LEADING_NAME.exec(line) ?? []
+  const isAssigned = ASSIGNMENT.exec(line)?.[1] === word
+  if (known.has(word) && isAssigned && !parsed.has(word))
+    return `${word} is inside the value of an earlier line. Close the quote there.`
+  const misplaced = [...known].find(
+    (name) =>
+      (name === word && !isAssigned) ||
+      // Without the `=`, a key becomes part of the name.
+      (word.startsWith(name) && /^[^_].{15}/.test(word.slice(name.length))) ||
+      (name !== word && line.split('#')[0]!.includes(` ${name}=`)),
+  )
+  if (misplaced !== undefined) return `write ${misplaced}=value, on a line of its own`
+  // The further words may be a value, so only a name is quoted.
+  const isSplit = !isAssigned && nameMistake(words.trim(), names) !== undefined
+  return nameMistake(word, names) ?? (isSplit ? 'the name of a setting has no spaces' : undefined)
+}
+
+function valueMistake(
+  line: string,
+  parsed: EnvFile['variables'],
+  isWanted: (name: string) => boolean,
+): string | undefined {
+  const [, name = '', first = ''] = ASSIGNMENT.exec(line) ?? []
+  const value = parsed.get(name)
+  if (value === undefined || !isWanted(name)) return undefined
+  if (UNDECODABLE.test(value)) return `the value of ${name} is not valid text. Save the file as UTF-8.`
+  if (!/["'`]/.test(first))
+    return TYPOGRAPHIC_QUOTES.test(value)
+      ? `the value of ${name} has typographic quotes. Replace them with " or '.`
+      : undefined
+  // The parser keeps a quote that is never closed, or closes it at the opening quote of a later value.
+  const isOpen = value.startsWith(first) || /\n(export )?[A-Z][A-Z\d_]*=$/.test(value)
+  return isOpen ? `the quote in the value of ${name} is not closed` : undefined
+}

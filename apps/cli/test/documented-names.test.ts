@@ -38,14 +38,14 @@ test('every file and folder of the project that a page names exists', () => {
   )
   expect(named.length).toBeGreaterThan(30)
   const exists = ({ file, path }: { readonly file: string; readonly path: string }): boolean =>
-    path.startsWith('node_modules/') ||
+    /^(?:node_modules|\.sluice)\//.test(path) ||
     basesOf(file).some((base) =>
       existsSync(join(root, base, path.replace('/dist/', '/src/').replace(/(?<=\/src\/.*)\.js$/, '.ts'))),
     )
   expect(named.filter((one) => !exists(one))).toEqual([])
 })
 
-/** Names of macOS, of Node, of a test, of `@sluice/raft`, of an export, of `sluice relay` and of the HTTP API's warnings. */
+/** Names of macOS, of Node, of pnpm, of a test, of `@sluice/raft`, of an export, of `sluice relay` and of the HTTP API's warnings. */
 const OTHERS = [
   'F_FULLFSYNC',
   'NODE_ENV',
@@ -69,6 +69,8 @@ const OTHERS = [
   'NODE_REPLACED',
   'DATABASE_SCHEMA',
   'DIGEST_FORMAT',
+  'RUNNING_LEVELS',
+  'ERR_PNPM_IGNORED_BUILDS',
   'OUTBOX_DATABASE_URL',
   'DEDUP_GROUP_NOT_FOUND',
   'KAFKA_GROUP_REPLAY',
@@ -84,6 +86,7 @@ const OTHERS = [
 ]
 /** OpenTelemetry's library reads its own settings. */
 const OF_OPENTELEMETRY = /^OTEL_/
+const BREAKS = /^### Breaks\n[^]*?(?=^#)/gm
 
 test('every setting and error code that a page names exists', () => {
   const settings = readFileSync(join(root, '.env.example'), 'utf8').matchAll(/^#?([A-Z][A-Z\d_]*)=/gm)
@@ -95,6 +98,8 @@ test('every setting and error code that a page names exists', () => {
   )
   const named = pages
     .filter(({ file }) => !file.startsWith('libs/'))
+    // The changelog's breaks list the names that no longer exist.
+    .map(({ file, text }) => ({ file, text: file === 'CHANGELOG.md' ? text.replaceAll(BREAKS, '') : text }))
     .flatMap(({ file, text }) =>
       [...text.matchAll(/`([A-Z]+(?:_[A-Z]+)+)(?:=[^`]*)?`/g)].map(([, name]) => ({ file, name: name! })),
     )

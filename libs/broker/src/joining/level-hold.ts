@@ -25,7 +25,7 @@ interface LevelHoldParts extends Pick<MemberParts, 'featureLevel' | 'saveLevel' 
  */
 export class LevelHold {
   readonly #parts: LevelHoldParts
-  /** True if a replica may have won an election during a hold, and therefore still lacks its leader. */
+  /** True from the start of a hold until the replicas that won an election during it have got their leaders. */
   #wasHeld = true
   /** When this broker became the metadata leader of a held cluster, on the monotonic clock. */
   #leadingSince: number | undefined
@@ -41,7 +41,7 @@ export class LevelHold {
   }
 
   get isHeld(): boolean {
-    return this.level < RUNNING_LEVELS.min
+    return this.#wasHeld && this.level < RUNNING_LEVELS.min
   }
 
   /** What the broker is waiting for, or `undefined` if it is not held. */
@@ -60,12 +60,12 @@ export class LevelHold {
   get task(): BackgroundTask {
     return {
       name: 'raise of an old feature level',
-      everyMs: 200,
+      everyMs: 1000,
       runsImmediately: true,
       isIdle: () => !this.#wasHeld,
       wakesOn: (wake) =>
         this.#parts.source.onChange(() => {
-          this.#wasHeld ||= this.isHeld
+          this.#wasHeld ||= this.level < RUNNING_LEVELS.min
           if (this.#wasHeld) wake()
         }),
       run: () => (this.#wasHeld ? this.#advance() : undefined),

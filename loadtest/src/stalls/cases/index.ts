@@ -29,6 +29,7 @@ export const EXEMPTIONS: Readonly<Record<string, string>> = {
   'comparison of state': ON_A_TIMER,
   'compression of older slices': ON_A_TIMER,
   'expiry of replaced rows': NEEDS_DAMAGE,
+  'raise of an old feature level': 'It works only while its broker serves no client.',
   'log recovery': NEEDS_DAMAGE,
   'repair of damage': NEEDS_DAMAGE,
   'repair of shared losses': NEEDS_DAMAGE,

@@ -1,8 +1,8 @@
-import path from 'node:path'
 import { beforeAll, expect, test } from '@jest/globals'
 import { SeededRandom } from '@sluice/foundation'
 import * as current from '@sluice/metadata'
 import { pick } from '../../src/drills/pick.js'
+import { nativeRequire } from '../../src/harness/drivers/packages.js'
 import { releasedBuild } from '../../src/harness/mixed/build.js'
 
 const SEEDS = Array.from({ length: 150 }, (_, i) => i + 1)
@@ -19,11 +19,10 @@ let released: typeof current
 /** Version 0.10.0 is the last one that enforces the retentions of level 10. */
 let lastAtLevel10: { groupFailureRetentionMsOf: typeof failurePeriodOf }
 
-beforeAll(async () => {
-  released = (await import(
-    path.join(releasedBuild('0.9.0').root, 'libs/metadata/dist/index.js')
-  )) as typeof current
-  lastAtLevel10 = await import(path.join(releasedBuild('0.10.0').root, 'libs/metadata/dist/index.js'))
+beforeAll(() => {
+  // Jest's own loader would give a release the current versions of the packages that it imports.
+  released = nativeRequire(releasedBuild('0.9.0').root)('@sluice/metadata')
+  lastAtLevel10 = nativeRequire(releasedBuild('0.10.0').root)('@sluice/metadata')
 }, 120_000)
 
 function apply(build: typeof current, state: current.MetadataState, command: Command): unknown {

@@ -74,11 +74,16 @@ export async function linkReleasedLibraries(folder: string): Promise<void> {
   for (const name of readdirSync(installed)) symlinkSync(path.join(installed, name), path.join(linked, name))
 }
 
-/** Returns a `require` for installed packages. It is Node's own, because Jest's cannot load ES modules. */
+/** Returns a `require` for installed packages. */
 export function requireOf(name: PackageName): NodeJS.Require {
   const folder = folderOf(name)
   // Otherwise, Node would silently resolve the versions of the workspaces.
   if (!existsSync(folder)) throw new Error('The drivers are not installed. Call installDrivers() first.')
+  return nativeRequire(folder)
+}
+
+/** Returns Node's own `require` for a package's folder. Jest's cannot load ES modules. */
+export function nativeRequire(folder: string): NodeJS.Require {
   const modules = (runInThisContext('process') as NodeJS.Process).getBuiltinModule('node:module')
   return modules.createRequire(path.join(folder, 'package.json'))
 }

@@ -13,7 +13,7 @@ const UNITS_NS: Readonly<Record<string, bigint>> = {
   d: 86_400_000n * NS_PER_MS,
 }
 
-/** Write managers before 0.8.0 parse only one whole number with one of these units. */
+/** A stored interval is one whole number with one of these units. */
 const STORED_UNITS_MS = Object.entries({ h: 3_600_000, m: 60_000, s: 1000, ms: 1 })
 
 const PREFIX = /^@every(?:\s+\+?|$)/i

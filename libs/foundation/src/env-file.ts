@@ -5,7 +5,7 @@ import { UNDECODABLE } from './decode-text.js'
 import { nameMistake, type SettingNames } from './setting-names.js'
 
 /** The message contains no value, because any of them may be a secret. */
-export class EnvFileError extends Error {
+class EnvFileError extends Error {
   override readonly name = 'EnvFileError'
 }
 

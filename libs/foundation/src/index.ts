@@ -34,8 +34,6 @@ export { checkPrivateKey, parseCertificates } from './pem.js'
 export { completeYarnFileHandles } from './plug-and-play.js'
 export { onAbort } from './on-abort.js'
 export { processLocal } from './process-local.js'
-// Released in 0.7.0. The services use it only through `Task`.
-export { Pace } from './pace.js'
 export { phaseOf } from './phase.js'
 export { median, quantile } from './quantile.js'
 export {

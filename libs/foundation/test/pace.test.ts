@@ -1,5 +1,6 @@
 import { expect, test } from '@jest/globals'
-import { InvariantError, Pace } from '@sluice/foundation'
+import { InvariantError } from '@sluice/foundation'
+import { Pace } from '../src/pace.js'
 
 test.each([2, 25, 100])('work takes %i percent of the time', (percent) => {
   expect((100 * 30) / (30 + new Pace({ percent }).pauseMsAfter(30))).toBe(percent)

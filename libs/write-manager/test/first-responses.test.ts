@@ -57,14 +57,14 @@ test('a manager that starts while its broker replays the metadata log revives no
   for (const { id, key } of [kept, revoked])
     metadata.propose({ kind: 'create-access-key', at: 1, id, hash: hashOfKey(key), scopes: ['view'] })
   metadata.propose({ kind: 'create-topic', at: 1, topic: 'deleted', partitions: 1 })
-  const snapshot = encodeJson({ snapshot: metadata.state.toJSON(), entries: [], version: metadata.version })
+  const outdated = encodeJson({ entries: metadata.log, version: metadata.version })
   metadata.propose({ kind: 'revoke-access-key', at: 1, id: revoked.id, mayBeLast: false })
   metadata.propose({ kind: 'delete-topic', at: 1, topic: 'deleted' })
   const replayed: PromiseWithResolvers<void> = Promise.withResolvers()
   const polls = (): number => cluster.callsOf(RpcMethod.META_FOLLOW).length
   cluster.script = async ({ method }, next) => {
     if (method !== RpcMethod.META_FOLLOW) return next()
-    if (polls() === 1) return snapshot
+    if (polls() === 1) return outdated
     await replayed.promise
     return next()
   }

@@ -115,7 +115,7 @@ export class ConsumeService {
         pushed = await pushWaits.wait(passRequest, leftMs())
         continue
       }
-      const waitedMs = Math.floor(clock.monotonic() - startedMs)
+      const elapsedMs = Math.floor(clock.monotonic() - startedMs)
       const isLimited = consumer.leases?.rateLimit !== undefined && consumer.isPaused !== true
       const { pass, delivery } = await (isLimited && (pushed?.leased.size ?? 0) === 0
         ? this.#readWithPermits(passRequest)
@@ -131,8 +131,9 @@ export class ConsumeService {
         // The code that sends the response checks whether the client has disconnected, so that state must be current.
         await caller.isThere()
         counts.delivered(messages.count, messages.sizeBytes)
-        const { receipt, heldMs } = delivery
-        return { consumer, messages, skipped, waitedMs, receipt, heldMs, leased: delivery.leased }
+        const { receipt, heldMs, leased } = delivery
+        const waitedMs = Math.max(elapsedMs - (leased?.pushAgeMs ?? 0), 0)
+        return { consumer, messages, skipped, waitedMs, receipt, heldMs, leased }
       }
       // A subscription that failed would probably fail again at once.
       const hasFailed = (pushed?.inDoubt.size ?? 0) > 0

@@ -127,6 +127,22 @@ test('a job that waits behind another topic does not start late, whatever the cl
   expect(await statusOf(late)).toMatchObject({ ...EXPIRED, attempts: 0 })
 })
 
+test('a pushed job does not start if its deadline passes on the way to the read manager', async () => {
+  const topic = newTopic()
+  await sluice.createTopic(topic, { partitions: 1 })
+  const working = work(topic)
+  await delay(2000)
+  const { brokers, readManagers } = cluster.simulated
+  const heals = brokers.flatMap((broker) =>
+    readManagers.map(({ name }) => currentWorld().network.impair(broker.name, name, { delayMs: 200 })),
+  )
+  const job = await sluice.publish(topic, 'late', { expiresInMs: 100 })
+  await delay(1000)
+  for (const heal of heals) heal()
+  expect(await working).toEqual([])
+  expect(await statusOf(job)).toMatchObject(EXPIRED)
+})
+
 test('a prefetched job does not start after its deadline', async () => {
   const topic = newTopic()
   await sluice.publishAll(

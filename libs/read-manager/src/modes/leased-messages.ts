@@ -40,6 +40,9 @@ interface OwnOptions extends Omit<Expiry, 'isLast'> {
   readonly delayMs?: number
 }
 
+/** Limits the effect of a wrong clock on `pushAgeMs`. */
+const PUSH_AGE_MS_MAX = 1000
+
 const NO_OPTIONS: OwnOptions = { fields: '', ackIdPart: '' }
 
 /**
@@ -58,6 +61,8 @@ export class LeasedMessages {
   avoidsPrefetch = false
   /** A job of the response has its own delivery limit. */
   hasOwnLimit = false
+  /** How long ago a leader pushed the response's jobs that have deadlines, whose remaining time counts from then. */
+  pushAgeMs = 0
   readonly #parts: ModeParts
   readonly #pass: Pass
   readonly #deliveriesMax: number
@@ -139,9 +144,20 @@ export class LeasedMessages {
         .partitions(consumer.topic)
         .find((one) => one.groupId === raftGroupId)
       if (partition === undefined || !isCurrent || !this.#fits(response)) leftOut.add(raftGroupId)
-      else await this.addAll((await this.receive(partition, response)).live)
+      else {
+        this.#notePushAge(response)
+        await this.addAll((await this.receive(partition, response)).live)
+      }
     }
     return leftOut
+  }
+
+  #notePushAge({ parts }: LeaseResponse): void {
+    for (const { respondedAt } of parts) {
+      if (respondedAt === undefined) continue
+      const ageMs = Math.min(Math.ceil(this.#parts.clock.now() - respondedAt), PUSH_AGE_MS_MAX)
+      this.pushAgeMs = Math.max(this.pushAgeMs, ageMs)
+    }
   }
 
   /** Draws the retry delay in advance, so that the worker can tell whether an attempt would follow. */

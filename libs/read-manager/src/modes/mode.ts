@@ -33,6 +33,7 @@ export interface Delivery {
         readonly hasLast: boolean
         readonly followsExpiry?: boolean
         readonly lastWaits: boolean
+        readonly pushAgeMs?: number
         readonly avoidsPrefetch?: boolean
         readonly hasOwnLimit?: boolean
       }

@@ -90,6 +90,27 @@ describe('a settings file', () => {
     expect(loadEnvFile(path, {}, true).failure).toContain('line 2: SLUICE_ADMIN_KEY is inside the value')
   })
 
+  test('is rejected if an open quote swallows the second assignment of a setting', () => {
+    writeFileSync(path, `SLUICE_ADMIN_KEY=\nNAME="shop\nSLUICE_ADMIN_KEY=${SECRET}\nCITY="Oslo"\n`)
+    expect(loadEnvFile(path, {}, true).failure).toContain('line 3: SLUICE_ADMIN_KEY is inside the value')
+  })
+
+  test.each([' ', '\t', ' \n'])('does not take the next line as the value after %j', (space) => {
+    const text = `SLUICE_HOST=${space}\nSLUICE_PORT=1\nOTHER=${space}\nSLUICE_ADMIN_KEY=${SECRET}\n`
+    expect(load(text).env).toEqual({ SLUICE_HOST: '', SLUICE_PORT: '1', OTHER: '', SLUICE_ADMIN_KEY: SECRET })
+  })
+
+  test.each([
+    'SLUICE_KEYCLOAK_CLIENT_SECRET=x\n',
+    'SLUICE_HOSTNAME_FOR_WORKERS=x\n',
+    'WORKER="docker run -e SLUICE_URL=http://x image"\n',
+    '\0GITCRYPT\0\u0001\n',
+    'export  ',
+    'export\t',
+  ])('is read after %j', (start) => {
+    expect(load(`${start}SLUICE_PORT=1\n`).env).toMatchObject({ SLUICE_PORT: '1' })
+  })
+
   test("may have an application's own names, and values of several lines", () => {
     const own = ['SLUICE_TOPIC', 'SLUICE_TTL', 'SLUICE_HOME', 'SLUICE_TEST_CA_FILE', 'SLUICE_URL_2']
     const text = `${own.map((name) => `${name}=1\n`).join('')}NOTE="one\ntwo"\nOTHER: 1\nSLUICE_PORT=2 # or SLUICE_HOST=a\n`

@@ -18,6 +18,8 @@ export interface EnvFile {
 const ASSIGNMENT = /^[ \t]*(?:export )?([\w.-]+)[ \t]*=[ \t]*(.?)/
 /** Captures a line's first word, after a shell's or YAML's prefix, and then the words up to a `=` or `:`. */
 const LEADING_NAME = /^\W*(?:(?:export|setx?|env)\b\W*)?(([\w.-]+)[\w .-]*)/i
+/** What follows a setting's name is a key, and not the rest of a longer name such as SLUICE_KEYCLOAK_CLIENT_SECRET. */
+const JOINED_KEY = /^(?![A-Z]+(?:_[A-Z\d]+)*$)[^_].{15}/
 const TYPOGRAPHIC_QUOTES = /^[“”„‘’‚«»]|[“”‘’«»]$/
 
 /**
@@ -26,14 +28,16 @@ const TYPOGRAPHIC_QUOTES = /^[“”„‘’‚«»]|[“”‘’«»]$/
  * @throws EnvFileError if a setting would be ignored or altered
  */
 export function readEnvFile(path: string, names: SettingNames, isWanted: (name: string) => boolean): EnvFile {
-  const lines = legacyHookDecode(read(path)).split(/\r\n?|\n/)
+  const lines = legacyHookDecode(read(path))
+    .split(/\r\n?|\n/)
+    .map(forNodesParser)
   const parsed = new Map(Object.entries(parseEnv(lines.join('\n')) as Record<string, string>))
   const multiline = [...parsed.values()].filter((value) => value.includes('\n')).join('\n')
   const ignoredLines: number[] = []
   for (const [index, line] of lines.entries()) {
     if (/^\s*(#|$)/.test(line)) continue
     const mistake = line.includes('\0')
-      ? 'the file is not valid text. Save it as UTF-8.'
+      ? binaryMistake(line, names)
       : (lineMistake(line, names, parsed) ?? valueMistake(line, parsed, isWanted))
     if (mistake !== undefined) throw new EnvFileError(`${path}, line ${index + 1}: ${mistake}`)
     if (!ASSIGNMENT.test(line) && !multiline.includes(line.replace(/["'`]\s*(#.*)?$/, '')))
@@ -53,23 +57,48 @@ function read(path: string): Buffer {
   }
 }
 
+/** Node's parser takes the next line as the value if only spaces follow the `=`, and expects one space after `export`. */
+function forNodesParser(line: string): string {
+  return line.replace(/^[ \t]*export[ \t]+(?=\w)/, 'export ').replace(/^([^=]*=)[ \t]+$/, '$1')
+}
+
+/** UTF-16 without a byte-order mark has settings between its NUL bytes, whereas an encrypted file has none. */
+function binaryMistake(line: string, { known }: SettingNames): string | undefined {
+  const text = line.replaceAll('\0', '')
+  return [...known].some((name) => text.includes(name))
+    ? 'the file is not valid text. Save it as UTF-8.'
+    : undefined
+}
+
 function lineMistake(line: string, names: SettingNames, parsed: EnvFile['variables']): string | undefined {
   const { known } = names
   const [, words = '', word = ''] = LEADING_NAME.exec(line) ?? []
   const isAssigned = ASSIGNMENT.exec(line)?.[1] === word
-  if (known.has(word) && isAssigned && !parsed.has(word))
+  const isSwallowed = (): boolean =>
+    !parsed.has(word) || [...parsed.values()].some((value) => hasLaterLine(value, line))
+  if (known.has(word) && isAssigned && isSwallowed())
     return `${word} is inside the value of an earlier line. Close the quote there.`
+  const code = line.replaceAll(/(["'`]).*?\1/g, '').split('#')[0]!
   const misplaced = [...known].find(
     (name) =>
       (name === word && !isAssigned) ||
       // Without the `=`, a key becomes part of the name.
-      (word.startsWith(name) && /^[^_].{15}/.test(word.slice(name.length))) ||
-      (name !== word && line.split('#')[0]!.includes(` ${name}=`)),
+      (word.startsWith(name) && JOINED_KEY.test(word.slice(name.length))) ||
+      (name !== word && code.includes(` ${name}=`)),
   )
   if (misplaced !== undefined) return `write ${misplaced}=value, on a line of its own`
   // The further words may be a value, so only a name is quoted.
   const isSplit = !isAssigned && nameMistake(words.trim(), names) !== undefined
   return nameMistake(word, names) ?? (isSplit ? 'the name of a setting has no spaces' : undefined)
+}
+
+/** A line's own opening quote can end the value that has swallowed its start. */
+function hasLaterLine(value: string, line: string): boolean {
+  const [start] = line.split(/["'`]/)
+  return value
+    .split('\n')
+    .slice(1)
+    .some((later) => later === line || later === start)
 }
 
 function valueMistake(

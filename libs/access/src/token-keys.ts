@@ -63,7 +63,7 @@ export function parsePublicKeys(file: Buffer): KeySet {
   const keys = key === undefined ? keysOfSet(json) : { keys: [publicKey(key, json.alg)] }
   if (keys !== undefined) return keys
   throw new KeyFileError(
-    'it has no public key in PEM, DER, base64, JWK or JWKS format. A shared secret belongs in SLUICE_JWT_SECRET_FILE',
+    'it has no public key in PEM, DER, base64, JWK or JWKS format. Save a public key as PEM. Only a secret that is never published belongs in SLUICE_JWT_SECRET_FILE',
   )
 }
 
@@ -171,7 +171,8 @@ function publicKey(key: KeyObject, declared?: unknown): TokenKey {
 }
 
 function secretKey(secret: Buffer, declared: unknown = 'HS256'): TokenKey {
-  if (secret.includes('-----BEGIN') || (keyOfDer(secret) ?? keyOfText(secret.toString())) !== undefined)
+  const text = secret.toString()
+  if ([secret, Buffer.from(text, 'base64'), Buffer.from(text, 'hex')].some(isPublicKey))
     throw new KeyFileError('it is a public key or a certificate, which belongs in SLUICE_JWT_KEY_FILE')
   const entry = SECRET_LENGTHS_MIN.find(([algorithm]) => algorithm === declared)
   if (entry === undefined) throw new KeyFileError('the "alg" of a secret must be HS256, HS384 or HS512')
@@ -179,6 +180,13 @@ function secretKey(secret: Buffer, declared: unknown = 'HS256'): TokenKey {
   if (secret.length < lengthMin)
     throw new KeyFileError(`it is too short: a secret has at least ${lengthMin} bytes`)
   return { key: createSecretKey(secret), algorithms: [algorithm], fingerprint: fingerprintOf(secret) }
+}
+
+function isPublicKey(bytes: Buffer): boolean {
+  if (bytes.includes('-----BEGIN') || bytes.includes('"kty"') || keyOfDer(bytes) !== undefined) return true
+  // A few random bytes can pass for PKCS #1, which is just two integers.
+  const rsa = attempt(() => createPublicKey({ key: bytes, format: 'der', type: 'pkcs1' }))
+  return (rsa?.asymmetricKeyDetails?.modulusLength ?? 0) >= 1024
 }
 
 function fingerprintOf(bytes: Buffer): string {

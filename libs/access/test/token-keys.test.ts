@@ -89,6 +89,10 @@ test.each<[string, string | Buffer]>([
   ['a short RSA key', pemOf(generateKeyPairSync('rsa', { modulusLength: 1024 }).publicKey)],
   ['a passphrase in Latin-1', Buffer.from('correct horse battery staple, zwölf Äpfel', 'latin1')],
   ['an empty file', ''],
+  ['PEM in base64', Buffer.from(pemOf(ec.publicKey)).toString('base64')],
+  ['DER in hex', derOf(ec.publicKey).toString('hex')],
+  ['PKCS #1 in base64', rsa.publicKey.export({ type: 'pkcs1', format: 'der' }).toString('base64')],
+  ['a JWKS in base64', Buffer.from(JSON.stringify({ keys: [jwk] })).toString('base64')],
 ])('%s is neither a public key nor a secret', (_form, file) => {
   for (const parse of [parsePublicKeys, parseSecret])
     expect(() => parse(Buffer.from(file))).toThrow(KEY_FILE_ERROR)
@@ -102,7 +106,7 @@ test.each([
   jwk.n!,
 ])('a file of public keys never yields a secret, and its error quotes nothing: %#', (text) => {
   expect(() => parsePublicKeys(Buffer.from(text))).toThrow(
-    /^it has no public key in PEM, DER, base64, JWK or JWKS format. A shared secret belongs in SLUICE_JWT_SECRET_FILE$/,
+    /^it has no public key in PEM, DER, base64, JWK or JWKS format. Save a public key as PEM. Only a secret that is never published belongs in SLUICE_JWT_SECRET_FILE$/,
   )
 })
 

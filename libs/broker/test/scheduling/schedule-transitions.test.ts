@@ -17,6 +17,8 @@ const hourly = (timeZone: string, dueAt: number): ScheduledMessage => ({
 test.each([
   ['+00:00', 'UTC'],
   ['UTC', '+00:00'],
+  ['Etc/GMT-3', '+03:00'],
+  ['+05:30', 'Asia/Kolkata'],
 ])(
   'a schedule that was stored with the zone %s keeps its overdue tick if it is set with %s',
   (before, after) => {
@@ -24,6 +26,6 @@ test.each([
   },
 )
 
-test('a schedule in another zone is planned from now', () => {
-  expect(redefined(hourly('UTC', OVERDUE_AT), hourly('Asia/Tokyo', NEXT_AT), NOW).dueAt).toBe(NEXT_AT)
+test.each(['Asia/Tokyo', '+09:00'])('a schedule that moves to the zone %s is planned from now', (zone) => {
+  expect(redefined(hourly('UTC', OVERDUE_AT), hourly(zone, NEXT_AT), NOW).dueAt).toBe(NEXT_AT)
 })

@@ -48,7 +48,7 @@ export class ClusterClient {
     const parts = { links, clock, random, logger }
     this.#options = options
     this.#links = links
-    this.metadata = new MetadataFollower({ seeds, onTime: options.onTime, ...parts })
+    this.metadata = new MetadataFollower({ seeds, onTime: options.onTime, needsRunningLevel: true, ...parts })
     const leaders = new PartitionLeaders(this.metadata, parts)
     this.partitions = partitionClient(leaders)
     this.leaseClient = leaseClient(leaders, this.metadata, links)

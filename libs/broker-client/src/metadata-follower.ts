@@ -12,10 +12,12 @@ import {
 import {
   changesBrokers,
   downloadSnapshot,
+  firstVersionOf,
   type MetadataChanges,
   type MetadataCommand,
   MetadataState,
   parseMetadataCommand,
+  RUNNING_LEVELS,
 } from '@sluice/metadata'
 import { RpcError } from '@sluice/rpc'
 import type { Logger } from 'pino'
@@ -60,6 +62,7 @@ export class MetadataFollower {
   readonly #links: BrokerLinks
   readonly #clock: Clock
   readonly #onTime: TimeListener | undefined
+  readonly #needsRunningLevel: boolean
   readonly #random: Random
   readonly #logger: Logger
   readonly #leader: GroupLeader
@@ -81,6 +84,7 @@ export class MetadataFollower {
   #source = 0
   /** Set while the log has a command that this version does not support, so that the copy cannot advance. */
   #unsupported: BrokerError | undefined
+  #levelProblem: string | undefined
   #polling = new AbortController()
   #following: Promise<void> | undefined
   #catchingUp: Promise<void> | undefined
@@ -90,6 +94,8 @@ export class MetadataFollower {
     readonly links: BrokerLinks
     readonly clock: Clock
     readonly onTime?: TimeListener | undefined
+    /** Keeps the metadata from its readers while the cluster is below `RUNNING_LEVELS`, as that of an older version can be. */
+    readonly needsRunningLevel?: boolean
     readonly random: Random
     readonly logger: Logger
   }) {
@@ -97,6 +103,7 @@ export class MetadataFollower {
     this.#links = parts.links
     this.#clock = parts.clock
     this.#onTime = parts.onTime
+    this.#needsRunningLevel = parts.needsRunningLevel === true
     this.#random = parts.random
     this.#logger = parts.logger
     this.#members = parts.seeds
@@ -127,6 +134,11 @@ export class MetadataFollower {
     return this.state.clusterId !== '' && this.#unsupported === undefined
   }
 
+  /** Why this process cannot serve the cluster at its feature level, if it cannot. */
+  get levelProblem(): string | undefined {
+    return this.#placeholder && this.#levelProblem
+  }
+
   start(): void {
     this.#following ??= this.#follow()
   }
@@ -142,11 +154,12 @@ export class MetadataFollower {
 
   /**
    * @param version a version that the metadata leader returned to this process
-   * @throws BrokerError TIMEOUT, SHUTTING_DOWN
+   * @throws BrokerError TIMEOUT, SHUTTING_DOWN, NOT_READY
    */
   async awaitVersion(version: number, timeoutMs: number): Promise<void> {
     if (this.#version < version) await this.#reach(version, timeoutMs)
     if (this.#placeholder === undefined) return
+    if (this.#needsRunningLevel) this.#checkRunningLevel()
     this.#placeholder = undefined
     for (const listener of this.#listeners) listener(undefined)
   }
@@ -222,6 +235,17 @@ export class MetadataFollower {
     this.#polling.abort()
     await this.#following
     await this.#catchingUp
+  }
+
+  /** Older brokers below the running levels would ignore fields of this version's requests, and report a success. */
+  #checkRunningLevel(): void {
+    const { featureLevel } = this.#state.settings
+    const { min } = RUNNING_LEVELS
+    if (featureLevel >= min) return
+    const problem = `the cluster is at feature level ${featureLevel}, but this manager needs level ${min}: raise the level with version ${firstVersionOf(min)} first, or stop every process and then start this version`
+    if (problem !== this.#levelProblem) this.#logger.error({ problem }, 'the feature level is too low')
+    this.#levelProblem = problem
+    throw new BrokerError('NOT_READY', problem, { outcome: 'no' })
   }
 
   async #reach(version: number, timeoutMs: number): Promise<void> {

@@ -4,6 +4,7 @@ import { TestCluster } from '@sluice/broker/testing'
 import { encodeJson, RpcMethod } from '@sluice/contracts'
 import { Closers, SeededRandom, systemClock } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
+import { RUNNING_LEVELS } from '@sluice/metadata'
 import { pino } from 'pino'
 import { startWriteManager } from '../src/app.js'
 import { readWriteManagerConfig } from '../src/config.js'
@@ -82,4 +83,22 @@ test('a manager that starts while its broker replays the metadata log revives no
     deletedTopic: 404,
   })
   expect(await statusOf('/health/ready?publish=false')).toBe(200)
+})
+
+test('a manager serves no request until its cluster is at a level that it runs', async () => {
+  const cluster = await TestCluster.start(3, { featureLevel: RUNNING_LEVELS.min - 1 })
+  closers.add('cluster', () => cluster.close())
+  cluster.metadata.propose({ kind: 'create-topic', at: 1, topic: 'orders', partitions: 1 })
+  const { app } = await startManager(cluster)
+  const responses = async () => {
+    const all = [
+      await app.inject({ method: 'GET', url: '/topics/orders' }),
+      await app.inject({ method: 'POST', url: '/producer/register', body: { topic: 'orders' } }),
+      await app.inject({ method: 'GET', url: '/health/ready?publish=false' }),
+    ]
+    return all.map(({ statusCode, body }) => [statusCode, body.includes('raise the level with version')])
+  }
+  expect(await responses()).toEqual(Array(3).fill([503, true]))
+  cluster.metadata.propose({ kind: 'raise-held-level', at: 1, level: RUNNING_LEVELS.min })
+  expect(await responses()).toEqual(Array(3).fill([200, false]))
 })

@@ -196,7 +196,8 @@ async function createServer(
     ready: (request) =>
       cluster.metadata.ready
         ? ready(request)
-        : `this ${nameOf(kind)} has not received the metadata from any broker yet`,
+        : (cluster.metadata.levelProblem ??
+          `this ${nameOf(kind)} has not received the metadata from any broker yet`),
   }
   const app = createHttpService(service)
   countRequests(app, metrics)

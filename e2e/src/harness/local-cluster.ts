@@ -46,7 +46,7 @@ export interface ClusterOptions extends ClusterShape {
   readonly program?: string
   readonly port?: number
   readonly args?: readonly string[]
-  /** The directory of an online backup to restore before the start. */
+  /** The directory of a backup to restore before the start. */
   readonly backup?: string
 }
 
@@ -250,8 +250,10 @@ export class LocalCluster extends Cluster {
   }
 
   async #restore(backup: string): Promise<void> {
-    const { brokers = 3, single } = this.#options
-    const args = ['restore', backup, '--brokers', String(brokers), ...(single === true ? ['--single'] : [])]
+    const { single = false, brokers = single ? 3 : undefined } = this.#options
+    // The backup of a data directory keeps its brokers, and rejects their number.
+    const count = brokers === undefined ? [] : ['--brokers', String(brokers)]
+    const args = ['restore', backup, ...count, ...(single ? ['--single'] : [])]
     const { code, output } = await sluice(args, os.tmpdir(), this.env as Record<string, string>)
     if (code !== 0) throw new Error(`the restore failed:\n${output}`)
   }

@@ -45,6 +45,12 @@ const SECRET_LENGTHS_MIN = [
   ['HS512', 64],
 ] as const
 const PEM_PUBLIC_KEY = /-----BEGIN (?:RSA )?PUBLIC KEY-----[^-]*-----END (?:RSA )?PUBLIC KEY-----/g
+/** Text in one of these formats was meant to be read by others, so it is not a secret. */
+const PUBLIC_FORMATS = [
+  ['HTML or XML', /<(\w+)[\s>].*<\/\1>/is],
+  ['a URL', /^[a-z]+:\/\/\S+$/i],
+  ['an SSH key', /\b(?:ssh|ecdsa)-\S+ AAAA|BEGIN SSH2/],
+] as const
 
 /**
  * Parses a file of public keys: a JWKS, a JWK, or a public key or certificate in PEM, DER or base64. It never yields a
@@ -69,7 +75,7 @@ export function parsePublicKeys(file: Buffer): KeySet {
 
 /**
  * Parses a file with a shared secret: a JWK of the type `oct`, or the secret itself.
- * @throws KeyFileError also for a public key, with which anybody could sign tokens
+ * @throws KeyFileError also for a public key or other public text, with which anybody could sign tokens
  */
 export function parseSecret(file: Buffer): KeySet {
   const text = textOf(file)
@@ -79,6 +85,11 @@ export function parseSecret(file: Buffer): KeySet {
   if (text.includes('"kty"') || text.startsWith('{'))
     throw new KeyFileError(
       'it is JSON, but not {"kty":"oct","k":"<base64url>"}. Public keys belong in SLUICE_JWT_KEY_FILE',
+    )
+  const [format] = PUBLIC_FORMATS.find(([, syntax]) => syntax.test(text)) ?? []
+  if (format !== undefined)
+    throw new KeyFileError(
+      `it is ${format}, which anybody could know. If it is a secret, save it as {"kty":"oct","k":"<base64url>"}`,
     )
   return { keys: [secretKey(Buffer.from(text))] }
 }

@@ -20,13 +20,25 @@ export const TOKEN_KEY_SETTINGS = [
   'SLUICE_JWT_SECRET_FILE',
 ] as const
 
+/** Without a key, these settings would leave a cluster open that its operator believes to require tokens. */
+const RULE_SETTINGS = [
+  'SLUICE_JWT_ISSUER',
+  'SLUICE_JWT_AUDIENCE',
+  'SLUICE_JWT_AUDIENCE_CLAIM',
+  'SLUICE_JWT_CLOCK_TOLERANCE_MS',
+  'SLUICE_JWT_SCOPE_CLAIM',
+  'SLUICE_JWT_SCOPE_PREFIX',
+  'SLUICE_JWT_SUBJECT_SCOPES',
+] as const
+
 /** Returns `undefined` if tokens are not accepted. */
 export function readTokenSettings(reader: EnvReader): TokenVerifier | undefined {
-  const [setting, other] = TOKEN_KEY_SETTINGS.filter((name) => reader.string(name, { fallback: '' }) !== '')
+  const isSet = (name: string): boolean => reader.string(name, { fallback: '' }) !== ''
+  const [setting, other] = TOKEN_KEY_SETTINGS.filter(isSet)
   const rules = rulesOf(reader)
   if (setting === undefined) {
-    if (rules.issuers.length > 0)
-      reader.reject(`SLUICE_JWT_ISSUER has no effect without one of ${TOKEN_KEY_SETTINGS.join(', ')}`)
+    for (const name of RULE_SETTINGS.filter(isSet))
+      reader.reject(`${name} has no effect without one of ${TOKEN_KEY_SETTINGS.join(', ')}`)
     return undefined
   }
   if (other !== undefined) reader.reject(`${setting} and ${other} are both set; set only one of them`)

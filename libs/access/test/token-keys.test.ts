@@ -110,10 +110,27 @@ test.each([
   )
 })
 
+const SSH_KEY = 'AAAAC3NzaC1lZDI1NTE5AAAAIBc9o0yR1m3Vw5Zk2xq7TnLd8uYhGf4sJeWbPaXi6KvC'
+
+test.each([
+  ['HTML or XML', '<html>\r\n<head><title>502 Bad Gateway</title></head>\r\n</html>'],
+  ['HTML or XML', 'HTTP/1.1 302 Found\n\n<a href="/login?next=%2Fsecret">Found</a>.'],
+  ['HTML or XML', '<?xml version="1.0"?><Error><Code>AccessDenied</Code></Error>'],
+  ['a URL', 'https://idp.example.com/.well-known/jwks.json\n'],
+  ['an SSH key', `ssh-ed25519 ${SSH_KEY} me@laptop\n`],
+  ['an SSH key', `ecdsa-sha2-nistp256 ${SSH_KEY}`],
+  ['an SSH key', `---- BEGIN SSH2 PUBLIC KEY ----\n${SSH_KEY}\n---- END SSH2 PUBLIC KEY ----`],
+])('%s is a secret only if a JWK declares it one: %#', async (format, text) => {
+  const secret = Buffer.from(text)
+  expect(() => parseSecret(secret)).toThrow(`it is ${format}, which anybody could know`)
+  expect(await accepts(secretJwkOf(secret), 'HS256', secret, parseSecret)).toBe(true)
+})
+
 test('secrets keep their bytes, whatever their length and encoding', async () => {
   const secrets = [
     'correct horse battery staple, zwölf Äpfel',
     'our.very.long.and.secret.signing.key',
+    '<q7>x:/9$Lw!2e</Z>#pT4&vB8://mN3^k>',
     `${'a'.repeat(32)}\r\n${'b'.repeat(32)}`,
   ]
   for (let seed = 0; seed < 200; seed++) {

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { AccessControl, type Caller, readAccessSettings } from '@sluice/access'
 import type { Clock } from '@sluice/foundation'
-import { EnvReader } from '@sluice/service'
+import { checkSettingNames, EnvReader, settingNames } from '@sluice/service'
 import { ISSUER, MockProvider, Signer, tokenWithSecret } from './mock-provider.js'
 
 type Env = Readonly<Record<string, string>>
@@ -135,10 +135,23 @@ test('a secret and a public key are each accepted only in their own setting', as
   }
 })
 
+const RULE_SETTINGS = [...settingNames().known].filter((name) => /^SLUICE_JWT_(?!.*_(FILE|URL)$)/.test(name))
+
+test.each(RULE_SETTINGS)('%s without a source of keys is rejected', (name) => {
+  const reader = new EnvReader({ [name]: '1' })
+  readAccessSettings(reader)
+  expect(() => reader.finish()).toThrow(`${name} has no effect without one of`)
+})
+
+test.each(['SLUICE_JWT_SECRET', 'SLUICE_JWT_KEY'])('%s is rejected with the name of its setting', (name) => {
+  expect(() => checkSettingNames({ [name]: 'our.very.long.and.secret.signing.key' })).toThrow(
+    `${name} is not a setting; did you mean ${name}_FILE?`,
+  )
+})
+
 test.each<[Env, string]>([
   [{ SLUICE_JWT_ISSUER: '' }, 'requires SLUICE_JWT_ISSUER'],
   [{ SLUICE_JWT_AUDIENCE: '' }, 'SLUICE_JWT_AUDIENCE is not set'],
-  [{ SLUICE_JWT_JWKS_URL: '' }, 'SLUICE_JWT_ISSUER has no effect'],
   [{ SLUICE_JWT_JWKS_URL: 'http://idp.localhost/keys' }, 'must be an https URL'],
   [{ SLUICE_JWT_JWKS_URL: 'https://me:secret@127.0.0.1/keys' }, 'without a user name or password'],
   [{ SLUICE_JWT_KEY_FILE: 'jwks.json' }, 'are both set'],

@@ -5,6 +5,8 @@ import { ConfigError, isServiceLink } from './env-reader.js'
 /** Lists every setting, which a test checks. This file is three folders below it, both when compiled and when bundled. */
 const EXAMPLE = '../../../.env.example'
 
+const FILE_SUFFIX = '_FILE'
+
 const RENAMED = new Map([
   ['SLUICE_PARTITION_PATIENCE_MS', 'SLUICE_PARTITION_TIMEOUT_MS'],
   ['SLUICE_ANSWER_BYTES_MAX', 'SLUICE_RESPONSE_BYTES_MAX'],
@@ -19,7 +21,12 @@ export const COMMON_NAME = /^(?!SLUICE_).*_(HOST|PORT|URL|ID)S?$/
 export function settingNames(): SettingNames {
   const example = readFileSync(new URL(EXAMPLE, import.meta.url), 'utf8')
   const known = new Set(Array.from(example.matchAll(/^#?([A-Z][A-Z0-9_]+)=/gm), ([, name]) => name!))
-  return { known, renamed: RENAMED }
+  // Other programs take a secret or a key in the variable itself, as in SLUICE_JWT_SECRET.
+  const files = [...known].filter((name) => name.endsWith(FILE_SUFFIX))
+  const inline = files
+    .map((name) => [name.slice(0, -FILE_SUFFIX.length), name] as const)
+    .filter(([name]) => !known.has(name))
+  return { known, renamed: new Map([...RENAMED, ...inline]) }
 }
 
 /** @throws ConfigError if a variable is a misspelt or former setting, which would have no effect */

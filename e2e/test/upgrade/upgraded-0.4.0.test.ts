@@ -1,12 +1,16 @@
 import { once } from 'node:events'
+import { rmSync } from 'node:fs'
 import path from 'node:path'
-import { expect } from '@jest/globals'
-import { type Published, Sluice } from '@sluice/client'
+import { expect, test } from '@jest/globals'
+import { DATABASE_SCHEMA, type Published, Sluice } from '@sluice/client'
 import { eventually } from '@sluice/foundation/testing'
 import { LIST_OFFSETS } from '@sluice/kafka-protocol'
+import { makeTemporaryFolder, startPostgres } from '@sluice/postgres'
+import pg from 'pg'
 import { sluice as command } from '../../src/harness/command.js'
 import { WireClient } from '../../src/harness/kafka-wire-client.js'
 import { LocalCluster } from '../../src/harness/local-cluster.js'
+import { releasedBuild } from '../../src/harness/mixed/build.js'
 import { JOINING, smallBatches } from './small-batches.js'
 import { describeUpgrade, HOUR_MS, type Scenario, WAIT_MS } from './upgrade-suite.js'
 
@@ -192,3 +196,38 @@ describeUpgrade('0.4.0', JOINING, {
   'its messages are found by time': timestamps,
   'its queue deletes only finished jobs, also after a failover and a restore': queue,
 })
+
+test("an inbox recognises the messages of a log epoch that begins while its schema's upgrade waits", async () => {
+  await using stack = new AsyncDisposableStack()
+  const folder = makeTemporaryFolder('old-inbox')
+  stack.defer(() => rmSync(folder, { recursive: true, force: true }))
+  const server = await startPostgres({ dataDirectory: path.join(folder, 'data'), durable: false })
+  stack.defer(() => server.stop())
+  const pool = new pg.Pool({ connectionString: await server.createDatabase('app') }).on(
+    'error',
+    () => undefined,
+  )
+  stack.defer(() => pool.end())
+  const select = async (text: string): Promise<unknown[]> =>
+    (await pool.query<unknown[]>({ text: `SELECT ${text}`, rowMode: 'array' })).rows.flat()
+  const newEpoch = () =>
+    select('floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint * 1024 FROM pg_sleep(0.01)')
+  const claim = ([epoch]: unknown[]) =>
+    select(`sluice.inbox_claim_range(7, 0, ${String(epoch)}, '{1}', 'workers', 'jobs.1', NULL, NULL)`)
+  const released = path.join(releasedBuild('0.4.0').root, 'libs/client/dist/index.js')
+  await pool.query(((await import(released)) as { DATABASE_SCHEMA: string }).DATABASE_SCHEMA)
+
+  const dump = stack.adopt(await pool.connect(), (client) => client.release(true))
+  await dump.query('BEGIN; LOCK sluice.inbox IN ACCESS SHARE MODE')
+  const upgrade = pool.query(DATABASE_SCHEMA)
+  await eventually(
+    async () => expect(await select('wait_event FROM pg_stat_activity')).toContain('PgSleep'),
+    WAIT_MS,
+  )
+  const epoch = await newEpoch()
+  expect(await select("sluice.inbox_claim(7, 0, 1, 'workers', 'jobs.1')")).toEqual(['new'])
+  await Promise.all([dump.query('COMMIT'), upgrade])
+
+  expect(await claim(epoch)).toEqual(['a'])
+  expect(await claim(await newEpoch())).toEqual(['m'])
+}, 120_000)

@@ -18,11 +18,16 @@ BEGIN
   RETURN extract(epoch FROM pg_postmaster_start_time())::text || '/' || pg_relation_filepath('sluice.inbox');
 END $$;
 
+-- When the first of the messages was applied or, without a log epoch, the last. Existing rows get the current time, because
+-- workers may have added some since this transaction began. A constant default does not rewrite the table.
+EXECUTE format(
+  'ALTER TABLE sluice.inbox ADD COLUMN IF NOT EXISTS applied_at timestamptz DEFAULT to_timestamp(%s)', extract(epoch FROM clock_timestamp())
+);
+
 ALTER TABLE sluice.inbox
+  ALTER applied_at SET DEFAULT now(),
   -- Null if Sluice 0.4.0 stored, served or applied the messages.
   ADD COLUMN IF NOT EXISTS log_epoch bigint,
-  -- When the first of the messages was applied or, without a log epoch, the last.
-  ADD COLUMN IF NOT EXISTS applied_at timestamptz DEFAULT now(),
   -- The ids of the cluster and the consumer, and the topic_lineage of the worker's registration.
   ADD COLUMN IF NOT EXISTS consumer text,
   ADD COLUMN IF NOT EXISTS lineage text,

@@ -79,6 +79,59 @@ const narrowedGroup: Scenario = async ({ sluice: old }) => {
   }
 }
 
+/** Replaces a group with one for the key `a`, and that with one without a filter, which later levels reject. */
+async function narrowAndWiden(sluice: Sluice, topic: string) {
+  const publish = (value: string) => sluice.publish(topic, value, { key: value[0]! })
+  await sluice.createTopic(topic, { partitions: 1 })
+  const first = await joinGroup(sluice, topic)
+  const [left, unwanted, completed] = [await publish('b1'), await publish('b2'), await publish('a2')]
+  const narrow = await joinGroup(sluice, topic, {
+    group: 'a',
+    start: { group: 'workers' },
+    filter: { key: 'a' },
+  })
+  await narrow.drain()
+  await publish('a3')
+  const wide = await joinGroup(sluice, topic, { group: 'all', start: { group: 'a' } })
+  return { publish, first, narrow, wide, left, unwanted, completed }
+}
+
+const widenedGroup: Scenario = async ({ sluice: old }) => {
+  const topic = 'widened'
+  const { first, narrow, wide, left, unwanted, completed } = await narrowAndWiden(old, topic)
+
+  return async ({ sluice }) => {
+    await narrow.send('deregister')
+    expect(await ranBy(wide)).toEqual(['a3'])
+    expect(await sluice.job(unwanted).cancel()).toMatchObject({ state: 'cancelled' })
+    await expect(first.send('deregister')).rejects.toThrow('1 waiting and 0 failed')
+    await reaches(sluice, left, 'waiting')
+    await reaches(sluice, completed, 'unknown')
+    expect(await sluice.request('GET', `/topics/${topic}/jobs?state=waiting`)).toMatchObject({
+      jobs: [{ message_preview: 'b1' }],
+    })
+    expect(await sluice.countJobs(topic)).toMatchObject({ waiting: { count: 1 } })
+    const rest = { group: 'b', start: { group: 'workers' }, filter: { key: 'b' } }
+    await expect(joinGroup(sluice, topic, rest)).rejects.toThrow('seek it back')
+    await wide.send('seek', { to: 'earliest' })
+    await reaches(sluice, unwanted, 'cancelled')
+    expect(await ranBy(wide)).toEqual(['a2', 'a3', 'b1'])
+  }
+}
+
+const deletedWiderGroup: Scenario = async ({ sluice: old }) => {
+  const topic = 'widened-twice'
+  const { publish, wide } = await narrowAndWiden(old, topic)
+  const job = await publish('b3')
+  expect(await ranBy(wide)).toContain('b3')
+  await joinGroup(old, topic, { group: 'last', start: { group: 'all' } })
+
+  return async ({ sluice }) => {
+    await wide.send('deregister')
+    expect(await sluice.job(job).status()).toMatchObject({ state: 'unknown' })
+  }
+}
+
 const schedule: Scenario = async ({ sluice: old }) => {
   await old.schedule('ticks', 'old', EVERY_SECOND)
 
@@ -153,6 +206,8 @@ describeUpgrade(
     'failed jobs stay retriable when a group that it replaced is deleted': replacedGroup,
     "the upgrade guide's remedy recovers the failed jobs of a group that it deleted": deletedGroup,
     'a group that it replaced with a narrower one can be split': narrowedGroup,
+    'jobs stay recoverable after a narrower group that it replaced with a wider one is deleted': widenedGroup,
+    'a job that a deleted, wider successor has completed is not reported as waiting': deletedWiderGroup,
     'its schedule records its runs, and can be paused': schedule,
     'its jobs never expire, whatever their headers': headersLikeDeadlines,
     'SQL omits the dead letters that were retried or discarded, also before the upgrade': removedDeadLetters,

@@ -2,19 +2,8 @@ import type { DedupEntry, SourcePosition } from '@sluice/domain'
 import type { LastAck, Lease } from './consumer/lease.js'
 import type { OutcomePage } from './consumer/outcome-line.js'
 import type { OutcomeSummary } from './outcomes/outcome-log.js'
+import type { GrantedLease } from './stored/granted-lease.js'
 import type { RowChanges } from './tracked-rows.js'
-
-/** A lease in the storage format of feature level 4. */
-interface StoredLease {
-  /** When the lease or backoff expires on the leader's clock, in milliseconds since the epoch. */
-  readonly until: number
-  readonly deliveries: number
-  /** The newest deliveries, oldest first, in milliseconds since the epoch. */
-  readonly deliveredAt: readonly number[]
-  readonly error?: string
-  /** The key's hash, if the consumer is ordered by key and the messages have one. */
-  readonly key?: number
-}
 
 /** The offsets [from, to) that a request received, so that its retry gets the same messages. */
 export interface CursorDelivery {
@@ -28,11 +17,8 @@ export interface CursorDelivery {
   readonly holder?: number
   /** Set if the messages were requeued. */
   readonly released?: true
-  /**
-   * Feature level 4 stores a lease as a requeued range that is not redelivered until the lease expires, so this field
-   * implies `released`.
-   */
-  readonly lease?: StoredLease
+  /** Implies `released`. */
+  readonly lease?: GrantedLease
 }
 
 /**
@@ -45,12 +31,11 @@ export interface CursorRow {
   readonly cursor: number
   /** The most recent deliveries, oldest first, and the requeued ranges. */
   readonly grants: readonly CursorDelivery[]
-  /** From feature level 5 on: all leases in a snapshot, and only the changed ones in a flush. */
+  /** All leases in a snapshot, and only the changed ones in a flush. */
   readonly leases?: readonly Lease[]
   readonly lastAcked?: LastAck
   /** See `OutcomeLog`. Absent if the consumer keeps no outcomes. */
   readonly knownFrom?: number
-  /** From feature level 7 on. */
   readonly outcomeLog?: OutcomeSummary
   /**
    * The cancelled offsets and the failure marks if there is an `outcomeLog`, and otherwise the outcomes: all pages in a snapshot, and the changed
@@ -77,7 +62,7 @@ export interface SequenceRow {
    * first.
    */
   readonly at: number
-  /** The sender of the newest batch, if that is an authenticated Kafka client. From feature level 7 on. */
+  /** The sender of the newest batch, if that is an authenticated Kafka client. */
   readonly principal?: string
 }
 

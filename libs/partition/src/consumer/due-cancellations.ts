@@ -46,7 +46,7 @@ export function withCancelledJobs(
       table.restoreCancellation(job, row.cursor)
     const consumer = new Consumer(row, table)
     consumer.trim(logStart)
-    byId.set(id, wholeRow(consumer.row, table, false))
+    byId.set(id, wholeRow(consumer.row, table))
   }
   return [...byId.values()]
 }

@@ -3,6 +3,7 @@ import { DiscardedResults } from '../outcomes/discarded-results.js'
 import { PartitionOutcomes } from '../outcomes/partition-outcomes.js'
 import type { CaptureBounds } from '../capture-bounds.js'
 import type { CursorRow, RowCounts } from '../rows.js'
+import { withGrantedLeases } from '../stored/granted-leases.js'
 import { Consumer, type ConsumerOutcome } from './consumer.js'
 import { consumerHashes } from './consumer-hashes.js'
 import type { CursorOperation } from './cursor-operation.js'
@@ -33,7 +34,7 @@ export class PartitionConsumers {
     for (const stored of rows) {
       const { row, table } = loadRow(stored)
       const consumer = new Consumer(row, table)
-      // A row of feature level 4 may list messages that retention has deleted.
+      // A row with granted leases may list messages that retention has deleted.
       consumer.trim(logStart)
       this.#keep(consumer)
       this.hasLeaseRows ||= (stored.leases ?? []).length > 0 || stored.knownFrom !== undefined
@@ -68,9 +69,10 @@ export class PartitionConsumers {
   }
 
   snapshot(): readonly CursorRow[] {
-    return Array.from(this.all.values(), ({ row, table }) =>
-      table === undefined ? row : wholeRow(row, table, !this.hasLeaseRows),
-    )
+    return Array.from(this.all.values(), ({ row, table }) => {
+      if (table === undefined) return row
+      return this.hasLeaseRows ? wholeRow(row, table) : withGrantedLeases(wholeRow(row, table))
+    })
   }
 
   capture({ logStart }: CaptureBounds): Iterable<number> {
@@ -84,7 +86,7 @@ export class PartitionConsumers {
     if (this.#moved.size === 0) return undefined
     const rows = Array.from(this.#moved.values(), ({ row, table }) => {
       if (table === undefined) return row
-      return this.hasLeaseRows ? rowWithChanges(row, table) : wholeRow(row, table, true)
+      return this.hasLeaseRows ? rowWithChanges(row, table) : withGrantedLeases(wholeRow(row, table))
     })
     this.#moved.clear()
     return rows

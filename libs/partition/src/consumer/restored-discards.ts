@@ -28,5 +28,5 @@ export function withDiscardedJobs(stored: CursorRow, ranges: readonly MarkedRang
             cursor,
           )
     }
-  return wholeRow(row, table!, false)
+  return wholeRow(row, table!)
 }

@@ -3,7 +3,7 @@
  * `grants` column of the consumer's row.
  */
 import type { CursorDelivery, CursorRow } from '../rows.js'
-import { addGrantedLease, grantsOf } from '../stored/granted-leases.js'
+import { addGrantedLease } from '../stored/granted-leases.js'
 import { LeaseTable } from './lease-table.js'
 import { NO_REQUEST } from './lease.js'
 
@@ -42,17 +42,16 @@ export function rowWithChanges(row: CursorRow, table: LeaseTable): CursorRow {
   }
 }
 
-/**
- * Returns a consumer's row with all its leases and outcome pages.
- * @param asDeliveries stores the leases in `grants` instead of `leases`
- */
-export function wholeRow(row: CursorRow, table: LeaseTable, asDeliveries: boolean): CursorRow {
-  const deliveries = [...row.grants, ...skipCounts(table)]
-  const leases = table.index.within(0, Infinity)
-  const jobs = table.outcomes && { knownFrom: table.outcomes.knownFrom, outcomes: table.outcomes.pages() }
-  if (!asDeliveries)
-    return { ...row, grants: deliveries, leases, ...lastAckOf(table), ...jobs, ...summaryOf(table) }
-  return { ...row, grants: [...deliveries, ...grantsOf(leases)] }
+/** Returns a consumer's row with all its leases and outcome pages. */
+export function wholeRow(row: CursorRow, table: LeaseTable): CursorRow {
+  return {
+    ...row,
+    grants: [...row.grants, ...skipCounts(table)],
+    leases: table.index.within(0, Infinity),
+    ...lastAckOf(table),
+    ...(table.outcomes && { knownFrom: table.outcomes.knownFrom, outcomes: table.outcomes.pages() }),
+    ...summaryOf(table),
+  }
 }
 
 function lastAckOf({ lastAcked }: LeaseTable): Pick<CursorRow, 'lastAcked'> {

@@ -4,7 +4,7 @@
  */
 import type { LeaseTable } from '../consumer/lease-table.js'
 import { type Lease, NO_REQUEST } from '../consumer/lease.js'
-import type { CursorDelivery } from '../rows.js'
+import type { CursorDelivery, CursorRow } from '../rows.js'
 
 /** Adds the lease that a stored delivery stands for, if any. */
 export function addGrantedLease(table: LeaseTable, delivery: CursorDelivery): void {
@@ -15,8 +15,10 @@ export function addGrantedLease(table: LeaseTable, delivery: CursorDelivery): vo
   else table.add({ ...lease, state: lease.until === 0 ? 'ready' : 'backing-off', from, to, requestId })
 }
 
-export function grantsOf(leases: readonly Lease[]): readonly CursorDelivery[] {
-  return joined(leases.flatMap(deliveriesOf).sort((a, b) => a.from - b.from))
+/** Moves the leases of a whole row into its `grants`. */
+export function withGrantedLeases({ consumerId, cursor, grants, leases = [] }: CursorRow): CursorRow {
+  const granted = joined(leases.flatMap(deliveriesOf).sort((a, b) => a.from - b.from))
+  return { consumerId, cursor, grants: [...grants, ...granted] }
 }
 
 function deliveriesOf(lease: Lease): readonly CursorDelivery[] {

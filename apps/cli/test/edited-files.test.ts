@@ -65,6 +65,7 @@ test.each(FORMS)('a recovery plan is read from %s', async (_name, form) => {
     broker_id: 1,
     node_uuid: 'u',
     quiet_ms: 10_000,
+    is_recovering: false,
     brokers: [
       { ...lost, broker_id: 1, port: 1, silent_ms: 0 },
       { ...lost, broker_id: 2, port: 2 },
@@ -77,6 +78,7 @@ test.each(FORMS)('a recovery plan is read from %s', async (_name, form) => {
         leader: 0,
         leaderless_ms: 60_000,
         unfit: null,
+        unsettled: null,
         term: 4,
         commit: 18,
         last_index: 20,

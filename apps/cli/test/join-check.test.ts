@@ -26,14 +26,16 @@ afterEach(async () => {
 })
 
 /** Starts a broker that can reach its one peer. */
-async function clusterWithPeer(fields: Partial<PeersView> = {}) {
+async function clusterWithPeer(fields: { [Name in keyof PeersView]?: PeersView[Name] | undefined } = {}) {
   const [port, peerPort] = (await freePorts(2)) as [number, number]
   const peer = { host, port: peerPort }
   const view = {
     cluster_id: clusterId,
     admin_key_proof: credentials.secrets.prove(adminKeyStatement(credentials.adminKeyHash)),
     has_quorum: true,
-    brokers: [{ ...peer, broker_id: 2, node_uuid: 'peer' }],
+    version: BUILD_VERSION,
+    feature_level: RUNNING_LEVELS.max,
+    brokers: [{ ...peer, broker_id: 2, node_uuid: 'peer', is_leaving: false }],
     ...fields,
   }
   broker.on('request', ({ url }, response) => {
@@ -53,7 +55,7 @@ async function clusterWithPeer(fields: Partial<PeersView> = {}) {
 }
 
 test('a peer that is checking its own join does not block this one', async () => {
-  const { peer, check } = await clusterWithPeer({ feature_level: RUNNING_LEVELS.max })
+  const { peer, check } = await clusterWithPeer()
   expect(await withHeldPorts(host, [peer.port], check)).toEqual([peer])
 })
 
@@ -67,6 +69,11 @@ test('a join at the address of a broker that is being removed is told so', async
     brokers: [{ ...address, broker_id: 3, node_uuid: 'old', is_leaving: true }],
   })
   await expect(check()).rejects.toThrow('is still being removed')
+})
+
+test('a cluster that reports no feature level rejects the join', async () => {
+  const { check } = await clusterWithPeer({ feature_level: undefined, version: undefined })
+  await expect(check()).rejects.toThrow(`Upgrade the cluster to version ${BUILD_VERSION} first`)
 })
 
 test.each([

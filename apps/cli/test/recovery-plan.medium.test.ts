@@ -26,6 +26,7 @@ function group(name: string, voters: readonly number[], fields: GroupFields = {}
     leader: 0,
     leaderless_ms: 60_000,
     unfit: null,
+    unsettled: null,
     term: 4,
     commit: 18,
     last_index: 20,
@@ -56,6 +57,7 @@ function view(
     broker_id: brokerId,
     node_uuid: `uuid-${brokerId}`,
     quiet_ms: QUIET_MS,
+    is_recovering: false,
     brokers: Array.from({ length: count }, (_, i) => ({
       broker_id: i + 1,
       host: 'h',

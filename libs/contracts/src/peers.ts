@@ -5,16 +5,16 @@ export interface PeersView {
   readonly admin_key_proof: string
   /** False if no metadata leader confirmed that `brokers` is current. */
   readonly has_quorum: boolean
-  /** This broker's version. It and `feature_level` are absent before version 0.9.0. */
-  readonly version?: string
-  readonly feature_level?: number
+  /** This broker's version. */
+  readonly version: string
+  readonly feature_level: number
   readonly brokers: readonly {
     readonly broker_id: number
     readonly host: string
     readonly port: number
     readonly node_uuid: string
-    /** True while the broker is being removed. Absent before version 0.9.0. */
-    readonly is_leaving?: boolean
+    /** True while the broker is being removed. */
+    readonly is_leaving: boolean
   }[]
 }
 

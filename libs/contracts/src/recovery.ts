@@ -23,13 +23,13 @@ export interface GroupView {
   readonly leaderless_ms: number
   /** Why the replica is unreliable, if its log or database lost data that has not been restored. */
   readonly unfit: string | null
-  /** Why the state is not ready: the replica is still opening, or applying committed entries. Absent before version 0.2. */
-  readonly unsettled?: string | null
+  /** Why the state is not ready: the replica is still opening, or applying committed entries. */
+  readonly unsettled: string | null
   /** True if the Raft group is in the broker's write-ahead log, but not yet in its copy of the cluster metadata. */
   readonly is_unnamed?: boolean
-  /** True if the replica is `unfit` only because its log may lack later entries. Absent before version 0.7. */
+  /** True if the replica is `unfit` only because its log may lack later entries. Absent if the replica is not open. */
   readonly is_recovering?: boolean
-  /** The terms of the whole retained log. Absent before version 0.7. */
+  /** The terms of the whole retained log. Absent if the replica is not open. */
   readonly terms?: GroupView['tail']
   readonly term: number
   /** The highest Raft log index that this replica knows to be committed. */
@@ -62,8 +62,8 @@ export interface RecoveryView {
   readonly node_uuid: string
   /** How long a Raft group must be leaderless, and a lost broker unreachable, before a recovery is allowed. */
   readonly quiet_ms: number
-  /** True until the broker has recovered from a lost or rolled-back log. Absent before version 0.7. */
-  readonly is_recovering?: boolean
+  /** True until the broker has recovered from a lost or rolled-back log. */
+  readonly is_recovering: boolean
   /** `silent_ms` is the time since a broker was last connected to this one, or 0 while it is connected. */
   readonly brokers: readonly {
     readonly broker_id: number

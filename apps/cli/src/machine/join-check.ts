@@ -145,12 +145,16 @@ export class JoinCheck {
 }
 
 /** @throws StartRejectedError if this version does not support the cluster's feature level */
-function checkLevel(name: string, { feature_level: level, version }: PeersView): void {
-  if (level === undefined || supports(RUNNING_LEVELS, level)) return
+function checkLevel(name: string, { feature_level: level, version }: Partial<PeersView>): void {
+  if (level === undefined || version === undefined)
+    throw new StartRejectedError(
+      `Cannot join ${name}: it does not report its version and feature level. Upgrade the cluster to version ${BUILD_VERSION} first`,
+    )
+  if (supports(RUNNING_LEVELS, level)) return
   const remedy =
     level > RUNNING_LEVELS.max
-      ? `Install version ${version!}, which that machine runs, and retry`
-      : `Install version ${version!}, which that machine runs, or upgrade the cluster and raise its level first`
+      ? `Install version ${version}, which that machine runs, and retry`
+      : `Install version ${version}, which that machine runs, or upgrade the cluster and raise its level first`
   throw new StartRejectedError(
     `Cannot join ${name}: the cluster is at feature level ${level}, but this machine runs version ${BUILD_VERSION}, which runs at levels ${RUNNING_LEVELS.min} to ${RUNNING_LEVELS.max}. ${remedy}`,
   )

@@ -262,7 +262,7 @@ function isRecoveringAgain(plan: GroupPlan, views: readonly RecoveryView[]): boo
 
 function hasCaughtUp({ is_recovering, groups }: RecoveryView, brokerCount: number): boolean {
   return (
-    is_recovering !== true &&
+    !is_recovering &&
     groups.every(
       ({ name, voters, voters_outgoing, learners }) =>
         voters_outgoing.length === 0 &&

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import type { GroupOrder, GroupView, PartitionPlace, RecoveryView } from '@sluice/contracts'
 import { METADATA_GROUP } from '@sluice/domain'
 import { bestSurvivor, lastTermOf, type NodeId, type SurvivorLog } from '@sluice/raft'
-import { hasDiverged, keepsRecovering, recoveringMembers } from './rolled-back.js'
+import { hasDiverged, recoveringMembers } from './rolled-back.js'
 
 /** The new term must exceed any that a lost broker may have reached. */
 const TERMS_SKIPPED = 1_000_000
@@ -310,12 +310,11 @@ function checkOneHistory(chosen: Holder, kept: readonly Holder[]): void {
 
 /** Returns the usable replicas of a Raft group, on the surviving brokers that are its members. */
 function holdersOf(views: readonly RecoveryView[], groupId: number): readonly Holder[] {
-  const mayBeRecovering = keepsRecovering(views)
   return views.flatMap(({ broker_id: brokerId, groups }) =>
     groups.flatMap((group) => {
       const { commit, last_index: lastIndex, tail, voters, voters_outgoing, learners } = group
       const isMember = [voters, voters_outgoing, learners].some((ids) => ids.includes(brokerId))
-      const isUsable = group.unfit === null || (mayBeRecovering && group.is_recovering === true)
+      const isUsable = group.unfit === null || group.is_recovering === true
       if (group.group_id !== groupId || !isUsable || !isMember) return []
       return [{ brokerId, group, log: { node: brokerId as NodeId, commit, lastIndex, tail } }]
     }),
@@ -413,7 +412,7 @@ function checkLost(views: readonly RecoveryView[], lost: RecoveryView['brokers']
 function checkSettled(views: readonly RecoveryView[], name: string): void {
   for (const { broker_id, groups } of views)
     for (const group of groups)
-      if (group.name === name && typeof group.unsettled === 'string')
+      if (group.name === name && group.unsettled !== null)
         throw new RecoveryError(
           `broker ${broker_id} cannot report the state of ${name} yet: ${group.unsettled}. Retry later; if this persists, check the broker's log`,
         )

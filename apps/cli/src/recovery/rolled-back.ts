@@ -1,17 +1,11 @@
 import type { GroupView, RecoveryView } from '@sluice/contracts'
 
-/** Brokers before version 0.7 cannot keep a recovering replica in a forced recovery. */
-export function keepsRecovering(views: readonly RecoveryView[]): boolean {
-  return views.every(({ is_recovering }) => is_recovering !== undefined)
-}
-
 /** Returns the members that are recovering in a Raft group, or will be once they learn that it exists. */
 export function recoveringMembers(
   views: readonly RecoveryView[],
   groupId: number,
   members: readonly number[],
 ): readonly number[] {
-  if (!keepsRecovering(views)) return []
   return members.filter((id) => {
     const view = views.find(({ broker_id }) => broker_id === id)
     return (view?.groups.find(({ group_id }) => group_id === groupId) ?? view)?.is_recovering === true

@@ -143,14 +143,14 @@ export function snapshotOf(
   if (hasOutcomes && readsOutcomes !== true)
     throw new BrokerError(
       'UNSUPPORTED_VERSION',
-      `this backup would lack the job results and failures of ${replica.info.name}: run it with the sluice command of version 0.6.0 or later`,
+      `this backup would lack the job results and failures of ${replica.info.name}: run it with a current sluice command`,
       { component: 'broker', outcome: 'no' },
     )
   const removedEnd = state.transactions?.removedEnd
   if (removedEnd !== undefined && readsOutcomes !== true)
     throw new BrokerError(
       'UNSUPPORTED_VERSION',
-      `this backup could restore aborted messages of ${replica.info.name} as committed: run it with the sluice command of version 0.6.0 or later`,
+      `this backup could restore aborted messages of ${replica.info.name} as committed: run it with a current sluice command`,
       { component: 'broker', outcome: 'no' },
     )
   const head = {

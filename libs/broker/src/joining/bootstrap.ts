@@ -61,7 +61,6 @@ function checkSameRestore(id: number, info: unknown, { brokerId, restoreDigest }
 function uuidOf(info: unknown, self: Pick<BootstrapParts, 'brokerId' | 'nodeUuid'>): string {
   const { nodeUuid, isPlaced, founders: bootstrapMembers } = (info ?? {}) as Record<string, unknown>
   const { brokerId } = self
-  // Older versions do not report `isPlaced`, and join immediately.
   const isNew = isPlaced === false
   const knowsThis =
     isBootstrapMemberList(bootstrapMembers) &&

@@ -522,7 +522,7 @@ test('a backup that would not read the outcomes fails, unless the snapshot has t
   expect((await reads.state(partition.replica, call)).head.hasOutcomes).toBeUndefined()
   await queue.restart()
   await queue.enforceRetention()
-  await expect(reads.state(partition.replica, call)).rejects.toThrow('version 0.6.0 or later')
+  await expect(reads.state(partition.replica, call)).rejects.toThrow('would lack the job results')
   expect((await reads.state(partition.replica, { ...call, readsOutcomes: true })).head.hasOutcomes).toBe(true)
 })
 

@@ -7,13 +7,15 @@ const { randomUUID } = require('node:crypto')
 const { existsSync, readFileSync, renameSync, writeFileSync } = require('node:fs')
 const { setTimeout } = require('node:timers')
 const { fileURLToPath } = require('node:url')
-const { cachedDataVersionTag, setFlagsFromString } = require('node:v8')
+const { cachedDataVersionTag } = require('node:v8')
 const { Script } = require('node:vm')
 
 const SCRIPT = fileURLToPath(new URL('programs.js', import.meta.url))
 
 /** By this time, a service has run the code of its start. */
 const EARLY_SAVE_MS = 5000
+/** The position of the hash of V8's flags in the header of a code cache. */
+const FLAG_HASH = { start: 12, end: 16 }
 
 export async function runProgram(name) {
   // Each command runs different code, as do a supervisor and a single-process cluster, so each has its own cache.
@@ -22,9 +24,6 @@ export async function runProgram(name) {
   )
   const role = [name, ...words].join('-')
   const source = readFileSync(SCRIPT, 'latin1')
-  // A hosted broker calls `limitHeapGrowth`, and V8 rejects a cache that was saved with other flags.
-  if (/single|test-broker/.test(role))
-    setFlagsFromString(/--heap-growing-percent=\d+(?= --expose-gc)/.exec(source)[0])
   const module = {}
   compile(role, source).runInThisContext()(module, require, (specifier) => import(specifier), import.meta.url)
   await module.exports[name]()
@@ -38,13 +37,25 @@ function compile(role, source) {
   const cache = fileURLToPath(new URL(`../../../${role}-${cachedDataVersionTag()}.cache`, import.meta.url))
   const cachedData = existsSync(cache) ? readFileSync(cache) : undefined
   const script = new Script(source, { filename: SCRIPT, cachedData })
+  // Otherwise every test would only become slower, and nothing would say why.
+  if (script.cachedDataRejected) throw new Error(`V8 rejected the code cache ${cache}.`)
   if (cachedData === undefined) {
-    setTimeout(() => existsSync(cache) || save(cache, script.createCachedData()), EARLY_SAVE_MS).unref()
+    const serialize = serializerOf(script)
+    setTimeout(() => existsSync(cache) || save(cache, serialize()), EARLY_SAVE_MS).unref()
     process.once('exit', (code) => {
-      if (code === 0) save(cache, script.createCachedData())
+      if (code === 0) save(cache, serialize())
     })
   }
   return script
+}
+
+/**
+ * V8 rejects a cache that was saved with other flags, and a service changes its flags once it has started. They do not
+ * affect bytecode, so the cache gets the hash of the flags with which the process started.
+ */
+function serializerOf(script) {
+  const flagHash = new Script('').createCachedData().subarray(FLAG_HASH.start, FLAG_HASH.end)
+  return () => script.createCachedData().fill(flagHash, FLAG_HASH.start, FLAG_HASH.end)
 }
 
 /** Replaces the file atomically, because V8 does not detect a partly written cache. */

@@ -403,7 +403,7 @@ describe('the database', () => {
     expect(await column('SELECT sluice.schema_version()')).toEqual([7])
   })
 
-  test('is upgraded after a dump has ended, while workers and relays of 0.4.0 keep running', async () => {
+  test('is upgraded after a dump has ended, and current workers and relays continue where those of 0.4.0 stop', async () => {
     const released = (await import(
       path.join(releasedBuild('0.4.0').root, 'libs/client/dist/index.js')
     )) as typeof Client
@@ -428,22 +428,15 @@ describe('the database', () => {
         await options.database.query(`SELECT sluice.publish('upgraded', '${n}')`)
       await eventually(async () => expect(await effectsOf('upgraded')).toEqual(range(0, count)), WAIT_MS)
     }
-    // The upgrade dates the existing rows at its own start, which the topic's log epoch must precede.
-    await traffic()
     await begin("SELECT sluice.publish('uncommitted', 'x')")
     const dump = await begin('LOCK sluice.inbox, sluice.outbox IN ACCESS SHARE MODE')
     const upgrade = pool.query(DATABASE_SCHEMA)
     await waitsFor('PgSleep')
     await traffic()
-    await Promise.all([dump.query('COMMIT'), upgrade, traffic()])
+    await old.close()
+    await Promise.all([dump.query('COMMIT'), upgrade])
+    await sluice.outbox(options.database).start()
     void sluice.work('upgraded', options, record)
-    await traffic()
-    await pool.query(released.DATABASE_SCHEMA)
-    await pool.query(
-      "SELECT sluice.inbox_claim_range(1, n, n, '{1}', 'epochs', 'p', NULL, NULL) FROM generate_series(1, 2) AS n",
-    )
-    await pool.query('SELECT sluice.inbox_merge(1, 0)')
-    expect(await rowsOf('epochs')).toEqual(['[1,2)', '[2,3)'])
     await traffic()
     await drained('upgraded')
     expect(errors).toEqual([])
@@ -507,21 +500,18 @@ describe('gaps', () => {
     expect(await effectsOf(topic)).toEqual(evens)
   })
 
-  test('that an older schema has left are packed when any worker starts, and stay gaps for the scripts of older releases', async () => {
+  test('that an older schema has left are packed when any worker starts, and the functions of 0.4.0 cannot change them', async () => {
     pool = openPool(await server.createDatabase('grown'))
     await pool.query((await libraryOf('0.5.0')).DATABASE_SCHEMA)
     await claimEven(2000)
     await pool.query(DATABASE_SCHEMA)
     void sluice.work('idle', optionsOf('idle'), record)
     await merged('gaps', ['[0,2001)'])
-    for (const version of ['0.5.0', '0.4.0'] as const)
-      await pool.query((await libraryOf(version)).DATABASE_SCHEMA)
-    const claims = (offsets: number[]) =>
-      column("SELECT sluice.inbox_claim(7, n, 1, 'gaps', 'gaps.1') FROM unnest($1::bigint[]) AS n", offsets)
-    expect(await claims([0, 1, 1, 2001, 2001])).toEqual(['applied', 'new', 'applied', 'new', 'applied'])
-    await pool.query('SELECT sluice.inbox_merge(7, 0)')
-    await merge()
-    expect(await claims([1, 2, 3])).toEqual(['applied', 'applied', 'new'])
+    await pool.query((await libraryOf('0.4.0')).DATABASE_SCHEMA)
+    await pool.query(`SELECT ${claimOf(2001)}`)
+    for (const call of ["inbox_claim(7, 1, 1, 'gaps', 'gaps.1')", 'inbox_merge(7, 0)'])
+      await expect(pool.query(`SELECT sluice.${call}`)).rejects.toThrow('0.4.0 cannot use')
+    expect(await column(`SELECT ${claimOf(0, { count: 3 })}`)).toEqual(['ana'])
   })
 
   test('are packed around a running handler, and tell other log epochs apart', async () => {

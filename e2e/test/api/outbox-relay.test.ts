@@ -27,7 +27,7 @@ const ANY = {
   '~standard': { version: 1, vendor: 'test', validate: (value: unknown) => ({ value }) },
 } as const
 
-let released: { Sluice: typeof Sluice; DATABASE_SCHEMA: string }
+let released: { DATABASE_SCHEMA: string }
 let cluster: LocalCluster
 let url: string
 let databaseUrl: string
@@ -45,7 +45,7 @@ beforeAll(async () => {
   await inDatabase(cluster.postgresUrl, (client) => client.query('CREATE DATABASE app'))
   databaseUrl = Object.assign(new URL(cluster.postgresUrl), { pathname: '/app' }).href
   pool = new pg.Pool({ connectionString: databaseUrl }).on('error', () => undefined)
-  // Every test runs with logical replication, and after an instance of 0.4.0 has applied its script again.
+  // Every test runs with logical replication.
   await pool.query('CREATE PUBLICATION everything FOR ALL TABLES')
 })
 afterAll(async () => {
@@ -57,7 +57,7 @@ beforeEach(async () => {
   errors = []
   sluice = client()
   topic = `topic-${++topicCount}`
-  await createSchema(DATABASE_SCHEMA, released.DATABASE_SCHEMA)
+  await createSchema(DATABASE_SCHEMA)
   await sluice.createTopic(topic, { partitions: 3 })
 })
 afterEach(() => closers.closeAll())
@@ -66,8 +66,8 @@ async function createSchema(...scripts: string[]): Promise<void> {
   for (const script of ['DROP SCHEMA IF EXISTS sluice CASCADE', ...scripts]) await pool.query(script)
 }
 
-function client(address = url, options: SluiceOptions = {}, Client = Sluice): Sluice {
-  const opened = new Client(address, options)
+function client(address = url, options: SluiceOptions = {}): Sluice {
+  const opened = new Sluice(address, options)
   closers.add('client', () => opened.close())
   return opened
 }
@@ -324,16 +324,15 @@ test('a failing relay gives way', async () => {
   expect(await stored()).toEqual(values)
 })
 
-test('a relay takes only the rows of its outbox and topics, and one of 0.4.0 none of a named outbox', async () => {
+test('a relay takes only the rows of its outbox and topics', async () => {
   const billing = client(url, { outbox: 'billing' })
   await transact((options) => billing.publish(topic, 'billing', options))
   await pool.query(
     "SELECT sluice.publish($1, 'default'), sluice.publish_to('mail', $1, 'mail'), sluice.publish_to('mail', 'other', '')",
     [topic],
   )
-  await startRelay(client(url, {}, released.Sluice))
-  await sluice.outbox(pool).drained(WAIT)
   await startRelay()
+  await sluice.outbox(pool).drained(WAIT)
   expect(await stored()).toEqual(['default'])
   await relayAll(billing)
   expect(await stored()).toEqual(['billing', 'default'])
@@ -345,7 +344,7 @@ test('a relay takes only the rows of its outbox and topics, and one of 0.4.0 non
   expect((await pool.query('SELECT topic FROM sluice.outbox')).rows).toEqual([{ topic: 'mail/other' }])
 })
 
-test('cancellations commit in order with publishes, and wait for a relay that knows them', async () => {
+test('cancellations commit in order with publishes', async () => {
   const typed = sluice.topic(topic, ANY)
   const delayed = (value: number, scheduleId: string) => ({ value, scheduleId, ...LATER })
   await typed.publishAll([delayed(1, 'kept'), delayed(2, 'sql')])
@@ -359,8 +358,6 @@ test('cancellations commit in order with publishes, and wait for a relay that kn
     await typed.publishAll([delayed(6, 'b')], options)
   })
   await pool.query("SELECT sluice.cancel($1, 'sql')", [topic])
-  await startRelay(client(url, {}, released.Sluice))
-  await eventually(() => expect(errors[0]?.message).toContain('has a cancellation'), WAIT.timeoutMs)
   const stalled = await openRound()
   await relayAll()
   await typed.publishAll([delayed(7, 'a')])
@@ -368,7 +365,7 @@ test('cancellations commit in order with publishes, and wait for a relay that kn
   expect(await stored()).toEqual(['1', '6', '7'])
 })
 
-test('dedup keys apply across transactions, SQL and delays, and wait for a relay that knows them', async () => {
+test('dedup keys apply across transactions, SQL and delays', async () => {
   await transact(async (options) => {
     await sluice.publish(topic, 'a', {
       ...options,
@@ -378,10 +375,6 @@ test('dedup keys apply across transactions, SQL and delays, and wait for a relay
     })
     await sluice.publish(topic, 'b', { ...options, dedupKey: 'b', ...LATER })
   })
-  const old = await startRelay(client(url, {}, released.Sluice))
-  await eventually(() => expect(errors[0]?.message).toContain('or a dedup key'), WAIT.timeoutMs)
-  await old.stop()
-  errors = []
   for (const keys of ['{a,b,c}', '{a,b}', '{c,d}']) {
     await pool.query("SELECT sluice.publish_unique($1, 'sql ' || k, k) FROM unnest($2::text[]) AS k", [
       topic,
@@ -431,6 +424,11 @@ test('the schema of 0.4.0 is rejected with the name of the migration, after whic
   await expect(startRelay()).rejects.toMatchObject(missing)
   await pool.query(DATABASE_SCHEMA)
   await transact((options) => sluice.publish(topic, 'c', options))
+  await pool.query(released.DATABASE_SCHEMA)
+  for (const call of ['outbox_next(topic, relay, token, true)', 'outbox_restart(topic, token)'])
+    await expect(pool.query(`SELECT sluice.${call} FROM sluice.outbox_rounds`)).rejects.toThrow(
+      '0.4.0 cannot use',
+    )
   await relayAll()
   expect([await stored(), codes()]).toEqual([['a', 'b', 'c'], []])
 })

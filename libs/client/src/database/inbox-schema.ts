@@ -149,40 +149,4 @@ CREATE OR REPLACE FUNCTION sluice.inbox_transfer(of_group text, from_consumer te
     stream = stream # sluice.inbox_stream(from_consumer, partition_name) # sluice.inbox_stream(to_consumer, partition_name)
   WHERE group_name = of_group AND (consumer = from_consumer OR sluice.inbox_stream(from_consumer, partition_name) IN (stream, ~stream))
 $$;
-
--- A database that Sluice 0.4.0 has set up has a merge that would drop log epochs and bitmaps. This makes it leave such rows alone.
-CREATE OR REPLACE FUNCTION sluice.inbox_guard() RETURNS trigger LANGUAGE plpgsql AS $$
-DECLARE
-  callers text;
-BEGIN
-  GET DIAGNOSTICS callers = PG_CONTEXT;
-  IF callers LIKE '%inbox_merge(%' AND callers NOT LIKE '%inbox_merge_ranges(%' THEN
-    RETURN NULL;
-  END IF;
-  RETURN OLD;
-END $$;
-DROP TRIGGER IF EXISTS guard ON sluice.inbox;
-CREATE TRIGGER guard BEFORE DELETE ON sluice.inbox FOR EACH ROW
-WHEN ((OLD.log_epoch IS NOT NULL OR OLD.bitmap IS NOT NULL) AND current_query() LIKE '%inbox_merge(%') EXECUTE FUNCTION sluice.inbox_guard();
-
--- It also has a claim that ignores bitmaps. This makes its INSERT succeed exactly if the message is new.
-CREATE OR REPLACE FUNCTION sluice.inbox_redirect() RETURNS trigger LANGUAGE plpgsql SET enable_seqscan = off AS $$
-DECLARE
-  callers text;
-BEGIN
-  GET DIAGNOSTICS callers = PG_CONTEXT;
-  IF callers LIKE '%inbox_claim_range(%' OR callers NOT LIKE '%inbox_claim(%' THEN
-    RETURN NEW;
-  END IF;
-  IF sluice.inbox_claim_range(NEW.stream, lower(NEW.offsets), NULL, ARRAY[lower(NEW.timestamps)], NEW.group_name, NEW.partition_name, NULL, NULL) <> 'n' THEN
-    RETURN NULL;
-  END IF;
-  DELETE FROM sluice.inbox WHERE offsets = NEW.offsets AND bitmap IS NULL
-    AND (int8range(stream, stream, '[]') @> NEW.stream OR int8range(stream, stream, '[]') @> (~NEW.stream))
-  RETURNING stream INTO NEW.stream;
-  RETURN NEW;
-END $$;
-DROP TRIGGER IF EXISTS redirect ON sluice.inbox;
-CREATE TRIGGER redirect BEFORE INSERT ON sluice.inbox FOR EACH ROW
-WHEN (NEW.consumer IS NULL AND current_query() LIKE '%inbox_claim(%') EXECUTE FUNCTION sluice.inbox_redirect();
 `

@@ -99,7 +99,6 @@ CREATE OR REPLACE FUNCTION sluice.publish_bytes_to(
   SELECT sluice.outbox_add('message', coalesce(outbox, ''), topic, value, key, headers, deliver_at, schedule_id)
 $$;
 
--- More parameters for sluice.publish would make its calls ambiguous once the script of version 0.4.0 has run again.
 CREATE OR REPLACE FUNCTION sluice.publish_unique_bytes(
   topic text, value bytea, dedup_key text, key bytea DEFAULT NULL,
   ${UNIQUE}

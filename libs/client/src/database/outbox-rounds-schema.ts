@@ -1,15 +1,11 @@
-import { CANCEL_HEADER, DEDUP_HEADER } from './outbox-publish-schema.js'
-
 const LEASE_END = `clock_timestamp() + interval '3 seconds'`
 /** The size of a row, including an allowance for the JSON around it. */
 const ROW_BYTES = `40 + octet_length(value) + coalesce(octet_length(key), 0) + octet_length(concat(headers, schedule_id))`
-/** Relays of version 0.4.0 cannot publish such a row. */
-const NEEDS_NEW_RELAY = `coalesce(headers -> '${CANCEL_HEADER}', headers -> '${DEDUP_HEADER}') IS NOT NULL`
 const BY_INDEX = 'SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off'
 
 /** The SQL with which relays divide the outbox into rounds. */
 export const ROUNDS_SCHEMA: string = `ALTER TABLE sluice.outbox_rounds
-  -- The end of the lease. Relays of version 0.4.0 use leased_until, which is infinite if they must not send the round.
+  -- The end of the lease.
   ADD COLUMN IF NOT EXISTS held_until timestamptz,
   -- The last round that each partition has confirmed.
   ADD COLUMN IF NOT EXISTS positions jsonb NOT NULL DEFAULT '{}',
@@ -92,14 +88,12 @@ BEGIN
       id::text, encode(value, 'base64'), encode(key, 'base64'), headers,
       CASE WHEN deliver_at IS NOT NULL THEN ceil(extract(epoch FROM greatest(deliver_at, created_at)) * 1000) END, schedule_id
     ) ORDER BY id) AS messages,
-    sum(${ROW_BYTES}) AS size_bytes,
-    bool_or(${NEEDS_NEW_RELAY}) AS needs_new_relay
+    sum(${ROW_BYTES}) AS size_bytes
   INTO content FROM (SELECT (message).* FROM sluice.outbox_rows(for_topic, remaining)) AS chosen;
   UPDATE sluice.outbox_rounds
   SET source = round.source, number = round.number, token = round.token, ids = remaining, relay = by_relay,
     held_until = round.held_until, positions = round.positions, origin = coalesce(round.origin, here),
-    recovery = round.recovery, sent_token = round.sent_token,
-    leased_until = CASE WHEN content.needs_new_relay OR round.recovery IS NOT NULL THEN 'infinity' ELSE round.held_until END
+    recovery = round.recovery, sent_token = round.sent_token
   WHERE topic = for_topic;
   RETURN CASE WHEN content.messages IS NOT NULL THEN json_build_object(
     'source', round.source, 'number', round.number, 'token', round.token, 'messages', content.messages,
@@ -114,42 +108,14 @@ RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
   UPDATE sluice.outbox_rounds
   SET recovery = why, sent_token = CASE WHEN NOT is_unsent OR relay <> by_relay THEN token END, token = gen_random_uuid(),
-    relay = by_relay, held_until = ${LEASE_END}, leased_until = 'infinity'
+    relay = by_relay, held_until = ${LEASE_END}
   WHERE topic = for_topic AND token = of_round AND recovery IS NULL;
   RETURN FOUND;
 END $$;
 
 -- Ends a relay's lease.
 CREATE OR REPLACE FUNCTION sluice.outbox_release(for_topic text, by_relay uuid) RETURNS boolean LANGUAGE sql AS $$
-  UPDATE sluice.outbox_rounds
-  SET held_until = now(), leased_until = CASE WHEN isfinite(leased_until) THEN now() ELSE leased_until END
+  UPDATE sluice.outbox_rounds SET held_until = now()
   WHERE topic = for_topic AND relay = by_relay AND held_until > now() RETURNING true
 $$;
-
--- Keeps relays of version 0.4.0 from named outboxes, cancellations and dedup keys. Unlike a function, a trigger survives their script.
-CREATE OR REPLACE FUNCTION sluice.outbox_guard() RETURNS trigger LANGUAGE plpgsql ${BY_INDEX} AS $$
-BEGIN
-  IF NEW.source <> OLD.source THEN
-    NEW.positions := '{}';
-  END IF;
-  IF NEW.topic LIKE '%/%' THEN
-    -- They skip a topic while another relay has leased a round that is not empty.
-    NEW.ids := coalesce(nullif(NEW.ids, '{}'), '{0}');
-    NEW.relay := coalesce(NEW.relay, gen_random_uuid());
-    NEW.leased_until := 'infinity';
-  ELSIF NEW.number > OLD.number AND NEW.held_until IS NOT DISTINCT FROM OLD.held_until THEN
-    IF EXISTS (
-      SELECT FROM (SELECT (message).headers FROM sluice.outbox_rows(NEW.topic, NEW.ids)) AS chosen WHERE ${NEEDS_NEW_RELAY}
-    ) THEN
-      RAISE feature_not_supported USING MESSAGE = format(
-        'The outbox has a cancellation or a dedup key for topic %s, which waits for a relay of Sluice 0.5.0 or later.', NEW.topic
-      );
-    END IF;
-    NEW.held_until := NEW.leased_until;
-  END IF;
-  RETURN NEW;
-END $$;
-
-DROP TRIGGER IF EXISTS guard ON sluice.outbox_rounds;
-CREATE TRIGGER guard BEFORE INSERT OR UPDATE ON sluice.outbox_rounds FOR EACH ROW EXECUTE FUNCTION sluice.outbox_guard();
 `

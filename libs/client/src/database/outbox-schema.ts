@@ -32,6 +32,7 @@ CREATE TABLE IF NOT EXISTS sluice.outbox_rounds (
   ids bigint[] NOT NULL DEFAULT '{}',
   -- The lease only saves other relays from sending the round too.
   relay uuid,
+  -- Unused, but the script of version 0.10.0 needs it after a rollback.
   leased_until timestamptz
 ) WITH (fillfactor = 20);
 

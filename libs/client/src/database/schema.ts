@@ -4,12 +4,13 @@ import { EXPIRY_SCHEMA } from './outbox-expiry.js'
 import { OPTIONS_SCHEMA } from './outbox-options.js'
 import { OUTBOX_SCHEMA } from './outbox-schema.js'
 import type { SqlSession } from './sql-session.js'
+import { RETIRED_FUNCTIONS_SCHEMA } from './stored/retired-functions.js'
 
 /** The script does nothing in a database that has this version. Raise it in a release whose changes existing databases need. */
 const VERSION = 7
 /** The key of the advisory lock that serialises the script: "sluice" in ASCII. */
 const LOCK_KEY = 0x736c_7569_6365
-const DEFINITIONS = `${OUTBOX_SCHEMA}\n${EXPIRY_SCHEMA}\n${OPTIONS_SCHEMA}\n${TRY_SCHEMA}\n${INBOX_SCHEMA}`
+const DEFINITIONS = `${OUTBOX_SCHEMA}\n${EXPIRY_SCHEMA}\n${OPTIONS_SCHEMA}\n${TRY_SCHEMA}\n${INBOX_SCHEMA}\n${RETIRED_FUNCTIONS_SCHEMA}`
 const RELATIONS = Array.from(
   DEFINITIONS.matchAll(/CREATE (?:TABLE IF NOT EXISTS|OR REPLACE VIEW) (sluice\.\w+)/g),
   ([, name]) => name,

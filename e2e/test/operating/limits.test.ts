@@ -70,7 +70,7 @@ test('at the partition limit, a new topic is rejected until another is deleted',
   await send('DELETE', '/topics/p')
   expect(await send('POST', '/topics', { topic: 'r' })).toMatchObject(SUCCESS)
   expect(await pagesOf('/topics', 'topics')).toEqual([['orders', 'q'], ['r']])
-  expect(await send('GET', '/topics?unknown=1')).toMatchObject({ topics: ['orders', 'q', 'r'] })
+  expect(await send('GET', '/topics?unknown=1')).toMatchObject({ code: 'INVALID_REQUEST', field: 'unknown' })
   expect(await send('GET', '/topics?limit=0')).toMatchObject({ code: 'INVALID_REQUEST', field: 'limit' })
 })
 

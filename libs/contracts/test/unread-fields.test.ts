@@ -86,3 +86,12 @@ test("a priority in the name of a header is rejected, but an outbox row's ticket
   expect(withHeader('sluice.priority.4')).toThrow('use the field priority')
   expect(withHeader('sluice.ticket.01234567-89ab-cdef-0123-456789abcdef')).not.toThrow()
 })
+
+test.each([API.listTopics, API.listGroups, API.listAccessKeys, API.listSources] as Operation[])(
+  '$path rejects an unknown query parameter',
+  ({ request }) => {
+    const send = (query: object) => request.parse({ params, query })
+    expect(send({ limit: '2' })).toMatchObject({ limit: 2 })
+    expect(() => send({ limti: '2' })).toThrow('limti')
+  },
+)

@@ -1,7 +1,7 @@
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import { List, Strict, Success } from '../definition/response.js'
-import { lenientQuery, NextAfter, pageFields, type PageRequest } from './shared/optional-pages.js'
+import { NextAfter, pageFields, type PageRequest } from './shared/optional-pages.js'
 import { accessKeyDetails } from './shared/access-key.js'
 
 export const listAccessKeys = defineOperation({
@@ -13,7 +13,7 @@ export const listAccessKeys = defineOperation({
   tag: 'Access keys',
   summary: 'List access keys',
   description: 'Returns all access keys without their secrets.',
-  request: validated(lenientQuery(pageFields), (page): PageRequest => page),
+  request: validated({ query: pageFields }, (page): PageRequest => page),
   response: Success({
     access_keys: List(Strict(accessKeyDetails), 'The keys, oldest first.'),
     next_after: NextAfter,

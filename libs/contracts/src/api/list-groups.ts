@@ -10,7 +10,7 @@ import {
   KafkaUnavailable,
   SluiceProtocol,
 } from './shared/kafka-group.js'
-import { lenientQuery, NextAfter, pageFields } from './shared/optional-pages.js'
+import { NextAfter, pageFields } from './shared/optional-pages.js'
 
 export const listGroups = defineOperation({
   method: 'GET',
@@ -23,7 +23,7 @@ export const listGroups = defineOperation({
   description:
     'Returns the consumer groups of all topics, with their settings, and the groups of Kafka clients. `limit` and `after` apply to `groups`, and only the first of those pages has `kafka_groups`.',
   request: validated(
-    lenientQuery({ ...pageFields, kafka_after: kafkaAfter }),
+    { query: { ...pageFields, kafka_after: kafkaAfter } },
     ({ limit, after, kafka_after }) => ({ limit, after, kafkaAfter: kafka_after }),
   ),
   response: Success({

@@ -1,7 +1,7 @@
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import { BareSuccess, Count, List, Strict, Text } from '../definition/response.js'
-import { lenientQuery, NextAfter, pageFields } from './shared/optional-pages.js'
+import { NextAfter, pageFields } from './shared/optional-pages.js'
 import { topicParams } from './shared/topic.js'
 
 export const listSources = defineOperation({
@@ -14,7 +14,7 @@ export const listSources = defineOperation({
   summary: 'List sources',
   description:
     'Returns the sources, such as outbox tables, that have published to a topic with a `source` position.',
-  request: validated({ params: topicParams, ...lenientQuery(pageFields) }, ({ topic, limit, after }) => ({
+  request: validated({ params: topicParams, query: pageFields }, ({ topic, limit, after }) => ({
     topic,
     limit,
     after,

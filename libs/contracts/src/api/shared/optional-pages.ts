@@ -1,7 +1,6 @@
 /* Pagination for the lists that are returned whole by default. */
 import Type from 'typebox'
 import { optional } from '../../definition/fields.js'
-import type { RequestParts } from '../../definition/request.js'
 import { Nullable, Text } from '../../definition/response.js'
 import { integer, nonEmptyString } from '../../definition/value-types.js'
 
@@ -25,17 +24,6 @@ export const NextAfter = Type.Optional(
     ),
   ),
 )
-
-/** Declares query fields for an operation that ignores harmless others, because released programs may send them. */
-export function lenientQuery<Query extends object>(
-  query: Query,
-): { readonly query: Query; readonly input: (parts: RequestParts) => unknown } {
-  return {
-    query,
-    input: (parts) =>
-      Object.fromEntries(Object.entries(parts.query ?? {}).filter(([name]) => Object.hasOwn(query, name))),
-  }
-}
 
 /**
  * Selects a page of a list. Without `limit` and `after`, the rows keep their order.

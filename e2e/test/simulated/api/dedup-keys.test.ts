@@ -6,7 +6,7 @@ import { acknowledgedInEachDatabase } from '../../../src/checks/databases.js'
 import { FAULT_SETTINGS } from '../../../src/harness/fault-settings.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
 import { cluster, sluice, useCluster } from '../fixture.js'
-import { messagesOf } from './queries.js'
+import { messagesOf, peek } from './queries.js'
 
 useCluster({ env: FAULT_SETTINGS })
 
@@ -105,7 +105,7 @@ test('a dedup key outlasts a full window of request ids, a new leader, retention
   })
   await sluice.request('PATCH', '/topics/kept', { retention_messages: 1 })
   await until(
-    async () => (await messagesOf('kept'))[0]?.offset !== 0,
+    async () => (await peek('kept'))[0] !== 'first',
     60_000,
     () => 'retention keeps the first message',
   )

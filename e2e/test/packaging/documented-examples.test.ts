@@ -4,9 +4,13 @@ import http from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
+import { PassThrough } from 'node:stream'
 import { promisify } from 'node:util'
 import { expect, test } from '@jest/globals'
 import { messageOf } from '@sluice/foundation'
+import type { Command } from 'commander'
+import { createProgram } from '../../../apps/cli/src/command-line.js'
+import { createCommandContext } from '../../../apps/cli/src/commands/command-context.js'
 import { program as drills } from '../../src/drills/program.js'
 import { CLI } from '../../src/harness/cli-program.js'
 import { commandsOf, examplesOf, pagesOf, ROOT, textOf } from './documented-code.js'
@@ -41,8 +45,15 @@ test('the `sluice` commands that are not run here have only subcommands and opti
   expect(commands.length).toBeGreaterThan(5)
   // The parser rejects the first option that it does not know, before the command does anything.
   const errors = await twoAtATime(commands, async (command) => {
-    const { stderr } = await outputOf(`"${process.execPath}" "${CLI}" ${command} --no-such-option`)
-    return [command, stderr.split('\n')[0]]
+    const host = { env: {}, stdout: new PassThrough(), stderr: new PassThrough() }
+    const program = createProgram(createCommandContext(host as unknown as NodeJS.Process)).hook(
+      'preAction',
+      () => {
+        throw new Error('no option was rejected')
+      },
+    )
+    const error = await parseErrorOf(program, `${command} --no-such-option`)
+    return [command, error.split('\n')[0]]
   })
   expect(errors).toEqual(commands.map((command) => [command, "error: unknown option '--no-such-option'"]))
 })
@@ -175,24 +186,30 @@ test('the documented npm scripts exist, and accept their documented options', as
 async function usageProblemOf(command: string): Promise<string | undefined> {
   const line = `${command} --no-such-option`
   const drillArgs = DRILL.exec(line)?.[1]
-  const stderr = drillArgs === undefined ? (await outputOf(line)).stderr : await drillErrorOf(drillArgs)
+  const stderr =
+    drillArgs === undefined ? (await outputOf(line)).stderr : await parseErrorOf(drills, drillArgs)
   const [, rejected] = /unknown option '(.*?)'/i.exec(stderr) ?? []
   return rejected === '--no-such-option' ? undefined : `${command}: ${stderr}`
 }
 
 const DRILL = /^cd \. && (?:node e2e\/dist\/drills\/main\.js|npm run --silent drill --) (.*)$/
 
-/** Parses in this process, because the drills take seconds to load. */
-async function drillErrorOf(args: string): Promise<string> {
+/** Parses in this process, because starting a program for each command would take far longer. */
+async function parseErrorOf(program: Command, args: string): Promise<string> {
   const words = (await outputOf(`printf '%s\\n' ${args}`)).stdout.trimEnd().split('\n')
-  for (const command of [drills, ...drills.commands]) command.configureOutput({ writeErr: () => undefined })
+  throwUsageErrors(program)
   expect(words.at(-1)).toBe('--no-such-option')
   try {
-    drills.parse(words, { from: 'user' })
+    await program.parseAsync(words, { from: 'user' })
     return ''
   } catch (error) {
     return messageOf(error)
   }
+}
+
+function throwUsageErrors(command: Command): void {
+  command.exitOverride().configureOutput({ writeErr: () => undefined })
+  for (const subcommand of command.commands) throwUsageErrors(subcommand)
 }
 
 function isThere(start: string): boolean {

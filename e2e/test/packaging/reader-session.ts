@@ -1,14 +1,23 @@
 import { execFile, type PromiseWithChild } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  copyFileSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { promisify } from 'node:util'
 import { expect } from '@jest/globals'
-import { messageOf } from '@sluice/foundation'
+import { delay, messageOf } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
 import { CLI } from '../../src/harness/cli-program.js'
 import { installRecipePackages } from '../../src/harness/drivers/packages.js'
 import { databaseUrl, inDatabase } from '../../src/harness/in-database.js'
+import { currentBuild } from '../../src/harness/mixed/build.js'
 import { freePort, LocalCluster } from '../../src/index.js'
 import { CommentedOutputs } from './commented-outputs.js'
 import { ROOT } from './documented-code.js'
@@ -22,6 +31,8 @@ interface Worker {
 }
 
 const WORKER_OUTPUT_TIMEOUT_MS = 60_000
+/** Each repetition of a command starts a process. */
+const REPEAT_PAUSE_MS = 1500
 
 /**
  * Follows the manual as a reader does, with one three-broker cluster and one working folder. Like a reader, it replaces the
@@ -42,8 +53,10 @@ export class ReaderSession {
     this.#cluster = cluster
     this.#ports = ports
     const inFolder = (name: string): string => path.join(this.#folder, name)
-    for (const name of ['bin', 'node_modules']) mkdirSync(inFolder(name))
-    symlinkSync(path.join(ROOT, 'libs/client'), inFolder('node_modules/sluice'))
+    for (const name of ['bin', 'node_modules/sluice']) mkdirSync(inFolder(name), { recursive: true })
+    // The examples import the npm package's bundles, which load twice as fast as the workspace's modules.
+    copyFileSync(path.join(ROOT, 'package.json'), inFolder('node_modules/sluice/package.json'))
+    symlinkSync(currentBuild().root, inFolder('node_modules/sluice/dist'))
     for (const name of ['node_modules/pg', 'node_modules/zod'])
       symlinkSync(path.join(ROOT, name), inFolder(name))
     for (const name of ['apps', 'loadtest', 'scripts']) symlinkSync(path.join(ROOT, name), inFolder(name))
@@ -52,8 +65,8 @@ export class ReaderSession {
     writeFileSync(inFolder('bin/npx'), `#!/bin/sh\nshift\n${sluice}`, { mode: 0o755 })
   }
 
-  static async start(): Promise<ReaderSession> {
-    const cluster = await LocalCluster.start()
+  static async start({ single = false } = {}): Promise<ReaderSession> {
+    const cluster = await LocalCluster.start({ single })
     const ports = new Map([
       ['8080', cluster.port],
       ['9092', Number(cluster.kafkaBrokers[0]!.split(':')[1])],
@@ -71,7 +84,7 @@ export class ReaderSession {
 
   /** Starts a command as in another terminal, and waits until it prints `readyText`. It runs until `stopWorkers`. */
   async startCommand(command: string, readyText: string): Promise<void> {
-    const running = this.#run('bash', '-c', `exec ${this.#withPorts(command)}`)
+    const running = this.#runShell(`exec ${this.#withPorts(command)}`)
     const { child } = running
     let output = ''
     for (const stream of [child.stdout!, child.stderr!])
@@ -92,8 +105,10 @@ export class ReaderSession {
     let stdout = ''
     await until(
       async () => {
-        stdout = (await this.#run('bash', '-c', this.#withPorts(command))).stdout
-        return shown.every((line) => patternOf(line).test(stdout))
+        stdout = (await this.#runShell(this.#withPorts(command))).stdout
+        if (shown.every((line) => patternOf(line).test(stdout))) return true
+        await delay(REPEAT_PAUSE_MS)
+        return false
       },
       WORKER_OUTPUT_TIMEOUT_MS,
       () => `${command} printed:\n${stdout}`,
@@ -124,7 +139,7 @@ export class ReaderSession {
     const file = /^node ([\w-]+\.mjs)$/.exec(command)?.[1]
     if (file !== undefined) return this.#runFile(file, shown)
     const actual = this.#withIds(this.#withPorts(this.#withPid(command)))
-    const { stdout } = await this.#run('bash', '-e', '-o', 'pipefail', '-c', actual)
+    const { stdout } = await this.#runShell(actual, '-e', '-o', 'pipefail')
     this.#printed += stdout
     this.#shown += `${shown.join('\n')}\n`
     // curl exits with 0 even when the API responds with an error.
@@ -175,12 +190,18 @@ export class ReaderSession {
     if (shown.length > 0) expect(stdout.trimEnd().split('\n').sort()).toEqual([...shown].sort())
   }
 
+  #runShell(script: string, ...options: readonly string[]): Running {
+    // Bash reads the user's `.bashrc` if its standard input is a socket, as Node's pipes are.
+    return this.#run('bash', '--norc', ...options, '-c', script)
+  }
+
   #run(command: string, ...args: readonly string[]): Running {
     const env = {
       ...process.env,
       PATH: `${this.#folder}/bin:${process.env['PATH']}`,
       SLUICE_DATA_DIR: this.#cluster.dataDirectory,
       XDG_STATE_HOME: this.#folder,
+      NODE_COMPILE_CACHE: path.join(this.#folder, 'compile-cache'),
       SHOP_DATABASE_URL: this.#cluster.postgresUrl,
     }
     return promisify(execFile)(command, args, { cwd: this.#folder, env, timeout: 120_000 })

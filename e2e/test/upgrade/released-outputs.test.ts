@@ -20,7 +20,7 @@ const pages = ['README.md', ...indexedPagesOf(root)].filter(
 let session: ReaderSession
 
 beforeAll(async () => {
-  session = await ReaderSession.start()
+  session = await ReaderSession.start({ single: true })
 }, 300_000)
 afterEach(() => session.stopWorkers())
 afterAll(() => session.close())

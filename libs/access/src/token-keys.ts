@@ -47,7 +47,7 @@ const SECRET_LENGTHS_MIN = [
 const PEM_PUBLIC_KEY = /-----BEGIN (?:RSA )?PUBLIC KEY-----[^-]*-----END (?:RSA )?PUBLIC KEY-----/g
 /** Text in one of these formats was meant to be read by others, so it is not a secret. */
 const PUBLIC_FORMATS = [
-  ['HTML or XML', /<(\w+)[\s>].*<\/\1>/is],
+  ['HTML or XML', /<([\w:.-]+)[\s>].*<\/\1>/is],
   ['a URL', /^[a-z]+:\/\/\S+$/i],
   ['an SSH key', /\b(?:ssh|ecdsa)-\S+ AAAA|BEGIN SSH2/],
 ] as const
@@ -79,10 +79,10 @@ export function parsePublicKeys(file: Buffer): KeySet {
  */
 export function parseSecret(file: Buffer): KeySet {
   const text = textOf(file)
-  const jwk: JsonWebKey = jsonOf(text) ?? {}
-  if (jwk.kty === 'oct' && typeof jwk.k === 'string')
+  const jwk: JsonWebKey | undefined = jsonOf(text)
+  if (jwk?.kty === 'oct' && typeof jwk.k === 'string')
     return { keys: [secretKey(Buffer.from(jwk.k, 'base64url'), jwk.alg)] }
-  if (text.includes('"kty"') || text.startsWith('{'))
+  if (jwk !== undefined || text.includes('"kty"') || text.startsWith('{'))
     throw new KeyFileError(
       'it is JSON, but not {"kty":"oct","k":"<base64url>"}. Public keys belong in SLUICE_JWT_KEY_FILE',
     )

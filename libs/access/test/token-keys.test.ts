@@ -116,6 +116,7 @@ test.each([
   ['HTML or XML', '<html>\r\n<head><title>502 Bad Gateway</title></head>\r\n</html>'],
   ['HTML or XML', 'HTTP/1.1 302 Found\n\n<a href="/login?next=%2Fsecret">Found</a>.'],
   ['HTML or XML', '<?xml version="1.0"?><Error><Code>AccessDenied</Code></Error>'],
+  ['HTML or XML', '<md:EntityDescriptor><ds:X509Data>MIIC</ds:X509Data></md:EntityDescriptor>'],
   ['a URL', 'https://idp.example.com/.well-known/jwks.json\n'],
   ['an SSH key', `ssh-ed25519 ${SSH_KEY} me@laptop\n`],
   ['an SSH key', `ecdsa-sha2-nistp256 ${SSH_KEY}`],
@@ -124,6 +125,11 @@ test.each([
   const secret = Buffer.from(text)
   expect(() => parseSecret(secret)).toThrow(`it is ${format}, which anybody could know`)
   expect(await accepts(secretJwkOf(secret), 'HS256', secret, parseSecret)).toBe(true)
+})
+
+test('a JSON array is not a secret', () => {
+  const text = '[{"errorCode":"NOT_FOUND","message":"The resource does not exist"}]'
+  expect(() => parseSecret(Buffer.from(text))).toThrow('it is JSON')
 })
 
 test('secrets keep their bytes, whatever their length and encoding', async () => {

@@ -24,7 +24,7 @@ export function redefined(
 ): ScheduledMessage {
   const { recurrence: before, progress } = known?.details ?? {}
   const { cron, timeZone, startAt, everyMs } = wanted.details.recurrence!
-  const hasSamePattern = before?.cron === cron && isSameZone(before.timeZone, timeZone, known!.dueAt)
+  const hasSamePattern = before?.cron === cron && isSameZone(before.timeZone, timeZone, [now, known!.dueAt])
   const keepsTick = hasSamePattern && before.startAt === startAt && hasNextTick(known!)
   if ((progress ?? wanted.details.progress) === undefined)
     return keepsTick ? { ...wanted, dueAt: known!.dueAt } : wanted
@@ -38,12 +38,13 @@ export function redefined(
 
 /**
  * Earlier versions stored the zone `+00:00`, which now arrives as `UTC`, and a zone such as `Etc/GMT-3` for a BullMQ
- * scheduler, which now arrives as an offset. Neither moves the tick that is due at `dueAt`.
+ * scheduler, which now arrives as an offset. Zones that agree both now and at the pending tick do not move that tick.
  */
-function isSameZone(first: string, second: string, dueAt: number): boolean {
+function isSameZone(first: string, second: string, times: readonly number[]): boolean {
   if (first === second || (isUtc(first) && isUtc(second))) return true
-  const localTimeIn = (timeZone: string): string => new Date(dueAt).toLocaleString('en', { timeZone })
-  return [first, second].some((zone) => /^[+-]/.test(zone)) && localTimeIn(first) === localTimeIn(second)
+  const localTimesIn = (timeZone: string): string =>
+    times.map((time) => new Date(time).toLocaleString('en', { timeZone })).join()
+  return [first, second].some((zone) => /^[+-]/.test(zone)) && localTimesIn(first) === localTimesIn(second)
 }
 
 /** Returns the schedule itself if nothing changes. The ticks of a pause are dropped. */

@@ -29,3 +29,12 @@ test.each([
 test.each(['Asia/Tokyo', '+09:00'])('a schedule that moves to the zone %s is planned from now', (zone) => {
   expect(redefined(hourly('UTC', OVERDUE_AT), hourly(zone, NEXT_AT), NOW).dueAt).toBe(NEXT_AT)
 })
+
+test('a schedule that moves to a zone with the same offset only in summer gets its tick in winter', () => {
+  const twiceAYear = (timeZone: string, dueAt: number): ScheduledMessage => ({
+    ...hourly(timeZone, dueAt),
+    details: { recurrence: { cron: '0 14 7 1,7 *', timeZone, missed: 'all' }, progress: {} },
+  })
+  const known = twiceAYear('+02:00', Date.UTC(2030, 6, 7, 12))
+  expect(redefined(known, twiceAYear('Europe/Berlin', NEXT_AT), NOW).dueAt).toBe(NEXT_AT)
+})

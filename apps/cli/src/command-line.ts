@@ -23,14 +23,20 @@ import { addRunCommand } from './commands/run-command.js'
 import { addStorageCommands } from './commands/storage-commands.js'
 
 export async function runCommandLine(): Promise<void> {
-  const { notices, failure } = loadEnvFile('.env', process.env, isInstalledPackage)
+  const { notices, failure, failureToStart } = loadEnvFile('.env', process.env, isInstalledPackage)
   const context = createCommandContext()
   for (const notice of notices) context.notes.notice(notice)
-  if (failure !== undefined) {
-    context.notes.failure(failure)
+  const exitOn = (reason: string | undefined): void => {
+    if (reason === undefined) return
+    context.notes.failure(reason)
     process.exit(1)
   }
-  await createProgram(context).parseAsync()
+  exitOn(failure)
+  await createProgram(context)
+    .hook('preAction', (program, command) => {
+      if (command.parent === program && ['start', 'run'].includes(command.name())) exitOn(failureToStart)
+    })
+    .parseAsync()
 }
 
 export function createProgram(context = createCommandContext()): Command {

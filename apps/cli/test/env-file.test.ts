@@ -111,6 +111,32 @@ describe('a settings file', () => {
     expect(load(`${start}SLUICE_PORT=1\n`).env).toMatchObject({ SLUICE_PORT: '1' })
   })
 
+  test.each(['APP=demo', 'SLUICE_LOG_LEVEL="info"', 'SLUICE_PORT=1', 'TOKEN=YQ=='])(
+    'is rejected if a setting was appended to the line %s',
+    (last) => {
+      writeFileSync(path, `${last}SLUICE_ADMIN_KEY=${SECRET}\n`)
+      expect(loadEnvFile(path, {}, true).failure).toContain(
+        'write SLUICE_ADMIN_KEY=value, on a line of its own',
+      )
+    },
+  )
+
+  test('that is encrypted prevents only the start of a service', () => {
+    writeFileSync(path, '\0GITCRYPT\0\u0001')
+    expect(loadEnvFile(path, {}, true)).toEqual({
+      notices: [],
+      failureToStart: `${path} is not text. Decrypt it, or save it as UTF-8.`,
+    })
+  })
+
+  test.each(['LOAD_BALANCER_TLS_CERT=arn:aws:acm:x', 'SLUICE_JWT_SECRET=', 'MY_SLUICE_PORT=1'])(
+    'of a project may have the line %s',
+    (line) => {
+      writeFileSync(path, `${line}\n`)
+      expect(loadEnvFile(path, {}, true).failure).toBeUndefined()
+    },
+  )
+
   test("may have an application's own names, and values of several lines", () => {
     const own = ['SLUICE_TOPIC', 'SLUICE_TTL', 'SLUICE_HOME', 'SLUICE_TEST_CA_FILE', 'SLUICE_URL_2']
     const text = `${own.map((name) => `${name}=1\n`).join('')}NOTE="one\ntwo"\nOTHER: 1\nSLUICE_PORT=2 # or SLUICE_HOST=a\n`

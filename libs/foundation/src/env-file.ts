@@ -13,6 +13,8 @@ export interface EnvFile {
   readonly variables: ReadonlyMap<string, string>
   /** The numbers of the malformed lines that do not name a setting. */
   readonly ignoredLines: readonly number[]
+  /** True for a file that may hide settings, such as an encrypted one. */
+  readonly isBinary: boolean
 }
 
 const ASSIGNMENT = /^[ \t]*(?:export )?([\w.-]+)[ \t]*=[ \t]*(.?)/
@@ -44,7 +46,7 @@ export function readEnvFile(path: string, names: SettingNames, isWanted: (name: 
       ignoredLines.push(index + 1)
   }
   const variables = new Map([...parsed].filter(([name]) => /^[\w.-]+$/.test(name) && isWanted(name)))
-  return { variables, ignoredLines }
+  return { variables, ignoredLines, isBinary: lines.some((line) => line.includes('\0')) }
 }
 
 function read(path: string): Buffer {
@@ -84,9 +86,11 @@ function lineMistake(line: string, names: SettingNames, parsed: EnvFile['variabl
       (name === word && !isAssigned) ||
       // Without the `=`, a key becomes part of the name.
       (word.startsWith(name) && JOINED_KEY.test(word.slice(name.length))) ||
-      (name !== word && code.includes(` ${name}=`)),
+      // Appending to a file without a final line break joins the setting to the last value.
+      (name !== word && (code.includes(` ${name}=`) || code.includes(`${name}=`, code.indexOf('=')))),
   )
   if (misplaced !== undefined) return `write ${misplaced}=value, on a line of its own`
+  if (isAssigned && parsed.get(word) === '') return undefined
   // The further words may be a value, so only a name is quoted.
   const isSplit = !isAssigned && nameMistake(words.trim(), names) !== undefined
   return nameMistake(word, names) ?? (isSplit ? 'the name of a setting has no spaces' : undefined)

@@ -60,7 +60,7 @@ export function loadSettingsFiles(
 ): void {
   for (const path of paths) {
     if (!existsSync(path)) throw new Error(`The settings file ${path} does not exist`)
-    const { notices, failure } = loadEnvFile(path, env)
+    const { notices, failureToStart, failure = failureToStart } = loadEnvFile(path, env)
     for (const text of notices) notice(text)
     if (failure !== undefined) throw new Error(failure)
   }

@@ -6,6 +6,8 @@ export interface EnvFileReport {
   /** Warnings about lines that have no effect on Sluice. */
   readonly notices: readonly string[]
   readonly failure?: string
+  /** A failure only for a command that starts a service, which could lack its access control without the file. */
+  readonly failureToStart?: string
 }
 
 /**
@@ -22,20 +24,26 @@ export function loadEnvFile(path: string, env: NodeJS.ProcessEnv, isShared = fal
     if (stats === undefined) return { notices: [] }
     // It may be a Python virtual environment, or a directory that a container engine created for a missing bind mount.
     if (stats.isDirectory()) return { notices: [`${path} is a directory, so no settings were read from it`] }
-    return { notices: addSettings(path, env, isShared) }
+    return addSettings(path, env, isShared)
   } catch (error) {
     return { notices: [], failure: messageOf(error) }
   }
 }
 
-/** Returns the notices. */
-function addSettings(path: string, env: NodeJS.ProcessEnv, isShared: boolean): readonly string[] {
+function addSettings(path: string, env: NodeJS.ProcessEnv, isShared: boolean): EnvFileReport {
   const all = settingNames()
   const isRead = (name: string): boolean => !isShared || name.startsWith('SLUICE_')
   const isUnread = (name: string): boolean =>
     !isRead(name) && all.known.has(name) && SETTING_PREFIX.test(name) && !COMMON_NAME.test(name)
-  const names = { ...all, known: new Set([...all.known].filter(isRead)) }
-  const { variables, ignoredLines } = readEnvFile(path, names, (name) => isRead(name) || isUnread(name))
+  const names = {
+    known: new Set([...all.known].filter(isRead)),
+    renamed: new Map([...(all.renamed ?? [])].filter(([name]) => isRead(name))),
+  }
+  const { variables, ignoredLines, isBinary } = readEnvFile(
+    path,
+    names,
+    (name) => isRead(name) || isUnread(name),
+  )
   const notices = isShared
     ? []
     : ignoredLines.map((line) => `${path}, line ${line} is ignored: write a setting as NAME=value`)
@@ -46,7 +54,9 @@ function addSettings(path: string, env: NodeJS.ProcessEnv, isShared: boolean): r
     const mistake = unknownSetting(name, all)
     if (mistake !== undefined) notices.push(`${path}: ${mistake}`)
   }
-  return notices
+  return isBinary
+    ? { notices, failureToStart: `${path} is not text. Decrypt it, or save it as UTF-8.` }
+    : { notices }
 }
 
 /** Describes a name that looks like a setting, but is none. */

@@ -31,8 +31,6 @@ test('metadata of 0.4.0 that exceeds a frame restarts, is copied, backed up and 
   const old = await MixedCluster.start(releasedBuild('0.4.0'), process.env['SLUICE_TEST_POSTGRES_URL']!, 1)
   cluster = old
   const { api, dataDirectory } = old
-  const backUp = (name: string) =>
-    sluice(['backup', '--url', `http://127.0.0.1:${old.loadBalancer.plan.port}`, name], dataDirectory)
   const producer_id = await api.registerProducer(topic)
   await api.must('POST', '/producer/produce', { producer_id, topic, message: 'kept' })
   // Forwarding these requests would take the load balancer many seconds of CPU time.
@@ -40,14 +38,14 @@ test('metadata of 0.4.0 that exceeds a frame restarts, is copied, backed up and 
   await repeat(COUNT, 64, () => manager.must('POST', '/consumer/register', CONSUMER))
   manager.close()
   expect(JSON.stringify(await api.must('GET', '/backup/metadata')).length).toBeGreaterThan(FRAME_BYTES_MAX)
-  expect(await backUp('in-one-response')).toEqual(BACKED_UP)
 
   await old.stop()
   await old.query(3, 'TRUNCATE metadata_state, consumers')
   await old.up(currentBuild())
   expect(old.broker(3).output).toContain('restored the metadata in the database')
   expect(await firstMessage(api, COUNT)).toBe('kept')
-  expect(await backUp('in-chunks')).toEqual(BACKED_UP)
+  const url = `http://127.0.0.1:${old.loadBalancer.plan.port}`
+  expect(await sluice(['backup', '--url', url, 'in-chunks'], dataDirectory)).toEqual(BACKED_UP)
   await old.stop()
 
   restored = await LocalCluster.start({

@@ -15,7 +15,7 @@ export const AREAS = {
     'libs/read-manager/test/consume.test.ts',
     'libs/write-manager/test/{retried-requests,unique-jobs}.test.ts',
   ],
-  benchmarks: ['loadtest/test/bench/{bench,smoke}.test.ts'],
+  benchmarks: ['loadtest/test/bench/{bench,smoke-*}.test.ts'],
   browser: ['test/**/*.browser.ts'],
   drivers: [`e2e/test/api/@(${DRIVERS}).test.ts`, 'e2e/test/faults/bank.test.ts'],
   examples: [

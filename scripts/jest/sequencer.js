@@ -3,14 +3,14 @@ import Sequencer from '@jest/test-sequencer'
 /** Slow test files: drills, simulations, and tests that wait for servers or timeouts. */
 const LONG = [
   /e2e\/test\/.+\/(real-input|bank|forced-recovery|documented-examples|backup|mixed-.+|package|docker-image)\.test/,
-  /e2e\/test\/.+\/(drivers|grown-.+|git-install|released-(client|data|examples|guides|outputs)|leaving-readers|requests)\.test/,
-  /e2e\/test\/.+\/(single|test-broker|ageing|large-metadata)\.test/,
+  /e2e\/test\/.+\/(drivers|grown-.+|git-install|released-(backups|client|data|examples|guides|outputs)|leaving-readers|requests)\.test/,
+  /e2e\/test\/.+\/(single|test-broker|ageing|large-metadata|damage-repair|installations|raise-at-start)\.test/,
   /e2e\/test\/.+\/(machines|oversized|http-lists|large-messages)\.test/,
   /e2e\/test\/.+\/(bullmq-on-redis|command-line|inbox|online-backup|operator-commands|upgraded-.+)\.test/,
   /e2e\/test\/simulated\/.+\/(broken-link|kill-leader|many-discards|replay|slow-storage|workers)\.test/,
-  /e2e\/test\/(faults\/lost-database|kafka\/clients|python\/(client|worker-contract))\.test/,
+  /e2e\/test\/(faults\/lost-database|kafka\/(clients|rolling-restarts)|python\/(applications|client|worker-contract))\.test/,
   /\.browser\.ts$/,
-  /(examples\/.+\/(failover|proof)|bench\/bench)\.test/,
+  /(examples\/.+\/(failover|proof)|bench\/(bench|smoke-.))\.test/,
   /(postgres-server|sim|simulation|wal\/crash|wal\/decode|client\/test\/publish|log-server\/test\/http)(\.medium)?\.test/,
 ]
 

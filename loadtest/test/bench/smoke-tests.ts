@@ -7,6 +7,8 @@ import { SMOKE_RUNS, type SmokeRun } from './smoke-runs.js'
 
 const PROGRAM = fileURLToPath(new URL('../../dist/main.js', import.meta.url))
 const RUN_MS_MAX = 600_000
+/** One file would be longer than a whole stage of the release check. */
+const PARTS = ['a', 'b', 'c', 'd'] as const
 /** The program that has Celery. */
 const PYTHON = process.env['SLUICE_TEST_CELERY_PYTHON'] ?? 'python3'
 
@@ -26,12 +28,16 @@ async function failureOf(name: string, run: SmokeRun): Promise<string | undefine
   })
 }
 
-test.each(
-  Object.entries(SMOKE_RUNS).flatMap(([name, runs]) => runs.map((run, i) => [name, i + 1, run] as const)),
-)(
-  'the benchmark %s passes its checks of correctness in smoke run %i',
-  async (name, _, run) => {
-    expect(await failureOf(name, run)).toBeUndefined()
-  },
-  RUN_MS_MAX + 120_000,
-)
+/** Declares the tests of `smoke-<part>.test.ts`. The parts take the runs in turn. */
+export function testSmokeRuns(part: (typeof PARTS)[number]): void {
+  const all = Object.entries(SMOKE_RUNS).flatMap(([name, runs]) =>
+    runs.map((run, i) => [name, i + 1, run] as const),
+  )
+  test.each(all.filter((_, at) => PARTS[at % PARTS.length] === part))(
+    'the benchmark %s passes its checks of correctness in smoke run %i',
+    async (name, _, run) => {
+      expect(await failureOf(name, run)).toBeUndefined()
+    },
+    RUN_MS_MAX + 120_000,
+  )
+}

@@ -1,0 +1,3 @@
+import { testSmokeRuns } from './smoke-tests.js'
+
+testSmokeRuns('d')

@@ -4,7 +4,7 @@
  *     node scripts/pack-build.js <commit> e2e/fixtures/sluice-<its version>.tgz
  *
  * The archive holds only Sluice's code and migrations, without source maps or types. Dependencies come from
- * node_modules. It also holds the Python client, with its tests and the API description that they read.
+ * node_modules. It also holds the Python client, with its tests and the files that they read.
  * The output is reproducible: the same commit gives the same bytes.
  */
 import {
@@ -55,6 +55,6 @@ function collect(sources, into) {
   cpSync(join(sources, 'package.json'), join(into, 'package.json'))
   // Versions before 0.6.0 have no Python client.
   if (existsSync(join(sources, 'clients/python')))
-    for (const part of ['clients/python', 'docs/openapi.json'])
-      cpSync(join(sources, part), join(into, part), { recursive: true })
+    for (const part of ['clients/python', 'docs/openapi.json', 'libs/contracts/test/job-ids.json'])
+      if (existsSync(join(sources, part))) cpSync(join(sources, part), join(into, part), { recursive: true })
 }

@@ -180,6 +180,7 @@ function openDatabaseWatch({
     replicas: () => replicas.values(),
     probe: () => latencyMeters.database.measure(() => stores.probe()),
     appliedIndexes: () => stores.partitions.appliedIndexes(),
+    checkStateRows: (groupIds) => stores.partitions.checkStateRows(groupIds),
     mayBeOff: config.databaseMayBeOff,
     repairSchema: () => stores.repairSchema(),
     lost: reopen,

@@ -195,9 +195,13 @@ test('a job whose outcome an incomplete backup lacks is unknown, and the others 
   expect(await states()).toEqual(['unknown', 'retrying', 'cancelled'])
 })
 
-test('the only replica repairs an outdated state row from memory', async () => {
+test.each([
+  ['a flush', 0],
+  ['the periodic check', 3000],
+])('the only replica repairs an outdated state row from memory, which %s has found', async (_, idleMs) => {
   await start(1)
   lose('partition_state')
+  await delay(idleMs)
   await client.publish('orders', 'later')
   await untilHealth('were repaired')
   await cluster.whileDown(leader, () => Promise.resolve())

@@ -1,5 +1,5 @@
 import { messageOf, systemClock } from '@sluice/foundation'
-import { appliedChecksumOf, type DatabaseProbe } from '@sluice/persistence'
+import { appliedChecksumOf, type DatabaseProbe, isDamage } from '@sluice/persistence'
 import type { Logger } from 'pino'
 import type { MetadataFlusher } from '../metadata/metadata-flusher.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
@@ -8,6 +8,8 @@ export interface DatabaseWatchParts {
   readonly replicas: () => Iterable<PartitionReplica>
   /** Returns each partition's applied index in the database, by Raft group id. */
   readonly appliedIndexes: () => Promise<ReadonlyMap<number, number>>
+  /** Throws damage, and reports it for repair, if a row with an applied index differs from its proof. */
+  readonly checkStateRows: (raftGroupIds: readonly number[]) => Promise<void>
   /** Much cheaper than `appliedIndexes`. */
   readonly probe: () => Promise<DatabaseProbe>
   readonly mayBeOff: readonly string[]
@@ -121,9 +123,23 @@ export class DatabaseWatch {
     // Read before the query, because the query need not see flushes that are confirmed after it starts.
     const confirmed = Array.from(replicas(), (replica) => ({ replica, index: replica.flushedIndex }))
     const stored = await appliedIndexes()
-    for (const { replica, index } of confirmed)
-      if ((stored.get(replica.info.groupId) ?? 0) < index) lost(replica)
+    const outdated = confirmed.flatMap(({ replica, index }) =>
+      (stored.get(replica.info.groupId) ?? 0) < index ? replica : [],
+    )
+    // A damaged row is left to the repair, because a replica's memory may have the only copy of its state.
+    if (outdated.length > 0 && !(await this.#hasDamagedRow(outdated)))
+      for (const replica of outdated) lost(replica)
     for (const raftGroupId of stored.keys()) removeIfDeleted(raftGroupId)
+  }
+
+  async #hasDamagedRow(replicas: readonly PartitionReplica[]): Promise<boolean> {
+    try {
+      await this.#parts.checkStateRows(replicas.map(({ info }) => info.groupId))
+      return false
+    } catch (error) {
+      if (isDamage(error)) return true
+      throw error
+    }
   }
 
   async #failed(err: unknown): Promise<void> {

@@ -19,6 +19,7 @@ function start(parts: Partial<DatabaseWatchParts>): DatabaseWatch {
   const watch = new DatabaseWatch({
     replicas: () => [],
     appliedIndexes: () => Promise.resolve(new Map()),
+    checkStateRows: () => Promise.resolve(),
     probe: () => probed({}),
     mayBeOff: [],
     repairSchema: () => Promise.resolve(),

@@ -55,6 +55,11 @@ export class PartitionStore {
     return new Map(rows.map((row) => [row.group_id, row.applied_index]))
   }
 
+  /** Checks the rows that `appliedIndexes` reads against their proofs. @throws damage */
+  checkStateRows(groupIds: readonly number[]): Promise<void> {
+    return checkRows(this.#db, 'partition_state', { scopes: groupIds })
+  }
+
   async newestTimestamps(): Promise<ReadonlyMap<number, number>> {
     const rows = await this.#db
       .selectFrom('partition_state')

@@ -35,6 +35,8 @@ export function memoryPartitions(transact: Transact, clock: Clock): Stores['part
     )
   return {
     appliedIndexes: () => column('applied_index'),
+    checkStateRows: (scopes) =>
+      transact(({ tables }) => checkProofs(tables, { tables: ['partition_state'], scopes })),
     newestTimestamps: () => column('latest_timestamp'),
     load: (groupId) => transact(({ tables }) => loadAll(tables, [groupId], clock, () => true).get(groupId)),
     loadCopies: (groupIds) => transact(({ tables }) => loadAll(tables, groupIds, clock, () => true)),

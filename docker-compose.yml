@@ -89,11 +89,12 @@ x-cluster: &cluster
   SLUICE_PRODUCE_TIMEOUT_MS: ${SLUICE_PRODUCE_TIMEOUT_MS:-}
   SLUICE_CONSUME_TIMEOUT_MS: ${SLUICE_CONSUME_TIMEOUT_MS:-}
   SLUICE_PARTITION_TIMEOUT_MS: ${SLUICE_PARTITION_TIMEOUT_MS:-}
-  # These are not settings. A process that receives one fails, and names the setting to use.
+  # These are not settings. A process that receives one fails, and says what to do.
   SLUICE_TLS_PLAIN:
   SLUICE_ANSWER_BYTES_MAX:
   SLUICE_PARTITION_PATIENCE_MS:
   LOAD_BALANCER_ANSWER_BYTES_MAX:
+  READ_MANAGER_TOLERATE_MAINTENANCE:
   # Node and OpenTelemetry read these. Compose passes a name without a value only if it is set.
   NODE_EXTRA_CA_CERTS:
   OTEL_EXPORTER_OTLP_ENDPOINT:
@@ -185,7 +186,6 @@ x-manager: &manager
   SLUICE_PARTITION_QUEUE_BYTES_MAX: ${SLUICE_PARTITION_QUEUE_BYTES_MAX:-}
   SLUICE_QUEUE_BYTES_MAX: ${SLUICE_QUEUE_BYTES_MAX:-}
   READ_MANAGER_EXPECT_FAULT_TOLERANCE: ${READ_MANAGER_EXPECT_FAULT_TOLERANCE:-}
-  READ_MANAGER_TOLERATE_MAINTENANCE: ${READ_MANAGER_TOLERATE_MAINTENANCE:-}
 
 # Each program gets flags for V8's garbage collector, unless SLUICE_TUNE_V8 is false.
 x-start-broker: &start-broker |

@@ -69,6 +69,7 @@ describe('a settings file', () => {
     ['SLUICE_ADMINKEYS=%', 'did you mean SLUICE_ADMIN_KEY?'],
     ['SLUICE_PROT=1', 'did you mean SLUICE_PORT?'],
     ['SLUICE_TLS_PLAIN=taken', 'did you mean SLUICE_TLS_OPTIONAL?'],
+    ['READ_MANAGER_TOLERATE_MAINTENANCE=false', 'it is always on; remove it'],
     ['SLUICE_ADMIN_KEY=“%”', 'typographic quotes'],
     ['SLUICE_ADMIN_KEY = ‘%’ # new', 'typographic quotes'],
     ['SLUICE_ADMIN_KEY="%', 'is not closed'],

@@ -48,7 +48,7 @@ let unannouncedId: number | undefined
 const stop = new AbortController()
 beforeAll(async () => {
   cluster = await LocalCluster.start({
-    env: { ...FAULT_SETTINGS, READ_MANAGER_TOLERATE_MAINTENANCE: 'true' },
+    env: FAULT_SETTINGS,
   })
 })
 afterAll(() => {

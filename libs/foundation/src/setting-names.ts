@@ -6,12 +6,15 @@ export interface SettingNames {
   readonly known: ReadonlySet<string>
   /** What replaces each name that is no longer a setting. */
   readonly renamed?: ReadonlyMap<string, string>
+  /** Former switches whose effect now always applies. */
+  readonly alwaysOn?: ReadonlySet<string>
 }
 
 /** Says which setting a misspelt or former name stands for. Returns `undefined` for a setting, and for any other name. */
-export function nameMistake(name: string, { known, renamed }: SettingNames): string | undefined {
+export function nameMistake(name: string, { known, renamed, alwaysOn }: SettingNames): string | undefined {
   if (known.has(name)) return undefined
   const written = name.toUpperCase().replaceAll(/[\s.-]+/g, '_')
+  if (alwaysOn?.has(written)) return `${name} is no longer a setting, because it is always on; remove it`
   const meant =
     renamed?.get(written) ??
     [...known]

@@ -149,7 +149,7 @@ describe('the number of moves in flight', () => {
       kind: 'start-plan',
       at: AT,
       reason: 'asked-for',
-      ...planLimits({ bySize: false, movesAtOnce }),
+      ...planLimits({ movesAtOnce }),
       moves,
     })
     expect(new Set(cluster.waves())).toEqual(new Set([movesAtOnce]))

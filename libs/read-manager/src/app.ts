@@ -125,8 +125,8 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
   const namesakes = new KafkaNamesakes(shared)
   const takeovers = new GroupTakeovers({ ...shared, offsets })
   const groups = new ConsumerGroups({ ...shared, offsets, namesakes, takeovers, members })
-  const { expectsFaultTolerance, toleratesMaintenance } = config
-  const stats = new ClusterStats({ ...shared, expectsFaultTolerance, toleratesMaintenance, processes })
+  const { expectsFaultTolerance } = config
+  const stats = new ClusterStats({ ...shared, expectsFaultTolerance, processes })
   describeHealth(metrics, () => stats.health())
   closers.add('statistics', () => stats.close())
   const guarded = new GuardedStreams(access)

@@ -16,8 +16,6 @@ export interface ReadManagerConfig extends ManagerConfig {
   readonly responseBytesMax: number
   /** Makes it a problem if the cluster cannot survive the loss of one machine. */
   readonly expectsFaultTolerance: boolean
-  /** Makes it no error that a broker stops or catches up during maintenance. */
-  readonly toleratesMaintenance: boolean
 }
 
 const KIB = 1024
@@ -44,8 +42,6 @@ export function readReadManagerConfig(env: NodeJS.ProcessEnv): ReadManagerConfig
     }),
     expectsFaultTolerance:
       reader.choice('READ_MANAGER_EXPECT_FAULT_TOLERANCE', ['false', 'true'], 'false') === 'true',
-    toleratesMaintenance:
-      reader.choice('READ_MANAGER_TOLERATE_MAINTENANCE', ['false', 'true'], 'false') === 'true',
   }
   checkLogLevel(reader)
   readV8Tuning(reader)

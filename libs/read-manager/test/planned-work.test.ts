@@ -56,14 +56,14 @@ beforeEach(() => {
   apply({ kind: 'create-topic', at: 1, topic: 'jobs', partitions: 2 })
   elapsedMs = 0
   onFirstBroker(leading)
-  stats = statsWith({ toleratesMaintenance: true })
+  stats = newStats()
 })
 
 afterEach(() => {
   jest.restoreAllMocks()
 })
 
-function statsWith(settings: { readonly toleratesMaintenance: boolean }): ClusterStats {
+function newStats(): ClusterStats {
   return new ClusterStats({
     metadata: {
       state,
@@ -79,7 +79,6 @@ function statsWith(settings: { readonly toleratesMaintenance: boolean }): Cluste
     delay: (ms) => Promise.resolve(void (elapsedMs += ms)),
     logger,
     expectsFaultTolerance: false,
-    ...settings,
   })
 }
 
@@ -154,16 +153,14 @@ describe('after its maintenance, a broker', () => {
   })
 
   test.each([
-    [5 * MINUTE_MS - 1, true, []],
-    [5 * MINUTE_MS, true, ['error broker_out_of_sync']],
-    [0, false, ['error broker_out_of_sync']],
+    [5 * MINUTE_MS - 1, []],
+    [5 * MINUTE_MS, ['error broker_out_of_sync']],
   ])(
-    'that is out of sync %i ms later, with tolerated maintenance %s, has the errors %j',
-    async (agoMs, toleratesMaintenance, errors) => {
+    'that is out of sync %i ms later has the errors %j',
+    async (agoMs, errors) => {
       setState(3, 'maintenance', 10 * MINUTE_MS)
       setState(3, 'active', agoMs)
       onFirstBroker(() => leading([1, 2], [3]))
-      stats = statsWith({ toleratesMaintenance })
       jest.spyOn(History.prototype, 'outOfSync', 'get').mockReturnValue([3])
       expect((await findings()).filter((one) => one.startsWith('error'))).toEqual(errors)
     },

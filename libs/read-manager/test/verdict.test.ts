@@ -108,7 +108,6 @@ function health(leader: Partial<BrokerStats> = {}, conditions: Conditions = {}):
     delay: (ms) => Promise.resolve(void (elapsedMs += ms)),
     logger,
     expectsFaultTolerance: conditions.expectsFaultTolerance ?? false,
-    toleratesMaintenance: false,
   }).health()
 }
 

@@ -14,6 +14,8 @@ const RENAMED = new Map([
   ['SLUICE_TLS_PLAIN', 'SLUICE_TLS_OPTIONAL'],
 ])
 
+const ALWAYS_ON = new Set(['READ_MANAGER_TOLERATE_MAINTENANCE'])
+
 export const SETTING_PREFIX = /^(SLUICE|BROKER|WRITE_MANAGER|READ_MANAGER|LOAD_BALANCER)_/
 /** Names that an application may also use for its own purposes. */
 export const COMMON_NAME = /^(?!SLUICE_).*_(HOST|PORT|URL|ID)S?$/
@@ -26,7 +28,7 @@ export function settingNames(): SettingNames {
   const inline = files
     .map((name) => [name.slice(0, -FILE_SUFFIX.length), name] as const)
     .filter(([name]) => !known.has(name))
-  return { known, renamed: new Map([...RENAMED, ...inline]) }
+  return { known, renamed: new Map([...RENAMED, ...inline]), alwaysOn: ALWAYS_ON }
 }
 
 /** @throws ConfigError if a variable is a misspelt or former setting, which would have no effect */

@@ -75,8 +75,8 @@ describe('POST /rebalance', () => {
   })
 
   test.each([
-    [{}, undefined],
-    [{ by_size: true }, 32 * 1024 * 1024],
+    [{ moves_at_once: 4 }, undefined],
+    [{}, 32 * 1024 * 1024],
   ])('with %j limits the bytes in flight to %s', async (body, bytes) => {
     await lopsided()
     await running.request('POST', '/rebalance', body)
@@ -87,7 +87,7 @@ describe('POST /rebalance', () => {
     ['moves_at_once', { moves_at_once: 0 }],
     ['move_timeout_ms', { move_timeout_ms: 'soon' }],
     ['dry_run', { dry_run: 'perhaps' }],
-    ['by_size', { by_size: true, moves_at_once: 4 }],
+    ['by_size', { by_size: true }],
     ['speed', { speed: 1 }],
   ])('with a bad %s is rejected', async (field, body) => {
     expect(await running.request('POST', '/rebalance', body)).toMatchObject({

@@ -12,9 +12,8 @@ type Overview = ResponseOf<'getOverview'>
 const RESTARTS = 10
 const POLL_MS = 40
 
-const TOLERANT = { READ_MANAGER_TOLERATE_MAINTENANCE: 'true' }
 
-const startCluster = useClusterPerTest({ env: TOLERANT })
+const startCluster = useClusterPerTest()
 
 const overview = async (): Promise<Overview> => (await sluice.request('GET', '/overview')) as Overview
 const findingsOf = ({ problems }: Overview): string[] =>
@@ -67,16 +66,8 @@ test('ten rolling restarts under load show no error and no unknown verdict', asy
   expect((await checkLoad(load)).faults).toEqual([])
 })
 
-test('by default, a stopped broker is an error even in maintenance', async () => {
-  await startCluster({ env: {} })
-  await sluice.createTopic('jobs', { partitions: 3 })
-  await moveLeaderships(2, true)
-  await cluster.simulated.brokers[1]!.stop()
-  expect(findingsOf(await overview())).toEqual(['error broker_down', 'warning under_replicated'])
-})
-
 test('a broker that stays down in maintenance is a warning until it is dead', async () => {
-  await startCluster({ env: { ...TOLERANT, SLUICE_DEAD_AFTER_MS: '20000' } })
+  await startCluster({ env: { SLUICE_DEAD_AFTER_MS: '20000' } })
   await sluice.createTopic('jobs', { partitions: 3 })
   await moveLeaderships(2, true)
   await cluster.simulated.brokers[1]!.stop()

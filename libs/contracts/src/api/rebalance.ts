@@ -1,4 +1,3 @@
-import { BrokerError } from '@sluice/domain'
 import Type from 'typebox'
 import { optional, withDefault } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
@@ -11,7 +10,6 @@ import { planTotals, replicaMove } from './shared/rebalance-plan.js'
 export interface RebalanceRequest {
   readonly dryRun: boolean
   readonly movesAtOnce: number | undefined
-  readonly bySize: boolean
   readonly moveTimeoutMs: number | undefined
 }
 
@@ -31,12 +29,7 @@ export const rebalance = defineOperation({
         dry_run: withDefault(BOOLEAN, false, 'Returns the plan without starting it.'),
         moves_at_once: optional(
           integer({ min: 1, max: 64 }),
-          'Maximum number of concurrent replica moves. The default is 4.',
-        ),
-        by_size: withDefault(
-          BOOLEAN,
-          false,
-          'Limits the bytes in flight instead of the number of moves, so that 4 large partitions move at a time, or up to 256 small ones. It excludes `moves_at_once`.',
+          'Maximum number of concurrent replica moves, whatever their size. By default, 4 large partitions move at a time, or up to 256 small ones.',
         ),
         move_timeout_ms: optional(
           integer({ min: 1000, max: 86_400_000 }),
@@ -45,18 +38,11 @@ export const rebalance = defineOperation({
       },
       input: ({ query, body }) => mergedFields(query, body),
     },
-    (values): RebalanceRequest => {
-      if (values.by_size && values.moves_at_once !== undefined)
-        throw new BrokerError('INVALID_REQUEST', 'by_size cannot be combined with moves_at_once', {
-          field: 'by_size',
-        })
-      return {
-        dryRun: values.dry_run,
-        movesAtOnce: values.moves_at_once,
-        bySize: values.by_size,
-        moveTimeoutMs: values.move_timeout_ms,
-      }
-    },
+    (values): RebalanceRequest => ({
+ dryRun: values.dry_run,
+ movesAtOnce: values.moves_at_once,
+ moveTimeoutMs: values.move_timeout_ms,
+ }),
   ),
   response: Success({
     rebalance_id: Type.Optional(Positive('Id of the plan. Absent in a dry run.')),

@@ -252,7 +252,7 @@ function startOf(
   const moves = feasibleOrders(state, goal, view)
   if (moves.length === 0) return undefined
   const about = brokerId === undefined ? {} : { brokerId }
-  const limits = planLimits({ bySize: true })
+  const limits = planLimits({})
   return { kind: 'start-plan', at: view.now, reason, ...about, ...limits, moves }
 }
 

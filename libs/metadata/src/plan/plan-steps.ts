@@ -41,14 +41,14 @@ export interface PlanFront {
   readonly recentCount: number
 }
 
-/** Returns the limits of a new plan. */
+/** Returns the limits of a new plan. It limits the bytes in flight, unless an operator has chosen the number of moves. */
 export function planLimits(chosen: {
-  readonly bySize: boolean
   readonly movesAtOnce?: number | undefined
   readonly moveTimeoutMs?: number | undefined
 }): PlanLimits {
-  const { bySize, movesAtOnce = LARGE_MOVES_AT_ONCE, moveTimeoutMs = MOVE_TIMEOUT_MS } = chosen
-  return { movesAtOnce, ...(bySize && { bytesAtOnce: BYTES_AT_ONCE }), moveTimeoutMs }
+  const { movesAtOnce, moveTimeoutMs = MOVE_TIMEOUT_MS } = chosen
+  if (movesAtOnce !== undefined) return { movesAtOnce, moveTimeoutMs }
+  return { movesAtOnce: LARGE_MOVES_AT_ONCE, bytesAtOnce: BYTES_AT_ONCE, moveTimeoutMs }
 }
 
 /**

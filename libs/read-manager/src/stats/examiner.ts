@@ -51,7 +51,6 @@ export interface ExaminerParts {
   readonly activity: Pick<ActivityReporter, 'lastSeen'>
   readonly clock: Clock
   readonly expectsFaultTolerance: boolean
-  readonly toleratesMaintenance: boolean
   readonly processes?: Pick<ProcessReports, 'current'>
 }
 
@@ -170,10 +169,9 @@ export class Examiner {
       ...reportsOf(snapshot).flatMap(({ stats }) => stats.certificates ?? []),
       ...(this.#parts.processes?.current ?? []),
     ]
-    const { toleratesMaintenance } = this.#parts
     const ofBrokers = withBrokenLinks(snapshot, brokerProblems(snapshot))
     const problems = [
-      ...(toleratesMaintenance && isRefreshed ? withPlannedStops(state, ofBrokers) : ofBrokers),
+      ...(isRefreshed ? withPlannedStops(state, ofBrokers) : ofBrokers),
       ...longMaintenance(snapshot),
       ...slowStorage(snapshot),
       ...rolledBackDatabases(snapshot),
@@ -203,13 +201,13 @@ export class Examiner {
       ...groups.toSorted((a, b) => liveLag(b) - liveLag(a)).flatMap(({ problem }) => problem ?? []),
     ]
     const outOfSync = this.#history.outOfSync.filter(
-      (id) => !(toleratesMaintenance && isInOrAfterMaintenance(snapshot, id)),
+      (id) => !isInOrAfterMaintenance(snapshot, id),
     )
     problems.push(...outOfSyncProblems(snapshot, outOfSync, problems))
     const unchecked = [...gapsOf(snapshot)]
     for (const [id, clock] of clocks)
       // A broker in maintenance may have stopped since it reported its statistics.
-      if (clock === undefined && !(toleratesMaintenance && state.broker(id)?.state === 'maintenance'))
+      if (clock === undefined && state.broker(id)?.state !== 'maintenance')
         unchecked.push(`Broker ${id} did not report its clock.`)
     if (!isRefreshed) unchecked.push('The metadata leader did not respond.')
     const undecided = groups.find(({ isUndecided }) => isUndecided)

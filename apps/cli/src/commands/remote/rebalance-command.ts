@@ -16,7 +16,6 @@ import { jsonText } from '../../terminal/printable.js'
 
 interface RebalanceFlags {
   readonly dryRun?: true
-  readonly bySize?: true
   readonly cancel?: true
 }
 
@@ -28,23 +27,19 @@ export function addRebalanceCommand(program: Command, context: OperatorContext):
       'spread replicas and leaders evenly over the brokers, and show the progress; the rebalance continues after Ctrl-C',
     )
     .option('--dry-run', 'show the planned moves without changing anything')
-    .option('--by-size', 'move up to 256 small partitions at a time instead of 4')
     .addOption(
       new Option(
         '--cancel',
         'cancel the running rebalance; a broker that was being removed stays in the cluster',
-      ).conflicts(['dryRun', 'bySize']),
+      ).conflicts('dryRun'),
     )
-  remoteCommand<RebalanceFlags>(rebalance, context, async (sluice, { dryRun, bySize, cancel, json }) => {
+  remoteCommand<RebalanceFlags>(rebalance, context, async (sluice, { dryRun, cancel, json }) => {
     if (cancel === true) {
       const plan = (await sluice.request('DELETE', '/rebalance')) as unknown as Plan
       say(json === true ? jsonText(plan) : `Plan ${plan.rebalance_id} is cancelled.`)
       return
     }
-    const begun = (await sluice.request('POST', '/rebalance', {
-      dry_run: dryRun === true,
-      ...(bySize && { by_size: true }),
-    })) as unknown as Plan
+    const begun = (await sluice.request('POST', '/rebalance', { dry_run: dryRun === true })) as unknown as Plan
     if (json !== true) {
       for (const line of moveLines(begun.moves)) say(line)
       say(summaryOf(begun, dryRun === true))

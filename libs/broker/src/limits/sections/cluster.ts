@@ -69,7 +69,7 @@ export const CLUSTER: readonly Limit[] = [
   },
   {
     what: 'Replica moves in flight',
-    max: '4 of any size, or `moves_at_once`; in an automatic plan or with `by_size`, up to 256 with 32 MiB together',
+    max: '4 of any size, or up to 256 with 32 MiB together; `moves_at_once` sets a number instead',
     removedBy: 'The end of a move',
     atLimit: 'The next move waits.',
   },

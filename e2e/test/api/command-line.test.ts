@@ -372,15 +372,16 @@ test('a group resumes at its position, and can be described, moved, paused and d
   expect(rejected).toMatchObject({ code: 1, errors: 'an offset refers to one partition: add --partition\n' })
   await respond('sluice group seek billing --to 1 --partition 1')
   expect(await respond('sluice consume jobs --group billing --count 1')).toBe('b\n')
-  expect((await type('sluice consume jobs --group billing --from earliest')).errors).toContain(
+  expect((await type('sluice consume jobs --group billing --count 1 --from earliest')).errors).toContain(
     'already has offsets in jobs',
   )
 
   await respond('sluice group pause billing')
-  expect(await respond('sluice consume jobs --group billing --no-follow')).toBe('')
+  expect(await respond('sluice consume jobs --group billing --no-follow --ack-on-write')).toBe('')
   await respond('sluice group resume billing')
-  expect(await respond('sluice consume jobs --group billing --no-follow')).toBe('c\nd\n')
-  await respond('sluice group delete billing')
+  expect(await respond('sluice consume jobs --group billing --no-follow >rest && cat rest')).toBe('c\nd\n')
+  expect((await type('sluice group delete billing')).errors).toContain('pass --topic or --all-topics')
+  await respond('sluice group delete billing --topic jobs')
   expect(await type('sluice group describe billing')).toMatchObject({
     code: 1,
     errors: 'no topic has a group billing\n',
@@ -393,7 +394,18 @@ test('consume joins with the settings of the group, and uses up no attempt of wh
   await cluster.api.must('POST', '/consumer/register', registration)
   for (const letter of 'abc')
     expect(await respond('sluice consume letters --group once --count 1')).toBe(`${letter}\n`)
-  expect(await respond('sluice consume letters --group once --no-follow')).toBe('d\ne\n')
+  expect(await respond('sluice consume letters --group once --no-follow --ack-on-write')).toBe('d\ne\n')
+})
+
+test.each([
+  ['consume piped --group workers | head -1', 'pass --count'],
+  ['consume piped --group workers --no-follow', 'pass --count'],
+  ['consume piped --ack-on-write', 'needs --group'],
+  ['forward piped --to http://127.0.0.1:1/', 'pass --group'],
+])('sluice %s fails before it joins a group', async (line, advice) => {
+  await respond('sluice produce piped a b c')
+  expect(await type(`sluice ${line}`)).toMatchObject({ out: '', errors: expect.stringContaining(advice) })
+  expect(await respond('sluice group list')).not.toContain('piped')
 })
 
 test('consumers without a group are managed by id, and a cluster is benchmarked', async () => {

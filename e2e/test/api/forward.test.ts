@@ -54,7 +54,8 @@ afterAll(async () => {
 })
 
 function forward(topic: string, args: readonly string[], env: NodeJS.ProcessEnv = {}): ForwardProcess {
-  const forwarder = new ForwardProcess(topic, args, { ...clusterEnv, ...env })
+  const group = args.includes('--group') ? [] : ['--group', 'workers']
+  const forwarder = new ForwardProcess(topic, [...group, ...args], { ...clusterEnv, ...env })
   closers.push(() => forwarder.stop('SIGKILL'))
   return forwarder
 }
@@ -625,15 +626,14 @@ test('a recreated topic has new webhook ids', async () => {
   expect(new Set(ids).size).toBe(2)
 })
 
-test('a forwarder warns of the default group, and says when it is replaced', async () => {
+test('a forwarder says when it is replaced', async () => {
   await fill('shared', numbered(1))
   const { url } = await serve()
   const explicit = forward('shared', ['--to', url, '--group', 'workers'])
   await finished(explicit, 'shared', 1)
-  await forward('shared', ['--to', url]).logged('joins the existing group workers')
   forward('shared', ['--to', url, '--group', 'next', '--from', 'group:workers'])
-  await explicit.logged('Group workers was replaced by next')
-  expect(explicit.output).not.toContain('Warning')
+  await explicit.logged('was replaced')
+  expect(explicit.output).toContain('Group workers was replaced by next')
 })
 
 test.each([

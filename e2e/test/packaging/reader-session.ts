@@ -139,7 +139,10 @@ export class ReaderSession {
     const file = /^node ([\w-]+\.mjs)$/.exec(command)?.[1]
     if (file !== undefined) return this.#runFile(file, shown)
     const actual = this.#withIds(this.#withPorts(this.#withPid(command)))
-    const { stdout } = await this.#runShell(actual, '-e', '-o', 'pipefail')
+    // A file stands in for the reader's terminal, because some commands reject a pipe.
+    const screen = path.join(this.#folder, '.screen')
+    await this.#runShell(`exec >"${screen}"\n${actual}`, '-e', '-o', 'pipefail')
+    const stdout = readFileSync(screen, 'utf8')
     this.#printed += stdout
     this.#shown += `${shown.join('\n')}\n`
     // curl exits with 0 even when the API responds with an error.

@@ -310,6 +310,10 @@ test('a deletion in several topics that fails half way reports each', async () =
   await replace('second', 'a', 'a', 'shared')
   expect(await runSluice(['group', 'delete', 'shared'], cluster)).toEqual({
     code: 1,
+    output: expect.stringContaining('pass --topic or --all-topics; group shared consumes first, second, third'),
+  })
+  expect(await runSluice(['group', 'delete', 'shared', '--all-topics'], cluster)).toEqual({
+    code: 1,
     output: expect.stringMatching(
       /^Group shared is deleted in first.\nsecond: Failed: .*\nthird: Not attempted/,
     ),

@@ -169,7 +169,7 @@ describe('a cluster of three brokers', () => {
     const seek = async (place: object) =>
       (await api.raw('POST', '/kafka-groups/twin/seek', JSON.stringify({ topic, ...place }))).body
     expect(await seek({ to: 'earliest' })).toMatchObject({ code: 'GROUP_NOT_EMPTY' })
-    expect(await run('group', 'delete', topic, '--protocol', 'kafka')).toContain('has members')
+    expect(await run('group', 'delete', topic, '--all-topics', '--protocol', 'kafka')).toContain('has members')
 
     await consumer.disconnect()
     expect(await seek({ partition: 1, offset: 4 })).toMatchObject({ code: 'OFFSET_OUT_OF_RANGE' })
@@ -183,9 +183,9 @@ describe('a cluster of three brokers', () => {
     }
     await run('group', 'seek', topic, '--protocol', 'kafka', '--partition', '1', '--to', '2')
     expect(await api.must('GET', '/groups/twin')).toMatchObject({ topics: [{ lag: 3 }] })
-    expect(await run('group', 'delete', topic)).toContain('--protocol kafka')
+    expect(await run('group', 'delete', topic, '--all-topics')).toContain('--protocol kafka')
     expect(await committed(admin, topic, topic)).toEqual([2, 0])
-    expect(await run('group', 'delete', topic)).toContain('Kafka group twin is deleted')
+    expect(await run('group', 'delete', topic, '--all-topics')).toContain('Kafka group twin is deleted')
     expect(await committed(admin, topic, topic)).toEqual([-1, -1])
   })
 

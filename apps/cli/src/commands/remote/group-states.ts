@@ -1,7 +1,6 @@
 import type { Sluice } from '@sluice/client'
 import { messageOf } from '@sluice/foundation'
-import type { Command } from 'commander'
-import { confirmDeletion } from './group-deletion.js'
+import { type Command, Option } from 'commander'
 import {
   groupTarget,
   KAFKA_UNCHANGED,
@@ -27,14 +26,14 @@ const ACTIONS = {
     done: 'active',
   },
   delete: {
-    what: 'delete a group and its offsets, by default in every topic that has a group with this name',
+    what: 'delete a group and its offsets, in one topic or in all',
     path: 'deregister',
     done: 'deleted',
   },
 }
 
 type Verb = keyof typeof ACTIONS
-type StateFlags = RemoteFlags & TargetFlags & { readonly discardJobs?: true }
+type StateFlags = RemoteFlags & TargetFlags & { readonly discardJobs?: true; readonly allTopics?: true }
 
 interface TopicResult {
   readonly topic: string
@@ -47,7 +46,7 @@ export function addStateCommands(group: Command, context: MessageContext): void 
   for (const verb of Object.keys(ACTIONS) as Verb[]) {
     const command = withTopic(group.command(verb).description(ACTIONS[verb].what))
     if (verb === 'delete')
-      withProtocol(command).option(
+      withProtocol(command).addOption(new Option('--all-topics', 'delete the group in every topic that has one with this name').conflicts('topic')).option(
         '--discard-jobs',
         'delete a replaced group even if it has jobs that no new group has taken over',
       )
@@ -56,8 +55,11 @@ export function addStateCommands(group: Command, context: MessageContext): void 
       if (isKafka && verb !== 'delete')
         throw new Error(`${name} is a Kafka group, which only its own clients can ${verb}`)
       const topics = subscriptions.map((one) => one.topic_name)
-      if (verb === 'delete' && !isKafka && flags.json !== true)
-        await confirmDeletion(name, topics, context.process)
+      // A name is unique only within a topic, so the groups may belong to different applications.
+      if (verb === 'delete' && flags.topic === undefined && flags.allTopics !== true)
+        throw new Error(
+          `nothing was deleted: pass --topic or --all-topics; group ${name} consumes ${topics.join(', ') || 'no topic'}`,
+        )
       const query = flags.topic === undefined ? '' : `?topic_name=${encodeURIComponent(flags.topic)}`
       if (isKafka) await sluice.request('DELETE', kafkaPathOf(name) + query)
       const results = isKafka

@@ -25,7 +25,7 @@ interface GroupTarget {
 export function withTopic(command: Command): Command {
   return command
     .argument('<group>')
-    .option('--topic <name>', 'apply only to this topic, if the group consumes several')
+    .option('--topic <name>', 'apply only to this topic')
 }
 
 export function kafkaPathOf(group: string): string {

@@ -1,5 +1,6 @@
 import { spawn } from 'node:child_process'
 import { fstatSync } from 'node:fs'
+import { Socket } from 'node:net'
 import type { Message, Sluice, SubscribeOptions } from '@sluice/client'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { filterOption } from '../filter-option.js'
@@ -18,6 +19,7 @@ interface ConsumeFlags extends RemoteFlags {
   readonly count: number
   readonly follow: boolean
   readonly group?: string
+  readonly ackOnWrite?: true
   readonly order?: 'time' | 'key' | 'fair'
   readonly filter?: SubscribeOptions['filter']
   readonly format?: { readonly render: MessageFormat; readonly hasPriority: boolean }
@@ -56,6 +58,10 @@ export function addConsumeCommand(program: Command, context: MessageContext): vo
       '--group <name>',
       'consume as a member of this consumer group, which keeps its offsets after the command exits',
     )
+    .option(
+      '--ack-on-write',
+      'allow --group to write to a pipe without --count, although its reader may exit before it has processed the acknowledged messages',
+    )
     .addOption(filterOption())
     .option(
       '--format <text>',
@@ -88,6 +94,7 @@ async function consume({ sluice, flags, topic, context }: ConsumeCall): Promise<
   if (group === undefined && from?.kind === 'kafka') throw new Error('--from kafka needs --group')
   if (from?.kind === 'group' && (group ?? from.group) === from.group)
     throw new Error(`--from group:${from.group} needs --group with the name of a new group`)
+  checkPipe(flags, process.stdout)
   // Check that the topic exists first, because subscribing with a group would create it.
   const { partitions } = await sluice.request('GET', `/topics/${encodeURIComponent(topic)}`)
   if (group !== undefined && from !== undefined && from.kind !== 'group')
@@ -134,6 +141,16 @@ async function consume({ sluice, flags, topic, context }: ConsumeCall): Promise<
     watch.abort()
   }
   await output.end()
+}
+
+/** A pipe buffers hundreds of messages, and the group would complete them even if the reader never reads them. */
+function checkPipe({ group, count, ackOnWrite }: ConsumeFlags, stdout: { readonly isTTY?: boolean }): void {
+  if (group === undefined && ackOnWrite === true) throw new Error('--ack-on-write needs --group')
+  const isPipe = stdout instanceof Socket && stdout.isTTY !== true
+  if (group !== undefined && isPipe && count === Number.POSITIVE_INFINITY && ackOnWrite !== true)
+    throw new Error(
+      `group ${group} would complete every message that is written to the pipe, even if its reader exits early: pass --count, redirect the output to a file, or pass --ack-on-write`,
+    )
 }
 
 /** Throws if the consumer group already consumes the topic, because `--from` would then be ignored. */

@@ -17,7 +17,7 @@ import { PauseNotice } from './pause-notice.js'
 import { counted } from '../../../terminal/amount-text.js'
 
 interface ForwardFlags extends RemoteFlags, EndpointFlags, MetricsFlags, SettingFlags {
-  readonly group: string
+  readonly group?: string
   readonly concurrency: number
   readonly timeout: number
   readonly results?: true
@@ -43,7 +43,7 @@ export function addForwardCommand(program: Command, context: MessageContext): vo
         ? url
         : command.error('error: pass --to once, and run a forwarder with its own --group for each endpoint'),
     )
-    .option('--group <name>', 'consumer group to join or create', 'workers')
+    .option('--group <name>', 'consumer group to join or create (required)')
     .option('--concurrency <number>', 'maximum requests in flight', countUpTo(CONCURRENCY_MAX), 1)
     .addOption(
       new Option('--timeout <time>', 'time after which a request fails')
@@ -81,8 +81,12 @@ export function addForwardCommand(program: Command, context: MessageContext): vo
     (sluice, flags, topic) => {
       if (flags.metricsPort === undefined && command.getOptionValueSource('metricsHost') === 'cli')
         throw new Error('--metrics-host needs --metrics-port')
-      const isGroupImplied = command.getOptionValueSource('group') === 'default'
-      return forward(sluice, topic, { ...flags, isGroupImplied }, context)
+      const { group } = flags
+      if (group === undefined)
+        throw new Error(
+          "pass --group with a new name to forward every message, or --group workers to take jobs from the application's workers",
+        )
+      return forward(sluice, topic, { ...flags, group }, context)
     },
     { json: 'log JSON lines' },
   )
@@ -91,7 +95,7 @@ export function addForwardCommand(program: Command, context: MessageContext): vo
 async function forward(
   sluice: Sluice,
   topic: string,
-  flags: ForwardFlags & { readonly isGroupImplied: boolean },
+  flags: ForwardFlags & { readonly group: string },
   context: MessageContext,
 ): Promise<void> {
   const log = commandLog(context, flags)
@@ -100,7 +104,6 @@ async function forward(
   const existing = await existingGroup(sluice, topic, group)
   const isTakeover = existing === undefined && typeof from === 'object' && 'group' in from
   const predecessor = isTakeover ? await existingGroup(sluice, topic, from.group) : undefined
-  if (flags.isGroupImplied) log('error', sharingWarning(topic, group, existing))
   const forwarder = new Forwarder({
     topic,
     group,
@@ -126,14 +129,6 @@ async function forward(
     stopMetrics()
     forwarder.close()
   }
-}
-
-function sharingWarning(topic: string, group: string, existing: ExistingGroup | undefined): string {
-  const effect =
-    existing === undefined
-      ? `creates the default group ${group} of ${topic}, and will take jobs away from any workers that join it`
-      : `joins the existing group ${group} of ${topic}, and takes jobs away from its other workers`
-  return `Warning: without --group, this forwarder ${effect}. Pass --group with a new name to forward every message, or --group ${group} to share the jobs.`
 }
 
 function workOptionsOf(

@@ -13,8 +13,7 @@ const TYPE_FORMAT = ts.TypeFormatFlags.NoTruncation | ts.TypeFormatFlags.UseSing
 const INTRODUCTION = `# Client library
 
 The classes and types that the package \`sluice\` exports. Optional members are marked with \`?\`. An unknown option is
-rejected if it decides when a job runs or which jobs are affected, and so is a transaction that the method would ignore.
-Other unknown options cause a process warning.`
+rejected, and so is a transaction that the method would ignore.`
 
 export default async function generate() {
   const program = createProgram()

@@ -1,8 +1,8 @@
-import { rejectUnknownSelectors } from './unknown-options.js'
+import { rejectUnknownOptions } from './unknown-options.js'
 
 type Method = (this: unknown, ...given: unknown[]) => Promise<unknown>
 
-/** Makes asynchronous methods that have no options reject any that may select, instead of acting on more than the caller meant. */
+/** Makes asynchronous methods that have no options reject any, instead of ignoring them. */
 export function rejectExtraOptions<Target extends object>(
   target: Target,
   parameterCounts: NoInfer<Partial<Record<keyof Target, number>>>,
@@ -12,7 +12,7 @@ export function rejectExtraOptions<Target extends object>(
     const checked: Method = async function (...given) {
       const options = given[count]
       if (typeof options === 'object' && options !== null && !Array.isArray(options))
-        rejectUnknownSelectors(options, { method: `${name}()`, known: new Set(), hints: {} })
+        rejectUnknownOptions(options, { method: `${name}()`, known: new Set(), hints: {} })
       return method.apply(this, given)
     }
     Object.defineProperty(target, name, { value: checked })

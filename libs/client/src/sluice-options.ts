@@ -6,7 +6,8 @@ import { hasTransaction } from './database/transaction-guard.js'
 import { tagOf } from './publish/value-json.js'
 import { isKeyText, type KeyFunction } from './requests/key-cache.js'
 import type { SluiceError } from './sluice-error.js'
-import { type Check, checker, hintsFor, mustBe, number, ofType } from './value-checks.js'
+import { hintsFor } from './unknown-options.js'
+import { type Check, checker, mustBe, number, ofType } from './value-checks.js'
 
 /** The options of `new Sluice()`. */
 export interface SluiceOptions {
@@ -129,7 +130,7 @@ const checkOptions = checker('new Sluice()', CHECKS, {
 })
 
 /**
- * Warns of unknown options, and rejects invalid values.
+ * Rejects unknown options and invalid values.
  * @returns the options without those that are `null`
  * @throws TypeError, RangeError
  */

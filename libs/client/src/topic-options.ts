@@ -1,6 +1,6 @@
 import { shown } from './shown.js'
 import { SluiceError } from './sluice-error.js'
-import { type OptionNames, checkUnknownOptions } from './unknown-options.js'
+import { type OptionNames, rejectUnknownOptions } from './unknown-options.js'
 
 /**
  * The settings of a new topic. Without any retention option, the topic gets the cluster's default retention, which is
@@ -98,6 +98,7 @@ const NAMES: Omit<OptionNames, 'method'> = {
     numPartitions: 'Use "partitions".',
     replicas: 'Use "replicationFactor".',
     removeOnComplete: 'Use "retentionAckedMs".',
+    retentionByKey: 'Use "compacted".',
     compact: 'Use "compacted".',
     cleanupPolicy: 'Use "compacted".',
   },
@@ -111,7 +112,7 @@ export function topicFieldsOf(options: TopicChange, method: string): Readonly<Re
   const given: unknown = options
   if (typeof given !== 'object' || given === null)
     throw invalid(`${method} expects options such as { partitions: 3 }, not ${shown(given)}`)
-  checkUnknownOptions(options, { ...NAMES, method })
+  rejectUnknownOptions(options, { ...NAMES, method })
   const fields: Record<string, unknown> = {}
   for (const [name, field] of Object.entries(FIELDS)) {
     const value = (options as Record<string, unknown>)[name]

@@ -1,5 +1,5 @@
 import { shown } from './shown.js'
-import { checkUnknownOptions } from './unknown-options.js'
+import { rejectUnknownOptions } from './unknown-options.js'
 
 /** Validates the value of one option. @throws TypeError, RangeError */
 export type Check = (value: unknown, name: string) => void
@@ -39,25 +39,17 @@ export function oneOf(...choices: readonly unknown[]): Check {
   return mustBe(choices.map((choice) => shown(choice)).join(' or '), (value) => choices.includes(value))
 }
 
-/** Maps other libraries' option names to hints of the form `Use <advice>.` */
-export function hintsFor(namesByAdvice: Readonly<Record<string, readonly string[]>>): Record<string, string> {
-  return Object.fromEntries(
-    Object.entries(namesByAdvice).flatMap(([advice, names]) => names.map((name) => [name, `Use ${advice}.`])),
-  )
-}
-
-/** Returns a function that throws for an invalid option value, and by default warns of an unknown option. `null` counts as absent. */
+/** Returns a function that throws for an unknown option or an invalid value. `null` counts as absent. */
 export function checker(
   method: string,
   checks: Readonly<Record<string, Check | undefined>>,
   hints: Readonly<Record<string, string>>,
-  onUnknown = checkUnknownOptions,
 ): (options: unknown) => void {
   const names = { method, known: new Set(Object.keys(checks)), hints }
   return (options) => {
     if (typeof options !== 'object' || options === null)
       throw new TypeError(`The options of ${method} must be an object, not ${shown(options)}.`)
-    onUnknown(options, names)
+    rejectUnknownOptions(options, names)
     for (const name of names.known) {
       const value = (options as Record<string, unknown>)[name]
       if (value !== undefined && value !== null) checks[name]?.(value, name)

@@ -25,5 +25,3 @@ type LibraryWarningCode =
   | 'SLUICE_BULLMQ_DEFAULT_RETENTION'
   /** A BullMQ worker cannot apply `removeOnFail`, because its access key lacks `admin`. */
   | 'SLUICE_BULLMQ_JOBS_KEPT'
-  /** An option is ignored, because its name is unknown, or its value is invalid. */
-  | 'SLUICE_UNKNOWN_OPTION'

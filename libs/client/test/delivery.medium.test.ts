@@ -485,7 +485,7 @@ test('a typed batch leaves out and fails the messages that do not fit the schema
   expect([idsOf('ack'), idsOf('nack').sort()]).toEqual([[2], [0, 1]])
 })
 
-test('invalid options throw at once, and an unknown one is named in one warning', async () => {
+test('invalid options throw at once', async () => {
   await start([])
   const handler = jest.fn()
   expect(() => sluice.work('t', { concurrency: 0 }, handler)).toThrow(
@@ -496,29 +496,6 @@ test('invalid options throw at once, and an unknown one is named in one warning'
   expect(() => sluice.subscribe('t', { order: 'fifo' as never })).toThrow("order must be 'any' or 'key'")
   expect(() => sluice.subscribe('t', { from: new Date('never') })).toThrow('from must be')
   expect(stub.requests).toEqual([])
-
-  const warn = jest.spyOn(process, 'emitWarning').mockReturnValue()
-  for (let i = 0; i < 2; i++) sluice.subscribe('t', { dlq: 'g', leasMs: 1 } as object)
-  expect(warn.mock.calls.map(([text]) => text)).toEqual([
-    'subscribe() ignores the unknown option "dlq". Use "deadLetterTopic".',
-    'subscribe() ignores the unknown option "leasMs". Did you mean "leaseMs"?',
-  ])
-  warn.mockRestore()
-})
-
-test('an ack names an unknown option in a warning, and still acknowledges', async () => {
-  await start([range(1)])
-  const warn = jest.spyOn(process, 'emitWarning').mockReturnValue()
-  const stop = new AbortController()
-  await sluice.work('t', { signal: stop.signal }, (message) => {
-    stop.abort()
-    message.ack({ discrad: true } as object)
-  })
-  expect(warn.mock.calls.map(([text]) => text)).toEqual([
-    'message.ack() ignores the unknown option "discrad". Did you mean "discard"?',
-  ])
-  expect(idsOf('ack')).toEqual([0])
-  warn.mockRestore()
 })
 
 test('many workers share one listener of their signal, and remove it', async () => {

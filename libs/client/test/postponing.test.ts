@@ -76,13 +76,12 @@ test.each([
   },
 )
 
-test('release() warns of an unknown option that is not a delay', async () => {
-  const warn = jest.spyOn(process, 'emitWarning')
-  expect(await handle(([a]) => a!.release({ reason: 'busy' } as never))).toEqual({
-    errors: [],
-    settled: ['ack b', 'release a'],
+test.each(['ack', 'nack', 'release'] as const)('%s() throws for an unknown option', async (method) => {
+  const { settled } = await handle(([a]) => {
+    expect(() => a![method]({ colour: 'red' } as never)).toThrow(`message.${method}() has no option "colour"`)
+    a!.release()
   })
-  expect(warn.mock.calls[0]![0]).toContain('"reason"')
+  expect(settled).toEqual(['ack b', 'release a'])
 })
 
 test('a rejected extension aborts the handler, unless its own ack came first', async () => {

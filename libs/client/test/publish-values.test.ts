@@ -145,26 +145,3 @@ test('createTopic rejects NaN, which the cluster would take for no limit', async
   expect(stub.requests).toEqual([])
 })
 
-test.each(['delay', 'DelaySeconds', 'startAfter', 'delay_ms'])(
-  'the misnamed delay %s is rejected',
-  async (name) => {
-    await expect(sluice.publish('t', 'a', { [name]: 60 })).rejects.toThrow(`has no option "${name}"`)
-    expect(stub.requests).toEqual([])
-  },
-)
-
-test('an unknown option gives one warning that names the right option, and does not throw', async () => {
-  const warn = jest.spyOn(process, 'emitWarning').mockReturnValue()
-  const client = new Sluice(stub.url, { timeout: 5 } as SluiceOptions)
-  for (const value of ['a', 'b']) await client.publish('t', value, { attributes: {} } as PublishOptions)
-  const row = { value: 'c', key: 'k', start_at: '2026-01-01' }
-  await client.publishAll('t', [row])
-  await client.createTopic('t', { numPartitions: 3 } as never)
-  expect(warn.mock.calls.map(([text]) => text)).toEqual([
-    expect.stringMatching(/"timeout".*"timeoutMs"/),
-    expect.stringMatching(/"attributes".*"headers"/),
-    expect.stringContaining('"start_at"'),
-    expect.stringMatching(/"numPartitions".*"partitions"/),
-  ])
-  expect(sent()).toHaveLength(3)
-})

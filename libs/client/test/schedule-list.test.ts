@@ -24,7 +24,7 @@ test('a list omits the messages beyond 64 MiB, and such an entry is not set agai
   expect(() => optionsOfListed(listed[2]!, false)).toThrow('schedules(topic, { id })')
 })
 
-test('a listed schedule has no field that schedule() would warn of', async () => {
+test('a listed schedule has no field that schedule() would reject', async () => {
   const [listed] = await listSchedules(() => Promise.resolve({ schedules: [entryOf('a', 'v')] }), 't', {})
   expect(optionsOfListed(listed!, false)).toEqual({ cron: '@daily', timeZone: 'UTC', value: 'v' })
 })

@@ -108,18 +108,6 @@ describe('a listed schedule', () => {
   })
 })
 
-test('the option "data" is ignored if that erases no value', async () => {
-  const options = { every: HOUR, data: 'report' } as ScheduleOptions
-  expect(await sluice.schedule('bull', 's', options)).toMatchObject({ changed: true })
-  expect(await sluice.schedule('bull', 's', options)).toMatchObject({ changed: false })
-  expect(await sluice.schedules('bull')).toMatchObject([{ every: HOUR, value: '' }])
-
-  const earlier = sluice.schedule('bull', 's', { every: HOUR }, 'stored')
-  await expect(sluice.schedule('bull', 's', options)).rejects.toThrow('would erase the value of schedule "s"')
-  await earlier
-  expect(await sluice.schedules('bull')).toMatchObject([{ value: 'stored' }])
-})
-
 test('a key that may only publish changes a schedule, and keeps its message', async () => {
   const message = { key: 'ada', headers: { a: 'b' }, value: 'report' }
   await sluice.schedule('private', 'other', { cron: '@yearly', ...message })

@@ -1,17 +1,6 @@
 import { types } from 'node:util'
-import { rejectUnknownOptions } from '../unknown-options.js'
-import {
-  abortSignal,
-  type Check,
-  checker,
-  hintsFor,
-  integer,
-  mustBe,
-  number,
-  ofType,
-  oneOf,
-  TIMER_MS_MAX,
-} from '../value-checks.js'
+import { hintsFor } from '../unknown-options.js'
+import { abortSignal, type Check, checker, integer, mustBe, number, ofType, oneOf, TIMER_MS_MAX } from '../value-checks.js'
 import { messageFilter } from './message-filter.js'
 import { type CloseOptions, type ConsumerOptions, MESSAGES_MAX } from './options.js'
 
@@ -101,6 +90,10 @@ const CONSUMER_HINTS = hintsFor({
   '"leaseMs"': ['lockDuration', 'visibilityTimeout', 'ackWait', 'ack_wait'],
   '"deadLetterTopic"': ['deadLetter', 'deadLetterQueue', 'dlq'],
   '"keyConcurrency"': ['groupConcurrency'],
+  '"group"': ['groupId', 'durable'],
+  '"from"': ['fromBeginning'],
+  '"rateLimit"': ['limiter'],
+  '"maxStalls"': ['maxStalledCount'],
 })
 const WORK_HINTS = {
   ...CONSUMER_HINTS,
@@ -170,15 +163,12 @@ export const checkQueueOptions = consumerChecker(
   {
     ...CONSUMER_HINTS,
     ...hintsFor({
-      '"maxDeliveries"': ['attempts', 'deliveriesMax'],
-      '"backoffMs"': ['backoff'],
       '"retentionAckedMs"': ['removeOnComplete'],
       '"deadLetterRetentionMs"': ['removeOnFail'],
       'createTopic() first': ['partitions', 'retentionMs'],
       'work()': ['concurrency'],
     }),
   },
-  rejectUnknownOptions,
 )
 
 const weight = number(0.001, 1_000_000)

@@ -1,8 +1,8 @@
 import { hasOnlyEmptyPrefixes, messageFilter } from '../consume/message-filter.js'
 import type { RequestOptions } from '../requests/cluster-requests.js'
 import type { Reply } from '../requests/request.js'
-import { rejectUnknownOptions } from '../unknown-options.js'
-import { abortSignal, checker, hintsFor, integer, mustBe, ofType, oneOf } from '../value-checks.js'
+import { hintsFor } from '../unknown-options.js'
+import { abortSignal, checker, integer, mustBe, ofType, oneOf } from '../value-checks.js'
 import type {
   BulkCancelOptions,
   BulkDiscardOptions,
@@ -50,7 +50,7 @@ const HINTS = hintsFor({
   '"limit"': ['count'],
   '"olderThanMs"': ['olderThan', 'age', 'grace'],
 })
-export const checkRetryOptions = checker('retryJobs()', CHECKS, HINTS, rejectUnknownOptions)
+export const checkRetryOptions = checker('retryJobs()', CHECKS, HINTS)
 export const checkDiscardOptions = checker(
   'discardJobs()',
   {
@@ -61,14 +61,12 @@ export const checkDiscardOptions = checker(
     returnJobs: boolean,
   },
   HINTS,
-  rejectUnknownOptions,
 )
-export const checkPromoteJobsOptions = checker('promoteJobs()', CHECKS, HINTS, rejectUnknownOptions)
+export const checkPromoteJobsOptions = checker('promoteJobs()', CHECKS, HINTS)
 export const checkCancelOptions = checker(
   'cancelJobs()',
   { ...CHECKS, delayed: boolean, forAllGroups: boolean },
   HINTS,
-  rejectUnknownOptions,
 )
 
 export function cancelJobs(

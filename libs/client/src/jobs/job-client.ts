@@ -5,17 +5,9 @@ import type { WeightedTopics } from '../consume/pool/worker-pool.js'
 import { guardMethods } from '../database/transaction-guard.js'
 import type { ClusterRequests, RequestOptions } from '../requests/cluster-requests.js'
 import { type StandardSchema, validate, type Validated } from '../standard-schema.js'
-import { checkCancelArgument, rejectUnknownOptions, warnOnce } from '../unknown-options.js'
-import {
-  abortSignal,
-  checker,
-  hintsFor,
-  mustBe,
-  number,
-  ofType,
-  oneOf,
-  TIMER_MS_MAX,
-} from '../value-checks.js'
+import { CANCEL_FOR_ONE_GROUP, checkCancelArgument, hintsFor } from '../unknown-options.js'
+import { warnOnce } from '../warn-once.js'
+import { abortSignal, checker, mustBe, number, ofType, oneOf, TIMER_MS_MAX } from '../value-checks.js'
 import {
   cancelJobs,
   checkCancelOptions,
@@ -57,6 +49,7 @@ import { checkPromoteOptions, dueFieldsOf } from './job-moves.js'
 import { isKeyId, locateJob } from './job-reference.js'
 import { JobRequests } from './job-requests.js'
 import { type JobFields, type JobStatus, statusOf } from './job-status.js'
+import { JOB_HINTS } from './job-hints.js'
 import { JobWatcher } from './job-watcher.js'
 import { checkPrioritySelectors } from './priority-selector.js'
 import { type ResultOptions, ResultWait } from './result-wait.js'
@@ -72,12 +65,11 @@ interface TypedTopic {
 /** The most priorities that one request counts. */
 const COUNTED_PRIORITIES_MAX = 200
 
-const checkJobOptions = checker('job()', { group: ofType('string') }, {})
+const checkJobOptions = checker('job()', { group: ofType('string') }, { forAllGroups: CANCEL_FOR_ONE_GROUP })
 const checkCountOptions = checker(
   'countJobs()',
   { group: ofType('string'), priorities: checkPrioritySelectors },
   { key: 'List the jobs of a key with jobs().' },
-  rejectUnknownOptions,
 )
 const checkJobCancelOptions = checker(
   'job.cancel()',
@@ -88,16 +80,16 @@ const checkJobCancelOptions = checker(
     delayed: oneOf(true, false),
     force: oneOf(true, false),
   },
-  {},
+  JOB_HINTS,
 )
 const STATES_CHECK = { states: mustBe('an array of job states', Array.isArray) }
-const STATES_HINTS = hintsFor({ '"states"': ['state'] })
+const STATES_HINTS = { ...JOB_HINTS, state: 'Use "states".' }
 const checkJobDiscardOptions = checker('job.discard()', STATES_CHECK, STATES_HINTS)
 const checkJobRetryOptions = checker('job.retry()', STATES_CHECK, STATES_HINTS)
 const checkResultOptions = checker(
   'job.result()',
   { timeoutMs: number(0, TIMER_MS_MAX), signal: abortSignal, onProgress: ofType('function') },
-  hintsFor({ '"timeoutMs"': ['timeout', 'ttl'] }),
+  { ...JOB_HINTS, ...hintsFor({ '"timeoutMs"': ['timeout', 'ttl'] }) },
 )
 
 /** Implements the methods of `Sluice` that concern jobs. */
@@ -128,7 +120,6 @@ export class JobClient {
     }
     const wait = <Value>(given: ResultOptions, read: (job: JobFields, status: JobStatus) => Value) =>
       new Promise<Value>((resolve, reject) => {
-        checkNoGroup('job.result()', given)
         checkResultOptions(given)
         given.signal?.throwIfAborted()
         const watcher = this.#watcherOf(requests)
@@ -161,7 +152,6 @@ export class JobClient {
       },
       cancel: async (given?: unknown) => {
         checkCancelArgument('job.cancel()', given)
-        checkNoGroup('job.cancel()', given)
         // An event is not taken for options. The method receives one when it is used as an event listener.
         const isOptions = typeof given === 'object' && given !== null && !(given instanceof Event)
         const chosen: CancelOptions = isOptions ? given : {}
@@ -169,26 +159,22 @@ export class JobClient {
         return decode(await cancelJob(requests, currentId, chosen, this.#options()))
       },
       retry: async (given?: unknown) => {
-        checkNoGroup('job.retry()', given)
         const chosen: JobRetryOptions = typeof given === 'object' && given !== null ? given : {}
         checkJobRetryOptions(chosen)
         const { job, retried } = await retryJob(requests, currentId, chosen, this.#options())
         return { ...decode(job), retried }
       },
       discard: async (given?: unknown) => {
-        checkNoGroup('job.discard()', given)
         const chosen: DiscardOptions = typeof given === 'object' && given !== null ? given : {}
         checkJobDiscardOptions(chosen)
         const { job, discarded } = await discardJob(requests, currentId, chosen, this.#options())
         return { ...decode(job), discarded }
       },
       promote: async (given?: unknown) => {
-        checkNoGroup('job.promote()', given)
         if (typeof given === 'object' && given !== null) checkPromoteOptions(given)
         return decode(await moveJob(requests, currentId, undefined, this.#options()))
       },
       reschedule: async (given) => {
-        checkNoGroup('job.reschedule()', given)
         return decode(await moveJob(requests, currentId, dueFieldsOf(given), this.#options()))
       },
       result: (given = {}) => wait(given, (_job, status) => status.result),
@@ -304,17 +290,7 @@ function sumOf(parts: readonly JobCounts['waiting'][]): JobCounts['waiting'] {
 }
 
 function checkNoOptions(method: string, given: unknown): void {
-  checkNoGroup(method, given)
-  if (typeof given === 'object' && given !== null) checker(method, {}, {})(given)
-}
-
-/**
- * Throws if the options of a job's method include `group`. Ignoring it, like most unknown options, would apply
- * the call to another group's job.
- */
-function checkNoGroup(method: string, given: unknown): void {
-  if ((given as JobOptions | undefined)?.group !== undefined)
-    throw new TypeError(`${method} has no option "group". Pass it to job(), as in job(id, { group }).`)
+  if (typeof given === 'object' && given !== null) checker(method, {}, JOB_HINTS)(given)
 }
 
 function validated(status: JobStatus, schema: StandardSchema | undefined): JobStatus {

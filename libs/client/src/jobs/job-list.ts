@@ -1,8 +1,8 @@
 import { messageFilter } from '../consume/message-filter.js'
 import type { RequestOptions } from '../requests/cluster-requests.js'
 import { isCode, type SluiceError } from '../sluice-error.js'
-import { rejectUnknownSelectors } from '../unknown-options.js'
-import { abortSignal, checker, hintsFor, integer, ofType, oneOf } from '../value-checks.js'
+import { hintsFor } from '../unknown-options.js'
+import { abortSignal, checker, integer, ofType, oneOf } from '../value-checks.js'
 import { jobDataOf } from './job-data.js'
 import type { JobQuery } from './job-options.js'
 import type { JobRequests } from './job-requests.js'
@@ -72,7 +72,6 @@ const checkOptions = checker(
     '"limit"': ['end', 'count'],
     '"order"': ['asc', 'sort'],
   }),
-  rejectUnknownSelectors,
 )
 
 export function checkListOptions(options: JobQuery): void {

@@ -1,7 +1,7 @@
 import { types } from 'node:util'
 import { shown } from '../shown.js'
-import { rejectUnknownOptions } from '../unknown-options.js'
 import { checker } from '../value-checks.js'
+import { JOB_HINTS } from './job-hints.js'
 
 /** The new due time of a delayed job. Give either `delayMs` or `deliverAt`. */
 export type RescheduleOptions =
@@ -17,14 +17,12 @@ export type RescheduleOptions =
 export const checkPromoteOptions: (options: object) => void = checker(
   'job.promote()',
   {},
-  {},
-  rejectUnknownOptions,
+  JOB_HINTS,
 )
 const checkOptions = checker(
   'job.reschedule()',
   { delayMs: undefined, deliverAt: undefined },
-  {},
-  rejectUnknownOptions,
+  JOB_HINTS,
 )
 
 /**

@@ -1,14 +1,10 @@
 import { shown } from '../shown.js'
 import { invalidMessage } from '../sluice-error.js'
-import { type OptionNames, warnOnce } from '../unknown-options.js'
 
 /** A job's own options, for `publish()`, a message of `publishAll()` and `schedule()`. */
 export interface PerJobOptions {
-  /**
-   * A signed 32-bit integer. Workers in the order `any` receive a partition's jobs with a higher priority first. Default 0.
-   * Any other value, such as a table row's `'high'`, is ignored with a warning.
-   */
-  readonly priority?: number | string | null | undefined
+  /** A signed 32-bit integer. Workers in the order `any` receive a partition's jobs with a higher priority first. Default 0. */
+  readonly priority?: number | null | undefined
   /** The job's attempts in each group, from 1 to 100, including the first. Like the retry options, it overrides the group's setting. */
   readonly maxDeliveries?: number | undefined
   /** Shorthand for `retryDelayMs`, `retryBackoff: 'exponential'` and `retryJitter: true`. */
@@ -30,8 +26,6 @@ export interface JobOption {
   readonly type:
     | { readonly min: number; readonly max: number }
     | { readonly choices: readonly (string | boolean)[] }
-  /** Set if an invalid value causes only a warning. */
-  readonly isTolerated?: true
 }
 
 /** By their names in the HTTP API. */
@@ -41,7 +35,7 @@ const DAY_MS = 86_400_000
 
 /** It must match the table in `@sluice/domain`. A new row changes the outbox's schema. */
 export const JOB_OPTIONS: readonly JobOption[] = [
-  { name: 'priority', field: 'priority', type: { min: -(2 ** 31), max: 2 ** 31 - 1 }, isTolerated: true },
+  { name: 'priority', field: 'priority', type: { min: -(2 ** 31), max: 2 ** 31 - 1 } },
   { name: 'maxDeliveries', field: 'max_deliveries', type: { min: 1, max: 100 } },
   { name: 'retryDelayMs', field: 'retry_delay_ms', type: { min: 0, max: DAY_MS } },
   { name: 'retryBackoff', field: 'retry_backoff', type: { choices: ['fixed', 'exponential'] } },
@@ -54,19 +48,17 @@ export const JOB_OPTION_NAMES: ReadonlySet<keyof PerJobOptions> = new Set(
   [...JOB_OPTIONS, BACKOFF].map(({ name }) => name),
 )
 
-type Caller = Pick<OptionNames, 'method' | 'isRow'>
-
 /** Validates a job's options. Returns `undefined` if it has none. @throws SluiceError INVALID_MESSAGE */
-export function jobOptionFields(options: PerJobOptions, caller: Caller): JobOptionFields | undefined {
+export function jobOptionFields(options: PerJobOptions): JobOptionFields | undefined {
   if (!mayHaveJobOptions(options)) return undefined
   let fields: Record<string, unknown> | undefined
   for (const option of JOB_OPTIONS) {
-    const value = checkedValue(options, option, caller)
+    const value = checkedValue(options, option)
     if (value === undefined || (value === 0 && option.field === 'priority')) continue
     fields ??= {}
     fields[option.field] = value
   }
-  const backoffMs = checkedValue(options, BACKOFF, caller)
+  const backoffMs = checkedValue(options, BACKOFF)
   if (backoffMs === undefined) return fields
   if (fields?.['retry_delay_ms'] !== undefined)
     throw invalidMessage(
@@ -87,27 +79,15 @@ export function describeType(type: JobOption['type']): string {
 
 /** Listing a message's few properties is faster than looking up each option, but misses the getters of a class. */
 function mayHaveJobOptions(options: object): boolean {
-  // A program may republish a received message, whose `maxDeliveries` is usually its group's.
-  if (options.constructor !== Object) return !('isLastAttempt' in options)
+  if (options.constructor !== Object) return true
   for (const name in options) if (JOB_OPTION_NAMES.has(name as keyof PerJobOptions)) return true
   return false
 }
 
-function checkedValue(
-  options: PerJobOptions,
-  { name, type, isTolerated }: Omit<JobOption, 'field'>,
-  { method, isRow }: Caller,
-): unknown {
+function checkedValue(options: PerJobOptions, { name, type }: Omit<JobOption, 'field'>): unknown {
   const value: unknown = options[name] ?? undefined
   if (value === undefined || hasType(value, type)) return value
-  // Database drivers return some integer columns as strings.
-  const isDigits =
-    isRow !== undefined && isTolerated === undefined && typeof value === 'string' && /^\d+$/.test(value)
-  if (isDigits && hasType(Number(value), type)) return Number(value)
-  const rule = (): string => `must be ${describeType(type)}, not ${shown(value)}`
-  if ((isTolerated ?? isRow) === undefined) throw invalidMessage(`${name} ${rule()}`)
-  warnOnce(`${method} ignores an invalid "${name}".`, () => `It ${rule()}.`)
-  return undefined
+  throw invalidMessage(`${name} must be ${describeType(type)}, not ${shown(value)}`)
 }
 
 function hasType(value: unknown, type: JobOption['type']): boolean {

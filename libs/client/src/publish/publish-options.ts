@@ -1,8 +1,7 @@
 import { types } from 'node:util'
-import { COLUMN_HINTS } from '../deciding-options.js'
 import { shown } from '../shown.js'
 import { invalidMessage } from '../sluice-error.js'
-import { checkUnknownOptions, type OptionNames } from '../unknown-options.js'
+import { CANCEL_FOR_ONE_GROUP, hintsFor, rejectUnknownOptions, type OptionNames } from '../unknown-options.js'
 import { JOB_OPTION_NAMES, type PerJobOptions } from './job-options.js'
 import { tagOf } from './value-json.js'
 
@@ -118,15 +117,13 @@ export function joinsTransaction(
   ...others: readonly string[]
 ): options is InTransaction {
   if (typeof options !== 'object' || options === null) return false
-  const hints = method === 'publishAll()' ? { priority: 'Set it in each message.' } : {}
-  checkUnknownOptions(options, { method, known: new Set(['transaction', ...others]), hints })
+  const hints = method === 'publishAll()' ? PER_MESSAGE_HINTS : CANCEL_HINTS
+  rejectUnknownOptions(options, { method, known: new Set(['transaction', ...others]), hints })
   return 'transaction' in options
 }
 
 /** A `deliverAt` number below this, the start of 1980, is probably in seconds. */
 export const PLAUSIBLE_TIME_MIN_MS = 315_532_800_000
-const USE_TRANSACTION = 'Use "transaction".'
-const USE_DEDUP_KEY = 'Use "dedupKey" to deduplicate messages.'
 
 export const PUBLISH_OPTIONS: OptionNames = {
   method: 'publish()',
@@ -150,23 +147,27 @@ export const PUBLISH_OPTIONS: OptionNames = {
     'transaction',
     ...JOB_OPTION_NAMES,
   ]),
-  hints: {
-    db: USE_TRANSACTION,
-    tx: USE_TRANSACTION,
-    trx: USE_TRANSACTION,
-    messageId: USE_DEDUP_KEY,
-    msgID: USE_DEDUP_KEY,
-    attributes: 'Use "headers".',
-  },
+  hints: hintsFor({
+    '"transaction"': ['db', 'tx', 'trx'],
+    '"dedupKey"': ['jobId', 'messageId', 'msgID', 'idempotencyKey', 'singletonKey', 'unique'],
+    '"delayMs" or "deliverAt"': ['delay', 'runAt', 'startAfter', 'eta', 'countdown'],
+    '"expiresInMs" or "expiresAt"': ['ttl', 'expiration'],
+    '"headers"': ['attributes'],
+    'schedule()': ['repeat', 'cron', 'every'],
+  }),
 }
 
 export const PUBLISH_ALL_OPTIONS: OptionNames = {
   method: 'A message of publishAll()',
-  isRow: true,
   toError: invalidMessage,
   known: new Set(['value', ...PUBLISH_OPTIONS.known]),
-  hints: { ...PUBLISH_OPTIONS.hints, ...COLUMN_HINTS },
+  hints: PUBLISH_OPTIONS.hints,
 }
+
+const PER_MESSAGE_HINTS = Object.fromEntries(
+  Array.from(PUBLISH_OPTIONS.known, (name) => [name, 'Set it in each message.']),
+)
+const CANCEL_HINTS = { group: CANCEL_FOR_ONE_GROUP, forAllGroups: CANCEL_FOR_ONE_GROUP }
 
 /**
  * Rejects publish options whose values JSON would alter or drop. `null` counts as absent. Ranges and lengths are left
@@ -176,7 +177,7 @@ export const PUBLISH_ALL_OPTIONS: OptionNames = {
 export function checkPublishOptions(options: unknown, names: OptionNames): void {
   if (typeof options !== 'object' || options === null)
     throw invalidMessage(`${names.method} expects an object such as { key: 'a' }, not ${shown(options)}`)
-  checkUnknownOptions(options, names)
+  rejectUnknownOptions(options, names)
   const { key, headers, partition, id, dedupKey, dedupUntil, dedupGroup, acks, tombstone } =
     options as Record<keyof PublishOptions, unknown>
   if (isGiven(key) && typeof key !== 'string' && bytesOf(key) === undefined)

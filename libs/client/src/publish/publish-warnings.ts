@@ -1,5 +1,5 @@
 import type { Reply } from '../requests/request.js'
-import { warnOnce } from '../unknown-options.js'
+import { warnOnce } from '../warn-once.js'
 
 /** Emits each warning of a produce response as a process warning, once per process. */
 export function emitPublishWarnings(response: Reply): void {

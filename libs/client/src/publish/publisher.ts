@@ -41,7 +41,7 @@ export class Publisher {
     checkPublishOptions(options, names)
     const common = this.#parts.options.headers?.() ?? undefined
     if (common !== undefined) checkHeaders(common)
-    return withJobOptions(encodeMessage(value, options, common), jobOptionFields(options, names))
+    return withJobOptions(encodeMessage(value, options, common), jobOptionFields(options))
   }
 
   /** @throws SluiceError CLOSED, INVALID_MESSAGE */

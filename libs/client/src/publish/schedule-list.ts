@@ -1,6 +1,5 @@
 import { segmentOf } from '../requests/path-segment.js'
 import type { Reply } from '../requests/request.js'
-import { rejectUnknownSelectors } from '../unknown-options.js'
 import { checker, ofType } from '../value-checks.js'
 import { type PerJobOptions, jobOptionsOf } from './job-options.js'
 
@@ -101,7 +100,7 @@ interface Entry {
 
 const MESSAGES_BYTES_MAX = 64 * 1024 * 1024
 
-const checkOptions = checker('schedules()', { id: ofType('string') }, {}, rejectUnknownSelectors)
+const checkOptions = checker('schedules()', { id: ofType('string') }, {})
 
 /** @throws TypeError, SluiceError */
 export async function listSchedules(

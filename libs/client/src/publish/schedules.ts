@@ -3,15 +3,16 @@ import type { ClusterRequests } from '../requests/cluster-requests.js'
 import { segmentOf } from '../requests/path-segment.js'
 import type { Reply } from '../requests/request.js'
 import { isCode } from '../sluice-error.js'
-import { warnOnce } from '../unknown-options.js'
+import { hintsFor } from '../unknown-options.js'
 import { checker, integer, mustBe, oneOf, ofType } from '../value-checks.js'
+import { warnOnce } from '../warn-once.js'
 import type { Edit, EditQueue } from './edit-queue.js'
 import { JOB_OPTION_NAMES, jobOptionFields } from './job-options.js'
 import { optionsOfListed } from './listed-schedule.js'
 import { encodeMessage, type Published, withJobOptions } from './outgoing-message.js'
 import { entryOf } from './produce-body.js'
 import { checkPublishOptions, PUBLISH_OPTIONS } from './publish-options.js'
-import { listSchedules, type ScheduleStatus, scheduleStatusOf } from './schedule-list.js'
+import { type ScheduleStatus, scheduleStatusOf } from './schedule-list.js'
 import type { ScheduleOptions } from './schedule-options.js'
 
 /** The result of `runSchedule()`, which `job()` accepts. */
@@ -56,7 +57,7 @@ const checkScheduleOptions = checker(
     tombstone: undefined,
     ...Object.fromEntries(Array.from(JOB_OPTION_NAMES, (name) => [name, undefined])),
   },
-  { data: 'Pass the value as the last argument.' },
+  { data: 'Pass the value as the last argument.', ...hintsFor({ '"cron"': ['pattern'], '"timeZone"': ['tz'], '"startAt"': ['startDate'], '"endAt"': ['endDate'] }) },
 )
 
 export interface ScheduledId {
@@ -73,15 +74,13 @@ export async function setSchedule(
 ): Promise<Schedule> {
   const options = optionsOfListed(given.options, given.value !== undefined)
   checkScheduleOptions(options)
-  const hasOnlyData =
-    (options as { data?: unknown }).data !== undefined && (given.value ?? options.value) === undefined
   const { value: ownValue = '' } = options
   const { value = ownValue } = given
   const { cron, every, startAt, endAt, limit, timeZone, missed, group, key, headers, tombstone } = options
   checkPublishOptions({ key, headers, tombstone }, PUBLISH_OPTIONS)
   const message = withJobOptions(
     encodeMessage(value, { key, headers, tombstone }, undefined),
-    jobOptionFields(options, { method: 'schedule()' }),
+    jobOptionFields(options),
   )
   const path = pathOf('schedules', target)
   const body = {
@@ -97,12 +96,11 @@ export async function setSchedule(
     overlap: options.overlap ?? undefined,
     group,
   }
-  const response = await edits.add(editOf('schedules', target), async (deadline) => {
-    if (hasOnlyData) await checkNoValueIsErased(requests, target, deadline)
-    return requests.purposes.naming([target.topic], body, (fields) =>
+  const response = await edits.add(editOf('schedules', target), (deadline) =>
+    requests.purposes.naming([target.topic], body, (fields) =>
       requests.send('PUT', path, fields, requests.startup.forSetup(deadline)),
-    )
-  })
+    ),
+  )
   const warnings = response['warnings'] as Schedule['warnings']
   for (const warning of warnings ?? [])
     warnOnce(
@@ -115,28 +113,6 @@ export async function setSchedule(
       },
     )
   return { ...scheduleOf(response), ...(warnings && { warnings }) }
-}
-
-/**
- * `data` is BullMQ's name for the value. It is ignored with a warning like any unknown
- * option, unless the empty default would then replace a stored value.
- * @throws TypeError, SluiceError
- */
-async function checkNoValueIsErased(
-  requests: ClusterRequests,
-  { topic, id }: ScheduledId,
-  deadline: number,
-): Promise<void> {
-  const get = (path: string): Promise<Reply> =>
-    requests.request('GET', path, undefined, requests.startup.forSetup(deadline))
-  const [stored] = await listSchedules(get, topic, { id }).catch((error: unknown) => {
-    if (isCode(error, 'TOPIC_NOT_FOUND')) return []
-    throw error
-  })
-  if (stored !== undefined && stored.value !== '')
-    throw new TypeError(
-      `schedule() has no option "data", and would erase the value of schedule ${JSON.stringify(id)}. Pass the value as the last argument.`,
-    )
 }
 
 /** @throws SluiceError */

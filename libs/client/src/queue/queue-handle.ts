@@ -6,7 +6,6 @@ import { guardMethods } from '../database/transaction-guard.js'
 import type { JobClient } from '../jobs/job-client.js'
 import type { JobOptions } from '../jobs/job-options.js'
 import type { ClusterRequests } from '../requests/cluster-requests.js'
-import { rejectUnknownOptions } from '../unknown-options.js'
 import { checker, ofType } from '../value-checks.js'
 import { QueueGroup } from './queue-group.js'
 import type { Queue } from './queue.js'
@@ -21,7 +20,6 @@ const checkHandleOptions = checker(
   'queue()',
   { group: ofType('string') },
   { defaultJobOptions: 'Pass the retry settings to queue.create().' },
-  rejectUnknownOptions,
 )
 
 /** @throws TypeError, RangeError */
@@ -48,7 +46,7 @@ export function queueHandle(
   const checkNoOptions = (method: string, options: unknown): void => {
     // The method may be an event listener, which receives a signal's name.
     if (typeof options === 'object' && options !== null)
-      checker(`queue.${method}()`, {}, {}, rejectUnknownOptions)(options)
+      checker(`queue.${method}()`, {}, {})(options)
   }
   return guardMethods<Queue>(
     {

@@ -1,4 +1,3 @@
-import { rejectUnknownSelectors } from '../unknown-options.js'
 import { checker } from '../value-checks.js'
 import { segmentOf } from './path-segment.js'
 import type { Reply } from './request.js'
@@ -35,7 +34,6 @@ const checkOptions = checker(
   'keyBacklogs()',
   { group: undefined, limit: undefined },
   {},
-  rejectUnknownSelectors,
 )
 
 export async function listKeyBacklogs(

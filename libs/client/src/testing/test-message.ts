@@ -9,7 +9,6 @@ import {
 } from '../consume/handler/received-message.js'
 import { encodeMessage } from '../publish/outgoing-message.js'
 import { checkPublishOptions, PUBLISH_OPTIONS } from '../publish/publish-options.js'
-import { rejectUnknownOptions } from '../unknown-options.js'
 import { abortSignal, checker, integer, ofType, oneOf } from '../value-checks.js'
 
 type Settable =
@@ -76,7 +75,6 @@ const checkOptions = checker(
     signal: abortSignal,
   } satisfies Record<Settable, unknown>,
   {},
-  rejectUnknownOptions,
 )
 
 /**

@@ -1,8 +1,8 @@
 import { hasTransaction } from '../../database/transaction-guard.js'
 import { parseRetryAfter } from '../../retry-after.js'
 import { shown } from '../../shown.js'
-import { checkUnknownOptions } from '../../unknown-options.js'
-import { checker, hintsFor, number, oneOf } from '../../value-checks.js'
+import { hintsFor, rejectUnknownOptions } from '../../unknown-options.js'
+import { checker, number, oneOf } from '../../value-checks.js'
 import type { ExtendOptions, NackOptions, ReleaseOptions } from '../message.js'
 
 const DAY_MS = 86_400_000
@@ -19,7 +19,7 @@ const DELAY = { delayMs: undefined, retryAfter: undefined }
 const checkNack = messageChecker(
   'message.nack()',
   { ...DELAY, error: undefined },
-  hintsFor({ '"error"': ['reason'] }),
+  hintsFor({ '"error"': ['reason'], '"delayMs"': ['delay'], 'an UnrecoverableError to end the attempts': ['requeue', 'retry'] }),
 )
 const checkRelease = messageChecker('message.release()', DELAY, {})
 const checkExtend = messageChecker('message.extend()', { leaseMs: number(1, DAY_MS) }, {})
@@ -54,12 +54,12 @@ export function leaseMsOf(options: ExtendOptions): number {
 }
 
 /**
- * Warns of an ack's unknown options. Only a plain object counts as options, because a program may use the method
+ * Rejects an ack's unknown options. Only a plain object counts as options, because a program may use the method
  * as a callback, which receives any value.
  */
 export function checkAckOptions(method: string, options: object): void {
   if (Object.getPrototypeOf(options) === Object.prototype)
-    checkUnknownOptions(options, { method, known: ACK_OPTIONS, hints: {} })
+    rejectUnknownOptions(options, { method, known: ACK_OPTIONS, hints: {} })
 }
 
 /** Validates the option `discard` of an ack. @throws TypeError */

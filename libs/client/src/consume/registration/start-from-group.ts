@@ -1,6 +1,6 @@
 import type { Reply } from '../../requests/request.js'
 import { isCode, type SluiceError } from '../../sluice-error.js'
-import { warnOnce } from '../../unknown-options.js'
+import { warnOnce } from '../../warn-once.js'
 
 export function isGroupStart(from: unknown): from is { readonly group: string } {
   return typeof (from as { readonly group?: unknown } | null | undefined)?.group === 'string'

@@ -1,4 +1,4 @@
-import { warnOnce } from '../../unknown-options.js'
+import { warnOnce } from '../../warn-once.js'
 import type { Message } from '../message.js'
 import type { Registration } from '../registration/registration.js'
 

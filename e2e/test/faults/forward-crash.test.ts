@@ -38,7 +38,18 @@ test('in key order, killing a forwarder and then a leader loses nothing, and web
     for (const { respond } of held.splice(0)) respond()
   }
   const [victim, survivor] = ['victim', 'survivor'].map((name) => {
-    const group = ['--group', 'workers', '--order', 'key', '--lease', '3s', '--max-deliveries', '100', '--retry-delay', '0s']
+    const group = [
+      '--group',
+      'workers',
+      '--order',
+      'key',
+      '--lease',
+      '3s',
+      '--max-deliveries',
+      '100',
+      '--retry-delay',
+      '0s',
+    ]
     const own = ['--concurrency', '4', '--timeout', '10m', '--header', `X-Sender: ${name}`]
     const forwarder = new ForwardProcess('orders', ['--to', endpoint.url, ...group, ...own], {
       SLUICE_URL: url,

@@ -93,7 +93,17 @@ test('the CLI continues a Kafka group, or warns about the replay', async () => {
     const group = `cli-${count++}`
     await commit(tool, group, 2)
     const url = `http://127.0.0.1:${cluster.port}`
-    const args = ['consume', 'orders', '--no-follow', '--ack-on-write', '--group', group, '--url', url, ...flags]
+    const args = [
+      'consume',
+      'orders',
+      '--no-follow',
+      '--ack-on-write',
+      '--group',
+      group,
+      '--url',
+      url,
+      ...flags,
+    ]
     return (await sluice(args, cluster.dataDirectory)).output
   }
   expect(await run('--from', 'kafka')).toBe('c\n')

@@ -1,3 +1,4 @@
+import { parseExactJson } from './exact-json.js'
 import type { JobData } from './jobs/job-data.js'
 import type { PublishOptions } from './publish/publish-options.js'
 import { TOMBSTONE } from './publish/outgoing-message.js'
@@ -33,7 +34,7 @@ export function schemaCodec<Input, Output>(
         )
       }
       const json = jsonOf(value)
-      const readBack = validate(schema, JSON.parse(json))
+      const readBack = validate(schema, parseExactJson(json))
       if ('value' in readBack) return json
       throw invalidMessage(
         `consumers of topic ${topic} could not read the value, because its JSON does not match the schema: ${readBack.problem}. ` +

@@ -15,6 +15,7 @@ import {
   type WorkArguments,
 } from './consume/worker.js'
 import { guardMethods } from './database/transaction-guard.js'
+import { parseExactJson } from './exact-json.js'
 import type { Job } from './jobs/job.js'
 import type { TypedJobData } from './jobs/job-data.js'
 import type { JobOptions } from './jobs/job-options.js'
@@ -230,7 +231,7 @@ function checkListedValue<Value>(
 ): void {
   let parsed = tombstone === true ? null : value
   try {
-    if (typeof parsed === 'string') parsed = JSON.parse(parsed)
+    if (typeof parsed === 'string') parsed = parseExactJson(parsed)
   } catch {
     throw invalidMessage("the listed schedule's value is not JSON; pass a new value as the last argument")
   }

@@ -44,7 +44,7 @@ test.each([
 })
 
 test('an ack without its result is not confirmed', async () => {
-  expect(await handled(succeed, (message) => message.ackAndWait({ result: 1n }))).toBe(false)
+  expect(await handled(succeed, (message) => message.ackAndWait({ result: new Map() }))).toBe(false)
 })
 
 test.each(['ack', 'nack', 'release'] as const)('after %s(), no ack is confirmed', async (method) => {

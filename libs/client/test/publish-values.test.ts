@@ -43,6 +43,11 @@ test.each([
   expect(sent()).toEqual([{ message_base64: 'Af8=' }])
 })
 
+test('a bigint is sent as an integer', async () => {
+  await sluice.publish('t', { id: 9007199254740993n, ids: [-7n] })
+  expect(sent()).toEqual([{ message: '{"id":9007199254740993,"ids":[-7]}' }])
+})
+
 test('values that JSON represents are sent as JSON', async () => {
   const value = { at: new Date(0), order: new Order(), none: null, empty: {}, absent: undefined }
   await sluice.publish('t', value)
@@ -56,6 +61,8 @@ test.each<[string, unknown]>([
   ['value.order is a promise', { order: Promise.resolve(7) }],
   ['value.error is an instance of Error', { error: Object.assign(new Error('lost'), { code: 7 }) }],
   ['value.file is an instance of ArrayBuffer', { file: BYTES.buffer }],
+  ['value.file is an instance of Uint8Array', { file: Buffer.from('a') }],
+  ['value[0] is an instance of Float32Array', [new Float32Array(2)]],
   ['value is an instance of RegExp', /a/],
   ['value is an instance of Array Iterator', [1].values()],
   ['value is an instance of Money', new Money()],
@@ -144,4 +151,3 @@ test('createTopic rejects NaN, which the cluster would take for no limit', async
   )
   expect(stub.requests).toEqual([])
 })
-

@@ -161,7 +161,7 @@ test('unserialisable values and invalid dates are rejected before anything is se
   const sluice = new Sluice(stub.url)
   const cycle: Record<string, unknown> = {}
   cycle['self'] = cycle
-  for (const value of [undefined, () => 1, 10n, cycle])
+  for (const value of [undefined, () => 1, cycle, [1n, cycle]])
     await expect(sluice.publish('t', value)).rejects.toMatchObject({ code: 'INVALID_MESSAGE', outcome: 'no' })
   await expect(sluice.publish('t', 1, { timestamp: new Date('never') })).rejects.toThrow('not a valid date')
   expect(stub.requests).toEqual([])

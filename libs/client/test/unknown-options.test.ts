@@ -45,7 +45,8 @@ const CALLS = {
 
 type Call = keyof typeof CALLS
 
-const attempt = (call: Call, options: unknown) => Promise.try<unknown, [object]>(CALLS[call], options as object)
+const attempt = (call: Call, options: unknown) =>
+  Promise.try<unknown, [object]>(CALLS[call], options as object)
 
 test.each(Object.keys(CALLS) as Call[])('%s rejects any unknown option, and sends nothing', async (call) => {
   for (const value of ['red', 0, false, null])
@@ -84,6 +85,8 @@ test.each<[Call, unknown]>([
   ['job', { group: 'mail', forAllGroups: false }],
   ['jobCancel', false],
 ])('%s rejects %j, and says how to cancel a job for one group', async (call, options) => {
-  await expect(attempt(call, options)).rejects.toThrow('job(receipt, { group }).cancel({ forAllGroups: false })')
+  await expect(attempt(call, options)).rejects.toThrow(
+    'job(receipt, { group }).cancel({ forAllGroups: false })',
+  )
   expect(stub.requests).toEqual([])
 })

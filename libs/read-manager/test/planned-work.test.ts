@@ -155,16 +155,13 @@ describe('after its maintenance, a broker', () => {
   test.each([
     [5 * MINUTE_MS - 1, []],
     [5 * MINUTE_MS, ['error broker_out_of_sync']],
-  ])(
-    'that is out of sync %i ms later has the errors %j',
-    async (agoMs, errors) => {
-      setState(3, 'maintenance', 10 * MINUTE_MS)
-      setState(3, 'active', agoMs)
-      onFirstBroker(() => leading([1, 2], [3]))
-      jest.spyOn(History.prototype, 'outOfSync', 'get').mockReturnValue([3])
-      expect((await findings()).filter((one) => one.startsWith('error'))).toEqual(errors)
-    },
-  )
+  ])('that is out of sync %i ms later has the errors %j', async (agoMs, errors) => {
+    setState(3, 'maintenance', 10 * MINUTE_MS)
+    setState(3, 'active', agoMs)
+    onFirstBroker(() => leading([1, 2], [3]))
+    jest.spyOn(History.prototype, 'outOfSync', 'get').mockReturnValue([3])
+    expect((await findings()).filter((one) => one.startsWith('error'))).toEqual(errors)
+  })
 })
 
 describe('a broker in maintenance', () => {

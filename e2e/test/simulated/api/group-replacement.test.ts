@@ -310,7 +310,9 @@ test('a deletion in several topics that fails half way reports each', async () =
   await replace('second', 'a', 'a', 'shared')
   expect(await runSluice(['group', 'delete', 'shared'], cluster)).toEqual({
     code: 1,
-    output: expect.stringContaining('pass --topic or --all-topics; group shared consumes first, second, third'),
+    output: expect.stringContaining(
+      'pass --topic or --all-topics; group shared consumes first, second, third',
+    ),
   })
   expect(await runSluice(['group', 'delete', 'shared', '--all-topics'], cluster)).toEqual({
     code: 1,

@@ -67,7 +67,7 @@ test('a result that cannot be stored repeats no work, and does not affect the ot
   const valid = [undefined, null, 0, '', '\ud800\0', ...Array<string>(40).fill('é'.repeat(32_767))]
   const invalid = [
     'x'.repeat(65_535),
-    1n,
+    Buffer.from('a'),
     new Map(),
     JSON.parse('{"__proto__":1}') as unknown,
     JSON.parse('['.repeat(99) + ']'.repeat(99)) as unknown,
@@ -478,7 +478,9 @@ test('results and progress keep their digits', async () => {
   await send('/consumer/ack', bodyWith('results'))
   expect(await send(`/topics/digits/jobs/${job.id}?wait_ms=100`)).toContain(`"result":${exact}`)
   expect(await job.resultText()).toBe(exact)
-  expect(await job.status()).toMatchObject({ progressText: exact, resultText: exact })
+  const parsed = [9007199254740993n, 10.5, Infinity, 'é']
+  expect(await job.result()).toEqual(parsed)
+  expect(await job.status()).toMatchObject({ progress: parsed, progressText: exact, resultText: exact })
 })
 
 test.each([true, false])(

@@ -169,7 +169,9 @@ describe('a cluster of three brokers', () => {
     const seek = async (place: object) =>
       (await api.raw('POST', '/kafka-groups/twin/seek', JSON.stringify({ topic, ...place }))).body
     expect(await seek({ to: 'earliest' })).toMatchObject({ code: 'GROUP_NOT_EMPTY' })
-    expect(await run('group', 'delete', topic, '--all-topics', '--protocol', 'kafka')).toContain('has members')
+    expect(await run('group', 'delete', topic, '--all-topics', '--protocol', 'kafka')).toContain(
+      'has members',
+    )
 
     await consumer.disconnect()
     expect(await seek({ partition: 1, offset: 4 })).toMatchObject({ code: 'OFFSET_OUT_OF_RANGE' })

@@ -12,7 +12,6 @@ type Overview = ResponseOf<'getOverview'>
 const RESTARTS = 10
 const POLL_MS = 40
 
-
 const startCluster = useClusterPerTest()
 
 const overview = async (): Promise<Overview> => (await sluice.request('GET', '/overview')) as Overview

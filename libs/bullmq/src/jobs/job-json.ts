@@ -7,7 +7,8 @@ import { idOf } from '../rules/ids.js'
 import { placeholderOf } from '../rules/job-values.js'
 
 type Content = Pick<JobData, 'headers' | 'bytes'>
-type Completion = Pick<JobStatus, 'receiptId' | 'result'> & { readonly resultError?: string | undefined }
+type Completion = Pick<JobStatus, 'receiptId' | 'result'> &
+  Partial<Record<'resultText' | 'resultError', string | undefined>>
 type Result =
   | { readonly json: string; readonly error?: never }
   | { readonly json?: never; readonly error: string }
@@ -69,7 +70,10 @@ export function storedJson(notes: Notes, status: JobStatus, content: Content): J
   job.attemptsMade = Math.max(job.attemptsMade + completed, attempts - running)
   job.attemptsStarted = Math.max(job.attemptsStarted + completed + running, attempts)
   job.stalledCounter = Math.max(job.stalledCounter, status.stalls ?? 0)
-  job.progress = notes.get('progress', receiptId) ?? (status.progress as JobProgress | undefined) ?? 0
+  // BullMQ has no `bigint`, which `status.progress` may contain.
+  const progress: unknown =
+    status.progressText === undefined ? status.progress : JSON.parse(status.progressText)
+  job.progress = notes.get('progress', receiptId) ?? (progress as JobProgress | undefined) ?? 0
   if (state === 'delayed' || state === 'retrying')
     job.delay =
       notes.get('history', receiptId)?.delayMs ?? notes.get('delayMs', receiptId) ?? job.opts.delay ?? 0
@@ -90,9 +94,9 @@ export function storedJson(notes: Notes, status: JobStatus, content: Content): J
 export function resultOf(
   notes: Notes,
   jobId: string,
-  { receiptId, result, resultError }: Completion,
+  { receiptId, result, resultText, resultError }: Completion,
 ): Result {
-  const json = result === undefined ? notes.get('result', receiptId) : JSON.stringify(result)
+  const json = resultText ?? (result === undefined ? notes.get('result', receiptId) : JSON.stringify(result))
   if (json !== undefined || resultError === undefined) return { json: json ?? 'null' }
   return {
     error: `Job ${jobId} completed, but its result is not stored: ${resultError}. It was also too large for ${notes.topic.name}, or that topic had no room. Store it elsewhere, and return a reference.`,

@@ -25,9 +25,13 @@ export async function lastEventOf(
 ): Promise<QueueEvent | undefined> {
   const status = await queue
     .job(known.id)
-    .result({ signal })
+    .resultText({ signal })
     .then(
-      (result): JobStatus => ({ ...known, state: 'completed', result }),
+      (resultText): JobStatus => ({
+        ...known,
+        state: 'completed',
+        ...(resultText !== undefined && { resultText }),
+      }),
       (error: unknown) => (error instanceof JobError && error.job) || Promise.reject(error as Error),
     )
   await delay(GRACE_MS, undefined, { signal })

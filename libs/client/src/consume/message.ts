@@ -104,7 +104,10 @@ export interface Message {
   readonly previousLeaseExpired: boolean
   /** With `order: 'time'`: true if messages with later timestamps have already been delivered. */
   readonly isLate: boolean
-  /** Parses the value as JSON. Throws a `SluiceError` if it is not valid JSON. */
+  /**
+   * Parses the value as JSON. An integer that a number would round, such as 9007199254740993, becomes a `bigint`. Throws a
+   * `SluiceError` if the value is not valid JSON.
+   */
   // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the caller asserts the type
   json<Value = unknown>(): Value
   /**

@@ -1,6 +1,16 @@
 import { types } from 'node:util'
 import { hintsFor } from '../unknown-options.js'
-import { abortSignal, type Check, checker, integer, mustBe, number, ofType, oneOf, TIMER_MS_MAX } from '../value-checks.js'
+import {
+  abortSignal,
+  type Check,
+  checker,
+  integer,
+  mustBe,
+  number,
+  ofType,
+  oneOf,
+  TIMER_MS_MAX,
+} from '../value-checks.js'
 import { messageFilter } from './message-filter.js'
 import { type CloseOptions, type ConsumerOptions, MESSAGES_MAX } from './options.js'
 

@@ -1,6 +1,7 @@
 import { inspect } from 'node:util'
 import type { Message } from '../consume/message.js'
 import type { MessageFields } from '../consume/handler/received-message.js'
+import { parseExactJson } from '../exact-json.js'
 import { SluiceError } from '../sluice-error.js'
 import type { Validated } from '../standard-schema.js'
 
@@ -54,7 +55,7 @@ class StoredData implements JobData {
   json<Value = unknown>(): Value {
     const { text } = this
     try {
-      return JSON.parse(text) as Value
+      return parseExactJson(text) as Value
     } catch (error) {
       throw unreadable(this.#jobId, 'is not JSON', error)
     }

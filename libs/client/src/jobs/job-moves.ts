@@ -14,16 +14,8 @@ export type RescheduleOptions =
       readonly deliverAt: Date | number
     }
 
-export const checkPromoteOptions: (options: object) => void = checker(
-  'job.promote()',
-  {},
-  JOB_HINTS,
-)
-const checkOptions = checker(
-  'job.reschedule()',
-  { delayMs: undefined, deliverAt: undefined },
-  JOB_HINTS,
-)
+export const checkPromoteOptions: (options: object) => void = checker('job.promote()', {}, JOB_HINTS)
+const checkOptions = checker('job.reschedule()', { delayMs: undefined, deliverAt: undefined }, JOB_HINTS)
 
 /**
  * Validates the options of `job.reschedule()`, and returns the due time as a field of the request.

@@ -1,3 +1,4 @@
+import { parseExactJson } from '../exact-json.js'
 import { SluiceError } from '../sluice-error.js'
 import { type DataFields, type JobData, jobDataOf } from './job-data.js'
 import { isDelayedId, isKeyId, isOutboxId } from './job-reference.js'
@@ -46,7 +47,7 @@ export interface JobStatus<Result = unknown> {
   readonly progressText?: string
   /** The result of a completed job. */
   readonly result?: Result
-  /** The exact JSON of the result. Present only if parsing it has changed a number, such as 9007199254740993. */
+  /** The exact JSON of the result. Present only if `JSON.parse` would change a number, such as 0.12345678901234567890. */
   readonly resultText?: string
   /** Why a completed job has no valid result. */
   readonly resultError?: string
@@ -163,6 +164,8 @@ export function statusOf(fields: JobFields): JobStatus {
     const value = fields[name]
     if (value !== undefined) status[key] = value
   }
+  if (fields.result_text !== undefined) status['result'] = parseExactJson(fields.result_text)
+  if (fields.progress_text !== undefined) status['progress'] = parseExactJson(fields.progress_text)
   if (data !== undefined) status['data'] = jobDataOf(data, id, undefined)
   return status
 }

@@ -57,7 +57,15 @@ const checkScheduleOptions = checker(
     tombstone: undefined,
     ...Object.fromEntries(Array.from(JOB_OPTION_NAMES, (name) => [name, undefined])),
   },
-  { data: 'Pass the value as the last argument.', ...hintsFor({ '"cron"': ['pattern'], '"timeZone"': ['tz'], '"startAt"': ['startDate'], '"endAt"': ['endDate'] }) },
+  {
+    data: 'Pass the value as the last argument.',
+    ...hintsFor({
+      '"cron"': ['pattern'],
+      '"timeZone"': ['tz'],
+      '"startAt"': ['startDate'],
+      '"endAt"': ['endDate'],
+    }),
+  },
 )
 
 export interface ScheduledId {

@@ -1,3 +1,4 @@
+import { stringifyExactJson } from '../exact-json.js'
 import { invalidMessage } from '../sluice-error.js'
 
 /** A part of a value that JSON would drop or replace, and the path to it. */
@@ -8,6 +9,7 @@ interface Loss {
 }
 
 const BINARY_ADVICE = 'Publish the bytes as the value, or encode them as base64.'
+const VIEW_ADVICE = `${BINARY_ADVICE} For a list of numbers, use Array.from().`
 /**
  * Advice for the types that JSON cannot represent. The keys are `Symbol.toStringTag` values, which also identify
  * objects from other JavaScript realms.
@@ -19,7 +21,6 @@ const ADVICE: Readonly<Record<string, string>> = {
   Blob: 'Publish the result of await blob.arrayBuffer().',
   File: 'Publish the result of await file.arrayBuffer().',
   ArrayBuffer: BINARY_ADVICE,
-  DataView: BINARY_ADVICE,
 }
 /** The wrapper object types, which JSON serialises as the primitives that they wrap. */
 const BOXED = new Set(['String', 'Number', 'Boolean'])
@@ -33,7 +34,7 @@ export function jsonOf(value: unknown): string {
   let loss: Loss | undefined
   try {
     // Throws on cycles, which `findLoss` relies on.
-    json = JSON.stringify(value)
+    json = stringifyExactJson(value)
     loss = findLoss(value)
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error)
@@ -54,6 +55,8 @@ function findLoss(value: unknown): Loss | undefined {
   if (typeof value === 'number')
     return Number.isFinite(value) ? undefined : lost(String(value), 'Use null or a string.')
   if (typeof value !== 'object' || value === null) return undefined
+  // This precedes `toJSON`, with which a `Buffer` would arrive as a plain object.
+  if (ArrayBuffer.isView(value)) return lost(`an instance of ${tagOf(value)}`, VIEW_ADVICE)
   const fields = value as Record<string, unknown>
   if (typeof fields['toJSON'] === 'function')
     return tagOf(value) === 'Date' && Number.isNaN(Number(value))
@@ -62,7 +65,6 @@ function findLoss(value: unknown): Loss | undefined {
   if (Array.isArray(value)) return findLossInItems(value)
   if (typeof fields['then'] === 'function') return lost('a promise', 'Await it first.')
   if (Object.getPrototypeOf(value) !== Object.prototype) {
-    if (ArrayBuffer.isView(value) && tagOf(value) !== 'DataView') return undefined
     const loss = findHiddenContent(value)
     if (loss !== undefined) return loss
   }

@@ -45,8 +45,7 @@ export function queueHandle(
   }
   const checkNoOptions = (method: string, options: unknown): void => {
     // The method may be an event listener, which receives a signal's name.
-    if (typeof options === 'object' && options !== null)
-      checker(`queue.${method}()`, {}, {})(options)
+    if (typeof options === 'object' && options !== null) checker(`queue.${method}()`, {}, {})(options)
   }
   return guardMethods<Queue>(
     {

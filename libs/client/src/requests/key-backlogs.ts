@@ -30,11 +30,7 @@ export interface KeyBacklogs {
   readonly uncounted: number
 }
 
-const checkOptions = checker(
-  'keyBacklogs()',
-  { group: undefined, limit: undefined },
-  {},
-)
+const checkOptions = checker('keyBacklogs()', { group: undefined, limit: undefined }, {})
 
 export async function listKeyBacklogs(
   get: (path: string) => Promise<Reply>,

@@ -7,6 +7,7 @@ import {
   type MessageFields,
   ReceivedMessage,
 } from '../consume/handler/received-message.js'
+import { parseExactJson } from '../exact-json.js'
 import { encodeMessage } from '../publish/outgoing-message.js'
 import { checkPublishOptions, PUBLISH_OPTIONS } from '../publish/publish-options.js'
 import { abortSignal, checker, integer, ofType, oneOf } from '../value-checks.js'
@@ -155,7 +156,7 @@ class RecordedDelivery implements MessageDelivery {
   progress(value: unknown): void {
     if (this.settlement !== undefined) return
     const { json = '' } = encodeProgress(value)
-    this.progressValues.push(json === '' ? value : JSON.parse(json))
+    this.progressValues.push(json === '' ? value : parseExactJson(json))
   }
 
   ack(): void {

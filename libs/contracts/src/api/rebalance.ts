@@ -39,10 +39,10 @@ export const rebalance = defineOperation({
       input: ({ query, body }) => mergedFields(query, body),
     },
     (values): RebalanceRequest => ({
- dryRun: values.dry_run,
- movesAtOnce: values.moves_at_once,
- moveTimeoutMs: values.move_timeout_ms,
- }),
+      dryRun: values.dry_run,
+      movesAtOnce: values.moves_at_once,
+      moveTimeoutMs: values.move_timeout_ms,
+    }),
   ),
   response: Success({
     rebalance_id: Type.Optional(Positive('Id of the plan. Absent in a dry run.')),

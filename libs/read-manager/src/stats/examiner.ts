@@ -200,9 +200,7 @@ export class Examiner {
       ),
       ...groups.toSorted((a, b) => liveLag(b) - liveLag(a)).flatMap(({ problem }) => problem ?? []),
     ]
-    const outOfSync = this.#history.outOfSync.filter(
-      (id) => !isInOrAfterMaintenance(snapshot, id),
-    )
+    const outOfSync = this.#history.outOfSync.filter((id) => !isInOrAfterMaintenance(snapshot, id))
     problems.push(...outOfSyncProblems(snapshot, outOfSync, problems))
     const unchecked = [...gapsOf(snapshot)]
     for (const [id, clock] of clocks)

@@ -46,10 +46,16 @@ export function addStateCommands(group: Command, context: MessageContext): void 
   for (const verb of Object.keys(ACTIONS) as Verb[]) {
     const command = withTopic(group.command(verb).description(ACTIONS[verb].what))
     if (verb === 'delete')
-      withProtocol(command).addOption(new Option('--all-topics', 'delete the group in every topic that has one with this name').conflicts('topic')).option(
-        '--discard-jobs',
-        'delete a replaced group even if it has jobs that no new group has taken over',
-      )
+      withProtocol(command)
+        .addOption(
+          new Option('--all-topics', 'delete the group in every topic that has one with this name').conflicts(
+            'topic',
+          ),
+        )
+        .option(
+          '--discard-jobs',
+          'delete a replaced group even if it has jobs that no new group has taken over',
+        )
     remoteCommand<StateFlags, [string]>(command, context, async (sluice, flags, name) => {
       const { isKafka, subscriptions, consumers, hidesKafkaGroup } = await groupTarget(sluice, name, flags)
       if (isKafka && verb !== 'delete')

@@ -23,9 +23,7 @@ interface GroupTarget {
 }
 
 export function withTopic(command: Command): Command {
-  return command
-    .argument('<group>')
-    .option('--topic <name>', 'apply only to this topic')
+  return command.argument('<group>').option('--topic <name>', 'apply only to this topic')
 }
 
 export function kafkaPathOf(group: string): string {

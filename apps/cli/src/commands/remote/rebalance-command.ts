@@ -39,7 +39,9 @@ export function addRebalanceCommand(program: Command, context: OperatorContext):
       say(json === true ? jsonText(plan) : `Plan ${plan.rebalance_id} is cancelled.`)
       return
     }
-    const begun = (await sluice.request('POST', '/rebalance', { dry_run: dryRun === true })) as unknown as Plan
+    const begun = (await sluice.request('POST', '/rebalance', {
+      dry_run: dryRun === true,
+    })) as unknown as Plan
     if (json !== true) {
       for (const line of moveLines(begun.moves)) say(line)
       say(summaryOf(begun, dryRun === true))

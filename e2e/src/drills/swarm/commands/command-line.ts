@@ -68,7 +68,15 @@ async function runGroupCommand({ cluster, journal }: Swarm, verb: string, name: 
   })
   journal.add({}, `sluice group ${verb} ${name}`)
   await program.parseAsync(
-    ['group', verb, name, ...(verb === 'delete' ? ['--all-topics', '--discard-jobs'] : []), '--json', '--url', cluster.url],
+    [
+      'group',
+      verb,
+      name,
+      ...(verb === 'delete' ? ['--all-topics', '--discard-jobs'] : []),
+      '--json',
+      '--url',
+      cluster.url,
+    ],
     { from: 'user' },
   )
 }

@@ -19,7 +19,11 @@ const DELAY = { delayMs: undefined, retryAfter: undefined }
 const checkNack = messageChecker(
   'message.nack()',
   { ...DELAY, error: undefined },
-  hintsFor({ '"error"': ['reason'], '"delayMs"': ['delay'], 'an UnrecoverableError to end the attempts': ['requeue', 'retry'] }),
+  hintsFor({
+    '"error"': ['reason'],
+    '"delayMs"': ['delay'],
+    'an UnrecoverableError to end the attempts': ['requeue', 'retry'],
+  }),
 )
 const checkRelease = messageChecker('message.release()', DELAY, {})
 const checkExtend = messageChecker('message.extend()', { leaseMs: number(1, DAY_MS) }, {})

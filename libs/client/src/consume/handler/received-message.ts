@@ -1,4 +1,5 @@
 import { inspect } from 'node:util'
+import { parseExactJson } from '../../exact-json.js'
 import { SluiceError } from '../../sluice-error.js'
 import { markRejectedCall } from './failure.js'
 import type { ExtendOptions, Message, MessageHeader, NackOptions, ReleaseOptions } from '../message.js'
@@ -156,7 +157,7 @@ export class ReceivedMessage implements Message {
   json<Value = unknown>(): Value {
     const { text } = this
     try {
-      return JSON.parse(text) as Value
+      return parseExactJson(text) as Value
     } catch (error) {
       throw this.#unreadable('is not JSON', error)
     }

@@ -1,3 +1,4 @@
+import { parseExactJson } from '../../exact-json.js'
 import { jsonOf } from '../../publish/value-json.js'
 import { isCode } from '../../sluice-error.js'
 import { type StandardSchema, validate } from '../../standard-schema.js'
@@ -95,7 +96,7 @@ function encode(value: unknown, bytesMax: number, schema: StandardSchema | undef
     const bytes = Buffer.byteLength(json)
     if (bytes > bytesMax) return unstorable(`its JSON has ${bytes} bytes, but the limit is ${bytesMax}`)
     // The schema checks the value as parsed from its JSON, because that is what the caller of `result()` validates.
-    const checked = schema && validate(schema, json === '' ? undefined : JSON.parse(json))
+    const checked = schema && validate(schema, json === '' ? undefined : parseExactJson(json))
     if (checked === undefined || 'value' in checked) return { json, bytes }
     return unstorable(failureOf(`it does not match the result schema: ${checked.problem}`).error)
   } catch (error) {

@@ -1,5 +1,6 @@
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { isDeepStrictEqual } from 'node:util'
+import { parseExactJson } from '../../exact-json.js'
 import { isCode, SluiceError } from '../../sluice-error.js'
 import { UNMATCHED } from '../handler/batch-results.js'
 import type { Delivery } from '../held/delivery.js'
@@ -252,5 +253,5 @@ function resultOf(delivery: Delivery): unknown {
 
 function sentResultOf({ result }: Delivery): unknown {
   const json = result?.json ?? ''
-  return json === '' ? undefined : (JSON.parse(json) as unknown)
+  return json === '' ? undefined : parseExactJson(json)
 }

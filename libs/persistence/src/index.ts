@@ -12,6 +12,7 @@ export {
   OLDER_AUDIT_EVENTS_MAX,
   type MetadataDelta,
   MetadataLostError,
+  METADATA_TABLES,
 } from './metadata/metadata-store.js'
 export type { StoredMetadata } from './metadata/metadata-snapshots.js'
 export { migrate, migrateDatabase, migrationsDigest } from './migrations.js'

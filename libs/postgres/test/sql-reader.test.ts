@@ -76,7 +76,9 @@ test('the first rows come as text, long values are cut, and a comment at the end
 test.each([
   ['SELECT * FROM secrets', /permission denied for table secrets/],
   ['SELECT rolpassword FROM pg_authid', /permission denied/],
-  ['DELETE FROM topics', /syntax error/],
+  ['DELETE FROM topics', /DELETE is a write/],
+  ["/* 🌊 */ WITH a AS (SELECT 1) update topics SET name = ''", /UPDATE is a write/],
+  ['SELCT 1', /syntax error/],
   ['WITH gone AS (DELETE FROM topics RETURNING *) SELECT * FROM gone', /data-modifying/],
   ['SELECT 1; DROP TABLE topics', /multiple commands/],
   ['SELECT 1) AS a, secrets; COMMIT; SELECT (2', /syntax error/],

@@ -13,12 +13,13 @@ import { redactedUrl } from '../supervisor/database-url.js'
 import { printable } from '../terminal/printable.js'
 import { table } from '../terminal/text-table.js'
 import { counted } from '../terminal/amount-text.js'
+import { type Coverage, coverageOf, hasReadPartitions, metadataIndexOf, missingText } from './sql-coverage.js'
 
 export interface SqlOptions {
   readonly dataDirectory: string
   /** A SELECT, VALUES, TABLE or WITH statement. */
   readonly query: string
-  /** Defaults to the first broker. */
+  /** Defaults to a live broker that has every partition. */
   readonly brokerId: number | undefined
   readonly rowsMax: number
   /** Starts the embedded server if the cluster is stopped. */
@@ -33,25 +34,66 @@ class SqlError extends Error {
   override readonly name = 'SqlError'
 }
 
+interface Connection {
+  readonly broker: BrokerDatabase
+  readonly client: pg.Client
+}
+
+type Candidate = Connection & Coverage
+
 export async function runSql(options: SqlOptions): Promise<readonly string[]> {
   const { dataDirectory, openDatabases } = options
-  const broker = findDatabase(options)
+  const named = findDatabase(options)
+  const brokers = options.brokerId === undefined ? brokerDatabases(dataDirectory) : [named]
   const paths = dataPaths(dataDirectory)
   const isStopped =
     DataLock.holder(paths.lock) === undefined && leftovers(readClusterFile(paths.clusterFile)!).length === 0
-  if (openDatabases === undefined || !isStopped || !existsSync(paths.postgres)) return select(broker, options)
+  if (openDatabases === undefined || !isStopped || !existsSync(paths.postgres))
+    return queryOneOf(brokers, options, isStopped)
   const lock = DataLock.take(paths.lock)
   try {
     const server = await openDatabases(paths, undefined, () => undefined)
-    return await select({ ...broker, database: addressOn(server, broker.database) }, options).finally(() =>
-      server.stop(),
-    )
+    const opened = brokers.map((broker) => ({ ...broker, database: addressOn(server, broker.database) }))
+    return await queryOneOf(opened, options, isStopped).finally(() => server.stop())
   } finally {
     lock.release()
   }
 }
 
-async function select(broker: BrokerDatabase, { query, rowsMax }: SqlOptions): Promise<readonly string[]> {
+async function queryOneOf(
+  brokers: readonly BrokerDatabase[],
+  options: SqlOptions,
+  isClusterStopped: boolean,
+): Promise<readonly string[]> {
+  const attempts = await Promise.allSettled(brokers.map(connect))
+  const connections = attempts.flatMap((attempt) => (attempt.status === 'fulfilled' ? attempt.value : []))
+  if (connections.length === 0) throw (attempts[0] as PromiseRejectedResult).reason
+  try {
+    // A named broker's database is queried even if its metadata is damaged.
+    const candidates = await rank(connections, isClusterStopped).catch((cause: unknown) => {
+      if (options.brokerId !== undefined) return []
+      throw new SqlError(`cannot choose a broker (${databaseReason(cause)}): pass --broker`, { cause })
+    })
+    return await select(candidates[0] ?? connections[0]!, candidates, options)
+  } finally {
+    await Promise.allSettled(connections.map(({ client }) => client.end()))
+  }
+}
+
+/** Orders the brokers by how complete their databases are, according to the newest metadata among them. */
+async function rank(connections: readonly Connection[], isClusterStopped: boolean): Promise<Candidate[]> {
+  const indexes = await Promise.all(connections.map(({ client }) => metadataIndexOf(client)))
+  const newest = connections[indexes.indexOf(Math.max(...indexes))]!.client
+  const candidates: Candidate[] = []
+  for (const { broker, client } of connections) {
+    const coverage = await coverageOf(newest, broker.id)
+    const isAlive = coverage.isAlive && (isClusterStopped || broker.isRunning())
+    candidates.push({ broker, client, ...coverage, isAlive })
+  }
+  return candidates.sort((a, b) => Number(b.isAlive) - Number(a.isAlive) || a.missingCount - b.missingCount)
+}
+
+async function connect(broker: BrokerDatabase): Promise<Connection> {
   checkRootCertificate(broker.database)
   const client = new pg.Client({
     connectionString: broker.database,
@@ -73,23 +115,44 @@ async function select(broker: BrokerDatabase, { query, rowsMax }: SqlOptions): P
       { cause },
     )
   }
-  try {
-    const { columns, rows, isCut } = await readRows(client, query, {
-      rowsMax,
-      timeoutMs: STATEMENT_TIMEOUT_MS,
-    })
-    const count = isCut
-      ? `the first ${counted(rowsMax, 'row')}; --rows shows more`
-      : counted(rows.length, 'row')
-    return [
-      ...table([columns, ...rows.map((row) => row.map(shownValue))]),
-      `(${count}, from the database of ${broker.name})`,
-    ]
-  } catch (cause) {
+  return { broker, client }
+}
+
+/** @param candidates the brokers that were considered, starting with the chosen one */
+async function select(
+  { broker, client }: Connection,
+  candidates: readonly Candidate[],
+  { query, rowsMax, brokerId }: SqlOptions,
+): Promise<readonly string[]> {
+  const { columns, rows, isCut } = await readRows(client, query, {
+    rowsMax,
+    timeoutMs: STATEMENT_TIMEOUT_MS,
+  }).catch((cause: unknown) => {
     throw new SqlError(`PostgreSQL rejected the query: ${printable(networkReason(cause))}`, { cause })
-  } finally {
-    await client.end().catch(() => undefined)
-  }
+  })
+  const [chosen] = candidates
+  const isPartial =
+    chosen !== undefined &&
+    (!chosen.isAlive || (chosen.missingCount > 0 && (await hasReadPartitions(client))))
+  if (isPartial && brokerId === undefined)
+    throw new SqlError(
+      [
+        'no live broker in this data directory has every partition, so the result could be incomplete: choose one with --broker',
+        ...candidates.map((one) => `broker ${one.broker.id} ${gapsOf(one)}`),
+      ].join('\n'),
+    )
+  const count = isCut
+    ? `the first ${counted(rowsMax, 'row')}; --rows shows more`
+    : counted(rows.length, 'row')
+  return [
+    ...table([columns, ...rows.map((row) => row.map(shownValue))]),
+    `(${count}, from the database of ${broker.name}${isPartial ? `, which ${gapsOf(chosen)}` : ''})`,
+  ]
+}
+
+function gapsOf(coverage: Coverage): string {
+  const outdated = coverage.isAlive ? [] : ['is down and may be outdated']
+  return [...outdated, ...(coverage.missingCount > 0 ? [missingText(coverage)] : [])].join(', and ')
 }
 
 /**

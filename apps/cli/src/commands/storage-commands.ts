@@ -24,7 +24,7 @@ export function addStorageCommands(
     .argument('<query>', 'one SELECT, VALUES, TABLE or WITH statement')
     .option(
       '--broker <number>',
-      'id of the broker whose database is queried (default: the first broker)',
+      'id of the broker whose database is queried (default: a live one that has every partition)',
       parseCount,
     )
     .option('--rows <number>', 'maximum number of rows to show', parseCount, 1000)

@@ -46,6 +46,10 @@ export const querySql = defineOperation({
       "The rows. Each has one value per column, in PostgreSQL's text format. Long values are truncated and end with `…`.",
     ),
     more: Flag('Whether the query has more rows than were returned.'),
+    missing_partitions: List(
+      Type.String(),
+      'The first 100 partitions of which the broker holds no replica. The result has none of their data.',
+    ),
   }),
   example: { params: { broker_id: 1 }, body: { query: 'SELECT name FROM topics', rows_max: 10 } },
   errors: ['BROKER_NOT_FOUND', 'BROKER_UNREACHABLE', 'SQL_ROLE_MISSING'],

@@ -21,6 +21,11 @@ const VALUE_CHARACTERS_MAX = 2000
 /** Maximum number of values in a result for display. A very wide result has fewer rows. */
 const VALUES_MAX = 200_000
 
+const SYNTAX_ERROR = '42601'
+const READ_ONLY = '25006'
+const WRITE =
+  /^(insert|update|delete|merge|truncate|create|alter|drop|grant|revoke|vacuum|reindex|refresh)\b/i
+
 /**
  * Runs one query in a read-only transaction, and leaves the transaction open.
  * @param client must return all values as text
@@ -63,7 +68,22 @@ export async function readRows(
 /** Uses the extended query protocol, which rejects multiple statements. */
 async function declare(client: pg.Client, name: string, query: string): Promise<void> {
   const statement = { text: `DECLARE ${name} NO SCROLL CURSOR FOR ${query}`, queryMode: 'extended' }
-  await client.query(statement)
+  try {
+    await client.query(statement)
+  } catch (error) {
+    throw writeErrorOf(error as pg.DatabaseError, statement.text) ?? error
+  }
+}
+
+/** A cursor accepts only a query, so PostgreSQL reports a write as a syntax error at its keyword. */
+function writeErrorOf({ code, position }: pg.DatabaseError, statement: string): Error | undefined {
+  if (code !== SYNTAX_ERROR) return undefined
+  const rest = Array.from(statement)
+    .slice(Number(position) - 1)
+    .join('')
+  const keyword = WRITE.exec(rest)?.[0].toUpperCase()
+  if (keyword === undefined) return undefined
+  return Object.assign(new Error(`${keyword} is a write, and queries are read-only`), { code: READ_ONLY })
 }
 
 async function fetch(client: pg.Client, cursor: string, rowsMax: number): Promise<SqlRows> {

@@ -59,7 +59,7 @@ export function createProgram(context = createCommandContext()): Command {
   addStatusCommand(program, context)
   addStorageCommands(program, context)
   addTopicCommands(program, { ...remoteContext, notice: (line) => notes.notice(line) })
-  addKeyCommands(program, { ...remoteContext, clock, notes })
+  addKeyCommands(program, { ...remoteContext, clock, notes, process })
   addMessageCommands(program, { ...remoteContext, notes, process, clock })
   addOperatorCommands(program, broker, {
     ...remoteContext,

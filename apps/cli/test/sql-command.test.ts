@@ -1,6 +1,7 @@
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
-import { createTestDatabase, onServer, type TestDatabase } from '@sluice/persistence/testing'
+import { createTestDatabase, type TestDatabase } from '@sluice/persistence/testing'
+import pg from 'pg'
 import { newClusterId, writeClusterFile } from '../src/data-directory/cluster-file.js'
 import { runSql, type SqlOptions } from '../src/commands/sql-command.js'
 import { World } from './world.js'
@@ -36,7 +37,12 @@ afterEach(async () => {
   for (const database of databases) await database.drop()
 })
 
-const change = ({ url }: TestDatabase, text: string) => onServer(url, (client) => client.query(text))
+async function change({ url }: TestDatabase, text: string): Promise<void> {
+  const client = new pg.Client(url)
+  await client.connect()
+  await client.query(text).finally(() => client.end())
+}
+
 const everywhere = (text: string) => Promise.all(databases.map((database) => change(database, text)))
 
 const run = (query: string, more: Partial<SqlOptions> = {}): Promise<readonly string[]> =>

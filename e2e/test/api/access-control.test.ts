@@ -1,4 +1,4 @@
-import { execFile } from 'node:child_process'
+import { execFile, execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
@@ -235,6 +235,13 @@ test("a key's rate limit is reported through the load balancer, and the client l
   const [{ headers }] = (await once(socket, 'upgrade')) as [IncomingMessage]
   expect(headers['ratelimit']).toEqual(limit)
   socket.terminate()
+})
+
+test('a key that is redirected to a file can be read only by its owner', () => {
+  const script = 'umask 022 && "$@" >shop.key && stat -c %a shop.key && cat shop.key'
+  const command = [process.execPath, CLI, 'key', 'create', 'view', '--data-dir', cluster.dataDirectory]
+  const output = execFileSync('sh', ['-c', script, 'sh', ...command], { cwd: directory, stdio: 'pipe' })
+  expect(String(output)).toMatch(/^600\nsluice_\w+\n$/)
 })
 
 test('the commands use the key file of the data directory, or the key that they are given', async () => {

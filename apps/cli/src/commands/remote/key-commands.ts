@@ -1,3 +1,4 @@
+import { fchmodSync, fstatSync } from 'node:fs'
 import type { Sluice } from '@sluice/client'
 import type { ResponseOf } from '@sluice/contracts'
 import { type Clock, messageOf } from '@sluice/foundation'
@@ -25,7 +26,11 @@ type KeySchedules = Partial<ResponseOf<'listKeySchedules'>>
  */
 export function addKeyCommands(
   program: Command,
-  context: RemoteContext & { readonly clock: Clock; readonly notes: Terminal },
+  context: RemoteContext & {
+    readonly clock: Clock
+    readonly notes: Terminal
+    readonly process: NodeJS.Process
+  },
 ): void {
   const key = program.command('key').description('create, list and revoke access keys (API keys)')
   const { say, notes, clock } = context
@@ -45,6 +50,7 @@ export function addKeyCommands(
     const { name, expires, rate, burst } = flags
     const expiresAt = expires === undefined ? undefined : clock.now() + expires
     const body = { scopes, name, expires_at: expiresAt, calls_per_second: rate, burst }
+    restrictIfFile(context.process.stdout)
     const response = await sluice.request('POST', '/access-keys', body)
     say(flags.json === true ? JSON.stringify(response, null, 2) : String(response['key']))
     notes.plain(`Created access key ${String(response['key_id'])}. Store it now: it cannot be shown again.`)
@@ -151,4 +157,19 @@ function keyScheduleLines({ schedules = [], unavailable_topics = [] }: KeySchedu
     ...(rows.length === 0 ? [] : table([['topic', 'id', 'cron', 'time zone', 'next tick'], ...rows])),
     ...unavailable_topics.map((topic) => `The schedules of topic ${topic} are unavailable.`),
   ]
+}
+
+/** A shell creates the file of a redirection with its umask, which usually lets every user read it. */
+function restrictIfFile({ fd }: { readonly fd?: number }): void {
+  if (fd === undefined) return
+  const stats = fstatSync(fd)
+  if (!stats.isFile() || (stats.mode & 0o077) === 0) return
+  try {
+    fchmodSync(fd, 0o600)
+  } catch (cause) {
+    throw new Error(
+      `no key was created, because other users could read the output file (${messageOf(cause)}): redirect it to a file of your own`,
+      { cause },
+    )
+  }
 }

@@ -216,6 +216,7 @@ export class RandomPartition {
     await partitions.loadCopies([this.#groupId, this.#groupId + 1])
     await partitions.dedupEntries(this.#groupId)
     await partitions.appliedIndexes()
+    await partitions.checkStateRows([this.#groupId])
     await partitions.newestTimestamps()
     await batches.extent(this.#groupId)
     await batches.retainedBytes()

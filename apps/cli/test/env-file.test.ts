@@ -69,7 +69,6 @@ describe('a settings file', () => {
     ['SLUICE_ADMINKEYS=%', 'did you mean SLUICE_ADMIN_KEY?'],
     ['SLUICE_PROT=1', 'did you mean SLUICE_PORT?'],
     ['SLUICE_TLS_PLAIN=taken', 'did you mean SLUICE_TLS_OPTIONAL?'],
-    ['READ_MANAGER_TOLERATE_MAINTENANCE=false', 'it is always on; remove it'],
     ['SLUICE_ADMIN_KEY=“%”', 'typographic quotes'],
     ['SLUICE_ADMIN_KEY = ‘%’ # new', 'typographic quotes'],
     ['SLUICE_ADMIN_KEY="%', 'is not closed'],
@@ -162,6 +161,13 @@ describe('a settings file', () => {
     ['LOAD_BALANCER_ANSWER_BYTES_MAX', 'LOAD_BALANCER_RESPONSE_BYTES_MAX'],
   ])('is not loaded if the environment has %s', (name, meant) => {
     expect(load('', { [name]: '5' }).failure).toContain(`${name} is not a setting; did you mean ${meant}?`)
+  })
+
+  test('is not loaded with a switch that is now always on, in the file or in the environment', () => {
+    const name = 'READ_MANAGER_TOLERATE_MAINTENANCE'
+    expect(load('', { [name]: 'false' }).failure).toContain('it is always on; remove it')
+    writeFileSync(path, `${name}=false\n`)
+    expect(loadEnvFile(path, {}, false).failure).toContain('it is always on; remove it')
   })
 
   test("is loaded beside empty variables, other programs' variables and Kubernetes' service links", () => {

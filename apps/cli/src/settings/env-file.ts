@@ -38,6 +38,7 @@ function addSettings(path: string, env: NodeJS.ProcessEnv, isShared: boolean): E
   const names = {
     known: new Set([...all.known].filter(isRead)),
     renamed: new Map([...(all.renamed ?? [])].filter(([name]) => isRead(name))),
+    alwaysOn: new Set([...(all.alwaysOn ?? [])].filter(isRead)),
   }
   const { variables, ignoredLines, isBinary } = readEnvFile(
     path,

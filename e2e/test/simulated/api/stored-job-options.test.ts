@@ -50,7 +50,9 @@ test.each(JOB_OPTIONS)(
         code: 'INVALID_REQUEST',
         response: { field: `messages[1].${field}` },
       })
-      await sluice.publishAll(`${topic}.rows`, [{ value: 'row', [name]: value }])
+      await expect(sluice.publishAll(topic, [{ value: 'row', [name]: value }])).rejects.toMatchObject({
+        code: 'INVALID_MESSAGE',
+      })
     }
     const valid = 'min' in type ? [type.min, type.max] : 'choices' in type ? type.choices : [true, false]
     for (const value of valid) await sluice.publish(topic, 'a', { [name]: value })

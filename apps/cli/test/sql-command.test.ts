@@ -33,7 +33,7 @@ beforeEach(async () => {
 })
 
 afterEach(async () => {
-  await world.remove()
+  world.remove()
   for (const database of databases) await database.drop()
 })
 

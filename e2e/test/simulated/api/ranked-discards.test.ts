@@ -2,8 +2,9 @@ import { expect, test } from '@jest/globals'
 import type { BulkDiscardOptions } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
+import { currentWorld } from '../../../src/simulation/world/world.js'
 import { sluice as command } from '../command.js'
-import { cluster, sluice, topic, useCluster } from '../fixture.js'
+import { cluster, onCleanup, sluice, topic, useCluster } from '../fixture.js'
 import { joinGroup, type Leased } from './group-member.js'
 import { countOf, listed } from './queries.js'
 
@@ -85,6 +86,23 @@ test.each([3, 20, 40])(
     const { jobs } = await discard({ states: ['completed', 'failed'], keep, returnJobs: true })
     expect(idsOf(jobs)).toEqual([...acked.slice(0, -keep), ...timed.slice(0, -keep)])
     expect(await earliest()).toEqual([...acked.slice(-keep), ...timed.slice(-keep)])
+  },
+)
+
+test.each([...MIXES, ['have either', (batch) => (batch % 2 === 0 ? 'stored' : 'acked')]])(
+  'of jobs that %s, keep selects the same ones if each step takes a request of its own',
+  async (_, endingOf) => {
+    await finish(60, endingOf)
+    const options = { states: ['completed', 'failed'], keep: 10, returnJobs: true } as const
+    const selected = idsOf((await discard({ ...options, dryRun: true })).jobs)
+    const { brokers, readManagers } = cluster.simulated
+    for (const from of brokers)
+      for (const to of readManagers)
+        onCleanup(currentWorld().network.impair(from.name, to.name, { delayMs: 550 }))
+
+    expect(selected.length).toBeGreaterThanOrEqual(40)
+    expect(idsOf((await discard({ ...options, dryRun: true })).jobs)).toEqual(selected)
+    expect(idsOf((await discard(options)).jobs)).toEqual(selected)
   },
 )
 

@@ -21,7 +21,7 @@ import { withCutoff } from './job-age.js'
 import { checkFollowsPriorities, checkJobFilter } from './job-filter.js'
 import type { JobOwner } from './job-owners.js'
 import { type JobViewPage, storedJobView } from './job-view.js'
-import { listByPublishTime, MERGE_STARTS } from './merged-jobs.js'
+import { firstMergeCursor, listByPublishTime } from './merged-jobs.js'
 import { type ReadPage, scanJobs, SCANS_MAX } from './partition-scan.js'
 import { walkPartitions } from './partition-walk.js'
 import { firstDeliveryCursor, listByDelivery, type WaitingSource } from './waiting-jobs.js'
@@ -257,7 +257,7 @@ function mergedSection(
   ties?: { readonly prefersLast: boolean },
 ): Section {
   return {
-    start: { kind: order, offsets: [MERGE_STARTS[order]] },
+    start: firstMergeCursor(order),
     list: (rest) => listByPublishTime({ ...rest, order }, partitions, read, task, ties),
   }
 }

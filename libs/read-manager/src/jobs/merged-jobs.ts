@@ -1,11 +1,22 @@
-import { formatJobCursor, type JobListRequest, type JobReport, type JobView } from '@sluice/contracts'
+import {
+  formatJobCursor,
+  type JobCursor,
+  type JobListRequest,
+  type JobReport,
+  type JobView,
+} from '@sluice/contracts'
 import type { Task } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import { type JobViewPage, storedJobView } from './job-view.js'
 import { type ReadPage, SCANS_MAX } from './partition-scan.js'
 
 /** The offset at which each order starts in a partition. */
-export const MERGE_STARTS = { oldest: 0, newest: Number.MAX_SAFE_INTEGER } as const
+const MERGE_STARTS = { oldest: 0, newest: Number.MAX_SAFE_INTEGER } as const
+
+/** Returns the cursor with which a new list begins. A partition that a cursor omits is read from its start. */
+export function firstMergeCursor(kind: keyof typeof MERGE_STARTS): JobCursor {
+  return { kind, offsets: [MERGE_STARTS[kind]] }
+}
 
 /** The jobs that a partition has returned and the page has not taken yet, and where the partition continues after them. */
 interface Source {

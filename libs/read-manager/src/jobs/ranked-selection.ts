@@ -13,6 +13,7 @@ import { invariant } from '@sluice/foundation'
 import { type BulkRun, searchOf } from './bulk-page.js'
 import { firstFinishCursor } from './finished-jobs.js'
 import { type JobListParts, listSections, type SectionsRequest } from './job-list.js'
+import { firstMergeCursor } from './merged-jobs.js'
 import { type Doubt, doubtsAbout, mayHaveDoubts } from './undecided-jobs.js'
 
 export type RankedRun = BulkRun<DiscardJobsRequest> & { readonly parts: JobListParts }
@@ -49,8 +50,8 @@ export async function spareNewest(
   const { boundary } = cursor
   const untimed = {
     spareCount: run.request.ranking!.keepCount,
-    list: { kind: 'newest', offsets: [] },
-  } as const
+    list: firstMergeCursor('newest'),
+  }
   let { spareCount } = cursor
   let skippedCount = 0
   for (const [i, { job, doubt }] of listed.entries()) {

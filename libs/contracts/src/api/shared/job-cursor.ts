@@ -1,4 +1,5 @@
 import { ALL_PRIORITIES, type DeliveryRank, type FinishRank, type ScheduledKey } from '@sluice/domain'
+import { invariant } from '@sluice/foundation'
 import { converted, matching } from '../../definition/value-types.js'
 import { invalidField } from '../../request-fields.js'
 
@@ -104,6 +105,8 @@ export function formatJobCursor(cursor: JobCursor): string {
     const numbers = [startedAt, urgency.dueAt, urgency.priority - ALL_PRIORITIES.min, offsets.join('_')]
     return `${kind === 'delivery' ? 'w' : 'r'}${numbers.join('-')}_`
   }
+  // An empty list would be read back as one partition that has ended.
+  invariant(cursor.offsets.length > 0, 'a cursor by publish time has a position')
   return `${cursor.kind.charAt(0)}${cursor.offsets.join('_')}_`
 }
 

@@ -5,6 +5,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } fr
 import type * as Client from '@sluice/client'
 import { DATABASE_SCHEMA, Sluice, SluiceError } from '@sluice/client'
 import { Closers, nextTurn } from '@sluice/foundation'
+import { eventually } from '@sluice/foundation/testing'
 import { makeTemporaryFolder, startPostgres } from '@sluice/postgres'
 import { Kysely, PostgresDialect, sql } from 'kysely'
 import pg from 'pg'
@@ -76,6 +77,9 @@ const column = async (query: string) =>
   (await observer.query<unknown[]>({ text: query, rowMode: 'array' })).rows.flat()
 const orders = () => column('SELECT value FROM effects')
 const published = () => column("SELECT convert_from(value, 'UTF8') FROM sluice.outbox ORDER BY id")
+
+const undone = (length: number, options = {}) =>
+  Array.from({ length }, () => ({ value: 'undone', ...options }))
 
 /** Returns the code of the call's error. Drizzle wraps the errors of its driver. */
 async function codeOf(call: () => Promise<unknown>): Promise<unknown> {
@@ -207,6 +211,80 @@ describe.each(DRIVER_NAMES)('%s', (name) => {
       schema: 'SCHEMA_MISSING',
     })
     expect([await orders(), await published()]).toEqual([['order'], ['before', 'between', 'after']])
+  })
+
+  test.each(SCHEMAS)(
+    'a failed publishAll leaves only the other writes, with the schema %s',
+    async (schema) => {
+      await open(schema)
+      const codes: unknown[] = []
+      const endings = [
+        () => Promise.reject(Object.assign(new Error('the source has failed'), { code: 'SOURCE' })),
+        () => Promise.resolve({ value: '', dedupKey: '' }),
+        () => Promise.resolve({ value: 'x'.repeat(1_100_000) }),
+      ]
+      await driver.transaction(async (transaction) => {
+        async function* messages(ending: (typeof endings)[number]) {
+          yield* undone(700)
+          await driver.run(transaction, ORDER)
+          await sluice.publish('t', 'between', { transaction })
+          yield* undone(700, { priority: 1, expiresInMs: DAY_MS, dedupKey: 'a' })
+          yield await ending()
+        }
+        await sluice.publishAll(
+          't',
+          Array.from({ length: 600 }, () => ({ value: 'kept' })),
+          { transaction },
+        )
+        for (const ending of endings)
+          codes.push(await codeOf(() => sluice.publishAll('t', messages(ending), { transaction })))
+      })
+      expect(codes).toEqual(['SOURCE', 'INVALID_MESSAGE', 'INVALID_MESSAGE'])
+      expect([await orders(), await published()]).toEqual([
+        Array(3).fill('order'),
+        [...Array<string>(600).fill('kept'), ...Array<string>(3).fill('between')],
+      ])
+    },
+  )
+
+  test("a failed publishAll keeps another transaction's row between its own", async () => {
+    await open('current')
+    await observer.query('SELECT pg_advisory_lock(8)')
+    await observer.query(`CREATE OR REPLACE FUNCTION pause() RETURNS trigger LANGUAGE plpgsql
+        AS 'BEGIN PERFORM pg_advisory_xact_lock(8); RETURN NEW; END';
+      CREATE OR REPLACE TRIGGER pause BEFORE INSERT ON sluice.outbox FOR EACH ROW WHEN (NEW.key = 'pause') EXECUTE FUNCTION pause()`)
+    const messages = [
+      ...undone(10),
+      ...undone(1, { key: 'pause' }),
+      ...undone(600),
+      { value: '', dedupKey: '' },
+    ]
+    let code: unknown
+    const committed = driver.transaction(async (transaction) => {
+      code = await codeOf(() => sluice.publishAll('t', messages, { transaction }))
+    })
+    await eventually(async () =>
+      expect(await column('SELECT 1 FROM pg_locks WHERE NOT granted')).toEqual([1]),
+    )
+    await observer.query("SELECT sluice.publish('t', 'other')")
+    await observer.query('SELECT pg_advisory_unlock(8)')
+    await committed
+    expect([code, await published()]).toEqual(['INVALID_MESSAGE', ['other']])
+  })
+
+  test('the commit fails if a failed publishAll cannot delete its rows', async () => {
+    await open('current')
+    let code: unknown
+    const committed = driver.transaction(async (transaction) => {
+      async function* messages() {
+        yield* undone(500)
+        await driver.run(transaction, 'SET LOCAL ROLE pg_monitor')
+        yield* undone(1)
+      }
+      code = await codeOf(() => sluice.publishAll('t', messages(), { transaction }))
+    })
+    expect(await codeOf(() => committed)).not.toBe('succeeded')
+    expect([code, await published()]).toEqual(['42501', []])
   })
 
   test.each(['current', '0.7.0'] as const)(

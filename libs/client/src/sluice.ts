@@ -284,11 +284,11 @@ export class Sluice {
   publishAll(topic: string, messages: Messages, options: WithJobIds): Promise<string[]>
   /**
    * Publishes an iterable of any length, with backpressure. With a transaction, the messages are inserted into the outbox
-   * table instead; roll it back if this fails.
+   * table instead, and a failure leaves none of them there.
    *
    * @returns the number of messages that were published
-   * @throws SluiceError for the first message that failed. The source is not read further, but later messages may have
-   * been stored.
+   * @throws SluiceError for the first message that failed. The source is not read further, but without a transaction, later
+   * messages may have been stored.
    */
   publishAll(topic: string, messages: Messages, options?: InTransaction): Promise<number>
   publishAll(

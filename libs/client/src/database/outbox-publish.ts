@@ -4,8 +4,9 @@ import { checkOutgoing, type Messages } from '../publish/publish-all.js'
 import { checkedFields, checkName, checkScheduleId, type OutboxFields } from './outbox-checks.js'
 import { optionHeaders } from './outbox-options.js'
 import { TICKET_HEADER_PREFIX, TOMBSTONE_HEADER } from './outbox-publish-schema.js'
+import { deletionOf, recordingOf } from './outbox-undo.js'
 import { sqlBytes, sqlText } from './sql-literal.js'
-import { SqlSession } from './sql-session.js'
+import { type JoinedSession, SqlSession } from './sql-session.js'
 
 /** The number of messages, and the length of their SQL, at which `publishAll` sends a statement. */
 const STATEMENT_MAX = { count: 500, length: 1024 * 1024 }
@@ -20,10 +21,10 @@ interface Insert {
 /**
  * Inserts one topic's rows into an outbox, within the user's transaction. Its methods throw a SluiceError
  * (INVALID_MESSAGE, NOT_IN_TRANSACTION, SCHEMA_MISSING), or an error of the database or its driver. The
- * transaction survives them, or else its commit fails.
+ * transaction survives them without any row of the call, or else its commit fails.
  */
 export class OutboxWriter {
-  readonly #session: Pick<SqlSession, 'execute'>
+  readonly #session: JoinedSession
   readonly #outbox: string | undefined
   readonly #topic: string
 
@@ -48,18 +49,25 @@ export class OutboxWriter {
   ): Promise<number> {
     const inserts: Insert[] = []
     let [count, length] = [0, 0]
-    for await (const message of messages) {
-      const encoded = encode(checkOutgoing(message))
-      const insert = this.#insertOf(encoded, message, jobIds && randomUUID())
-      jobIds?.push(insert.receipt!.id)
-      count++
-      length += insert.call.length
-      if (inserts.push(insert) < STATEMENT_MAX.count && length < STATEMENT_MAX.length) continue
-      await this.#insert(inserts.splice(0))
-      length = 0
+    // A call with a single statement needs no id, because that statement is atomic.
+    let callId: string | undefined
+    try {
+      for await (const message of messages) {
+        const encoded = encode(checkOutgoing(message))
+        const insert = this.#insertOf(encoded, message, jobIds && randomUUID())
+        jobIds?.push(insert.receipt!.id)
+        count++
+        length += insert.call.length
+        if (inserts.push(insert) < STATEMENT_MAX.count && length < STATEMENT_MAX.length) continue
+        await this.#insert(inserts.splice(0), (callId ??= randomUUID()))
+        length = 0
+      }
+      // Even an empty call checks the transaction.
+      if (inserts.length > 0 || count === 0) await this.#insert(inserts, callId)
+    } catch (error) {
+      if (callId !== undefined) await this.#session.undo(deletionOf(callId, this.#storedTopic))
+      throw error
     }
-    // Even an empty call checks the transaction.
-    if (inserts.length > 0 || count === 0) await this.#insert(inserts)
     return count
   }
 
@@ -111,21 +119,38 @@ export class OutboxWriter {
     return { call, marks, receipt: { topic: this.#topic, id: `ticket:${ticket}:${schedule_id ?? ''}` } }
   }
 
-  /** Inserts the rows with one statement, and awaits nothing before it, so that a later call cannot overtake this one. */
-  async #insert(inserts: readonly Insert[]): Promise<void> {
+  /**
+   * Inserts the rows with one statement, and awaits nothing before it, so that a later call cannot overtake this one.
+   * @param callId records the rows under this id, so that they can be deleted
+   */
+  async #insert(inserts: readonly Insert[], callId?: string): Promise<void> {
     if (inserts.every(({ marks }) => marks === undefined))
-      return this.#select(inserts.map(({ call }) => call))
-    const topic = sqlText(this.#outbox === undefined ? this.#topic : `${this.#outbox}/${this.#topic}`)
+      return this.#select(
+        inserts.map(({ call }) => call),
+        callId,
+      )
+    const topic = this.#storedTopic
     const mark = (marks: object): string =>
       `UPDATE sluice.outbox SET headers = coalesce(headers, '{}') || ${sqlText(JSON.stringify(marks))}::jsonb WHERE topic = ${topic} AND id = added;`
     const steps = inserts.map(
-      ({ call, marks }) => `added := ${call}; ${marks === undefined ? '' : mark(marks)}`,
+      ({ call, marks }) => `added := ${call}; ids := ids || added; ${marks === undefined ? '' : mark(marks)}`,
     )
-    return this.#session.execute(`DO $$ DECLARE added bigint; BEGIN ${steps.join(' ')} END $$`)
+    if (callId !== undefined) steps.push(`PERFORM ${recordingOf(callId, 'ids')};`)
+    return this.#session.execute(`DO $$ DECLARE added bigint; ids bigint[]; BEGIN ${steps.join(' ')} END $$`)
   }
 
-  #select(calls: readonly string[]): Promise<void> {
-    return this.#session.execute(`SELECT ARRAY[${calls.join(', ')}]::bigint[]`)
+  #select(calls: readonly string[], callId?: string): Promise<void> {
+    const select = `SELECT ARRAY[${calls.join(', ')}]::bigint[]`
+    return this.#session.execute(
+      callId === undefined
+        ? select
+        : `SELECT ${recordingOf(callId, 'ids')} IS NULL FROM (${select} AS ids OFFSET 0) AS added`,
+    )
+  }
+
+  /** The rows' value of the column `topic`, as SQL. */
+  get #storedTopic(): string {
+    return sqlText(this.#outbox === undefined ? this.#topic : `${this.#outbox}/${this.#topic}`)
   }
 }
 

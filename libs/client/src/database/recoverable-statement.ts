@@ -2,7 +2,7 @@
 import { CaughtError } from './caught-error.js'
 import { runCaught } from './caught-statement.js'
 import type { Driver, Run } from './drivers/driver.js'
-import { explained } from './explained-error.js'
+import { explained, saysEnded } from './explained-error.js'
 import { runInSavepoint } from './savepoint.js'
 import { ABORTED, hasSqlState, isAborted } from './sql-state.js'
 
@@ -25,6 +25,19 @@ export async function runRecoverably(driver: Driver, transaction: object, statem
     // `Promise.all` rejects with the first error, and a commit must not overtake the recovery from another.
     await settled.get(transaction)
     throw error
+  }
+}
+
+/** Runs a statement without which the transaction must not commit. If it fails, so does the commit. It never rejects. */
+export async function runOrFailCommit(driver: Driver, transaction: object, statement: string): Promise<void> {
+  // While a concurrent write recovers from its failure, the transaction rejects every statement.
+  for (let awaited; awaited !== settled.get(transaction);) await (awaited = settled.get(transaction))
+  try {
+    await driver.run(transaction, statement)
+  } catch (error) {
+    // An error of the application has aborted the transaction, and the application decides how far to roll it back.
+    if (hasSqlState(error, ABORTED) || saysEnded(error)) return
+    await driver.abandon(transaction).catch(() => undefined)
   }
 }
 

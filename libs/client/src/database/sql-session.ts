@@ -4,7 +4,13 @@ import { type Run, selectText } from './drivers/driver.js'
 import { StatementGuard } from './drivers/statement-guard.js'
 import { explained, notInTransaction } from './explained-error.js'
 import { GuardedPool } from './guarded-pool.js'
-import { runRecoverably } from './recoverable-statement.js'
+import { runOrFailCommit, runRecoverably } from './recoverable-statement.js'
+
+/** A session in the application's own transaction. */
+export interface JoinedSession extends Pick<SqlSession, 'execute'> {
+  /** Runs a statement that undoes earlier ones. It never rejects: if the statement fails, so does the commit. */
+  undo(statement: string): Promise<void>
+}
 
 /**
  * Calls the functions of the schema `sluice` through the user's pool or transaction. Statements have no parameters,
@@ -37,11 +43,15 @@ export class SqlSession {
    * Returns a session in the application's own transaction, which a failed statement does not abort.
    * @throws TypeError, SluiceError NOT_IN_TRANSACTION
    */
-  static ofTransaction(transaction: unknown): Pick<SqlSession, 'execute'> {
+  static ofTransaction(transaction: unknown): JoinedSession {
     const driver = driverOf(transaction, 'transaction')
     const handle = transaction as object
     if (driver.isPool(handle)) throw notInTransaction('it is a connection pool')
-    return new SqlSession((sql) => runRecoverably(driver, handle, sql))
+    const session = new SqlSession((sql) => runRecoverably(driver, handle, sql))
+    return {
+      execute: (statement) => session.execute(statement),
+      undo: (statement) => runOrFailCommit(driver, handle, statement),
+    }
   }
 
   /** The number of transactions that this pool runs concurrently, or infinity if its size is unknown. */

@@ -157,6 +157,11 @@ export class Consumer {
     this.settler.release(delivery)
   }
 
+  /** See `Leases.confirm`. Only a consumer with leases may call it. */
+  confirmLeases(batch: Batch): Promise<void> {
+    return this.#leases!.confirm(batch)
+  }
+
   /** Frees the concurrency slot and the partitions of a batch whose user code has returned. */
   finish(batch: Batch): void {
     if (areInvariantsChecked())

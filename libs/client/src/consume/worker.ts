@@ -350,5 +350,5 @@ function printHookError(error: unknown): void {
 }
 
 function printDatabaseError(error: unknown): void {
-  console.error('Sluice: the worker continues after an error in its database:', error)
+  console.error('Sluice: the worker continues after an error in its inbox:', error)
 }

@@ -7,6 +7,7 @@ import type { Message } from '../consume/message.js'
 import { backOffMs } from '../requests/back-off.js'
 import { isCode } from '../sluice-error.js'
 import { applyBatch, isRunning, type Rollback, stopIfAsked } from './inbox-batches.js'
+import { InboxCancellations } from './inbox-cancellations.js'
 import { claim, type Run } from './inbox-claims.js'
 import { InboxMerger } from './inbox-merger.js'
 import { checkRestores, duplicateWarnings } from './inbox-restores.js'
@@ -56,6 +57,7 @@ interface Attempt {
   handled: Batch
   readonly failures: Map<Delivery, unknown>
   stopTimeout?: () => void
+  stopWatching?: () => void
 }
 
 /** Rolls back an intact transaction in which a message has failed, or was nacked, released or timed out. */
@@ -73,6 +75,7 @@ export class Inbox {
     merge: (stream, offset) => this.#merge(stream, offset),
     onError: (error) => this.#reportOutage(error),
   })
+  readonly #cancellations = new InboxCancellations()
   readonly #written = new Set<bigint>()
   /** See `BatchParts`. */
   readonly #rolledBack = new Set<string>()
@@ -150,6 +153,7 @@ export class Inbox {
 
   close(): Promise<void> {
     this.#closed.abort()
+    this.#cancellations.close()
     return this.#merger.close(this.#sweeping)
   }
 
@@ -171,6 +175,7 @@ export class Inbox {
         if (consumer.isStopped) for (const delivery of part) consumer.release(delivery)
       } finally {
         attempt.stopTimeout?.()
+        attempt.stopWatching?.()
       }
     }
     return { failures: new Map(), isAttributed: true }
@@ -197,6 +202,7 @@ export class Inbox {
         const fresh = claimed.fresh.size === part.length ? part : part.filter((one) => claimed.fresh.has(one))
         attempt.handled = fresh
         for (const warning of duplicateWarnings(fresh)) this.#report(warning)
+        attempt.stopWatching = this.#cancellations.watch(consumer, fresh)
         // A handler that has timed out must not keep its connection and its locks.
         const results = await new Promise<readonly Result[]>((resolve, reject) => {
           attempt.stopTimeout = startTimeout(fresh, () => reject(new Abandoned()))
@@ -212,12 +218,31 @@ export class Inbox {
         await endHandler()
         await prepareCommit(session, claimed.transactionId)
         if (attempt.failures.size > 0 || !part.every(isRunning)) throw new Abandoned()
+        // The wait for the cluster does not count towards the handler's timeout.
+        attempt.stopTimeout!()
+        await this.#confirm(consumer, fresh)
+        if (!part.every(isRunning)) throw new Abandoned()
+        attempt.stopTimeout = startTimeout(fresh)
       },
       (error) => this.#report(error),
     )
     for (const { stream, deliveries } of runs) {
       this.#written.add(stream)
       this.#merger.add(stream, deliveries[0]!.message.offset)
+    }
+  }
+
+  /**
+   * Settles the deliveries that must not be committed, because their jobs are cancelled or their leases are lost. If
+   * the cluster does not respond, it releases all of them, which uses no attempt.
+   */
+  async #confirm(consumer: Consumer, handled: Batch): Promise<void> {
+    try {
+      await consumer.confirmLeases(handled)
+      for (const delivery of handled) stopIfAsked(consumer, delivery)
+    } catch (error) {
+      for (const delivery of handled) consumer.release(delivery)
+      this.#report(error)
     }
   }
 

@@ -150,6 +150,17 @@ export class Leases {
     await extensionsOf(deliveries)
   }
 
+  /**
+   * Extends leases with a request that begins after this call. When it resolves, each delivery is cancelled or lost,
+   * unless the cluster has confirmed its lease.
+   * @throws SluiceError if the cluster has not responded
+   */
+  async confirm(deliveries: readonly Delivery[]): Promise<void> {
+    while (deliveries.some(({ extension }) => extension !== undefined)) await extensionsOf(deliveries)
+    const held = deliveries.filter((delivery) => this.#held.has(delivery))
+    if (held.length > 0) await this.#extend(held, this.#leaseMs, this.#leaseMs * EXTEND_AFTER)
+  }
+
   #startTimer(): NodeJS.Timeout {
     return setInterval(() => void this.extendDue(), this.intervalMs).unref()
   }
@@ -251,7 +262,7 @@ function rejectionOf(error: unknown, deliveries: readonly Delivery[]): Rejection
   }
 }
 
-function jobCancelled({ message }: Delivery): SluiceError {
+export function jobCancelled({ message }: Delivery): SluiceError {
   return new SluiceError('JOB_CANCELLED', `Job ${message.jobId} was cancelled.`, {
     retriable: false,
     outcome: 'no',

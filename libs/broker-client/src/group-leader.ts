@@ -34,6 +34,8 @@ export interface LeaderOptions {
   readonly signal?: AbortSignal | undefined
   /** Checked before each attempt. Returning false cancels the request. */
   readonly isWanted?: (() => Promise<boolean>) | undefined
+  /** Called when an attempt has failed, but may have taken effect. */
+  readonly onDoubt?: (() => void) | undefined
   /** Overrides the RPC's retry rule for this request. */
   readonly retriable?: boolean | undefined
 }
@@ -97,7 +99,7 @@ export class GroupLeader {
   async call<Request, Response>(
     rpc: Rpc<Request, Response>,
     request: Request,
-    { timeoutMs, tryTimeoutMs, signal, isWanted, retriable = rpc.retry !== 'once' }: LeaderOptions,
+    { timeoutMs, tryTimeoutMs, signal, isWanted, onDoubt, retriable = rpc.retry !== 'once' }: LeaderOptions,
   ): Promise<Response> {
     const payload = rpc.request.encode(request)
     const isQuery = rpc.retry === 'query'
@@ -108,6 +110,7 @@ export class GroupLeader {
       tryTimeoutMs,
       signal,
       isWanted,
+      onDoubt,
       retriable,
       isQuery,
       canWait: rpc.isCommonPath !== true,
@@ -139,6 +142,7 @@ export class GroupLeader {
           call.signal?.throwIfAborted()
           last = judgeFailure(thrown)
           inDoubt ||= last.outcome === 'unknown'
+          if (inDoubt) call.onDoubt?.()
           retryUntil = inDoubt || call.isQuery ? deadline : deadline - lastTryMs(call)
           if (last.kind === 'final' || this.#links.closed) throw this.#final(call, last, inDoubt)
           const hint = last.leaderId === undefined ? undefined : this.#group.addressOf(last.leaderId)

@@ -12,6 +12,8 @@ export interface CallOptions {
   readonly isWanted?: () => Promise<boolean>
   /** Cancels a long poll or a query, also in the broker. A change ignores it, so that its outcome stays known. */
   readonly signal?: AbortSignal | undefined
+  /** Called when an attempt has failed, but may have taken effect. */
+  readonly onDoubt?: (() => void) | undefined
 }
 
 type Call<Request, Response> = (
@@ -41,13 +43,13 @@ export function partitionCalls(leaders: PartitionLeaders): PartitionCalls {
 }
 
 function callOf(leaders: PartitionLeaders, rpc: PartitionRpc): Call<unknown, unknown> {
-  return (raftGroupId, request, { timeoutMs, isWanted, signal }) => {
+  return (raftGroupId, request, { timeoutMs, isWanted, signal, onDoubt }) => {
     const waitMs = rpc.waitMs?.(request)
     const retriable = rpc.isRetriable?.(request)
     const options =
       waitMs === undefined || (waitMs === 0 && rpc.isCommonPath !== true)
-        ? { timeoutMs, isWanted, retriable, signal: rpc.retry === 'query' ? signal : undefined }
-        : { timeoutMs: waitMs + timeoutMs, tryTimeoutMs: waitMs + AWAIT_SLACK_MS, signal, retriable }
+        ? { timeoutMs, isWanted, onDoubt, retriable, signal: rpc.retry === 'query' ? signal : undefined }
+        : { timeoutMs: waitMs + timeoutMs, tryTimeoutMs: waitMs + AWAIT_SLACK_MS, signal, onDoubt, retriable }
     return leaders.of(raftGroupId).call(rpc, { raftGroupId, request }, options)
   }
 }

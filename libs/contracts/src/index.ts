@@ -204,6 +204,7 @@ export type {
   CompletedDiscard,
   CountJobsRequest,
   CountPrioritiesRequest,
+  DiscardCallRequest,
   DiscardCompletedRequest,
   JobCount,
   JobCounts,

@@ -105,6 +105,9 @@ export const FEATURE_LEVELS = {
   ifMissing: 11,
   /** A topic records the purpose that the request which created it has named. */
   topicPurpose: 11,
+
+  /** The log entry of a discard names its call, so that a resent request learns whether it has discarded the job. */
+  discardCalls: 12,
 }
 
 type Feature = keyof typeof FEATURE_LEVELS

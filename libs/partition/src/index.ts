@@ -64,6 +64,7 @@ export {
   pageStartOf,
 } from './consumer/outcome-line.js'
 export { REVOKED_LEASES_MAX } from './consumer/revoked-leases.js'
+export { DISCARD_CALLS_MAX } from './outcomes/discard-calls.js'
 export { DISCARDED_RESULT_MS } from './outcomes/discarded-results.js'
 export type { FailureMark, FailureMarks } from './outcomes/failure-marks.js'
 export type { OutcomeSummary } from './outcomes/outcome-log.js'

@@ -29,6 +29,7 @@ import { PartitionConsumers } from './consumer/partition-consumers.js'
 import { dueBatchOperationsOf } from './consumer/due-cancellations.js'
 import { advanceSequence, producerToEvict, REMEMBERED_PRODUCERS_MAX } from './dedup/producer-sequence.js'
 import type { OffsetSpan } from './offset-span.js'
+import type { DiscardCalls } from './outcomes/discard-calls.js'
 import type { DiscardedResults } from './outcomes/discarded-results.js'
 import type { PartitionOutcomes } from './outcomes/partition-outcomes.js'
 import {
@@ -177,6 +178,11 @@ export class PartitionState {
   /** `undefined` until an ack discards a job. */
   get discardedResults(): DiscardedResults | undefined {
     return this.#consumers.discardedResults
+  }
+
+  /** `undefined` until a discard names its call. */
+  get discardCalls(): DiscardCalls | undefined {
+    return this.#consumers.discardCalls
   }
 
   /** See `PrioritySpans.next`. */

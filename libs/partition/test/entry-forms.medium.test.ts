@@ -295,6 +295,8 @@ const LEASES_OF_LEVEL_11: typeof LEASES_OF_LEVEL_6 = [
     },
   ],
   ['75030501', { kind: 'discard-completed', consumerId: 3, offset: 5, hasOutcome: true }],
+  ['770309750501', { kind: 'discard-completed', consumerId: 3, offset: 5, hasOutcome: true, callId: 9 }],
+  ['7703097c0500', { kind: 'mark-failure', consumerId: 3, offset: 5, mark: 'discarded', callId: 9 }],
   [
     '760301607d0120ffffffff0f0000',
     {

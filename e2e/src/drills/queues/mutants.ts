@@ -7,7 +7,7 @@ export const QUEUE_MUTANTS: readonly SwarmMutant[] = [
     changes: [
       {
         file: 'libs/broker/dist/dead-letters/letter-verdicts.js',
-        find: "this.#mark(offset, 'discarded')",
+        find: "this.#mark(offset, 'discarded', callId)",
         replace: "leader.updateConsumer({ kind: 'drop-outcome', consumerId, offset })",
       },
     ],

@@ -18,6 +18,7 @@ import { JobMessages } from '../delivery/reading/job-messages.js'
 import type { PartitionReader } from '../delivery/reading/partition-reader.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { checkRemovable, pagesAround } from '../replica/removable-outcomes.js'
+import { callField } from '../jobs/discard-calls.js'
 import { OutcomeReads } from '../jobs/outcome-reads.js'
 import { tallyRetry } from '../jobs/retry-tallies.js'
 
@@ -202,7 +203,7 @@ export class LetterVerdicts {
 
   /** Unblocks the job and records its discard in one turn of the event loop, so that no retry comes between them. */
   #discard(
-    { offset }: Letter,
+    { offset, callId }: Letter,
     { kind, lease, timestamp = 0 }: LetterVerdict,
     propose: (decided: Promise<unknown>) => void,
   ): ResolvedFailure {
@@ -220,14 +221,20 @@ export class LetterVerdicts {
       const finished = { at: leases.now, jobs: [{ offset, timestamp, isError: false, text: '' }] }
       proposals.push(leader.updateConsumer({ kind: 'acknowledge', consumerId, messages, finished }))
     }
-    propose(Promise.all([...proposals, this.#mark(offset, 'discarded')]))
+    propose(Promise.all([...proposals, this.#mark(offset, 'discarded', callId)]))
     return 'done'
   }
 
-  #mark(offset: number, mark: FailureMark): Promise<unknown> {
+  #mark(offset: number, mark: FailureMark, callId?: number): Promise<unknown> {
     const consumerId = this.#consumerId
     this.#leader.openOutcomeLog(consumerId)
-    return this.#leader.updateConsumer({ kind: 'mark-failure', consumerId, offset, mark })
+    return this.#leader.updateConsumer({
+      kind: 'mark-failure',
+      consumerId,
+      offset,
+      mark,
+      ...callField(this.#leader, callId),
+    })
   }
 
   /** A stored lease may be marked for the move to the dead-letter topic only by its delivery count. */

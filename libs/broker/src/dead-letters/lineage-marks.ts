@@ -6,7 +6,7 @@ type Letter = ResolveFailuresRequest['letters'][number]
 
 /**
  * Discards or claims the jobs of a replaced group, first in its successors, because a redrive would reopen them there.
- * A discard is `done` and tallied only if none of the groups had recorded it.
+ * A discard is `done`, tallied and attributed to its call only if none of the groups had recorded it.
  */
 export async function markInLineage(
   request: ResolveFailuresRequest,
@@ -29,8 +29,9 @@ export async function markInLineage(
   const first = letters.filter((letter) => !outcomes.has(letter))
   for (const [i, result] of (await replaced({ ...request, letters: first })).entries())
     outcomes.set(first[i]!, result)
+  const unattributed = repeated.map((letter) => ({ ...letter, callId: undefined }))
   if (repeated.length > 0)
-    for (const [i, result] of (await replaced({ ...untallied, letters: repeated })).entries())
+    for (const [i, result] of (await replaced({ ...untallied, letters: unattributed })).entries())
       if (result !== 'done') outcomes.set(repeated[i]!, result)
   return request.letters.map((letter) => outcomes.get(letter)!)
 }

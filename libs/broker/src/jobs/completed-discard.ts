@@ -7,6 +7,7 @@ import { confirmConsumer } from '../delivery/groups/consumer-state.js'
 import type { JobMessages } from '../delivery/reading/job-messages.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { checkRemovable, pagesAround } from '../replica/removable-outcomes.js'
+import { callField } from './discard-calls.js'
 import { OutcomeReads } from './outcome-reads.js'
 import { isTallied, tallyRetry } from './retry-tallies.js'
 
@@ -61,7 +62,13 @@ export async function discardCompleted(
           return 'unchanged'
         const hasOutcome = outcome !== undefined
         leader.openOutcomeLog(consumerId)
-        const decided = leader.updateConsumer({ kind: 'discard-completed', consumerId, offset, hasOutcome })
+        const decided = leader.updateConsumer({
+          kind: 'discard-completed',
+          consumerId,
+          offset,
+          hasOutcome,
+          ...callField(leader, job.callId),
+        })
         // A failure is reported below.
         decided.catch(() => undefined)
         proposals.push(tallyRetry(leader, { tallyId: tally?.id, offset }, decided))

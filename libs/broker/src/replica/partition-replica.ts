@@ -328,6 +328,7 @@ export class PartitionReplica implements StateMachine {
     | 'jobConsumers'
     | 'recentOutcomes'
     | 'discardedResults'
+    | 'discardCalls'
     | 'transactions'
   > {
     return this.#state

@@ -4,6 +4,7 @@ import { mayFileAhead, PriorityFiling } from '../delivery/filing/priority-filing
 import { confirmAll } from '../delivery/groups/consumer-state.js'
 import { endBackoffs } from '../jobs/backoff-promotion.js'
 import type { DeliveryParts } from '../jobs/delivery-ranks.js'
+import { readDiscardCalls } from '../jobs/discard-calls.js'
 import { JobTakeover } from '../jobs/job-takeover.js'
 import { findOriginals } from '../jobs/original-jobs.js'
 import { PartitionJobs } from '../jobs/partition-jobs.js'
@@ -42,6 +43,7 @@ export const JOB_HANDLERS = handlers({
       jobs.retry(call.request, termsOf(parts, call.raftGroupId, call.request.consumerId)),
     ),
   DISCARD_COMPLETED: (parts, call) => withJobs(parts, call, (jobs) => jobs.discardCompleted(call.request)),
+  DISCARD_CALLS: (parts, { raftGroupId, request }) => readDiscardCalls(leaderOf(parts, raftGroupId), request),
   END_BACKOFFS(parts, { raftGroupId, request }) {
     const leader = leaderOf(parts, raftGroupId)
     return readingState(parts, leader.replica, () => endBackoffs(leader, request))

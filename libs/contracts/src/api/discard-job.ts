@@ -48,7 +48,9 @@ export const discardJob = defineOperation({
     }),
   ),
   response: BareSuccess({
-    discarded: Flag('False if the job was not in one of `states`, and is therefore unchanged.'),
+    discarded: Flag(
+      'True if this request has discarded the job. False if the job was not in one of `states`, or a concurrent request has discarded it.',
+    ),
     job: Job,
   }),
   example: { params: EXAMPLE_JOB, body: { group: 'workers' } },

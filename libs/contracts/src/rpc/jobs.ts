@@ -8,6 +8,9 @@ const JOB = {
   timestamp: json.optional(json.number),
 }
 
+/** Identifies one caller's discard of one job, for DISCARD_CALLS. */
+const callId = json.optional(json.natural)
+
 const jobRequest = json.object({ ...JOB, consumerId: json.natural })
 export type JobRequest = json.Of<typeof jobRequest>
 
@@ -255,7 +258,12 @@ const resolveFailuresRequest = json.object({
   reportsEndings: json.optional(json.boolean),
   /** The job of each dead letter, the time of the attempt that it records or 0, and the job's timestamp if that is known. */
   letters: json.array(
-    json.object({ offset: json.natural, attemptAt: json.natural, timestamp: json.optional(json.natural) }),
+    json.object({
+      offset: json.natural,
+      attemptAt: json.natural,
+      timestamp: json.optional(json.natural),
+      callId,
+    }),
   ),
   /** Counts the changed jobs for RETRY_TALLY. */
   tallyId: json.optional(json.natural),
@@ -303,7 +311,7 @@ const discardCompletedRequest = json.object({
    * In ascending order. `finishedAt` is the job's finish time in a brief list, or 0 if it had none. If the job has run again since, it
    * stays.
    */
-  jobs: json.array(json.object({ ...JOB, finishedAt: json.optional(json.natural) })),
+  jobs: json.array(json.object({ ...JOB, finishedAt: json.optional(json.natural), callId })),
   /** The id under which the leader counts the discarded jobs, and the cluster time at which the caller has drawn it. */
   tally: json.optional(json.object({ id: json.natural, at: json.natural })),
   /** A job stays if it may have had an ordinary ack after this cluster time. */
@@ -325,6 +333,9 @@ const completedDiscard = json.object({
   headers: json.optional(json.record(json.string)),
 })
 export type CompletedDiscard = json.Of<typeof completedDiscard>
+
+const discardCallRequest = json.object({ consumerIds: json.array(json.natural), offset: json.natural })
+export type DiscardCallRequest = json.Of<typeof discardCallRequest>
 
 /** `count` covers only the leader's `term`. */
 const retryTally = json.object({ count: json.natural, term: json.natural })
@@ -414,6 +425,13 @@ export const JOB_RPCS = {
     retry: 'idempotent',
     request: discardCompletedRequest,
     response: json.array(completedDiscard),
+  }),
+  /** Returns the `callId` of a job's discard in each consumer for which the leader remembers one. It needs feature level 12. */
+  DISCARD_CALLS: partitionRpc({
+    method: 661,
+    retry: 'query',
+    request: discardCallRequest,
+    response: json.array(json.natural),
   }),
   /** Only 0.10.0 sends this. Remove it in the release after 0.11.0. */
   LIST_JOBS: partitionRpc({ method: 194, retry: 'query', request: listJobsRequest, response: jobPage }),

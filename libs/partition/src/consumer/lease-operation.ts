@@ -195,10 +195,20 @@ export type LeaseOperation = { readonly consumerId: number } & (
   | { readonly kind: 'expire-outcomes'; readonly state: FinalState; readonly before: OutcomeSequence }
   /** Makes a completed or failed job `unknown`. Only stored logs have it. */
   | { readonly kind: 'drop-outcome'; readonly offset: number }
-  /** Sets a mark on a failed job. If the job still has a lease, only the mark `claimed` takes effect. */
-  | { readonly kind: 'mark-failure'; readonly offset: number; readonly mark: FailureMark }
+  /** Sets a mark on a failed job. If the job still has a lease, only the mark `claimed` takes effect. `callId` is for `DiscardCalls`. */
+  | {
+      readonly kind: 'mark-failure'
+      readonly offset: number
+      readonly mark: FailureMark
+      readonly callId?: number
+    }
   /** Discards a completed job. After an ordinary ack, it has no outcome to remove. */
-  | { readonly kind: 'discard-completed'; readonly offset: number; readonly hasOutcome: boolean }
+  | {
+      readonly kind: 'discard-completed'
+      readonly offset: number
+      readonly hasOutcome: boolean
+      readonly callId?: number
+    }
   /** Copies the failure marks of the group from which this group takes over. */
   | { readonly kind: 'inherit-marks'; readonly pages: readonly MarkPage[] }
   /** Forgets the marks of the offsets below `before`. */

@@ -1,4 +1,5 @@
 import { checkDerived } from '@sluice/foundation'
+import { DiscardCalls } from '../outcomes/discard-calls.js'
 import { DiscardedResults } from '../outcomes/discarded-results.js'
 import { PartitionOutcomes } from '../outcomes/partition-outcomes.js'
 import type { CaptureBounds } from '../capture-bounds.js'
@@ -26,6 +27,8 @@ export class PartitionConsumers {
   recentOutcomes: PartitionOutcomes | undefined
   /** `undefined` until an ack discards a job. */
   discardedResults: DiscardedResults | undefined
+  /** `undefined` until a discard names its call. */
+  discardCalls: DiscardCalls | undefined
   #withJobs: Map<number, Consumer> | undefined
   /** The consumers that have changed since the last `drain`. */
   readonly #moved = new Map<number, Consumer>()
@@ -60,6 +63,11 @@ export class PartitionConsumers {
       )
     else if (operation.kind === 'set' && !operation.forwardOnly && outcome.changed)
       this.discardedResults?.forget(consumerId, operation.offset)
+    else if (operation.kind === 'discard-completed' || operation.kind === 'mark-failure') {
+      const { offset, callId } = operation
+      if (callId !== undefined && outcome.changed)
+        (this.discardCalls ??= new DiscardCalls()).add(consumerId, offset, callId)
+    }
     if (operation.kind === 'forget') this.all.delete(consumerId)
     return outcome
   }

@@ -88,6 +88,22 @@ const PRIORITISING: LeaseForm<OperationOf<'set-aside' | 'redrive'>> = {
   },
 }
 
+const NAMING_CALL: LeaseForm<OperationOf<'mark-failure' | 'discard-completed'>> = {
+  opcode: 119,
+  isPrefix: true,
+  write: ({ callId }) => (callId === undefined ? undefined : [callId]),
+  read(reader, consumerId) {
+    const callId = reader.number()
+    const operation = reader.operation(reader.u8(), consumerId)
+    if (
+      (operation.kind !== 'mark-failure' && operation.kind !== 'discard-completed') ||
+      'callId' in operation
+    )
+      return reader.reject(`names a call in the operation ${operation.kind}`)
+    return Object.assign(operation, { callId })
+  },
+}
+
 /** Every opcode of a lease entry, by the kind of operation that it encodes. */
 export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } = {
   lease: [
@@ -570,6 +586,7 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
     },
   ],
   'mark-failure': [
+    NAMING_CALL,
     {
       opcode: 124,
       write: ({ offset, mark }) => [offset, FAILURE_MARKS.indexOf(mark)],
@@ -582,6 +599,7 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
     },
   ],
   'discard-completed': [
+    NAMING_CALL,
     {
       opcode: 117,
       write: ({ offset, hasOutcome }) => [offset, Number(hasOutcome)],

@@ -6,6 +6,7 @@ import type { JobOwner } from './job-owners.js'
 interface CompletedJobParts {
   readonly partitions: Pick<PartitionClient, 'discardCompleted'>
   readonly timeoutMs: number
+  readonly onDoubt?: () => void
 }
 
 type Job = DiscardCompletedRequest['jobs'][number]
@@ -39,7 +40,12 @@ export async function discardCompleted<Named extends Job>(
         parts.partitions.discardCompleted(raftGroupId, { consumerId, jobs: discarded }, parts),
       )
     if (left.length === 0) continue
-    const named = left.map(({ offset, timestamp, finishedAt }) => ({ offset, timestamp, finishedAt }))
+    const named = left.map(({ offset, timestamp, finishedAt, callId }) => ({
+      offset,
+      timestamp,
+      finishedAt,
+      callId,
+    }))
     const results = await parts.partitions.discardCompleted(
       raftGroupId,
       { consumerId, jobs: named, ...options },

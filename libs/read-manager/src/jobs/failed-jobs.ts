@@ -12,6 +12,7 @@ import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
 import { DeadLetterLog } from '../redrive/dead-letter-log.js'
 import { JobClaimed } from '../redrive/job-claimed.js'
 import type { RedriveParts } from '../redrive/redrive-parts.js'
+import { type DiscardCall, optionsFor } from './discard-call.js'
 import { jobBatcher, RESPONSE_STEPS } from './job-batcher.js'
 import type { JobDirectory, StoredJob } from './job-directory.js'
 import { filtersOf, findOwners, type JobOwner } from './job-owners.js'
@@ -37,8 +38,10 @@ interface DiscardGroups extends Pick<RetryGroups, 'failedIn'>, Pick<JobOwner, 'p
   readonly owners: readonly JobOwner[]
 }
 
-/** What a bulk retry or discard knows about a job. */
+/** What a retry or a discard knows about a job. */
 export interface FailureScope {
+  /** Only for the discard of a single job. A bulk operation has a `tallyId` instead. */
+  readonly call?: DiscardCall | undefined
   /** The id under which the leader counts the changed jobs. See RETRY_TALLY. */
   readonly tallyId?: number | undefined
   /**
@@ -88,9 +91,18 @@ export class FailedJobs {
     AT_ONCE.retried,
     (failures) => {
       const [{ partition, consumerId, action, tallyId }] = failures
-      const letters = failures.map(({ position: { offset }, attemptAt }) => ({ offset, attemptAt }))
+      const letters = failures.map(({ position: { offset }, attemptAt, call }) => ({
+        offset,
+        attemptAt,
+        callId: call?.id,
+      }))
       const request = { consumerId, action, letters, tallyId, reportsEndings: true }
-      return this.#parts.leaseClient.resolveFailures(partition.groupId, request, this.#parts)
+      const calls = failures.map(({ call }) => call)
+      return this.#parts.leaseClient.resolveFailures(
+        partition.groupId,
+        request,
+        optionsFor(this.#parts, calls),
+      )
     },
   )
   readonly #removals = jobBatcher<Letter, undefined>('job retry', AT_ONCE.retried, async (letters) => {
@@ -199,7 +211,7 @@ export class FailedJobs {
     { owners, predecessors, failedIn }: DiscardGroups,
     job: StoredJob,
     checkScope: CheckScope,
-    { tallyId, attemptAtMax = Infinity }: FailureScope,
+    { call, tallyId, attemptAtMax = Infinity }: FailureScope,
   ): Promise<boolean> {
     const failure = { ...job, consumerId: failedIn.id }
     const letter = await this.#searches.call(keyOf(failure), failure)
@@ -207,7 +219,7 @@ export class FailedJobs {
     const { partition, attemptAt } = letter
     checkScope('admin', partition.topic)
     if (predecessors.length > 0) await this.#checkOwner(owners, letter)
-    const outcome = await this.#resolve({ ...failure, action: 'discard', attemptAt, tallyId })
+    const outcome = await this.#resolve({ ...failure, action: 'discard', attemptAt, call, tallyId })
     if (outcome === 'claimed') throw new JobClaimed()
     if (outcome !== 'done' && outcome !== 'discarded') return false
     await afterChange(this.#discards.call(String(partition.groupId), letter))
@@ -221,14 +233,24 @@ export class FailedJobs {
   }
 
   /**
-   * Returns true if a job that has just become `unknown` was discarded or has lost its dead letter, and was not
-   * republished. In a bulk operation, it returns false for a job that was discarded earlier, because the leader's count
-   * under `tallyId` already includes the operation's own discards.
+   * Records the discard of a job that has just become `unknown` because it has lost its dead letter. Returns false if
+   * the job was republished, or is already discarded.
    */
-  async confirmDiscard({ id }: ConsumerInfo, job: StoredJob, { tallyId }: FailureScope): Promise<boolean> {
+  async confirmDiscard(
+    { id }: ConsumerInfo,
+    job: StoredJob,
+    { call, tallyId }: FailureScope,
+  ): Promise<boolean> {
     // `attemptAt: 1` is earlier than any attempt, so the discard is stale, and changes nothing, if the job has failed again.
-    const outcome = await this.#resolve({ ...job, consumerId: id, action: 'discard', attemptAt: 1, tallyId })
-    return outcome === 'done' || (outcome === 'discarded' && tallyId === undefined)
+    const outcome = await this.#resolve({
+      ...job,
+      consumerId: id,
+      action: 'discard',
+      attemptAt: 1,
+      call,
+      tallyId,
+    })
+    return outcome === 'done'
   }
 
   /** Returns the offsets of the jobs whose discard is recorded. */

@@ -21,6 +21,7 @@ import {
   delayedMessage,
   withReceiptOf,
 } from './delayed-jobs.js'
+import { DiscardCall, optionsFor } from './discard-call.js'
 import type { FailedJobParts, FailedJobs, FailureScope, RetryGroups } from './failed-jobs.js'
 import { inheritedStatus } from './inherited-status.js'
 import type { LocatedJob, StoredJob } from './job-directory.js'
@@ -38,6 +39,7 @@ interface JobCommandsParts extends FailedJobParts, DelayedJobsParts {
       PartitionClient,
       | 'cancelJob'
       | 'retryJob'
+      | 'discardCalls'
       | 'discardCompleted'
       | 'jobStatus'
       | 'countLeftJobs'
@@ -95,15 +97,17 @@ export class JobCommands {
     },
     RESPONSE_STEPS,
   )
-  readonly #completedDiscards = jobBatcher<readonly [JobOwner, StoredJob], undefined>(
+  /** Returns for each call whether the leader has responded that it discarded the job. */
+  readonly #completedDiscards = jobBatcher<readonly [JobOwner, StoredJob, DiscardCall | undefined], boolean>(
     'job discard',
     DISCARDS_AT_ONCE,
     async (all) => {
       const [[owner, { partition }]] = all
-      await discardCompleted(this.#parts, owner, partition.groupId, {
-        jobs: all.map(([, job]) => job.position),
-      })
-      return []
+      const calls = all.map(([, , call]) => call)
+      const parts = { partitions: this.#parts.partitions, ...optionsFor(this.#parts, calls) }
+      const jobs = all.map(([, { position }, call]) => ({ ...position, callId: call?.id }))
+      const results = await discardCompleted(parts, owner, partition.groupId, { jobs })
+      return jobs.map((job) => results.get(job)!.result === 'done')
     },
   )
 
@@ -258,14 +262,15 @@ export class JobCommands {
   }
 
   /**
-   * Discards a job in one of the request's states, and removes the dead letter of a failed one.
+   * Discards a job in one of the request's states, and removes the dead letter of a failed one. The job's leader decides
+   * which one of several concurrent calls has `discarded` it.
    * @throws BrokerError OVERLOADED if the job's dead letter is not stored yet, GROUP_MISMATCH if the job may belong to
-   * another group
+   * another group, TIMEOUT if it is unknown which call has discarded the job
    */
   async discard(
     request: DiscardJobRequest,
     checkScope: CheckScope,
-    scope: FailureScope = {},
+    scope: FailureScope = { call: new DiscardCall() },
   ): Promise<{ readonly discarded: boolean; readonly job: JobView }> {
     const { jobDirectory, failedJobs } = this.#parts
     const owners = await jobDirectory.owners(request)
@@ -275,6 +280,8 @@ export class JobCommands {
     const owner = await this.#ownerOf(owners, job)
     const statusOf = async (): ReturnType<typeof inheritedStatus> =>
       this.#orInherited(await this.#statusIn(owner.consumer, job), owner, job)
+    const wasFirst = async (consumers: readonly ConsumerInfo[]): Promise<boolean> =>
+      (await scope.call?.wasFirst(this.#parts, consumers, job)) === true
     const own = await this.#statusIn(owner.consumer, job)
     const { report, predecessor } = await this.#orInherited(own, owner, job)
     if (!request.states.some((state) => state === report.state))
@@ -286,11 +293,12 @@ export class JobCommands {
           `The job's message was deleted, so it cannot be compared with the group's filter. Discard the job in group ${predecessor!.groupName!}, which has completed it.`,
           { field: 'job_id', outcome: 'no' },
         )
-      await this.#completedDiscards.call(`${job.partition.groupId}/${owner.consumer.id}`, [owner, job])
-      // `discarded` comes from the status afterwards, and not from the leader's response, because the leader may have
-      // received the request twice.
+      const key = `${job.partition.groupId}/${owner.consumer.id}`
+      const isDone = await this.#completedDiscards.call(key, [owner, job, scope.call])
       const { report: after } = await afterChange(statusOf())
-      return { discarded: after.state === 'unknown', job: storedJobView(request, job.partition, after) }
+      const discarded =
+        isDone || (after.state === 'unknown' && (await wasFirst([owner.consumer, ...owner.predecessors])))
+      return { discarded, job: storedJobView(request, job.partition, after) }
     }
     if (report.isUnmoved === true)
       throw new BrokerError(
@@ -306,7 +314,8 @@ export class JobCommands {
     const discarded =
       isDiscarded ||
       (after.state === 'unknown' &&
-        (await afterChange(failedJobs.confirmDiscard(groups.failedIn, job, scope))))
+        ((await afterChange(failedJobs.confirmDiscard(groups.failedIn, job, scope))) ||
+          (await wasFirst([groups.failedIn]))))
     return { discarded, job: storedJobView(request, job.partition, after) }
   }
 

@@ -25,7 +25,7 @@ export function checkConfirmations(run: QueueRun, { service, states }: Observati
   }
 }
 
-/** A job is discarded once. Only calls that overlap can both count it, and two bulk operations only in a crash. */
+/** A job is discarded once. Only a crash lets a bulk operation count a job that an overlapping call counts too. */
 export function checkDiscardTotal({ calls, crashedAt }: QueueRun, { service, states }: Observation): void {
   const discards = calls.filter((call) => call.service === service && call.effect === 'discard')
   // The largest sum of the calls that have ended by each time. The history is in the order of the ends.
@@ -33,8 +33,9 @@ export function checkDiscardTotal({ calls, crashedAt }: QueueRun, { service, sta
   const sumBefore = (time: number): number => Math.max(0, ...sums.map(({ at, sum }) => (at < time ? sum : 0)))
   for (const { startedAt, endedAt, count = 0 } of discards)
     sums.push({ at: endedAt, sum: sumBefore(startedAt) + count })
-  const bulkSum = discards.reduce((sum, { job, count = 0 }) => sum + (job === undefined ? count : 0), 0)
-  const confirmed = Math.max(sumBefore(Infinity), crashedAt < Infinity ? 0 : bulkSum)
+  const exact = discards.filter(({ job }) => job !== undefined || crashedAt === Infinity)
+  const exactSum = exact.reduce((sum, { count = 0 }) => sum + count, 0)
+  const confirmed = Math.max(sumBefore(Infinity), exactSum)
   const gone = [...states].filter(([track, state]) => track.state !== 'unknown' && state === 'unknown').length
   if (gone < confirmed)
     throw new Finding(

@@ -9,6 +9,7 @@ import {
   REMEMBERED_DELIVERIES_MAX,
   ROTATING_KEYS_MAX,
   REVOKED_LEASES_MAX,
+  DISCARD_CALLS_MAX,
   DISCARDED_RESULT_MS,
 } from '@sluice/partition'
 import {
@@ -156,6 +157,13 @@ export const CONSUMING: readonly Limit[] = [
     max: INDEXED_PARTS_MAX,
     removedBy: `Retention, or ${COUNT_INDEX_IDLE_MS / 60_000} to ${(2 * COUNT_INDEX_IDLE_MS) / 60_000} minutes without a count`,
     atLimit: 'Counts are lower bounds or estimates.',
+  },
+  {
+    what: 'Discards of single jobs whose caller is remembered, per partition',
+    max: DISCARD_CALLS_MAX,
+    removedBy: 'Restarting the broker',
+    atLimit:
+      'The oldest are forgotten. A request for one of them that the read manager has to resend fails with `TIMEOUT`.',
   },
   {
     what: 'Results of jobs that were discarded with their acks, per broker, and half as much per partition',

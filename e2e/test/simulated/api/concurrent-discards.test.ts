@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals'
-import type { SluiceError } from '@sluice/client'
+import { SluiceError } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { currentWorld } from '../../../src/simulation/world/world.js'
@@ -48,7 +48,8 @@ async function discardTogether(id: string, count: number, group = 'workers'): Pr
       .discard({ states: STATES })
       .then(
         ({ discarded }) => String(discarded),
-        ({ code, outcome }: SluiceError) => `${code}: ${outcome}`,
+        (error: unknown) =>
+          error instanceof SluiceError ? `${error.code}: ${error.outcome}` : String(error),
       )
   return (await Promise.all(Array.from({ length: count }, discard))).sort()
 }

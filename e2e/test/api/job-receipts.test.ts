@@ -128,6 +128,7 @@ test('cancel() waits for the relay, and rejects if it cannot find the job', asyn
 })
 
 test('a receipt refers to its dedupGroup', async () => {
+  await sluice.queue(topic, { group: 'g' }).create()
   echo('g')
   for (const options of [UNIQUE, NOW])
     expect(await resultOf(await sluice.publish(topic, 'a', { ...options, dedupGroup: 'g' }))).toBe('a')

@@ -1,6 +1,6 @@
 /**
- * The feature level that introduced each feature on which the metadata's replay or the restore of a backup depends. A released
- * level never changes.
+ * The feature level that introduced each feature on which a running cluster, the metadata's replay or the restore of a backup
+ * depends. A released level never changes.
  */
 export const FEATURE_LEVELS = {
   /** The audit trail records every step of plans and replica moves, and who requested it. */
@@ -105,6 +105,9 @@ export const FEATURE_LEVELS = {
   ifMissing: 11,
   /** A topic records the purpose that the request which created it has named. */
   topicPurpose: 11,
+
+  /** A unique job or a schedule is rejected if its group looks mistyped. */
+  checkedDedupGroups: 12,
 }
 
 type Feature = keyof typeof FEATURE_LEVELS

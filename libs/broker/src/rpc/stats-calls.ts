@@ -11,7 +11,7 @@ import {
 } from '@sluice/contracts'
 import { appendTimeAt, BrokerError, readBatchHeader } from '@sluice/domain'
 import { BUILD_VERSION, type Clock } from '@sluice/foundation'
-import type { MetadataState } from '@sluice/metadata'
+import { isMistypedGroup, type MetadataState } from '@sluice/metadata'
 import type { ProcessReports } from '@sluice/service'
 import type { ConsumerFetches } from '../delivery/consumer-fetches.js'
 import { abortedTailOf } from '../replica/aborted-batches.js'
@@ -57,10 +57,17 @@ interface StatsParts {
 
 type Scanned = Pick<
   BrokerStats,
-  'partitions' | 'attempts' | 'replicationLags' | 'groupsOmitted' | 'transactionHolds' | 'appendLead'
+  | 'partitions'
+  | 'attempts'
+  | 'replicationLags'
+  | 'groupsOmitted'
+  | 'transactionHolds'
+  | 'appendLead'
+  | 'mistypedGroups'
 >
 
 const TRANSACTION_HOLDS_MAX = 1000
+const MISTYPED_GROUPS_MAX = { partition: 10, broker: 1000 }
 
 /**
  * Reports statistics of the partitions that this broker leads. Leadership is not confirmed with the other replicas,
@@ -191,6 +198,7 @@ export class StatsCalls {
       .flatMap((id) => fetches.outcomes.stats(id, clock.now()) ?? [])
     const partitions: PartitionStats[] = []
     const holds: TransactionHold[] = []
+    const mistyped: { readonly topic: string; readonly group: string }[] = []
     const leads = new AppendLeads()
     const lags = new Map<number, number>()
     for (const replica of led) {
@@ -218,6 +226,8 @@ export class StatsCalls {
       })
       const hold = transactionHoldOf(replica, clock.now())
       if (hold !== undefined) holds.push(hold)
+      for (const group of replica.heldKeys.unboundGroups().take(MISTYPED_GROUPS_MAX.partition))
+        if (isMistypedGroup(state, topic, group)) mistyped.push({ topic, group })
       yield
     }
     return {
@@ -226,6 +236,7 @@ export class StatsCalls {
       transactionHolds: holds.sort((a, b) => b.ageMs - a.ageMs).slice(0, TRANSACTION_HOLDS_MAX),
       replicationLags: [...lags],
       ...leads.stats,
+      ...(mistyped.length > 0 && { mistypedGroups: mistyped.slice(0, MISTYPED_GROUPS_MAX.broker) }),
       ...(omitted.idle + omitted.live > 0 && { groupsOmitted: omitted }),
     }
   }

@@ -111,7 +111,7 @@ export const setSchedule = defineOperation({
         ),
         group: optional(
           NAME,
-          'The consumer group for `overlap: skip`. The default is `workers` if the topic has that group, and otherwise all of its groups.',
+          'The consumer group for `overlap: skip`. The default is `workers` if the topic has that group, and otherwise all of its groups. In a topic with worker groups, it must exist or be `workers`.',
         ),
         expires_in_ms: optional(
           EXPIRES_IN,

@@ -176,6 +176,8 @@ const brokerStats = object({
   evictedResults: optional(
     array(object({ consumerId: number, keptMs: figure, isDiskFull: boolean, ageMs: figure })),
   ),
+  /** The probably mistyped groups for which unique jobs or ticks are waiting. Only some, if there are many. */
+  mistypedGroups: optional(array(object({ topic: string, group: string }))),
   /** Only the oldest, if there are many. */
   transactionHolds: optional(array(transactionHold)),
   /** Reported by the metadata leader, unless the voters are changing. `missing` ones are unreachable or catching up. */

@@ -22,3 +22,20 @@ export function awaitedGroups(
   }
   return groups
 }
+
+/**
+ * Returns whether the group of a unique job or a tick is probably mistyped: it does not exist, although the topic has
+ * worker groups. A job may be published before the topic's first worker starts, and before any worker of the default group.
+ */
+export function isMistypedGroup(state: MetadataState, topic: string, group: string): boolean {
+  if (group === UNNAMED_GROUP || group === DEFAULT_GROUP) return false
+  return awaitedGroups(state, topic, group).size === 0 && workerGroupsOf(state, topic).length > 0
+}
+
+/** Returns the names of a topic's groups with per-message acknowledgement. */
+export function workerGroupsOf(state: MetadataState, topic: string): readonly string[] {
+  return [...state.consumersOf(topic)].flatMap((id) => {
+    const { ack, groupName } = state.consumer(id)!
+    return ack === 'each' && groupName !== undefined ? [groupName] : []
+  })
+}

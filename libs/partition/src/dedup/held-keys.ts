@@ -5,6 +5,7 @@ import {
   keyHashes,
   mayHaveDeadlines,
   ticketHash,
+  UNNAMED_GROUP,
 } from '@sluice/domain'
 import { hashEach, invariant } from '@sluice/foundation'
 import { type RowChanges, takeChanges } from '../tracked-rows.js'
@@ -55,10 +56,12 @@ export class HeldKeys {
   /** No key from this offset on belongs to a job with a deadline. It is not stored, so it begins after the loaded keys. */
   #deadlinesEnd: number
   #keptCount = 0
+  /** The number of keys that name each group without its consumer id. */
+  readonly #unboundCounts = new Map<string, number>()
 
   constructor(rows: readonly (HeldKey | JobTicket)[] = []) {
     this.#rows = new Map(rows.filter((row) => !('ticketOf' in row)).map((row) => [row.hash, row]))
-    for (const { isKept } of this.#rows.values()) if (isKept === true) this.#keptCount++
+    for (const row of this.#rows.values()) this.#count(row, 1)
     this.#deadlinesEnd = rows.reduce((end, { offset }) => Math.max(end, offset + 1), 0)
     this.tickets = new JobTickets(
       rows.filter((row) => 'ticketOf' in row),
@@ -73,6 +76,11 @@ export class HeldKeys {
   /** The number of keys with `isKept`. */
   get keptCount(): number {
     return this.#keptCount
+  }
+
+  /** Returns the groups that did not exist when a key named them, and whose creation the keys have not recorded since. */
+  unboundGroups(): IteratorObject<string> {
+    return this.#unboundCounts.keys()
   }
 
   get(hash: string): HeldKey | undefined {
@@ -201,21 +209,39 @@ export class HeldKeys {
       previous = offset
     }
     invariant(keptCount === this.#keptCount, 'the kept keys are counted')
+    const unboundCount = this.#unboundCounts.values().reduce((sum, count) => sum + count, 0)
+    invariant(
+      unboundCount === [...this.all()].filter(isUnbound).length,
+      'the keys that wait for a missing group are counted',
+    )
   }
 
   #set(row: HeldKey): void {
-    if (row.isKept === true && this.#rows.get(row.hash)?.isKept !== true) this.#keptCount++
+    this.#count(this.#rows.get(row.hash), -1)
+    this.#count(row, 1)
     this.#rows.set(row.hash, row)
     this.#noteChange(row.hash)
   }
 
   #remove(hash: string): void {
-    if (this.#rows.get(hash)?.isKept === true) this.#keptCount--
+    this.#count(this.#rows.get(hash), -1)
     if (this.#rows.delete(hash)) this.#noteChange(hash)
+  }
+
+  #count(row: HeldKey | undefined, change: 1 | -1): void {
+    if (row?.isKept === true) this.#keptCount += change
+    if (!isUnbound(row)) return
+    const count = (this.#unboundCounts.get(row.group) ?? 0) + change
+    if (count === 0) this.#unboundCounts.delete(row.group)
+    else this.#unboundCounts.set(row.group, count)
   }
 
   #noteChange(hash: string): void {
     this.#changed.add(hash)
     this.#searchedAt = undefined
   }
+}
+
+function isUnbound(row: HeldKey | undefined): row is HeldKey & { readonly group: string } {
+  return row?.group !== undefined && row.group !== UNNAMED_GROUP && row.consumerId === undefined
 }

@@ -29,6 +29,7 @@ import type { Problem } from './problems/problem.js'
 import { replacementProblem } from './problems/replacement-problems.js'
 import { differingReplicas, differingStates, laggingReplicas } from './problems/replication-problems.js'
 import { damagedStorage, evictedResults } from './problems/storage-problems.js'
+import { mistypedGroups } from './problems/mistyped-groups.js'
 import { scheduleKeyProblems } from './problems/schedule-key-problems.js'
 import { rolledBackDatabases } from './problems/database-rollback.js'
 import { recoveringBrokers } from './problems/log-recovery.js'
@@ -186,6 +187,7 @@ export class Examiner {
       ...clockProblems(snapshot, clocks, state, this.#parts.clock.jump?.sizeMs),
       ...lateSchedules(snapshot),
       ...scheduleKeyProblems(snapshot, state),
+      ...mistypedGroups(snapshot),
       ...missingListeners(snapshot, state),
       ...differingVersions(snapshot),
       ...certificateProblems(snapshot, processes),

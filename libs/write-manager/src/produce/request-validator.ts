@@ -10,6 +10,7 @@ import {
 } from '@sluice/domain'
 import { type Clock, laterTime } from '@sluice/foundation'
 import { type PartitionInfo, type ProducerInfo, type TopicInfo, topicRulesOf } from '@sluice/metadata'
+import { dedupGroupRejection } from './dedup/mistyped-group.js'
 import { awaitClockVote } from './delays/delay-start.js'
 import type { ScheduleLogs } from './delays/schedule-logs.js'
 import type { PublishContext } from './part.js'
@@ -96,6 +97,9 @@ export class RequestValidator {
     const topic = this.#topicOf(request)
     const tooLarge = this.#sizeRejection(request)
     if (tooLarge !== undefined) throw tooLarge
+    const mistyped = dedupGroupRejection(this.#parts.metadata.state, request)
+    // The topic's first worker may have started since an earlier attempt was accepted.
+    if (mistyped !== undefined) throw identity.isRetry ? withOutcome(mistyped, 'unknown') : mistyped
     if (!request.messages.some(isDelayed))
       return this.#contextOf(request, identity, topic, this.#logWithKeys(request))
     await this.#checkDelays(request)
@@ -166,10 +170,11 @@ export class RequestValidator {
     return sizeRejection(request, settings?.messageBytesMax ?? limits.messageBytesMax)
   }
 
-  /** Returns whether a message is too large, names an unknown partition, or has a timestamp out of bounds. */
+  /** Returns whether a message is too large, names an unknown partition or a mistyped group, or has a timestamp out of bounds. */
   #seemsInvalid(request: ProduceRequest): boolean {
     if (this.#sizeRejection(request) !== undefined) return true
     const { metadata, clock } = this.#parts
+    if (dedupGroupRejection(metadata.state, request) !== undefined) return true
     let hasTimestamp = false
     for (const { partition, timestamp } of request.messages) {
       if (partition !== undefined && metadata.state.partition(request.topic, partition) === undefined)

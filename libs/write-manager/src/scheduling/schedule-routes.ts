@@ -27,6 +27,7 @@ import { type Clock, laterTime } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import { abandonmentOf, serve } from '@sluice/service'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
+import { mistypedGroupRejection } from '../produce/dedup/mistyped-group.js'
 import { awaitClockVote } from '../produce/delays/delay-start.js'
 import {
   cancelIdempotencyKey,
@@ -63,6 +64,9 @@ export function addScheduleRoutes(app: FastifyInstance, parts: ScheduleRoutePart
     const bytesMax = metadata.state.topic(topic)?.settings.messageBytesMax ?? parts.messageBytesMax
     const tooLarge = sizeRejection({ messages: [message], single: true }, bytesMax)
     if (tooLarge !== undefined) throw tooLarge
+    const group = message.dedupGroup
+    const mistyped = group && mistypedGroupRejection(metadata.state, { topic, group, field: 'group' })
+    if (mistyped) throw mistyped
     const log = await parts.scheduleLogs.open(topic, {
       by: askerOf(http),
       ...(topicPurpose !== undefined && { topicPurpose }),

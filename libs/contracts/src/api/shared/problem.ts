@@ -32,6 +32,7 @@ export const PROBLEM_KINDS = [
   'schedules_late',
   'schedules_orphaned',
   'schedules_over_rate',
+  'dedup_group_missing',
   'kafka_listener_missing',
   'versions_differ',
   'transaction_open',

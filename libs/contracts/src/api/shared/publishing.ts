@@ -64,7 +64,7 @@ export const messageFields = {
   ),
   dedup_group: optional(
     NAME,
-    'The consumer group for `dedup_until: finished` or `removed`. The default is `workers` if the topic has that group, and otherwise all of its groups.',
+    'The consumer group for `dedup_until: finished` or `removed`. The default is `workers` if the topic has that group, and otherwise all of its groups. In a topic with worker groups, it must exist or be `workers`, unless the request has a `source`.',
   ),
   ticket: optional(
     TICKET,

@@ -39,6 +39,7 @@ const PLURALS: Readonly<Partial<Record<Problem['kind'], string>>> = {
   schedules_late: 'topics have late scheduled messages',
   schedules_orphaned: 'revoked or expired access keys still have schedules',
   schedules_over_rate: 'access keys have schedules that can exceed their rate limit',
+  dedup_group_missing: 'missing groups hold the keys of unique jobs or ticks',
   kafka_listener_missing: 'brokers have no Kafka listener',
   transaction_open: 'open transactions hold up consumers',
   group_failing: 'groups fail all their messages',

@@ -13,7 +13,7 @@ const WARNINGS_MAX = 10
 /** How often the metadata is refreshed to confirm that a group is missing, and how long a response waits for that. */
 const REFRESH = { everyMs: 1000, waitMs: 200 } as const
 
-/** Warns of a `dedup_group` that does not exist. It is no error, because a job may be published before its first worker starts. */
+/** Warns of an accepted `dedup_group` that does not exist, as when a job is published before its first worker starts. */
 export class MissingGroups {
   readonly #metadata: Pick<MetadataFollower, 'state' | 'refresh'>
   readonly #clock: Clock

@@ -99,5 +99,7 @@ def test_a_list_has_every_page_and_omits_the_messages_beyond_its_size_limit(slui
     assert sluice.schedules(topic, "c")[0].value == large
 
 
-def test_an_ambiguous_schedule_is_logged(sluice, topic, caplog):
-    assert sluice.schedule(topic, "a", "", cron="0 9 1-7 * MON").warnings[0] in caplog.text
+def test_an_ambiguous_schedule_is_rejected(sluice, topic):
+    with pytest.raises(SluiceError, match="to require both"):
+        sluice.schedule(topic, "a", "", cron="0 9 1-7 * MON")
+    assert sluice.schedule(topic, "a", "", cron="0 9 1-7 * |MON").warnings == ()

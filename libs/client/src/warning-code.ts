@@ -3,7 +3,7 @@ export type WarningCode = LibraryWarningCode | `SLUICE_${string}`
 
 /** `docs/reference/error-codes.md` lists these codes. */
 type LibraryWarningCode =
-  /** A schedule's cron expression or time zone may not mean what was intended. The warning says how it was read. */
+  /** A cluster at feature level 11 has accepted an ambiguous cron expression or time zone, which level 12 rejects. The warning says what to write instead. */
   | 'SLUICE_AMBIGUOUS_SCHEDULE'
   /** A BullMQ rate limit spaces jobs by more than a second, where Redis would start them in a burst. */
   | 'SLUICE_BULLMQ_NO_BURST'

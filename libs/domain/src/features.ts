@@ -108,6 +108,8 @@ export const FEATURE_LEVELS = {
 
   /** A unique job or a schedule is rejected if its group looks mistyped. */
   checkedDedupGroups: 12,
+  /** An ambiguous cron expression or time zone is rejected. */
+  unambiguousSchedules: 12,
 }
 
 type Feature = keyof typeof FEATURE_LEVELS

@@ -221,7 +221,8 @@ export {
   nextTick,
   type Recurrence,
 } from './recurrence.js'
-export { recurrenceWarnings } from './recurrence-warnings.js'
+export { ambiguitiesOf } from './recurrence-ambiguities.js'
+export { withEitherMark, withoutEitherMark } from './either-day.js'
 export {
   hasNextTick,
   SCHEDULE_STATES,

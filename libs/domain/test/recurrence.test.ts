@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import { checkRecurrence, nextTick, recurrenceWarnings } from '../src/index.js'
+import { ambiguitiesOf, checkRecurrence, nextTick, withEitherMark, withoutEitherMark } from '../src/index.js'
 
 function ticks(cron: string, timeZone: string, after: string, count: number): string[] {
   let ms = Date.parse(after)
@@ -118,22 +118,67 @@ test.each([
   expect(() => checkRecurrence({ cron, timeZone, missed: 'one' }, Date.UTC(2027, 0))).toThrow(message)
 })
 
+const messagesOf = (cron: string, timeZone = 'UTC') =>
+  ambiguitiesOf({ cron, timeZone, missed: 'one' }).map(({ message }) => message)
+
+function ticksOf(cron: string, timeZone: string, from = Date.UTC(2027, 0)): number[] {
+  const ticks = [from]
+  while (ticks.length < 30)
+    ticks.push(nextTick({ cron: withoutEitherMark(cron), timeZone, missed: 'one' }, ticks.at(-1)!)!)
+  return ticks
+}
+
 test.each([
-  ['@daily', 'BST', 'read as Asia/Dhaka'],
-  ['@daily', 'cst', 'read as America/Chicago'],
-  ['@daily', 'EST', 'without daylight saving time'],
-  ['@daily', 'Etc/GMT+5', 'read as UTC-05:00'],
-  ['@daily', 'etc/gmt-10', 'read as UTC+10:00'],
-  ['0 12 * * ? *', 'UTC', 'minute 12 of every hour'],
-  ['0 12 ? * 2 *', 'UTC', 'remove the year: "0 12 ? * 2"'],
-  ['0 0 12 ? * 2-6', 'UTC', 'read as Tuesday, but Quartz and Amazon EventBridge read it as Monday'],
-  ['0 12 * * 7#3', 'UTC', 'read as Sunday'],
-  ['0 9 1-7 * MON', 'UTC', '"+MON"'],
-  ['? 9 * * *', 'UTC', 'read as "*"'],
-  ['*/45 * * * *', 'UTC', 'not always 45 minutes apart'],
-  ['0 0 */14 * *', 'UTC', 'restarts every month'],
-])('%s in %s gets a warning that says how it was read', (cron, timeZone, text) => {
-  expect(recurrenceWarnings({ cron, timeZone, missed: 'one' })).toEqual([expect.stringContaining(text)])
+  ['BST', 'Asia/Dhaka'],
+  ['cst', 'America/Chicago'],
+  ['EST', 'America/Panama'],
+  ['Etc/GMT+5', '-05:00'],
+  ['etc/gmt-10', '+10:00'],
+])('the time zone %s is ambiguous, and the advised %s has the same ticks', (timeZone, advised) => {
+  expect(messagesOf('@monthly', timeZone)).toEqual([expect.stringContaining(`"${advised}"`)])
+  expect(messagesOf('@monthly', advised)).toEqual([])
+  expect(ticksOf('@monthly', advised)).toEqual(ticksOf('@monthly', timeZone))
+})
+
+test.each([
+  ['0 12 * * ? *', '0 12 * * * *', '0 12 * * ?'],
+  ['0 12 ? * 2 *', '0 12 * * 2 *', '0 12 ? * 2'],
+  ['0 0 12 ? * 2-6', '0 0 12 ? * TUE-SAT', '0 0 12 ? * MON-FRI'],
+  ['0 0 12 ? * 5-7', '0 0 12 ? * FRI-SUN', '0 0 12 ? * THU-SAT'],
+  ['0 12 * * 7#3', '0 12 * * SUN#3', '0 12 * * SAT#3'],
+  ['0 12 * * 5L', '0 12 * * FRIL', '0 12 * * THUL'],
+  ['0 9 1-7 * MON', '0 9 1-7 * |MON', '0 9 1-7 * +MON'],
+  ['0 9 1 * |2#2', '0 9 1 * |TUE#2', '0 9 1 * |MON#2'],
+  ['? 9 * * *', '* 9 * * *', '* 9 * * *'],
+  ['*/45 * * * *', '0,45 * * * *', '@every 45m'],
+  ['5/25 * * * * *', '5,30,55 * * * * *', '@every 25s'],
+  ['0 */5 * * *', '0 0,5,10,15,20 * * *', '@every 5h'],
+  ['0 0 */14 * *', '0 0 1,15,29 * *', '@every 14d'],
+  ['0 0 1 */5 *', '0 0 1 1,6,11 *', '0 0 1 1,6,11 *'],
+])('%s is ambiguous, and the advised %s has the same ticks', (cron, same, other) => {
+  const [message, ...more] = messagesOf(cron)
+  expect(message).toContain(`"${same}"`)
+  expect(message).toContain(`"${other}"`)
+  expect([...more, ...messagesOf(same)]).toEqual([])
+  expect(ticksOf(same, 'UTC')).toEqual(ticksOf(cron, 'UTC'))
+})
+
+// Havana skips the hour after midnight on 14 March 2027.
+test('an uneven step of hours can still follow elapsed time', () => {
+  const around = (cron: string) => ticksOf(cron, 'America/Havana', Date.UTC(2027, 2, 12))
+  expect(messagesOf('0 */5,0 * * *')).toEqual([])
+  expect(around('0 */5,0 * * *')).toEqual(around('0 */5 * * *'))
+  expect(around('0 0,5,10,15,20 * * *')).not.toEqual(around('0 */5 * * *'))
+})
+
+test.each(['0 9 * * |MON', '0 9 1 * |*', '0 9 1 * |+MON', '0 9 *,5 * |MON'])(
+  'the mark in %s is rejected, because it would have no effect',
+  (cron) => expect(() => withoutEitherMark(cron)).toThrow('needs both a day of the month and a weekday'),
+)
+
+test('only an expression that ticks on either day is listed with the mark', () => {
+  const others = ['0 9 1 * +MON', '0 9 * * MON', '0 0 9 1 * ?', '@daily', '@every 1h']
+  expect(['0 9 1  * MON', ...others].map(withEitherMark)).toEqual(['0 9 1  * |MON', ...others])
 })
 
 test.each([
@@ -142,6 +187,6 @@ test.each([
   ['0 0 12 * * ?', 'GMT'],
   ['0 0 12 ? * FRI#2', 'Etc/GMT+0'],
   ['0 9 1-7 * +MON', 'Egypt'],
-])('%s in %s gets no warning', (cron, timeZone) => {
-  expect(recurrenceWarnings({ cron, timeZone, missed: 'one' })).toEqual([])
+])('%s in %s is not ambiguous', (cron, timeZone) => {
+  expect(messagesOf(cron, timeZone)).toEqual([])
 })

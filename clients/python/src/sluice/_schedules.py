@@ -49,7 +49,7 @@ class Schedule:
     next_run_at: datetime | None
     #: False if the call had no effect.
     changed: bool
-    #: How each ambiguous part of `cron` or `time_zone` was read.
+    #: Only at feature level 11, which accepts an ambiguous `cron` or `time_zone`: what to write instead.
     warnings: tuple[str, ...] = ()
 
 

@@ -27,7 +27,7 @@ export interface ScheduleRun extends Omit<Published, 'duplicate'> {
 export interface Schedule extends ScheduleStatus {
   /** False if the call had no effect, for example because the same schedule already existed. */
   readonly changed: boolean
-  /** How each ambiguous part of `cron` or `timeZone` was read. Absent if there is none. */
+  /** Only at feature level 11, which accepts an ambiguous `cron` or `timeZone`: what to write instead. */
   readonly warnings?: readonly string[]
 }
 

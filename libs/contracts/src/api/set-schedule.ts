@@ -35,7 +35,7 @@ const EVERY_MS = { min: 100, max: DELAY_MS_MAX }
 const timingFields = {
   cron: optional(
     nonEmptyString(200),
-    'A cron expression with five fields, or six with the seconds first, a name such as `@daily`, or an interval such as `@every 90s`, `@every 1h30m` or `@every 1d`. Give `cron` or `every_ms`.',
+    'A cron expression with five fields, or six with the seconds first, a name such as `@daily`, or an interval such as `@every 90s`, `@every 1h30m` or `@every 1d`. With both a day of the month and a weekday, write the weekday as `+MON` to require both, or as `|MON` for either. An ambiguous expression is rejected. Give `cron` or `every_ms`.',
   ),
   time_zone: withDefault(nonEmptyString(64), 'UTC', 'The IANA time zone of `cron`, such as `Europe/Berlin`.'),
   every_ms: optional(
@@ -151,7 +151,7 @@ export const setSchedule = defineOperation({
     warnings: Type.Optional(
       List(
         Type.String(),
-        'How each ambiguous part of `cron` or `time_zone` was read. Absent if there is none.',
+        'Only at feature level 11, which accepts an ambiguous `cron` or `time_zone`: what to write instead.',
       ),
     ),
   }),

@@ -14,7 +14,6 @@ import {
   checkRecurrence,
   hourlyTicksOf,
   type Recurrence,
-  recurrenceWarnings,
   type ScheduledDetails,
   type ScheduledKind,
   scheduledName,
@@ -22,6 +21,7 @@ import {
   encodeRecordBatch,
   scheduleRecord,
   tickKeyHash,
+  withoutEitherMark,
 } from '@sluice/domain'
 import { type Clock, laterTime } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
@@ -37,6 +37,7 @@ import {
 } from '../produce/request-identity.js'
 import type { ScheduleLogs } from '../produce/delays/schedule-logs.js'
 import { scheduledMessageOf } from '../produce/delays/scheduled-record.js'
+import { checkAmbiguities } from './ambiguity-check.js'
 import { recordRun, runSchedule, scheduleNotFound } from './schedule-run.js'
 import { scanSchedules } from './schedule-scan.js'
 import { describeAwaited, fullViewOf, nextRunOf, viewsOf } from './scheduled-views.js'
@@ -56,40 +57,49 @@ const PAGE_BYTES_MAX = 1024 * 1024
 export function addScheduleRoutes(app: FastifyInstance, parts: ScheduleRouteParts): void {
   const { metadata } = parts.cluster
 
-  serve(app, API.setSchedule, async ({ topic, scheduleId, recurrence, message, topicPurpose }, http) => {
-    await awaitClockVote(parts.clock, metadata)
-    const dueAt = checkRecurrence(recurrence, laterTime(parts.clock))
-    // The local metadata may still show a topic that has since been deleted, or its previous size limit.
-    await metadata.refresh()
-    const bytesMax = metadata.state.topic(topic)?.settings.messageBytesMax ?? parts.messageBytesMax
-    const tooLarge = sizeRejection({ messages: [message], single: true }, bytesMax)
-    if (tooLarge !== undefined) throw tooLarge
-    const group = message.dedupGroup
-    const mistyped = group && mistypedGroupRejection(metadata.state, { topic, group, field: 'group' })
-    if (mistyped) throw mistyped
-    const log = await parts.scheduleLogs.open(topic, {
-      by: askerOf(http),
-      ...(topicPurpose !== undefined && { topicPurpose }),
-    })
-    const info = metadata.state.topic(topic)
-    if (info === undefined) throw topicNotFound(topic, 'topic')
-    const tick = scheduledMessageOf(message, info, {
-      dueAt,
-      name: scheduledName('recurring', scheduleId),
-      keyHash: message.dedupGroup === undefined ? undefined : tickKeyHash(scheduleId),
-    })
-    const caller = callerOf(http)
-    const details = {
-      ...tick.details,
-      recurrence,
-      progress: {},
-      setBy: caller && setByOf(caller, recurrence),
-    }
-    const records = [scheduleRecord({ kind: 'add', message: { ...tick, details } }, 0)]
-    const set = await parts.cluster.partitions.setSchedule(log.groupId, encodeRecordBatch({ records }), TIME)
-    const warnings = recurrenceWarnings(recurrence)
-    return { ...responseOf(scheduleId, set), ...(warnings.length > 0 && { warnings: [...warnings] }) }
-  })
+  serve(
+    app,
+    API.setSchedule,
+    async ({ topic, scheduleId, recurrence: given, message, topicPurpose }, http) => {
+      const recurrence = { ...given, cron: withoutEitherMark(given.cron) }
+      await awaitClockVote(parts.clock, metadata)
+      const dueAt = checkRecurrence(recurrence, laterTime(parts.clock))
+      // The local metadata may still show a topic that has since been deleted, or its previous size limit.
+      await metadata.refresh()
+      const warnings = checkAmbiguities(given, message, metadata.state.settings.featureLevel)
+      const bytesMax = metadata.state.topic(topic)?.settings.messageBytesMax ?? parts.messageBytesMax
+      const tooLarge = sizeRejection({ messages: [message], single: true }, bytesMax)
+      if (tooLarge !== undefined) throw tooLarge
+      const group = message.dedupGroup
+      const mistyped = group && mistypedGroupRejection(metadata.state, { topic, group, field: 'group' })
+      if (mistyped) throw mistyped
+      const log = await parts.scheduleLogs.open(topic, {
+        by: askerOf(http),
+        ...(topicPurpose !== undefined && { topicPurpose }),
+      })
+      const info = metadata.state.topic(topic)
+      if (info === undefined) throw topicNotFound(topic, 'topic')
+      const tick = scheduledMessageOf(message, info, {
+        dueAt,
+        name: scheduledName('recurring', scheduleId),
+        keyHash: message.dedupGroup === undefined ? undefined : tickKeyHash(scheduleId),
+      })
+      const caller = callerOf(http)
+      const details = {
+        ...tick.details,
+        recurrence,
+        progress: {},
+        setBy: caller && setByOf(caller, recurrence),
+      }
+      const records = [scheduleRecord({ kind: 'add', message: { ...tick, details } }, 0)]
+      const set = await parts.cluster.partitions.setSchedule(
+        log.groupId,
+        encodeRecordBatch({ records }),
+        TIME,
+      )
+      return { ...responseOf(scheduleId, set), ...(warnings.length > 0 && { warnings: [...warnings] }) }
+    },
+  )
 
   serve(app, API.pauseSchedule, (request, http) => setPause(parts, { ...request, isPaused: true }, http))
   serve(app, API.resumeSchedule, (request, http) => setPause(parts, { ...request, isPaused: false }, http))

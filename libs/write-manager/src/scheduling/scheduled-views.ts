@@ -2,10 +2,12 @@ import { formatJobId, type ResponseOf, scheduledContentOf, type ScheduleSet } fr
 import {
   FilterMatcher,
   dueRecord,
+  hadFeature,
   type ScheduledMessage,
   scheduleStateOf,
   toJobOptionFields,
   UNNAMED_GROUP,
+  withEitherMark,
 } from '@sluice/domain'
 import { asBuffer, endedWithin } from '@sluice/foundation'
 import {
@@ -44,8 +46,11 @@ export function fullViewOf(
     key_id: setBy.keyId,
     status: accessKeyStatus(metadata.state.accessKey(setBy.keyId), clock.now()),
   }
+  // A listed schedule can be set again. The managers of the previous level reject the mark.
+  const needsMark = hadFeature(metadata.state.settings.featureLevel, 'unambiguousSchedules')
   return {
     ...viewOf(message),
+    ...(needsMark && { cron: withEitherMark(recurrence.cron) }),
     ...nextRunOf({ dueAt: message.dueAt, state: scheduleStateOf(message, clock.now()) }),
     ...controlFields(topic, message),
     ...(dedupGroup !== undefined && { overlap: 'skip', ...awaitedFields(metadata.state, topic, message) }),

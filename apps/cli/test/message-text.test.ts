@@ -23,6 +23,7 @@ const message = (more: Partial<Message>): Message => ({
   deliveryCount: 1,
   maxDeliveries: 5,
   priority: 0,
+  jobOptions: {},
   isLastAttempt: false,
   previousLeaseExpired: false,
   isLate: false,

@@ -288,6 +288,7 @@ export {
   type JobOptions,
   PRIORITY_HEADER,
   priorityOf,
+  publishedOptionsOf,
   RETRY_HEADER,
   type RetryOptions,
   retryOptionsOf,

@@ -99,6 +99,14 @@ export function priorityOf(record: Headed): number {
   return Number(textOf(record, PRIORITY_HEADER) ?? 0)
 }
 
+/** Returns the options with which a job, or the original of a dead letter, was published. */
+export function publishedOptionsOf(record: Headed): JobOptions | undefined {
+  const priority = priorityOf(record)
+  const text = textOf(record, RETRY_HEADER)
+  if (priority === 0 && text === undefined) return undefined
+  return { ...(priority !== 0 && { priority }), ...(JSON.parse(text ?? '{}') as RetryOptions) }
+}
+
 /** A dead letter keeps the header only for its redrive: the workers of a dead-letter topic follow their own settings. */
 export function retryOptionsOf(record: Headed): RetryOptions | undefined {
   const text = textOf(record, RETRY_HEADER)

@@ -1,3 +1,5 @@
+import type { PerJobOptions } from '../publish/job-options.js'
+
 /** The options of `message.ack()`. */
 export interface AckOptions<Result = unknown> {
   /** The job's result for `job.result()`, as JSON of up to 64 KiB. Requires a group. */
@@ -92,6 +94,8 @@ export interface Message {
   readonly maxDeliveries: number
   /** The `priority` that the job was published with, or 0. Requires a group. */
   readonly priority: number
+  /** The job's own priority, retry options and deadline, as options of `publish()`. Needs a cluster of 0.11.0 or later. */
+  readonly jobOptions: Omit<PerJobOptions, 'backoffMs'> & { readonly expiresAt?: number }
   /**
    * True if the message is not retried when this attempt fails: it has no attempts left, or a retry would now begin after
    * its deadline. In `onError`, it is also true after an `UnrecoverableError`. Always true without a group.

@@ -8,6 +8,7 @@ import {
   ReceivedMessage,
 } from '../consume/handler/received-message.js'
 import { parseExactJson } from '../exact-json.js'
+import { jobOptionFields } from '../publish/job-options.js'
 import { encodeMessage } from '../publish/outgoing-message.js'
 import { checkPublishOptions, PUBLISH_OPTIONS } from '../publish/publish-options.js'
 import { abortSignal, checker, integer, ofType, oneOf } from '../value-checks.js'
@@ -107,6 +108,7 @@ function fieldsOf(given: unknown, topic: string, options: TestMessageOptions): M
     timestamp: options.timestamp ?? Date.now(),
     message: asReceived(value),
     tombstone: isTombstone,
+    job_options: { ...jobOptionFields({ priority: options.priority }) },
     headers: { ...headers },
     priority: options.priority ?? 0,
     delivery_count: options.deliveryCount ?? 1,

@@ -2,13 +2,16 @@ import { isUtf8 } from 'node:buffer'
 import { asBuffer, invariant } from '@sluice/foundation'
 import {
   clockOffsetOf,
+  deadlineOf,
   dedupKeyOf,
   OWN_HEADER_PREFIX,
+  publishedOptionsOf,
   type RecordData,
   RECEIPT_HEADER,
   receiptIdOf,
   type RecordHeader,
   type StoredRecord,
+  toJobOptionFields,
 } from '@sluice/domain'
 
 const QUOTE = 0x22
@@ -127,6 +130,7 @@ export class MessageJson {
     else this.#text(`${headOf(partition)}${record.offset},"timestamp":${record.timestamp}`)
     if (clockOffsetMs !== undefined) this.#text(`,"clock_offset_ms":${clockOffsetMs}`)
     this.#content(record)
+    if (record.headers.length > 0) this.#jobOptions(record)
     if (more !== '') this.#text(more)
     this.#byte(CLOSE)
     this.#ends.push(this.#length)
@@ -184,6 +188,15 @@ export class MessageJson {
       if (receiptId !== undefined) this.#text(`,"receipt_id":${JSON.stringify(receiptId)}`)
     }
     if (shown.length > 0) this.#text(headerFields(shown))
+  }
+
+  #jobOptions(record: RecordData): void {
+    const options = publishedOptionsOf(record)
+    const deadline = deadlineOf(record)
+    if (options === undefined && deadline === undefined) return
+    this.#text(
+      `,"job_options":${JSON.stringify({ ...toJobOptionFields(options), expires_at: deadline?.at })}`,
+    )
   }
 
   #bytesField(name: 'message' | 'key', value: Uint8Array): void {

@@ -1,5 +1,6 @@
 import { inspect } from 'node:util'
 import { parseExactJson } from '../../exact-json.js'
+import { jobOptionsOf } from '../../publish/job-options.js'
 import { SluiceError } from '../../sluice-error.js'
 import { markRejectedCall } from './failure.js'
 import type { ExtendOptions, Message, MessageHeader, NackOptions, ReleaseOptions } from '../message.js'
@@ -39,6 +40,7 @@ export interface MessageFields {
   readonly max_deliveries?: number
   readonly has_own_delay?: boolean
   readonly priority?: number
+  readonly job_options?: { readonly expires_at?: number }
   /**
    * How many more of the job's leases may expire without failing it. Present only in a group with `maxStalls`.
    */
@@ -89,6 +91,7 @@ export class ReceivedMessage implements Message {
   readonly #headerList: MessageFields['header_list']
   readonly #receiptId: string | undefined
   readonly #priority: number
+  readonly #jobOptions: MessageFields['job_options']
   readonly #delivery: MessageDelivery
 
   constructor(fields: MessageFields, delivery: MessageDelivery) {
@@ -107,6 +110,7 @@ export class ReceivedMessage implements Message {
     this.#headerList = fields.header_list
     this.#receiptId = fields.receipt_id
     this.#priority = fields.priority ?? 0
+    this.#jobOptions = fields.job_options
     this.#value = fields.message ?? Buffer.from(fields.message_base64 ?? '', 'base64')
     this.#delivery = delivery
   }
@@ -117,6 +121,14 @@ export class ReceivedMessage implements Message {
 
   get priority(): number {
     return this.#priority
+  }
+
+  get jobOptions(): Message['jobOptions'] {
+    const fields = this.#jobOptions ?? {}
+    return {
+      ...jobOptionsOf(fields),
+      ...(fields.expires_at !== undefined && { expiresAt: fields.expires_at }),
+    }
   }
 
   get maxDeliveries(): number {

@@ -1,5 +1,6 @@
 import Type from 'typebox'
 import { Count, List, Marker, PartitionName, Positive, Strict, Text } from '../../definition/response.js'
+import { jobOptionDetails } from '../../parsers/job-options.js'
 
 const Base64 = (description: string) => Type.Optional(Type.String({ contentEncoding: 'base64', description }))
 
@@ -31,6 +32,15 @@ export const deliveredMessage = {
         value_base64: Base64('The header value. Absent if the value is null.'),
       }),
       'The exact headers, in order. Present only if `headers` cannot represent them, as when a Kafka producer sent a binary value, a null value or a repeated name.',
+    ),
+  ),
+  job_options: Type.Optional(
+    Strict(
+      {
+        ...jobOptionDetails,
+        expires_at: Type.Optional(Count("The job's deadline, in milliseconds since the epoch.")),
+      },
+      { description: "The job's own options, as fields of a produce request. Absent if it has none." },
     ),
   ),
   log_epoch: Type.Optional(

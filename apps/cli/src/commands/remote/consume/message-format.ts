@@ -3,6 +3,7 @@ import type { Message } from '@sluice/client'
 import { InvalidArgumentError } from 'commander'
 import { printable } from '../../../terminal/printable.js'
 import { escapeControls, unescapeText } from '../escapes.js'
+import { JOB_FLAGS } from '../job-option-flags.js'
 
 export type MessageFormat = (message: Message) => string | Uint8Array
 
@@ -51,7 +52,7 @@ export function hasField(template: string, field: string): boolean {
 /** Formats each message as one line of JSON, in the input format of `sluice produce --json`. */
 export function jsonFormat(isForTerminal: boolean): MessageFormat {
   return (message) => {
-    const text = JSON.stringify(messageFields(message, 'value'))
+    const text = JSON.stringify({ ...messageFields(message, 'value'), ...optionFields(message) })
     // JSON.stringify escapes only some control characters.
     return `${isForTerminal ? printable(text) : text}\n`
   }
@@ -72,6 +73,14 @@ export function messageFields(message: Message, valueName: 'value' | 'message'):
     header_list: headerListOf(message),
     ...(typeof value === 'string' ? { [valueName]: value } : { [`${valueName}_base64`]: base64(value) }),
     ...(message.isTombstone ? { tombstone: true } : {}),
+  }
+}
+
+function optionFields({ jobOptions }: Message): object {
+  const given = JOB_FLAGS.filter(({ option }) => jobOptions[option] !== undefined)
+  return {
+    ...Object.fromEntries(given.map(({ field, option }) => [field, jobOptions[option]])),
+    expires_at: jobOptions.expiresAt,
   }
 }
 

@@ -39,6 +39,7 @@ export interface LineFormat {
   readonly dedupKey?: string | undefined
   readonly dedup?: DedupFields | undefined
   readonly delay?: DelayFields | undefined
+  /** It replaces the deadline of a JSON line. */
   readonly expiry?: ExpiryFields | undefined
   /** A JSON line can override each of them. */
   readonly options?: JobOptionFields | undefined
@@ -153,6 +154,7 @@ function messageOfJson(
   const { key = commonKey, key_base64: keyBytes, timestamp } = fields
   const value = valueOf(fields, text)
   const dedupKey = fields['dedup_key'] ?? undefined
+  const expiresAt = fields['expires_at'] ?? undefined
   const headers = { ...common, ...headersOf(fields['headers']) }
   return {
     ...value,
@@ -166,6 +168,7 @@ function messageOfJson(
       : { key_base64: bytesOf('key_base64', keyBytes) }),
     ...(Object.keys(headers).length === 0 ? {} : { headers }),
     ...(dedupKey === undefined ? {} : { dedup_key: textOf('dedup_key', dedupKey) }),
+    ...(expiresAt === undefined ? {} : { expires_at: toTimestamp(expiresAt, 'expires_at') }),
     ...(timestamp === undefined || timestamp === null || timestamp === NO_TIMESTAMP
       ? {}
       : { timestamp: toTimestamp(timestamp, 'timestamp') }),
@@ -196,6 +199,7 @@ const JSON_FIELDS = new Set([
   'timestamp',
   'dedup_key',
   'tombstone',
+  'expires_at',
   ...JOB_OPTION_NAMES,
 ])
 const JSON_LINES = '--json reads JSON Lines: one object such as {"value":…} per line'

@@ -17,6 +17,8 @@ interface Publication {
   readonly receiptId?: string | undefined
   /** The time from which `expiresInMs` counts. Default: the due time. */
   readonly expiresFrom?: number | undefined
+  /** The number of ticks that a tick stands for besides its own. */
+  readonly missedCount?: number | undefined
   /** Returns the consumer id of one of the topic's groups. */
   readonly idOf: (group: string) => number | undefined
 }
@@ -24,7 +26,15 @@ interface Publication {
 /** Converts a delayed message or a tick to the record that is appended to its topic. A dedup key needs `sequence`. */
 export function dueRecord(
   { dueAt, name, key, value, details, sequence }: ScheduledMessage & { readonly sequence?: number },
-  { now, restoredAt = -Infinity, firstSequence, receiptId, expiresFrom = dueAt, idOf }: Publication,
+  {
+    now,
+    restoredAt = -Infinity,
+    firstSequence,
+    receiptId,
+    expiresFrom = dueAt,
+    missedCount = 0,
+    idOf,
+  }: Publication,
 ): SourceRecord {
   const { timestamp = now, clockOffsetMs, recurrence, dedupKey, dedupGroup: group } = details
   const scheduleId = recurrence === undefined || name === undefined ? undefined : scheduleIdOf(name)
@@ -32,6 +42,7 @@ export function dueRecord(
     ...(scheduleId !== undefined && { 'schedule-id': scheduleId }),
     ...details.headers,
     ...(recurrence && { 'scheduled-at': new Date(dueAt).toISOString() }),
+    ...(missedCount > 0 && { 'missed-ticks': String(missedCount) }),
     // The original cluster may have published this message after the backup.
     ...(dueAt <= restoredAt && { 'possible-duplicate': 'restore' }),
   }

@@ -110,6 +110,8 @@ export const FEATURE_LEVELS = {
   checkedDedupGroups: 12,
   /** An ambiguous cron expression or time zone is rejected. */
   unambiguousSchedules: 12,
+  /** A tick that stands for missed ticks has their number in a header. */
+  missedTickCounts: 12,
 }
 
 type Feature = keyof typeof FEATURE_LEVELS

@@ -228,6 +228,7 @@ export {
   SCHEDULE_STATES,
   type ScheduleState,
   scheduleStateOf,
+  countMissedTicks,
   newestMissedTick,
   tickAfter,
   withNextTick,

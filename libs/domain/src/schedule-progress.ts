@@ -1,3 +1,4 @@
+import { countCronTicks } from './cron-ticks.js'
 import { hourlyTicksOf, nextTick, type Recurrence } from './recurrence.js'
 import type { ScheduledMessage, ScheduleProgress } from './scheduled-message.js'
 
@@ -22,14 +23,9 @@ export function tickAfter({ details }: ScheduledMessage, after: number): number 
   return nextTick(details.recurrence!, after, details.progress?.anchorAt) ?? NEVER
 }
 
-/**
- * Returns the newest of the ticks that a due tick's message stands for. The last tick that `limit` allows has no
- * successors, so it stands only for itself.
- */
+/** Returns the newest of the ticks that a due tick's message stands for. */
 export function newestMissedTick(tick: ScheduledMessage, now: number): number {
-  const { missed, endAt = Infinity, limit = Infinity } = tick.details.recurrence!
-  if (missed !== 'one' || (tick.details.progress?.tickCount ?? 0) + 1 >= limit) return tick.dueAt
-  const until = Math.min(now, endAt)
+  const until = standsUntil(tick, now)
   let newest = tick.dueAt
   // A binary search, because an outage can span millions of ticks. There is none in (bound, until].
   for (let bound = until; newest < bound;) {
@@ -41,6 +37,31 @@ export function newestMissedTick(tick: ScheduledMessage, now: number): number {
     newest = later > until ? next : Math.max(later, next)
   }
   return newest
+}
+
+/** Counts the ticks that a due tick's message stands for besides its own. Yields the count of each day, or of a part of one. */
+export function* countMissedTicks(tick: ScheduledMessage, now: number): Generator<number, void> {
+  const { cron, timeZone, everyMs } = tick.details.recurrence!
+  const until = standsUntil(tick, now)
+  // Computing a cron tick is slow, and no two are less than a second apart.
+  if (everyMs === undefined && until - tick.dueAt < 1000) return
+  for (let tickAt = tickAfter(tick, tick.dueAt); tickAt <= until;) {
+    const { count, countedTo } =
+      everyMs === undefined
+        ? countCronTicks(cron, timeZone, { tickAt, until })
+        : { count: Math.floor((until - tickAt) / everyMs) + 1, countedTo: until }
+    yield count
+    tickAt = tickAfter(tick, countedTo)
+  }
+}
+
+/**
+ * Returns the time up to which a due tick's message stands for later ticks. The last tick that `limit` allows has no
+ * successors, so it stands only for itself.
+ */
+function standsUntil({ dueAt, details }: ScheduledMessage, now: number): number {
+  const { missed, endAt = Infinity, limit = Infinity } = details.recurrence!
+  return missed !== 'one' || (details.progress?.tickCount ?? 0) + 1 >= limit ? dueAt : Math.min(now, endAt)
 }
 
 /** Makes `tickAt` a schedule's next tick, unless the schedule is paused or would exceed its end or its limit. */

@@ -1,5 +1,11 @@
 import { expect, test } from '@jest/globals'
-import { newestMissedTick, type Recurrence, type ScheduledMessage, tickAfter } from '../src/index.js'
+import {
+  countMissedTicks,
+  newestMissedTick,
+  type Recurrence,
+  type ScheduledMessage,
+  tickAfter,
+} from '../src/index.js'
 
 type ScheduleProgress = ScheduledMessage['details']['progress']
 
@@ -16,6 +22,9 @@ function tickOf(recurrence: Partial<Recurrence>, progress?: ScheduleProgress): S
   }
 }
 
+const countOf = (tick: ScheduledMessage, now: number): number =>
+  countMissedTicks(tick, now).reduce((sum, count) => sum + count, 0)
+
 test.each<[string, Partial<Recurrence>, ScheduleProgress, number]>([
   ['the newest tick', {}, {}, 5],
   ["only itself with missed: 'all'", { missed: 'all' }, {}, 0],
@@ -28,6 +37,9 @@ test.each<[string, Partial<Recurrence>, ScheduleProgress, number]>([
 ])('a message that is 5.5 hours late stands for %s', (_, recurrence, progress, hours) => {
   expect(newestMissedTick(tickOf(recurrence, progress), DUE_AT + 5.5 * HOUR_MS)).toBe(
     DUE_AT + hours * HOUR_MS,
+  )
+  expect(countOf(tickOf(recurrence, progress), DUE_AT + 5.5 * HOUR_MS)).toBe(
+    (hours * HOUR_MS) / (recurrence.everyMs ?? HOUR_MS),
   )
 })
 
@@ -48,4 +60,35 @@ test.each(['0 1 * * *', '0,30 1,2 * * *', '0 1,9-11 * * MON,FRI'])(
 test('the search does not visit the 30 million ticks of a year', () => {
   const now = DUE_AT + 365 * 24 * HOUR_MS
   expect(newestMissedTick(tickOf({ cron: '* * * * * *' }), now + 999)).toBe(now)
+})
+
+test('the count takes one step for each day', () => {
+  const counts = [...countMissedTicks(tickOf({ cron: '* * * * * *' }), DUE_AT + 365 * 24 * HOUR_MS - 1)]
+  expect([counts.length, counts.reduce((sum, count) => sum + count)]).toEqual([365, 365 * 86_400 - 1])
+})
+
+// The clocks change within two days of each start: by an hour, by half an hour, and at midnight.
+test.each([
+  ['Europe/Berlin', '2027-03-27'],
+  ['Europe/Berlin', '2027-10-30'],
+  ['Australia/Lord_Howe', '2027-04-02'],
+  ['Australia/Lord_Howe', '2027-10-01'],
+  ['America/Havana', '2027-03-13'],
+  ['America/Santiago', '2027-04-02'],
+  ['America/Nuuk', '2027-03-26'],
+])('in %s from %s, the count grows by one at each tick', (timeZone, date) => {
+  for (const cron of [
+    '15,45 * * * *',
+    '0,20,40 0-3,23 * * *',
+    '10,50 30 2,23 * * SAT,SUN',
+    '30 23 * * SAT',
+  ]) {
+    const first = tickOf({ cron, timeZone })
+    const tick = { ...first, dueAt: tickAfter(first, Date.parse(date)) }
+    for (let count = 0, at = tick.dueAt; at < tick.dueAt + 60 * HOUR_MS; count++) {
+      const next = tickAfter(tick, at)
+      expect([cron, countOf(tick, at), countOf(tick, next - 1)]).toEqual([cron, count, count])
+      at = next
+    }
+  }
 })

@@ -2,7 +2,9 @@ import { sendSourceBatch } from '@sluice/broker-client'
 import type { RecordRunCall } from '@sluice/contracts'
 import {
   BrokerError,
+  countMissedTicks,
   firstSequenceOf,
+  hadFeature,
   hasNextTick,
   labelOf,
   newestMissedTick,
@@ -85,6 +87,7 @@ export async function sendRound(
   if (topic === undefined || state.scheduleLog(topic.name)?.groupId !== log.groupId)
     throw new BrokerError('TOPIC_NOT_FOUND', `the topic of ${log.name} was deleted`)
   const idOf = (group: string): number | undefined => state.consumerOfGroup(topic.name, group)?.id
+  const countsMissed = hadFeature(state.settings.featureLevel, 'missedTickCounts')
   const withHeirs = cancellationHeirs(state, topic.name)
   const byPartition = new Map<number, SourceRecord[]>()
   const ticks = new Map<SourceRecord, Omit<RecordRunCall, 'run'>>()
@@ -98,11 +101,16 @@ export async function sendRound(
     const expiresFrom = recurrence && expiresInMs && newestMissedTick(message, round.at)
     // The search for a missed tick blocks the event loop briefly.
     if (expiresFrom !== undefined && expiresFrom !== message.dueAt) await nextTurn()
+    let missedCount = 0
+    for (const count of recurrence && countsMissed ? countMissedTicks(message, round.at) : []) {
+      missedCount += count
+      await nextTurn()
+    }
     const receiptId =
       round.hasReceipts === true && recurrence === undefined
         ? ticketJobId(receiptTicketOf(message), labelOf({ ...message, name }))
         : undefined
-    const context = { now: round.at, restoredAt, firstSequence, receiptId, expiresFrom, idOf }
+    const context = { now: round.at, restoredAt, firstSequence, receiptId, expiresFrom, missedCount, idOf }
     const due = dueRecord({ ...message, name }, context)
     const record = cancelledFor ? { ...due, cancelledFor: withHeirs(cancelledFor) } : due
     if (name !== undefined && recurrence !== undefined)

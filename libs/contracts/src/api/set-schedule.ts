@@ -102,7 +102,7 @@ export const setSchedule = defineOperation({
         missed: withDefault(
           choice(MISSED_TICKS),
           'one',
-          'What is sent for the ticks that an outage made the schedule miss: one message, one for each tick, or none for ticks that are a minute or more late. `none` sends every newer tick, so after a short outage it sends more messages than `one`.',
+          'What is sent for the ticks that an outage made the schedule miss: one message, whose header `missed-ticks` counts the ticks after its own; one for each tick; or none for ticks that are a minute or more late. `none` sends every newer tick, so after a short outage it sends more messages than `one`.',
         ),
         overlap: withDefault(
           choice(['allow', 'skip']),

@@ -6,7 +6,7 @@ const LISTED_GROUPS_MAX = 10
 
 /**
  * Returns the error for the first message whose `dedup_group` is mistyped. A request with a source gets none, because it
- * may hold committed outbox rows, which nobody can correct. Health reports those.
+ * may hold committed outbox rows, which the application cannot take back. Health reports those.
  */
 export function dedupGroupRejection(
   state: MetadataState,

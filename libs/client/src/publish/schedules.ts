@@ -64,6 +64,7 @@ const checkScheduleOptions = checker(
       '"timeZone"': ['tz'],
       '"startAt"': ['startDate'],
       '"endAt"': ['endDate'],
+      '"limit" minus that count': ['count'],
     }),
   },
 )

@@ -1,6 +1,6 @@
 /**
- * The feature level that introduced each feature on which the metadata's replay or the restore of a backup depends. A released
- * level never changes.
+ * The feature level that introduced each feature on which a running cluster, the metadata's replay or the restore of a backup
+ * depends. A released level never changes.
  */
 export const FEATURE_LEVELS = {
   /** The audit trail records every step of plans and replica moves, and who requested it. */
@@ -108,6 +108,12 @@ export const FEATURE_LEVELS = {
 
   /** The log entry of a discard names its call, so that a resent request learns whether it has discarded the job. */
   discardCalls: 12,
+  /** A unique job or a schedule is rejected if its group looks mistyped. */
+  checkedDedupGroups: 12,
+  /** An ambiguous cron expression or time zone is rejected. */
+  unambiguousSchedules: 12,
+  /** A tick that stands for missed ticks has their number in a header. */
+  missedTickCounts: 12,
 }
 
 type Feature = keyof typeof FEATURE_LEVELS

@@ -221,12 +221,14 @@ export {
   nextTick,
   type Recurrence,
 } from './recurrence.js'
-export { recurrenceWarnings } from './recurrence-warnings.js'
+export { ambiguitiesOf } from './recurrence-ambiguities.js'
+export { withEitherMark, withoutEitherMark } from './either-day.js'
 export {
   hasNextTick,
   SCHEDULE_STATES,
   type ScheduleState,
   scheduleStateOf,
+  countMissedTicks,
   newestMissedTick,
   tickAfter,
   withNextTick,
@@ -287,6 +289,7 @@ export {
   type JobOptions,
   PRIORITY_HEADER,
   priorityOf,
+  publishedOptionsOf,
   RETRY_HEADER,
   type RetryOptions,
   retryOptionsOf,

@@ -35,7 +35,7 @@ const EVERY_MS = { min: 100, max: DELAY_MS_MAX }
 const timingFields = {
   cron: optional(
     nonEmptyString(200),
-    'A cron expression with five fields, or six with the seconds first, a name such as `@daily`, or an interval such as `@every 90s`, `@every 1h30m` or `@every 1d`. Give `cron` or `every_ms`.',
+    'A cron expression with five fields, or six with the seconds first, a name such as `@daily`, or an interval such as `@every 90s`, `@every 1h30m` or `@every 1d`. With both a day of the month and a weekday, write the weekday as `+MON` to require both, or as `|MON` for either. An ambiguous expression is rejected. Give `cron` or `every_ms`.',
   ),
   time_zone: withDefault(nonEmptyString(64), 'UTC', 'The IANA time zone of `cron`, such as `Europe/Berlin`.'),
   every_ms: optional(
@@ -102,7 +102,7 @@ export const setSchedule = defineOperation({
         missed: withDefault(
           choice(MISSED_TICKS),
           'one',
-          'What is sent for the ticks that an outage made the schedule miss: one message, one for each tick, or none for ticks that are a minute or more late. `none` sends every newer tick, so after a short outage it sends more messages than `one`.',
+          'What is sent for the ticks that an outage made the schedule miss: one message, whose header `missed-ticks` counts the ticks after its own; one for each tick; or none for ticks that are a minute or more late. `none` sends every newer tick, so after a short outage it sends more messages than `one`.',
         ),
         overlap: withDefault(
           choice(['allow', 'skip']),
@@ -111,7 +111,7 @@ export const setSchedule = defineOperation({
         ),
         group: optional(
           NAME,
-          'The consumer group for `overlap: skip`. The default is `workers` if the topic has that group, and otherwise all of its groups.',
+          'The consumer group for `overlap: skip`. The default is `workers` if the topic has that group, and otherwise all of its groups. In a topic with worker groups, it must exist or be `workers`.',
         ),
         expires_in_ms: optional(
           EXPIRES_IN,
@@ -151,7 +151,7 @@ export const setSchedule = defineOperation({
     warnings: Type.Optional(
       List(
         Type.String(),
-        'How each ambiguous part of `cron` or `time_zone` was read. Absent if there is none.',
+        'Only at feature level 11, which accepts an ambiguous `cron` or `time_zone`: what to write instead.',
       ),
     ),
   }),

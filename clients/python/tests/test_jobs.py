@@ -2,12 +2,14 @@ import asyncio
 import json
 import threading
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from sluice import JobError, SluiceError, UnrecoverableError
 
+from proxy import Response, failure
 from running import LIMIT
 
 IDS = json.loads((Path(__file__).parents[3] / "libs/contracts/test/job-ids.json").read_bytes())
@@ -98,3 +100,37 @@ def test_only_a_wait_for_a_running_handlers_own_job_warns_and_only_once(
     sluice.job(finished[0]).result(LIMIT)
     workers.start(handle, group="billing", results=True, max_deliveries=1)
     assert sluice.job(receipt, group="billing").result(LIMIT) == [0, 1, 1]
+
+
+def shared_job(client, topic):
+    receipt = client.publish(topic, "a", delay=timedelta(hours=1))
+    for group in ("mail", "billing"):
+        client.request("POST", "/consumer/register", {"topic": topic, "group": group, "ack": "each"})
+    return client.job(receipt, group="mail")
+
+
+def test_a_shared_job_moves_only_for_all_groups(sluice, topic):
+    job = shared_job(sluice, topic)
+    for move in (partial(job.reschedule, delay=7200), job.promote):
+        with pytest.raises(SluiceError, match="JOB_SHARED"):
+            move()
+        with pytest.raises(TypeError, match="True or False"):
+            move(for_all_groups="true")
+        assert move(for_all_groups=True).id == job.id
+
+
+def test_a_cluster_without_for_all_groups_gets_a_move_again_only_if_that_is_true(proxy, proxied, topic):
+    def respond_like_0_10_0(request):
+        if "for_all_groups" not in request.body:
+            return Response(200, {"job": status})
+        response = failure("INVALID_REQUEST")
+        response.body["message"] = 'unknown field "for_all_groups"; the valid fields are group'
+        return response
+
+    job = shared_job(proxied, topic)
+    status = proxied.request("GET", f"/topics/{topic}/jobs?group=mail&state=delayed")["jobs"][0]
+    proxy.rules["/promote"] = respond_like_0_10_0
+    with pytest.raises(SluiceError, match="INVALID_REQUEST"):
+        job.promote(for_all_groups=False)
+    job.promote(for_all_groups=True)
+    assert [request.body.get("for_all_groups") for request in proxy.sent("/promote")] == [False, True, None]

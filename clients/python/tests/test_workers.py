@@ -201,8 +201,10 @@ def test_a_group_cancels_a_delayed_job_for_itself_alone(sluice, topic):
     mail, billing = (sluice.job(receipt, group=group) for group in ("mail", "billing"))
     with pytest.raises(TypeError, match="True or False"):
         mail.cancel(for_all_groups="false")
-    assert mail.cancel(for_all_groups=False).state == "cancelled"
+    assert mail.cancel().state == "cancelled"
     assert (mail.status().state, billing.status().state) == ("cancelled", "delayed")
+    mail.cancel(for_all_groups=True)
+    assert billing.status().state == "cancelled"
 
 
 def test_a_handler_sees_the_receipt_id_and_that_the_previous_lease_expired(sluice, topic, workers):

@@ -403,6 +403,22 @@ test('a delayed job is cancelled for its own group, unless every group is chosen
   expect(await confirm(all, 'Cancel job')).toMatch(/also affects: mail\.$/)
 })
 
+test('a delayed job that other groups share is moved only if every group is chosen', async () => {
+  await call('POST', '/topics', { topic: 'shared-move', partitions: 1 })
+  for (const group of ['workers', 'audit'])
+    await call('POST', '/consumer/register', { topic: 'shared-move', group, ack: 'each' })
+  const { id } = sluice.job(await sluice.publish('shared-move', 'v', { delayMs: 3_600_000 }))
+  for (const label of ['Move', 'Run now']) {
+    const own = await open(`jobs/shared-move/workers/${id}`)
+    await click(own, label)
+    expect(await confirm(own, label)).toMatch(/^alert: .*JOB_SHARED$/)
+    const all = await open(`jobs/shared-move/workers/${id}`)
+    await click(all, label)
+    await all.getByRole('dialog').getByLabel('for every group').check()
+    expect(await confirm(all, label)).toMatch(/^status: /)
+  }
+})
+
 test('a whole queue is counted first, and its cancellation resumes after a stop and after an error', async () => {
   // One request does not reach this many partitions.
   await call('POST', '/topics', { topic: 'flood', partitions: 34 })

@@ -38,6 +38,14 @@ export function ignoring(...codes: readonly ErrorCode[]): (error: unknown) => un
   }
 }
 
+/** Rethrows an error. JOB_SHARED gets other advice, because BullMQ's methods cannot pass `forAllGroups`. */
+export function explainSharing(cause: unknown): never {
+  if (codeOf(cause) !== 'JOB_SHARED') throw cause
+  const { message, outcome } = cause as SluiceError
+  const advice = 'BullMQ has no such option, so use sluice.job() or sluice.queue().'
+  throw new SluiceError('JOB_SHARED', `${message} ${advice}`, { retriable: false, outcome, cause })
+}
+
 // Applications match the messages and codes of the following errors, so they are those of BullMQ.
 
 export function missingJob(id: string, command: string): Error {

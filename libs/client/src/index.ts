@@ -33,7 +33,7 @@ export type { Outbox, OutboxOptions } from './database/outbox.js'
 export { DATABASE_SCHEMA } from './database/schema.js'
 export type { Job } from './jobs/job.js'
 export type { JobData, TypedJobData } from './jobs/job-data.js'
-export type { RescheduleOptions } from './jobs/job-moves.js'
+export type { MoveOptions, RescheduleOptions } from './jobs/job-moves.js'
 export type {
   CancelJobsOptions,
   CancelOptions,

@@ -11,8 +11,7 @@ export interface OptionNames {
 /** The maximum edit distance of a suggestion. */
 const TYPOS_MAX = 2
 
-export const CANCEL_FOR_ONE_GROUP =
-  'To cancel a job for one group, use job(receipt, { group }).cancel({ forAllGroups: false }).'
+export const CANCEL_FOR_ONE_GROUP = 'To cancel a job for one group, use job(receipt, { group }).cancel().'
 
 /** Advice in every method that has no hint of its own for these names. */
 const COMMON_HINTS = hintsFor({
@@ -47,7 +46,7 @@ export function rejectUnknownOptions(options: object, names: OptionNames): void 
 }
 
 /**
- * Rejects `false` in place of `{ forAllGroups: false }`. Other values that are not objects are ignored, because a
+ * Rejects `false`, which can only mean a cancellation for one group. Other values that are not objects are ignored, because a
  * program may pass a reason, or use the method as a callback.
  * @throws TypeError
  */

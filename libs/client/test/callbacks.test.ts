@@ -27,7 +27,7 @@ test('job.cancel can be an event listener, and does not take the event for optio
   controller.abort()
   await eventually(() => expect(stub.requests).toHaveLength(1), 20_000)
   expect(stub.requests[0]).toMatchObject({ path: '/topics/t/jobs/t.1%3A0%3A0/cancel' })
-  expect([stub.requests[0]!.body, warn.mock.calls]).toEqual([{ group: 'workers' }, []])
+  expect([stub.requests[0]!.body, warn.mock.calls]).toEqual([{ group: 'workers', for_all_groups: false }, []])
 })
 
 test('schedules can be the callback of map', async () => {
@@ -40,11 +40,11 @@ test('schedules can be the callback of map', async () => {
 
 test('the types that are derived from these methods keep their options', async () => {
   const job = sluice.job('t.1:0:0')
-  const options: Parameters<typeof job.cancel> = [{ forAllGroups: false }]
+  const options: Parameters<typeof job.cancel> = [{ forAllGroups: true }]
   await job.cancel(...options)
   await sluice.schedules.call(sluice, 't', { id: 'nightly' })
   expect(stub.requests).toMatchObject([
-    { body: { for_all_groups: false } },
+    { body: { for_all_groups: true } },
     { path: '/topics/t/schedules?limit=1000&schedule_id=nightly' },
   ])
 })

@@ -127,6 +127,28 @@ test('commands by dedup key are sent, and sent again, for the job that had the k
   ])
 })
 
+test('0.10.0, which always moves a job for every group, gets a move again without for_all_groups only if that is true', async () => {
+  const unknown = failure('INVALID_REQUEST', {
+    message: 'unknown field "for_all_groups"; the valid fields are group',
+  })
+  const moved = { job: { job_id: 't.1:0:0', state: 'delayed' }, promoted: 1 }
+  await connect(({ body }) => ('for_all_groups' in body ? unknown : moved))
+  const job = sluice.job('t.1:0:0')
+  for (const move of [
+    (forAllGroups: boolean) => job.promote({ forAllGroups }),
+    (forAllGroups: boolean) => job.reschedule({ delayMs: 1, forAllGroups }),
+    (forAllGroups: boolean) => sluice.queue('t').promoteJobs({ all: true, forAllGroups }),
+  ]) {
+    await move(true)
+    await expect(move(false)).rejects.toMatchObject({ code: 'INVALID_REQUEST' })
+    expect(stub.requests.splice(0).map(({ body }) => body['for_all_groups'])).toEqual([
+      true,
+      undefined,
+      false,
+    ])
+  }
+})
+
 test("a message that the library's earlier attempt stored is no duplicate", async () => {
   const stored = { partition: 't.1', offset: 0, timestamp: 0, duplicate: true }
   await connect(() => ({ producer_id: 1, messages: [{ ...stored, retried: true }, stored] }))

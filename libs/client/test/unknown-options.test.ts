@@ -82,11 +82,16 @@ test.each<[Call, unknown]>([
   ['cancel', { forAllGroups: false }],
   ['cancel', { group: 'mail' }],
   ['cancel', false],
-  ['job', { group: 'mail', forAllGroups: false }],
-  ['jobCancel', false],
 ])('%s rejects %j, and says how to cancel a job for one group', async (call, options) => {
-  await expect(attempt(call, options)).rejects.toThrow(
-    'job(receipt, { group }).cancel({ forAllGroups: false })',
-  )
+  await expect(attempt(call, options)).rejects.toThrow('job(receipt, { group }).cancel()')
+  expect(stub.requests).toEqual([])
+})
+
+test.each<[Call, unknown, string]>([
+  ['job', { group: 'mail', forAllGroups: true }, 'Pass it to cancel()'],
+  ['jobCancel', true, '{ forAllGroups: true }'],
+  ['jobCancel', false, '{ forAllGroups: false }'],
+])('%s rejects %j, and says where forAllGroups belongs', async (call, options, advice) => {
+  await expect(attempt(call, options)).rejects.toThrow(advice)
   expect(stub.requests).toEqual([])
 })

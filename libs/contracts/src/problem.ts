@@ -63,6 +63,7 @@ export const PROBLEMS = {
   OUT_OF_ORDER: { status: 409, title: 'The previous request is not stored' },
   SOURCE_BEHIND: { status: 409, title: 'The source position is already stored' },
   JOB_NOT_DELAYED: { status: 409, title: 'The job is not delayed' },
+  JOB_SHARED: { status: 409, title: 'Other groups share the delayed job' },
   JOB_DATA_NOT_FOUND: { status: 404, title: 'The data of the job is not stored' },
   JOB_LIMIT: { status: 409, title: 'The group has too many cancelled or unfinished jobs' },
   SOURCE_LIMIT: { status: 409, title: 'The partition has too many sources' },

@@ -155,6 +155,10 @@ export const ERROR_CODES = {
     retriable: false,
     summary: 'the job has become due, was cancelled or replaced, or does not exist; check its status',
   },
+  JOB_SHARED: {
+    retriable: false,
+    summary: "the topic's other groups share the delayed message; set `for_all_groups`",
+  },
   JOB_DATA_NOT_FOUND: {
     retriable: false,
     summary: 'the job does not exist, is still in the outbox, or its message was deleted',

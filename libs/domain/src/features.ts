@@ -105,6 +105,9 @@ export const FEATURE_LEVELS = {
   ifMissing: 11,
   /** A topic records the purpose that the request which created it has named. */
   topicPurpose: 11,
+
+  /** In a topic with several groups, a request must ask for all of them to cancel or move their delayed message. */
+  sharedDelays: 12,
 }
 
 type Feature = keyof typeof FEATURE_LEVELS

@@ -3,8 +3,9 @@ import { ApiFailure, at } from '../api.js'
 import { Confirmation } from '../parts/confirmation.js'
 import { Failure } from '../parts/failure.js'
 import { useMay } from '../permissions.js'
+import { AllGroupsChoice } from './all-groups-choice.js'
 import { bulkSteps, NO_STEPS, type Tally } from './bulk-steps.js'
-import { AllGroupsChoice, ExpiredNotice, jobsText, otherGroupsText } from './job-actions.js'
+import { ExpiredNotice, jobsText, otherGroupsText } from './job-actions.js'
 import type { JobPlace } from './job-place.js'
 import { bulkFieldsOf, type JobSearch, SEARCH_CONDITIONS } from './job-search.js'
 import type { ListedState } from './job-tabs.js'
@@ -70,7 +71,7 @@ export function BulkDialog({
       <fieldset class="toolbar" aria-label="Which jobs" disabled={done !== undefined}>
         {verb !== 'Discard' && <StateChoice allowed={allowed} states={states} onChange={setStates} />}
         {verb === 'Cancel' && may('cancelScheduled', topic) && states.includes('delayed') && (
-          <AllGroupsChoice isChecked={isForAll} onChange={setForAll} />
+          <AllGroupsChoice verb={verb} isChecked={isForAll} onChange={setForAll} />
         )}
       </fieldset>
       {done !== undefined ? (
@@ -177,12 +178,9 @@ function useBulkRun(verb: BulkVerb, path: string, fields: object) {
   return { done, run, stop }
 }
 
-function skippedText(verb: BulkVerb, { skipped, sharedWith }: Tally): string {
+function skippedText(verb: BulkVerb, { skipped }: Tally): string {
   if (skipped === 0) return ''
   if (verb === 'Discard')
     return `Skipped ${jobsText(skipped)} whose message was deleted, or whose dead letter is not stored yet or belongs to another group.`
-  const names = sharedWith.length === 0 ? '' : ` (${sharedWith.join(', ')})`
-  return verb === 'Cancel'
-    ? `Delayed jobs that other consumers${names} also receive are kept: ${jobsText(skipped)}.`
-    : `Skipped ${jobsText(skipped)} whose message was deleted or left in a replaced group. Retry the dead letters instead.`
+  return `Skipped ${jobsText(skipped)} whose message was deleted or left in a replaced group. Retry the dead letters instead.`
 }

@@ -12,8 +12,6 @@ export interface Tally {
   readonly expired: number
   /** The groups that lose the cancelled delayed jobs too. */
   readonly otherGroups: readonly string[]
-  /** The groups for which delayed jobs were skipped. */
-  readonly sharedWith: readonly string[]
   readonly next?: string | undefined
   readonly isComplete: boolean
 }
@@ -24,7 +22,6 @@ export const NO_STEPS: Tally = {
   skipped: 0,
   expired: 0,
   otherGroups: [],
-  sharedWith: [],
   isComplete: false,
 }
 
@@ -38,7 +35,6 @@ export async function* bulkSteps(path: string, fields: object, from: Tally): Asy
       skipped: tally.skipped + (step.skipped ?? 0),
       expired: tally.expired + (step.expired ?? 0),
       otherGroups: [...new Set(tally.otherGroups.concat(step.other_groups ?? []))],
-      sharedWith: [...new Set(tally.sharedWith.concat(step.shared_with ?? []))],
       next: step.next,
       isComplete: step.next === undefined,
     }

@@ -6,8 +6,10 @@ import { Confirmation } from '../parts/confirmation.js'
 import { type May, useMay } from '../permissions.js'
 import type { Job } from '../responses.js'
 import { counted } from '../text.js'
+import { AllGroupsChoice } from './all-groups-choice.js'
 import { isOverdue, titleOf } from './job-facts.js'
 import { MoveJob } from './move-job.js'
+import { moveJob } from './move-request.js'
 
 interface ActionNotice {
   readonly text: string
@@ -51,10 +53,10 @@ const PROMOTE: JobAction = {
   verb: 'Run',
   isDangerous: false,
   done: 'Ended the delay of',
-  effects: { delayed: 'Its delay ends now, for every group.' },
+  effects: { delayed: 'Its delay ends now.' },
   isOffered: (may, { topic }) => may('promoteJob', topic) && may('produce', topic),
-  run: async (asked) => {
-    await post(asked, 'promote')
+  run: async (asked, isForAllGroups) => {
+    await moveJob(asked, isForAllGroups)
     return { text: 'The job is due now.' }
   },
 }
@@ -94,7 +96,7 @@ const CANCEL: JobAction = {
   },
   isOffered: (may, { topic }) => may('cancelJob', topic),
   run: async (asked, isForAllGroups) => {
-    const fields = isForAllGroups || asked.state !== 'delayed' ? {} : { for_all_groups: false }
+    const fields = { for_all_groups: isForAllGroups }
     const { state, other_groups: otherGroups } = (
       await post<ResponseOf<'cancelJob'>>(asked, 'cancel', fields)
     ).job
@@ -177,8 +179,9 @@ function ActionDialog({
   const may = useMay()
   const [isForAll, setForAll] = useState(false)
   const hasChoice =
-    asked.action === CANCEL &&
-    asked.jobs.some(({ state, topic }) => state === 'delayed' && may('cancelScheduled', topic))
+    asked.action === PROMOTE ||
+    (asked.action === CANCEL &&
+      asked.jobs.some(({ state, topic }) => state === 'delayed' && may('cancelScheduled', topic)))
   return (
     <Confirmation
       label={asked.label}
@@ -189,27 +192,14 @@ function ActionDialog({
           {asked.action === RETRY && (
             <ExpiredNotice jobCount={asked.jobs.filter((job) => isOverdue(job, Date.now())).length} />
           )}
-          {hasChoice && <AllGroupsChoice isChecked={isForAll} onChange={setForAll} />}
+          {hasChoice && (
+            <AllGroupsChoice verb={asked.action.verb} isChecked={isForAll} onChange={setForAll} />
+          )}
         </>
       }
       run={() => runAll(asked, isForAll).finally(onDone)}
       onClose={onClose}
     />
-  )
-}
-
-export function AllGroupsChoice({
-  isChecked,
-  onChange,
-}: {
-  readonly isChecked: boolean
-  readonly onChange: (isChecked: boolean) => void
-}) {
-  return (
-    <label>
-      <input type="checkbox" checked={isChecked} onChange={() => onChange(!isChecked)} />
-      Cancel delayed jobs for every group
-    </label>
   )
 }
 
@@ -284,7 +274,7 @@ async function runAll({ action, jobs }: Asked, isForAllGroups: boolean): Promise
 
 function post<T>(
   { topic, group, job_id }: Job,
-  verb: 'promote' | 'retry' | 'cancel' | 'discard',
+  verb: 'retry' | 'cancel' | 'discard',
   fields = {},
 ): Promise<T> {
   return request<T>('POST', at('topics', topic, 'jobs', job_id, verb), { group, ...fields })

@@ -1,10 +1,10 @@
-import type { ResponseOf } from '@sluice/contracts'
 import { useState } from 'preact/hooks'
-import { at, request } from '../api.js'
 import { Confirmation } from '../parts/confirmation.js'
 import type { Job } from '../responses.js'
 import { moment, TIME_ZONE } from '../text.js'
+import { AllGroupsChoice } from './all-groups-choice.js'
 import { titleOf } from './job-facts.js'
+import { moveJob } from './move-request.js'
 
 interface MoveJobParts {
   readonly job: Job
@@ -14,19 +14,16 @@ interface MoveJobParts {
 
 export function MoveJob({ job, onDone, onClose }: MoveJobParts) {
   const [text, setText] = useState(() => localTimeOf(job.deliver_at!))
+  const [isForAll, setForAll] = useState(false)
   const deliverAt = new Date(text).getTime()
   const run = async (): Promise<string> => {
-    const path = at('topics', job.topic, 'jobs', job.job_id, 'reschedule')
-    const moved = await request<ResponseOf<'rescheduleJob'>>('POST', path, {
-      group: job.group,
-      deliver_at: deliverAt,
-    })
+    const moved = await moveJob(job, isForAll, deliverAt)
     return `Moved the job to ${moment(moved.job.deliver_at ?? deliverAt)}.`
   }
   const question = (
     <>
       <p>
-        Move the job <strong>{titleOf(job)}</strong>? It moves for every group, and keeps its id.
+        Move the job <strong>{titleOf(job)}</strong>? It keeps its id.
       </p>
       <label>
         Due at ({TIME_ZONE})
@@ -37,6 +34,7 @@ export function MoveJob({ job, onDone, onClose }: MoveJobParts) {
           onInput={(event) => setText(event.currentTarget.value)}
         />
       </label>
+      <AllGroupsChoice verb="Move" isChecked={isForAll} onChange={setForAll} />
       {deliverAt <= Date.now() && <p class="notice">This time has passed, so the job will run now.</p>}
       {deliverAt >= (job.expires_at ?? Infinity) && (
         <p class="notice">

@@ -188,14 +188,13 @@ class Job:
             if wait.has_result(status):
                 return status.result
 
-    def cancel(self, *, for_all_groups: bool = True) -> JobStatus:
+    def cancel(self, *, for_all_groups: bool = False) -> JobStatus:
         """
         Cancels the job, unless it has finished. An active job is `cancelling`, and can still complete.
 
-        A delayed job is cancelled for every group. With `for_all_groups=False`, the others still receive it.
+        The other groups still receive a delayed job, unless `for_all_groups` is true.
         """
-        if not isinstance(for_all_groups, bool):
-            raise TypeError(f"for_all_groups must be True or False, not {for_all_groups!r}")
+        _check_for_all_groups(for_all_groups)
         job_id = self._await_relay() if _OUTBOX_ID.match(self.id) else self._permanent_id()
         status = _status_of(self._post(job_id, "cancel", {"for_all_groups": for_all_groups})["job"])
         if status.state == "unknown":
@@ -219,17 +218,29 @@ class Job:
         response = self._post(self._permanent_id(), "discard", {"states": list(states)}, is_repeatable=False)
         return bool(response["discarded"])
 
-    def promote(self) -> JobStatus:
-        """Makes a delayed job due now, for every group. It keeps its id. Raises JOB_NOT_DELAYED."""
-        return self._move("promote", {})
+    def promote(self, *, for_all_groups: bool | None = None) -> JobStatus:
+        """
+        Makes a delayed job due now. It keeps its id. Raises JOB_NOT_DELAYED.
 
-    def reschedule(self, *, delay: Duration | None = None, deliver_at: datetime | None = None) -> JobStatus:
+        In a topic with several groups, it needs `for_all_groups=True`, and otherwise raises JOB_SHARED.
+        """
+        return self._move("promote", {}, for_all_groups=for_all_groups)
+
+    def reschedule(
+        self,
+        *,
+        delay: Duration | None = None,
+        deliver_at: datetime | None = None,
+        for_all_groups: bool | None = None,
+    ) -> JobStatus:
         """Like `promote`, for any earlier or later due time."""
         if delay is not None and deliver_at is None:
-            return self._move("reschedule", {"delay_ms": to_ms(delay, "delay")})
-        if deliver_at is not None and delay is None:
-            return self._move("reschedule", {"deliver_at": to_epoch_ms(deliver_at, "deliver_at")})
-        raise ValueError("Pass either delay or deliver_at")
+            due = {"delay_ms": to_ms(delay, "delay")}
+        elif deliver_at is not None and delay is None:
+            due = {"deliver_at": to_epoch_ms(deliver_at, "deliver_at")}
+        else:
+            raise ValueError("Pass either delay or deliver_at")
+        return self._move("reschedule", due, for_all_groups=for_all_groups)
 
     def _warn_if_own(self) -> None:
         if self._message is None or not is_running(self._message):
@@ -258,11 +269,21 @@ class Job:
         path = f"{self._path(self.id)}/data?{urlencode({'group': self.group})}"
         return JobData(self._requests.send("GET", path, interrupt=interrupt), self.id)
 
-    def _move(self, command: str, due: Mapping[str, int]) -> JobStatus:
-        path = f"{self._path(self._await_relay() if _OUTBOX_ID.match(self.id) else self.id)}/{command}"
-        body = to_json({"group": self.group, **due})
-        # A repeated request could undo a later move.
-        return _status_of(self._requests.send("POST", path, body, is_repeatable=False)["job"])
+    def _move(self, command: str, due: Mapping[str, int], *, for_all_groups: bool | None) -> JobStatus:
+        fields: dict[str, object] = {**due}
+        if for_all_groups is not None:
+            _check_for_all_groups(for_all_groups)
+            fields["for_all_groups"] = for_all_groups
+        job_id = self._await_relay() if _OUTBOX_ID.match(self.id) else self.id
+        try:
+            # A repeated request could undo a later move.
+            response = self._post(job_id, command, fields, is_repeatable=False)
+        except SluiceError as error:
+            # 0.10.0 lacks the field, and always moves for every group. Remove this after 0.11.0.
+            if not for_all_groups or 'unknown field "for_all_groups"' not in error.message:
+                raise
+            response = self._post(job_id, command, due, is_repeatable=False)
+        return _status_of(response["job"])
 
     def _permanent_id(self) -> str:
         """A command never names a dedup key, which can pass to another job before a retry."""
@@ -324,6 +345,11 @@ class Job:
 
     def _path(self, job_id: str) -> str:
         return f"/topics/{self.topic}/jobs/{quote(job_id, safe='')}"
+
+
+def _check_for_all_groups(value: object) -> None:
+    if not isinstance(value, bool):
+        raise TypeError(f"for_all_groups must be True or False, not {value!r}")
 
 
 class _ResultWait:

@@ -1,4 +1,11 @@
-import { type Job as JobHandle, type JobSelection, type JobStatus, SluiceError } from '@sluice/client'
+import {
+  type ErrorCode,
+  type Job as JobHandle,
+  type JobSelection,
+  type JobStatus,
+  type MoveOptions,
+  SluiceError,
+} from '@sluice/client'
 import { pick } from '../pick.js'
 import type { Confirmation, Effect, Intent, Job, Service } from './history.js'
 import { KEYS, KINDS } from './publisher.js'
@@ -28,8 +35,10 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       focus,
       { effect: 'cancel', isForAllGroups: forAllGroups },
       async (selection) => {
-        const { cancelled, skipped } = await run.queueOf(service).cancelJobs({ ...selection, forAllGroups })
-        return { count: cancelled, isComplete: skipped === undefined }
+        const { cancelled } = await run
+          .queueOf(service)
+          .cancelJobs({ ...selection, ...optionsOf(forAllGroups) })
+        return { count: cancelled, isComplete: true }
       },
     )
   },
@@ -43,17 +52,21 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
       const { discarded, skipped } = await run.queueOf(service).discardJobs(selection)
       return { count: discarded, isComplete: skipped === 0 }
     }),
-  promoteJobs: (run, service, focus) =>
-    bulk(run, service, focus, { effect: 'promote', isForAllGroups: true }, async (selection) => {
-      const { promoted } = await run.queueOf(service).promoteJobs(selection)
+  promoteJobs(run, service, focus) {
+    const kind = drawPromotion(run)
+    return bulk(run, service, focus, kind, async (selection) => {
+      const { promoted } = await run
+        .queueOf(service)
+        .promoteJobs({ ...selection, ...optionsOf(kind.isForAllGroups) })
       return { count: promoted, isComplete: true }
-    }),
+    })
+  },
 
   'job.cancel'(run, service, focus) {
     const forAllGroups = run.chance(0.5)
     const intent = { effect: 'cancel', isForAllGroups: forAllGroups, rejections: ['JOB_UNKNOWN'] } as const
     return single(run, service, focus, intent, async (job) => {
-      const { state } = await job.cancel({ forAllGroups })
+      const { state } = await job.cancel(optionsOf(forAllGroups))
       return state === 'cancelled'
     })
   },
@@ -66,8 +79,14 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
   'job.discard': (run, service, focus) =>
     single(run, service, focus, { effect: 'discard' }, async (job) => (await job.discard()).discarded),
   'job.promote'(run, service, focus) {
-    const intent = { effect: 'promote', isForAllGroups: true, rejections: ['JOB_NOT_DELAYED'] } as const
-    return single(run, service, focus, intent, async (job) => (await job.promote()).state !== 'delayed')
+    const kind = drawPromotion(run, 'JOB_NOT_DELAYED')
+    return single(
+      run,
+      service,
+      focus,
+      kind,
+      async (job) => (await job.promote(optionsOf(kind.isForAllGroups))).state !== 'delayed',
+    )
   },
 
   redrive(run, service, focus) {
@@ -99,6 +118,20 @@ export async function listJobs(run: QueueRun, service: Service, client = run.ope
 }
 
 type Kind = Pick<Intent, 'effect' | 'isForAllGroups' | 'rejections'>
+
+/** A command for one group passes no option, so that it tests the default. */
+function optionsOf(isForAllGroups: boolean | undefined): MoveOptions {
+  return isForAllGroups === true ? { forAllGroups: true } : {}
+}
+
+function drawPromotion(run: QueueRun, ...rejections: ErrorCode[]): Kind {
+  const isForAllGroups = run.chance(0.75)
+  return {
+    effect: 'promote',
+    isForAllGroups,
+    rejections: isForAllGroups ? rejections : [...rejections, 'JOB_SHARED'],
+  }
+}
 
 function intentOf(service: Service, effect: Effect, text: string): Intent {
   return { text, effect, service, topics: service.topics }

@@ -113,7 +113,7 @@ async function completeJobs(run: QueueRun, service: Service): Promise<void> {
   const all = { service, topics: service.topics, names: () => true }
   await run.send({ ...all, text: 'resume()', effect: 'resume' }, () => queue.resume())
   await run.call({ ...all, text: 'promote all', effect: 'promote', isForAllGroups: true }, async () => ({
-    count: (await queue.promoteJobs({ all: true })).promoted,
+    count: (await queue.promoteJobs({ all: true, forAllGroups: true })).promoted,
   }))
   await run.call({ ...all, text: 'retry all', effect: 'retry' }, async () => ({
     count: (await queue.retryJobs({ all: true })).retried,

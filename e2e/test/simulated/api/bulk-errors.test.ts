@@ -39,16 +39,17 @@ test('if one topic rejects a cancellation, the error counts the jobs of the othe
   await add(50)
   await sluice.publish(other, 'offer', { delayMs: HOUR_MS })
   const worker = await connectWorker(topic, other)
+  const selection = { all: true, forAllGroups: true }
   for (const rejected of [
-    () => worker.queue(topics).cancelJobs({ all: true, dryRun: true }),
-    () => worker.queue(other).cancelJobs({ all: true }),
+    () => worker.queue(topics).cancelJobs({ ...selection, dryRun: true }),
+    () => worker.queue(other).cancelJobs(selection),
   ])
     expect(await errorOf(rejected())).toMatchObject({ code: 'FORBIDDEN', outcome: 'no' })
 
-  const error = await errorOf(worker.queue(topics).cancelJobs({ all: true }))
+  const error = await errorOf(worker.queue(topics).cancelJobs(selection))
   expect(error).toMatchObject({ code: 'FORBIDDEN', outcome: 'unknown', progress: { cancelled: 50 } })
   await add(1)
-  expect(await sluice.queue(topics).cancelJobs({ all: true, cursor: error.progress!.cursor })).toEqual({
+  expect(await sluice.queue(topics).cancelJobs({ ...selection, cursor: error.progress!.cursor })).toEqual({
     cancelled: 1,
     cancelling: 0,
   })

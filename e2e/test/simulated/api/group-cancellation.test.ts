@@ -15,7 +15,7 @@ type Member = Awaited<ReturnType<typeof joinGroup>>
 const WAIT_MS = 120_000
 const DELAY_MS = 60_000
 const LATER = { delayMs: 86_400_000 }
-const OWN = { forAllGroups: false }
+const ALL = { forAllGroups: true }
 const KINDS = [{}, { scheduleId: 's' }, { dedupKey: 'd' }]
 const UNIQUE = { dedupKey: 'u', dedupUntil: 'finished', dedupGroup: 'mail' } as const
 
@@ -60,7 +60,7 @@ test.each(KINDS)('a job with %j is cancelled for one group, and the others run i
     .catch((error: unknown) => error)
   await delay(3000)
   for (let attempt = 0; attempt < 2; attempt++) {
-    const status = await jobOf(receipt).cancel(OWN)
+    const status = await jobOf(receipt).cancel()
     expect([status.state, status.otherGroups]).toEqual(['cancelled', undefined])
   }
   expect(await waited).toMatchObject({ code: 'JOB_CANCELLED' })
@@ -90,9 +90,7 @@ test('concurrent cancellations of the same jobs by several groups all take effec
   const values = Array.from({ length: 150 }, (_, i) => `a${i}`)
   const receipts = await Promise.all(values.map((value) => publish(value)))
   await Promise.all(
-    receipts.flatMap((receipt) =>
-      ['mail', 'billing', 'mail'].map((group) => jobOf(receipt, group).cancel(OWN)),
-    ),
+    receipts.flatMap((receipt) => ['mail', 'billing', 'mail'].map((group) => jobOf(receipt, group).cancel())),
   )
   expect([await counts('mail'), await counts('billing')]).toEqual([{ cancelled: 150 }, { cancelled: 150 }])
   await due()
@@ -109,10 +107,10 @@ test('the message is removed once no other consumer would receive it', async () 
   await join('audit', { filter: { headers: { type: 'a' } } })
   const [audited, other] = [await publish('a'), await publish('b')]
   for (const receipt of [audited, other])
-    for (const group of ['mail', 'billing']) await jobOf(receipt, group).cancel(OWN)
+    for (const group of ['mail', 'billing']) await jobOf(receipt, group).cancel()
   expect(await waitingCount()).toBe(1)
   expect([await counts('mail'), await counts('audit')]).toEqual([{ cancelled: 2 }, { delayed: 1 }])
-  expect(await jobOf(audited).cancel()).toMatchObject({ state: 'cancelled', otherGroups: ['audit'] })
+  expect(await jobOf(audited).cancel(ALL)).toMatchObject({ state: 'cancelled', otherGroups: ['audit'] })
   expect([await waitingCount(), await counts('mail')]).toEqual([0, { cancelled: 2 }])
 })
 
@@ -123,7 +121,7 @@ test.each(['plain', 'Kafka'])('a %s consumer keeps the message', async (kind) =>
   if (kind === 'Kafka') await clients.join('readers', topic)
   else await sluice.request('POST', '/consumer/register', { topic })
   await jobOf(receipt)
-    .cancel(OWN)
+    .cancel()
     .finally(() => clients.close())
   await due()
   const read = []
@@ -142,7 +140,7 @@ test('a bulk cancellation counts and lists its jobs, and leaves those of the oth
       delayMs: DELAY_MS,
     })),
   )
-  await jobOf(await publish('removed')).cancel()
+  await jobOf(await publish('removed')).cancel(ALL)
   const selections = [
     [{ key: 'k1' }, 25],
     [{ filter: { headers: { type: 'a' } } }, 500],
@@ -151,14 +149,13 @@ test('a bulk cancellation counts and lists its jobs, and leaves those of the oth
   ] as const
   for (const [selection, cancelled] of selections)
     for (const dryRun of [true, false])
-      expect(await sluice.cancelJobs(topic, { group: 'mail', ...selection, ...OWN, dryRun })).toEqual({
+      expect(await sluice.cancelJobs(topic, { group: 'mail', ...selection, dryRun })).toEqual({
         cancelled,
         cancelling: 0,
       })
-  expect(await sluice.cancelJobs(topic, { group: 'mail', all: true })).toEqual({
-    cancelled: 0,
-    cancelling: 0,
-  })
+  expect(
+    await sluice.request('POST', `/topics/${topic}/cancel-jobs`, { group: 'mail', all: true }),
+  ).toMatchObject({ cancelled: 0 })
   await cluster.down()
   await cluster.up()
   expect([await counts('mail'), await counts('billing')]).toEqual([
@@ -175,20 +172,20 @@ test('a bulk cancellation counts and lists its jobs, and leaves those of the oth
 
 test.each(KINDS)('a job with %j stays cancelled after another group has moved it', async (kind) => {
   const receipt = await publish('a', { ...LATER, ...kind })
-  await jobOf(receipt).cancel(OWN)
+  await jobOf(receipt).cancel()
   await expect(jobOf(receipt).promote()).rejects.toThrow('it was cancelled')
-  await jobOf(receipt, 'billing').reschedule({ delayMs: 2 * LATER.delayMs })
+  await jobOf(receipt, 'billing').reschedule({ delayMs: 2 * LATER.delayMs, ...ALL })
   expect([await statesOf(receipt), await counts('mail')]).toEqual([
     ['cancelled', 'delayed'],
     { cancelled: 1 },
   ])
-  await jobOf(receipt, 'billing').promote()
+  await jobOf(receipt, 'billing').promote(ALL)
   await delay(3000)
   expect([await statesOf(receipt), await ranBy(mail)]).toEqual([['cancelled', 'waiting'], []])
 })
 
 test('a replacement is a new job for every group', async () => {
-  await jobOf(await publish('a', { scheduleId: 's' })).cancel(OWN)
+  await jobOf(await publish('a', { scheduleId: 's' })).cancel()
   await publish('b', { scheduleId: 's' })
   expect(await counts('mail')).toEqual({ delayed: 1 })
   await due()
@@ -197,7 +194,7 @@ test('a replacement is a new job for every group', async () => {
 
 test('a dedup key stays taken while its job waits for the group that needs it', async () => {
   for (const options of [{ dedupKey: 'd' }, { ...UNIQUE, dedupGroup: 'billing' }]) {
-    await jobOf(await publish('a', options)).cancel(OWN)
+    await jobOf(await publish('a', options)).cancel()
     expect(await publish('b', options)).toMatchObject({ duplicate: true })
   }
 })
@@ -206,12 +203,12 @@ test.each([false, true])(
   'a unique job frees its key when its group cancels it (moved: %s)',
   async (isMoved) => {
     const first = await publish('a', UNIQUE)
-    if (isMoved) await jobOf(first).reschedule({ delayMs: DELAY_MS })
-    await sluice.job({ topic, dedupKey: 'u' }, { group: 'mail' }).cancel(OWN)
+    if (isMoved) await jobOf(first).reschedule({ delayMs: DELAY_MS, ...ALL })
+    await sluice.job({ topic, dedupKey: 'u' }, { group: 'mail' }).cancel()
     const byKey = await sluice.job({ topic, dedupKey: 'u' }, { group: 'billing' }).status()
     expect(byKey.state).toBe(isMoved ? 'unknown' : 'delayed')
     const second = await publish('b', { ...UNIQUE, delayMs: DELAY_MS / 2 })
-    await jobOf(first, 'billing').reschedule({ delayMs: DELAY_MS })
+    await jobOf(first, 'billing').reschedule({ delayMs: DELAY_MS, ...ALL })
     expect([await statesOf(first), await statesOf(second)]).toEqual([
       ['cancelled', 'delayed'],
       ['delayed', 'delayed'],
@@ -225,7 +222,7 @@ test.each([false, true])(
 
 test('a seek keeps the cancellation unless it clears it, and an expiry writes no dead letter', async () => {
   const [kept, late] = [await publish('a'), await publish('b', { expiresInMs: 1000 })]
-  for (const receipt of [kept, late]) await jobOf(receipt).cancel(OWN)
+  for (const receipt of [kept, late]) await jobOf(receipt).cancel()
   await due()
   await mail.send('seek', { to: 'earliest' })
   expect(await ranBy(mail)).toEqual([])
@@ -237,11 +234,11 @@ test('a seek keeps the cancellation unless it clears it, and an expiry writes no
 
 test('successors inherit the cancellation, and a new group with the name of a deleted one does not', async () => {
   const receipts = [await publish('a1'), await publish('b1'), await publish('a2'), await publish('b2')]
-  for (const receipt of receipts.slice(0, 2)) await jobOf(receipt).cancel(OWN)
-  await jobOf(receipts[0]!, 'billing').cancel(OWN)
+  for (const receipt of receipts.slice(0, 2)) await jobOf(receipt).cancel()
+  await jobOf(receipts[0]!, 'billing').cancel()
   const [a, b] = [await replace('a', 'mail', 'a'), await replace('b', 'mail', 'b')]
-  await jobOf(receipts[2]!, 'a').cancel(OWN)
-  await jobOf(receipts[3]!, 'billing').cancel(OWN)
+  await jobOf(receipts[2]!, 'a').cancel()
+  await jobOf(receipts[3]!, 'billing').cancel()
   expect(await statesOf(receipts[1]!, ['mail', 'a', 'b'])).toEqual(['cancelled', 'unknown', 'cancelled'])
   expect(await statesOf(receipts[2]!, ['mail', 'a', 'b'])).toEqual(['cancelled', 'cancelled', 'unknown'])
   for (const member of [mail, billing]) await member.send('deregister')
@@ -257,7 +254,7 @@ test('no cancelled job runs if releases race with cancellations, takeovers and l
   await delay(start - Date.now() - 200)
   const cancellations = receipts.map(async (receipt, i) => {
     await delay(i % 2 === 0 ? 0 : 100 * i + 200 - (i % 30))
-    return (await jobOf(receipt).cancel(OWN)).state
+    return (await jobOf(receipt).cancel()).state
   })
   let [successor, name] = [mail, 'mail']
   for (const partition of [`${topic}.1`, undefined, `${topic}:scheduled.1`, undefined]) {
@@ -278,15 +275,13 @@ test('the CLI cancels one job, or many, for its group alone', async () => {
     ['cancel', topic, '--dedup-key', 'd'],
     ['cancel-all', topic, '--key', 'k'],
   ])
-    expect(
-      await runSluice(['job', ...args, '--group', 'mail', '--no-for-all-groups'], cluster),
-    ).toMatchObject({ code: 0 })
+    expect(await runSluice(['job', ...args, '--group', 'mail'], cluster)).toMatchObject({ code: 0 })
   expect([await counts('mail'), await counts('billing')]).toEqual([{ cancelled: 2 }, { delayed: 2 }])
 })
 
 test('a restore keeps the cancellations, also of a job that was released during the backup', async () => {
   const [released, waiting] = [await publish('a', LATER), await publish('b', LATER)]
-  for (const receipt of [released, waiting]) await jobOf(receipt).cancel(OWN)
+  for (const receipt of [released, waiting]) await jobOf(receipt).cancel()
   const backups = new SimulatedBackups(currentWorld(), cluster.simulated)
   let hasConsumers = false
   let release: Promise<unknown> | undefined
@@ -295,14 +290,14 @@ test('a restore keeps the cancellations, also of a job that was released during 
       if (path.includes('consumers')) hasConsumers = true
       else if (hasConsumers && path.includes('producers'))
         await (release ??= jobOf(released, 'billing')
-          .promote()
+          .promote(ALL)
           .then(() => delay(5000)))
     },
   })
   await backups.restore(directory)
   await eventually(async () => expect(await statesOf(released)).toEqual(['cancelled', 'waiting']), WAIT_MS)
   expect(await statesOf(waiting)).toEqual(['cancelled', 'delayed'])
-  await jobOf(waiting, 'billing').promote()
+  await jobOf(waiting, 'billing').promote(ALL)
   await delay(3000)
   expect([await ranBy(mail), await ranBy(billing), await counts('mail')]).toEqual([
     [],

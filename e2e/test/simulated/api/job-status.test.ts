@@ -236,7 +236,7 @@ test('the scope consume suffices to discard completed jobs, but not failed ones'
   await consumer.close()
 })
 
-test('result() waits for a dedup key to appear and become due, and cancelling a delayed job needs publish', async () => {
+test('result() waits for a dedup key to appear and become due, and cancelling a delayed job for every group needs publish', async () => {
   const dedupKey = 'a/b?c:é'
   const result = outcomeOf(sluice.job({ topic: 'keyed', dedupKey }))
   const later = await sluice.publish('keyed', '', { key: 'acme', dedupKey: 'later', delayMs: 600_000 })
@@ -248,7 +248,7 @@ test('result() waits for a dedup key to appear and become due, and cancelling a 
   const reader = connect({
     key: (await sluice.request('POST', '/access-keys', { scopes: ['consume:keyed'] }))['key'] as string,
   })
-  await expect(reader.job(later).cancel()).rejects.toMatchObject({ code: 'FORBIDDEN' })
+  await expect(reader.job(later).cancel({ forAllGroups: true })).rejects.toMatchObject({ code: 'FORBIDDEN' })
   expect(await reader.job(later).status()).toMatchObject({
     state: 'delayed',
     key: 'acme',
@@ -571,7 +571,9 @@ test('cancelling a key reaches its delayed jobs with and without an id, given th
   )
   const { key: accessKey } = await sluice.request('POST', '/access-keys', { scopes: ['consume:tenants'] })
   const consumer = connect({ key: accessKey as string })
-  await expect(consumer.cancelJobs('tenants', { key: 'a' })).rejects.toMatchObject({ code: 'FORBIDDEN' })
+  await expect(consumer.cancelJobs('tenants', { key: 'a', forAllGroups: true })).rejects.toMatchObject({
+    code: 'FORBIDDEN',
+  })
   expect(await sluice.countJobs('tenants')).toMatchObject({ delayed: { count: 1106 }, waiting: { count: 2 } })
   expect(await consumer.cancelJobs('tenants', { key: 'a', delayed: false })).toEqual({
     cancelled: 1,

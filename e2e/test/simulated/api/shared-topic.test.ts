@@ -69,7 +69,7 @@ test('a group lists, counts and cancels only the delayed messages that it matche
     const path = `/topics/${topic}/jobs/${encodeURIComponent(job.id)}/cancel`
     expect(await sluice.request('POST', path, { group: 'news' })).toHaveProperty('job.state', 'unknown')
   }
-  expect(await sluice.cancelJobs(topic, { group: 'news', key: LATER.key })).toEqual({
+  expect(await sluice.cancelJobs(topic, { group: 'news', key: LATER.key, forAllGroups: true })).toEqual({
     cancelled: 3,
     cancelling: 0,
     otherGroups: ['audit'],
@@ -82,7 +82,7 @@ test('the CLI names the other groups that lose a delayed job', async () => {
   const { topic, publish } = await topicWith('news', 'bills', 'audit')
   for (const type of ['news', 'bills']) await publish(type, { ...LATER, dedupKey: type })
   const job = async (...args: string[]) =>
-    (await runSluice(['job', ...args, '--group', 'audit'], cluster)).output
+    (await runSluice(['job', ...args, '--group', 'audit', '--for-all-groups'], cluster)).output
   expect(await job('cancel', topic, '--dedup-key', 'news')).toContain('also affects: news.')
   expect(await job('cancel-all', topic, '--key', LATER.key)).toContain('also affects: bills.')
 })
@@ -96,8 +96,8 @@ test('a cancellation that races with a replacement never removes the message of 
     const [job] = await list('news')
     await Promise.allSettled([
       round % 2 === 0
-        ? sluice.cancelJobs(topic, { group: 'news', key: LATER.key })
-        : sluice.job(job!).cancel(),
+        ? sluice.cancelJobs(topic, { group: 'news', key: LATER.key, forAllGroups: true })
+        : sluice.job(job!).cancel({ forAllGroups: true }),
       delay(Math.floor(round / 2)).then(() => publish('bills', options)),
     ])
   }

@@ -1,7 +1,7 @@
 import { setTimeout } from 'node:timers/promises'
 import { type JobStatus, SluiceError } from '@sluice/client'
 import type { JobProgress, RetryOptions } from 'bullmq'
-import { ignoring, missingJob, notInState, unsupported } from '../errors.js'
+import { explainSharing, ignoring, missingJob, notInState, unsupported } from '../errors.js'
 import { type EditedJob, editJob } from '../jobs/edited-job.js'
 import { findVisible, requireJob } from '../jobs/lookup.js'
 import { drain, obliterate, removeJob } from '../jobs/removal.js'
@@ -99,7 +99,11 @@ export class JobEdits {
       )
     const moved =
       state === 'delayed'
-        ? await this.#queue.job(id).reschedule({ delayMs }).catch(ignoring('JOB_NOT_DELAYED'))
+        ? await this.#queue
+            .job(id)
+            .reschedule({ delayMs })
+            .catch(explainSharing)
+            .catch(ignoring('JOB_NOT_DELAYED'))
         : undefined
     if (moved === undefined) throw notInState(jobId, 'delayed', 'changeDelay')
     await this.#queue.notes.set('delayMs', receiptId, delayMs)
@@ -116,7 +120,8 @@ export class JobEdits {
     const isPromoted =
       state === 'retrying'
         ? await this.#retryIn('retrying', id)
-        : state === 'delayed' && (await job.promote().catch(ignoring('JOB_NOT_DELAYED'))) !== undefined
+        : state === 'delayed' &&
+          (await job.promote().catch(explainSharing).catch(ignoring('JOB_NOT_DELAYED'))) !== undefined
     if (!isPromoted && !isPostponed) throw notInState(jobId, 'delayed', 'promote')
     if (state === 'delayed') await this.#awaitPublished(id, jobId, 'bullmq-debounce' in data.headers)
     this.#queue.events.add('waiting', { jobId, prev: 'delayed' })
@@ -126,7 +131,7 @@ export class JobEdits {
     const { notes, native } = this.#queue
     await this.#queue.refresh()
     await Promise.all(notes.names('dueAt').map((id) => notes.delete('dueAt', id)))
-    await native.promoteJobs({ all: true })
+    await native.promoteJobs({ all: true }).catch(explainSharing)
     return 0
   }
 

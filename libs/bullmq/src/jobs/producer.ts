@@ -161,7 +161,11 @@ export class Producer {
         'Remove the job, and add it again.',
       )
     const deliverAt = dueTimeOf(duplicate)
-    const moved = await this.#queue.job(id).reschedule({ deliverAt }).catch(ignoring('JOB_NOT_DELAYED'))
+    // This is part of a publish, which concerns every group.
+    const moved = await this.#queue
+      .job(id)
+      .reschedule({ deliverAt, forAllGroups: true })
+      .catch(ignoring('JOB_NOT_DELAYED'))
     if (moved === undefined) return original
     await this.#queue.notes.set('delayMs', receiptId, delayOf(duplicate.opts))
     this.#queue.events.add('delayed', { jobId: receiptId, delay: deliverAt })

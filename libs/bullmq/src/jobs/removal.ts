@@ -77,7 +77,6 @@ export async function drain(queue: SharedQueue, includesDelayed: boolean): Promi
   if (!isListed)
     await native.cancelJobs({
       filter: { headers: OTHER_THAN_TICKS },
-      forAllGroups: false,
       states: ['waiting', ...(includesDelayed ? delayedStates : [])],
     })
   const retries = await (includesDelayed
@@ -115,7 +114,7 @@ export async function obliterate(queue: SharedQueue, force: boolean): Promise<vo
     throw new SluiceError('FORBIDDEN', text, { retriable: false, outcome: 'no', cause })
   })
   await Promise.all((await sluice.schedules(topic)).map(({ id }) => sluice.unschedule(topic, id)))
-  await native.cancelJobs({ all: true, forAllGroups: false })
+  await native.cancelJobs({ all: true })
   await queue.store.endCancelling()
   const skipped = await discardFailed()
   if (skipped > 0) {

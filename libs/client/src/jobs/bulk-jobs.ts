@@ -62,7 +62,7 @@ export const checkDiscardOptions = checker(
   },
   HINTS,
 )
-export const checkPromoteJobsOptions = checker('promoteJobs()', CHECKS, HINTS)
+export const checkPromoteJobsOptions = checker('promoteJobs()', { ...CHECKS, forAllGroups: boolean }, HINTS)
 export const checkCancelOptions = checker(
   'cancelJobs()',
   { ...CHECKS, delayed: boolean, forAllGroups: boolean },
@@ -74,7 +74,7 @@ export function cancelJobs(
   options: BulkCancelOptions,
   limits: () => RequestOptions,
 ): Promise<CancelledJobs> {
-  const { delayed, forAllGroups, signal } = options
+  const { delayed, forAllGroups = false, signal } = options
   const fields = { ...fieldsOf(options), delayed, for_all_groups: forAllGroups }
   return runSteps<CancelledJobs>(topics, options, {
     start: { cancelled: 0, cancelling: 0 },
@@ -83,13 +83,11 @@ export function cancelJobs(
     // response was lost.
     isChange: () => true,
     add(sums, reply) {
-      const skipped = (sums.skipped ?? 0) + countOf(reply, 'skipped')
       const otherGroups = unionOf(sums.otherGroups, reply['other_groups'])
       return {
         cancelled: sums.cancelled + countOf(reply, 'cancelled'),
         cancelling: sums.cancelling + countOf(reply, 'cancelling'),
         ...(otherGroups.length > 0 && { otherGroups }),
-        ...(skipped > 0 && { skipped, sharedWith: unionOf(sums.sharedWith, reply['shared_with']) }),
       }
     },
   })
@@ -163,7 +161,8 @@ export function promoteJobs(
   const fields = fieldsOf(options)
   return runSteps<PromotedJobs>(topics, options, {
     start: { promoted: 0 },
-    send: (topic, step) => topic.promoteMany({ ...fields, ...step }, { ...limits(), signal: options.signal }),
+    send: (topic, step) =>
+      topic.promoteMany({ ...fields, ...step }, options, { ...limits(), signal: options.signal }),
     isChange: (reply) => countOf(reply, 'promoted') > 0,
     add: ({ promoted }, reply) => ({ promoted: promoted + countOf(reply, 'promoted') }),
   })

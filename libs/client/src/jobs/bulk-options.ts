@@ -1,3 +1,4 @@
+import type { MoveOptions } from './job-moves.js'
 import type { JobListOptions, JobOptions } from './job-options.js'
 import type { JobStatus } from './job-status.js'
 
@@ -35,10 +36,7 @@ export interface BulkCancelOptions extends BulkJobsOptions<
 > {
   /** Whether to cancel delayed jobs too. Default: true. */
   readonly delayed?: boolean | undefined
-  /**
-   * Decides about the delayed jobs that other groups would also receive: `false` cancels them for this group alone, and `true`
-   * for every group. Default: true for a `key` without `filter` and `states`. Any other selection skips them.
-   */
+  /** Whether delayed jobs are cancelled for every group. Default: false, so the other groups still receive them. */
   readonly forAllGroups?: boolean | undefined
 }
 
@@ -63,7 +61,8 @@ export type BulkDiscardOptions = Omit<
 }
 
 /** The options of `promoteJobs()`. */
-export type BulkPromoteOptions = Omit<BulkJobsOptions<'delayed' | 'retrying', PromotedJobs>, 'group'>
+export type BulkPromoteOptions = Omit<BulkJobsOptions<'delayed' | 'retrying', PromotedJobs>, 'group'> &
+  MoveOptions
 
 /** The result of `cancelJobs()`. */
 export interface CancelledJobs {
@@ -73,10 +72,6 @@ export interface CancelledJobs {
   readonly cancelling: number
   /** The other groups that have lost a delayed job, if any. */
   readonly otherGroups?: readonly string[]
-  /** Number of delayed jobs that will still run, because other consumers also receive them, if any. */
-  readonly skipped?: number
-  /** The groups that also receive the skipped jobs. */
-  readonly sharedWith?: readonly string[]
 }
 
 /** The result of `retryJobs()`. */

@@ -5,7 +5,7 @@ import type { WeightedTopics } from '../consume/pool/worker-pool.js'
 import { guardMethods } from '../database/transaction-guard.js'
 import type { ClusterRequests, RequestOptions } from '../requests/cluster-requests.js'
 import { type StandardSchema, validate, type Validated } from '../standard-schema.js'
-import { CANCEL_FOR_ONE_GROUP, checkCancelArgument, hintsFor } from '../unknown-options.js'
+import { hintsFor } from '../unknown-options.js'
 import { warnOnce } from '../warn-once.js'
 import { abortSignal, checker, mustBe, number, ofType, oneOf, TIMER_MS_MAX } from '../value-checks.js'
 import {
@@ -45,7 +45,7 @@ import type {
 } from './job-options.js'
 import { cancelJob, discardJob, moveJob, retryJob } from './job-commands.js'
 import { checkListOptions, listJobs } from './job-list.js'
-import { checkPromoteOptions, dueFieldsOf } from './job-moves.js'
+import { checkPromoteOptions, dueFieldsOf, type MoveOptions } from './job-moves.js'
 import { isKeyId, locateJob } from './job-reference.js'
 import { JobRequests } from './job-requests.js'
 import { type JobFields, type JobStatus, statusOf } from './job-status.js'
@@ -65,7 +65,11 @@ interface TypedTopic {
 /** The most priorities that one request counts. */
 const COUNTED_PRIORITIES_MAX = 200
 
-const checkJobOptions = checker('job()', { group: ofType('string') }, { forAllGroups: CANCEL_FOR_ONE_GROUP })
+const checkJobOptions = checker(
+  'job()',
+  { group: ofType('string') },
+  { forAllGroups: 'Pass it to cancel(), promote() or reschedule().' },
+)
 const checkCountOptions = checker(
   'countJobs()',
   { group: ofType('string'), priorities: checkPrioritySelectors },
@@ -151,7 +155,10 @@ export class JobClient {
         return jobDataOf(await requests.data(currentId, this.#options()), id, typed?.decode)
       },
       cancel: async (given?: unknown) => {
-        checkCancelArgument('job.cancel()', given)
+        if (typeof given === 'boolean')
+          throw new TypeError(
+            `The options of job.cancel() must be an object, such as { forAllGroups: ${given} }.`,
+          )
         // An event is not taken for options. The method receives one when it is used as an event listener.
         const isOptions = typeof given === 'object' && given !== null && !(given instanceof Event)
         const chosen: CancelOptions = isOptions ? given : {}
@@ -171,11 +178,13 @@ export class JobClient {
         return { ...decode(job), discarded }
       },
       promote: async (given?: unknown) => {
-        if (typeof given === 'object' && given !== null) checkPromoteOptions(given)
-        return decode(await moveJob(requests, currentId, undefined, this.#options()))
+        const chosen: MoveOptions = typeof given === 'object' && given !== null ? given : {}
+        checkPromoteOptions(chosen)
+        return decode(await moveJob(requests, currentId, chosen, this.#options()))
       },
       reschedule: async (given) => {
-        return decode(await moveJob(requests, currentId, dueFieldsOf(given), this.#options()))
+        const move = { due: dueFieldsOf(given), forAllGroups: given.forAllGroups }
+        return decode(await moveJob(requests, currentId, move, this.#options()))
       },
       result: (given = {}) => wait(given, (_job, status) => status.result),
       resultText: (given = {}) => wait(given, (job) => job.result_text ?? JSON.stringify(job.result)),

@@ -3,7 +3,7 @@ import type { RequestOptions } from '../requests/cluster-requests.js'
 import { isCode } from '../sluice-error.js'
 import type { CancelOptions, DiscardOptions, JobRetryOptions } from './job-options.js'
 import { isKeyId, isOutboxId } from './job-reference.js'
-import type { JobRequests } from './job-requests.js'
+import type { JobRequests, Move } from './job-requests.js'
 import { type JobFields, statusOf, unknownJobError } from './job-status.js'
 
 /*
@@ -51,17 +51,17 @@ export async function discardJob(
 }
 
 /**
- * Reschedules a delayed job, or promotes it without `due`. Unlike the other commands, it may be sent for a dedup key,
+ * Reschedules or promotes a delayed job. Unlike the other commands, it may be sent for a dedup key,
  * because the request is not retried once it may have taken effect.
  */
 export async function moveJob(
   requests: JobRequests,
   id: string,
-  due: object | undefined,
+  move: Move,
   options: RequestOptions,
 ): Promise<JobFields> {
   if (isOutboxId(id)) await awaitRelay(requests, id, options)
-  return requests.move(id, due, options)
+  return requests.move(id, move, options)
 }
 
 /**

@@ -1,21 +1,34 @@
 import { types } from 'node:util'
 import { shown } from '../shown.js'
-import { checker } from '../value-checks.js'
+import { checker, oneOf } from '../value-checks.js'
 import { JOB_HINTS } from './job-hints.js'
 
-/** The new due time of a delayed job. Give either `delayMs` or `deliverAt`. */
-export type RescheduleOptions =
-  | {
-      /** The delay from now, in milliseconds. */
-      readonly delayMs: number
-    }
-  | {
-      /** The due time, as a `Date` or in milliseconds since the epoch. */
-      readonly deliverAt: Date | number
-    }
+/** The options of `job.promote()`. */
+export interface MoveOptions {
+  /** All groups share a delayed message, so in a topic with several groups it moves only with `true`. */
+  readonly forAllGroups?: boolean | undefined
+}
 
-export const checkPromoteOptions: (options: object) => void = checker('job.promote()', {}, JOB_HINTS)
-const checkOptions = checker('job.reschedule()', { delayMs: undefined, deliverAt: undefined }, JOB_HINTS)
+/** The new due time of a delayed job. Give either `delayMs` or `deliverAt`. */
+export type RescheduleOptions = MoveOptions &
+  (
+    | {
+        /** The delay from now, in milliseconds. */
+        readonly delayMs: number
+      }
+    | {
+        /** The due time, as a `Date` or in milliseconds since the epoch. */
+        readonly deliverAt: Date | number
+      }
+  )
+
+const MOVE_CHECKS = { forAllGroups: oneOf(true, false) }
+export const checkPromoteOptions: (options: object) => void = checker('job.promote()', MOVE_CHECKS, JOB_HINTS)
+const checkOptions = checker(
+  'job.reschedule()',
+  { ...MOVE_CHECKS, delayMs: undefined, deliverAt: undefined },
+  JOB_HINTS,
+)
 
 /**
  * Validates the options of `job.reschedule()`, and returns the due time as a field of the request.
@@ -23,7 +36,7 @@ const checkOptions = checker('job.reschedule()', { delayMs: undefined, deliverAt
  */
 export function dueFieldsOf(options: RescheduleOptions): object {
   checkOptions(options)
-  const { delayMs, deliverAt } = options as Readonly<Record<string, unknown>>
+  const { delayMs, deliverAt } = options as { readonly delayMs?: unknown; readonly deliverAt?: unknown }
   if ((delayMs === undefined) === (deliverAt === undefined))
     throw new TypeError('job.reschedule() needs either delayMs or deliverAt')
   const ms = delayMs ?? (types.isDate(deliverAt) ? deliverAt.getTime() : deliverAt)

@@ -8,7 +8,7 @@ export interface JobOptions {
 
 /** The options of `job.cancel()`. */
 export interface CancelOptions {
-  /** Whether a delayed job is cancelled for every group. With `false`, the other groups still receive it. Default: true. */
+  /** Whether a delayed job is cancelled for every group. Default: false, so the other groups still receive it. */
   readonly forAllGroups?: boolean | undefined
   /** Whether an active job is cancelled too. With `false`, it stays `active`. Default: true. */
   readonly active?: boolean | undefined
@@ -122,7 +122,7 @@ export interface KeyJobsOptions extends JobOptions {
 
 /** The options of `cancelJobs()` for a key. */
 export interface CancelJobsOptions extends KeyJobsOptions {
-  /** Whether to cancel the group's delayed jobs too, which no other group then receives. Default: true. */
+  /** Whether to cancel the group's delayed jobs too. Default: true. */
   readonly delayed?: boolean | undefined
 }
 

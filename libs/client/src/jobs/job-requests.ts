@@ -1,7 +1,9 @@
 import type { ClusterRequests, RequestOptions } from '../requests/cluster-requests.js'
 import { segmentOf } from '../requests/path-segment.js'
 import type { Reply } from '../requests/request.js'
+import { SluiceError } from '../sluice-error.js'
 import type { DataFields } from './job-data.js'
+import type { MoveOptions } from './job-moves.js'
 import type {
   CancelOptions,
   DiscardOptions,
@@ -15,6 +17,11 @@ import { formatPrioritySelector } from './priority-selector.js'
 
 /** The maximum number of jobs in one `watch` request. */
 export const WATCHED_JOBS_MAX = 100
+
+export interface Move extends MoveOptions {
+  /** The request's field with the new due time. A promotion has none. */
+  readonly due?: object
+}
 
 interface JobPage {
   readonly cutoff_at?: number
@@ -60,7 +67,7 @@ export class JobRequests {
 
   async cancel(
     id: string,
-    { forAllGroups, active, ready, delayed, force }: CancelOptions,
+    { forAllGroups = false, active, ready, delayed, force }: CancelOptions,
     options: RequestOptions,
   ): Promise<JobFields> {
     const body = { group: this.group, for_all_groups: forAllGroups, active, ready, delayed, force }
@@ -104,9 +111,11 @@ export class JobRequests {
    * Reschedules a delayed job, or promotes it without `due`. The request is not resent once it may have taken effect,
    * because that could undo a later move.
    */
-  async move(id: string, due: object | undefined, options: RequestOptions): Promise<JobFields> {
+  async move(id: string, { due, forAllGroups }: Move, options: RequestOptions): Promise<JobFields> {
     const path = this.#path(id, due === undefined ? 'promote' : 'reschedule')
-    const sent = this.#requests.request('POST', path, { group: this.group, ...due }, options)
+    const sent = sendMove(forAllGroups, (fields) =>
+      this.#requests.request('POST', path, { group: this.group, ...due, ...fields }, options),
+    )
     return (await sent)['job'] as JobFields
   }
 
@@ -160,8 +169,11 @@ export class JobRequests {
     return this.#requests.post(this.#topicPath('discard-jobs'), { group: this.group, ...fields }, options)
   }
 
-  promoteMany(fields: object, options: RequestOptions): Promise<Reply> {
-    return this.#requests.post(this.#topicPath('promote-jobs'), { group: this.group, ...fields }, options)
+  promoteMany(fields: object, { forAllGroups }: MoveOptions, options: RequestOptions): Promise<Reply> {
+    const path = this.#topicPath('promote-jobs')
+    return sendMove(forAllGroups, (more) =>
+      this.#requests.post(path, { group: this.group, ...fields, ...more }, options),
+    )
   }
 
   async watch(
@@ -185,5 +197,22 @@ export class JobRequests {
 
   #topicPath(...segments: readonly string[]): string {
     return ['topics', segmentOf(this.topic, 'topic'), ...segments.map(encodeURIComponent)].join('/')
+  }
+}
+
+/**
+ * Sends a request that moves delayed jobs. 0.10.0 rejects `for_all_groups` there, and always moves them for every group, so
+ * it gets the request again without `true`. Remove that in the release after 0.11.0.
+ */
+async function sendMove(
+  forAllGroups: boolean | undefined,
+  send: (fields: object) => Promise<Reply>,
+): Promise<Reply> {
+  try {
+    return await send({ for_all_groups: forAllGroups })
+  } catch (error) {
+    const isUnknown = error instanceof SluiceError && error.message.includes('unknown field "for_all_groups"')
+    if (forAllGroups !== true || !isUnknown) throw error
+    return send({})
   }
 }

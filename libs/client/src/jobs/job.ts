@@ -1,5 +1,5 @@
 import type { JobData } from './job-data.js'
-import type { RescheduleOptions } from './job-moves.js'
+import type { MoveOptions, RescheduleOptions } from './job-moves.js'
 import type { CancelOptions, DiscardOptions, JobRetryOptions } from './job-options.js'
 import type { JobStatus } from './job-status.js'
 import type { ResultOptions } from './result-wait.js'
@@ -33,7 +33,7 @@ export interface Job<Result = unknown, Data extends JobData = JobData> {
   /** This form can be passed as a callback, such as an event listener. */
   cancel(): Promise<JobStatus<Result>>
   /**
-   * Cancels the job, unless it has finished. For an outbox receipt, it first waits up to the client's `timeoutMs` for the relay.
+   * Cancels the job in its group, unless it has finished. For an outbox receipt, it first waits up to the client's `timeoutMs` for the relay.
    * @returns the resulting status. An active job is `cancelling`, and can still complete.
    * @throws JobError JOB_UNKNOWN if the job cannot be found; SluiceError
    */
@@ -56,10 +56,13 @@ export interface Job<Result = unknown, Data extends JobData = JobData> {
   // oxlint-disable-next-line typescript/unified-signatures -- a callback's argument must not be checked as options
   discard(options?: DiscardOptions): Promise<JobStatus<Result> & { readonly discarded: boolean }>
   /**
-   * Makes a delayed job due now, for every group. Its id stays valid. Like `cancel`, it waits for an outbox relay.
-   * @throws SluiceError JOB_NOT_DELAYED
+   * Makes a delayed job due now. Its id stays valid. Like `cancel`, it waits for an outbox relay.
+   * @throws SluiceError JOB_NOT_DELAYED, or JOB_SHARED if the topic has other groups
    */
   promote(): Promise<JobStatus<Result>>
+  /** With `forAllGroups`, it also moves the job of the topic's other groups. */
+  // oxlint-disable-next-line typescript/unified-signatures -- a callback's argument must not be checked as options
+  promote(options?: MoveOptions): Promise<JobStatus<Result>>
   /** Like `promote`, for any earlier or later due time. */
   reschedule(options: RescheduleOptions): Promise<JobStatus<Result>>
 }

@@ -60,6 +60,6 @@ export interface Queue {
   retryJobs(options: Omit<BulkRetryOptions, 'group'>): Promise<RetriedJobs>
   /** Removes the selected failed jobs with their dead letters, or completed jobs with their results. */
   discardJobs(options: BulkDiscardOptions): Promise<DiscardedJobs>
-  /** Ends the backoff of the selected retrying jobs, and makes the selected delayed jobs due, for every group. */
+  /** Ends the backoff of the selected retrying jobs, and makes the selected delayed jobs due. */
   promoteJobs(options: BulkPromoteOptions): Promise<PromotedJobs>
 }

@@ -1,4 +1,4 @@
-import { withDefault } from '../definition/fields.js'
+import { optional, withDefault } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import { BareSuccess } from '../definition/response.js'
@@ -16,8 +16,7 @@ import {
 } from './shared/job.js'
 
 export interface CancelJobRequest extends JobIdRequest {
-  /** Default: true. */
-  readonly isForAllGroups?: boolean
+  readonly isForAllGroups?: boolean | undefined
   readonly sparesActive?: boolean
   readonly sparesReady?: boolean
   readonly sparesDelayed?: boolean
@@ -31,16 +30,15 @@ export const cancelJob = defineOperation({
   retry: 'idempotent',
   summary: 'Cancel a job',
   description:
-    'Cancels a job, and returns its resulting status. An active job becomes `cancelling` until its worker stops, and a finished job is unchanged. A delayed job is cancelled for every group, which also needs the scope `publish`, unless `for_all_groups` is `false`.',
+    'Cancels a job, and returns its resulting status. An active job becomes `cancelling` until its worker stops, and a finished job is unchanged. A delayed job also needs the scope `publish`, unless `for_all_groups` is `false`.',
   request: validated(
     {
       params: jobParams,
       body: {
         group: jobGroupField,
-        for_all_groups: withDefault(
+        for_all_groups: optional(
           BOOLEAN,
-          true,
-          'Whether a delayed job is cancelled for every group. With `false`, the other groups still receive it. A job that is in the topic is always cancelled for this group alone.',
+          'Whether a delayed job is cancelled for every group, or for this one alone. A delayed job requires it in a topic with several groups. A job that is in the topic is always cancelled for this group alone.',
         ),
         active: withDefault(
           BOOLEAN,
@@ -91,5 +89,5 @@ export const cancelJob = defineOperation({
   ),
   response: BareSuccess({ job: Job }),
   example: { params: EXAMPLE_JOB, body: { group: 'workers' } },
-  errors: [...jobOperation.errors, 'JOB_LIMIT'],
+  errors: [...jobOperation.errors, 'JOB_LIMIT', 'JOB_SHARED'],
 })

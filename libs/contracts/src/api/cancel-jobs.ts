@@ -44,7 +44,7 @@ export const cancelJobs = defineOperation({
         delayed: withDefault(BOOLEAN, true, 'Whether to cancel delayed jobs too.'),
         for_all_groups: optional(
           BOOLEAN,
-          'Decides about the delayed jobs that other groups would also receive. `false` cancels them for this group alone, and `true` for every group. If it is omitted, a `key` without another search and without `states` cancels them for every group, and any other selection skips them.',
+          'Whether delayed jobs are cancelled for every group, or for this one alone. A delayed job requires it in a topic with several groups. If it is omitted in another topic, the delayed jobs that a consumer without a group would receive are skipped, unless the selection is a `key` alone.',
         ),
       },
       input: ({ body, query }) => withoutFailed(bulkInput(query, body)),
@@ -61,6 +61,7 @@ export const cancelJobs = defineOperation({
         values.for_all_groups ?? (!all && !searchesContent(request) && states === undefined)
       return {
         ...request,
+        givenForAllGroups: values.for_all_groups,
         isForAllGroups,
         ...(values.for_all_groups === false && { isForOwnGroup: true }),
       }
@@ -78,14 +79,14 @@ export const cancelJobs = defineOperation({
     shared_with: Type.Optional(
       Type.Array(GroupName, {
         description:
-          'The groups that also receive the skipped jobs. Of the Kafka groups, it names only the slowest.',
+          'Below feature level 12: the groups that also receive the skipped jobs. Of the Kafka groups, it names only the slowest.',
       }),
     ),
     dry_run: DryRun,
     ...stepFields,
   }),
   example: { params: { topic: 'orders' }, body: { group: 'workers', key: 'tenant-7' } },
-  errors: [...jobOperation.errors, 'JOB_LIMIT'],
+  errors: [...jobOperation.errors, 'JOB_LIMIT', 'JOB_SHARED'],
 })
 
 function withoutFailed(input: unknown): unknown {

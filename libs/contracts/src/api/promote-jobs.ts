@@ -11,6 +11,7 @@ import {
   statesField,
   toBulkRequest,
 } from './shared/bulk-jobs.js'
+import { moveForAllField } from './shared/job-move.js'
 import { topicParams } from './shared/topic.js'
 
 const STATES = ['delayed', 'retrying'] as const
@@ -27,15 +28,16 @@ export const promoteJobs = defineOperation({
   retry: 'idempotent',
   summary: 'Run many delayed jobs now',
   description:
-    'Ends the backoff of all retrying jobs of a group, or of those that match a search, and then makes the delayed ones due in their due order. Delayed jobs become due for every group, which also needs the scope `publish`. Deadlines still apply, and jobs that are published after the first request are left alone. Each request does a limited part of the work, so repeat it until the response has no `next`.',
+    'Ends the backoff of all retrying jobs of a group, or of those that match a search, and then makes the delayed ones due in their due order. A delayed job also needs the scope `publish`. Deadlines still apply, and jobs that are published after the first request are left alone. Each request does a limited part of the work, so repeat it until the response has no `next`.',
   request: validated(
     {
       params: topicParams,
-      body: { ...bulkJobsFields, states: statesField(STATES) },
+      body: { ...bulkJobsFields, states: statesField(STATES), for_all_groups: moveForAllField },
       input: ({ body, query }) => bulkInput(query, body),
     },
     (values): PromoteJobsRequest => ({
       ...toBulkRequest(values, STATES),
+      givenForAllGroups: values.for_all_groups,
       isPromotion: true,
     }),
   ),
@@ -47,4 +49,5 @@ export const promoteJobs = defineOperation({
     ...stepFields,
   }),
   example: { params: { topic: 'orders' }, body: { group: 'workers', key: 'tenant-7' } },
+  errors: [...jobOperation.errors, 'JOB_SHARED'],
 })

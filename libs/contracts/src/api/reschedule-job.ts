@@ -9,13 +9,13 @@ import {
   EXAMPLE_DELAYED_JOB,
   Job,
   jobGroupField,
-  type JobIdRequest,
   jobOperation,
   jobParams,
   mergedInput,
 } from './shared/job.js'
+import { moveForAllField, type MoveJobRequest } from './shared/job-move.js'
 
-export interface RescheduleJobRequest extends JobIdRequest {
+export interface RescheduleJobRequest extends MoveJobRequest {
   readonly delay: DelayInput
 }
 
@@ -26,7 +26,7 @@ export const rescheduleJob = defineOperation({
   retry: 'none',
   summary: 'Reschedule a delayed job',
   description:
-    'Gives a delayed job an earlier or later due time, for every group, which also needs the scope `publish`. The job keeps its id.',
+    'Gives a delayed job an earlier or later due time, which also needs the scope `publish`. The job keeps its id.',
   request: validated(
     {
       params: jobParams,
@@ -37,18 +37,32 @@ export const rescheduleJob = defineOperation({
           DELIVER_AT,
           'The new due time, instead of `delay_ms`. A time in the past means now.',
         ),
+        for_all_groups: moveForAllField,
       },
       input: ({ body, query }) => mergedInput(query, body),
     },
-    ({ topic, group, job_id, delay_ms: delayMs, deliver_at: deliverAt }): RescheduleJobRequest => {
+    ({
+      topic,
+      group,
+      job_id,
+      delay_ms: delayMs,
+      deliver_at: deliverAt,
+      for_all_groups: isForAllGroups,
+    }): RescheduleJobRequest => {
       if (delayMs !== undefined && deliverAt !== undefined)
         throw invalidField('deliver_at', 'cannot be combined with delay_ms')
       if ((delayMs ?? deliverAt) === undefined) throw invalidField('delay_ms', 'or deliver_at is required')
       const time = deliverAt === undefined ? { delayMs: delayMs! } : { deliverAt }
-      return { topic, group, id: parseJobId(job_id, topic), delay: { ...time, scheduleId: undefined } }
+      return {
+        topic,
+        group,
+        id: parseJobId(job_id, topic),
+        isForAllGroups,
+        delay: { ...time, scheduleId: undefined },
+      }
     },
   ),
   response: BareSuccess({ job: Job }),
   example: { params: EXAMPLE_DELAYED_JOB, body: { group: 'workers', delay_ms: 60_000 } },
-  errors: [...jobOperation.errors, 'JOB_NOT_DELAYED'],
+  errors: [...jobOperation.errors, 'JOB_NOT_DELAYED', 'JOB_SHARED'],
 })

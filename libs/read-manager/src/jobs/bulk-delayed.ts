@@ -14,8 +14,8 @@ import {
 type Run = BulkRun<CancelJobsRequest>
 
 /**
- * Cancels the next selected delayed jobs. The caller needs the scope `publish` only if such a job is found, and the
- * cancellation is not for its own group alone.
+ * Cancels the next selected delayed jobs. The scope `publish` and the topic's other groups matter only if such a job is
+ * found, and the cancellation is not for its own group alone.
  */
 export async function cancelDelayedJobs(run: Run, counts: CancelCounts): Promise<void> {
   const { parts, request, owners, walk, checkScope } = run
@@ -26,7 +26,9 @@ export async function cancelDelayedJobs(run: Run, counts: CancelCounts): Promise
   const { isForAllGroups, isForOwnGroup = false } = request
   const readers = await readersOf(run, denial === undefined)
   const { places, ...audience } = audienceOf(owners, readers)
-  const rejection = isForOwnGroup ? undefined : denial
+  const rejection = isForOwnGroup
+    ? undefined
+    : (denial ?? (await parts.sharing.rejectionOf('cancel', request, request.givenForAllGroups)))
   const call = {
     ...audience,
     ...searchOf(request),

@@ -9,12 +9,14 @@ import type { CheckScope, JobCommands } from './job-commands.js'
 import type { JobDirectory } from './job-directory.js'
 import type { JobOwner } from './job-owners.js'
 import { scanJobs } from './partition-scan.js'
+import type { SharingCheck } from './sharing-check.js'
 
 export interface BulkParts extends BulkWalkParts {
   readonly jobDirectory: JobDirectory
   readonly commands: Pick<JobCommands, 'cancel' | 'retry' | 'discard'>
   readonly failedJobs: FailedJobs
   readonly partitions: PartitionClient
+  readonly sharing: SharingCheck
 }
 
 /** The state that the steps of one bulk request share. */

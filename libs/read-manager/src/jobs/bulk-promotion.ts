@@ -67,7 +67,7 @@ async function endBackoffs(
   return jobs.map(({ offset }) => promoted.has(offset))
 }
 
-/** Promotes the next selected delayed jobs. The caller needs the scope `publish` only if such a job is found. */
+/** Promotes the next selected delayed jobs. The scope `publish` and the topic's other groups matter only if such a job is found. */
 async function promoteDelayed(run: BulkRun, sums: ChangeCounts): Promise<void> {
   const { parts, request, owners, walk, checkScope } = run
   if (walk.delayed === undefined) return
@@ -81,21 +81,20 @@ async function promoteDelayed(run: BulkRun, sums: ChangeCounts): Promise<void> {
     lineage: audienceOf(owners, []).lineages.own,
     tallyId: id,
   }
-  await walkDelayed(
-    run,
-    denialOf(() => checkScope('publish', request.topic)),
-    {
-      async send(step) {
-        const page = await parts.partitions.promoteSelected(log.groupId, { ...call, ...step }, parts)
-        return { ...page, count: page.promoted }
-      },
-      add({ promoted, tally }) {
-        // The step adds the larger of `promoted` and the growth of `tally`, the leader's running count of promoted
-        // jobs. The tally includes the jobs of attempts whose response was lost, but a new leader restarts it at 0.
-        sums.changed += Math.max(promoted, tally - reported)
-        reported = tally
-        walk.delayed &&= { ...walk.delayed, tally: { id, count: tally } }
-      },
+  const rejection =
+    denialOf(() => checkScope('publish', request.topic)) ??
+    (await parts.sharing.rejectionOf('move', request, request.givenForAllGroups))
+  await walkDelayed(run, rejection, {
+    async send(step) {
+      const page = await parts.partitions.promoteSelected(log.groupId, { ...call, ...step }, parts)
+      return { ...page, count: page.promoted }
     },
-  )
+    add({ promoted, tally }) {
+      // The step adds the larger of `promoted` and the growth of `tally`, the leader's running count of promoted
+      // jobs. The tally includes the jobs of attempts whose response was lost, but a new leader restarts it at 0.
+      sums.changed += Math.max(promoted, tally - reported)
+      reported = tally
+      walk.delayed &&= { ...walk.delayed, tally: { id, count: tally } }
+    },
+  })
 }

@@ -62,7 +62,7 @@ export class BulkWalk {
   #task: Task | undefined
 
   constructor(parts: BulkWalkParts, request: BulkJobsRequest, partitions: readonly PartitionInfo[]) {
-    const selection = { ...request, after: undefined }
+    const selection = { ...request, after: undefined, givenForAllGroups: undefined }
     const { state } = parts.metadata
     this.#parts = parts
     this.request = request

@@ -5,6 +5,7 @@ import {
   formatJobId,
   type JobIdRequest,
   type JobView,
+  type MoveJobRequest,
   type RescheduleJobRequest,
   type ScheduledPage,
 } from '@sluice/contracts'
@@ -21,9 +22,11 @@ import {
 } from './delayed-jobs.js'
 import { jobChanged } from './job-keys.js'
 import { unstoredJobView } from './job-view.js'
+import type { SharingCheck } from './sharing-check.js'
 
 interface Parts extends DelayedJobsParts {
   readonly partitions: Pick<PartitionClient, 'listScheduled' | 'moveDelayed'>
+  readonly sharing: SharingCheck
   readonly clock: Clock
 }
 
@@ -46,14 +49,14 @@ export function readDelayedMessage(parts: Parts, request: JobIdRequest): Promise
 
 /**
  * Makes a delayed job due now. An overdue job keeps its due time.
- * @throws BrokerError JOB_NOT_DELAYED
+ * @throws BrokerError JOB_NOT_DELAYED, JOB_SHARED
  */
-export function promoteJob(parts: Parts, request: JobIdRequest, caller: Caller): Promise<JobView> {
+export function promoteJob(parts: Parts, request: MoveJobRequest, caller: Caller): Promise<JobView> {
   const now = earliestTime(parts.clock)
   return move(parts, request, caller, ({ dueAt }) => Math.min(dueAt, now))
 }
 
-/** @throws BrokerError JOB_NOT_DELAYED, INVALID_REQUEST */
+/** @throws BrokerError JOB_NOT_DELAYED, JOB_SHARED, INVALID_REQUEST */
 export function rescheduleJob(parts: Parts, request: RescheduleJobRequest, caller: Caller): Promise<JobView> {
   const { clock } = parts
   if (clock.jump !== undefined && (request.delay.delayMs ?? 0) > 0)
@@ -76,12 +79,14 @@ function earliestTime(clock: Clock): number {
  */
 async function move(
   parts: Parts,
-  request: JobIdRequest,
+  request: MoveJobRequest,
   caller: Caller,
   dueAtOf: (message: Message) => number,
 ): Promise<JobView> {
-  const { partitions, jobKeys } = parts
+  const { partitions, jobKeys, sharing } = parts
+  const rejection = await sharing.rejectionOf('move', request, request.isForAllGroups)
   return withWaiting(parts, request, async (message) => {
+    if (rejection !== undefined) throw rejection
     const log = await jobKeys.scheduleLog(request.topic)
     if (log === undefined) return undefined
     const call = {

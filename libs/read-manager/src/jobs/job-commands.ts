@@ -30,9 +30,11 @@ import { storedJobView, unstoredJobView } from './job-view.js'
 import { leftBehindReason } from './left-behind.js'
 import { ANY_READER, audienceOf, otherGroupsField, remainingReaders } from './other-groups.js'
 import { isShared, sharedPredecessors } from './shared-jobs.js'
+import type { SharingCheck } from './sharing-check.js'
 
 interface JobCommandsParts extends FailedJobParts, DelayedJobsParts {
   readonly failedJobs: FailedJobs
+  readonly sharing: SharingCheck
   readonly partitions: FailedJobParts['partitions'] &
     Pick<
       PartitionClient,
@@ -131,18 +133,23 @@ export class JobCommands {
     let job = await this.#locate(owners, request)
     if (job.kind === 'delayed' && sparesDelayed)
       return unstoredJobView(request, applyCancellations(owners, job) as typeof job)
-    if (job.kind === 'delayed' && id.kind === 'key' && request.isForAllGroups === false)
-      job = await this.#cancelForGroup(owners, { key: id.key, job }, checkScope)
-    else if (job.kind === 'delayed' && id.kind === 'key') {
-      checkScope('publish', topic)
+    if (job.kind === 'delayed' && id.kind === 'key') {
+      const isForOwnGroup = request.isForAllGroups === false
+      if (!isForOwnGroup) {
+        checkScope('publish', topic)
+        const rejection = await this.#parts.sharing.rejectionOf('cancel', request, request.isForAllGroups)
+        if (rejection !== undefined) throw rejection
+      }
       const message = await delayedMessage(this.#parts, topic, job)
-      job = await jobDirectory.cancelDelayed(topic, id.key, job)
+      job = await (isForOwnGroup
+        ? this.#cancelForGroup(owners, { key: id.key, job }, checkScope)
+        : jobDirectory.cancelDelayed(topic, id.key, job))
       if (job.kind === 'cancelled' && message !== undefined) {
         const { headers, cancelledFor } = message.details
         const cancelled = { key: message.key, headers, cancelledFor }
         return {
           ...withReceiptOf(unstoredJobView(request, job), message),
-          ...(await otherGroupsField(this.#parts.metadata, owners, cancelled)),
+          ...(!isForOwnGroup && (await otherGroupsField(this.#parts.metadata, owners, cancelled))),
         }
       }
     }

@@ -25,6 +25,7 @@ import type { JobPolls } from './job-polls.js'
 import { JobStatuses } from './job-statuses.js'
 import { withData } from './listed-data.js'
 import { countPriorities } from './priority-counts.js'
+import { SharingCheck } from './sharing-check.js'
 
 interface JobRouteParts extends Pick<ManagerParts, 'cluster' | 'clock'> {
   readonly directory: ConsumerDirectory
@@ -37,7 +38,8 @@ export function addJobRoutes(app: FastifyInstance, { cluster, ...shared }: JobRo
   const { metadata, partitions, leaseClient } = cluster
   const jobKeys = new JobKeys({ metadata, partitions })
   const jobDirectory = new JobDirectory(metadata, jobKeys)
-  const parts = { metadata, partitions, leaseClient, jobDirectory, jobKeys, ...shared }
+  const sharing = new SharingCheck({ metadata, partitions, jobDirectory, timeoutMs: shared.timeoutMs })
+  const parts = { metadata, partitions, leaseClient, jobDirectory, jobKeys, sharing, ...shared }
   const statuses = new JobStatuses(parts)
   const failedJobs = new FailedJobs(parts)
   const commands = new JobCommands({ ...parts, failedJobs })

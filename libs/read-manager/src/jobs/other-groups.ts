@@ -15,7 +15,7 @@ import { type JobOwner, lineageOfAll } from './job-owners.js'
  * The timeout for refreshing the metadata and finding the other consumers. It is short, because a cancellation must
  * stay available without a metadata leader.
  */
-const REFRESH_MS = 1000
+export const REFRESH_MS = 1000
 
 type CancelledMessage = FilteredFields & { readonly cancelledFor?: CancelledFor | undefined }
 
@@ -27,7 +27,7 @@ export interface Reader {
   readonly lineage?: readonly number[] | undefined
 }
 
-interface ReaderParts {
+export interface ReaderParts {
   readonly metadata: Pick<MetadataFollower, 'state' | 'refresh'>
   readonly partitions: Pick<PartitionClient, 'kafkaReaders'>
   readonly timeoutMs: number
@@ -67,6 +67,16 @@ export function otherReaders(state: MetadataState, owners: readonly JobOwner[]):
   })
 }
 
+/** Like `otherReaders`, with the replaced groups whose remaining jobs a new group can still take over. */
+export function nativeReaders(state: MetadataState, owners: readonly JobOwner[]): readonly Reader[] {
+  const own = new Set(lineageOfAll(owners))
+  const rests = [...state.consumersOf(owners[0]!.consumer.topic)]
+    .map((id) => state.consumer(id)!)
+    .filter((one) => !own.has(one.id) && mayHaveLeftJobs(state, one))
+    .map((one) => ({ group: one.groupName, filter: one.leases?.filter, lineage: lineageOf(one) }))
+  return [...otherReaders(state, owners), ...rests]
+}
+
 export async function kafkaReaders(parts: ReaderParts, topic: string): Promise<readonly Reader[]> {
   const groupId = parts.metadata.state.scheduleLog(topic)?.groupId
   if (groupId === undefined) return []
@@ -74,9 +84,8 @@ export async function kafkaReaders(parts: ReaderParts, topic: string): Promise<r
 }
 
 /**
- * Returns the consumers for which a delayed message must stay after these groups have cancelled it. They include a
- * replaced group whose remaining jobs a new group can still take over. If the lookup fails or times out, the result is
- * `ANY_READER`, so every message stays.
+ * Returns the consumers for which a delayed message must stay after these groups have cancelled it. If the lookup fails or
+ * times out, the result is `ANY_READER`, so every message stays.
  */
 export async function remainingReaders(
   parts: ReaderParts,
@@ -87,13 +96,7 @@ export async function remainingReaders(
   let readers = [ANY_READER]
   const read = async (): Promise<void> => {
     const [kafka] = await Promise.all([kafkaReaders(parts, topic), metadata.refresh()])
-    const { state } = metadata
-    const own = new Set(lineageOfAll(owners))
-    const rests = [...state.consumersOf(topic)]
-      .map((id) => state.consumer(id)!)
-      .filter((one) => !own.has(one.id) && mayHaveLeftJobs(state, one))
-      .map((one) => ({ group: one.groupName, filter: one.leases?.filter, lineage: lineageOf(one) }))
-    readers = [...otherReaders(state, owners), ...rests, ...kafka]
+    readers = [...nativeReaders(metadata.state, owners), ...kafka]
   }
   await endedWithin([read()], REFRESH_MS)
   return readers

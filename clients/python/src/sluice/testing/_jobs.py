@@ -87,8 +87,8 @@ class TestJobs:
         """
         Relays the outbox and runs the handlers, by default of all topics, until no job is left.
 
-        With `delayed`, the jobs that are delayed now run too. Retries have no backoff. A job that becomes a
-        dead letter raises JOB_FAILED, unless `raise_errors` is false.
+        With `delayed`, the jobs that are delayed now become due, in every group. Retries have no backoff.
+        A job that becomes a dead letter raises JOB_FAILED, unless `raise_errors` is false.
         """
         deadline = monotonic() + to_seconds(timeout, "timeout", 0.001, DAY)
 
@@ -118,7 +118,7 @@ class TestJobs:
         listed = self._client.request("GET", f"/topics/{topic}/jobs?group={group}&state=delayed")["jobs"]
         for job in (self._client.job(one["job_id"], topic=topic, group=group) for one in listed):
             try:
-                job.promote()
+                job.promote(for_all_groups=True)
             except SluiceError as error:
                 if error.code != "JOB_NOT_DELAYED":
                     raise

@@ -9,7 +9,7 @@ import { checkHooks } from './hooks.js'
 import { checkLists } from './lists.js'
 import { checkPause } from './pauses.js'
 import { isPastRetention } from './retention.js'
-import { checkTransition } from './transitions.js'
+import { checkTransition, firstBeforeGroup } from './transitions.js'
 
 const LOOKUPS = 8
 
@@ -47,7 +47,11 @@ function checkService(run: QueueRun, observation: Observation): void {
   checkDiscardTotal(run, observation)
   for (const [track, state] of observation.states) {
     track.retriedAt = Math.min(track.retriedAt, firstAt(run.calls, 'retry', track))
-    track.promotedAt = Math.min(track.promotedAt, firstAt(run.calls, 'promote', track))
+    track.promotedAt = Math.min(
+      track.promotedAt,
+      firstAt(run.calls, 'promote', track),
+      firstBeforeGroup(run, 'promote', track),
+    )
     track.unfinishedAt = track.attempts.at(-1)?.at ?? track.unfinishedAt
     checkTransition(run, track, state)
     checkAttempts(run, track)

@@ -31,7 +31,7 @@ export function checkTransition(run: QueueRun, track: Track, state: JobState): v
     cancelled:
       before === 'cancelled' ||
       before === 'cancelling' ||
-      (wasOpen && (isCommanded('cancel') || wasCancelledBeforeGroup(run, track))),
+      (wasOpen && (isCommanded('cancel') || firstBeforeGroup(run, 'cancel', track) < Infinity)),
     failed: before === 'failed' || (wasOpen && mayHaveFailed(run, track)),
   }
   if (state === 'completed' || state === 'failed') {
@@ -57,9 +57,13 @@ function mayHaveFailed(run: QueueRun, { job, attempts, state }: Track): boolean 
   )
 }
 
-/** A cancellation for one group removes a delayed message that no other group would receive, so a later group misses it too. */
-function wasCancelledBeforeGroup({ calls, newTopics }: QueueRun, track: Track): boolean {
+/**
+ * Like `firstAt`, for the calls before the job's group was created. A topic's only group removes or moves a delayed message
+ * itself, which also affects a later group.
+ */
+export function firstBeforeGroup({ calls, newTopics }: QueueRun, effect: Effect, track: Track): number {
   const { job, service } = track
+  if (!newTopics.has(job.topic)) return Infinity
   const creations = calls.filter(
     (call) =>
       call.effect === 'create' &&
@@ -70,5 +74,5 @@ function wasCancelledBeforeGroup({ calls, newTopics }: QueueRun, track: Track): 
   const createdAt = Math.min(...creations.map(({ endedAt }) => endedAt))
   const early = calls.filter(({ startedAt }) => startedAt <= createdAt)
   const forAllGroups = early.map((call) => ({ ...call, isForAllGroups: true }))
-  return newTopics.has(job.topic) && firstAt(forAllGroups, 'cancel', track) < Infinity
+  return firstAt(forAllGroups, effect, track)
 }

@@ -78,7 +78,7 @@ export const JOB_COMMANDS: Commands = {
         if (message === undefined || message.position !== undefined) return
         await swarm.send(
           'cancelJob',
-          { ...fields, job_id: job!.job_id },
+          { ...fields, job_id: job!.job_id, for_all_groups: true },
           { topic: topic.name, message: message.name },
         )
         const owner = ownerOf(topic, group.id, message)!
@@ -107,12 +107,15 @@ export const JOB_COMMANDS: Commands = {
 
   cancelJobsOfKey: (swarm, target) => cancelMany(swarm, target, { key: pick(swarm.random, KEYS) }),
 
-  cancelSelectedJobs: (swarm, target) =>
-    cancelMany(swarm, target, { ...selectionIn(swarm, target), for_all_groups: true }),
+  cancelSelectedJobs: (swarm, target) => cancelMany(swarm, target, selectionIn(swarm, target)),
 
   countSelectedJobs(swarm, target) {
     const operation = pick(swarm.random, ['cancelJobs', 'retryJobs', 'discardJobs'] as const)
-    const fields = { ...selectionIn(swarm, target), dry_run: true }
+    const fields = {
+      ...selectionIn(swarm, target),
+      ...(operation === 'cancelJobs' && { for_all_groups: false }),
+      dry_run: true,
+    }
     return { scope: NOTHING, run: () => sendAllPages(swarm, operation, target.group, fields) }
   },
 
@@ -160,7 +163,7 @@ function cancelMany(swarm: Swarm, { topic, group }: Target, selection: Selection
   return {
     scope: { groups: familyOf(topic, group.id), messages },
     async run() {
-      await sendAllPages(swarm, 'cancelJobs', group, { ...selection, ...options })
+      await sendAllPages(swarm, 'cancelJobs', group, { ...selection, ...options, for_all_groups: true })
       for (const message of messages)
         if (message.position !== undefined) recordCancellation(topic, group, message)
         else if (options['delayed'] !== false) withdraw(swarm, topic, message)
@@ -215,7 +218,7 @@ function moving(
       const listed = swarm.oneOf((await swarm.request('listJobs', { ...fields, state: 'delayed' })).jobs)
       const message = topic.messages.find(({ name }) => name === listed?.message_preview)
       if (message === undefined || message.position !== undefined) return
-      const request = { ...fields, job_id: listed!.job_id, ...due }
+      const request = { ...fields, job_id: listed!.job_id, for_all_groups: true, ...due }
       const { job } = await swarm.send(operation, request, { topic: topic.name, message: message.name })
       message.dueAt = job.deliver_at!
       if (job.job_id !== listed!.job_id)

@@ -111,6 +111,7 @@ function promoteMany(swarm: Swarm, target: Target): Action {
   const request = {
     ...address,
     ...fields,
+    for_all_groups: true,
     ...(swarm.chance(0.3) && { limit: pick(swarm.random, [1, 2]) }),
     ...(swarm.chance(0.3) && { states: [pick(swarm.random, ['delayed', 'retrying'])] }),
     ...(swarm.chance(0.2) && { dry_run: true }),

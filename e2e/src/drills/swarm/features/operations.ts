@@ -100,8 +100,8 @@ export const USAGES: Readonly<Partial<Record<OperationId, Usage | string>>> = {
   getQueueStatus: NO_JOBS,
   watchJobs: { sets: ['group', 'jobs'], omits: { wait_ms: NO_JOBS } },
   cancelJob: { sets: ['group', 'for_all_groups', 'active', 'ready', 'delayed', 'force'] },
-  promoteJob: { sets: ['group'] },
-  rescheduleJob: { sets: ['group', 'delay_ms', 'deliver_at'] },
+  promoteJob: { sets: ['group', 'for_all_groups'] },
+  rescheduleJob: { sets: ['group', 'delay_ms', 'deliver_at', 'for_all_groups'] },
   retryJob: { sets: ['group', 'states'] },
   discardJob: { sets: ['group', 'states'] },
   cancelJobs: {
@@ -110,7 +110,7 @@ export const USAGES: Readonly<Partial<Record<OperationId, Usage | string>>> = {
   },
   retryJobs: { sets: BULK_FIELDS },
   discardJobs: { sets: [...BULK_FIELDS, 'keep', 'finished_by', 'order', 'return_jobs'] },
-  promoteJobs: { sets: BULK_FIELDS },
+  promoteJobs: { sets: [...BULK_FIELDS, 'for_all_groups'] },
   redrive: { options: ['redrive'], sets: ['partition', 'offset'] },
   discard: { sets: ['partition', 'offset'] },
   changeSettings: {

@@ -24,6 +24,8 @@ export interface BulkJobsRequest<State extends string = string> extends JobGroup
   readonly limit: number | undefined
   readonly isDryRun: boolean
   readonly after: BulkCursor | undefined
+  /** The field `for_all_groups` of a cancellation or a promotion. A cursor's hash omits it. */
+  readonly givenForAllGroups?: boolean | undefined
 }
 
 /** A cursor's numbers have at most 15 digits. */

@@ -38,11 +38,6 @@ export const JOB_DEDUP_KEY = nonEmptyString(200)
 export const JOB_TEXT = nonEmptyString(1000)
 export const JOB_VERSION = nonEmptyString(64)
 
-export const jobInPath = validated(
-  { params: jobParams, body: { group: jobGroupField }, input: ({ body, query }) => mergedInput(query, body) },
-  ({ topic, group, job_id }): JobIdRequest => ({ topic, group, id: parseJobId(job_id, topic) }),
-)
-
 export const jobInQuery = validated(
   { params: jobParams, query: { group: jobGroupField }, input: ({ query }) => query ?? {} },
   ({ topic, group, job_id }): JobIdRequest => ({ topic, group, id: parseJobId(job_id, topic) }),

@@ -62,11 +62,8 @@ export function addBulkCommands(
     CANCELLED_STATES,
   )
     .option('--no-delayed', 'keep the delayed jobs')
-    .option(
-      '--for-all-groups',
-      'also cancel the delayed jobs that other groups would receive, as --key alone does',
-    )
-    .option('--no-for-all-groups', 'cancel those jobs for this group alone')
+    .option('--for-all-groups', 'cancel the delayed jobs for every group')
+    .option('--no-for-all-groups', 'cancel them for this group alone (default)')
   remoteCommand<CancelFlags, [string]>(cancel, context, (sluice, flags, topic) =>
     cancelJobs(sluice, topic, flags, context),
   )
@@ -124,29 +121,19 @@ async function cancelJobs(
     run: (options) => sluice.cancelJobs(topic, { ...options, delayed, forAllGroups }),
     planText: (plan) =>
       `Would cancel ${jobsText(plan.cancelled + plan.cancelling)} of group ${flags.group} in ${topic}.` +
-      (plan.otherGroups
-        ? ` These groups would also lose delayed jobs: ${plan.otherGroups.join(', ')}.`
-        : '') +
-      (plan.skipped === undefined ? '' : ` Would skip ${sharedText(plan)}.`),
+      (plan.otherGroups ? ` These groups would also lose delayed jobs: ${plan.otherGroups.join(', ')}.` : ''),
     doneText: (done) => `Cancelled ${jobsText(done.cancelled)}.${otherGroupsText(done.otherGroups)}`,
   })
-  const { otherGroups, sharedWith, ...numbers } = counts
+  const { otherGroups, ...numbers } = counts
   printRows(context, flags, {
     rows: [[text]],
-    response: { ...numbers, other_groups: otherGroups, shared_with: sharedWith },
+    response: { ...numbers, other_groups: otherGroups },
   })
-  if (flags.dryRun) return
-  if (counts.cancelling > 0) {
-    context.notes.failure(
-      `still cancelling ${jobsText(counts.cancelling)}: a handler that has not stopped may complete its job`,
-    )
-    context.process.exitCode = EXIT.unfinished
-  }
-  if (counts.skipped === undefined) return
+  if (counts.cancelling === 0 || flags.dryRun) return
   context.notes.failure(
-    `skipped ${sharedText(counts)}; pass --no-for-all-groups, --for-all-groups or --no-delayed`,
+    `still cancelling ${jobsText(counts.cancelling)}: a handler that has not stopped may complete its job`,
   )
-  context.process.exitCode = EXIT.otherState
+  context.process.exitCode = EXIT.unfinished
 }
 
 async function retryJobs(
@@ -256,11 +243,6 @@ function progressPrinter({ clock, notes }: MessageContext): (text: string) => vo
     printedAt = clock.monotonic()
     notes.progress(text)
   }
-}
-
-function sharedText({ skipped = 0, sharedWith = [] }: CancelledJobs): string {
-  const names = sharedWith.length > 0 ? ` (${sharedWith.join(', ')})` : ''
-  return `${jobsText(skipped, 'delayed job')} that other consumers also receive${names}`
 }
 
 function jobsText(count: number, noun = 'job'): string {

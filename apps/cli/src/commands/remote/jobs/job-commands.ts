@@ -72,7 +72,8 @@ export function addJobCommands(program: Command, context: MessageContext): void 
   oneJobCommand(result, context, showResult)
 
   const cancel = add('cancel', 'cancel a job; fails if the job finishes first')
-    .option('--no-for-all-groups', 'cancel a delayed job for this group alone')
+    .option('--for-all-groups', 'cancel a delayed job for every group')
+    .option('--no-for-all-groups', 'cancel it for this group alone (default)')
     .addOption(
       new Option('--timeout <time>', "maximum time to wait for an active job's handler to stop")
         .argParser(parseDuration)
@@ -92,11 +93,18 @@ export function addJobCommands(program: Command, context: MessageContext): void 
   )
   oneJobCommand(discard, context, discardJob)
 
-  oneJobCommand(add('promote', 'run a delayed job now'), context, (call) =>
-    reportMove(call, call.job.promote(), ({ id }) => [[`Job ${id} is due now.`]]),
+  const addMove = (name: string, description: string): Command =>
+    add(name, description).option(
+      '--for-all-groups',
+      'move the job for every group; required if the topic has several',
+    )
+  oneJobCommand(addMove('promote', 'run a delayed job now'), context, (call) =>
+    reportMove(call, call.job.promote({ forAllGroups: call.flags.forAllGroups }), ({ id }) => [
+      [`Job ${id} is due now.`],
+    ]),
   )
 
-  const reschedule = add('reschedule', 'give a delayed job another due time')
+  const reschedule = addMove('reschedule', 'give a delayed job another due time')
     .addOption(
       new Option('--delay <time>', 'new delay from now, such as 10m')
         .argParser(parseDuration)
@@ -252,12 +260,10 @@ function reportChange(
 }
 
 function rescheduleJob(call: JobCall): Promise<void> {
-  const { delay, deliverAt } = call.flags
+  const { delay, deliverAt, forAllGroups } = call.flags
   if ((delay ?? deliverAt) === undefined) throw new Error('give --delay or --deliver-at')
-  return reportMove(
-    call,
-    call.job.reschedule(delay === undefined ? { deliverAt: deliverAt! } : { delayMs: delay }),
-  )
+  const due = delay === undefined ? { deliverAt: deliverAt! } : { delayMs: delay }
+  return reportMove(call, call.job.reschedule({ ...due, forAllGroups }))
 }
 
 async function reportMove(
@@ -269,7 +275,13 @@ async function reportMove(
     const status = await move
     printRows(context, flags, { rows: rowsOf(status), response: jobJson(status) })
   } catch (error) {
-    if (!(error instanceof SluiceError) || error.code !== 'JOB_NOT_DELAYED') throw error
+    if (!(error instanceof SluiceError)) throw error
+    if (error.code === 'JOB_SHARED')
+      throw new Error(
+        "the topic's other groups share this delayed job; pass --for-all-groups to move it for every group",
+        { cause: error },
+      )
+    if (error.code !== 'JOB_NOT_DELAYED') throw error
     fail(context, EXIT.otherState, error.message)
   }
 }

@@ -133,7 +133,7 @@ test('a request that loses its brokers after a step returns the counts of that s
   await sluice.queue(topic).create()
   await add(20_000, { partition: 1 })
   const step = (after?: unknown) =>
-    sluice.request('POST', `/topics/${topic}/cancel-jobs`, { all: true, after })
+    sluice.request('POST', `/topics/${topic}/cancel-jobs`, { all: true, for_all_groups: false, after })
   const sent = step()
   while ((await countOf('cancelled')) < 300);
   for (const process of cluster.processes()) if (process.kind === 'broker') cluster.kill(process)

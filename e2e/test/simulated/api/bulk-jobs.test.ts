@@ -29,7 +29,10 @@ const add = (
 const reaches = (expected: Record<string, number>) =>
   eventually(async () => expect(await counts()).toEqual(expected), WAIT_MS)
 const step = (action: string, fields: object) =>
-  sluice.request('POST', `/topics/${topic}/${action}-jobs`, fields)
+  sluice.request('POST', `/topics/${topic}/${action}-jobs`, {
+    ...(action === 'cancel' && { for_all_groups: false }),
+    ...fields,
+  })
 
 async function drain(): Promise<string[]> {
   const texts: string[] = []
@@ -311,23 +314,23 @@ test('a resent request counts the backoffs that its first attempt has ended', as
     expect(await step('retry', { ...selection, after })).toMatchObject({ retried: 3 })
 })
 
-test('the CLI counts first, needs a confirmation, and fails if it has skipped jobs', async () => {
+test('the CLI counts first, needs a confirmation, and leaves the jobs of other groups', async () => {
   const cancel = (...args: string[]) => runSluice(['job', 'cancel-all', topic, ...args], cluster)
   await register('audit')
   await add(2, NEWS)
   await add(1, LATER)
   expect((await cancel()).output).toContain('select the jobs')
-  expect((await cancel('--all')).output).toMatch(
-    /Would cancel 2 jobs.*Would skip 1 delayed job.*\(audit\).*--yes/,
-  )
+  expect((await cancel('--all')).output).toMatch(/Would cancel 3 jobs.*--yes/)
+  expect((await cancel('--all', '--for-all-groups')).output).toContain('also lose delayed jobs: audit.')
   expect((await cancel('--filter', JSON.stringify(NEWS), '--dry-run')).output).toContain(
     'Would cancel 2 jobs',
   )
   expect(await counts()).toEqual({ waiting: 2, delayed: 1 })
   expect(await cancel('--all', '--yes')).toMatchObject({
-    code: 2,
-    output: expect.stringContaining('Cancelled 2 jobs.'),
+    code: 0,
+    output: expect.stringContaining('Cancelled 3 jobs.'),
   })
+  expect(await counts('audit')).toEqual({ waiting: 2, delayed: 1 })
 })
 
 test('a cancellation finds jobs that moved behind its cursor, also after a restart and in joined batches', async () => {

@@ -154,7 +154,7 @@ test('jobs that were cancelled while delayed are listed and counted until the re
   await register(topic, { result_retention_ms: 60_000 })
   await register(topic, { group: 'bulk', filter: { key: 'bulk' }, result_retention_ms: 60_000 })
   const jobs = await Promise.all([...KINDS, { key: 'bulk' }].map((kind) => add(topic, 'x', kind)))
-  await jobs[2]!.reschedule({ delayMs: 2 * DAY_MS })
+  await jobs[2]!.reschedule({ delayMs: 2 * DAY_MS, forAllGroups: true })
   jobs.push(sluice.job(await sluice.publish(topic, 'x')))
   for (const i of [0, 4, 2]) {
     await jobs[i]!.cancel()
@@ -162,7 +162,7 @@ test('jobs that were cancelled while delayed are listed and counted until the re
   }
   await sluice.cancel(topic, 's')
   await delay(1000)
-  await sluice.cancelJobs(topic, { key: 'bulk' })
+  await sluice.cancelJobs(topic, { key: 'bulk', forAllGroups: true })
   await cluster.down()
   await cluster.up()
   const oneByOne = async (order: string, after = ''): Promise<number[]> => {

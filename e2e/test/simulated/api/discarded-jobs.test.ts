@@ -223,9 +223,13 @@ test('a limited cancellation finds a delayed job that becomes due after a cursor
   expect(await member.drain()).toEqual([])
 })
 
-test('a search or a limit skips the delayed jobs of other groups, and these do not use up the limit', async () => {
+test('a search or a limit skips the delayed jobs of a consumer without a group, and these do not use up the limit', async () => {
   await join()
-  await join({ group: 'news', filter: { headers: { type: 'news' } } })
+  await sluice.request('POST', '/consumer/register', {
+    topic,
+    ack: 'each',
+    filter: { headers: { type: 'news' } },
+  })
   await add(['shared job'], { delayMs: 3_600_000, headers: { type: 'news' } })
   await add(['own job'], { delayMs: 3_700_000 })
   expect(await run('cancel', { text: 'job', limit: 2 })).toEqual({ count: 1, skipped: 1 })
@@ -233,7 +237,8 @@ test('a search or a limit skips the delayed jobs of other groups, and these do n
     count: 1,
     skipped: 0,
   })
-  expect([await countOf('delayed'), await countOf('delayed', 'news')]).toEqual([0, 1])
+  const { count } = await sluice.request('GET', `/topics/${topic}/scheduled`)
+  expect([await countOf('delayed'), count]).toEqual([0, 1])
 })
 
 test('an empty search or an invalid limit is rejected, and cancelling failed jobs points to discarding', async () => {

@@ -130,7 +130,7 @@ describe('at the current level', () => {
     for (const command of [['reschedule', '--delay', '2h'], ['promote']]) {
       const run = (...flags: string[]) =>
         runSluice(['job', ...command, topic, id, '--group', 'mail', ...flags], cluster)
-      expect(await run()).toMatchObject({ code: 1, errors: expect.stringContaining('--for-all-groups') })
+      expect(await run()).toMatchObject({ code: 1, output: expect.stringContaining('--for-all-groups') })
       expect(await run('--for-all-groups')).toMatchObject({ code: 0 })
     }
     expect(await countsOf('payments')).toEqual([{ waiting: 1 }])
@@ -152,7 +152,7 @@ describe('at the current level', () => {
     await add(3 * HOUR_MS)
     await job.remove()
     expect(await queue.getDelayedCount()).toBe(0)
-    const { state, deliverAt } = await sluice.job(job.id!, { group: 'payments' }).status()
+    const { state, deliverAt } = await sluice.job({ topic, id: job.id! }, { group: 'payments' }).status()
     expect([state, deliverAt! > Date.now() + 2 * HOUR_MS]).toEqual(['delayed', true])
   })
 })

@@ -26,9 +26,10 @@ export async function cancelDelayedJobs(run: Run, counts: CancelCounts): Promise
   const { isForAllGroups, isForOwnGroup = false } = request
   const readers = await readersOf(run, denial === undefined)
   const { places, ...audience } = audienceOf(owners, readers)
-  const rejection = isForOwnGroup
+  const shared = isForOwnGroup
     ? undefined
-    : (denial ?? (await parts.sharing.rejectionOf('cancel', request, request.givenForAllGroups)))
+    : await parts.sharing.rejectionOf('cancel', request, request.givenForAllGroups)
+  const rejection = isForOwnGroup ? undefined : (denial ?? shared)
   const call = {
     ...audience,
     ...searchOf(request),
@@ -40,7 +41,8 @@ export async function cancelDelayedJobs(run: Run, counts: CancelCounts): Promise
   await walkDelayed(run, rejection, {
     async send(step) {
       const page = await parts.partitions.cancelSelected(log.groupId, { ...call, ...step }, parts)
-      return { ...page, count: page.cancelled }
+      // A shared job causes the rejection even where the leader would only skip it.
+      return { ...page, count: page.cancelled + (shared === undefined ? 0 : page.skipped) }
     },
     add(page, { keys }) {
       counts.cancelled += page.cancelled

@@ -122,7 +122,7 @@ def test_a_shared_job_moves_only_for_all_groups(sluice, topic):
 def test_a_cluster_without_for_all_groups_gets_a_move_again_only_if_that_is_true(proxy, proxied, topic):
     def respond_like_0_10_0(request):
         if "for_all_groups" not in request.body:
-            return Response(200, {"job": status})
+            return Response(200, {"status": "success", "job": status})
         response = failure("INVALID_REQUEST")
         response.body["message"] = 'unknown field "for_all_groups"; the valid fields are group'
         return response

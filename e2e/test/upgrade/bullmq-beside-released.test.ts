@@ -114,6 +114,23 @@ describe.each([
 ])('on %s,', (_, prepare) => {
   beforeAll(prepare, 2 * WAIT_MS)
 
+  test('the new library moves a delayed job for every group, and cancels it for one', async () => {
+    const [mail, audit] = ['mail', 'audit'].map((group) => clients.new.queue(name, { group }))
+    for (const queue of [mail!, audit!]) await queue.create()
+    const add = async () =>
+      clients.new.job(await clients.new.publish(name, '', { delayMs: 3_600_000 }), { group: 'mail' })
+    const forAllGroups = true
+    const moved = await add()
+    await moved.reschedule({ delayMs: 7_200_000, forAllGroups })
+    await moved.promote({ forAllGroups })
+    await add()
+    expect(await mail!.promoteJobs({ all: true, forAllGroups })).toEqual({ promoted: 1 })
+    expect(await (await add()).cancel()).toMatchObject({ state: 'cancelled' })
+    await eventually(async () => {
+      expect(await audit!.countJobs()).toMatchObject({ waiting: { count: 2 }, delayed: { count: 1 } })
+    }, WAIT_MS)
+  })
+
   test.each(PAIRS)(
     'with the %s producer and the %s worker, a removed job is gone and frees its id, and a kept one keeps it',
     async (producer, consumer) => {

@@ -124,7 +124,10 @@ function documentedLiterals({ type }) {
 
 /** Returns a row for each public property of a type, including inherited ones. Those of a union's members are optional. */
 function propertyRows(type, checker, { prefix = '', areOptional = false } = {}) {
-  if (type.isUnion()) return type.types.flatMap((one) => propertyRows(one, checker, { areOptional: true }))
+  if (type.isUnion()) {
+    const rows = type.types.flatMap((one) => propertyRows(one, checker, { areOptional: true }))
+    return [...new Map(rows.map((row) => [row.join(), row])).values()]
+  }
   return checker.getPropertiesOfType(type).flatMap((property) => {
     const member = property.declarations[0]
     if (ts.isFunctionLike(member) || !isPublic(member) || member.type === undefined) return []

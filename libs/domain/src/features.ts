@@ -114,6 +114,8 @@ export const FEATURE_LEVELS = {
   unambiguousSchedules: 12,
   /** A tick that stands for missed ticks has their number in a header. */
   missedTickCounts: 12,
+  /** In a topic with several groups, a request must ask for all of them to cancel or move their delayed message. */
+  sharedDelays: 12,
 }
 
 type Feature = keyof typeof FEATURE_LEVELS

@@ -154,7 +154,7 @@ test('jobs that were cancelled while delayed are listed and counted until the re
   await register(topic, { result_retention_ms: 60_000 })
   await register(topic, { group: 'bulk', filter: { key: 'bulk' }, result_retention_ms: 60_000 })
   const jobs = await Promise.all([...KINDS, { key: 'bulk' }].map((kind) => add(topic, 'x', kind)))
-  await jobs[2]!.reschedule({ delayMs: 2 * DAY_MS })
+  await jobs[2]!.reschedule({ delayMs: 2 * DAY_MS, forAllGroups: true })
   jobs.push(sluice.job(await sluice.publish(topic, 'x')))
   for (const i of [0, 4, 2]) {
     await jobs[i]!.cancel()
@@ -162,7 +162,7 @@ test('jobs that were cancelled while delayed are listed and counted until the re
   }
   await sluice.cancel(topic, 's')
   await delay(1000)
-  await sluice.cancelJobs(topic, { key: 'bulk' })
+  await sluice.cancelJobs(topic, { key: 'bulk', forAllGroups: true })
   await cluster.down()
   await cluster.up()
   const oneByOne = async (order: string, after = ''): Promise<number[]> => {
@@ -302,9 +302,9 @@ test('a key without the scope to publish cancels for its own group, and leaves t
   const created = await sluice.request('POST', '/access-keys', { scopes: [`consume:${topic}`] })
   const narrow = connect({ key: created['key'] as string })
   const job = narrow.job({ topic, id: one.id })
-  expect(await job.cancel({ forAllGroups: false })).toMatchObject({ state: 'cancelled' })
-  expect(await narrow.cancelJobs(topic, { all: true, forAllGroups: false })).toMatchObject({ cancelled: 1 })
-  expect(await job.cancel().catch(codeOf)).toBe('FORBIDDEN')
+  expect(await job.cancel()).toMatchObject({ state: 'cancelled' })
+  expect(await narrow.cancelJobs(topic, { all: true })).toMatchObject({ cancelled: 1 })
+  expect(await job.cancel({ forAllGroups: true }).catch(codeOf)).toBe('FORBIDDEN')
   await narrow.close()
   await register(topic, { group: 'later' })
   await delay(15_000)

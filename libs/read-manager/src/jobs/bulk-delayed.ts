@@ -14,8 +14,8 @@ import {
 type Run = BulkRun<CancelJobsRequest>
 
 /**
- * Cancels the next selected delayed jobs. The caller needs the scope `publish` only if such a job is found, and the
- * cancellation is not for its own group alone.
+ * Cancels the next selected delayed jobs. The scope `publish` and the topic's other groups matter only if such a job is
+ * found, and the cancellation is not for its own group alone.
  */
 export async function cancelDelayedJobs(run: Run, counts: CancelCounts): Promise<void> {
   const { parts, request, owners, walk, checkScope } = run
@@ -26,7 +26,10 @@ export async function cancelDelayedJobs(run: Run, counts: CancelCounts): Promise
   const { isForAllGroups, isForOwnGroup = false } = request
   const readers = await readersOf(run, denial === undefined)
   const { places, ...audience } = audienceOf(owners, readers)
-  const rejection = isForOwnGroup ? undefined : denial
+  const shared = isForOwnGroup
+    ? undefined
+    : await parts.sharing.rejectionOf('cancel', request, request.givenForAllGroups)
+  const rejection = isForOwnGroup ? undefined : (denial ?? shared)
   const call = {
     ...audience,
     ...searchOf(request),
@@ -38,7 +41,8 @@ export async function cancelDelayedJobs(run: Run, counts: CancelCounts): Promise
   await walkDelayed(run, rejection, {
     async send(step) {
       const page = await parts.partitions.cancelSelected(log.groupId, { ...call, ...step }, parts)
-      return { ...page, count: page.cancelled }
+      // A shared job causes the rejection even where the leader would only skip it.
+      return { ...page, count: page.cancelled + (shared === undefined ? 0 : page.skipped) }
     },
     add(page, { keys }) {
       counts.cancelled += page.cancelled

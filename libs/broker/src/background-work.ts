@@ -33,6 +33,7 @@ import type { Verification } from './verification/open-verification.js'
 import type { StoredFailures } from './dead-letters/stored-failures.js'
 import type { AckedRetention } from './retention/acked-retention.js'
 import type { ExpiredRetention } from './retention/expired-retention.js'
+import type { InheritedRetention } from './retention/inherited-retention.js'
 
 export interface BackgroundWorkParts extends Pick<
   MemberParts,
@@ -60,6 +61,7 @@ export interface BackgroundWorkParts extends Pick<
   readonly hold: Pick<LevelHold, 'isHeld' | 'task'>
   readonly joining: readonly BackgroundTask[]
   readonly keyEviction: Pick<KeyEviction, 'enforce'>
+  readonly inheritedRetention: InheritedRetention
   readonly ackedRetention: AckedRetention
   readonly expiredRetention: ExpiredRetention
   readonly failures: Pick<StoredFailures, 'check' | 'isIdle'>
@@ -226,6 +228,11 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       name: 'retention',
       everyMs: config.retentionCheckMs,
       run: (signal) => upkeep.retention.enforce(signal),
+    },
+    {
+      name: 'inherited retention',
+      everyMs: config.retentionCheckMs,
+      run: (signal) => parts.inheritedRetention.enforce(signal),
     },
     {
       name: 'retention of finished messages',

@@ -51,6 +51,7 @@ import { DeadLetterIndex } from './dead-letters/dead-letter-index.js'
 import { ManagerVersions } from './metadata/manager-versions.js'
 import { AckedRetention } from './retention/acked-retention.js'
 import { ExpiredRetention } from './retention/expired-retention.js'
+import { InheritedRetention } from './retention/inherited-retention.js'
 import { KeyEviction } from './retention/key-eviction.js'
 
 /**
@@ -228,6 +229,7 @@ export class ClusterMember {
       batchAt: (groupId, offset) => stores.batches.batchAt(groupId, offset),
       kafkaOffsets: (some) => this.#kafka.groups.lowestOffsets(some),
     })
+    const inheritedRetention = new InheritedRetention({ ...retentionParts, retention: this.upkeep.retention })
     this.#tasks = new BackgroundTasks(
       backgroundWork({
         ...parts,
@@ -240,6 +242,7 @@ export class ClusterMember {
         health: this.health,
         hold,
         joining: joiningTasks({ ...parts, peers, replicas, metadata }),
+        inheritedRetention,
         ackedRetention,
         keyEviction,
         expiredRetention: new ExpiredRetention({ ...retentionParts, client }),
@@ -324,7 +327,7 @@ export class ClusterMember {
         lateSchedules: () => schedulers.late,
         scheduleKeys: () => schedulers.keyUsage(),
         limits: () => this.#limits.read(),
-        deletionHolds: () => ackedRetention.holds,
+        deletionHolds: () => [...inheritedRetention.holds, ...ackedRetention.holds],
         retainedBytes: () => parts.stores.batches.retainedBytes(),
         clock: parts.clock,
       }),

@@ -1,6 +1,12 @@
 import { RESULT_RETENTION_MS_DEFAULT, type TopicSettings } from '@sluice/domain'
 import { expiryAgeMs } from '@sluice/foundation'
-import { hasRetention, isHolder, type MetadataState, settingsForTrimming } from '@sluice/metadata'
+import {
+  hasRetention,
+  inheritedLimitsOf,
+  isHolder,
+  type MetadataState,
+  settingsForTrimming,
+} from '@sluice/metadata'
 import { retentionStart } from '@sluice/persistence'
 import type { RaftGroupId } from '@sluice/raft'
 import { OutcomeRetention } from './jobs/outcome-retention.js'
@@ -95,6 +101,7 @@ export function openUpkeep(needs: Needs): Upkeep {
       const topic = needs.metadata.source.state.topic(name)
       return topic === undefined ? {} : settingsForTrimming(topic)
     },
+    inheritedLimitsOf: (topic) => inheritedLimitsOf(needs.metadata.source.state, topic),
     refresh,
     startOf: (groupId, limits) => retentionStart(stores.batches, groupId, limits),
     tidy: () => reclamation.tidy(),

@@ -21,7 +21,7 @@ type LibraryWarningCode =
   | 'SLUICE_OWN_RESULT'
   /** A BullMQ queue lacks settings that its access key cannot apply. Open it once with a key that has `admin`. */
   | 'SLUICE_BULLMQ_INCOMPLETE'
-  /** A default retention can delete the waiting jobs of a queue that the BullMQ backend may not change. Set or remove the topic's limits. */
+  /** A default retention can delete the updated data of a queue that the BullMQ backend may not change, or the jobs of one without a group. Set or remove the topic's limits. */
   | 'SLUICE_BULLMQ_DEFAULT_RETENTION'
   /** A BullMQ worker cannot apply `removeOnFail`, because its access key lacks `admin`. */
   | 'SLUICE_BULLMQ_JOBS_KEPT'

@@ -105,6 +105,9 @@ export const FEATURE_LEVELS = {
   ifMissing: 11,
   /** A topic records the purpose that the request which created it has named. */
   topicPurpose: 11,
+
+  /** The limits that a topic has copied from the cluster keep unfinished and failed jobs, and no dead-letter topic has any. */
+  inheritedLimits: 12,
 }
 
 type Feature = keyof typeof FEATURE_LEVELS

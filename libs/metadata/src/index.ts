@@ -43,6 +43,12 @@ export {
   settingsForTrimming,
   tombstoneRetentionMsOf,
 } from './entities/topic-settings.js'
+export { isWorkerGroup } from './entities/group-periods.js'
+export {
+  inheritedLimitsKeepJobs,
+  inheritedLimitsOf,
+  unreplacedConsumersOf,
+} from './state/retention/inherited-limits.js'
 export { isHolder, wantedReplicas } from './entities/replica-move.js'
 export { MetadataState } from './state/metadata-state.js'
 export type { MetadataResult } from './state/outcome.js'

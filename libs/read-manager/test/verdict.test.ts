@@ -380,6 +380,17 @@ test('what holds back deletion is named after an hour', async () => {
   ])
 })
 
+test('a group that keeps a topic above a default limit is named at once', async () => {
+  const deletionHolds = [{ groupId, offset: 7, holder: 'group billing', exceedsDefault: true }]
+  expect((await health({ deletionHolds }, { messageAgeMs: 1000 })).problems).toMatchObject([
+    {
+      kind: 'deletion_held',
+      summary: 'Deletion in jobs is held back by group billing',
+      detail: expect.stringContaining('default retention'),
+    },
+  ])
+})
+
 test.each([
   [100_000, 1, 120_000, 0, 'warning deletion_held'],
   [1000, GIB / 4, 120_000, 0, 'warning deletion_held'],

@@ -14,6 +14,7 @@ import { isInternalTopic, partitionName, topicSettings, toSettingFields } from '
 import { endedWithin } from '@sluice/foundation'
 import {
   enforcedKafkaSettings,
+  inheritedLimitsKeepJobs,
   isClosing,
   isReplicationSettled,
   openPartitions,
@@ -160,6 +161,7 @@ function addTopicRoutes(app: FastifyInstance, { administration, cluster }: Route
       unset_settings: topicSettings()
         .filter(({ key }) => unsetKeysOf(topic).includes(key))
         .map(({ field }) => field),
+      ...(inheritedLimitsKeepJobs(state, topic.name) && { default_limits_keep_jobs: true as const }),
       // Only 0.10.0 reads this. Remove it in the release after 0.11.0.
       feature_level: state.settings.featureLevel,
       replicas,

@@ -54,7 +54,10 @@ export function DefaultRetention() {
   }
   return (
     <>
-      <p>Applies to new topics without a retention setting, except compacted and dead-letter topics.</p>
+      <p>
+        Applies to new topics without a retention setting, except compacted and dead-letter topics. It keeps
+        the unfinished and failed jobs of worker groups.
+      </p>
       <Failure failure={failure} />
       {data && (
         <SettingsForm

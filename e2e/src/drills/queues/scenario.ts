@@ -4,6 +4,7 @@ import { checkExits, startCluster } from '../scenarios/cluster-scenario.js'
 import type { Scenario } from '../simulate/scenario.js'
 import { Finding } from '../swarm/journal.js'
 import { COMMANDS, SELECTION_FEATURES } from './commands.js'
+import { DEFAULT_RETENTION_MS } from './checks/retention.js'
 import { drain, playEpisode } from './episode.js'
 import { INTERLUDES } from './interludes.js'
 import { PUBLISHER_FEATURES } from './publisher.js'
@@ -19,8 +20,6 @@ export const QUEUE_FEATURES: readonly string[] = [
   'crash',
 ]
 const GROUPS = ['billing', 'mail']
-/** Passes in any jump in time, but not within an episode. */
-const DEFAULT_RETENTION_MS = 10 * 60_000
 
 /**
  * The concurrent combination test: two services use a random subset of the methods of `queue()` and `job()` at once.

@@ -36,10 +36,8 @@ export function newService(run: QueueRun, group: string): Service {
 }
 
 function drawRetention(run: QueueRun, group: string): QueueOptions {
-  // Without `retentionAckedMs`, the cluster's default would rightly delete unfinished jobs.
-  const keepsUnfinished = run.uses('defaultRetention') || run.uses('retentionAckedMs', 0.75)
   return {
-    ...(keepsUnfinished && { retentionAckedMs: pick(run.random, RETENTIONS_MS) }),
+    ...(run.uses('retentionAckedMs', 0.75) && { retentionAckedMs: pick(run.random, RETENTIONS_MS) }),
     ...(run.uses('deadLetterRetentionMs', 0.6) && { deadLetterRetentionMs: pick(run.random, RETENTIONS_MS) }),
     ...(run.uses('deadLetterTopic', 0.3) && { deadLetterTopic: `${group}.dead` }),
   }

@@ -21,6 +21,11 @@ const COMPLETE = [
 ]
 /** Covers a routine verification. */
 const NOTICE_MS = 8000
+/** The warnings about a default limit on a queue that has its group, by feature level. */
+const LIMIT_WARNINGS: [number, unknown[]][] = [
+  [11, [expect.stringMatching(/^SLUICE_BULLMQ_DEFAULT_RETENTION: .* in mail\.$/)]],
+  [12, []],
+]
 
 const start = useClusterPerTest({ brokers: 1, env: { SLUICE_ADMIN_KEY: 'a'.repeat(40) } })
 
@@ -216,6 +221,25 @@ describe('with a key that lacks admin', () => {
     expect(await queue.getWaiting()).toMatchObject([{ data: 'kept' }])
   })
 
+  test('once the queue has its group, add() fails under a default limit only until the raise to level 12', async () => {
+    await start({ featureLevel: 11 })
+    recordWarnings()
+    await setDefaultLimit()
+    const app = await applicationWith('publish:mail*', 'consume:mail*')
+    const queue = app.queue()
+    await expect(queue.add('send', 'lost')).rejects.toMatchObject({ code: 'FORBIDDEN' })
+    const worker = app.worker()
+    await worker.waitUntilReady()
+    await worker.close()
+    await expect(queue.add('send', 'lost')).rejects.toMatchObject({ code: 'FORBIDDEN' })
+    await sluice.request('PATCH', '/settings', { feature_level: 12 })
+    await queue.add('send', 'kept')
+    await (await applicationWith('publish:mail*')).queue().add('send', 'also kept')
+    await delay(90_000)
+    app.worker()
+    await eventually(() => expect(app.ran).toEqual(['kept', 'also kept']))
+  })
+
   test.each(['mail*', 'mail'])(
     'after a key for %s has created the main topic, every process rejects jobs until the repair',
     async (pattern) => {
@@ -326,17 +350,20 @@ describe('with a key that lacks admin', () => {
     expect(await settings()).toEqual(COMPLETE)
   })
 
-  test('a native queue accepts jobs from a key that may only publish', async () => {
-    await start()
-    const warnings = recordWarnings()
-    await setDefaultLimit()
-    await sluice.queue('mail').create()
-    await (await applicationWith('publish:mail*')).queue().add('send', 'first')
-    expect(await sluice.listOffsets('mail')).toMatchObject([{ end: 1 }])
-    expect(warnings()).toContainEqual(
-      expect.stringMatching(/^SLUICE_BULLMQ_DEFAULT_RETENTION: .* in mail\.$/),
-    )
-  })
+  test.each(LIMIT_WARNINGS)(
+    'at level %i, a native queue accepts jobs from a key that may only publish',
+    async (featureLevel, expected) => {
+      await start({ featureLevel })
+      const warnings = recordWarnings()
+      await setDefaultLimit()
+      await sluice.queue('mail').create()
+      await (await applicationWith('publish:mail*')).queue().add('send', 'first')
+      expect(await sluice.listOffsets('mail')).toMatchObject([{ end: 1 }])
+      expect(warnings().filter((text) => text.startsWith('SLUICE_BULLMQ_DEFAULT_RETENTION'))).toEqual(
+        expected,
+      )
+    },
+  )
 
   test('a producer adds no group to a native topic, and a worker adds one with the native defaults', async () => {
     await start()
@@ -454,19 +481,22 @@ test('a native queue accepts jobs, and keeps its settings', async () => {
   expect((await settings())[0]).toEqual({ retention_ms: 60_000 })
 })
 
-test('a main topic that a native worker has created again keeps its limit, with a warning', async () => {
-  await start()
-  const warnings = recordWarnings()
-  const first = application().queue()
-  await first.waitUntilReady()
-  await first.close()
-  await Promise.all([wipe(['']), setDefaultLimit()])
-  await sluice.createTopic('mail')
-  await sluice.request('POST', '/consumer/register', { topic_name: 'mail', group: 'workers', ack: 'each' })
-  await application().queue().add('send', 'first')
-  expect((await settings())[0]).toEqual({ retention_ms: 60_000 })
-  expect(warnings()).toEqual([expect.stringMatching(/^SLUICE_BULLMQ_DEFAULT_RETENTION: /)])
-})
+test.each(LIMIT_WARNINGS)(
+  'at level %i, a main topic that a native worker has created again keeps its limit',
+  async (featureLevel, expected) => {
+    await start({ featureLevel })
+    const warnings = recordWarnings()
+    const first = application().queue()
+    await first.waitUntilReady()
+    await first.close()
+    await Promise.all([wipe(['']), setDefaultLimit()])
+    await sluice.createTopic('mail')
+    await sluice.request('POST', '/consumer/register', { topic_name: 'mail', group: 'workers', ack: 'each' })
+    await application().queue().add('send', 'first')
+    expect((await settings())[0]).toEqual({ retention_ms: 60_000 })
+    expect(warnings()).toEqual(expected)
+  },
+)
 
 test.each([
   { request: 'publish', send: (client: Sluice) => client.publish('mail', 'job') },

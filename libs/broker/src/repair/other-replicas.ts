@@ -1,6 +1,6 @@
 import type { RpcResponse } from '@sluice/contracts'
 import { messageOf } from '@sluice/foundation'
-import { isLeaving, type MetadataState } from '@sluice/metadata'
+import { inheritedLimitsKeepJobs, isLeaving, type MetadataState } from '@sluice/metadata'
 import type { StoredBatch } from '@sluice/partition'
 import type { BatchRange, Stores } from '@sluice/persistence'
 
@@ -45,7 +45,8 @@ export class OtherReplicas {
     const info = state.partitionByGroup(range.groupId)
     if (info === undefined) return { kind: 'unknown', reason: 'the metadata does not have the partition yet' }
     const { retentionByKey, retentionAckedMs } = state.topic(info.topic)?.settings ?? {}
-    const own = { appliedIndex, isFinal, isSparse: retentionByKey === true || retentionAckedMs !== undefined }
+    const isWorkQueue = retentionAckedMs !== undefined || inheritedLimitsKeepJobs(state, info.topic)
+    const own = { appliedIndex, isFinal, isSparse: retentionByKey === true || isWorkQueue }
     const replies = this.#others(info.replicas).map((broker) => this.#ask(broker, range, own))
     const decisive = await first(replies, ({ kind }) => kind === 'found')
     if (decisive !== undefined) return decisive

@@ -1,5 +1,4 @@
 import type { BrokerStats } from '@sluice/contracts'
-import { BrokerError } from '@sluice/domain'
 import { type Clock, Task } from '@sluice/foundation'
 import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
 import type { Logger } from 'pino'
@@ -9,7 +8,8 @@ import type { PartitionLeader, PartitionReplica } from '../replica/partition-rep
 import { ReplicasBySetting } from '../metadata/replicas-by-setting.js'
 import type { DeadLetterIndex, LetterView } from '../dead-letters/dead-letter-index.js'
 import { holdingJobOf, type HoldingJobParts } from './holding-job.js'
-import { type Hold, QueueProgress, type Readers } from './queue-progress.js'
+import { asBrokerError, IndexedLetters } from './indexed-letters.js'
+import { firstAwaited, type Hold, QueueProgress, type Readers } from './queue-progress.js'
 import { SparseDeletion } from './sparse-deletion.js'
 import { StoredMarks } from './stored-marks.js'
 
@@ -39,9 +39,6 @@ interface Queue {
   /** Why the last deletion could not check the dead letters. */
   failure?: string | undefined
 }
-
-/** The outcome of indexing each dead-letter partition in one round, by Raft group id. */
-type Indexed = ReadonlyMap<number, LetterView | BrokerError>
 
 /** The messages that must stay, among those that are due before an offset. */
 interface Kept {
@@ -160,7 +157,8 @@ export class AckedRetention {
     await source.refresh()
     const task = new Task(ACKED_RETENTION, { signal })
     await task.map(queues, (queue) => this.#sample(queue, sampled))
-    const indexed = await this.#indexDeadLetters(queues, signal)
+    const sources = queues.map(({ replica }) => replica.info)
+    const indexed = await IndexedLetters.read(this.#letters, sources, signal)
     const kafka = await this.#kafkaOffsets(queues)
     await source.refresh()
     const kept = await Promise.all(queues.map((queue) => this.#trim(queue, kafka, indexed, task)))
@@ -168,37 +166,23 @@ export class AckedRetention {
       if (kept[i] !== undefined) await this.#deleteAround(queue, kept[i], kafka, signal).catch(asBrokerError)
   }
 
-  async #indexDeadLetters(queues: readonly Queue[], signal: AbortSignal): Promise<Indexed> {
-    const indexed = new Map<number, LetterView | BrokerError>()
-    // Otherwise a backlog of expired jobs that exceeds the index would stop all deletion, and fill the disk.
-    const mayOmitExpired = true
-    for (const topic of new Set(queues.flatMap(({ replica }) => this.#letters.topicsOf(replica.info)))) {
-      signal.throwIfAborted()
-      const views = await this.#letters.update(topic, signal, mayOmitExpired).catch(asBrokerError)
-      for (const [i, { groupId }] of topic.partitions.entries())
-        indexed.set(groupId, views instanceof BrokerError ? views : views[i]!)
-    }
-    return indexed
-  }
-
   /**
    * Checks the consumers and proposes the deletion in one turn, so that a concurrent seek or redrive wins.
    * @returns what is left for `#deleteAround`
    */
-  async #trim(queue: Queue, kafka: KafkaOffsets, indexed: Indexed, task: Task): Promise<Kept | undefined> {
+  async #trim(
+    queue: Queue,
+    kafka: KafkaOffsets,
+    indexed: IndexedLetters,
+    task: Task,
+  ): Promise<Kept | undefined> {
     if (task.isDue()) await task.yield()
     const { replica, leader, progress } = queue
     const { info, logStart } = replica
     if (!leader.isCurrent) return undefined
-    const views: LetterView[] = []
-    for (const { groupId } of this.#letters.topicsOf(info).flatMap((topic) => topic.partitions)) {
-      const view = indexed.get(groupId)
-      if (view === undefined || view instanceof BrokerError) {
-        queue.failure = view?.message
-        return undefined
-      }
-      views.push(view)
-    }
+    const { views, failure } = indexed.of(info)
+    queue.failure = failure
+    if (views === undefined) return undefined
     // Messages that have become due since the last sample may have dead letters that the index lacks.
     const checkedBefore = progress.dueBefore
     this.#sample(queue, kafka)
@@ -230,12 +214,12 @@ export class AckedRetention {
   }
 
   /** Returns true if the same consumer still holds the oldest message, so that the others need not be sampled. */
-  #isStillHeld({ replica: { logStart }, progress }: Queue): boolean {
+  #isStillHeld({ replica: { logStart }, leader, progress }: Queue): boolean {
     const { consumer, offset } = progress.hold
     if (consumer === undefined) return false
     const current = this.#parts.source.state.consumer(consumer.id)
     if (current === undefined || current.groupName !== consumer.groupName) return false
-    return Math.max(offset, progress.firstAwaited(consumer.id)) <= logStart
+    return Math.max(offset, firstAwaited(leader, consumer.id)) <= logStart
   }
 
   #consumersOf({ topic }: PartitionInfo): readonly ConsumerInfo[] {
@@ -252,9 +236,4 @@ export class AckedRetention {
 function holdOf({ progress, failure }: Queue): Hold {
   if (failure !== undefined) return { offset: 0, holder: `unchecked dead letters (${failure})` }
   return progress.hold
-}
-
-function asBrokerError(error: unknown): BrokerError {
-  if (error instanceof BrokerError) return error
-  throw error
 }

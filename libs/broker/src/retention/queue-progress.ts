@@ -61,27 +61,6 @@ export class QueueProgress {
     this.#ungrouped.clear()
   }
 
-  /** Returns a consumer's first unfinished offset that no dead letter blocks, and adds the earlier ones to `stalled`. */
-  firstAwaited(consumerId: number, stalled = new Set<number>()): number {
-    const leader = this.#leader
-    const first = leader.projection.firstUnfinished(consumerId)
-    const leases = leader.proposedLeases(consumerId)
-    if (leases.counts.parked === 0) return first
-    const sizeMax = stalled.size + STALLED_MAX
-    const parkedKeys = new Set<number | undefined>()
-    // A blocked list can begin before a proposed log start.
-    for (const lease of leases.startingAt(0)) {
-      // After a seek, a job that is being cancelled can have a lease there.
-      if (lease.from >= leases.cursor) break
-      const isStalled = lease.state === 'parked' || (lease.state === 'blocked' && parkedKeys.has(lease.key))
-      if (!isStalled || stalled.size >= sizeMax) return Math.max(lease.from, first)
-      parkedKeys.add(lease.key)
-      if (lease.state === 'blocked') for (const offset of lease.offsets) stalled.add(offset)
-      else for (let offset = lease.from; offset < lease.to; offset++) stalled.add(offset)
-    }
-    return leases.cursor
-  }
-
   sample({ consumers, kafka }: Readers, nowMs: number, periodMs: number): void {
     let groupHold: Hold | undefined = kafka && { offset: kafka.offset, holder: `Kafka group ${kafka.group}` }
     // A Kafka group can commit an offset after the end. It then resets its position, so it has finished nothing.
@@ -95,7 +74,7 @@ export class QueueProgress {
     this.#ungrouped = new Map()
     for (const consumer of consumers) {
       const { id, groupName } = consumer
-      const offset = this.firstAwaited(id, stalled)
+      const offset = firstAwaited(this.#leader, id, stalled)
       if (groupName !== undefined) {
         if (offset < (groupHold?.offset ?? Infinity))
           groupHold = { offset, holder: `group ${groupName}`, consumer }
@@ -118,4 +97,28 @@ export class QueueProgress {
     sharedOffset = Math.min(sharedOffset, groupHold.offset)
     this.dueBefore = Math.min(dueBefore, this.#groups.sample(sharedOffset, nowMs, periodMs))
   }
+}
+
+/** Returns a consumer's first unfinished offset that no dead letter blocks, and adds the earlier ones to `stalled`. */
+export function firstAwaited(
+  leader: PartitionLeader,
+  consumerId: number,
+  stalled = new Set<number>(),
+): number {
+  const first = leader.projection.firstUnfinished(consumerId)
+  const leases = leader.proposedLeases(consumerId)
+  if (leases.counts.parked === 0) return first
+  const sizeMax = stalled.size + STALLED_MAX
+  const parkedKeys = new Set<number | undefined>()
+  // A blocked list can begin before a proposed log start.
+  for (const lease of leases.startingAt(0)) {
+    // After a seek, a job that is being cancelled can have a lease there.
+    if (lease.from >= leases.cursor) break
+    const isStalled = lease.state === 'parked' || (lease.state === 'blocked' && parkedKeys.has(lease.key))
+    if (!isStalled || stalled.size >= sizeMax) return Math.max(lease.from, first)
+    parkedKeys.add(lease.key)
+    if (lease.state === 'blocked') for (const offset of lease.offsets) stalled.add(offset)
+    else for (let offset = lease.from; offset < lease.to; offset++) stalled.add(offset)
+  }
+  return leases.cursor
 }

@@ -11,6 +11,8 @@ export interface RetentionParts {
   /** Must include all replicas of topics with retention limits. */
   readonly replicas: () => Iterable<PartitionReplica>
   readonly settingsOf: (topic: string) => TopicSettings
+  /** Returns those of a topic's limits that `InheritedRetention` enforces. */
+  readonly inheritedLimitsOf: (topic: string) => TopicSettings
   /** Brings this broker's metadata up to date. @throws BrokerError */
   readonly refresh: () => Promise<void>
   /**
@@ -24,8 +26,8 @@ export interface RetentionParts {
 }
 
 /**
- * The leader chooses the new log start offset and commits it through Raft, so that every replica deletes the same
- * messages.
+ * Enforces the topics' own limits. The leader chooses the new log start offset and commits it through Raft, so that
+ * every replica deletes the same messages.
  */
 export class Retention {
   readonly #parts: RetentionParts
@@ -45,11 +47,29 @@ export class Retention {
     for (const replica of [...this.#parts.replicas()]) {
       if (task.isDue()) await task.yield()
       if (signal.aborted) return
-      const settings = this.#parts.settingsOf(replica.info.topic)
-      const marks = this.#markEnd(replica, settings)
-      if (replica.isLeading && hasRetention(settings)) await this.#trim(replica, settings, marks, refresh)
+      this.#markEnd(replica)
+      if (!replica.isLeading) continue
+      const settings = this.#ownSettingsOf(replica)
+      if (hasRetention(settings)) await this.#trim(replica, settings, refresh)
     }
     if (!signal.aborted) await this.#tidy()
+  }
+
+  /**
+   * Returns the log start offset that some of the topic's limits require.
+   * @param knownStart an earlier result for the same limits, before which no batch is scanned again
+   */
+  startUnder(replica: PartitionReplica, settings: TopicSettings, knownStart = 0): Promise<number> {
+    const { startOf, clock } = this.#parts
+    const bounds = this.#markEnd(replica).bounds(clock.monotonic(), ageMsOf(settings))
+    const arrivals = { ...bounds, olderBefore: Math.max(bounds.olderBefore, knownStart) }
+    return startOf(replica.info.groupId, { ...limitsOf(settings, clock), arrivals })
+  }
+
+  #ownSettingsOf({ info: { topic } }: PartitionReplica): TopicSettings {
+    const inherited = this.#parts.inheritedLimitsOf(topic)
+    const settings = Object.entries(this.#parts.settingsOf(topic))
+    return Object.fromEntries(settings.filter(([key]) => !(key in inherited)))
   }
 
   async #tidy(): Promise<void> {
@@ -65,20 +85,17 @@ export class Retention {
   async #trim(
     replica: PartitionReplica,
     settings: TopicSettings,
-    marks: ArrivalMarks,
     refresh: () => Promise<void>,
   ): Promise<void> {
-    const { startOf, clock, logger } = this.#parts
+    const { logger } = this.#parts
     try {
       const leader = replica.leader()
-      const arrivals = marks.bounds(clock.monotonic(), ageMsOf(settings))
-      const limits = { ...limitsOf(settings, clock), arrivals }
-      const start = Math.min(await startOf(replica.info.groupId, limits), replica.stableOffset)
+      const start = Math.min(await this.startUnder(replica, settings), replica.stableOffset)
       const before = replica.logStart
       if (start <= before) return
       // A restarted broker can lead a partition before it has replayed the change that raised a limit.
       await refresh()
-      if (!isDeepStrictEqual(this.#parts.settingsOf(replica.info.topic), settings)) return
+      if (!isDeepStrictEqual(this.#ownSettingsOf(replica), settings)) return
       await leader.trim(start)
       logger.info(
         { partition: replica.info.name, from: before, to: start },
@@ -95,7 +112,8 @@ export class Retention {
    * Records the partition's current end offset with the monotonic time, so that retention can tell the age of messages
    * without trusting their timestamps. Followers do so too, because they may become the leader.
    */
-  #markEnd(replica: PartitionReplica, settings: TopicSettings): ArrivalMarks {
+  #markEnd(replica: PartitionReplica): ArrivalMarks {
+    const settings = this.#parts.settingsOf(replica.info.topic)
     const { restoreCount } = replica
     let known = this.#marks.get(replica)
     // A snapshot may have put newer messages at the marked offsets.

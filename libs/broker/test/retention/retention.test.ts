@@ -10,6 +10,7 @@ import { prepareSnapshot } from '../copying/prepared-snapshot.js'
 let one: SingleReplica
 let clock: ManualClock
 let settings: TopicSettings
+let inherited: TopicSettings
 let asked: RetentionLimits[]
 let tidied: number
 
@@ -17,6 +18,7 @@ beforeEach(async () => {
   one = await SingleReplica.start()
   clock = new ManualClock()
   settings = {}
+  inherited = {}
   asked = []
   tidied = 0
   await one.replica.leader().appends.produce(batchOf(['a', 'b', 'c']))
@@ -27,6 +29,7 @@ function retention(startOf: () => Promise<number>, refresh = () => Promise.resol
   return new Retention({
     replicas: () => [one.replica],
     settingsOf: () => settings,
+    inheritedLimitsOf: () => inherited,
     refresh,
     startOf: (_groupId, limits) => {
       asked.push(limits)
@@ -55,6 +58,20 @@ test('the log start offset follows the retention limits, and never decreases', a
   expect(asked[0]).toMatchObject({ oldestTimestamp: clock.now() - 1000, now: clock.now(), messages: 2 })
   await retention(() => Promise.resolve(0)).enforce(signal)
   expect(one.replica.logStart).toBe(1)
+})
+
+test("inherited limits are not enforced as the topic's own", async () => {
+  inherited = { retentionMs: 1000 }
+  settings = { ...inherited, retentionMessages: 2 }
+  await retention(() => Promise.resolve(1)).enforce(signal)
+  expect(asked).toEqual([{ messages: 2, arrivals: expect.anything() }])
+})
+
+test('a limit deletes nothing if the current metadata shows that it is inherited', async () => {
+  settings = { retentionMessages: 1 }
+  const raiseLevel = () => Promise.resolve(void (inherited = settings))
+  await retention(() => Promise.resolve(2), raiseLevel).enforce(signal)
+  expect([asked.length, one.replica.logStart]).toEqual([1, 0])
 })
 
 test('a failed query deletes nothing, and space is still reclaimed', async () => {

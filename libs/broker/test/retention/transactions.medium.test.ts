@@ -175,6 +175,7 @@ test('retention stops at an open transaction, and a restore starts after the ran
   await new Retention({
     ...parts(),
     settingsOf: () => ({ retentionMs: 1 }),
+    inheritedLimitsOf: () => ({}),
     startOf: () => Promise.resolve(4),
     tidy: () => Promise.resolve({ dropped: 0 }),
   }).enforce(signal)

@@ -9,10 +9,11 @@ type Description = Readonly<Record<string, unknown>> & {
   /** Absent if the topic was created below feature level 11. */
   readonly purpose?: string | null
   readonly unset_settings?: readonly string[]
+  readonly default_limits_keep_jobs?: true
 }
 
 const PURPOSE = 'bullmq'
-/** The limits that delete unfinished messages. */
+/** The limits that delete unread messages. */
 const LIMIT_FIELDS = ['retention_ms', 'retention_bytes', 'retention_messages']
 const NO_LIMITS = { retentionMs: null, retentionBytes: null, retentionMessages: null }
 
@@ -76,9 +77,9 @@ export class ManagedTopic {
     return LIMIT_FIELDS.filter((field) => this.#description?.[field] !== undefined && this.#isUnset(field))
   }
 
-  /** Whether the backend has created the topic, and a default limit can delete what it stores there. */
-  get isUnsafe(): boolean {
-    return this.isRecorded && this.defaultLimits.length > 0
+  /** Whether the topic's default limits keep the jobs of its worker groups, as they do from feature level 12. */
+  get keepsJobs(): boolean {
+    return this.#description?.default_limits_keep_jobs === true
   }
 
   async inspect(): Promise<void> {

@@ -153,11 +153,17 @@ export class QueueSetup {
     return JSON.stringify([this.#identities, this.#lacksGroup, hasJob, hasWorker])
   }
 
+  /** Returns whether a default limit can delete what is stored in a topic. Only the queue's group protects its jobs. */
+  #isExposed(topic: ManagedTopic): boolean {
+    const isProtected = topic === this.#main && topic.keepsJobs && this.#group !== 'missing'
+    return topic.defaultLimits.length > 0 && !isProtected
+  }
+
   #hazardOf(topic: ManagedTopic, what: string, when: string): SluiceError | undefined {
-    if (!topic.isUnsafe) return undefined
+    if (!topic.isRecorded || !this.#isExposed(topic)) return undefined
     const { defaultLimits } = topic
     const names = [this.#main, this.#sides.notes]
-      .filter(({ isUnsafe }) => isUnsafe)
+      .filter((one) => one.isRecorded && this.#isExposed(one))
       .map(({ name }) => `topic ${name}`)
     const text = `Queue ${this.#main.name} accepts no ${what}, because the cluster's default ${defaultLimits.join(' and ')} could delete them ${when}. ${this.#advice} Or set or remove that limit in ${names.join(' and ')}.`
     return new SluiceError('FORBIDDEN', text, { retriable: false, outcome: 'no' })
@@ -244,7 +250,7 @@ export class QueueSetup {
         `Queue ${this.#main.name} lacks its settings in ${names.join(', ')}, so its data can be kept for too long or too briefly. ${this.#advice}`,
       )
     const limited = [this.#main, this.#sides.notes]
-      .filter((topic) => topic.defaultLimits.length > 0 && !topic.isUnsafe)
+      .filter((topic) => !topic.isRecorded && this.#isExposed(topic))
       .map(({ name }) => name)
     if (limited.length > 0)
       this.#warnOnce(

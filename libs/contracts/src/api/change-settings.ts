@@ -32,7 +32,7 @@ const body = {
   ),
   default_retention: optional(
     object(retentionFields),
-    'The retention settings of topics that are created from now on, except compacted topics, dead-letter topics, and topics that are created with a retention field.',
+    'The retention settings of topics that are created from now on, except compacted topics, dead-letter topics, and topics that are created with a retention field. From feature level 12, they delete no job that a worker group has not finished, and no failed job.',
   ),
   default_retry: optional(
     object(retryDefaultFields),

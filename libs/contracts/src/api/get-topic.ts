@@ -27,6 +27,12 @@ export const getTopic = defineOperation({
       Type.String(),
       'The settings that were never set, which `if_missing` can change. One that has a value took it from `default_retention`.',
     ),
+    default_limits_keep_jobs: Type.Optional(
+      Type.Literal(true, {
+        description:
+          'Present if the topic has limits from `default_retention`, and a worker group whose unfinished and failed jobs they keep.',
+      }),
+    ),
     // Only 0.10.0 reads this. Remove it in the release after 0.11.0.
     feature_level: Positive('The feature level of the cluster, for a client that may not read its settings.'),
     replicas: List(

@@ -166,9 +166,20 @@ const brokerStats = object({
   /** Present once a write to the log has waited for five seconds. */
   diskStalledMs: optional(figure),
   attempts: optional(array(attemptStats)),
-  /** The oldest message that `retention_acked_ms` cannot delete, with a phrase such as `group billing`. */
+  /**
+   * The oldest message that `retention_acked_ms` cannot delete, with a phrase such as `group billing`. With
+   * `exceedsDefault`, it is kept beyond a limit that the topic has copied from the cluster.
+   */
   deletionHolds: optional(
-    array(object({ groupId: number, offset: figure, holder: string, job: optional(holdingJob) })),
+    array(
+      object({
+        groupId: number,
+        offset: figure,
+        holder: string,
+        job: optional(holdingJob),
+        exceedsDefault: optional(boolean),
+      }),
+    ),
   ),
   /** The number of dead consumers with unread messages in a closing partition, and one of them. */
   shrinkBlocks: optional(array(object({ groupId: number, count: number, consumerId: number }))),

@@ -1,10 +1,13 @@
-import { hasDeadLetterName, isInternalTopic, type TopicSettingsChange } from '@sluice/domain'
+import { hadFeature, hasDeadLetterName, isInternalTopic, type TopicSettingsChange } from '@sluice/domain'
 import type { ClusterSettings, RetentionSettings } from './entities.js'
 import { RETENTION_FIELDS } from './topic-settings.js'
 
 interface Cluster {
   readonly settings: ClusterSettings
-  readonly consumers: { sendDeadLettersTo(topic: string): boolean }
+  readonly consumers: {
+    sendDeadLettersTo(topic: string): boolean
+    letterOwnersOf(topic: string): ReadonlySet<number>
+  }
 }
 
 /**
@@ -20,5 +23,9 @@ export function inheritedRetention(
   if (Object.keys(defaultRetention).length === 0) return {}
   if (own.retentionByKey === true || RETENTION_FIELDS.some((field) => own[field] !== undefined)) return {}
   if (isInternalTopic(topic) || hasDeadLetterName(topic)) return {}
-  return cluster.consumers.sendDeadLettersTo(topic) ? {} : defaultRetention
+  // A dead letter that is in flight can still create the topic that its group has just left.
+  const hasLetters = hadFeature(cluster.settings.featureLevel, 'inheritedLimits')
+    ? cluster.consumers.letterOwnersOf(topic).size > 0
+    : cluster.consumers.sendDeadLettersTo(topic)
+  return hasLetters ? {} : defaultRetention
 }

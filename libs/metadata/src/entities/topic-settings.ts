@@ -57,7 +57,7 @@ export function withoutNulls<Value>(settings: Readonly<Record<string, Value | nu
   )
 }
 
-/** Returns true if the topic has a limit on age, size or count, which deletes unfinished messages too. */
+/** Returns true if the topic has a limit on age, size or count, which deletes unread messages too. */
 export function hasRetention(settings: TopicSettings): boolean {
   return RETENTION_FIELDS.some((field) => field !== 'retentionAckedMs' && settings[field] !== undefined)
 }

@@ -311,7 +311,10 @@ function statusChanged(
 function keepDeadLetters(tables: ClusterTables, change: ChangedConsumer): Change {
   const { leases } = change.after
   const topic = leases && tables.topics.get(leases.deadLetterTopic)
-  const topics = topic?.hasDefaultRetention === true ? [withoutDefaultRetention(topic)] : []
+  const hasDefaults =
+    topic?.hasDefaultRetention === true ||
+    (topic?.defaultRetentionKeys !== undefined && hadFeature(tables.settings.featureLevel, 'inheritedLimits'))
+  const topics = hasDefaults ? [withoutDefaultRetention(topic)] : []
   for (const changed of topics) tables.topics.set(changed.name, changed)
   return merged([{ topics }, retentionRulesOf(tables).consumerChanged(tables, change)])
 }

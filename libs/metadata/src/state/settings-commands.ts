@@ -1,6 +1,7 @@
 import { hadFeature } from '@sluice/domain'
 import { FIRST_FEATURES, supports } from '../entities/feature-level.js'
 import { withoutNulls } from '../entities/topic-settings.js'
+import { removeLetterDefaults } from './stored/letter-defaults.js'
 import { upgradeRetentions } from './stored/retention-upgrade.js'
 import { merged, type MetadataOutcome, rejected } from './outcome.js'
 import type { ClusterTables } from './tables.js'
@@ -39,9 +40,12 @@ export function raiseLevel(
     : renewTicketBases(tables, `raise ${command.at}`)
   const upgradesRetentions =
     hadFeature(command.level, 'longestRetention') && !hadFeature(featureLevel, 'longestRetention')
+  const removesLetterDefaults =
+    hadFeature(command.level, 'inheritedLimits') && !hadFeature(featureLevel, 'inheritedLimits')
   const changes = merged([
     { topics, auditEvents: [raised] },
     upgradesRetentions ? upgradeRetentions(tables) : {},
+    removesLetterDefaults ? removeLetterDefaults(tables) : {},
   ])
   return { result: { featureLevel: command.level }, changes }
 }

@@ -72,6 +72,15 @@ const flushed =
 const deep = async (site: Site, group = {}): Promise<Data> =>
   filled(site, await queue(site, {}, group), site.size * 4, (index) => job(site, index))
 
+/** A backlog that exceeds a default limit. */
+const inheriting: Fixture = async (site) => {
+  await site.http.send('changeSettings', { default_retention: { retention_ms: 1000 } })
+  const data = await queue(site).finally(() =>
+    site.http.send('changeSettings', { default_retention: { retention_ms: null } }),
+  )
+  return filled(site, data, site.size * 4, (index) => job(site, index))
+}
+
 const grown: Fixture = async (site) => {
   const data = await queue(site)
   await site.http.send('alterTopic', { topic: data.topic, partitions: 8 })
@@ -195,6 +204,10 @@ export const BACKGROUND_CASES: readonly StallCase[] = [
     flushed((site) => deep(site)),
     (site, data) => retain(site, data, { retention_ms: 1000 }),
   ),
+  task('inherited retention', ['inherited retention'], flushed(inheriting), async (site, data) => {
+    await site.http.send('seek', { ...data.member, to: 'latest' })
+    await until(async () => (await offsetSum(site, data.topic, 'start')) > 0)
+  }),
   task('retention of finished messages', ['retention of finished messages'], completed, (site, data) =>
     retain(site, data, { retention_acked_ms: 1000 }),
   ),

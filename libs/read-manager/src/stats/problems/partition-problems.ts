@@ -56,7 +56,7 @@ export function heldMessages(snapshot: Snapshot): readonly MessagePosition[] {
     .map(({ groupId, offset }) => [groupId, offset])
 }
 
-/** Reports the oldest message of each work queue whose deletion is held back. */
+/** Reports the oldest message of each queue whose deletion is held back, and at once if it exceeds a default limit. */
 export function heldDeletions(
   snapshot: Snapshot,
   state: MetadataState,
@@ -68,15 +68,19 @@ export function heldDeletions(
     .map((hold) => ({ ...hold, ageMs: at - (timeOf([hold.groupId, hold.offset]) ?? at) }))
     .sort((a, b) => b.ageMs - a.ageMs)
   const byTopic = new Map<string, Problem>()
-  for (const { groupId, offset, holder, ageMs, job } of holds) {
+  for (const { groupId, offset, holder, ageMs, job, exceedsDefault = false } of holds) {
     const { info, led } = partitions.get(groupId) ?? {}
     if (info === undefined || led === undefined || byTopic.has(info.topic)) continue
     const periodMs = state.topic(info.topic)?.settings.retentionAckedMs ?? Infinity
-    if (ageMs < HELD_AGE_MS && !(job !== undefined && holdsMuch(job, { ageMs, periodMs }))) continue
+    const isMuch = job !== undefined && holdsMuch(job, { ageMs, periodMs })
+    if (!exceedsDefault && ageMs < HELD_AGE_MS && !isMuch) continue
     const age = durationText(ageMs)
     const id =
       job &&
       formatJobId({ kind: 'stored', partition: info.number, offset, timestamp: job.timestamp }, info.topic)
+    const reason = exceedsDefault
+      ? " The cluster's default retention keeps unfinished and failed jobs. To delete them too, give the topic its own limit."
+      : ''
     byTopic.set(info.topic, {
       kind: 'deletion_held',
       severity: 'warning',
@@ -84,7 +88,7 @@ export function heldDeletions(
       detail:
         job !== undefined
           ? `Job ${id} is ${age} old and unfinished, which retains ${counted(job.finishedCount, 'finished message', 'finished messages')}, about ${numberText(Math.ceil(job.estimatedBytes / 2 ** 20))} MiB. Let it finish, or cancel it. If more urgent jobs keep overtaking it, add workers, or move the jobs of low priority to a topic of their own.`
-          : `Message ${info.name}/${offset} is ${age} old and unfinished, which retains ${counted(led.end - offset, 'message', 'messages')}. Finish it, redrive or discard its dead letter, or delete a consumer that is no longer used.`,
+          : `Message ${info.name}/${offset} is ${age} old and unfinished, which retains ${counted(led.end - offset, 'message', 'messages')}. Finish it, redrive or discard its dead letter, or delete a consumer that is no longer used.${reason}`,
       topic: info.topic,
     })
   }

@@ -1,5 +1,6 @@
 // The limits that a topic copies from the cluster's default keep unfinished and failed jobs.
 import { expect, test } from '@jest/globals'
+import type { Job } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { cluster, sluice, useClusterPerTest } from '../fixture.js'
@@ -21,11 +22,12 @@ async function start(limits: object = AGE, options?: Parameters<typeof startClus
 
 const join = (settings: object = {}) => joinGroup(sluice, 'orders', { lease_ms: HOUR, ...settings })
 
-/** Stores each message in a batch of its own, and returns the job ids. */
-async function publish(keys = VALUES): Promise<string[]> {
-  const ids: string[] = []
-  for (const [i, key] of keys.entries()) ids.push((await sluice.publish('orders', VALUES[i], { key })).id)
-  return ids
+/** Stores each message in a batch of its own, and returns the jobs. */
+async function publish(keys = VALUES): Promise<Job[]> {
+  const jobs: Job[] = []
+  for (const [i, key] of keys.entries())
+    jobs.push(sluice.job(await sluice.publish('orders', VALUES[i], { key })))
+  return jobs
 }
 
 /** Returns the values that are left once retention has had time to delete. */
@@ -86,11 +88,11 @@ test('an active job, one that backs off, and a delayed one stay', async () => {
 test('a job that more urgent ones have overtaken stays until it is cancelled', async () => {
   await start()
   const member = await join()
-  const { id } = await sluice.publish('orders', 'a')
+  const job = sluice.job(await sluice.publish('orders', 'a'))
   await sluice.publish('orders', 'b', { priority: 5 })
   await member.settle('ack', await member.take(1))
   expect(await stored()).toBe('ab')
-  await sluice.job({ topic: 'orders', id }).cancel()
+  await job.cancel()
   expect(await stored()).toBe('')
 })
 
@@ -127,10 +129,10 @@ test('a replaced group keeps the jobs that a narrower filter has left behind', a
 test('a failed job can be retried, although the finished jobs around it are deleted', async () => {
   await start()
   const member = await join({ max_deliveries: 1 })
-  const ids = await publish()
+  const jobs = await publish()
   await failSecond(member)
   expect([await stored(), await stored('orders.dead'), await holders()]).toEqual(['b', 'b', []])
-  await sluice.job({ topic: 'orders', id: ids[1]! }).retry()
+  await jobs[1]!.retry()
   expect(await stored()).toBe('b')
   expect(await member.drain()).toEqual([['b']])
   expect(await stored()).toBe('')
@@ -139,10 +141,10 @@ test('a failed job can be retried, although the finished jobs around it are dele
 test('the message of a failed job is deleted after its discard', async () => {
   await start()
   const member = await join({ max_deliveries: 1 })
-  const ids = await publish()
+  const jobs = await publish()
   await failSecond(member)
   expect(await stored()).toBe('b')
-  await sluice.job({ topic: 'orders', id: ids[1]! }).discard()
+  await jobs[1]!.discard()
   expect(await stored()).toBe('')
 })
 

@@ -86,6 +86,7 @@ export class LeaderProjection {
   /** The unapplied batches that may be leased, in offset order. */
   #batches: ProposedBatch[] = []
   #reopenListeners: readonly ReopenListener[] = []
+  #lowestReopened = Infinity
   // The entries in flight, in log order. Applied entries are removed from the front.
   #pending: {
     readonly index: number
@@ -295,6 +296,11 @@ export class LeaderProjection {
     return this.#consumer(consumerId)?.unread(this.#logStart).from ?? this.#logStart
   }
 
+  /** The lowest offset of any redrive or seek in this term, or `Infinity`. */
+  get lowestReopened(): number {
+    return this.#lowestReopened
+  }
+
   /** The listener is called when a redrive or a seek is proposed, which can make finished messages unfinished. */
   onReopen(listener: ReopenListener): void {
     this.#reopenListeners = [...this.#reopenListeners, listener]
@@ -375,9 +381,11 @@ export class LeaderProjection {
       consumer.table?.takeOutcomeChanges()
       if (operation.kind === 'acknowledge' && operation.discardsCompleted === true)
         consumer.table?.takeDiscardedResults()
-      if (operation.kind === 'redrive' || (operation.kind === 'set' && !operation.forwardOnly))
+      if (operation.kind === 'redrive' || (operation.kind === 'set' && !operation.forwardOnly)) {
+        this.#lowestReopened = Math.min(this.#lowestReopened, operation.offset)
         for (const listener of this.#reopenListeners)
           listener(operation.consumerId, operation.offset, operation.kind)
+      }
     }
     this.#pending.push({
       index,

@@ -45,7 +45,8 @@ export class QueueProgress {
   constructor(leader: PartitionLeader, groups: FinishMarks, isGroup: (consumerId: number) => boolean) {
     this.#leader = leader
     this.#groups = groups
-    // Samples alone would miss a message that is reopened and finished again between two of them.
+    // Samples alone would miss a message that is reopened and finished again before the first, or between two of them.
+    groups.rewind(leader.projection.lowestReopened)
     leader.projection.onReopen((consumerId, offset) => {
       this.dueBefore = Math.min(this.dueBefore, offset)
       const marks = isGroup(consumerId) ? this.#groups : this.#ungrouped.get(consumerId)

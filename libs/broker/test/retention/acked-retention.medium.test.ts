@@ -176,6 +176,19 @@ test('a message is kept for the longer of the two periods, which a new leader co
   expect(starts).toEqual([4, 4, 6])
 })
 
+test("a job that is retried and finished before a new leader's first round gets a new period", async () => {
+  const mail = await finish(register('mail'))
+  await round()
+  clock.advance(PERIOD_MS)
+  await jobs.flushed()
+  await jobs.close()
+  await jobs.open()
+  retention = open()
+  await jobs.replica.leader().updateConsumer({ kind: 'redrive', consumerId: mail, offset: 3 })
+  await finish(mail, 3, 4)
+  expect([await round(), await round(PERIOD_MS)]).toEqual([3, COUNT])
+})
+
 test('leased, nacked and parked messages are kept', async () => {
   const mail = await finish(register('mail'), 0, 1)
   await finish(register('audit'))

@@ -116,6 +116,8 @@ export const FEATURE_LEVELS = {
   missedTickCounts: 12,
   /** In a topic with several groups, a request must ask for all of them to cancel or move their delayed message. */
   sharedDelays: 12,
+  /** The limits that a topic has copied from the cluster keep unfinished and failed jobs, and no dead-letter topic has any. */
+  inheritedLimits: 12,
 }
 
 type Feature = keyof typeof FEATURE_LEVELS

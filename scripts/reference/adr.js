@@ -11,7 +11,7 @@ const SUBJECTS = {
   'Publishing and deduplication': [10, 12, 17, 38],
   'Consumers and workers': [3, 23, 25, 28, 37, 54, 64, 65, 73, 86],
   'Jobs and delayed messages': [29, 36, 52, 55, 72, 77, 82, 83, 84, 88],
-  'Dead letters': [21, 24, 33, 56, 78, 80, 81],
+  'Dead letters': [21, 24, 33, 56, 78, 80, 81, 89],
   'Outbox and inbox': [30, 68],
   Kafka: [31, 42, 43, 58, 59, 61, 63, 76, 87],
   Storage: [8, 19, 35, 40],

@@ -27,6 +27,6 @@ test('every kind of output escapes control characters', () => {
 
 test('JSON output keeps its value', () => {
   expect(JSON.parse(printed((terminal) => terminal.plain(JSON.stringify([TEXT], null, 2))))).toEqual([TEXT])
-  const message = { text: TEXT, headers: {}, headerList: [] } as unknown as Message
+  const message = { text: TEXT, headers: {}, headerList: [], jobOptions: {} } as unknown as Message
   expect(JSON.parse(jsonFormat(true)(message) as string)).toEqual({ value: TEXT })
 })

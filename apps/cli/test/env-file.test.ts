@@ -1,4 +1,4 @@
-import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
@@ -62,6 +62,11 @@ describe('a settings file', () => {
     ['"SLUICE_ADMIN_KEY": "%",', OWN_LINE],
     ['\u00a0SLUICE_ADMIN_KEY=%', OWN_LINE],
     ['SLUICE_PORT=1 SLUICE_ADMIN_KEY=%', OWN_LINE],
+    ['Environment="SLUICE_ADMIN_KEY=%"', OWN_LINE],
+    ['PORT=3000 # webSLUICE_ADMIN_KEY=%', OWN_LINE],
+    ['# The end.SLUICE_ADMIN_KEY=%', OWN_LINE],
+    ['SLUICE_ADMIN_KEY=#%', 'would be empty'],
+    ['SLUICE_ADMIN_KEY=%\nSLUICE_ADMIN_KEY=', 'would be empty'],
     ['SLUICE_ADMIN KEY=%', 'has no spaces'],
     ['SLUICE_ADMINKEY=%', 'SLUICE_ADMINKEY is not a setting; did you mean SLUICE_ADMIN_KEY?'],
     ['SLUCE_ADMIN_KEY=%', 'did you mean SLUICE_ADMIN_KEY?'],
@@ -129,18 +134,46 @@ describe('a settings file', () => {
     })
   })
 
-  test.each(['LOAD_BALANCER_TLS_CERT=arn:aws:acm:x', 'SLUICE_JWT_SECRET=', 'MY_SLUICE_PORT=1'])(
-    'of a project may have the line %s',
-    (line) => {
-      writeFileSync(path, `${line}\n`)
-      expect(loadEnvFile(path, {}, true).failure).toBeUndefined()
-    },
-  )
+  test.each([
+    `U2FsdGVkX1${'8/a+'.repeat(13)}Zz\nq83v7w==`,
+    '$ANSIBLE_VAULT;1.1;AES256\n6231336539',
+    '-----BEGIN AGE ENCRYPTED FILE-----\nYWdl\n-----END AGE ENCRYPTED FILE-----',
+    `SLUICE_ADMIN_KEY=\n${SECRET}`,
+    `setenv SLUICE_ADMIN_KEY ${SECRET}`,
+    `{"port": 1, "SLUICE_ADMIN_KEY": "${SECRET}"}`,
+  ])('starts no service with the text %j', (text) => {
+    writeFileSync(path, text)
+    const { failureToStart, failure = failureToStart } = loadEnvFile(path, {}, true)
+    expect(failure).toMatch(/, line \d/)
+  })
+
+  test('that is a broken link starts no service', () => {
+    symlinkSync(`${path}.missing`, path)
+    expect(loadEnvFile(path, {}, true).failureToStart).toContain('a link to a missing file')
+  })
+
+  test('in UTF-16 is rejected if UTF-8 was appended to it', () => {
+    const parts = [Buffer.from('\ufeffAPP=1', 'utf16le'), Buffer.from(`SLUICE_ADMIN_KEY=${SECRET}\n`)]
+    expect(load(Buffer.concat(parts)).failure).toContain('mixes two encodings')
+  })
+
+  test.each([
+    'LOAD_BALANCER_TLS_CERT=arn:aws:acm:x',
+    'SLUICE_JWT_SECRET=',
+    'MY_SLUICE_PORT=1',
+    '# MY_SLUICE_PORT=1',
+    'SLUICE_ADMIN_KEY= # fill in',
+    'SLUICE_ADMIN_KEY=""',
+  ])('of a project may have the line %s', (line) => {
+    writeFileSync(path, `${line}\n`)
+    expect(loadEnvFile(path, {}, true).failure).toBeUndefined()
+  })
 
   test("may have an application's own names, and values of several lines", () => {
     const own = ['SLUICE_TOPIC', 'SLUICE_TTL', 'SLUICE_HOME', 'SLUICE_TEST_CA_FILE', 'SLUICE_URL_2']
     const text = `${own.map((name) => `${name}=1\n`).join('')}NOTE="one\ntwo"\nOTHER: 1\nSLUICE_PORT=2 # or SLUICE_HOST=a\n`
     expect(load(text)).toEqual({
+      failureToStart: expect.stringContaining('line 8 is not NAME=value'),
       env: { ...Object.fromEntries(own.map((name) => [name, '1'])), NOTE: 'one\ntwo', SLUICE_PORT: '2' },
       notices: [
         `${path}, line 8 is ignored: write a setting as NAME=value`,
@@ -194,7 +227,10 @@ describe('a settings file', () => {
       'DATABASE_URL=mysql://shop\nBROKER_PORT=1883\nNAME=Jos\xe9\nnot a setting\nSLUICE_PORT=8090\nBROKER_PORTS=1\n'
     writeFileSync(path, Buffer.from(text, 'latin1'))
     const env = {}
-    expect(loadEnvFile(path, env, true)).toEqual({ notices: [] })
+    expect(loadEnvFile(path, env, true)).toEqual({
+      notices: [],
+      failureToStart: expect.stringContaining('line 4'),
+    })
     expect(env).toEqual({ SLUICE_PORT: '8090' })
   })
 

@@ -47,7 +47,7 @@ const SECRET_LENGTHS_MIN = [
 const PEM_PUBLIC_KEY = /-----BEGIN (?:RSA )?PUBLIC KEY-----[^-]*-----END (?:RSA )?PUBLIC KEY-----/g
 /** Text in one of these formats was meant to be read by others, so it is not a secret. */
 const PUBLIC_FORMATS = [
-  ['HTML or XML', /<([\w:.-]+)[\s>].*<\/\1>/is],
+  ['HTML or XML', /<([\w:.-]+)[\s>].*<\/\1>|^<(?:\?xml|!doctype|html)\b/is],
   ['a URL', /^[a-z]+:\/\/\S+$/i],
   ['an SSH key', /\b(?:ssh|ecdsa)-\S+ AAAA|BEGIN SSH2/],
 ] as const

@@ -117,6 +117,8 @@ test.each([
   ['HTML or XML', 'HTTP/1.1 302 Found\n\n<a href="/login?next=%2Fsecret">Found</a>.'],
   ['HTML or XML', '<?xml version="1.0"?><Error><Code>AccessDenied</Code></Error>'],
   ['HTML or XML', '<md:EntityDescriptor><ds:X509Data>MIIC</ds:X509Data></md:EntityDescriptor>'],
+  ['HTML or XML', '<?xml version="1.0"?><error code="404"/>'],
+  ['HTML or XML', '<!DOCTYPE html><p>The requested page was not found'],
   ['a URL', 'https://idp.example.com/.well-known/jwks.json\n'],
   ['an SSH key', `ssh-ed25519 ${SSH_KEY} me@laptop\n`],
   ['an SSH key', `ecdsa-sha2-nistp256 ${SSH_KEY}`],

@@ -19,9 +19,11 @@ export interface EnvFile {
 
 const ASSIGNMENT = /^[ \t]*(?:export )?([\w.-]+)[ \t]*=[ \t]*(.?)/
 /** Captures a line's first word, after a shell's or YAML's prefix, and then the words up to a `=` or `:`. */
-const LEADING_NAME = /^\W*(?:(?:export|setx?|env)\b\W*)?(([\w.-]+)[\w .-]*)/i
+const LEADING_NAME = /^\W*(?:(?:export|setx?|env|environment)\b\W*)?(([\w.-]+)[\w .-]*)/i
 /** What follows a setting's name is a key, and not the rest of a longer name such as SLUICE_KEYCLOAK_CLIENT_SECRET. */
 const JOINED_KEY = /^(?![A-Z]+(?:_[A-Z\d]+)*$)[^_].{15}/
+/** Matches an assignment unless only empty quotes or a comment follow its `=`. */
+const HAS_VALUE = /^[^=]*=(?![ \t]*(?:""|''|``)?(?:[ \t]*$|[ \t]+#|#[ \t]))/
 const TYPOGRAPHIC_QUOTES = /^[“”„‘’‚«»]|[“”‘’«»]$/
 
 /**
@@ -30,19 +32,24 @@ const TYPOGRAPHIC_QUOTES = /^[“”„‘’‚«»]|[“”‘’«»]$/
  * @throws EnvFileError if a setting would be ignored or altered
  */
 export function readEnvFile(path: string, names: SettingNames, isWanted: (name: string) => boolean): EnvFile {
-  const lines = legacyHookDecode(read(path))
-    .split(/\r\n?|\n/)
-    .map(forNodesParser)
+  const bytes = read(path)
+  const text = legacyHookDecode(bytes)
+  // UTF-8 that was appended to a UTF-16 file decodes as other characters.
+  if ([...names.known].some((name) => bytes.includes(name) && !text.includes(name)))
+    throw new EnvFileError(`${path} mixes two encodings. Save it as UTF-8.`)
+  const lines = text.split(/\r\n?|\n/).map(forNodesParser)
   const parsed = new Map(Object.entries(parseEnv(lines.join('\n')) as Record<string, string>))
   const multiline = [...parsed.values()].filter((value) => value.includes('\n')).join('\n')
-  const ignoredLines: number[] = []
-  for (const [index, line] of lines.entries()) {
-    if (/^\s*(#|$)/.test(line)) continue
-    const mistake = line.includes('\0')
+  const codeMistake = (line: string): string | undefined =>
+    line.includes('\0')
       ? binaryMistake(line, names)
       : (lineMistake(line, names, parsed) ?? valueMistake(line, parsed, isWanted))
+  const ignoredLines: number[] = []
+  for (const [index, line] of lines.entries()) {
+    const isComment = /^\s*(#|$)/.test(line)
+    const mistake = commentMistake(line, names) ?? (isComment ? undefined : codeMistake(line))
     if (mistake !== undefined) throw new EnvFileError(`${path}, line ${index + 1}: ${mistake}`)
-    if (!ASSIGNMENT.test(line) && !multiline.includes(line.replace(/["'`]\s*(#.*)?$/, '')))
+    if (!isComment && !ASSIGNMENT.test(line) && !multiline.includes(line.replace(/["'`]\s*(#.*)?$/, '')))
       ignoredLines.push(index + 1)
   }
   const variables = new Map([...parsed].filter(([name]) => /^[\w.-]+$/.test(name) && isWanted(name)))
@@ -72,6 +79,14 @@ function binaryMistake(line: string, { known }: SettingNames): string | undefine
     : undefined
 }
 
+/** Appending to a file without a final line break can join a setting to the last word of a comment. */
+function commentMistake(line: string, { known }: SettingNames): string | undefined {
+  if (!line.includes('#')) return undefined
+  const comment = line.slice(line.indexOf('#'))
+  const joined = [...known].find((name) => new RegExp(`[^\\s#_"'\`(]${name}=`).test(comment))
+  return joined && `write ${joined}=value, on a line of its own`
+}
+
 function lineMistake(line: string, names: SettingNames, parsed: EnvFile['variables']): string | undefined {
   const { known } = names
   const [, words = '', word = ''] = LEADING_NAME.exec(line) ?? []
@@ -90,6 +105,8 @@ function lineMistake(line: string, names: SettingNames, parsed: EnvFile['variabl
       (name !== word && (code.includes(` ${name}=`) || code.includes(`${name}=`, code.indexOf('=')))),
   )
   if (misplaced !== undefined) return `write ${misplaced}=value, on a line of its own`
+  if (known.has(word) && isAssigned && parsed.get(word) === '' && HAS_VALUE.test(line))
+    return `${word} would be empty. Quote a value that starts with #, and remove any later line that clears it.`
   if (isAssigned && parsed.get(word) === '') return undefined
   // The further words may be a value, so only a name is quoted.
   const isSplit = !isAssigned && nameMistake(words.trim(), names) !== undefined

@@ -1,4 +1,4 @@
-import { statSync } from 'node:fs'
+import { lstatSync, statSync } from 'node:fs'
 import { messageOf, readEnvFile, type SettingNames } from '@sluice/foundation'
 import { checkSettingNames, COMMON_NAME, SETTING_PREFIX, settingNames } from '@sluice/service'
 
@@ -21,7 +21,13 @@ export function loadEnvFile(path: string, env: NodeJS.ProcessEnv, isShared = fal
   try {
     checkSettingNames(env)
     const stats = statSync(path, { throwIfNoEntry: false })
-    if (stats === undefined) return { notices: [] }
+    if (stats === undefined)
+      return lstatSync(path, { throwIfNoEntry: false }) === undefined
+        ? { notices: [] }
+        : {
+            notices: [],
+            failureToStart: `${path} is a link to a missing file. Restore it, or remove the link.`,
+          }
     // It may be a Python virtual environment, or a directory that a container engine created for a missing bind mount.
     if (stats.isDirectory()) return { notices: [`${path} is a directory, so no settings were read from it`] }
     return addSettings(path, env, isShared)
@@ -55,9 +61,12 @@ function addSettings(path: string, env: NodeJS.ProcessEnv, isShared: boolean): E
     const mistake = unknownSetting(name, all)
     if (mistake !== undefined) notices.push(`${path}: ${mistake}`)
   }
-  return isBinary
-    ? { notices, failureToStart: `${path} is not text. Decrypt it, or save it as UTF-8.` }
-    : { notices }
+  if (isBinary) return { notices, failureToStart: `${path} is not text. Decrypt it, or save it as UTF-8.` }
+  // Any line that is not understood may hide a key, so a service needs the whole file.
+  const [unread] = ignoredLines
+  if (unread === undefined) return { notices }
+  const failureToStart = `${path}, line ${unread} is not NAME=value or a comment, so it may hide a setting. Correct the line, or decrypt the file.`
+  return { notices, failureToStart }
 }
 
 /** Describes a name that looks like a setting, but is none. */

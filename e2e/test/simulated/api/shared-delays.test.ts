@@ -45,6 +45,18 @@ async function countsOf(...groups: string[]): Promise<unknown[]> {
 describe('at the current level', () => {
   useCluster(CLUSTER)
 
+  test("a subscriber without a group does not keep a cancelled job's dedup key", async () => {
+    await mail().create()
+    const watcher = sluice.subscribe(topic)
+    const first = watcher.next()
+    await delay(1000)
+    const once = { dedupKey: 'ada' }
+    await sluice.job(await sluice.publish(topic, 'old', { ...LATER, ...once }), { group: 'mail' }).cancel()
+    expect((await sluice.publish(topic, 'new', { delayMs: 1000, ...once })).duplicate).toBeUndefined()
+    expect((await first).value).toMatchObject({ text: 'new' })
+    await watcher.return()
+  })
+
   test.each<[string, (job: Job, options: MoveOptions) => Promise<unknown>]>([
     ['cancel()', (job, options) => job.cancel(options)],
     ['cancelJobs() of a key', (_job, options) => mail().cancelJobs({ key: 'ada', ...options })],

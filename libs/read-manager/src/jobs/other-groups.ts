@@ -53,7 +53,10 @@ export async function otherGroupsField(
   return names.length === 0 ? {} : { other_groups: names.sort() }
 }
 
-/** Returns the topic's consumers, apart from the owners, their pending successors and the replaced groups. */
+/**
+ * Returns the topic's consumers, apart from the owners, their pending successors and the replaced groups. It also omits
+ * ephemeral ones, because watching a topic must not keep a cancelled message, or its dedup key.
+ */
 export function otherReaders(state: MetadataState, owners: readonly JobOwner[]): readonly Reader[] {
   const { topic } = owners[0]!.consumer
   const ownIds = new Set<number>(owners.map(({ consumer }) => consumer.id))
@@ -61,7 +64,10 @@ export function otherReaders(state: MetadataState, owners: readonly JobOwner[]):
     const consumer = state.consumer(id)!
     const { groupName: group, leases, predecessors = [] } = consumer
     const isPending = group === undefined && predecessors.some((one) => ownIds.has(one.id))
-    return ownIds.has(id) || isPending || state.successorOf(topic, id) !== undefined
+    return ownIds.has(id) ||
+      isPending ||
+      consumer.isEphemeral === true ||
+      state.successorOf(topic, id) !== undefined
       ? []
       : { group, filter: leases?.filter, lineage: leases && lineageOf(consumer) }
   })

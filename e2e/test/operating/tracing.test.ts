@@ -69,7 +69,10 @@ test('a message is traced from its produce request to its commit, and its delive
 
   const named = (name: string) => collector.spans.find((span) => span.name === name)
   await until(
-    () => ['commit', 'deliver', 'POST /consumer/consume'].every((name) => named(name) !== undefined),
+    () =>
+      ['POST /producer/produce', 'publish', 'commit', 'deliver', 'POST /consumer/consume'].every(
+        (name) => named(name) !== undefined,
+      ),
     20_000,
     () => `these came: ${JSON.stringify(collector.spans)}`,
   )

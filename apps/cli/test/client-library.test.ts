@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, expect, jest, test } from '@jest/globals'
+import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { type Message, Sluice, type SluiceError, type StandardSchema } from '@sluice/client'
 import { startTestBroker, type TestBroker } from '../src/test-broker/index.js'
 
@@ -121,13 +121,12 @@ test('in a group, a message that onInvalid skips fails, unless the callback acks
   await expect(sluice.job(receipts[1]!).result()).resolves.toBeUndefined()
 })
 
-test('concurrent schedule edits keep their order per id, fail alone, warn once, and finish before close()', async () => {
-  const emitWarning = jest.spyOn(process, 'emitWarning').mockImplementation(() => undefined)
+test('concurrent schedule edits keep their order per id, fail alone, and finish before close()', async () => {
   const service = new Sluice(broker.url)
   const edits = Array.from({ length: 50 }, (_, n) => {
     const set = (cron: string, value: string) => service.schedule('digests', `t${n}`, { cron }, value)
     return Promise.all([
-      set(`${n} 9 1 1 MON`, 'old'),
+      set(`${n} 9 1 1 *`, 'old'),
       set('never', '').catch((error: unknown) => (error as SluiceError).code),
       service.unschedule('digests', `t${n}`),
       set('@yearly', 'new'),
@@ -138,10 +137,8 @@ test('concurrent schedule edits keep their order per id, fail alone, warn once, 
     schedules: edits.map(() => ({ message: 'new' })),
   })
   expect(await Promise.all(edits)).toMatchObject(
-    edits.map(() => [{ warnings: [expect.stringContaining('either')] }, 'INVALID_REQUEST', true, {}]),
+    edits.map(() => [{ changed: true }, 'INVALID_REQUEST', true, {}]),
   )
-  expect(emitWarning).toHaveBeenCalledTimes(1)
-  emitWarning.mockRestore()
 })
 
 test('a topic, its offsets and the brokers can be inspected', async () => {

@@ -48,9 +48,11 @@ test("Node's status has each field of the API, under its name in camel case", ()
   const keyOf = (name: string): string =>
     name === 'job_id' ? 'id' : name.replaceAll(/_(.)/g, (_, letter: string) => letter.toUpperCase())
   const values = new Map(Object.entries(status))
-  // `data` is converted to an object with methods.
+  // `data` is converted to an object with methods, and a field with an exact text is parsed from that.
+  const expectedOf = (name: string): unknown =>
+    `${name}_text` in JOB ? Number(JOB[`${name}_text`]) : JOB[name]
   const names = API_FIELDS.filter((name) =>
-    name === 'data' ? values.has(name) : values.get(keyOf(name)) === JOB[name],
+    name === 'data' ? values.has(name) : values.get(keyOf(name)) === expectedOf(name),
   )
   expect(differencesOf(names, [])).toEqual(NONE)
   expect(values.size).toBe(names.length)

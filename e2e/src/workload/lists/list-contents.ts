@@ -28,6 +28,8 @@ export interface ListContents {
 }
 
 const QUEUE = { group: 'queued', ack: 'each' }
+/** Other cases add groups and delayed jobs to the same topic. */
+const ALL_GROUPS = { for_all_groups: true }
 const KIB = 1024
 const MIB = 1024 * KIB
 
@@ -69,6 +71,7 @@ function filterLists(
     | 'discardJobs'
     | 'promoteJobs',
 ): Readonly<Record<string, ListContents>> {
+  const changesDelayed = operation === 'cancelJobs' || operation === 'promoteJobs'
   const of = (filterOf: (values: readonly string[]) => object): ListContents => {
     const content = (valueOf: (n: number) => string): Content => ({
       error: operation === 'alterGroup' ? 'GROUP_NOT_FOUND' : undefined,
@@ -78,7 +81,10 @@ function filterLists(
         if (operation === 'createQueue')
           return { body: { topic: (await target.producer()).topic, group: randomUUID(), filter } }
         if (operation !== 'registerConsumer')
-          return { params: { topic: await target.jobs() }, body: { filter, dry_run: true } }
+          return {
+            params: { topic: await target.jobs() },
+            body: { filter, dry_run: true, ...(changesDelayed && ALL_GROUPS) },
+          }
         return { body: { topic: (await target.producer()).topic, ack: 'each', filter } }
       },
     })
@@ -98,7 +104,12 @@ function stateContents(states: readonly string[]): ListContents {
   const of = (stateCount: number): Content => ({
     build: async (target, count) => ({
       params: { topic: await target.jobs() },
-      body: { all: true, dry_run: true, states: times(count, (n) => states[n % stateCount]) },
+      body: {
+        all: true,
+        dry_run: true,
+        states: times(count, (n) => states[n % stateCount]),
+        ...(states.includes('delayed') && ALL_GROUPS),
+      },
     }),
   })
   return {

@@ -157,7 +157,8 @@ export class DeadLetterLog {
     const erased = this.#erased.with(offsets)
     const logStart = Math.min(erased.firstKept(this.from), this.to)
     const later = offsets.filter((offset) => offset > logStart)
-    if (later.length < offsets.length) await this.trim(logStart)
+    // The metadata forgets the erased offsets before this start, even those of other calls, so they must be trimmed first.
+    if (logStart > this.from) await this.trim(logStart)
     if (later.length > 0) await this.#erase(later, logStart)
     this.#erased = erased
   }

@@ -31,7 +31,7 @@ export default async () => {
       'environment, and the environment overrides the file. An empty variable counts as unset. Sizes are in bytes and times ' +
       'in milliseconds. In a project that has installed the package, only names that begin with `SLUICE_` are read from the file.',
     "A near miss of a setting's name is an error. So are a line of the file that names a setting but is not `NAME=value`, " +
-      'typographic quotes around a value, and a quote that is not closed. Save the file as UTF-8, or as UTF-16 with a byte-order mark. `sluice start` and `sluice run` reject an encrypted file.',
+      'typographic quotes around a value, and a quote that is not closed. Save the file as UTF-8, or as UTF-16 with a byte-order mark. `sluice start` and `sluice run` reject an encrypted file, a broken link, and a malformed line of 32 or more characters. The CLI rejects an unresolved value, such as `${NAME}`.',
     ...productionSection(example),
     ...sections.flatMap(section),
   ]

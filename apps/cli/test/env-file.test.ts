@@ -65,6 +65,10 @@ describe('a settings file', () => {
     ['Environment="SLUICE_ADMIN_KEY=%"', OWN_LINE],
     ['PORT=3000 # webSLUICE_ADMIN_KEY=%', OWN_LINE],
     ['# The end.SLUICE_ADMIN_KEY=%', OWN_LINE],
+    ['###< symfony/mailer ###SLUICE_ADMIN_KEY=%', OWN_LINE],
+    ['##########SLUICE_ADMIN_KEY=%', OWN_LINE],
+    ['# MAIL_FROM="a@b.c"SLUICE_ADMIN_KEY=%', OWN_LINE],
+    ['# my settingsexport SLUICE_ADMIN_KEY=%', OWN_LINE],
     ['SLUICE_ADMIN_KEY=#%', 'would be empty'],
     ['SLUICE_ADMIN_KEY=%\nSLUICE_ADMIN_KEY=', 'would be empty'],
     ['SLUICE_ADMIN KEY=%', 'has no spaces'],
@@ -136,7 +140,7 @@ describe('a settings file', () => {
 
   test.each([
     `U2FsdGVkX1${'8/a+'.repeat(13)}Zz\nq83v7w==`,
-    '$ANSIBLE_VAULT;1.1;AES256\n6231336539',
+    `$ANSIBLE_VAULT;1.1;AES256\n${'62313365'.repeat(10)}`,
     '-----BEGIN AGE ENCRYPTED FILE-----\nYWdl\n-----END AGE ENCRYPTED FILE-----',
     `SLUICE_ADMIN_KEY=\n${SECRET}`,
     `setenv SLUICE_ADMIN_KEY ${SECRET}`,
@@ -145,6 +149,31 @@ describe('a settings file', () => {
     writeFileSync(path, text)
     const { failureToStart, failure = failureToStart } = loadEnvFile(path, {}, true)
     expect(failure).toMatch(/, line \d/)
+  })
+
+  test.each([
+    `# SLUICE_ADMIN_KEY=${SECRET}`,
+    '# For example, SLUICE_ADMIN_KEY=changeme',
+    '# PowerShell: $env:SLUICE_URL="http://127.0.0.1:8080"',
+    'RAILS_ENV: development\nHTTP_PROXY\nset -a\n[settings]',
+    `TEXT="Hello\n${SECRET}\\n${SECRET}\nbye"`,
+    `JSON="{\n  \\"first\\": \\"${SECRET}\\"\n}"\nJSON=1`,
+  ])('starts a service despite the text %j', (text) => {
+    writeFileSync(path, text)
+    expect(loadEnvFile(path, {}, true)).toEqual({ notices: [] })
+  })
+
+  test.each([
+    `"encrypted:${SECRET}"`,
+    '${PRODUCTION_SLUICE_ADMIN_KEY_SECRET}',
+    'op://vault/sluice/admin-key',
+  ])('supplies no key from the placeholder %s, unless another tool has resolved it', (value) => {
+    const text = `SLUICE_ADMIN_KEY=${value}\n`
+    expect(load(text)).toEqual({ env: {}, notices: [], failure: expect.stringContaining('does not resolve') })
+    expect(load(text, { SLUICE_ADMIN_KEY: SECRET })).toEqual({
+      env: { SLUICE_ADMIN_KEY: SECRET },
+      notices: [],
+    })
   })
 
   test('that is a broken link starts no service', () => {
@@ -173,7 +202,6 @@ describe('a settings file', () => {
     const own = ['SLUICE_TOPIC', 'SLUICE_TTL', 'SLUICE_HOME', 'SLUICE_TEST_CA_FILE', 'SLUICE_URL_2']
     const text = `${own.map((name) => `${name}=1\n`).join('')}NOTE="one\ntwo"\nOTHER: 1\nSLUICE_PORT=2 # or SLUICE_HOST=a\n`
     expect(load(text)).toEqual({
-      failureToStart: expect.stringContaining('line 8 is not NAME=value'),
       env: { ...Object.fromEntries(own.map((name) => [name, '1'])), NOTE: 'one\ntwo', SLUICE_PORT: '2' },
       notices: [
         `${path}, line 8 is ignored: write a setting as NAME=value`,
@@ -227,10 +255,7 @@ describe('a settings file', () => {
       'DATABASE_URL=mysql://shop\nBROKER_PORT=1883\nNAME=Jos\xe9\nnot a setting\nSLUICE_PORT=8090\nBROKER_PORTS=1\n'
     writeFileSync(path, Buffer.from(text, 'latin1'))
     const env = {}
-    expect(loadEnvFile(path, env, true)).toEqual({
-      notices: [],
-      failureToStart: expect.stringContaining('line 4'),
-    })
+    expect(loadEnvFile(path, env, true)).toEqual({ notices: [] })
     expect(env).toEqual({ SLUICE_PORT: '8090' })
   })
 

@@ -13,6 +13,8 @@ export interface EnvFile {
   readonly variables: ReadonlyMap<string, string>
   /** The numbers of the malformed lines that do not name a setting. */
   readonly ignoredLines: readonly number[]
+  /** The first of those lines that could hide a setting, because it is as long as a key, or mentions Sluice. */
+  readonly opaqueLine: number | undefined
   /** True for a file that may hide settings, such as an encrypted one. */
   readonly isBinary: boolean
 }
@@ -24,6 +26,9 @@ const LEADING_NAME = /^\W*(?:(?:export|setx?|env|environment)\b\W*)?(([\w.-]+)[\
 const JOINED_KEY = /^(?![A-Z]+(?:_[A-Z\d]+)*$)[^_].{15}/
 /** Matches an assignment unless only empty quotes or a comment follow its `=`. */
 const HAS_VALUE = /^[^=]*=(?![ \t]*(?:""|''|``)?(?:[ \t]*$|[ \t]+#|#[ \t]))/
+const KEY_LENGTH_MIN = 32
+const MAY_HIDE_SETTING = new RegExp(`.{${KEY_LENGTH_MIN}}|sluice`, 'is')
+const ACCESS_SETTING = /_(?:ACCESS$|ADMIN_KEY|CLUSTER_SECRET|JWT)/
 const TYPOGRAPHIC_QUOTES = /^[“”„‘’‚«»]|[“”‘’«»]$/
 
 /**
@@ -39,7 +44,7 @@ export function readEnvFile(path: string, names: SettingNames, isWanted: (name: 
     throw new EnvFileError(`${path} mixes two encodings. Save it as UTF-8.`)
   const lines = text.split(/\r\n?|\n/).map(forNodesParser)
   const parsed = new Map(Object.entries(parseEnv(lines.join('\n')) as Record<string, string>))
-  const multiline = [...parsed.values()].filter((value) => value.includes('\n')).join('\n')
+  const continued = continuationsOf(lines)
   const codeMistake = (line: string): string | undefined =>
     line.includes('\0')
       ? binaryMistake(line, names)
@@ -49,11 +54,24 @@ export function readEnvFile(path: string, names: SettingNames, isWanted: (name: 
     const isComment = /^\s*(#|$)/.test(line)
     const mistake = commentMistake(line, names) ?? (isComment ? undefined : codeMistake(line))
     if (mistake !== undefined) throw new EnvFileError(`${path}, line ${index + 1}: ${mistake}`)
-    if (!isComment && !ASSIGNMENT.test(line) && !multiline.includes(line.replace(/["'`]\s*(#.*)?$/, '')))
-      ignoredLines.push(index + 1)
+    if (!isComment && !ASSIGNMENT.test(line) && !continued.has(index)) ignoredLines.push(index + 1)
   }
   const variables = new Map([...parsed].filter(([name]) => /^[\w.-]+$/.test(name) && isWanted(name)))
-  return { variables, ignoredLines, isBinary: lines.some((line) => line.includes('\0')) }
+  const opaqueLine = ignoredLines.find((number) => MAY_HIDE_SETTING.test(lines[number - 1]!))
+  return { variables, ignoredLines, opaqueLine, isBinary: lines.some((line) => line.includes('\0')) }
+}
+
+/** Returns the indexes of the lines that continue a quoted value, up to its closing quote. */
+function continuationsOf(lines: readonly string[]): ReadonlySet<number> {
+  const continued = new Set<number>()
+  for (const [index, line] of lines.entries()) {
+    const [start = '', , quote = ''] = ASSIGNMENT.exec(line) ?? []
+    const closes = (text: string): boolean => text.replaceAll(`\\${quote}`, '').includes(quote)
+    if (continued.has(index) || !/["'`]/.test(quote) || closes(line.slice(start.length))) continue
+    const end = lines.findIndex((later, at) => at > index && closes(later))
+    for (let at = index + 1; at <= end; at++) continued.add(at)
+  }
+  return continued
 }
 
 function read(path: string): Buffer {
@@ -79,12 +97,13 @@ function binaryMistake(line: string, { known }: SettingNames): string | undefine
     : undefined
 }
 
-/** Appending to a file without a final line break can join a setting to the last word of a comment. */
+/** Appending to a file without a final line break can join a setting to a comment, which would leave the cluster open. */
 function commentMistake(line: string, { known }: SettingNames): string | undefined {
-  if (!line.includes('#')) return undefined
-  const comment = line.slice(line.indexOf('#'))
-  const joined = [...known].find((name) => new RegExp(`[^\\s#_"'\`(]${name}=`).test(comment))
-  return joined && `write ${joined}=value, on a line of its own`
+  const [, before = '', name = '', value = ''] = /#(.*?)(?<!_)(SLUICE_\w+)=(\S+)\s*$/.exec(line) ?? []
+  const isCommentedOut = /^#?\s*(?:export\s+)?$/.test(before)
+  const isExample = /\s$/.test(before) && value.length < KEY_LENGTH_MIN
+  if (!known.has(name) || !ACCESS_SETTING.test(name) || isCommentedOut || isExample) return undefined
+  return `write ${name}=value, on a line of its own`
 }
 
 function lineMistake(line: string, names: SettingNames, parsed: EnvFile['variables']): string | undefined {

@@ -2,6 +2,9 @@ import { lstatSync, statSync } from 'node:fs'
 import { messageOf, readEnvFile, type SettingNames } from '@sluice/foundation'
 import { checkSettingNames, COMMON_NAME, SETTING_PREFIX, settingNames } from '@sluice/service'
 
+/** The placeholders of dotenvx, sops and 1Password, and a variable. Taken literally, one would be a key that others know. */
+const UNRESOLVED = /^(?:encrypted:|ENC\[|op:\/\/)|\$\{\w/
+
 export interface EnvFileReport {
   /** Warnings about lines that have no effect on Sluice. */
   readonly notices: readonly string[]
@@ -46,11 +49,16 @@ function addSettings(path: string, env: NodeJS.ProcessEnv, isShared: boolean): E
     renamed: new Map([...(all.renamed ?? [])].filter(([name]) => isRead(name))),
     alwaysOn: new Set([...(all.alwaysOn ?? [])].filter(isRead)),
   }
-  const { variables, ignoredLines, isBinary } = readEnvFile(
+  const { variables, ignoredLines, opaqueLine, isBinary } = readEnvFile(
     path,
     names,
     (name) => isRead(name) || isUnread(name),
   )
+  for (const [name, value] of variables)
+    if (names.known.has(name) && env[name] === undefined && UNRESOLVED.test(value))
+      throw new Error(
+        `${path}: the value of ${name} is encrypted or refers to another value, which Sluice does not resolve. Write the value itself, or set it in the environment.`,
+      )
   const notices = isShared
     ? []
     : ignoredLines.map((line) => `${path}, line ${line} is ignored: write a setting as NAME=value`)
@@ -62,10 +70,8 @@ function addSettings(path: string, env: NodeJS.ProcessEnv, isShared: boolean): E
     if (mistake !== undefined) notices.push(`${path}: ${mistake}`)
   }
   if (isBinary) return { notices, failureToStart: `${path} is not text. Decrypt it, or save it as UTF-8.` }
-  // Any line that is not understood may hide a key, so a service needs the whole file.
-  const [unread] = ignoredLines
-  if (unread === undefined) return { notices }
-  const failureToStart = `${path}, line ${unread} is not NAME=value or a comment, so it may hide a setting. Correct the line, or decrypt the file.`
+  if (opaqueLine === undefined) return { notices }
+  const failureToStart = `${path}, line ${opaqueLine} is not NAME=value or a comment, so it may hide a setting. Correct the line, decrypt the file, or start Sluice in another folder.`
   return { notices, failureToStart }
 }
 

@@ -18,5 +18,8 @@ export function checkAmbiguities(
   const ambiguities = ambiguitiesOf(recurrence)
   const messages = ambiguities.map(({ message }) => message)
   if (ambiguities.length === 0 || !hadFeature(featureLevel, 'unambiguousSchedules')) return messages
-  throw new BrokerError('INVALID_REQUEST', messages.join(' '), { field: ambiguities[0]!.field })
+  const advice = messages.length === 1 ? [] : ['Each of these suggestions changes one part, so combine them.']
+  throw new BrokerError('INVALID_REQUEST', [...messages, ...advice].join(' '), {
+    field: ambiguities[0]!.field,
+  })
 }

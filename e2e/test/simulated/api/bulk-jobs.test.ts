@@ -283,6 +283,7 @@ test('a request that is resent after a failover counts the jobs of its first att
 
 test.each([
   ['discard', 'retry', 'discarded'],
+  ['discard', 'discard', 'discarded'],
   ['retry', 'discard', 'retried'],
 ] as const)(
   'after a failover, a bulk %s does not count the jobs of a concurrent %s',

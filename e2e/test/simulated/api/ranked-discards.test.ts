@@ -236,6 +236,28 @@ test('a resent request reports the same jobs and discards no others, also after 
   expect([first['discarded'], (await earliest()).length]).toEqual([10, 18])
 })
 
+test.each(MIXES)(
+  'after a failover, two pages of the same jobs that %s count each job once',
+  async (_, endingOf) => {
+    await finish(28, endingOf)
+    const body = { states: ['completed', 'failed'], all: true, limit: 10, return_jobs: true }
+    const [{ next: winner }, { next: loser }] = [await send(body), await send(body)]
+    const sendPage = (after: unknown) => eventually(() => send({ ...body, after }), WAIT_MS)
+    const first = await sendPage(winner)
+
+    for (const broker of cluster.simulated.brokers) {
+      broker.pause()
+      await earliest()
+      broker.resume()
+      await delay(10_000)
+    }
+
+    expect(first['discarded']).toBe(10)
+    expect(await sendPage(loser)).toMatchObject({ discarded: 0, jobs: [] })
+    expect(await sendPage(winner)).toEqual(first)
+  },
+)
+
 test.each([['waits'], ['has completed again'], ['has been acknowledged without a result']])(
   'a page does not discard a job that was replayed since, and %s',
   async (state) => {

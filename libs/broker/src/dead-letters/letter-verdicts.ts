@@ -18,7 +18,7 @@ import { JobMessages } from '../delivery/reading/job-messages.js'
 import type { PartitionReader } from '../delivery/reading/partition-reader.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { checkRemovable, pagesAround } from '../replica/removable-outcomes.js'
-import { callField } from '../jobs/discard-calls.js'
+import { callField, isAnothersDiscard } from '../jobs/discard-calls.js'
 import { OutcomeReads } from '../jobs/outcome-reads.js'
 import { tallyRetry } from '../jobs/retry-tallies.js'
 
@@ -147,6 +147,10 @@ export class LetterVerdicts {
         check?.()
         if (reportsReplays === true && this.#awaitsReplay(letter, verdict)) return 'replayed'
         if (action === 'discard') return this.#discard(letter, verdict, propose)
+        if (action === 'check' && verdict.kind === 'discarded' && tallyId !== undefined) {
+          const job = { consumerId: this.#consumerId, offset: letter.offset }
+          if (isAnothersDiscard(this.#leader, job, tallyId)) return 'stale'
+        }
         return this.#resolve(action, letter, verdict, propose)
       })
       outcomes.set(letter, outcome)

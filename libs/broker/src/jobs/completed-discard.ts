@@ -7,7 +7,7 @@ import { confirmConsumer } from '../delivery/groups/consumer-state.js'
 import type { JobMessages } from '../delivery/reading/job-messages.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { checkRemovable, pagesAround } from '../replica/removable-outcomes.js'
-import { callField } from './discard-calls.js'
+import { callField, isAnothersDiscard } from './discard-calls.js'
 import { OutcomeReads } from './outcome-reads.js'
 import { isTallied, tallyRetry } from './retry-tallies.js'
 
@@ -50,9 +50,13 @@ export async function discardCompleted(
       message,
       (statusOf, _, outcome): CompletedDiscard['result'] => {
         if (tally !== undefined && isTallied(leader, tally.id, offset)) return 'done'
-        // A failover has lost the tally of an earlier attempt, so any recorded discard counts.
-        if (leader.proposedLeases(consumerId).hasMark(offset, 'discarded'))
-          return tally !== undefined && tally.at < leader.startedAt ? 'done' : 'unchanged'
+        if (leader.proposedLeases(consumerId).hasMark(offset, 'discarded')) {
+          // A failover has lost the tally of an earlier attempt, but that attempt's entries name the tally.
+          const hasLostTally = tally !== undefined && tally.at < leader.startedAt
+          return hasLostTally && !isAnothersDiscard(leader, { consumerId, offset }, tally.id)
+            ? 'done'
+            : 'unchanged'
+        }
         const status = statusOf(job)
         if (status.state === 'unknown') return 'unknown'
         // A seek that is not committed yet also counts as a removal.
@@ -67,7 +71,7 @@ export async function discardCompleted(
           consumerId,
           offset,
           hasOutcome,
-          ...callField(leader, job.callId),
+          ...callField(leader, job.callId ?? tally?.id),
         })
         // A failure is reported below.
         decided.catch(() => undefined)

@@ -265,7 +265,7 @@ const resolveFailuresRequest = json.object({
       callId,
     }),
   ),
-  /** Counts the changed jobs for RETRY_TALLY. */
+  /** Counts the changed jobs for RETRY_TALLY. With `check`, a job that another call is known to have discarded is `stale`. */
   tallyId: json.optional(json.natural),
 })
 export type ResolveFailuresRequest = json.Of<typeof resolveFailuresRequest>

@@ -106,7 +106,7 @@ async function describePage(
 
 /**
  * Returns how many jobs of a page have been changed by all attempts of its request. The leader counts them (its tally),
- * but a failover loses that count. A discard then counts the page's jobs that are recorded as discarded. A retry or
+ * but a failover loses that count. A discard then counts the page's recorded discards, except those that name another call. A retry or
  * promotion counts the page's jobs that are neither discarded nor skipped.
  * @param last the counts of the page's last step
  */
@@ -126,8 +126,8 @@ async function countPage(
   const tally = await run.parts.partitions.retryTally(raftGroupId, id, run.parts)
   const known = Math.max(last.changed, tally.count)
   if (tally.term === term || run.parts.clock.now() - at > FAILOVER_MS_MAX) return known
-  const discarded = await countDiscarded(run, raftGroupId, bounds)
-  return Math.max(known, isDiscard ? discarded : jobCount - last.skipped - discarded)
+  if (isDiscard) return Math.max(known, await countDiscarded(run, raftGroupId, bounds, id))
+  return Math.max(known, jobCount - last.skipped - (await countDiscarded(run, raftGroupId, bounds)))
 }
 
 function isTarget(change: BulkChange, job: JobReport): boolean {

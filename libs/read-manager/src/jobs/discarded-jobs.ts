@@ -13,17 +13,21 @@ export function boundsOf(jobs: readonly JobReport[]): readonly number[] {
   return bounds
 }
 
-/** Counts the jobs within the bounds whose discard one of the operation's groups has recorded. */
+/**
+ * Counts the jobs within the bounds whose discard one of the operation's groups has recorded.
+ * @param tallyId omits the jobs that are known to have been discarded under another id
+ */
 export async function countDiscarded(
   { parts, owners }: BulkRun,
   raftGroupId: GroupId,
   bounds: readonly number[],
+  tallyId?: number,
 ): Promise<number> {
   const offsets: number[] = []
   for (let i = 0; i < bounds.length; i += 2)
     for (let offset = bounds[i]!; offset < bounds[i + 1]!; offset++) offsets.push(offset)
   const discarded = await Promise.all(
-    owners.map(({ consumer }) => parts.failedJobs.discardedAmong(consumer, raftGroupId, offsets)),
+    owners.map(({ consumer }) => parts.failedJobs.discardedAmong(consumer, raftGroupId, offsets, tallyId)),
   )
   return new Set(discarded.flat()).size
 }

@@ -94,7 +94,7 @@ export class FailedJobs {
       const letters = failures.map(({ position: { offset }, attemptAt, call }) => ({
         offset,
         attemptAt,
-        callId: call?.id,
+        callId: action === 'discard' ? (call?.id ?? tallyId) : undefined,
       }))
       const request = { consumerId, action, letters, tallyId, reportsEndings: true }
       const calls = failures.map(({ call }) => call)
@@ -253,14 +253,18 @@ export class FailedJobs {
     return outcome === 'done'
   }
 
-  /** Returns the offsets of the jobs whose discard is recorded. */
+  /**
+   * Returns the offsets of the jobs whose discard is recorded.
+   * @param tallyId omits the jobs that are known to have been discarded under another id
+   */
   async discardedAmong(
     { id }: ConsumerInfo,
     raftGroupId: GroupId,
     offsets: readonly number[],
+    tallyId: number | undefined,
   ): Promise<readonly number[]> {
     const letters = offsets.map((offset) => ({ offset, attemptAt: 0 }))
-    const request = { consumerId: id, action: 'check', letters, reportsEndings: true } as const
+    const request = { consumerId: id, action: 'check', letters, tallyId, reportsEndings: true } as const
     const outcomes = await this.#parts.leaseClient.resolveFailures(raftGroupId, request, this.#parts)
     return offsets.filter((_, i) => outcomes[i] === 'discarded')
   }

@@ -9,8 +9,9 @@ interface SourceJson {
 
 const sourceJson = JSON as unknown as SourceJson
 
+/** The deepest nesting that `mayBeUnsafe` follows, because `JSON.parse` accepts more than the stack holds. */
+const DEPTH_MAX = 100
 /** 2^53 has 16 digits, so a number keeps every shorter integer. */
-const LONG_DIGITS = /\d{16}/
 const LONG_INTEGERS = /(?<![\d."])\d{16,}(?![\d."eE])/g
 const INTEGER = /^-?\d{16,}$/
 
@@ -19,8 +20,9 @@ const INTEGER = /^-?\d{16,}$/
  * @throws SyntaxError
  */
 export function parseExactJson(text: string): unknown {
-  // A reviver is several times slower, so it runs only if the text may have such an integer.
-  if (!LONG_DIGITS.test(text) || text.match(LONG_INTEGERS)?.some(isRounded) !== true) return JSON.parse(text)
+  const parsed: unknown = JSON.parse(text)
+  // Each step costs several times more than the one before: the walk, the search of the text, and the reviver.
+  if (!mayBeUnsafe(parsed, 0) || text.match(LONG_INTEGERS)?.some(isRounded) !== true) return parsed
   return sourceJson.parse(text, (_key, value, { source = '' }) =>
     INTEGER.test(source) && isRounded(source) ? BigInt(source) : value,
   )
@@ -36,6 +38,16 @@ export function stringifyExactJson(value: unknown): string | undefined {
       typeof item === 'bigint' ? sourceJson.rawJSON(String(item)) : item,
     )
   }
+}
+
+/** Returns false if a parsed value has no number beyond the safe integers. */
+function mayBeUnsafe(value: unknown, depth: number): boolean {
+  if (typeof value === 'number') return Math.abs(value) > Number.MAX_SAFE_INTEGER
+  if (typeof value !== 'object' || value === null) return false
+  if (depth === DEPTH_MAX) return true
+  if (Array.isArray(value)) return value.some((item) => mayBeUnsafe(item, depth + 1))
+  for (const key in value) if (mayBeUnsafe((value as Record<string, unknown>)[key], depth + 1)) return true
+  return false
 }
 
 function isRounded(digits: string): boolean {

@@ -24,6 +24,13 @@ test.each([
   expect(parseExactJson(text)).toEqual(JSON.parse(text))
 })
 
+test('deep nesting neither overflows the stack nor hides an integer', () => {
+  const nested = (depth: number, text: string) => `${'['.repeat(depth)}${text}${']'.repeat(depth)}`
+  expect(parseExactJson(nested(100_000, '1'))).toHaveLength(1)
+  const deep = nested(200, '9007199254740993')
+  expect(stringifyExactJson(parseExactJson(deep))).toBe(deep)
+})
+
 test('random integers keep their digits, and numbers stay numbers', () => {
   const random = new SeededRandom(1)
   for (let i = 0; i < 2000; i++) {

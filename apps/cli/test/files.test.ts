@@ -80,7 +80,7 @@ describe('the state file', () => {
     ['{', /cannot be read.*restore the file, or start a new cluster in another data directory/],
     ['[]', /is not an object/],
     [JSON.stringify({ ...state, version: 2 }), /machine is not valid/],
-    [JSON.stringify({ ...state, version: 3 }), /unknown version 3.*a newer version of Sluice/],
+    [JSON.stringify({ ...state, version: 4 }), /unknown version 4.*a newer version of Sluice/],
     [JSON.stringify({ ...state, clusterId: 'x' }), /clusterId/],
     [JSON.stringify({ ...state, port: '8080' }), /port is not a number/],
     [JSON.stringify({ ...state, processes: [{ name: 'x', kind: 'cat' }] }), /x has an unknown kind/],

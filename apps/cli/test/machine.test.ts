@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
-import { SeededRandom } from '@sluice/foundation'
+import { SeededRandom, systemClock } from '@sluice/foundation'
 import { adminKeyOf } from '../src/data-directory/admin-key.js'
 import type { ClusterState } from '../src/data-directory/cluster-file.js'
 import { dataPaths } from '../src/data-directory/data-paths.js'
@@ -29,6 +29,7 @@ const RECORD = {
   kafkaPort: 9092,
   database: 'sluice_broker_1',
   isDatabaseExternal: false,
+  tls: 'off' as const,
   hasServed: false,
 }
 
@@ -47,7 +48,7 @@ interface Attempt {
 async function prepare({ flags, env = {}, before }: Attempt): Promise<void> {
   const all = { address: '127.0.0.1', dataDir: directory, ...flags }
   await prepareMachine(
-    { settings: readSettings(env, all), baseEnv: env },
+    { settings: readSettings(env, all), baseEnv: env, clock: systemClock },
     readMachineRequest(env, all),
     before,
   )

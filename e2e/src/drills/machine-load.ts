@@ -1,5 +1,5 @@
 // Publishes numbered messages to the topics `http`, with Sluice's client, and `kafka`, with kcat, until standard input ends.
-// Arguments: the hosts of the cluster. Prints `<topic> acknowledged <number>` for each message.
+// Arguments: the hosts of the cluster, whose CA is in ca.pem. Prints `<topic> acknowledged <number>` for each message.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
@@ -22,8 +22,8 @@ async function* batches(): AsyncGenerator<number[]> {
 
 async function publishOverHttp(): Promise<void> {
   const sluice = new Sluice(
-    hosts.map((host) => `http://${host}:8080`),
-    { timeoutMs: 120_000 },
+    hosts.map((host) => `https://${host}:8080`),
+    { timeoutMs: 120_000, caFile: 'ca.pem' },
   )
   for await (const numbers of batches()) {
     await Promise.all(numbers.map((number) => sluice.publish('http', valueOf(number))))
@@ -35,7 +35,8 @@ async function publishOverHttp(): Promise<void> {
 /** KafkaJS would keep retrying on its connection to a machine that has disappeared. */
 async function publishOverKafka(): Promise<void> {
   const settings = [
-    'security.protocol=SASL_PLAINTEXT',
+    'security.protocol=SASL_SSL',
+    'ssl.ca.location=ca.pem',
     'sasl.mechanism=PLAIN',
     'sasl.username=app',
     `sasl.password=${process.env['SLUICE_KEY'] ?? ''}`,

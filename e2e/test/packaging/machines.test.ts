@@ -30,7 +30,7 @@ const startCommand = ({ address }: Host): string => documented('sluice start --a
 const untilFaultTolerant = (host: Host): Promise<string> => host.run(documented('sluice health'))
 const acknowledged = (topic: string): number => load.stdout.split(`${topic} acknowledged`).length - 1
 const kcat = ({ address }: Host): string =>
-  `kcat -b ${address} -X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN -X sasl.username=app -X sasl.password=${key}`
+  `kcat -b ${address} -X security.protocol=SASL_SSL -X ssl.ca.location=ca.pem -X sasl.mechanism=PLAIN -X sasl.username=app -X sasl.password=${key}`
 
 async function untilMoreAcknowledged(): Promise<void> {
   const before = TOPICS.map(acknowledged)
@@ -72,13 +72,14 @@ test('the first machine prints the join command, and keeps its secrets private',
   const { output } = await start(one, startCommand(one))
   expect(output.replace('<its address>', two.address)).toContain(startCommand(two))
   expect(output).toContain('does not tolerate the loss of a machine')
-  const files = '.sluice/{admin.key,cluster.secret,join-token}'
-  expect(await one.run(`stat -c %a ${files}`)).toBe('600\n600\n600\n')
+  const files = '.sluice/{admin.key,cluster.secret,join-token,ca.key,machine.pem}'
+  expect(await one.run(`stat -c %a ${files}`)).toBe('600\n'.repeat(5))
   const visible = output + (await one.run('ps axeww; cat .sluice/logs/*'))
   const secrets = (await one.run(`cat ${files}`)).trim().split('\n')
   expect(secrets.filter((secret) => visible.includes(secret))).toEqual([])
   for (const topic of TOPICS) await one.run(`sluice topic create ${topic} --partitions 1`)
   for (const host of [two, three]) copyToken(one, host)
+  writeFileSync(client.path('/home/user/ca.pem'), await one.run('cat .sluice/ca.pem'))
 })
 
 test('a join that cannot work changes nothing on either side', async () => {
@@ -106,11 +107,17 @@ test('two machines join at once, although one is killed while it joins', async (
   key = (await three.run(`${documented('sluice key create')}; cat app.key`)).trim()
 })
 
-test('every port rejects a client without credentials', async () => {
-  const urls = `http://127.77.0.{1,2,3}:{8080/topics,7101/brokers,7201/overview,7001/peers,7001/reach}`
+test('every port rejects a client without credentials, or without TLS', async () => {
+  const urls = `127.77.0.{1,2,3}:{8080/topics,7101/brokers,7201/overview,7001/peers,7001/reach}`
   const script = 'for (const url of process.argv.slice(1)) console.log((await fetch(url)).status)'
-  expect(await client.run(`node --input-type=module -e '${script}' ${urls}`)).toBe('401\n'.repeat(15))
-  await expect(client.run(`kcat -b ${two.address} -L -m 1`)).rejects.toThrow('Failed to acquire metadata')
+  const statuses = (scheme: string): Promise<string> =>
+    client.run(`NODE_EXTRA_CA_CERTS=ca.pem node --input-type=module -e '${script}' ${scheme}://${urls}`)
+  expect(await statuses('https')).toBe('401\n'.repeat(15))
+  expect(await statuses('http')).toBe('400\n'.repeat(15))
+  for (const protocol of ['SSL', 'SASL_PLAINTEXT'])
+    await expect(client.run(`${kcat(two).replace('SASL_SSL', protocol)} -L -m 1`)).rejects.toThrow(
+      'Failed to acquire metadata',
+    )
   expect(await client.run(`${kcat(two)} -L`)).toContain(`at ${three.address}:9092`)
 })
 
@@ -219,7 +226,7 @@ test("a machine with the systemd unit's command joins at the address of the remo
     expect(await one.spawn(`sluice ${command} --data-dir .`, options).ended).toMatchObject({ code, output })
 })
 
-test('a restored backup grows to three machines, with TLS', async () => {
+test("a restored backup grows to three machines, with the user's own certificates", async () => {
   await Promise.all([two, three, four].map(cutPower))
   cpSync(four.path('/home/user/cluster-backup'), one.path('/home/user/cluster-backup'), { recursive: true })
   const hosts = [one, two, three]

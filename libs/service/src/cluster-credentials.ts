@@ -9,12 +9,15 @@ import type { EnvReader } from './env-reader.js'
  */
 export interface Credentials extends RpcCredentials {
   readonly tls: Certificates | undefined
+  /** Set if HTTP routes require the cluster secret even from a caller with a certificate of the cluster. */
+  readonly needsSecret?: true
 }
 
 const SECRET_FILE = 'SLUICE_CLUSTER_SECRET_FILE'
 
 export function readCredentials(reader: EnvReader): Credentials {
-  return { secrets: readSecrets(reader), tls: readCertificates(reader) }
+  const needsSecret = reader.choice('SLUICE_TLS_REPLACES_SECRET', ['true', 'false'], 'true') === 'false'
+  return { secrets: readSecrets(reader), tls: readCertificates(reader), ...(needsSecret && { needsSecret }) }
 }
 
 function readSecrets(reader: EnvReader): ClusterSecrets {

@@ -3,6 +3,7 @@ import { BrokerError } from '@sluice/domain'
 import { secureRandomBytes } from '@sluice/foundation'
 import type { RpcCredentials } from '@sluice/rpc'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
+import type { Credentials } from './cluster-credentials.js'
 import { fetchDirectly, type HttpRequestInit } from './http-client.js'
 
 /** The authentication scheme in the `www-authenticate` and `authorization` headers. */
@@ -18,12 +19,12 @@ const NONCES_MAX = 10_000
  */
 export function requireProof(
   app: FastifyInstance,
-  credentials: RpcCredentials,
+  credentials: RpcCredentials & Pick<Credentials, 'needsSecret'>,
   admits: (request: FastifyRequest) => Promise<boolean> = () => Promise.resolve(false),
 ): void {
   if (!isProofRequired(credentials)) return
-  const { secrets, tls } = credentials
-  const takesCertificates = tls?.isMutual === true
+  const { secrets, tls, needsSecret } = credentials
+  const takesCertificates = tls?.isMutual === true && needsSecret !== true
   const nonces = new Set<string>()
   app.addHook('onRequest', (request, reply, done) => {
     const { method, url, headers, routeOptions } = request

@@ -7,6 +7,7 @@ import {
   type Credentials,
 } from '@sluice/service'
 import { dataPaths } from '../data-directory/data-paths.js'
+import { withRecordedTls } from '../machine/tls-env.js'
 import { isAnySet, readSettings, type SettingsFlags } from '../settings/settings.js'
 
 /**
@@ -17,12 +18,14 @@ export type BrokerFetch = (address: string, path: string, request: HttpRequestIn
 /**
  * @param env holds the cluster's credentials. It is read at the first request, so that an invalid setting fails only
  * the commands that need it.
- * @param flags selects the data directory, whose cluster secret is used if `env` has none
+ * @param flags selects the data directory, whose cluster secret and certificate are used if `env` has none
  */
-export function brokerFetch(env: NodeJS.ProcessEnv, flags: () => SettingsFlags = () => ({})): BrokerFetch {
+export function brokerFetch(env: NodeJS.ProcessEnv, flags?: () => SettingsFlags): BrokerFetch {
   let credentials: Credentials | undefined
   return async (address, path, request) => {
-    credentials ??= credentialsOf(withMachineSecret(env, flags()))
+    credentials ??= credentialsOf(
+      withMachineSecret(flags ? withRecordedTls(env, flags()) : env, flags?.() ?? {}),
+    )
     return fetchWithProof(`http://${address}${path}`, request, credentials)
   }
 }

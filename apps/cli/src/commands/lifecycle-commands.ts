@@ -40,6 +40,10 @@ export function addStartCommand(program: Command, context: CommandContext): void
       "copy of the file join-token from that machine's data directory (SLUICE_JOIN_TOKEN_FILE)",
     )
     .option(
+      '--tls <auto|accept|off>',
+      "whether a machine uses a certificate from the cluster's own CA (SLUICE_MACHINE_TLS; default: unchanged, or auto in a new cluster)",
+    )
+    .option(
       '--single',
       'run all services in one process next to PostgreSQL, by default with one broker (SLUICE_SINGLE)',
     )

@@ -4,6 +4,7 @@ import type { DataPaths } from '../data-directory/data-paths.js'
 import { restartCommand } from '../installation.js'
 import type { MachineRecord } from '../machine/machine-record.js'
 import { machineSummary } from '../machine/machine-summary.js'
+import { describeTls } from '../machine/tls-text.js'
 import { type ClusterSettings, isAnySet } from '../settings/settings.js'
 import { httpAddress, reachable } from '../supervisor/address.js'
 import type { Cluster } from '../supervisor/cluster.js'
@@ -51,6 +52,7 @@ export async function describeReady(
     ...(existsSync(paths.adminKey) ? [`key      ${paths.adminKey} (admin key)`] : []),
     `logs     ${paths.logs}`,
     `stop     Ctrl-C; the data is kept, and ${machine ? 'sluice start restarts this machine' : `${command} restarts the cluster`}`,
+    ...(machine ? describeTls(baseEnv, paths, address) : []),
     ...(machine ? ['', ...(await machineSummary(paths, machine.address, localAddress))] : []),
   ]
 }

@@ -11,6 +11,7 @@ import {
   newClusterId,
   type ProcessEntry,
   readClusterFile,
+  versionWith,
   writeClusterFile,
 } from '../data-directory/cluster-file.js'
 import {
@@ -103,6 +104,7 @@ export async function runCluster(
       `${before === undefined ? 'new' : 'existing'} ${machine === undefined ? 'cluster' : 'machine'} in ${paths.directory}`,
     )
     const stateFile = new StateFile(paths.clusterFile, terminal)
+    const stopRenewal = machine?.certificate?.keepRenewed(terminal)
     try {
       const baseEnv = withAdminKey(parts.baseEnv, paths, needsAdminKey(parts))
       // Credentials are read for each request, because certificates can be renewed while the machine runs.
@@ -112,6 +114,7 @@ export async function runCluster(
         serve({ ...parts, baseEnv, claims, stateFile, shape, removal }, paths, before, end, onStart)
       await (removal?.run(signal, run) ?? run(signal))
     } finally {
+      stopRenewal?.()
       stateFile.close()
     }
   } finally {
@@ -152,8 +155,12 @@ async function machineOf(
   before: ClusterState | undefined,
 ): Promise<PreparedMachine | undefined> {
   const { machine: request = readMachineRequest({}, {}) } = parts
-  if (request.address === undefined && before?.machine === undefined) return undefined
-  return (await import('../machine/prepare-machine.js')).prepareMachine(parts, request, before)
+  if (request.address !== undefined || before?.machine !== undefined)
+    return (await import('../machine/prepare-machine.js')).prepareMachine(parts, request, before)
+  if (request.tls === undefined && request.tlsNames.length === 0) return undefined
+  throw new StartRejectedError(
+    '--tls (SLUICE_MACHINE_TLS) and SLUICE_MACHINE_TLS_NAMES need --address. To encrypt a local cluster, set SLUICE_TLS_CERT_FILE and SLUICE_TLS_KEY_FILE',
+  )
 }
 
 /** @throws StartRejectedError if a local cluster cannot, or must not, listen on its public address */
@@ -354,7 +361,7 @@ function stateOf(
   if (machine !== undefined)
     return {
       ...state,
-      version: 2,
+      version: versionWith(machine.record),
       machine: { ...machine.record, hasServed: machine.record.hasServed || hasServed },
     }
   return namesAdminKey(baseEnv) ? { ...state, hasAdminKey: true } : state

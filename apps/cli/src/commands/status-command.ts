@@ -37,9 +37,10 @@ export function describeStatus(dataDirectory: string): {
     alive ? 'alive' : 'not running',
     entry.database === undefined ? '' : redactedUrl(entry.database),
   ])
+  const scheme = (state.machine?.tls ?? 'off') === 'off' ? 'http' : 'https'
   return {
     lines: [
-      `Cluster ${state.clusterId} in ${dataDirectory}, public address ${httpAddress(state.host, state.port)}`,
+      `Cluster ${state.clusterId} in ${dataDirectory}, public address ${httpAddress(state.host, state.port, scheme)}`,
       ...(bootstrap.length === 0 ? [] : [`Kafka bootstrap servers ${bootstrap.join(',')}`]),
       ...table([['process', 'pid', 'port', 'state', 'database'], ...rows]),
     ],

@@ -36,8 +36,11 @@ export interface ProcessEntry {
 }
 
 export interface ClusterState {
-  /** 2 with `machine`, so that older versions reject the directory instead of running it as a local cluster. */
-  readonly version: 1 | 2
+  /**
+   * 2 with `machine`, and 3 if that has a CA, so that older versions reject the directory instead of running it as a
+   * local cluster, or in plaintext.
+   */
+  readonly version: 1 | 2 | 3
   readonly machine?: MachineRecord
   /** 32 hex digits. */
   readonly clusterId: string
@@ -48,6 +51,10 @@ export interface ClusterState {
   /** Set if the cluster was started with an admin key. */
   readonly hasAdminKey?: true
   readonly processes: readonly ProcessEntry[]
+}
+
+export function versionWith({ tls }: MachineRecord): ClusterState['version'] {
+  return tls === 'off' ? 2 : 3
 }
 
 export function newClusterId(): string {
@@ -113,8 +120,8 @@ function textOf(state: ClusterState): string {
 function parseClusterState(value: unknown): ClusterState {
   const record = toRecord(value, 'the state')
   const { version, clusterId, host, port, postgresUrl, hasAdminKey, processes } = record
-  if (typeof version === 'number' && version > 2) throw new NewerVersionError(`unknown version ${version}`)
-  if (version !== 1 && version !== 2) throw new Error(`unknown version ${String(version)}`)
+  if (typeof version === 'number' && version > 3) throw new NewerVersionError(`unknown version ${version}`)
+  if (version !== 1 && version !== 2 && version !== 3) throw new Error(`unknown version ${String(version)}`)
   if (typeof clusterId !== 'string' || !/^[0-9a-f]{32}$/.test(clusterId))
     throw new Error('clusterId is not 32 hex digits')
   if (typeof host !== 'string') throw new Error('host is not a string')
@@ -127,7 +134,7 @@ function parseClusterState(value: unknown): ClusterState {
     port: toNumber(port, 'port'),
     postgresUrl,
     ...(hasAdminKey === true ? { hasAdminKey } : {}),
-    ...(version === 2 && { machine: parseMachineRecord(record['machine']) }),
+    ...(version !== 1 && { machine: parseMachineRecord(record['machine']) }),
     processes: processes.map(parseEntry),
   }
 }

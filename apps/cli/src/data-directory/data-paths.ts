@@ -11,6 +11,12 @@ export interface DataPaths {
   /** Only a machine of a cluster has this file and `joinToken`. */
   readonly clusterSecret: string
   readonly joinToken: string
+  /** The private key and the certificate of the cluster's CA. Only an encrypted machine has this file and the next two. */
+  readonly caKey: string
+  /** The CA's certificate alone, for clients. */
+  readonly caCertificate: string
+  /** The machine's private key and certificate, in one file so that a renewal is atomic. */
+  readonly machineCertificate: string
   /** Marker file that exists while a restore into the directory is incomplete. */
   readonly unfinishedRestore: string
 }
@@ -25,6 +31,9 @@ export function dataPaths(directory: string): DataPaths {
     adminKey: join(directory, 'admin.key'),
     clusterSecret: join(directory, 'cluster.secret'),
     joinToken: join(directory, 'join-token'),
+    caKey: join(directory, 'ca.key'),
+    caCertificate: join(directory, 'ca.pem'),
+    machineCertificate: join(directory, 'machine.pem'),
     unfinishedRestore: join(directory, 'unfinished-restore'),
   }
 }

@@ -10,6 +10,8 @@ import { withHeldPorts } from './held-ports.js'
 import { addressText, internalPorts, isSameAddress, type MachineAddress } from './machine-address.js'
 import type { MachineCredentials } from './machine-credentials.js'
 
+const CERTIFICATE_FAILURE = /CERT|SELF_SIGNED|UNABLE_TO/
+
 interface JoinCheckParts {
   readonly address: MachineAddress
   readonly clusterId: string
@@ -81,6 +83,9 @@ export class JoinCheck {
           `Cannot join ${name}: port ${target.port} is not the broker of a machine. Omit the client port, as in "--join ${target.host}", or use the join command that "sluice status" prints there`,
           { cause },
         )
+      const code = codesOf(cause).find((one) => CERTIFICATE_FAILURE.test(one))
+      if (code !== undefined)
+        throw new StartRejectedError(`Cannot join ${name}: ${certificateProblem(code, remedy)}`, { cause })
       throw new StartRejectedError(
         cause instanceof BrokerRejection && cause.code === 'CLUSTER_SECRET_REQUIRED'
           ? `${name} rejected the cluster secret in the join token; ${remedy}`
@@ -160,8 +165,21 @@ function checkLevel(name: string, { feature_level: level, version }: Partial<Pee
   )
 }
 
+function certificateProblem(code: string, tokenRemedy: string): string {
+  if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
+    return 'its TLS certificate does not include that name. Use the join command that "sluice status" prints there'
+  if (code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID')
+    return `its TLS certificate is not valid at this time (${code}). Check the clocks of both machines`
+  return `its TLS certificate is not from this machine's CA (${code}); ${tokenRemedy}. If the cluster uses your own certificates, set SLUICE_TLS_CERT_FILE, SLUICE_TLS_KEY_FILE and SLUICE_TLS_CA_FILE here too`
+}
+
 /** Whether a connection was accepted, and closed without a response. */
 function wasDropped(error: unknown): boolean {
+  return codesOf(error).some((code) => code === 'ECONNRESET' || code === 'UND_ERR_SOCKET')
+}
+
+/** Returns the codes of an error and its causes. */
+function codesOf(error: unknown): readonly string[] {
   const { code, cause } = error as { readonly code?: unknown; readonly cause?: unknown }
-  return code === 'ECONNRESET' || code === 'UND_ERR_SOCKET' || (cause !== undefined && wasDropped(cause))
+  return [...(typeof code === 'string' ? [code] : []), ...(cause === undefined ? [] : codesOf(cause))]
 }

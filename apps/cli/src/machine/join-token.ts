@@ -8,20 +8,28 @@ export interface JoinToken {
   readonly clusterId: string
   readonly clusterSecret: string
   readonly adminKey: string
+  /** The private key and the certificate of the cluster's CA, as PEM. Undefined with `--tls off`. */
+  readonly authority?: string | undefined
 }
 
-/** Returns one line: `sluice_join_1.<cluster id>.<cluster secret>.<admin key>.<checksum>`, with secrets in base64url. */
-export function formatJoinToken({ clusterId, clusterSecret, adminKey }: JoinToken): string {
-  const secrets = [clusterSecret, adminKey].map((text) => Buffer.from(text).toString('base64url'))
-  const text = ['sluice_join_1', clusterId, ...secrets].join('.')
+/**
+ * Returns one line: `sluice_join_2.<cluster id>.<cluster secret>.<admin key>.<CA>.<checksum>`, with secrets in base64url.
+ * A token without a CA begins with `sluice_join_1`.
+ */
+export function formatJoinToken({ clusterId, clusterSecret, adminKey, authority }: JoinToken): string {
+  const secrets = [clusterSecret, adminKey, ...(authority === undefined ? [] : [authority])]
+  const encoded = secrets.map((text) => Buffer.from(text).toString('base64url'))
+  const text = [authority === undefined ? 'sluice_join_1' : 'sluice_join_2', clusterId, ...encoded].join('.')
   return `${text}.${createHash('sha256').update(text).digest('hex').slice(0, 8)}`
 }
 
 /** Returns undefined unless the text is an undamaged token. */
 export function parseJoinToken(text: string): JoinToken | undefined {
-  const [, clusterId = '', ...secrets] = text.split('.', 4)
-  const [clusterSecret = '', adminKey = ''] = secrets.map((part) => Buffer.from(part, 'base64url').toString())
-  const token = { clusterId, clusterSecret, adminKey }
+  const [, clusterId = '', ...secrets] = text.split('.', 6).slice(0, -1)
+  const [clusterSecret = '', adminKey = '', authority] = secrets.map((part) =>
+    Buffer.from(part, 'base64url').toString(),
+  )
+  const token = { clusterId, clusterSecret, adminKey, authority }
   return formatJoinToken(token) === text ? token : undefined
 }
 

@@ -1,22 +1,28 @@
 import { X509Certificate } from 'node:crypto'
-import { isIP } from 'node:net'
 import { readAccessSettings } from '@sluice/access'
-import { type Credentials, EnvReader, readCredentials } from '@sluice/service'
+import { type Certificates, type Credentials, EnvReader, readCredentials } from '@sluice/service'
 import { StartRejectedError } from '../supervisor/start-rejected.js'
+import { includesHost } from './certificate-names.js'
 import type { JoinToken } from './join-token.js'
 
-export interface MachineCredentials extends Credentials {
+/** What a connection to another machine needs. */
+export type PeerTls = Pick<Certificates, 'isMutual' | 'takesPlain' | 'context'>
+
+export interface MachineCredentials extends Pick<Credentials, 'secrets'> {
+  readonly tls: PeerTls | undefined
   readonly adminKeyHash: string
 }
 
 /**
  * Validates a machine's secrets and TLS settings as its processes will, before any of them is stored.
+ * @param issued the certificate from the cluster's CA, if the machine uses it
  * @throws ConfigError, StartRejectedError
  */
 export function machineCredentials(
   token: JoinToken,
   host: string,
   env: NodeJS.ProcessEnv,
+  issued?: PeerTls,
 ): MachineCredentials {
   const reader = new EnvReader({
     ...env,
@@ -24,6 +30,7 @@ export function machineCredentials(
     SLUICE_CLUSTER_SECRET_FILE: '',
     SLUICE_ADMIN_KEY: token.adminKey,
     SLUICE_ADMIN_KEY_FILE: '',
+    ...(issued && { SLUICE_TLS_CA_FILE: '' }),
   })
   const { secrets, tls } = readCredentials(reader)
   const { adminKeyHash } = readAccessSettings(reader)
@@ -40,9 +47,5 @@ export function machineCredentials(
     throw new StartRejectedError(
       `The certificate in SLUICE_TLS_CERT_FILE is not valid for ${host}; add that address to its subject alternative names`,
     )
-  return { secrets, tls, adminKeyHash }
-}
-
-function includesHost(certificate: X509Certificate, host: string): boolean {
-  return (isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined
+  return { secrets, tls: issued ?? tls, adminKeyHash }
 }

@@ -1,8 +1,13 @@
 import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { syncDirectory } from '@sluice/foundation'
+import { type Clock, syncDirectory } from '@sluice/foundation'
 import { type MachineBroker, machineBroker } from '../commands/known-brokers.js'
-import { type ClusterState, newClusterId, writeClusterFile } from '../data-directory/cluster-file.js'
+import {
+  type ClusterState,
+  newClusterId,
+  versionWith,
+  writeClusterFile,
+} from '../data-directory/cluster-file.js'
 import { type DataPaths, dataPaths } from '../data-directory/data-paths.js'
 import type { ClusterSettings } from '../settings/settings.js'
 import type { MachineShape } from '../supervisor/cluster-plan.js'
@@ -11,6 +16,7 @@ import { checkNoFormerCluster } from './former-cluster.js'
 import { JoinCheck } from './join-check.js'
 import { type JoinToken, readJoinToken } from './join-token.js'
 import { addressText, isSameAddress } from './machine-address.js'
+import type { MachineCertificate } from './machine-certificate.js'
 import { machineCredentials } from './machine-credentials.js'
 import { JOIN_NEEDS_TOKEN, type MachineRequest } from '../settings/machine-request.js'
 import {
@@ -22,6 +28,8 @@ import {
   withStoredSecrets,
 } from './machine-secrets.js'
 import { checkPorts, machineSettings } from './machine-settings.js'
+import { prepareTls } from './prepare-tls.js'
+import { withIssuedCertificate } from './tls-env.js'
 
 interface MachineParts {
   readonly settings: ClusterSettings
@@ -31,6 +39,8 @@ interface MachineParts {
 export interface PreparedMachine extends MachineParts {
   readonly clusterId: string
   readonly shape: MachineShape
+  /** Undefined with `--tls off`. */
+  readonly certificate: MachineCertificate | undefined
   /** Makes the data directory a machine's. The caller holds its lock. */
   readonly store: () => Promise<void>
 }
@@ -40,7 +50,7 @@ export interface PreparedMachine extends MachineParts {
  * @throws StartRejectedError, ConfigError
  */
 export async function prepareMachine(
-  parts: MachineParts,
+  parts: MachineParts & { readonly clock: Clock },
   request: MachineRequest,
   before: ClusterState | undefined,
 ): Promise<PreparedMachine> {
@@ -53,7 +63,16 @@ export async function prepareMachine(
   const token = chooseToken(parts, paths, request, before)
   const { clusterId } = token
   checkConfiguredSecrets(token, paths, parts.baseEnv)
-  const credentials = machineCredentials(token, address.host, parts.baseEnv)
+  const tls = await prepareTls({
+    ...parts,
+    settings,
+    request,
+    address,
+    stored,
+    token,
+    members: broker.members,
+  })
+  const credentials = machineCredentials(token, address.host, parts.baseEnv, tls.forPeers)
   await checkPorts(address, settings)
 
   const check = new JoinCheck({ address, clusterId, nodeUuid: broker.nodeUuid, credentials })
@@ -80,20 +99,23 @@ export async function prepareMachine(
     kafkaPort,
     database,
     isDatabaseExternal,
+    tls: tls.mode,
     hasServed: stored?.hasServed ?? false,
   }
   const peers = broker.members.length > 0 ? broker.members.filter(({ id }) => id !== brokerId) : seeds
   return {
     settings,
-    baseEnv: withStoredSecrets(parts.baseEnv, paths),
+    baseEnv: withIssuedCertificate(withStoredSecrets(parts.baseEnv, paths), paths, tls.mode),
     clusterId,
+    certificate: tls.certificate,
     shape: { record, brokerId, peers, peerHint: request.join?.target },
     store: async () => {
-      await storeSecrets(token, paths)
+      await tls.certificate?.store()
+      await storeSecrets({ ...token, authority: tls.certificate?.authority }, paths)
       if (stored !== undefined) return
       const { postgresUrl = null, processes = [] } = before ?? {}
       writeClusterFile(paths.clusterFile, {
-        version: 2,
+        version: versionWith(record),
         clusterId,
         host,
         port,

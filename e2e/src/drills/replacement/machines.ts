@@ -3,6 +3,7 @@ export interface Machines {
   /** The addresses of the load balancers that survive. */
   readonly urls: readonly string[]
   readonly key: string | undefined
+  readonly caFile?: string
   statusOf(brokerId: number): Promise<BrokerStatus>
   killFirst(): Promise<void>
   joinFourth(): Promise<void>

@@ -21,11 +21,15 @@ export class RealMachines implements Machines {
   }
 
   get urls(): readonly string[] {
-    return [2, 3].map((id) => `http://127.0.0.${id}:${this.#port}`)
+    return [2, 3].map((id) => `https://127.0.0.${id}:${this.#port}`)
   }
 
   get key(): string {
     return readFileSync(this.#fileOf(1, 'admin.key'), 'utf8').trim()
+  }
+
+  get caFile(): string {
+    return this.#fileOf(1, 'ca.pem')
   }
 
   async start(): Promise<void> {
@@ -35,7 +39,12 @@ export class RealMachines implements Machines {
   }
 
   async statusOf(brokerId: number): Promise<BrokerStatus> {
-    const env = { SLUICE_CLUSTER_SECRET_FILE: this.#fileOf(1, 'cluster.secret') }
+    const env = {
+      SLUICE_CLUSTER_SECRET_FILE: this.#fileOf(1, 'cluster.secret'),
+      SLUICE_TLS_CERT_FILE: this.#fileOf(1, 'machine.pem'),
+      SLUICE_TLS_KEY_FILE: this.#fileOf(1, 'machine.pem'),
+      SLUICE_TLS_CA_FILE: this.caFile,
+    }
     const url = `http://${this.#addressOf(brokerId)}/status`
     const response = await fetchWithProof(url, {}, readCredentials(new EnvReader(env)))
     return (await response.json()) as BrokerStatus

@@ -53,7 +53,7 @@ export async function replaceMachine(
   machines: Machines,
   settings: ReplacementSettings,
 ): Promise<Replacement> {
-  const sluice = new Sluice(machines.urls, { key: machines.key })
+  const sluice = new Sluice(machines.urls, { key: machines.key, caFile: machines.caFile })
   try {
     const topics = await fill(sluice, settings)
     await delay(SETTLE_MS)

@@ -40,13 +40,18 @@ const read = (id: number, name: string): string => readFileSync(fileOf(id, name)
 const joining = (id: number): string =>
   `--join 127.0.0.${id}:${port + 1} --join-token-file ${fileOf(id, 'join-token')}`
 
-/** Starts or restarts the machine at `127.0.0.<id>`. */
-async function start(id: number, flags = '', env: NodeJS.ProcessEnv = {}): Promise<NodeProcess> {
+/** Starts or restarts the machine at `127.0.0.<id>`, and waits until it has printed a text. */
+async function start(
+  id: number,
+  flags = '',
+  env: NodeJS.ProcessEnv = {},
+  text = 'To add a machine',
+): Promise<NodeProcess> {
   await running.get(id)?.stop()
   const command = `start --address 127.0.0.${id}:${port + 1} --port ${port} --kafka-port ${port + 2} ${flags}`
   const machine = new NodeProcess([CLI, ...command.trim().split(' '), '--data-dir', fileOf(id, '')], env)
   running.set(id, machine)
-  await machine.logged('To add a machine')
+  await machine.logged(text)
   return machine
 }
 
@@ -134,4 +139,24 @@ test('a plaintext cluster stays in plaintext until three rolling restarts encryp
   for (const id of [2, 3]) await restart(id, '')
   expect(await plaintextStatus(3)).toBe(400)
   expect(await run(2, 'consume orders --no-follow')).toBe(sent)
+})
+
+test('after the documented replacement of the CA, the cluster keeps its data and rejects the old token', async () => {
+  await start(2)
+  await start(3, joining(2))
+  await run(2, 'produce orders kept')
+  const oldToken = path.join(directory, 'old-token')
+  copyFileSync(fileOf(2, 'join-token'), oldToken)
+  for (const [id, machine] of running) {
+    await machine.stop()
+    rmSync(fileOf(id, 'ca.key'))
+  }
+  const first = await start(2, '--tls auto', {}, 'existing machine')
+  copyFileSync(fileOf(2, 'ca.key'), fileOf(3, 'ca.key'))
+  await start(3)
+  await first.logged('Sluice is ready')
+  expect(await run(3, 'consume orders --no-follow')).toBe('kept\n')
+  await expect(start(4, joining(2).replace(fileOf(2, 'join-token'), oldToken))).rejects.toThrow(
+    "is not from this machine's CA",
+  )
 })

@@ -32,8 +32,8 @@ export function readAuthority(path: string): string | undefined {
  * @throws StartRejectedError if a running peer already has one, because machines with different CAs cannot connect
  */
 export async function newAuthority(peers: readonly MachineAddress[]): Promise<string> {
-  const answers = await Promise.all(peers.map(hasAuthority))
-  const peer = peers[answers.indexOf(true)]
+  const found = await Promise.all(peers.map(hasAuthority))
+  const peer = peers[found.indexOf(true)]
   if (peer !== undefined)
     throw new StartRejectedError(
       `The machine at ${addressText(peer)} already has the cluster's CA; copy the file ca.key from its data directory to this one`,

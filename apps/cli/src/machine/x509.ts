@@ -1,4 +1,4 @@
-// oxlint-disable-next-line import/no-unassigned-import -- the X.509 library needs this polyfill before it loads
+// The X.509 library needs this polyfill before it loads.
 import 'reflect-metadata'
 import { createPrivateKey, KeyObject, type webcrypto, X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'

@@ -127,32 +127,21 @@ test("a topic's acks setting is shown and can be changed", async () => {
   )
 })
 
-test("changing a compacted topic's partitions succeeds with a warning on standard error", async () => {
+test("changing a compacted topic's partitions needs --force", async () => {
   await respond('sluice topic create users --partitions 2 --compacted')
-  const raised = await type('sluice topic alter users --partitions 4 --json')
-  expect([raised.code, JSON.parse(raised.out)]).toMatchObject([0, { key_partitions: 2 }])
-  expect(raised.errors).toMatch(
-    /users has 4 partitions, but was created with 2\. Kafka producers .* tombstones/,
-  )
-  await respond('sluice topic alter users --tombstone-retention 2h')
-  // A consumer that has not read its message keeps the closing partition.
-  await cluster.api.registerConsumer('users')
-  const { producer_id } = await cluster.api.must('POST', '/producer/register', { topic: 'users' })
-  const messages = [{ key: 'ada', message: 'address', partition: 4 }]
-  await cluster.api.must('POST', '/producer/produce', { topic: 'users', producer_id, messages })
-  const lowered = await type('sluice topic alter users --partitions 2')
-  expect(lowered).toMatchObject({ code: 0, out: 'Updated topic users.\n' })
-  expect(lowered.errors).toMatch(/^[^\n]*users is closing .*users\.4.* republish [^\n]*\n$/)
+  for (const flags of ['--partitions 4', '--growth rate --growth-limit 5'])
+    expect(await type(`sluice topic alter users ${flags}`)).toMatchObject({
+      code: 1,
+      errors: expect.stringMatching(/compacted topic users .* pass force/),
+    })
+  expect(await respond('sluice topic alter users --partitions 4 --force')).toContain('Updated topic users.')
 })
 
-test('enabling compaction warns only if the topic has grown or is set to grow', async () => {
-  await respond('sluice topic create plain && sluice topic alter plain --compacted')
-  await respond('sluice topic create grown && sluice topic alter grown --partitions 2')
-  expect((await type('sluice topic alter grown --compacted')).errors).toContain('was created with 1')
-  await cluster.api.must('POST', '/topics', { topic: 'growing', growth: 'rate', growth_limit: 5 })
-  expect((await type('sluice topic alter growing --compacted')).errors).toContain(
-    'growing can gain partitions automatically',
-  )
+test('creating a topic that exists applies what was never set, and fails if nothing is', async () => {
+  await cluster.api.registerProducer('signups')
+  expect(await respond('sluice topic create signups --partitions 3')).toContain('Topic signups exists.')
+  expect(await respond('sluice topic describe signups')).toMatch(/^key_partitions +3$/m)
+  expect(await type('sluice topic create signups --partitions 4')).toMatchObject({ code: 1 })
 })
 
 test('a service that is started without the CLI also rejects a former setting', async () => {

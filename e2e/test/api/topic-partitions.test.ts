@@ -15,7 +15,7 @@ interface Message {
   readonly key?: string
 }
 
-test('a topic grows and shrinks under load, delivers each message once and in key order, and drops drained partitions', async () => {
+test('a topic grows and shrinks under load, delivers each message once and in key order, and drops emptied partitions', async () => {
   cluster = await LocalCluster.start({
     single: true,
     brokers: 3,
@@ -70,11 +70,6 @@ test('a topic grows and shrinks under load, delivers each message once and in ke
     () => 'not all six partitions receive messages',
   )
   expect((await patch({ partitions: 2 })).body).toMatchObject({ partitions: ['a.1', 'a.2'] })
-  await until(
-    async () => ((await topic())['closing'] as string[]).length === 0,
-    60_000,
-    () => 'partitions that are read do not go',
-  )
   expect((await patch({ partitions: 3 })).body).toMatchObject({ partitions: ['a.1', 'a.2', 'a.7'] })
   stopped.value = true
   await Promise.all([...keyed, ...keyless])
@@ -87,10 +82,18 @@ test('a topic grows and shrinks under load, delivers each message once and in ke
     expect(own.map(({ message }) => Number(message.split('/')[1]))).toEqual(own.map((_, i) => i))
   }
   expect(new Set(read.map(({ partition }) => partition)).size).toBeGreaterThanOrEqual(6)
+  const lag = await api.must('GET', `/size?consumer_id=${consumer}&topic_name=a`)
+  expect(lag['size']).toBe(0)
+  expect((await patch({ retention_ms: 1000 })).body).toMatchObject({
+    closing: expect.arrayContaining(['a.3']),
+  })
+  await until(
+    async () => ((await topic())['closing'] as string[]).length === 0,
+    60_000,
+    () => 'the emptied partitions are not removed',
+  )
   const { body } = await api.get('/audit-events?kind=partition-removed')
   expect((body['audit_events'] as { subject: string }[]).map(({ subject }) => subject).sort()).toEqual(
     [3, 4, 5, 6].map((number) => `partition/a.${number}`),
   )
-  const lag = await api.must('GET', `/size?consumer_id=${consumer}&topic_name=a`)
-  expect(lag['size']).toBe(0)
 })

@@ -253,21 +253,16 @@ test('topic settings are changed and removed, and a rejected change is shown as 
   expect(await confirm(page, 'Save')).toMatch(/^alert: partitions must be/)
 })
 
-test.each([
-  ['Open partitions', '4', /Kafka producers hash keys .* tombstones to every partition/],
-  ['Open partitions', '2', /A closing partition is deleted .* republish/],
-  ['Maximum partitions', '5', /Kafka producers hash keys .* "off"/],
-])('setting "%s" of a compacted topic to %s shows a warning first', async (label, value, warning) => {
-  const topic = `compacted-${value}`
-  const growth = { growth: 'rate', growth_limit: 5, partitions_max: 3 }
-  await call('POST', '/topics', { topic, partitions: 2, compacted: true, ...growth })
-  await call('PATCH', `/topics/${topic}`, { partitions: 3 })
-  const page = await open(`topics/${topic}`)
+test('the partitions of a compacted topic change only with force', async () => {
+  await call('POST', '/topics', { topic: 'compacted', partitions: 2, compacted: true })
+  const page = await open('topics/compacted')
   await page.getByText('Edit settings').click()
-  await page.getByLabel(label).fill(value)
+  await page.getByLabel('Open partitions').fill('3')
   await click(page, 'Save')
-  await page.getByText(warning).waitFor()
-  expect(await confirm(page, 'Save')).toBe(`status: Saved the settings of ${topic}.`)
+  expect(await confirm(page, 'Save')).toMatch(/^alert: .*pass force/)
+  await page.getByLabel('Force a change').check()
+  await click(page, 'Save')
+  expect(await confirm(page, 'Save')).toBe('status: Saved the settings of compacted.')
 })
 
 test('the default retention is edited, and a new topic shows it', async () => {

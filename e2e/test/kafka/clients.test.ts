@@ -203,7 +203,8 @@ test('what is published over HTTP reaches Kafka clients without internal headers
 })
 
 test('a topic that Kafka clients use neither grows nor shrinks, so no key moves', async () => {
-  for (const topic of ['fixed', 'growing']) await sluice.createTopic(topic, { partitions: 2 })
+  for (const topic of ['fixed', 'growing'])
+    await sluice.createTopic(topic, { partitions: 2, growth: 'default' })
   await kcat(
     '-P -t fixed -K :',
     numbers(0, 3 * GROWS_AT).map((n) => `${Number(n) % 50}:${n}`),

@@ -11,6 +11,7 @@ export { NodeCalls } from './node-calls.js'
 export { type PartitionClient, partitionClient } from './partition-client.js'
 export { PartitionLeaders } from './partition-leaders.js'
 export { sendSourceBatch } from './source-batch.js'
+export { countStored } from './stored-count.js'
 export { topicNotFound } from './topic-names.js'
 export { type ManagerConfig, type ManagerKind, readManagerConfig } from './manager/manager-config.js'
 export {

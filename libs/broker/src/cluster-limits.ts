@@ -75,6 +75,11 @@ function growthOf(state: MetadataState, command: MetadataCommand): Growth | unde
   const lacks = (topic: string): boolean => state.topic(topic) === undefined
   if (command.kind === 'create-topic' && lacks(command.topic)) return ['partitions', command.partitions]
   if (command.kind === 'register-producer' && lacks(command.topic)) return ['partitions', 1]
+  if (command.kind === 'fill-topic') {
+    const topic = state.topic(command.topic)
+    const count = topic?.canRehash === true ? (command.partitions ?? 0) - topic.partitions.length : 0
+    if (count > 0) return ['partitions', count]
+  }
   if (command.kind === 'add-partition') {
     const topic = state.topic(command.topic)
     const count = topic && openPartitions(topic).length

@@ -12,7 +12,13 @@ import { createTopic } from './requests/create-topic.js'
 import { segmentOf } from './requests/path-segment.js'
 import { emitWarnings } from './requests/response-warnings.js'
 import type { Reply } from './requests/request.js'
-import { type TopicChange, topicFieldsOf, type TopicOptions } from './topic-options.js'
+import {
+  type AlterTopicOptions,
+  alterationFieldsOf,
+  type TopicChange,
+  topicFieldsOf,
+  type TopicOptions,
+} from './topic-options.js'
 
 /** Sends a client's administrative requests. Each is paced, and has the client's timeout. `Sluice` documents the methods. */
 export class ClusterAdmin {
@@ -32,8 +38,8 @@ export class ClusterAdmin {
     })
   }
 
-  async alterTopic(name: string, change: TopicChange): Promise<void> {
-    const fields = topicFieldsOf(change, 'alterTopic()')
+  async alterTopic(name: string, change: TopicChange & AlterTopicOptions): Promise<void> {
+    const fields = alterationFieldsOf(change)
     const path = `topics/${segmentOf(name, 'topic')}`
     emitWarnings(await this.#requests.send('PATCH', path, fields, this.#paced()))
   }

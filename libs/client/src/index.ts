@@ -86,6 +86,6 @@ export type {
   TypedSubscribeOptions,
   TypedTopicOptions,
 } from './topic.js'
-export type { TopicChange, TopicOptions } from './topic-options.js'
+export type { AlterTopicOptions, TopicChange, TopicOptions } from './topic-options.js'
 export type { KeyBacklog, KeyBacklogOptions, KeyBacklogs } from './requests/key-backlogs.js'
 export type { FieldFilter, MessageFilter } from './consume/message-filter.js'

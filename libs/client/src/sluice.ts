@@ -71,7 +71,7 @@ import { queueHandle } from './queue/queue-handle.js'
 import { clientClosed } from './sluice-error.js'
 import { checkSluiceOptions, type SluiceOptions } from './sluice-options.js'
 import type { StandardSchema } from './standard-schema.js'
-import type { TopicChange, TopicOptions } from './topic-options.js'
+import type { AlterTopicOptions, TopicChange, TopicOptions } from './topic-options.js'
 import { schemaCodec, withTombstones } from './topic-codec.js'
 import { type KeyBacklogOptions, type KeyBacklogs, listKeyBacklogs } from './requests/key-backlogs.js'
 import {
@@ -427,8 +427,10 @@ export class Sluice {
   }
 
   /**
-   * Creates a topic.
-   * @returns `false` if the topic already exists, in which case it is not changed
+   * Creates a topic. An existing one gets the options that were never set, unless they would shorten the retention of its
+   * stored messages.
+   * @returns `false` if the topic already exists
+   * @throws SluiceError PARTITION_LIMIT if a worker or a publish has created the topic, and it can no longer get `partitions`
    */
   createTopic(name: string, options: TopicOptions | TopicChange = {}): Promise<boolean> {
     return this.#admin.createTopic(name, options)
@@ -449,9 +451,9 @@ export class Sluice {
   /**
    * Changes the settings of a topic. After a change of `replicationFactor`, the cluster adds or removes replicas in the
    * background, until `describeTopic` reports `isReplicationSettled`.
-   * @throws SluiceError TOPIC_NOT_FOUND, or NOT_ENOUGH_BROKERS if there are still too few brokers after `timeoutMs`
+   * @throws SluiceError TOPIC_NOT_FOUND; PARTITION_LIMIT if the change needs `force`; NOT_ENOUGH_BROKERS if there are still too few brokers after `timeoutMs`
    */
-  alterTopic(name: string, change: TopicChange): Promise<void> {
+  alterTopic(name: string, change: TopicChange & AlterTopicOptions): Promise<void> {
     return this.#admin.alterTopic(name, change)
   }
 

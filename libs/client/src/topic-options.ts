@@ -9,16 +9,16 @@ import { type OptionNames, rejectUnknownOptions } from './unknown-options.js'
 export interface TopicOptions {
   /**
    * The number of partitions, 1 to 64. Keys are hashed only to these initial partitions, so create a topic with keyed
-   * messages with as many as it will need.
+   * messages with as many as it will need. The topic then grows only if it sets `growth`.
    */
   readonly partitions?: number | undefined
-  /** The maximum number of partitions that automatic growth may reach. Set it to `partitions` to prevent growth. */
+  /** The maximum number of partitions that automatic growth may reach. */
   readonly partitionsMax?: number | undefined
   /**
    * When the topic automatically gets another partition. `messages` or `bytes`: when its partitions hold more than
    * `growthLimit` on average. `rate`: when each receives more than `growthLimit` messages per second. `off`: never.
    * `default`: the cluster's rule, which counts messages, and skips topics with `retentionBytes`, `retentionMessages` or
-   * `retentionAckedMs`.
+   * `retentionAckedMs`. Default: `off` if the topic is compacted or was given `partitions`, and otherwise `default`.
    */
   readonly growth?: 'default' | 'off' | 'messages' | 'bytes' | 'rate' | undefined
   /** The threshold per partition for `growth`. Required with `messages`, `bytes` and `rate`, and invalid otherwise. */
@@ -74,6 +74,14 @@ export type TopicChange = {
   readonly [Name in keyof TopicOptions]: TopicOptions[Name] | (Name extends ResettableOption ? null : never)
 }
 
+export interface AlterTopicOptions {
+  /**
+   * Allows a change that moves the keys of Kafka producers, or that can revive old values in a compacted topic. Default
+   * `false`.
+   */
+  readonly force?: boolean | undefined
+}
+
 const FIELDS: Readonly<Record<keyof TopicOptions, string>> = {
   partitions: 'partitions',
   partitionsMax: 'partitions_max',
@@ -91,8 +99,7 @@ const FIELDS: Readonly<Record<keyof TopicOptions, string>> = {
   acks: 'acks',
 }
 
-const NAMES: Omit<OptionNames, 'method'> = {
-  known: new Set(Object.keys(FIELDS)),
+const NAMES: Omit<OptionNames, 'method' | 'known'> = {
   toError: invalid,
   hints: {
     numPartitions: 'Use "partitions".',
@@ -108,19 +115,29 @@ const NAMES: Omit<OptionNames, 'method'> = {
  * Converts the options to the fields of `POST /topics` or `PATCH /topics/{topic}`. The cluster checks their ranges.
  * @throws SluiceError INVALID_REQUEST for a value that JSON would drop
  */
-export function topicFieldsOf(options: TopicChange, method: string): Readonly<Record<string, unknown>> {
+export function topicFieldsOf(
+  options: TopicChange,
+  method: string,
+  names: Readonly<Record<string, string>> = FIELDS,
+): Readonly<Record<string, unknown>> {
   const given: unknown = options
   if (typeof given !== 'object' || given === null)
     throw invalid(`${method} expects options such as { partitions: 3 }, not ${shown(given)}`)
-  rejectUnknownOptions(options, { ...NAMES, method })
+  rejectUnknownOptions(options, { ...NAMES, known: new Set(Object.keys(names)), method })
   const fields: Record<string, unknown> = {}
-  for (const [name, field] of Object.entries(FIELDS)) {
+  for (const [name, field] of Object.entries(names)) {
     const value = (options as Record<string, unknown>)[name]
     if (Number.isNaN(value) || ['bigint', 'function', 'symbol'].includes(typeof value))
       throw invalid(`${name} cannot be ${shown(value)}`)
     if (value !== undefined) fields[field] = value
   }
   return fields
+}
+
+export function alterationFieldsOf(
+  change: TopicChange & AlterTopicOptions,
+): Readonly<Record<string, unknown>> {
+  return topicFieldsOf(change, 'alterTopic()', { ...FIELDS, force: 'force' })
 }
 
 function invalid(message: string): SluiceError {

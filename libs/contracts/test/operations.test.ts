@@ -70,6 +70,7 @@ test('a topic cannot be renamed, but its name may be null in the body', () => {
   expect(parse({ partitions: 2, topic_name: null })).toEqual({
     topic: 'a',
     ifMissing: false,
+    force: false,
     partitions: 2,
     change: {},
   })

@@ -337,7 +337,7 @@ describe('administration', () => {
       expect(parseCreateTopic({ [field]: 'a' })).toEqual({
         topic: 'a',
         topicField: field,
-        partitions: 1,
+        partitions: undefined,
         change: {},
         replicationFactor: undefined,
       })
@@ -367,7 +367,7 @@ describe('administration', () => {
     expect(() => parseCreateTopic({ name: 'a', replication_factor: 10 })).toThrow(
       rejected('INVALID_REQUEST', 'replication_factor'),
     )
-    expect(parseTopicRequest({ topic: 'a' })).toEqual({ topic: 'a', topicField: 'topic' })
+    expect(parseTopicRequest({ topic: 'a' })).toEqual({ topic: 'a', topicField: 'topic', force: false })
   })
 
   test('a broker has a port, and a host that may be left out', () => {

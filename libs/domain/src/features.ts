@@ -112,6 +112,14 @@ export const FEATURE_LEVELS = {
   checkedDedupGroups: 12,
   /** An ambiguous cron expression or time zone is rejected. */
   unambiguousSchedules: 12,
+  /** A closed partition stays until retention has emptied it. */
+  keptClosedPartitions: 12,
+  /** A change that moves the keys of Kafka producers, or revives compacted ones, needs `force`. */
+  forcedKeyMoves: 12,
+  /** A topic records whether it was given a partition count, and then grows only by a rule of its own. */
+  topicLayout: 12,
+  /** A request to create an existing topic or queue applies the topic settings and periods that were never set. */
+  unsetTopicSettings: 12,
   /** A tick that stands for missed ticks has their number in a header. */
   missedTickCounts: 12,
   /** In a topic with several groups, a request must ask for all of them to cancel or move their delayed message. */

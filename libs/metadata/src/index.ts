@@ -12,6 +12,7 @@ export type {
   BrokerState,
   ClusterSettings,
   ConsumerInfo,
+  GroupPeriods,
   HealthCheck,
   KafkaAddress,
   MetadataChanges,
@@ -68,6 +69,8 @@ export { emptied, type LeaderView, nextAction, ordersFor } from './balance/next-
 export { type BalancePlan, isRunning, type PlannedMove } from './plan/plan.js'
 export type { TopicGrowth } from './entities/topic-growth.js'
 export { type Joiners, withdrawals } from './balance/joiners.js'
+export { growthOf } from './entities/topic-layout.js'
+export { periodShortens, unsetPeriodsOf } from './state/retention/unset-periods.js'
 export { isClosing, openPartitions } from './entities/topic-partitions.js'
 export {
   type FeatureRange,
@@ -80,7 +83,7 @@ export {
 export { isAdmittedWhileHeld } from './command/held-commands.js'
 export { firstVersionOf, versionSupports } from './entities/level-versions.js'
 export { changesBrokers, isLeaving } from './entities/entities.js'
-export { unsetKeysOf } from './entities/unset-settings.js'
+export { dependsOnMessages, isEmptyRequest, unsetKeysOf, unsetPartOf } from './entities/unset-settings.js'
 export { topicLineageOf } from './state/topic-lineage.js'
 export { changedSettings, settingsOf } from './entities/consumer-settings.js'
 export type { ErasedOffsets } from './entities/erased-offsets.js'

@@ -10,10 +10,16 @@ import {
 
 const AT = 1_700_000_000_000
 
-function withTopic(partitions = 2): MetadataState {
+function withTopic(partitions = 2, featureLevel = DEFAULT_SETTINGS.featureLevel): MetadataState {
   const state = new MetadataState()
   const brokers = [1, 2, 3].map((id) => ({ id, host: 'h', port: 7000 + id, uuid: '' }))
-  state.apply(1, { kind: 'bootstrap', at: AT, clusterId: 'c', brokers, settings: DEFAULT_SETTINGS })
+  state.apply(1, {
+    kind: 'bootstrap',
+    at: AT,
+    clusterId: 'c',
+    brokers,
+    settings: { ...DEFAULT_SETTINGS, featureLevel },
+  })
   next(state, { kind: 'create-topic', at: AT, topic: 'a', partitions })
   return state
 }
@@ -63,8 +69,38 @@ test('partition numbers are never reused, and growth counts only open partitions
   expect(state.partition('a', 4)!.name).toBe('a.4')
 })
 
-test('only a closing partition is removed, and not if a consumer has registered since the check', () => {
+test('at level 12, a removal that was decided because the partition was consumed is rejected', () => {
   const state = withTopic(1)
+  for (const command of [add, close]) next(state, command)
+  const { groupId } = state.partition('a', 2)!
+  const removal = { kind: 'remove-partition', at: AT, groupId, reason: '' } as const
+  expect(next(state, { ...removal, newestConsumer: 1 }).result).toHaveProperty('error')
+  expect(next(state, removal).result).toEqual({ removed: true })
+})
+
+test('a forced recovery makes the partitions of keys final, because that record may be lost', () => {
+  const state = withTopic()
+  next(state, { kind: 'register-producer', at: AT, topic: 'b' })
+  expect(state.topic('b')).toHaveProperty('canRehash')
+  next(state, {
+    kind: 'begin-recovery',
+    at: AT,
+    planId: 'p',
+    operator: 'o',
+    lost: [],
+    skipsIds: true,
+    summary: '',
+  })
+  const { groupId } = state.partition('b', 1)!
+  expect(
+    next(state, { kind: 'fill-topic', at: AT, topic: 'b', groupId, partitions: 2 }).result,
+  ).toMatchObject({
+    error: { code: 'PARTITION_LIMIT' },
+  })
+})
+
+test('only a closing partition is removed, and not if a consumer has registered since the check', () => {
+  const state = withTopic(1, 11)
   next(state, add)
   const { groupId } = state.partition('a', 2)!
   const remove = (newestConsumer?: number): MetadataCommand => ({

@@ -14,8 +14,9 @@ import { GroupNotFound } from './group-not-found.js'
 import type { GroupTakeovers } from './group-takeovers.js'
 import { inheritedPauseWarnings } from './inherited-pause-warnings.js'
 import type { KafkaNamesakes, Warnings } from './kafka-namesakes.js'
+import { type MayGivePeriods, type PeriodParts, type PeriodPlan, planPeriods } from './queue-periods.js'
 
-interface Parts {
+interface Parts extends PeriodParts {
   readonly metadata: Pick<MetadataFollower, 'state' | 'refresh' | 'propose'>
   readonly offsets: Pick<ConsumerOffsets, 'register' | 'deregister'>
   readonly groups: Pick<ConsumerGroups, 'takeoverReport' | 'retentionWarnings'>
@@ -30,6 +31,7 @@ interface Creation extends CreateQueueRequest {
   readonly host: string | undefined
   /** The author, for the audit trail. */
   readonly by: string
+  readonly mayGivePeriods: MayGivePeriods
 }
 
 /** The plan for one of a queue's topics. */
@@ -37,6 +39,7 @@ interface Member {
   readonly registration: GroupRegistration
   readonly lacks: 'topic' | 'group' | 'nothing'
   readonly predecessor?: ConsumerInfo
+  readonly periodPlan?: PeriodPlan | undefined
   preparedId?: ConsumerId
 }
 
@@ -67,7 +70,9 @@ export class Queues {
           exists: state.topic(topic) !== undefined,
           group: state.consumerOfGroup(topic, groupName),
         })
-      const members = topics.map((topic) => this.#plan(creation, topic))
+      const members = await Promise.all(
+        topics.map(async (topic) => this.#withPeriods(creation, this.#plan(creation, topic))),
+      )
       const warnings = await this.#share(creation, members)
       if (warnings === undefined) continue
       const groups = this.#groupsOf(creation)
@@ -79,6 +84,7 @@ export class Queues {
         groups,
         warnings: [
           ...warnings,
+          ...members.flatMap(({ periodPlan }) => periodPlan?.warnings ?? []),
           ...reports.flatMap((report) => report.warnings ?? []),
           ...inheritedPauseWarnings(metadata.state, groups),
           // With `ifMissing`, the caller has asked that longer periods stay.
@@ -146,6 +152,16 @@ export class Queues {
     if (metadata.state.topic(topic) !== undefined) return { registration, lacks: 'group' }
     if (start?.kind === 'kafka') throw topicNotFound(topic, 'topic_name')
     return { registration, lacks: 'topic' }
+  }
+
+  /** A new group is prepared without the periods that it may not have. */
+  async #withPeriods(creation: Creation, member: Member): Promise<Member> {
+    const { registration } = member
+    const periodPlan = await planPeriods(this.#parts, creation, registration.topic, creation.mayGivePeriods)
+    if (periodPlan === undefined) return member
+    const { retentionAckedMs, ...settings } = registration.settings
+    const isWithheld = retentionAckedMs !== periodPlan.periods.retentionAckedMs && member.lacks === 'group'
+    return { ...member, periodPlan, ...(isWithheld && { registration: { ...registration, settings } }) }
   }
 
   /** Concurrent requests and retries share one takeover, whose copy can take longer than a request may. */
@@ -217,8 +233,9 @@ export class Queues {
       at: clock.now(),
       by,
       groupName,
-      topics: members.map(({ registration: { topic }, lacks, preparedId }) => ({
+      topics: members.map(({ registration: { topic }, lacks, preparedId, periodPlan }) => ({
         topic,
+        ...(periodPlan && { periods: periodPlan.periods }),
         ...(preparedId !== undefined && { preparedId }),
         ...(lacks === 'topic' && {
           newTerms: newLeaseTerms(topic, settings, metadata.state.settings.defaultRetry),

@@ -26,6 +26,7 @@ import type { KeyBacklogs } from './jobs/key-backlogs.js'
 import type { MemberPartitions } from './leases/member-partitions.js'
 import type { MessageSettlement } from './leases/message-settlement.js'
 import type { SharedPermits } from './jobs/shared-permits.js'
+import type { MayGivePeriods } from './queue-periods.js'
 import type { Queues } from './queues.js'
 import type { Redrive } from './redrive/redrive.js'
 import { callerOf, requestFactsOf, streamClientOf } from './http-request.js'
@@ -214,7 +215,16 @@ function checkGroupChange(
 function addQueueRoutes(app: FastifyInstance, { queues, groups }: RouteParts): void {
   serve(app, API.createQueue, async (request, http) => {
     const caller = keyHolderOf(http)
-    const creation = { ...request, host: clientHostOf(http.headers), by: askerOf(http) }
+    const mayGivePeriods: MayGivePeriods = (group, periods) => {
+      try {
+        checkGroupChange(group, periods, caller)
+        return true
+      } catch (error) {
+        if (error instanceof BrokerError && error.code === 'FORBIDDEN') return false
+        throw error
+      }
+    }
+    const creation = { ...request, host: clientHostOf(http.headers), by: askerOf(http), mayGivePeriods }
     const { groups: created, warnings } = await queues.create(creation, (topic, { exists, group }) => {
       const isUnchanged = request.ifMissing && group !== undefined
       checkGroupChange(group ?? { topic }, isUnchanged ? {} : request.settings, caller)

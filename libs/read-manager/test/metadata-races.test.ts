@@ -2,15 +2,15 @@ import { afterEach, describe, expect, test } from '@jest/globals'
 import { TestCluster } from '@sluice/broker/testing'
 import { RpcMethod } from '@sluice/contracts'
 import { Closers } from '@sluice/foundation'
-import type { MetadataCommand } from '@sluice/metadata'
+import { type ClusterSettings, type MetadataCommand, RUNNING_LEVELS } from '@sluice/metadata'
 import { publish, type Running, runReadManager } from './running-read-manager.js'
 
 let closers: Closers
 afterEach(() => closers.closeAll())
 
-async function start(): Promise<Running> {
+async function start(settings: Partial<ClusterSettings> = {}): Promise<Running> {
   closers = new Closers()
-  const cluster = await TestCluster.start()
+  const cluster = await TestCluster.start(3, settings)
   closers.add('cluster', () => cluster.close())
   const running = await runReadManager({}, cluster)
   closers.add('read manager', () => running.stop())
@@ -68,7 +68,8 @@ test('a resume keeps a replacement that begins during the request', async () => 
 
 describe('a seek in a partition whose removal is pending', () => {
   async function closing() {
-    const running = await start()
+    // Only this level removes a partition that has messages.
+    const running = await start({ featureLevel: RUNNING_LEVELS.min })
     const { metadata } = running.cluster
     await running.createTopic('A')
     metadata.propose({ kind: 'add-partition', at: 1, topic: 'A' })

@@ -1,5 +1,5 @@
 import {
-  type ClusterClient,
+  countStored,
   type ManagerDependencies,
   type ManagerParts,
   type ManagerRole,
@@ -7,7 +7,7 @@ import {
   startManager,
 } from '@sluice/broker-client'
 import { ManagerHeader } from '@sluice/contracts'
-import { openPartitions, type Removal, type TopicInfo } from '@sluice/metadata'
+import { openPartitions, type Removal } from '@sluice/metadata'
 import { BrokerAdministration } from './admin/broker-admin.js'
 import { brokerClocks } from './admin/broker-clocks.js'
 import { BrokerAdmission } from './admin/broker-admission.js'
@@ -43,6 +43,7 @@ function createRole(config: WriteManagerConfig, parts: ManagerParts): ManagerRol
   const { metadata } = cluster
   const administration = new Administration({
     metadata,
+    client: cluster.partitions,
     clock,
     topicPartitionsMax: config.topicPartitionsMax,
   })
@@ -100,7 +101,8 @@ function createRole(config: WriteManagerConfig, parts: ManagerParts): ManagerRol
   const growth = new PartitionGrowth({
     limits: config,
     add: (topic, expectedCount) => administration.grow(topic, expectedCount),
-    countHeld: (topic) => countHeld(cluster.partitions, topic),
+    countHeld: (topic) => countStored(cluster.partitions, openPartitions(topic), METADATA_TIMEOUT_MS),
+    featureLevel: () => metadata.state.settings.featureLevel,
     spreads: (topic) => produceService.chooser.spreads(topic),
     clock,
     logger,
@@ -149,14 +151,4 @@ function createRole(config: WriteManagerConfig, parts: ManagerParts): ManagerRol
 
 function nameOf(removal: Removal): readonly string[] {
   return removal.kind === 'topic' ? [removal.name] : []
-}
-
-async function countHeld(client: ClusterClient['partitions'], topic: TopicInfo): Promise<number> {
-  const held = await Promise.all(
-    openPartitions(topic).map(async ({ groupId }) => {
-      const { end, logStart } = await client.position(groupId, 0, { timeoutMs: METADATA_TIMEOUT_MS })
-      return end - logStart
-    }),
-  )
-  return held.reduce((sum, count) => sum + count, 0)
 }

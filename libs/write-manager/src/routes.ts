@@ -5,6 +5,7 @@ import {
   API,
   clientHostOf,
   creationCursor,
+  currentNameOf,
   OPERATIONS,
   pageOf,
   parseProduceRequest,
@@ -14,6 +15,7 @@ import { isInternalTopic, partitionName, topicSettings, toSettingFields } from '
 import { endedWithin } from '@sluice/foundation'
 import {
   enforcedKafkaSettings,
+  growthOf,
   inheritedLimitsKeepJobs,
   isClosing,
   isReplicationSettled,
@@ -118,14 +120,24 @@ function addTopicRoutes(app: FastifyInstance, { administration, cluster }: Route
     return warnings.length > 0 ? { warnings } : {}
   }
 
+  const viewOf = (topic: TopicInfo) => topicView(topic, cluster.metadata.state.settings.featureLevel)
+
   serve(app, API.createTopic, async (request, http) => {
-    const topic = await administration.createTopic(request, askerOf(http))
+    const { topic, isCreated, withheld } = await administration.createTopic(request, askerOf(http))
+    const warning = {
+      code: 'SETTING_WITHHELD',
+      message: `Topic ${topic.name} already has messages, so it did not get ${withheld.map(currentNameOf).join(', ')}. Alter the topic if you want that.`,
+    }
     return {
       topic: topic.name,
-      ...topicView(topic),
-      ...warningsOf(topic, request),
-      // Clients of the earlier system match on this wording.
-      message: `Topic ${partitionName(topic.name, 1)} created successfully`,
+      created: isCreated,
+      ...viewOf(topic),
+      ...(isCreated && warningsOf(topic, request)),
+      ...(withheld.length > 0 && { warnings: [warning] }),
+      // Clients of the earlier system match on the first wording.
+      message: isCreated
+        ? `Topic ${partitionName(topic.name, 1)} created successfully`
+        : `Topic ${topic.name} exists`,
     }
   })
 
@@ -133,7 +145,7 @@ function addTopicRoutes(app: FastifyInstance, { administration, cluster }: Route
     await taskOf(http).yield()
     const topics = cluster.metadata.state.topics().filter(({ name }) => !isInternalTopic(name))
     const { rows, ...next } = pageOf(topics, page, ({ createdAt, name }) => creationCursor(createdAt, name))
-    const details = rows.map(topicView)
+    const details = rows.map(viewOf)
     return {
       topics: details.map(({ name }) => name),
       details,
@@ -146,7 +158,7 @@ function addTopicRoutes(app: FastifyInstance, { administration, cluster }: Route
     // A queue changes its topics' retention through a read manager. Without a metadata leader, the local copy serves.
     await endedWithin([cluster.metadata.refresh()], REFRESH_MS)
     const topic = await administration.topic(request)
-    const view = topicView(topic)
+    const view = viewOf(topic)
     const indexes = view.partitions.map((name, index) => ({ name, index }))
     const { state } = cluster.metadata
     const replicas = replicatedPartitions(state, topic).map(({ name, replicas: brokers }) => ({
@@ -179,7 +191,7 @@ function addTopicRoutes(app: FastifyInstance, { administration, cluster }: Route
     const pending = isPending ? '; a rebalance will add or remove replicas in the background' : ''
     return {
       topic: topic.name,
-      ...topicView(topic),
+      ...viewOf(topic),
       ...(!request.ifMissing && warningsOf(topic, request)),
       message: `Topic ${topic.name} changed${pending}`,
     }
@@ -196,14 +208,15 @@ function addTopicRoutes(app: FastifyInstance, { administration, cluster }: Route
   })
 }
 
-function topicView(topic: TopicInfo): ResponseOf<'listTopics'>['details'][number] {
+function topicView(topic: TopicInfo, featureLevel: number): ResponseOf<'listTopics'>['details'][number] {
+  const growth = growthOf(topic, featureLevel)
   return {
     name: topic.name,
     partitions: openPartitions(topic).map(({ name }) => name),
     closing: topic.partitions.filter(({ number }) => isClosing(topic, number)).map(({ name }) => name),
     key_partitions: topic.keyPartitions,
-    ...(topic.growth === undefined ? {} : { growth: topic.growth.by }),
-    ...(topic.growth === undefined || topic.growth.by === 'off' ? {} : { growth_limit: topic.growth.limit }),
+    ...(growth === undefined ? {} : { growth: growth.by }),
+    ...(growth === undefined || growth.by === 'off' ? {} : { growth_limit: growth.limit }),
     ...(topic.growthMax === undefined ? {} : { partitions_max: topic.growthMax }),
     replication_factor: topic.replicationFactor,
     ...toSettingFields(topic.settings),

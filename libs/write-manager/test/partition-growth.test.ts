@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals'
 import { toGroupId, toTopicName } from '@sluice/domain'
 import { eventually, ManualClock } from '@sluice/foundation/testing'
-import type { TopicGrowth, TopicInfo } from '@sluice/metadata'
+import { FEATURES, type TopicGrowth, type TopicInfo } from '@sluice/metadata'
 import { pino } from 'pino'
 import { PartitionGrowth } from '../src/produce/partition-growth.js'
 
@@ -36,6 +36,7 @@ function open() {
     },
     countHeld: () => Promise.resolve(world.held),
     spreads: () => world.spreads,
+    featureLevel: () => FEATURES.max,
     clock,
     logger: pino({ level: 'silent' }),
   })

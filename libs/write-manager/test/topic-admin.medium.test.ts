@@ -523,6 +523,7 @@ describe('health', () => {
       ['topic-created', `request ${'a'.repeat(32)}`],
       ['partition-added', `request ${'b'.repeat(32)}`],
       ['topic-changed', `request ${'c'.repeat(32)}`],
+      ['topic-changed', `request ${'d'.repeat(32)}`],
       ['partition-closed', `request ${'d'.repeat(32)}`],
       ['topic-deleted', `request ${'e'.repeat(32)}`],
     ])

@@ -23,8 +23,6 @@ interface SettingsParts<Source> {
   readonly source: Source
   /** Sends the changed settings by field name, with `null` for a removed value, and returns the new state. */
   readonly save: (changes: Readonly<Record<string, string | null>>) => Promise<Source>
-  /** Returns the warnings that depend on the source or on several settings. It receives the new values by field name. */
-  readonly warningsOf?: (changes: Readonly<Record<string, string>>) => readonly string[]
 }
 
 interface Change<Source> {
@@ -34,7 +32,7 @@ interface Change<Source> {
 }
 
 /** Edits settings. It sends only those that the user changed, so it does not undo concurrent changes of the others. */
-export function SettingsForm<Source>({ subject, settings, source, save, warningsOf }: SettingsParts<Source>) {
+export function SettingsForm<Source>({ subject, settings, source, save }: SettingsParts<Source>) {
   const [edits, setEdits] = useState<Readonly<Record<string, string>>>({})
   const [asked, setAsked] = useState<readonly Change<Source>[]>()
   const changes = settings.flatMap((setting) => {
@@ -80,7 +78,7 @@ export function SettingsForm<Source>({ subject, settings, source, save, warnings
       {asked && (
         <Confirmation
           label="Save"
-          question={<Changes subject={subject} changes={asked} warningsOf={warningsOf} />}
+          question={<Changes subject={subject} changes={asked} />}
           run={() => run(asked)}
           onClose={() => setAsked(undefined)}
         />
@@ -126,17 +124,11 @@ function Field<Source>({ setting, saved, edited: value = saved, onEdit }: FieldP
 function Changes<Source>({
   subject,
   changes,
-  warningsOf,
 }: {
   readonly subject: string
   readonly changes: readonly Change<Source>[]
-  readonly warningsOf: SettingsParts<Source>['warningsOf']
 }) {
-  const values = Object.fromEntries(changes.map(({ setting, to }) => [setting.field, to]))
-  const warnings = new Set([
-    ...changes.flatMap(({ setting }) => setting.warning ?? []),
-    ...(warningsOf?.(values) ?? []),
-  ])
+  const warnings = new Set(changes.flatMap(({ setting }) => setting.warning ?? []))
   return (
     <>
       <p>

@@ -1,7 +1,7 @@
+import { useState } from 'preact/hooks'
 import { at, request } from '../api.js'
 import type { Topic } from '../responses.js'
 import { bytes, duration } from '../text.js'
-import { compactionWarnings } from './compaction-warnings.js'
 import { RETENTION_SETTINGS } from './retention-settings.js'
 import { type Setting, SettingsForm } from './settings-form.js'
 
@@ -55,7 +55,8 @@ const SETTINGS: readonly Setting<Topic>[] = [
     field: 'partitions',
     label: 'Open partitions',
     read: (topic) => topic.partitions.length,
-    warning: 'A lower number of partitions closes the newest ones.',
+    warning:
+      'A lower number of partitions closes the newest ones. They stay until retention has emptied them.',
   },
   {
     field: 'growth',
@@ -73,21 +74,26 @@ const SETTINGS: readonly Setting<Topic>[] = [
 ]
 
 export function TopicSettings({ topic, onSaved }: { readonly topic: Topic; readonly onSaved: () => void }) {
+  const [isForced, setForced] = useState(false)
   const save = (changes: Readonly<Record<string, string | null>>): Promise<Topic> => {
     const { growth = topic.growth } = changes
     // The API takes a kind of growth and its threshold only together.
     const needsBoth =
       ('growth' in changes || 'growth_limit' in changes) && GROWTH_WITH_LIMIT.includes(growth ?? '')
     const body = needsBoth ? { growth, growth_limit: topic.growth_limit, ...changes } : changes
-    return request<Topic>('PATCH', at('topics', topic.name), body).finally(onSaved)
+    setForced(false)
+    return request<Topic>('PATCH', at('topics', topic.name), {
+      ...body,
+      ...(isForced && { force: true }),
+    }).finally(onSaved)
   }
   return (
-    <SettingsForm
-      subject={topic.name}
-      settings={SETTINGS}
-      source={topic}
-      save={save}
-      warningsOf={(changes) => compactionWarnings(topic, changes)}
-    />
+    <>
+      <SettingsForm subject={topic.name} settings={SETTINGS} source={topic} save={save} />
+      <label>
+        <input type="checkbox" checked={isForced} onChange={() => setForced(!isForced)} />
+        Force a change that moves Kafka keys or revives old values
+      </label>
+    </>
   )
 }

@@ -219,7 +219,7 @@ class Sluice:
         return None
 
     def create_topic(self, topic: str, **options: Unpack[TopicOptions]) -> bool:
-        """Returns false, and changes nothing, if the topic exists."""
+        """Returns false if the topic exists. It then gets the options that were never set."""
         return create_topic(self._open_requests(), topic, options)
 
     def schedule(

@@ -14,6 +14,7 @@ from ._time import Duration, to_ms
 class TopicOptions(TypedDict, total=False):
     """The fields of `POST /topics`. Without a retention option, the cluster's default retention applies."""
 
+    #: A topic that is given a count grows only if it sets `growth`.
     partitions: int | None
     replication_factor: int | None
     #: When a partition is added automatically.
@@ -44,7 +45,7 @@ def create_topic(requests: Requests, topic: str, options: TopicOptions) -> bool:
             raise
         return False
     log_warnings(response)
-    return True
+    return response.get("created") is not False
 
 
 def _duration(value: object, name: str) -> int:

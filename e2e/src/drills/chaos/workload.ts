@@ -423,7 +423,7 @@ export class Workload {
   /** Retries, because clients may start just after a fault. */
   async #createTopic({ topic, partitions }: Pick<TopicShape, 'topic' | 'partitions'>): Promise<void> {
     const kept = topic === KEPT.topic ? this.#parts.mix.keptMessages : undefined
-    const body = { topic_name: topic, partitions, retention_messages: kept }
+    const body = { topic_name: topic, partitions, growth: 'default', retention_messages: kept }
     await eventually(async () => {
       const response = await this.#api.post('/topics', body)
       if (response.status >= 300 && response.body['code'] !== 'TOPIC_EXISTS')

@@ -1,11 +1,13 @@
 import { expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
+import { RUNNING_LEVELS } from '@sluice/metadata'
 import { cluster, useCluster } from '../fixture.js'
 
 const LIMIT_MS = 60_000
 
-useCluster({ env: { SLUICE_CLOSED_PARTITION_GRACE_MS: '1000' } })
+// Only this level removes a partition that has messages.
+useCluster({ featureLevel: RUNNING_LEVELS.min, env: { SLUICE_CLOSED_PARTITION_GRACE_MS: '1000' } })
 
 const closingOf = async (topic: string) => (await cluster.api.must('GET', `/topics/${topic}`))['closing']
 

@@ -14,13 +14,12 @@ beforeAll(() => {
   onCleanup(() => clients.close())
 })
 
-test('Kafka clients work while a consumer holds a closing partition, and keep their offsets when it is removed', async () => {
+test('Kafka clients work while a closing partition has messages, and keep their offsets when it is removed', async () => {
   const { api } = cluster
   const topic = 'shrunk'
   const closing = async (): Promise<unknown> => (await api.must('GET', `/topics/${topic}`))['closing']
   await api.must('POST', '/topics', { topic_name: topic, partitions: 1 })
   await api.must('PATCH', `/topics/${topic}`, { partitions: 2 })
-  const holder = await api.registerConsumer(topic)
   const message = { producer_id: await api.registerProducer(topic), topic_name: topic, message: 'held' }
   await api.must('POST', '/producer/produce', { ...message, partition: 2 })
   await api.must('PATCH', `/topics/${topic}`, { partitions: 1 })
@@ -47,8 +46,9 @@ test('Kafka clients work while a consumer holds a closing partition, and keep th
   expect((await readAll(api, topic)).sort()).toEqual(['a0', 'a1', 'held'])
 
   const next = await clients.join('readers', topic)
-  await api.must('POST', '/consumer/consume', { consumer_id: holder, topic_name: topic, max_messages: 10 })
+  await api.must('PATCH', `/topics/${topic}`, { retention_ms: 1000 })
   await eventually(async () => expect(await closing()).toEqual([]), LIMIT_MS)
+  await api.must('PATCH', `/topics/${topic}`, { retention_ms: null })
   await send('b')
   await eventually(async () => expect(await committed(admin, 'readers', topic)).toEqual([2, 2]), LIMIT_MS)
   expect([...member.received, ...next.received].sort()).toEqual(['a0', 'a1', 'b0', 'b1'])

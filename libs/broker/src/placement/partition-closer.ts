@@ -1,5 +1,5 @@
 import type { BrokerStats } from '@sluice/contracts'
-import { hasDeadLetterName } from '@sluice/domain'
+import { hadFeature, hasDeadLetterName } from '@sluice/domain'
 import { type Clock, messageOf, Task, type WorkKind } from '@sluice/foundation'
 import { isClosing, type MetadataCommand, type MetadataState, type PartitionInfo } from '@sluice/metadata'
 import type { Logger } from 'pino'
@@ -18,7 +18,7 @@ interface CloserParts {
   readonly replica: (groupId: number) => PartitionReplica | undefined
   readonly propose: (command: MetadataCommand) => Promise<void>
   readonly clock: Clock
-  /** Delay before a fully consumed partition is removed, so that clients can retry after a lost response. */
+  /** Delay before an empty partition is removed, so that clients can retry after a lost response. */
   readonly graceMs: number
   readonly logger: Logger
 }
@@ -35,8 +35,11 @@ interface ClosingReaders {
 
 /**
  * Removes the partitions that a topic is giving up, in three steps. The partition's leader commits a Raft entry that
- * closes it, so that a manager with stale metadata cannot add messages. The leader then waits until no consumer has
- * unread messages or dead letters, and finally removes the partition from the metadata.
+ * closes it, so that a manager with stale metadata cannot add messages. The leader then waits until retention has
+ * emptied it, and finally removes the partition from the metadata.
+ *
+ * At feature level 11, it waits only until no consumer has unread messages or dead letters. Remove that, with the
+ * problem `shrink_blocked`, in the release after 0.11.0.
  */
 export class PartitionCloser {
   readonly #parts: CloserParts
@@ -87,6 +90,11 @@ export class PartitionCloser {
     if (task.isDue(this.#parts.state().consumersOf(led.info.topic).size)) await task.yield()
     const isExpired = led.logStart === led.nextOffset
     const state = this.#parts.state()
+    if (!isExpired && hadFeature(state.settings.featureLevel, 'keptClosedPartitions')) {
+      this.#checks.delete(led)
+      this.#readSince.delete(groupId)
+      return
+    }
     const readers = closingReaders(state, led)
     const nowMs = clock.monotonic()
     this.#checks.set(led, { dueMs: nowMs + task.pauseMs, dead: isExpired ? undefined : readers.dead })

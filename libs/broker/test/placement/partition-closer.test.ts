@@ -1,6 +1,12 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
 import { eventually, ManualClock } from '@sluice/foundation/testing'
-import { DEFAULT_SETTINGS, type MetadataCommand, MetadataState } from '@sluice/metadata'
+import {
+  DEFAULT_SETTINGS,
+  FEATURES,
+  type MetadataCommand,
+  MetadataState,
+  RUNNING_LEVELS,
+} from '@sluice/metadata'
 import { pino } from 'pino'
 import { PartitionCloser } from '../../src/placement/partition-closer.js'
 import { batchOf, LIMITS, requestId, SingleReplica } from '../single-replica.js'
@@ -17,13 +23,13 @@ function propose(command: MetadataCommand): Record<string, unknown> {
   return metadata.apply(metadata.version + 1, command).result
 }
 
-/** The second partition of `orders`, on the only broker. */
+/** The second partition of `orders`, on the only broker, at the feature level that removes consumed partitions. */
 beforeEach(async () => {
   clock = new ManualClock()
   metadata = new MetadataState()
   const at = clock.now()
   const brokers = [{ id: 1, host: 'h', port: 7001, uuid: '' }]
-  const settings = { ...DEFAULT_SETTINGS, replicationFactor: 1 }
+  const settings = { ...DEFAULT_SETTINGS, replicationFactor: 1, featureLevel: RUNNING_LEVELS.min }
   propose({ kind: 'bootstrap', at, clusterId: 'c', brokers, settings })
   propose({ kind: 'create-topic', at, topic: 'orders', partitions: 1 })
   propose({ kind: 'add-partition', at, topic: 'orders' })
@@ -53,6 +59,29 @@ async function rounds(): Promise<void> {
   clock.advance(GRACE_MS)
   await closer.round()
 }
+
+test('from the next feature level, a consumed closing partition stays until it is empty', async () => {
+  const command = { at: clock.now(), topic: 'orders' }
+  propose({
+    kind: 'update-broker',
+    at: clock.now(),
+    id: 1,
+    host: 'h',
+    port: 7001,
+    uuid: '',
+    features: FEATURES,
+  })
+  propose({ kind: 'raise-feature-level', at: clock.now(), level: FEATURES.max })
+  propose({ kind: 'register-consumer', ...command, start: 'earliest', ack: 'auto' })
+  await one.replica.leader().appends.produce(batchOf(['a']))
+  await seek(1)
+  propose({ kind: 'close-partition', ...command })
+  await rounds()
+  expect(isThere()).toBe(true)
+  await one.replica.leader().trim(1)
+  await rounds()
+  expect(isThere()).toBe(false)
+})
 
 test('a closing partition of a work queue stays until it is empty', async () => {
   const command = { at: clock.now(), topic: 'orders' }

@@ -18,7 +18,7 @@ export interface QueueOptions extends GroupOptions, Pick<ConsumerOptions, 'from'
   readonly retentionAckedMs?: number | undefined
   /** Deletes a failed job and its dead letter this long after the failure, in milliseconds. It applies only to this group, even if others share its dead-letter topic. */
   readonly deadLetterRetentionMs?: number | undefined
-  /** Applies the settings only in the topics that lack the group. The new group shortens no period of its topic, and takes over one that a deleted group has left. An existing group's `order` and `filter` must still match. */
+  /** Applies the settings only in the topics that lack the group. The new group shortens no period of its topic, and takes over one that a deleted group has left. An existing group's `order` and `filter` must still match. It gets the two periods if they were never set, unless that would delete stored messages sooner. */
   readonly ifMissing?: boolean | undefined
 }
 

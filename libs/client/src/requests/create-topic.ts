@@ -3,9 +3,7 @@ import type { RequestOptions, ClusterRequests } from './cluster-requests.js'
 import type { Reply } from './request.js'
 import { emitWarnings } from './response-warnings.js'
 
-/**
- * Creates a topic from the fields of `POST /topics`. Returns false, and changes nothing, if the topic already exists.
- */
+/** Creates a topic from the fields of `POST /topics`. Returns false if the topic already exists. */
 export async function createTopic(
   requests: ClusterRequests,
   fields: { readonly topic_name: string },
@@ -13,8 +11,9 @@ export async function createTopic(
 ): Promise<boolean> {
   try {
     const post = (body: object): Promise<Reply> => requests.post('topics', body, options)
-    emitWarnings(await requests.purposes.naming([fields.topic_name], fields, post))
-    return true
+    const response = await requests.purposes.naming([fields.topic_name], fields, post)
+    emitWarnings(response)
+    return response['created'] !== false
   } catch (error) {
     if (isCode(error, 'TOPIC_EXISTS')) return false
     throw error

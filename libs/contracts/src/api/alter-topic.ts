@@ -11,7 +11,7 @@ import {
   type TopicChangeRequest,
   topicSettingFields,
 } from './shared/topic-settings.js'
-import { GROWTH_ERRORS, topicParams, TopicResponse } from './shared/topic.js'
+import { FORCE_KEY_MOVES, GROWTH_ERRORS, topicParams, TopicResponse } from './shared/topic.js'
 
 export interface AlterTopicRequest {
   readonly topic: TopicName
@@ -20,12 +20,13 @@ export interface AlterTopicRequest {
   readonly partitions: number | undefined
   readonly replicationFactor: number | undefined
   readonly ifMissing: boolean
+  readonly force: boolean
 }
 
 const body = {
   partitions: optional(
     PARTITION_COUNT,
-    'The new number of open partitions. A higher number adds partitions. A lower number closes the newest ones, down to `key_partitions`.',
+    'The new number of open partitions. A higher number adds partitions. A lower number closes the newest ones, down to `key_partitions`, and they stay until retention has emptied them. The topic then grows only if it sets `growth`.',
   ),
   replication_factor: optional(
     REPLICATION_FACTOR,
@@ -51,7 +52,11 @@ export const alterTopic = defineOperation({
   description:
     'Changes the settings of a topic, its number of partitions or its replication factor. Omitted fields keep their values. A topic cannot be renamed.',
   request: validated(
-    { params: topicParams, body: { ...body, if_missing: IF_MISSING }, tolerated: TOPIC_SPELLINGS },
+    {
+      params: topicParams,
+      body: { ...body, if_missing: IF_MISSING, force: FORCE_KEY_MOVES },
+      tolerated: TOPIC_SPELLINGS,
+    },
     (values, input): AlterTopicRequest => {
       const { field, value: newName } = input.pick(TOPIC_SPELLINGS)
       if (newName !== undefined)
@@ -69,7 +74,14 @@ export const alterTopic = defineOperation({
       )
       if (values.if_missing && excluded !== undefined)
         throw invalidField(excluded, 'cannot be combined with if_missing')
-      return { topic, change, partitions, replicationFactor, ifMissing: values.if_missing }
+      return {
+        topic,
+        change,
+        partitions,
+        replicationFactor,
+        ifMissing: values.if_missing,
+        force: values.force,
+      }
     },
   ),
   response: TopicResponse,

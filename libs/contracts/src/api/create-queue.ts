@@ -9,7 +9,7 @@ import { groupSettingFields, settingsChangeOf } from './shared/consumer-settings
 import { groupInTopic, GroupName } from './shared/group.js'
 import { EXAMPLE_QUEUE, queueFields, queueOf, type QueueRequest } from './shared/queue.js'
 import { type PurposeRequest, TOPIC_PURPOSE } from './shared/topic.js'
-import { RETENTION_KEPT_LONGER, Warnings } from './shared/warnings.js'
+import { RETENTION_KEPT_LONGER, SETTING_WITHHELD, Warnings } from './shared/warnings.js'
 
 export type CreateQueueRequest = QueueRequest &
   PurposeRequest &
@@ -37,7 +37,7 @@ export const createQueue = defineOperation({
         if_missing: withDefault(
           BOOLEAN,
           false,
-          "Applies the settings only in the topics that lack the group. The new group shortens no period of its topic, and takes over one that a deleted group has left. An existing group's `order` and `filter` must still match.",
+          "Applies the settings only in the topics that lack the group. The new group shortens no period of its topic, and takes over one that a deleted group has left. An existing group's `order` and `filter` must still match. It gets the two periods if they were never set, unless that would delete stored messages sooner.",
         ),
         topic_purpose: TOPIC_PURPOSE,
       },
@@ -53,7 +53,7 @@ export const createQueue = defineOperation({
     group: GroupName,
     topics: List(Strict(groupInTopic), "The group's settings in each topic."),
     warnings: Warnings(
-      `${START_WARNINGS} ${RETENTION_KEPT_LONGER}`,
+      `${START_WARNINGS} ${RETENTION_KEPT_LONGER} ${SETTING_WITHHELD}`,
       'Warnings about the start of the group, and about its retentions.',
     ),
   }),

@@ -1,6 +1,8 @@
-import { optional, withDefault } from '../definition/fields.js'
+import Type from 'typebox'
+import { optional } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
+import { Success, TopicName } from '../definition/response.js'
 import { integer } from '../definition/value-types.js'
 import { TOPIC_SPELLINGS_ALL } from '../request-fields.js'
 import {
@@ -12,13 +14,14 @@ import {
 import {
   type PurposeRequest,
   TOPIC_PURPOSE,
+  topicDetails,
   topicNameField,
   type TopicRequest,
-  TopicResponse,
 } from './shared/topic.js'
+import { RETENTION_KEPT_LONGER, SETTING_WITHHELD, Warnings } from './shared/warnings.js'
 
 export interface CreateTopicRequest extends TopicRequest, PurposeRequest {
-  readonly partitions: number
+  readonly partitions: number | undefined
   readonly replicationFactor: number | undefined
   readonly change: TopicChangeRequest
 }
@@ -32,12 +35,15 @@ export const createTopic = defineOperation({
   tag: 'Topics',
   summary: 'Create a topic',
   description:
-    'Creates a topic and its partitions. Messages with a key are only spread over the partitions that the topic is created with. Without any retention field, the topic gets `default_retention` of `GET /settings`, unless it is compacted or a dead-letter topic.',
+    'Creates a topic and its partitions. Messages with a key are only spread over the partitions that the topic is created with. Without any retention field, the topic gets `default_retention` of `GET /settings`, unless it is compacted or a dead-letter topic. If the topic exists, the request applies those of its settings that were never set, and fails with `TOPIC_EXISTS` if there are none. It shortens no retention over stored messages. It fails with `PARTITION_LIMIT` if a worker or a publish has created the topic, and it can no longer get `partitions`.',
   request: validated(
     {
       body: {
         topic_name: topicNameField(TOPIC_SPELLINGS_ALL),
-        partitions: withDefault(integer({ min: 1, max: 64 }), 1, 'Number of partitions.'),
+        partitions: optional(
+          integer({ min: 1, max: 64 }),
+          'Number of partitions, which then stays unless the topic sets `growth`. Without it, the topic starts with one, and grows.',
+        ),
         replication_factor: optional(
           REPLICATION_FACTOR,
           'Number of replicas of each partition. The default is `replication_factor` in `GET /settings`.',
@@ -54,7 +60,15 @@ export const createTopic = defineOperation({
       topicPurpose: values.topic_purpose,
     }),
   ),
-  response: TopicResponse,
+  response: Success({
+    topic: TopicName,
+    created: Type.Boolean({ description: 'False if the topic already existed.' }),
+    ...topicDetails,
+    warnings: Warnings(
+      `${RETENTION_KEPT_LONGER} ${SETTING_WITHHELD}`,
+      "Warnings about the topic's settings.",
+    ),
+  }),
   example: { body: { topic_name: 'orders', partitions: 3, retention_ms: 604_800_000 } },
   errors: ['TOPIC_EXISTS', 'PARTITION_LIMIT', 'NOT_ENOUGH_BROKERS'],
 })

@@ -71,6 +71,8 @@ const drop = { groupId: positive, brokerId }
 const host = optional(text)
 /** Recorded in a topic that the command creates. Every broker ignores it without the feature `topicPurpose`, so it needs no level. */
 const topicPurpose = optional(text)
+/** Rejects a change that moves or revives keys. Every broker ignores it without the feature `forcedKeyMoves`, so it needs no level. */
+const keepsKeys = trueOrAbsent
 
 /** Brokers replay stored commands, so a schema must keep accepting all that it has accepted, with the same result. */
 export const COMMAND_SCHEMAS = {
@@ -123,25 +125,56 @@ export const COMMAND_SCHEMAS = {
 
   'create-topic': command(
     1,
-    { topic, partitions: positive, replicationFactor: optional(positive), ...topicChange, topicPurpose },
+    {
+      topic,
+      partitions: positive,
+      replicationFactor: optional(positive),
+      ...topicChange,
+      topicPurpose,
+      // The request has passed no count, or no setting at all. Every broker ignores both without the feature `topicLayout`.
+      hasDefaultCount: trueOrAbsent,
+      isImplicit: trueOrAbsent,
+    },
     topicChangeLevel,
   ),
+  /** Applies what was never set in the topic whose first partition has `groupId`. It shortens a retention only with `isEmpty`. */
+  'fill-topic': command(LEVELS.unsetTopicSettings, {
+    topic,
+    groupId: positive,
+    partitions: optional(positive),
+    replicationFactor: optional(positive),
+    growth: topicChange.growth,
+    growthMax: topicChange.growthMax,
+    settings: topicChange.settings,
+    isEmpty: trueOrAbsent,
+  }),
+  /** Precedes the first message that is placed by a topic's `keyPartitions`, which then never change. Idempotent. */
+  'fix-key-partitions': command(LEVELS.topicLayout, { topic }),
   /** With `ifMissing`, it applies only those of `settings` and `growthMax` that were never set. */
   'alter-topic': command(
     2,
-    { topic, replicationFactor: optional(positive), ...topicChange, ifMissing: trueOrAbsent },
+    {
+      topic,
+      replicationFactor: optional(positive),
+      ...topicChange,
+      ifMissing: trueOrAbsent,
+      /** Checks and records a count, which further commands then reach. */
+      partitions: optional(positive),
+      keepsKeys,
+    },
     (change) =>
       Math.max(
         topicChangeLevel(change),
         ifSet(change.replicationFactor, LEVELS.replicationChange),
         ifSet(change.ifMissing, LEVELS.ifMissing),
+        ifSet(change.partitions, LEVELS.topicLayout),
       ),
   ),
   /** `groupId` identifies the topic's first partition, so that a retry cannot delete a newer topic of the same name. */
   'delete-topic': command(2, { topic, groupId: optional(positive) }, ({ groupId }) =>
     ifSet(groupId, LEVELS.retriableDeletion),
   ),
-  'add-partition': command(1, { topic, expectedCount: optional(natural) }),
+  'add-partition': command(1, { topic, expectedCount: optional(natural), keepsKeys }),
   'close-partition': command(2, { topic, expectedCount: optional(natural) }),
   /** Rejected if the topic has a consumer after `newestConsumer`, or more seeks than `seekCount`, which the proposer has not checked. */
   'remove-partition': command(
@@ -227,6 +260,10 @@ export const COMMAND_SCHEMAS = {
           preparedId: optional(positive),
           /** The group's settings in a topic that the command may create. */
           newTerms: optional(leaseTerms),
+          /** With `ifMissing`, it replaces the periods of `change`, and an existing group gets those that were never set. */
+          periods: optional(
+            object({ retentionAckedMs: optional(positive), deadLetterRetentionMs: optional(positive) }),
+          ),
         }),
       ),
       start: consumerStart,
@@ -239,7 +276,11 @@ export const COMMAND_SCHEMAS = {
       /** Applies `change` only to the groups that the command creates, and replaces no period of a topic. */
       ifMissing: trueOrAbsent,
     },
-    ({ ifMissing }) => (ifMissing === true ? LEVELS.ifMissing : 0),
+    ({ ifMissing, topics }) =>
+      Math.max(
+        ifSet(ifMissing, LEVELS.ifMissing),
+        ...topics.map(({ periods }) => ifSet(periods, LEVELS.unsetTopicSettings)),
+      ),
   ),
   /** Pauses or resumes a group in all of the topics, or in none. */
   'pause-queue': command(LEVELS.queueCommands, { groupName, topics: listOf(topic), isPaused: isTrue }),

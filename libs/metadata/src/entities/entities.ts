@@ -134,6 +134,8 @@ interface OrphanedLetters {
   readonly isUnlimited?: true
 }
 
+export type LayoutKey = 'partitions' | 'replicationFactor' | 'growth'
+
 export interface TopicInfo {
   readonly name: TopicName
   readonly replicationFactor: number
@@ -149,7 +151,17 @@ export interface TopicInfo {
   readonly nextNumber: number
   /** The numbers of the partitions that no longer accept messages. */
   readonly closing: readonly number[]
-  /** If absent, the cluster's default applies. */
+  /** When a partition was last closed. Absent if that was below feature level 12. */
+  readonly lastClosedAt?: number
+  /** What no request has passed. Read it with `unsetLayoutOf`, because an older topic has no record. */
+  readonly unsetLayout?: readonly LayoutKey[]
+  /** Set if the topic was created without any setting, as by a worker or a publish. */
+  readonly isImplicit?: true
+  /** Set once a request has added a partition, at feature level 12 or later. */
+  readonly hasAddedPartition?: true
+  /** Set while no message can have been placed by `keyPartitions`, which may therefore still rise. */
+  readonly canRehash?: true
+  /** Read it with `growthOf`. */
   readonly growth?: TopicGrowth
   /** The maximum partition count that automatic growth may reach. If absent, the cluster's limit applies. */
   readonly growthMax?: number

@@ -4,7 +4,7 @@ import type { PartitionInfo, TopicInfo } from './entities.js'
  * A key maps permanently to one of the topic's initial partitions. Partitions that are added later receive only
  * messages without a key. No key ever moves, and only the added partitions can be closed:
  *
- *     open ── closed by request ──▶ closing ── every consumer has read it, or it expired ──▶ removed
+ *     open ── closed by request ──▶ closing ── retention has emptied it ──▶ removed
  */
 
 export function isClosing(topic: Pick<TopicInfo, 'closing'>, number: number): boolean {

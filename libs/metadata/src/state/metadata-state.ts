@@ -55,9 +55,11 @@ import {
   createScheduleLog,
   createTopic,
   deleteTopic,
+  fixKeyPartitions,
   noteClosingSeek,
   removePartition,
 } from './topic-commands.js'
+import { fillTopic } from './fill-topic.js'
 import type { Mark } from '../command/command-fields.js'
 
 const NO_CHANGES: MetadataChanges = {
@@ -391,6 +393,10 @@ export class MetadataState {
         return createTopic(this.#tables, command)
       case 'alter-topic':
         return alterTopic(this.#tables, command)
+      case 'fill-topic':
+        return fillTopic(this.#tables, command)
+      case 'fix-key-partitions':
+        return fixKeyPartitions(this.#tables, command)
       case 'close-partition':
         return closePartition(this.#tables, command)
       case 'note-closing-seek':

@@ -1,4 +1,4 @@
-import { type TopicName, withFirstDelay } from '@sluice/domain'
+import { hadFeature, type TopicName, withFirstDelay } from '@sluice/domain'
 import type { CommandOf } from '../command/command.js'
 import type { ConsumerInfo, GroupPeriods, TopicInfo } from '../entities/entities.js'
 import { neededMsIn } from '../entities/group-periods.js'
@@ -14,6 +14,7 @@ import { type InheritedPause, inheritedPauseOf } from './inherited-pauses.js'
 import { type Change, merged, type MetadataOutcome, rejected, topicNotFound } from './outcome.js'
 import { sharersOf } from './retention/effective-retention.js'
 import { retentionRulesOf } from './retention/rules-at-level.js'
+import { unsetPeriodsOf } from './retention/unset-periods.js'
 import type { ClusterTables } from './tables.js'
 import { mayTakeOver } from './takeover-commands.js'
 import { successorsOf } from './takeovers.js'
@@ -74,6 +75,7 @@ export function createQueue(tables: ClusterTables, command: Creation): MetadataO
   const ifMissing = command.ifMissing === true
   const requested = names.filter((topic) => !ifMissing || consumers.ofGroup(topic, groupName) === undefined)
   const leftPeriodsMs = requested.map((topic) => (ifMissing ? leftPeriodMsOf(tables, topic) : 0))
+  const givenPeriods = new Map(topics.flatMap((member) => periodsFor(tables, groupName, member)))
   const steps = [
     ...Array.from(missing, ([name, partitionCount]) => addTopic(tables, command, name, partitionCount)),
     ...topics.flatMap((member) => join(tables, command, member, pause)),
@@ -81,7 +83,15 @@ export function createQueue(tables: ClusterTables, command: Creation): MetadataO
   const groups = requested.map((topic) => consumers.ofGroup(topic, groupName)!)
   const retain = (some: readonly ConsumerInfo[], periods: GroupPeriods): Change =>
     retentionRulesOf(tables).groupsRequested(tables, some, periods, { keepsOwn: ifMissing })
-  const retained = [retain(groups, command.change)]
+  const retained = [
+    retain(
+      groups.filter(({ topic }) => !givenPeriods.has(topic)),
+      command.change,
+    ),
+    ...Array.from(givenPeriods, ([topic, periods]) =>
+      retain([consumers.ofGroup(topic, groupName)!], periods),
+    ),
+  ]
   // The prepared consumer of a request that has lost a race is removed, and may have lifted the dead letters' retention.
   const lost = topics.filter(
     ({ topic, preparedId }) => preparedId !== undefined && !requested.includes(topic),
@@ -91,6 +101,21 @@ export function createQueue(tables: ClusterTables, command: Creation): MetadataO
     if (retentionAckedMs > (command.change.retentionAckedMs ?? 0))
       retained.push(retain([groups[i]!], { retentionAckedMs }))
   return { result: {}, changes: merged([...steps, ...retained]) }
+}
+
+/** Returns the periods of a member that has its own, as an entry of a map, or nothing if they would not change its group. */
+function periodsFor(
+  tables: ClusterTables,
+  groupName: string,
+  { topic, periods }: Member,
+): [string, GroupPeriods][] {
+  const known = tables.consumers.ofGroup(topic, groupName)
+  if (periods === undefined || known === undefined) return periods === undefined ? [] : [[topic, periods]]
+  const unset = unsetPeriodsOf((name) => tables.topics.get(name), known, periods)
+  if (unset.retentionAckedMs === undefined) return Object.keys(unset).length === 0 ? [] : [[topic, unset]]
+  return [
+    [topic, { ...unset, retentionAckedMs: Math.max(unset.retentionAckedMs, leftPeriodMsOf(tables, topic)) }],
+  ]
 }
 
 /** Returns the period for finished jobs that has outlived a deleted group, or 0. Any other group's period would end it. */
@@ -124,7 +149,12 @@ function addTopic(tables: ClusterTables, command: Creation, name: string, partit
   const hasRetention = !isSource || command.change.retentionAckedMs !== undefined
   const change = hasRetention ? { settings: { retentionMs: null } } : {}
   const origin = isSource ? command : { at: command.at }
-  const topic = tables.newTopic(name as TopicName, partitionCount, replicationFactor, origin, change)!
+  const created = tables.newTopic(name as TopicName, partitionCount, replicationFactor, origin, change)!
+  // No request has removed the topic's `retentionMs`, so one may still set it.
+  const topic = hadFeature(tables.settings.featureLevel, 'unsetTopicSettings')
+    ? { ...created, givenKeys: [] }
+    : created
+  tables.topics.set(name, topic)
   const event = tables.topicCreated(command, topic, `queue ${command.groupName} needs it`)
   return { topics: [topic], partitions: [...topic.partitions], auditEvents: [event] }
 }

@@ -5,6 +5,7 @@ import { forceReplicas } from '../entities/replica-move.js'
 import { type MetadataOutcome, rejected } from './outcome.js'
 import type { ClusterTables } from './tables.js'
 import { renewTicketBases } from './ticket-bases.js'
+import { fixKeys } from './topic-commands.js'
 import type { CommandOf } from '../command/command.js'
 
 /** Maximum number of forced recoveries. Their records are kept permanently, and each requires an operator. */
@@ -51,7 +52,9 @@ export function beginRecovery(tables: ClusterTables, command: CommandOf<'begin-r
   }
   if (command.skipsIds) skipIds(tables, lost.length === 0 ? IDS_SKIPPED_BY_RESTORE : IDS_SKIPPED)
   // A schedule log that has lost its last entries assigns their sequences again.
-  const topics = renewTicketBases(tables, `recovery ${planId} ${at}`)
+  const logs = renewTicketBases(tables, `recovery ${planId} ${at}`)
+  // The metadata may have lost the record that a topic's keys have been hashed.
+  const topics = [...logs, ...fixKeys(tables, [...tables.topics.values()])]
   return { result: { planId }, changes: { brokers, topics, auditEvents } }
 }
 

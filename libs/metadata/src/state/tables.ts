@@ -2,6 +2,7 @@ import {
   type BrokerId,
   type GroupId,
   hadFeature,
+  isInternalTopic,
   METADATA_GROUP,
   partitionName,
   type TopicName,
@@ -21,6 +22,7 @@ import type {
   TopicInfo,
 } from '../entities/entities.js'
 import { FEATURES } from '../entities/feature-level.js'
+import { LAYOUT_KEYS } from '../entities/topic-layout.js'
 import { wantedReplicas } from '../entities/replica-move.js'
 import { HealthTable } from './health-table.js'
 import { type BrokerLoad, placeReplicas } from './placement.js'
@@ -138,6 +140,8 @@ export class ClusterTables {
       ...(Object.keys(settings).length > 0 && { hasDefaultRetention: true }),
       ...(hadFeature(this.settings.featureLevel, 'ifMissing') && { givenKeys: [] }),
       ...(hadFeature(this.settings.featureLevel, 'topicPurpose') && purpose !== undefined && { purpose }),
+      ...(hadFeature(this.settings.featureLevel, 'topicLayout') &&
+        !isInternalTopic(name) && { unsetLayout: LAYOUT_KEYS, isImplicit: true, canRehash: true }),
       trimmed: false,
       createdAt: at,
       partitions,

@@ -1,6 +1,7 @@
 import type { TopicInfo } from '../entities/entities.js'
 import { RETENTION_FIELDS, withoutNulls, withSettingsChange } from '../entities/topic-settings.js'
-import { withGivenKeys } from '../entities/unset-settings.js'
+import { withFixedKeys } from '../entities/topic-layout.js'
+import { type TopicRequest, withGivenKeys } from '../entities/unset-settings.js'
 import type { TopicChange } from '../command/command-fields.js'
 
 export function withTopicChange(topic: TopicInfo, change: TopicChange): TopicInfo {
@@ -10,7 +11,10 @@ export function withTopicChange(topic: TopicInfo, change: TopicChange): TopicInf
     growthMax: growthMaxBefore,
     hasDefaultRetention,
     ...rest
-  } = withSettingsChange(withGivenKeys(topic, settings ?? {}), settings ?? {})
+  } = withSettingsChange(
+    withGivenKeys(fixedPartitions ? withFixedKeys(topic) : topic, settings ?? {}),
+    settings ?? {},
+  )
   const growthNow = growth === undefined ? growthBefore : growth
   const growthMaxNow = growthMax === undefined ? growthMaxBefore : growthMax
   const keepsRetention = RETENTION_FIELDS.every((field) => settings?.[field] === undefined)
@@ -23,4 +27,19 @@ export function withTopicChange(topic: TopicInfo, change: TopicChange): TopicInf
     ...(growthNow === null || growthNow === undefined ? {} : { growth: growthNow }),
     ...(growthMaxNow === null || growthMaxNow === undefined ? {} : { growthMax: growthMaxNow }),
   }
+}
+
+/** Formats a topic change for the audit trail. Null means the cluster's default. */
+export function changeText(change: TopicChange & TopicRequest): string {
+  const { partitions, replicationFactor, growth, growthMax, settings, fixedPartitions, trimmed } = change
+  return JSON.stringify({
+    partitions,
+    replicationFactor,
+    growth,
+    growthMax,
+    ...settings,
+    fixedPartitions,
+    trimmed,
+    ...change.kafkaSettings,
+  })
 }

@@ -1,25 +1,21 @@
-import { scheduleLogOf, type TopicName } from '@sluice/domain'
+import { hadFeature, scheduleLogOf, type TopicName } from '@sluice/domain'
 import type { Removal, TopicInfo } from '../entities/entities.js'
+import { keyMoveText } from '../entities/key-moves.js'
+import { withFixedKeys, withGivenLayout } from '../entities/topic-layout.js'
 import { isClosing, nextToClose, openPartitions } from '../entities/topic-partitions.js'
 import { unsetPartOfTopic } from '../entities/unset-settings.js'
-import { type MetadataOutcome, rejected, topicNotFound } from './outcome.js'
+import { merged, type MetadataOutcome, rejected, topicNotFound } from './outcome.js'
 import { endMoves } from './replica-commands.js'
 import { retentionRulesOf } from './retention/rules-at-level.js'
 import type { ClusterTables } from './tables.js'
 import { withFirstTicketBase } from './ticket-bases.js'
 import { noBrokerTakesReplicas, tooFewBrokers } from './too-few-brokers.js'
-import { withTopicChange } from './topic-change.js'
+import { changeText, withTopicChange } from './topic-change.js'
 import type { CommandOf } from '../command/command.js'
 
 export function createTopic(tables: ClusterTables, command: CommandOf<'create-topic'>): MetadataOutcome {
-  if (tables.topics.has(command.topic))
-    return rejected('TOPIC_EXISTS', `topic ${command.topic} exists`, 'topic_name')
-  if (command.partitions > tables.settings.partitionsPerTopicMax)
-    return rejected(
-      'PARTITION_LIMIT',
-      `a topic has at most ${tables.settings.partitionsPerTopicMax} partitions`,
-      'partitions',
-    )
+  if (tables.topics.has(command.topic)) return topicExists(command.topic)
+  if (command.partitions > tables.settings.partitionsPerTopicMax) return tooManyPartitions(tables)
   if (command.replicationFactor !== undefined && command.replicationFactor > tables.placeable().length)
     return tooFewBrokers(tables, command.replicationFactor)
   const replicationFactor = command.replicationFactor ?? tables.settings.replicationFactor
@@ -31,6 +27,11 @@ export function createTopic(tables: ClusterTables, command: CommandOf<'create-to
     command,
   )
   if (topic === undefined) return noBrokerTakesReplicas(tables)
+  if (topic.unsetLayout !== undefined) {
+    const given = { ...command, ...(command.hasDefaultCount && { partitions: undefined }) }
+    const { isImplicit: _, ...explicit } = topic
+    tables.topics.set(topic.name, withGivenLayout(command.isImplicit ? topic : explicit, given))
+  }
   retentionRulesOf(tables).topicCreated(tables, topic.name)
   return {
     result: { topic: topic.name, partitions: topic.partitions.map((partition) => partition.name) },
@@ -42,7 +43,39 @@ export function createTopic(tables: ClusterTables, command: CommandOf<'create-to
   }
 }
 
-/** A new replication factor also applies to its schedule log, and a rebalance carries it out. */
+export function topicExists(name: string): MetadataOutcome {
+  return rejected('TOPIC_EXISTS', `topic ${name} exists`, 'topic_name')
+}
+
+export function tooManyPartitions({ settings }: ClusterTables): MetadataOutcome {
+  return rejected(
+    'PARTITION_LIMIT',
+    `a topic has at most ${settings.partitionsPerTopicMax} partitions`,
+    'partitions',
+  )
+}
+
+/** Gives a topic's replication factor to its schedule log, and returns the log if that changes it. */
+export function replicateLog({ topics }: ClusterTables, { name, replicationFactor }: TopicInfo): TopicInfo[] {
+  const log = topics.get(scheduleLogOf(name))
+  if (log === undefined || log.replicationFactor === replicationFactor) return []
+  const changed = { ...log, replicationFactor }
+  topics.set(log.name, changed)
+  return [changed]
+}
+
+/** Returns the rejection of a change that would move keys without consent. */
+function keyMoveRejection(
+  { settings }: ClusterTables,
+  { keepsKeys }: { readonly keepsKeys?: true },
+  [before, after]: readonly [TopicInfo, TopicInfo],
+  count: number | undefined,
+): MetadataOutcome | undefined {
+  const text = keepsKeys && keyMoveText(before, after, count, settings.featureLevel)
+  return text === undefined ? undefined : rejected('PARTITION_LIMIT', text, 'force')
+}
+
+/** A rebalance carries out a new replication factor. */
 export function alterTopic(tables: ClusterTables, command: CommandOf<'alter-topic'>): MetadataOutcome {
   const topic = tables.topics.get(command.topic)
   if (topic === undefined) return topicNotFound(command.topic)
@@ -50,11 +83,14 @@ export function alterTopic(tables: ClusterTables, command: CommandOf<'alter-topi
   const { replicationFactor = topic.replicationFactor } = command
   if (replicationFactor > topic.replicationFactor && replicationFactor > tables.placeable().length)
     return tooFewBrokers(tables, replicationFactor)
-  const topics = [{ ...withTopicChange(topic, command), replicationFactor }]
-  const log = tables.topics.get(scheduleLogOf(topic.name))
-  if (log !== undefined && log.replicationFactor !== replicationFactor)
-    topics.push({ ...log, replicationFactor })
-  for (const altered of topics) tables.topics.set(altered.name, altered)
+  const recorded = hadFeature(tables.settings.featureLevel, 'topicLayout')
+    ? withGivenLayout(topic, command)
+    : topic
+  const altered = { ...withTopicChange(recorded, command), replicationFactor }
+  const rejection = keyMoveRejection(tables, command, [topic, altered], command.partitions)
+  if (rejection !== undefined) return rejection
+  tables.topics.set(topic.name, altered)
+  const topics = [altered, ...replicateLog(tables, altered)]
   const { consumers = [] } = retentionRulesOf(tables).topicAltered(tables, topic, command.settings ?? {})
   topics[0] = tables.topics.get(topic.name)!
   const event = tables.record(command, 'topic-changed', `topic/${topic.name}`, changeText(command))
@@ -101,7 +137,11 @@ export function closePartition(
       `topic ${topic.name} cannot shrink below the ${topic.keyPartitions} partitions that it was created with, because its keys map to them`,
       'partitions',
     )
-  const shrunk = { ...topic, closing: [...topic.closing, partition.number] }
+  const shrunk = {
+    ...withFixedKeys(topic),
+    closing: [...topic.closing, partition.number],
+    ...(hadFeature(tables.settings.featureLevel, 'keptClosedPartitions') && { lastClosedAt: command.at }),
+  }
   tables.topics.set(topic.name, shrunk)
   tables.closing.add(topic.name)
   const event = tables.record(command, 'partition-closed', `partition/${partition.name}`, 'asked for')
@@ -109,6 +149,23 @@ export function closePartition(
     result: { closed: true, partition: partition.number },
     changes: { topics: [shrunk], auditEvents: [event] },
   }
+}
+
+/** Idempotent. */
+export function fixKeyPartitions(
+  tables: ClusterTables,
+  command: CommandOf<'fix-key-partitions'>,
+): MetadataOutcome {
+  const topic = tables.topics.get(command.topic)
+  if (topic === undefined) return topicNotFound(command.topic)
+  return { result: {}, changes: { topics: fixKeys(tables, [topic]) } }
+}
+
+/** Makes the `keyPartitions` of topics final, and returns those that change. */
+export function fixKeys({ topics }: ClusterTables, some: readonly TopicInfo[]): TopicInfo[] {
+  const changed = some.filter(({ canRehash }) => canRehash).map(withFixedKeys)
+  for (const topic of changed) topics.set(topic.name, topic)
+  return changed
 }
 
 export function noteClosingSeek(
@@ -132,6 +189,11 @@ export function removePartition(
   const topic = tables.topics.get(partition.topic)!
   if (!isClosing(topic, partition.number))
     return rejected('PARTITION_LIMIT', `partition ${partition.name} still accepts messages: close it first`)
+  if (
+    command.newestConsumer !== undefined &&
+    hadFeature(tables.settings.featureLevel, 'keptClosedPartitions')
+  )
+    return rejected('PARTITION_LIMIT', `cannot remove partition ${partition.name}: it still has messages`)
   let newest = 0
   for (const id of tables.consumers.of(topic.name)) newest = Math.max(newest, id)
   if (command.newestConsumer !== undefined && newest > command.newestConsumer)
@@ -210,10 +272,14 @@ export function addPartition(tables: ClusterTables, command: CommandOf<'add-part
       `topic ${topic.name} has ${count} partitions, which is the limit`,
       'topic_name',
     )
+  const rejection = keyMoveRejection(tables, command, [topic, topic], count + 1)
+  if (rejection !== undefined) return rejection
   const partition = tables.newPartition(topic.name, topic.nextNumber, topic.replicationFactor, command.at)
   if (partition === undefined) return noBrokerTakesReplicas(tables)
-  const grown = {
-    ...topic,
+  // Automatic growth has no author.
+  const isAsked = command.by !== undefined && topic.unsetLayout !== undefined
+  const grown: TopicInfo = {
+    ...(isAsked ? { ...withFixedKeys(topic), hasAddedPartition: true } : topic),
     partitions: [...topic.partitions, partition],
     nextNumber: topic.nextNumber + 1,
   }
@@ -235,20 +301,6 @@ export function addPartition(tables: ClusterTables, command: CommandOf<'add-part
   }
 }
 
-/** Formats a topic change for the audit trail. Null means the cluster's default. */
-function changeText(change: CommandOf<'alter-topic'>): string {
-  const { growth, growthMax, settings, fixedPartitions, trimmed, kafkaSettings, replicationFactor } = change
-  return JSON.stringify({
-    replicationFactor,
-    growth,
-    growthMax,
-    ...settings,
-    fixedPartitions,
-    trimmed,
-    ...kafkaSettings,
-  })
-}
-
 export function createScheduleLog(
   tables: ClusterTables,
   command: CommandOf<'create-schedule-log'>,
@@ -262,11 +314,11 @@ export function createScheduleLog(
   const created = topic && tables.newTopic(name, 1, topic.replicationFactor, { at: command.at })
   if (topic === undefined || created === undefined) return noBrokerTakesReplicas(tables)
   const log = withFirstTicketBase(tables, created)
-  const topics = known === undefined ? [topic, log] : [log]
+  const added = known === undefined ? [topic, log] : [log]
+  // The scheduler places messages by `keyPartitions`.
+  const topics = fixKeys(tables, [topic])
+  const partitions = added.flatMap((one) => one.partitions)
   const auditEvents =
     known === undefined ? [tables.topicCreated(command, topic, 'a schedule was set for it')] : []
-  return {
-    result: {},
-    changes: { topics, partitions: topics.flatMap(({ partitions }) => partitions), auditEvents },
-  }
+  return { result: {}, changes: merged([{ topics: added, partitions, auditEvents }, { topics }]) }
 }

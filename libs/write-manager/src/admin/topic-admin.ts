@@ -1,4 +1,4 @@
-import { type ClusterClient, topicNotFound } from '@sluice/broker-client'
+import { type ClusterClient, countStored, topicNotFound } from '@sluice/broker-client'
 import type {
   AlterTopicRequest,
   CreateTopicRequest,
@@ -10,6 +10,7 @@ import type {
 } from '@sluice/contracts'
 import {
   BrokerError,
+  hadFeature,
   MESSAGE_BYTES_CEILING,
   partitionName,
   type ProducerId,
@@ -17,33 +18,54 @@ import {
   toProducerId,
 } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
-import { type ClusterSettings, openPartitions, type TopicInfo } from '@sluice/metadata'
+import {
+  type ClusterSettings,
+  dependsOnMessages,
+  isEmptyRequest,
+  openPartitions,
+  type TopicInfo,
+  unsetPartOf,
+} from '@sluice/metadata'
 import { type DeletedClients, deleteDeadClients } from './client-deletion.js'
 import { METADATA_TIMEOUT_MS } from './metadata-timeout.js'
 
+interface TopicCreation {
+  readonly topic: TopicInfo
+  readonly isCreated: boolean
+  /** The fields that an existing topic did not get, although they were never set. */
+  readonly withheld: readonly string[]
+}
+
+/** The fields of `create-topic` for a request that passes no setting. */
+const IMPLICIT = { partitions: 1, hasDefaultCount: true, isImplicit: true } as const
+
 export class Administration {
   readonly #metadata: ClusterClient['metadata']
+  readonly #client: ClusterClient['partitions']
   readonly #clock: Clock
   readonly #topicPartitionsMax: number
   readonly #creations = new Map<TopicName, Promise<void>>()
 
   constructor(parts: {
     readonly metadata: ClusterClient['metadata']
+    readonly client: ClusterClient['partitions']
     readonly clock: Clock
     readonly topicPartitionsMax: number
   }) {
     this.#metadata = parts.metadata
+    this.#client = parts.client
     this.#clock = parts.clock
     this.#topicPartitionsMax = parts.topicPartitionsMax
   }
 
   /**
+   * Creates a topic, or gives an existing one the settings that were never set.
    * A command whose response is lost is retried, and the audit trail then shows who created the topic.
    * @throws BrokerError TOPIC_EXISTS, NOT_ENOUGH_BROKERS, PARTITION_LIMIT
    */
-  async createTopic(request: CreateTopicRequest, by: string): Promise<TopicInfo> {
+  async createTopic(request: CreateTopicRequest, by: string): Promise<TopicCreation> {
     const { topic, topicField, partitions, replicationFactor, change, topicPurpose } = request
-    if (partitions > this.#topicPartitionsMax)
+    if ((partitions ?? 1) > this.#topicPartitionsMax)
       throw new BrokerError(
         'PARTITION_LIMIT',
         `a topic can have at most ${this.#topicPartitionsMax} partitions`,
@@ -54,22 +76,58 @@ export class Administration {
     checkMessageSize(change)
     const at = this.#clock.now()
     const replicas = replicationFactor === undefined ? {} : { replicationFactor }
+    const given = { ...(partitions !== undefined && { partitions }), ...replicas, ...change }
+    const count =
+      partitions === undefined ? ({ partitions: 1, hasDefaultCount: true } as const) : { partitions }
+    const fields = isEmptyRequest(given) ? IMPLICIT : { ...given, ...count }
     const purpose = topicPurpose === undefined ? {} : { topicPurpose }
     try {
       await spelt(topicField, () =>
         this.#metadata.propose(
-          { kind: 'create-topic', at, topic, partitions, ...replicas, ...change, ...purpose, by },
+          { kind: 'create-topic', at, topic, ...fields, ...purpose, by },
           { timeoutMs: METADATA_TIMEOUT_MS, retriable: true },
         ),
       )
     } catch (error) {
-      const mayBeOurs = error instanceof BrokerError && error.code === 'TOPIC_EXISTS'
-      if (!mayBeOurs || !(await this.#wasMadeBy(topic, at, by))) throw error
+      if (!(error instanceof BrokerError) || error.code !== 'TOPIC_EXISTS') throw error
+      if (!(await this.#wasMadeBy(topic, at, by))) {
+        // A library that names a purpose changes only the topics that have it.
+        const filled = topicPurpose === undefined ? await this.#fill(request, given, by) : undefined
+        if (filled === undefined) throw error
+        return filled
+      }
     }
     const created = this.#metadata.state.topic(topic)
     if (created === undefined)
       throw new BrokerError('INTERNAL', `topic ${topic} was created but is missing from the metadata`)
-    return created
+    return { topic: created, isCreated: true, withheld: [] }
+  }
+
+  /** Returns undefined if the request passes nothing that is unset. The metadata must be fresh. */
+  async #fill(
+    request: TopicRequest,
+    given: Parameters<typeof unsetPartOf>[1],
+    by: string,
+  ): Promise<TopicCreation | undefined> {
+    const { state } = this.#metadata
+    const known = state.topic(request.topic)
+    if (known === undefined || !hadFeature(state.settings.featureLevel, 'unsetTopicSettings'))
+      return undefined
+    const unset = unsetPartOf(known, given)
+    if (isEmptyRequest(unset)) return undefined
+    // A message that arrives after the count is concurrent with this request, so the new retention may apply to it.
+    const isEmpty =
+      dependsOnMessages(known, unset.settings ?? {}) &&
+      (await countStored(this.#client, known.partitions, METADATA_TIMEOUT_MS)) === 0
+    const { name: topic, partitions } = known
+    const fields = { topic, groupId: partitions[0]!.groupId, ...given, ...(isEmpty && { isEmpty }) }
+    const result = await spelt(request.topicField, () =>
+      this.#metadata.propose(
+        { kind: 'fill-topic', at: this.#clock.now(), ...fields, by },
+        { timeoutMs: METADATA_TIMEOUT_MS, retriable: true },
+      ),
+    )
+    return { topic: await this.topic(request), isCreated: false, withheld: result['withheld'] as string[] }
   }
 
   /** Creates a topic with one partition, unless it exists. Concurrent calls share one proposal. */
@@ -86,7 +144,7 @@ export class Administration {
     try {
       await spelt('topic', () =>
         this.#metadata.propose(
-          { kind: 'create-topic', at: this.#clock.now(), topic, partitions: 1, by },
+          { kind: 'create-topic', at: this.#clock.now(), topic, ...IMPLICIT, by },
           { timeoutMs: METADATA_TIMEOUT_MS, retriable: true },
         ),
       )
@@ -130,35 +188,50 @@ export class Administration {
 
   /**
    * Changes a topic: first its settings and replication factor, then the number of partitions that accept messages.
-   * @throws BrokerError TOPIC_NOT_FOUND; PARTITION_LIMIT if the number of partitions is too high or too low;
+   * @throws BrokerError TOPIC_NOT_FOUND; PARTITION_LIMIT if the number of partitions is too high or too low, or keys would move;
    * NOT_ENOUGH_BROKERS if the replication factor is raised above the number of available brokers
    */
   async alterTopic(request: AlterTopicRequest, by: string): Promise<TopicInfo> {
-    const { topic, change, partitions, replicationFactor, ifMissing } = request
+    const { topic, change, partitions, replicationFactor, ifMissing, force } = request
     checkMessageSize(change)
     const known = await this.topic({ topic, topicField: 'topic_name' })
     if (partitions !== undefined) this.#checkCount(known, partitions)
-    const fields = replicationFactor === undefined ? change : { ...change, replicationFactor }
+    const recordsCount = partitions !== undefined && (await this.#recordsLayout())
+    const fields = {
+      ...change,
+      ...(replicationFactor !== undefined && { replicationFactor }),
+      ...(recordsCount && { partitions }),
+    }
+    const options = { ...(ifMissing && { ifMissing }), ...consentOf(force) }
     if (Object.keys(fields).length > 0)
       await this.#metadata.propose(
-        { kind: 'alter-topic', at: this.#clock.now(), topic, ...fields, ...(ifMissing && { ifMissing }), by },
+        { kind: 'alter-topic', at: this.#clock.now(), topic, ...fields, ...options, by },
         { timeoutMs: METADATA_TIMEOUT_MS, retriable: true },
       )
-    if (partitions !== undefined) await this.#bringTo(topic, partitions, by)
+    if (partitions !== undefined) await this.#bringTo(request, partitions, by)
     return this.topic({ topic, topicField: 'topic_name' })
+  }
+
+  async #recordsLayout(): Promise<boolean> {
+    const hasFeature = (): boolean => hadFeature(this.#metadata.state.settings.featureLevel, 'topicLayout')
+    // The level may just have been raised.
+    if (!hasFeature()) await this.#metadata.refresh()
+    return hasFeature()
   }
 
   /**
    * Adds or closes one partition at a time until `wanted` partitions of the topic accept messages. Each command carries
    * the partition count that it expects, so concurrent write managers cannot overshoot.
    */
-  async #bringTo(topic: TopicName, wanted: number, by: string): Promise<void> {
+  async #bringTo({ topic, force }: AlterTopicRequest, wanted: number, by: string): Promise<void> {
     for (;;) {
       const count = openPartitions(await this.topic({ topic, topicField: 'topic_name' })).length
       if (count === wanted) return
-      const kind = count < wanted ? 'add-partition' : 'close-partition'
+      const step = { at: this.#clock.now(), topic, expectedCount: count, by }
       await this.#metadata.propose(
-        { kind, at: this.#clock.now(), topic, expectedCount: count, by },
+        count < wanted
+          ? { kind: 'add-partition', ...step, ...consentOf(force) }
+          : { kind: 'close-partition', ...step },
         { timeoutMs: METADATA_TIMEOUT_MS, retriable: true },
       )
     }
@@ -252,7 +325,7 @@ export class Administration {
   }
 
   /** Adds a partition to a topic, and returns its name. @throws BrokerError TOPIC_NOT_FOUND, PARTITION_LIMIT */
-  async addPartition(request: TopicRequest, by: string): Promise<string> {
+  async addPartition(request: TopicRequest & { readonly force: boolean }, by: string): Promise<string> {
     const count = openPartitions(await this.topic(request)).length
     if (count >= this.#topicPartitionsMax)
       throw new BrokerError(
@@ -262,7 +335,13 @@ export class Administration {
       )
     const result = await spelt(request.topicField, () =>
       this.#metadata.propose(
-        { kind: 'add-partition', at: this.#clock.now(), topic: request.topic, by },
+        {
+          kind: 'add-partition',
+          at: this.#clock.now(),
+          topic: request.topic,
+          ...consentOf(request.force),
+          by,
+        },
         { timeoutMs: METADATA_TIMEOUT_MS },
       ),
     )
@@ -318,6 +397,10 @@ export class Administration {
       { timeoutMs: METADATA_TIMEOUT_MS, retriable: true },
     )
   }
+}
+
+function consentOf(force: boolean): { readonly keepsKeys?: true } {
+  return force ? {} : { keepsKeys: true }
 }
 
 function checkMessageSize({ settings }: TopicChangeRequest): void {

@@ -8,6 +8,7 @@ import { recordOf, sizeOfRecord } from './message-record.js'
 import type { PlacedPart, PublishContext } from './part.js'
 import {
   type Destination,
+  hasShrunkWithin,
   originalPartition,
   type PartitionChooser,
   type PartitionLoad,
@@ -45,7 +46,7 @@ interface OpenPart extends Destination {
 const RUN_CONTENT_BYTES_MAX = 256 * 1024
 
 /**
- * For this long after a topic grows, the load balancer's retry of a request that spans partitions is rejected, because
+ * For this long after a topic grows or shrinks, the load balancer's retry of a request that spans partitions is rejected, because
  * the first attempt may have split the messages differently.
  */
 const GROWN_MS = 60_000
@@ -290,8 +291,9 @@ function checkOriginal(topic: TopicInfo, partition: PartitionInfo): PartitionInf
   )
 }
 
-function checkUnchanged({ name, partitions, closing }: TopicInfo, now: number): void {
-  if (closing.length === 0 && now - partitions.at(-1)!.createdAt >= GROWN_MS) return
+function checkUnchanged(topic: TopicInfo, now: number): void {
+  const { name, partitions } = topic
+  if (!hasShrunkWithin(topic, now, GROWN_MS) && now - partitions.at(-1)!.createdAt >= GROWN_MS) return
   throw new BrokerError(
     'TIMEOUT',
     `cannot tell which messages are stored, because a write manager failed while the partitions of topic ${name} were changing`,

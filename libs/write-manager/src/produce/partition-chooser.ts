@@ -49,7 +49,8 @@ export class PartitionChooser {
     const oldest = countAt(open, now - LOOKBACK_MS)
     for (let count = countAt(open, now - SETTLING_MS); count >= oldest; count--)
       hashed.add(open[indexOfId(id, count)]!)
-    for (let closed = 0; closed < topic.closing.length; closed++) {
+    const closedCount = hasShrunkWithin(topic, now, LOOKBACK_MS) ? topic.closing.length : 0
+    for (let closed = 0; closed < closedCount; closed++) {
       const before = openPartitions({ ...topic, closing: topic.closing.slice(0, closed) })
       hashed.add(before[indexOfId(id, before.length)]!)
     }
@@ -135,6 +136,15 @@ export function permanentPartition(
     `a message with a delay or a source can go only to the ${topic.keyPartitions} ${topic.keyPartitions === 1 ? 'partition' : 'partitions'} that topic ${topic.name} was created with, not to partition ${number}`,
     { field: 'partition' },
   )
+}
+
+/** A closed partition can stay forever, but a retry can have an attempt in it only for a limited time. */
+export function hasShrunkWithin(
+  { closing, lastClosedAt }: TopicInfo,
+  now: number,
+  periodMs: number,
+): boolean {
+  return closing.length > 0 && now - (lastClosedAt ?? now) < periodMs
 }
 
 /** Returns how many of a topic's partitions existed at `time`. The topic's initial partitions always count. */

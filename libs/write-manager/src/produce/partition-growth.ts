@@ -1,5 +1,5 @@
 import { type Clock, endedWithin, toError } from '@sluice/foundation'
-import { openPartitions, type TopicGrowth, type TopicInfo } from '@sluice/metadata'
+import { growthOf, openPartitions, type TopicGrowth, type TopicInfo } from '@sluice/metadata'
 import type { Logger } from 'pino'
 
 interface GrowthLimits {
@@ -19,6 +19,7 @@ interface GrowthParts {
    * would be used.
    */
   readonly spreads: (topic: string) => boolean
+  readonly featureLevel: () => number
   readonly clock: Clock
   readonly logger: Logger
 }
@@ -79,7 +80,7 @@ export class PartitionGrowth {
    * early, because the leaders confirm the count for a limit on messages or bytes.
    */
   note(topic: TopicInfo, { groupId, end, records, bytes }: StoredNote): void {
-    const { clock, limits, spreads } = this.#parts
+    const { clock, limits, spreads, featureLevel } = this.#parts
     const load = this.#topics.get(topic.name) ?? this.#firstNote(topic.name)
     load.records += records
     load.bytes += bytes
@@ -92,7 +93,7 @@ export class PartitionGrowth {
     const isAsked = load.askedAtCount >= count || this.#running.has(topic.name)
     const max = Math.min(topic.growthMax ?? limits.topicPartitionsMax, limits.topicPartitionsMax)
     if (count >= max || isAsked || clock.monotonic() < load.notBefore || !spreads(topic.name)) return
-    const growth = topic.growth ?? defaultGrowth(topic, limits)
+    const growth = growthOf(topic, featureLevel()) ?? defaultGrowth(topic, limits)
     if (!this.#isOver(growth, load, load.sum, count)) return
     this.#running.set(topic.name, this.#grow(topic, growth, load, count))
   }

@@ -13,11 +13,12 @@ import { type PartitionInfo, type ProducerInfo, type TopicInfo, topicRulesOf } f
 import { dedupGroupRejection } from './dedup/mistyped-group.js'
 import { awaitClockVote } from './delays/delay-start.js'
 import type { ScheduleLogs } from './delays/schedule-logs.js'
+import { KeyFence } from './key-fence.js'
 import type { PublishContext } from './part.js'
 import { hasDedupKey, isPlacedById, type RequestIdentity } from './request-identity.js'
 
 export interface ValidatorParts {
-  readonly metadata: Pick<MetadataFollower, 'state' | 'refresh'>
+  readonly metadata: Pick<MetadataFollower, 'state' | 'refresh' | 'propose'>
   readonly activity: Pick<ActivityReporter, 'seen'>
   readonly scheduleLogs: ScheduleLogs
   readonly topics: { ensureTopic(topic: TopicName, by: string): Promise<void> }
@@ -37,11 +38,13 @@ const FRESH_MS = 5000
  */
 export class RequestValidator {
   readonly #parts: ValidatorParts
+  readonly #keyFence: KeyFence
   /** On the monotonic clock. */
   #refreshedAt = -Infinity
 
   constructor(parts: ValidatorParts) {
     this.#parts = parts
+    this.#keyFence = new KeyFence(parts.metadata, parts.clock)
   }
 
   /**
@@ -62,7 +65,7 @@ export class RequestValidator {
     if (identity.isRetry || ageMs > OLD_MS || this.#seemsInvalid(request))
       return this.#validateWaiting(request, identity, this.refresh())
     if (ageMs > FRESH_MS) void this.refresh().catch(() => undefined)
-    return request.messages.some(isDelayed)
+    return request.messages.some(isDelayed) || this.#keyFence.holds(request)
       ? this.#validateWaiting(request, identity)
       : this.#contextOf(request, identity, this.#topicOf(request), this.#logWithKeys(request))
   }
@@ -94,12 +97,16 @@ export class RequestValidator {
     refreshing?: Promise<void>,
   ): Promise<PublishContext> {
     if (refreshing !== undefined) await refreshing
-    const topic = this.#topicOf(request)
+    let topic = this.#topicOf(request)
     const tooLarge = this.#sizeRejection(request)
     if (tooLarge !== undefined) throw tooLarge
     const mistyped = dedupGroupRejection(this.#parts.metadata.state, request)
     // The topic's first worker may have started since an earlier attempt was accepted.
     if (mistyped !== undefined) throw identity.isRetry ? withOutcome(mistyped, 'unknown') : mistyped
+    if (this.#keyFence.holds(request)) {
+      await this.#keyFence.pass(request, identity.isRetry)
+      topic = this.#topicOf(request)
+    }
     if (!request.messages.some(isDelayed))
       return this.#contextOf(request, identity, topic, this.#logWithKeys(request))
     await this.#checkDelays(request)

@@ -1,7 +1,6 @@
 import type { ResponseOf } from '@sluice/contracts'
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { topicSettings } from '@sluice/domain'
-import { compactionWarnings } from './compaction-warnings.js'
 import { TOPIC_STATS_HEADING, topicStats, topicStatsCells } from './list-stats.js'
 import { parseWhole } from './quantity.js'
 import { addRedriveCommand } from './redrive-command.js'
@@ -15,6 +14,9 @@ type Topic = ResponseOf<'listTopics'>['details'][number]
 interface TopicFlags extends SettingFlags {
   readonly partitions?: number
   readonly replicas?: number
+  readonly growth?: string
+  readonly growthLimit?: number
+  readonly force?: true
 }
 
 interface TopicContext extends RemoteContext {
@@ -26,11 +28,20 @@ export function addTopicCommands(program: Command, context: TopicContext): void 
   const topic = program.command('topic').description('create, list, change and delete topics')
   const { say } = context
 
-  const create = withSettings(topic.command('create').description('create a topic').argument('<name>'))
+  const create = withSettings(
+    topic
+      .command('create')
+      .description('create a topic, or apply the settings that an existing one was never given')
+      .argument('<name>'),
+  )
   remoteCommand<TopicFlags, [string]>(create, context, async (sluice, flags, name) => {
     const body = { topic_name: name, ...settingsOf(flags) }
     const response = await sluice.request('POST', '/topics', body)
-    say(flags.json === true ? JSON.stringify(response, null, 2) : `Created topic ${name}.`)
+    const text =
+      response['created'] === false
+        ? `Topic ${name} exists. Only settings that were never set can apply, so check "sluice topic describe ${name}".`
+        : `Created topic ${name}.`
+    say(flags.json === true ? JSON.stringify(response, null, 2) : text)
     for (const warning of responseWarnings(response)) context.notice(warning)
   })
 
@@ -88,16 +99,18 @@ export function addTopicCommands(program: Command, context: TopicContext): void 
 
   const alter = withSettings(
     topic.command('alter').description('change the settings of a topic').argument('<name>'),
+  ).option(
+    '--force',
+    'allow a change that moves the keys of Kafka producers, or can revive old values in a compacted topic',
   )
   remoteCommand<TopicFlags, [string]>(alter, context, async (sluice, flags, name) => {
-    const response = await sluice.request('PATCH', pathOf(name), settingsOf(flags))
+    const response = await sluice.request('PATCH', pathOf(name), { ...settingsOf(flags), force: flags.force })
     const pending =
       flags.replicas === undefined
         ? ''
         : ` Replicas are added or removed in the background, until "sluice topic describe ${name}" shows replication_settled as true.`
     say(flags.json === true ? JSON.stringify(response, null, 2) : `Updated topic ${name}.${pending}`)
-    for (const warning of [...responseWarnings(response), ...compactionWarnings(settingsOf(flags), response)])
-      context.notice(warning)
+    for (const warning of responseWarnings(response)) context.notice(warning)
   })
 
   addDefaultsCommand(topic, context)
@@ -131,12 +144,29 @@ function withSettings(command: Command): Command {
       'replication factor: the number of brokers that store each message (3 for a new topic)',
       parseWhole,
     )
+    .addOption(
+      new Option(
+        '--growth <rule>',
+        'when a partition is added automatically (off for a topic that is compacted or was given --partitions)',
+      ).choices(['off', 'default', 'messages', 'bytes', 'rate']),
+    )
+    .option(
+      '--growth-limit <number>',
+      'messages, bytes or msg/s per partition at which the topic grows',
+      parseWhole,
+    )
   return withSettingFlags(command, topicSettings())
 }
 
 function settingsOf(flags: TopicFlags): object {
-  const { partitions, replicas } = flags
-  return { partitions, replication_factor: replicas, ...settingFieldsOf(flags, topicSettings()) }
+  const { partitions, replicas, growth, growthLimit } = flags
+  return {
+    partitions,
+    replication_factor: replicas,
+    growth,
+    growth_limit: growthLimit,
+    ...settingFieldsOf(flags, topicSettings()),
+  }
 }
 
 function pathOf(topic: string): string {

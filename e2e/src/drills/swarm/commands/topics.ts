@@ -11,6 +11,8 @@ import { PREVIOUS_LEVEL, type Swarm } from '../swarm.js'
 import type { Action, Commands } from './command.js'
 import { createGroup } from './groups.js'
 
+/** The topic may be compacted, or have a Kafka producer. */
+const FORCE = { force: true }
 const SCHEDULE = { schedule_id: SCHEDULE_ID }
 
 export const TOPIC_COMMANDS: Commands = {
@@ -20,7 +22,7 @@ export const TOPIC_COMMANDS: Commands = {
     return {
       scope: NOTHING,
       async run() {
-        await harmless(swarm, topic, 'alterTopic', options).run()
+        await harmless(swarm, topic, 'alterTopic', { ...options, ...FORCE }).run()
         Object.assign(topic.settings, options)
       },
       undo: () =>
@@ -32,8 +34,9 @@ export const TOPIC_COMMANDS: Commands = {
   },
 
   addPartition: (swarm, { topic }) => ({
-    ...harmless(swarm, topic, 'addPartition'),
-    undo: () => harmless(swarm, topic, 'alterTopic', { partitions: topic.settings['partitions'] ?? 1 }),
+    ...harmless(swarm, topic, 'addPartition', FORCE),
+    undo: () =>
+      harmless(swarm, topic, 'alterTopic', { partitions: topic.settings['partitions'] ?? 1, ...FORCE }),
   }),
 
   recreateTopic: (swarm, { topic, letters }) => ({

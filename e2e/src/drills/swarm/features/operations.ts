@@ -53,10 +53,11 @@ export const USAGES: Readonly<Partial<Record<OperationId, Usage | string>>> = {
   createTopic: { options: ['topic'], omits: PURPOSE },
   alterTopic: {
     options: ['topic'],
+    sets: ['force'],
     omits: { if_missing: 'It only drops settings from a change. The tests of the BullMQ backend cover it.' },
   },
   deleteTopic: {},
-  addPartition: {},
+  addPartition: { sets: ['force'] },
   publish: PUBLISH,
   produce: { ...PUBLISH, omits: { ...ENCODINGS, after: 'The test has one publish in flight.' } },
   registerProducer: { omits: { ephemeral: NO_JOBS, original_id: NO_JOBS, ...PURPOSE } },

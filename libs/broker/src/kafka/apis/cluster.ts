@@ -159,6 +159,8 @@ async function create(
       at: clock.now(),
       topic: name,
       partitions: config.defaultPartitions,
+      hasDefaultCount: true,
+      isImplicit: true,
       ...FIXED_PARTITIONS,
       by: access.name,
     })

@@ -32,7 +32,7 @@ export const retentionFields = fieldsOf(RETENTION_SETTINGS)
 export const topicSettingFields = {
   growth: optional(
     choice(['off', 'messages', 'bytes', 'rate', 'default']),
-    'When a partition is added automatically. `messages` or `bytes`: when the partitions hold more than `growth_limit` on average. `rate`: when each receives more than `growth_limit` msg/s. `off`: never. `default`: as the cluster is configured, but never with `retention_bytes`, `retention_messages` or `retention_acked_ms`.',
+    'When a partition is added automatically. `messages` or `bytes`: when the partitions hold more than `growth_limit` on average. `rate`: when each receives more than `growth_limit` msg/s. `off`: never. `default`: as the cluster is configured, but never with `retention_bytes`, `retention_messages` or `retention_acked_ms`. Unless it is set, it is `off` in a topic that is compacted or was given `partitions`, and otherwise `default`.',
   ),
   growth_limit: optional(
     LIMIT,

@@ -7,10 +7,10 @@ import {
   topicSettings,
 } from '@sluice/domain'
 import Type from 'typebox'
-import { type Field, optional, required } from '../../definition/fields.js'
+import { type Field, optional, required, withDefault } from '../../definition/fields.js'
 import { validated } from '../../definition/request.js'
 import { DateTime, List, Marker, Positive, Success, Text, TopicName } from '../../definition/response.js'
-import { matching, NAME } from '../../definition/value-types.js'
+import { BOOLEAN, matching, NAME } from '../../definition/value-types.js'
 import { TOPIC_SPELLINGS } from '../../request-fields.js'
 import { RETENTION_KEPT_LONGER, Warnings } from './warnings.js'
 
@@ -39,7 +39,7 @@ export interface PurposeRequest {
 
 export const TOPIC_PURPOSE = optional(
   matching(/^[a-z0-9-]{1,32}$/, '1 to 32 lowercase letters, digits or hyphens'),
-  'A label, such as `bullmq`, that a topic keeps as its `purpose` if this request creates it.',
+  'A label, such as `bullmq`, that a topic keeps as its `purpose` if this request creates it. Such a request does not fill in the settings of an existing topic.',
 )
 
 export const topicParams = { topic: required(NAME, 'Name of the topic.') }
@@ -49,9 +49,10 @@ export const topicInPath = validated({ params: topicParams }, ({ topic }): Topic
   topicField: 'topic',
 }))
 
-export const topicInBody = validated(
-  { body: { topic_name: topicNameField() } },
-  ({ topic_name }) => topic_name,
+export const FORCE_KEY_MOVES = withDefault(
+  BOOLEAN,
+  false,
+  'Allows a change that moves the keys of Kafka producers, or that can revive old values in a compacted topic. Without it, such a change fails with `PARTITION_LIMIT`.',
 )
 
 const Limit = (description: string) => Type.Optional(Positive(description))
@@ -73,7 +74,7 @@ export const topicDetails = {
   partitions: List(Type.String(), 'Names of the partitions that accept messages.'),
   closing: List(
     Type.String(),
-    'Names of the partitions that no longer accept messages. Each is deleted once its messages are consumed or have expired.',
+    'Names of the partitions that no longer accept messages. Each is removed once retention has emptied it.',
   ),
   key_partitions: Positive(
     'Number of partitions that messages with a key are spread over. They are the first partitions of the topic.',

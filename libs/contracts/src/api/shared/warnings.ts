@@ -5,5 +5,8 @@ import { List, Strict, Text } from '../../definition/response.js'
 export const Warnings = (codes: string, description: string) =>
   Type.Optional(List(Strict({ code: Text(codes), message: Text('The warning, for a log.') }), description))
 
+export const SETTING_WITHHELD =
+  '`SETTING_WITHHELD`: a setting that was never set is not applied, usually because of the stored messages.'
+
 export const RETENTION_KEPT_LONGER =
   '`RETENTION_KEPT_LONGER`: the period is stored, but a longer one of the topic or of a group applies.'

@@ -74,6 +74,7 @@ export type TopicChange = {
   readonly [Name in keyof TopicOptions]: TopicOptions[Name] | (Name extends ResettableOption ? null : never)
 }
 
+/** The options of `alterTopic()` that are not settings of the topic. */
 export interface AlterTopicOptions {
   /**
    * Allows a change that moves the keys of Kafka producers, or that can revive old values in a compacted topic. Default

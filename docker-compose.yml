@@ -1,6 +1,7 @@
 # A Sluice cluster in containers: three brokers with a PostgreSQL server each, two write managers,
 # two read managers and a load balancer. The load balancer publishes the HTTP port, and each broker a Kafka port.
 #
+#   echo "SLUICE_CLUSTER_SECRET=$(openssl rand -hex 32)" >> .env    # once
 #   docker compose up --build --wait
 #   curl http://127.0.0.1:8080/health/ready
 #

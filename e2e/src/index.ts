@@ -1,5 +1,6 @@
 export { until } from '@sluice/foundation/testing'
 export { AgeingCluster } from './drills/ageing/ageing-cluster.js'
+export { type BrokerAccess, brokerAccess } from './harness/broker-access.js'
 export { openBrowser } from './harness/browser.js'
 export { type CertificateFiles, makeCertificate } from './harness/certificate-files.js'
 export { freePort } from './harness/free-port.js'

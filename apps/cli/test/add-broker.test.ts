@@ -15,7 +15,7 @@ test('adding a broker times out if the manager never responds, also after a garb
   try {
     const { signal } = new AbortController()
     await expect(
-      addBroker({ host: '127.0.0.1', port, key: undefined }, 1, { timeoutMs: 500, signal }),
+      addBroker({ host: '127.0.0.1', port, key: undefined, pass: 'none' }, 1, { timeoutMs: 500, signal }),
     ).rejects.toThrow(/time/)
   } finally {
     server.close().closeAllConnections()

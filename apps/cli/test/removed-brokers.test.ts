@@ -23,7 +23,7 @@ test.each([
   try {
     // Loading the HTTP client must not count against the request's timeout.
     await (await fetch(`http://127.0.0.1:${port}`)).text()
-    expect(await removedBrokers({ host: '127.0.0.1', port, key: undefined })).toEqual(expected)
+    expect(await removedBrokers({ host: '127.0.0.1', port, key: undefined, pass: 'none' })).toEqual(expected)
   } finally {
     server.close().closeAllConnections()
   }

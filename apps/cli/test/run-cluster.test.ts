@@ -11,6 +11,7 @@ import { readClusterFile, writeClusterFile } from '../src/data-directory/cluster
 import type { DatabaseServer } from '../src/supervisor/database-server.js'
 import { kafkaPortRequest } from '../src/supervisor/kafka-listener.js'
 import { isAlive } from '../src/supervisor/signal-process.js'
+import { readKeyFile } from '../src/data-directory/admin-key.js'
 import { runCluster, type StartParts } from '../src/commands/start-command.js'
 import { describeStatus } from '../src/commands/status-command.js'
 import { fixtureScripts, shortTimes, TestClock, World } from './world.js'
@@ -97,6 +98,23 @@ test('on a full disk, the WAL reserves are freed before PostgreSQL starts', asyn
     },
   })
   expect(hadReserve).toBe(false)
+})
+
+test('the cluster secret is generated once, and not if the settings have one', async () => {
+  const file = join(world.directory, 'cluster.secret')
+  const given = await parts()
+  const run = async (env: Readonly<Record<string, string>>): Promise<void> => {
+    stop = new AbortController()
+    const baseEnv = { ...given.baseEnv, ...env }
+    await runCluster({ ...given, baseEnv, onReady: () => stop.abort() }, stop.signal, () => undefined)
+  }
+  await run({ SLUICE_CLUSTER_SECRET: 's'.repeat(32) })
+  expect(existsSync(file)).toBe(false)
+  await run({})
+  const secret = readKeyFile(file)
+  expect(secret).toMatch(/^[0-9a-f]{64}$/)
+  await run({})
+  expect(readKeyFile(file)).toBe(secret)
 })
 
 describe('a cluster on a public address', () => {

@@ -13,6 +13,7 @@ import { ExtraBroker } from './extra-broker.js'
 import { freePort } from './free-port.js'
 import { databaseUrl, inDatabase } from './in-database.js'
 import { keepLogs } from './kept-logs.js'
+import { OPEN_INNER_PORTS } from './open-inner-ports.js'
 
 export type { ClusterProcess }
 
@@ -84,6 +85,7 @@ export class LocalCluster extends Cluster {
       SLUICE_PORT: String(this.port),
       SLUICE_KAFKA_PORT: '0',
       SLUICE_DATA_DIR: this.dataDirectory,
+      ...(this.#options.env?.['SLUICE_CLUSTER_SECRET_FILE'] === undefined && OPEN_INNER_PORTS),
       ...this.#options.env,
     }
   }

@@ -3,6 +3,7 @@ import { startService as startLoadBalancer } from '@sluice/load-balancer'
 import { DEFAULT_SETTINGS, FEATURES } from '@sluice/metadata'
 import { startService as startReadManager } from '@sluice/read-manager'
 import { startService as startWriteManager } from '@sluice/write-manager'
+import { OPEN_INNER_PORTS } from '../harness/open-inner-ports.js'
 import { HOST } from './network/simulated-network.js'
 import { brokerPort, SimulatedBroker } from './simulated-broker.js'
 import { SimulatedService } from './simulated-service.js'
@@ -146,7 +147,7 @@ export class SimulatedCluster {
     return new SimulatedBroker(
       this.#world,
       id,
-      { ...this.#options.env, ...env },
+      { ...OPEN_INNER_PORTS, ...this.#options.env, ...env },
       this.#options.kafka === true,
     )
   }
@@ -159,6 +160,7 @@ export class SimulatedCluster {
     const { prefix, firstPort, start } = STATELESS[kind]
     const port = firstPort + id - 1
     const env = {
+      ...OPEN_INNER_PORTS,
       SLUICE_CLUSTER_ID: CLUSTER_ID,
       [`${prefix}_HOST`]: HOST,
       [`${prefix}_PORT`]: String(port),

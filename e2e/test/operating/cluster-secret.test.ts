@@ -13,6 +13,38 @@ import { prometheusTargets } from '../../src/harness/prometheus.js'
 
 const WRONG = 'this-is-not-the-secret-of-the-cluster'
 
+describe('`sluice start` without settings', () => {
+  let cluster: LocalCluster
+  const secretFile = (): string => path.join(cluster.dataDirectory, 'cluster.secret')
+
+  beforeAll(async () => {
+    cluster = await LocalCluster.start({ single: true, brokers: 1, env: { SLUICE_CLUSTER_SECRET: '' } })
+  })
+  afterAll(() => cluster.destroy())
+
+  test('generates a private secret, which its internal ports require, and its commands find', async () => {
+    expect((await stat(secretFile())).mode & 0o777).toBe(0o600)
+    await cluster.api.must('POST', '/topics/orders/messages', { message: 'first' })
+    for (const kind of ['broker', 'write-manager', 'read-manager']) {
+      const response = await fetch(`http://127.0.0.1:${cluster.process(kind).port}/topics`)
+      expect(await response.json()).toMatchObject({ code: 'CLUSTER_SECRET_REQUIRED' })
+    }
+    expect(await sluice(['verify', '--data-dir', cluster.dataDirectory], os.tmpdir())).toMatchObject({
+      code: 0,
+    })
+  })
+
+  test('generates one for an existing directory, and shares it with the brokers that are added', async () => {
+    await cluster.down()
+    await rm(secretFile())
+    await cluster.up(2)
+    expect(cluster.output).toContain('added to the cluster, as broker 2')
+    const { port } = await cluster.startExtraBroker()
+    expect(await cluster.api.post('/broker', { port })).toMatchObject({ status: 200, body: { broker_id: 3 } })
+    expect(JSON.stringify(await cluster.api.must('GET', '/topics/orders/messages'))).toContain('first')
+  })
+})
+
 describe('a cluster with a secret', () => {
   let cluster: LocalCluster
   let directory: string

@@ -145,7 +145,8 @@ describe('in network namespaces', () => {
     })
     afterAll(() => docker('compose down'))
 
-    test('starts without settings, and keeps every message when a broker is killed', async () => {
+    test('starts with only a secret, and keeps every message when a broker is killed', async () => {
+      writeFileSync(path.join(folder, '.env'), 'SLUICE_CLUSTER_SECRET=the-first-secret-of-the-containers\n')
       await docker('compose up --build --wait')
       expect(await docker('compose exec broker-1 id -un')).toBe('node\n')
       await publish()
@@ -157,6 +158,7 @@ describe('in network namespaces', () => {
     test('starts with secrets from files, although a broker has lost its volume', async () => {
       await docker('compose down')
       await docker('volume rm sluice_broker-2')
+      writeFileSync(path.join(folder, '.env'), '')
       await followSection('Settings and files')
       await docker('compose up --detach')
       await expect(compose.untilHealthy('broker-2')).rejects.toThrow('is empty, but the database')

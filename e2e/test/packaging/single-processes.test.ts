@@ -49,6 +49,7 @@ test('separately started processes with settings files form a cluster', async ()
     cluster,
     [
       'SLUICE_CLUSTER_ID=0123456789abcdef0123456789abcdef',
+      'SLUICE_CLUSTER_SECRET=fedcba9876543210fedcba9876543210',
       `SLUICE_BOOTSTRAP_BROKERS=1=127.0.0.1:${broker}`,
       `SLUICE_BROKERS=127.0.0.1:${broker}`,
       'SLUICE_REPLICATION_FACTOR=1',
@@ -106,6 +107,7 @@ test('a broker with the admin key in its settings file requires a key at its Kaf
     settings,
     [
       'SLUICE_CLUSTER_ID=0123456789abcdef0123456789abcdef',
+      'SLUICE_CLUSTER_SECRET=fedcba9876543210fedcba9876543210',
       `SLUICE_ADMIN_KEY=${key}`,
       `SLUICE_BOOTSTRAP_BROKERS=1=127.0.0.1:${port}`,
       'SLUICE_REPLICATION_FACTOR=1',

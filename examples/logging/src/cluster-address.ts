@@ -11,22 +11,27 @@ export interface ClusterAddress {
 }
 
 /**
- * Returns the address from `--url`, SLUICE_URL or SLUICE_PORT. As for the `sluice` command, the environment overrides
- * the `.env` file, and an empty variable counts as unset.
+ * Returns the address from `--url`, SLUICE_URL or SLUICE_PORT.
  * @throws Error if SLUICE_PORT is not a port
  */
 export function clusterAddress(
   flag: string | undefined,
   sources: readonly Variables[] = [process.env, envFile()],
 ): ClusterAddress {
-  const setting = (name: string): string | undefined =>
-    sources.map((variables) => variables[name]?.trim()).find(Boolean)
-  const url = flag ?? setting('SLUICE_URL')
+  const url = flag ?? settingOf('SLUICE_URL', sources)
   if (url !== undefined) return { url, isExisting: true }
-  const port = setting('SLUICE_PORT') ?? '8080'
+  const port = settingOf('SLUICE_PORT', sources) ?? '8080'
   if (!/^[1-9]\d*$/.test(port) || Number(port) > 65_535)
     throw new Error(`SLUICE_PORT must be an integer from 1 to 65535, not "${port}".`)
   return { url: `http://127.0.0.1:${port}`, isExisting: false }
+}
+
+/** As for the `sluice` command, the environment overrides the `.env` file, and an empty variable counts as unset. */
+export function settingOf(
+  name: string,
+  sources: readonly Variables[] = [process.env, envFile()],
+): string | undefined {
+  return sources.map((variables) => variables[name]?.trim()).find(Boolean)
 }
 
 function envFile(): Variables {

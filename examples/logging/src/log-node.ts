@@ -1,3 +1,4 @@
+import { SecretRejectedError } from './broker-request.js'
 import { NodeClock } from './node-clock.js'
 import { buildServer } from './node-server.js'
 import { serveTime, type TimeServer } from './ntp.js'
@@ -20,6 +21,10 @@ export async function runNode({ id, urls, ntp, clockError, ...settings }: NodeSe
   const clock = new NodeClock(ntp, clockError)
   await clock.start()
   const log = await RecordLog.open(settings, urls.length)
+  // Without the secret, the node would report a running broker as down.
+  await log.replicaAt(id).catch((error: unknown) => {
+    if (error instanceof SecretRejectedError) throw error
+  })
   const server = await buildServer({ id, log, clock, urls })
   const { hostname, port } = new URL(urls[id - 1]!)
   const address = { host: hostname, port: Number(port) }

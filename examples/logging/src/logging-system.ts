@@ -11,6 +11,8 @@ export interface SystemSettings extends LogSettings {
   readonly ntp?: TimeServer | undefined
   /** The artificial clock error of each node, in milliseconds. */
   readonly clockErrors: readonly number[]
+  /** Overrides SLUICE_DATA_DIR, in which the nodes find the cluster secret. */
+  readonly dataDirectory?: string
 }
 
 type NodeFlags = Readonly<Record<string, string | number>>
@@ -22,10 +24,12 @@ const RESTART_AFTER_MS = 1000
 export class LoggingSystem {
   readonly urls: readonly string[]
   readonly #processes: ChildProcess[] = []
+  readonly #env: NodeJS.ProcessEnv
   #isStopping = false
 
-  private constructor(urls: readonly string[]) {
+  private constructor(urls: readonly string[], dataDirectory = process.env['SLUICE_DATA_DIR']) {
     this.urls = urls
+    this.#env = { ...process.env, SLUICE_DATA_DIR: dataDirectory }
   }
 
   static async start(settings: SystemSettings): Promise<LoggingSystem> {
@@ -33,7 +37,7 @@ export class LoggingSystem {
     const urls = ports.map((port) => `http://127.0.0.1:${port}`)
     const { host: timeHost, port: timePort } =
       settings.ntp ?? (await serveTime({ host: '127.0.0.1', port: 0 }, Date.now))
-    const system = new LoggingSystem(urls)
+    const system = new LoggingSystem(urls, settings.dataDirectory)
     const common = {
       urls: urls.join(),
       url,
@@ -73,6 +77,7 @@ export class LoggingSystem {
     const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`)
     // Detach, so that this process handles Ctrl-C and stops the nodes. They also exit if this process dies.
     const node = spawn(process.execPath, [PROGRAM, 'node', ...args], {
+      env: this.#env,
       detached: true,
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
     })

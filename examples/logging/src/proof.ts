@@ -80,7 +80,8 @@ interface RunSettings extends Run, Pick<RunFigures, 'records'> {
 async function runOnce({ url, dataDirectory, ...run }: RunSettings): Promise<RunFigures> {
   const topic = `logs-${run.acks}-${run.fault}`
   const settings = { url, topic, acks: run.acks, windowMs: WINDOW_MS, clockErrors: CLOCK_ERRORS }
-  const system = await LoggingSystem.start({ ...settings, ports: await freePorts(CLOCK_ERRORS.length) })
+  const ports = await freePorts(CLOCK_ERRORS.length)
+  const system = await LoggingSystem.start({ ...settings, dataDirectory, ports })
   const sluice = new Sluice(url)
   const delivered: Message[] = []
   const read = async (): Promise<never> => {

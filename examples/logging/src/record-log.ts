@@ -1,4 +1,5 @@
 import { type Published, Sluice, SluiceError, type TopicDescription } from '@sluice/client'
+import { askBroker } from './broker-request.js'
 import type { LogRecord } from './record.js'
 import { type Entry, RecordSearch } from './record-search.js'
 import { recordOf } from './stored-record.js'
@@ -27,7 +28,6 @@ export const WINDOW_MS_MAX = 60_000
 const DAY_MS = 86_400_000
 /** How long a node retries storing a record before it returns an error. */
 const TIMEOUT_MS = 10_000
-const BROKER_TIMEOUT_MS = 1000
 
 /** The shared log: a topic with a single partition, whose leader is the primary. */
 export class RecordLog {
@@ -102,14 +102,12 @@ export class RecordLog {
   /**
    * Returns the status of a broker's replica of the log, or `undefined` if it has none.
    * @param place the broker's position in the cluster, starting at 1
-   * @throws Error when the broker does not respond
+   * @throws SecretRejectedError; Error when the broker does not respond
    */
   async replicaAt(place: number): Promise<Replica | undefined> {
     const { host, port } = (await this.#sluice.listBrokers())[place - 1]!
-    const response = await fetch(`http://${host}:${port}/status`, {
-      signal: AbortSignal.timeout(BROKER_TIMEOUT_MS),
-    })
-    const { partitions } = (await response.json()) as { readonly partitions: readonly Replica[] }
+    const status = await askBroker(`http://${host}:${port}`, '/status')
+    const { partitions } = status as { readonly partitions: readonly Replica[] }
     return partitions.find(({ name }) => name === `${this.#settings.topic}.1`)
   }
 

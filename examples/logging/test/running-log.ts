@@ -32,13 +32,13 @@ export class RunningLog {
   }
 
   static async start({ flags = [], prepare }: StartOptions = {}): Promise<RunningLog> {
-    const cluster = await LocalCluster.start({ single: true, brokers: 3 })
+    const cluster = await LocalCluster.start({ single: true, brokers: 3, env: { SLUICE_CLUSTER_SECRET: '' } })
     const url = `http://127.0.0.1:${cluster.port}`
     let program: ChildProcess | undefined
     let output = ''
     try {
       await prepare?.(url)
-      const env = { ...process.env, SLUICE_URL: url }
+      const env = { ...process.env, SLUICE_URL: url, SLUICE_DATA_DIR: cluster.dataDirectory }
       program = spawn(process.execPath, [PROGRAM, '--port', '0', ...flags], { env })
       for (const stream of [program.stdout!, program.stderr!])
         stream.on('data', (chunk: Buffer) => (output += chunk.toString()))

@@ -18,7 +18,6 @@ import type { BrokerConfig } from './config.js'
 import { listen } from './http/http-server.js'
 import { IdentityFile } from './joining/identity-file.js'
 import { checkOlderClusterIsStopped } from './joining/older-cluster.js'
-import { checkPublicAccess } from './joining/public-access.js'
 import { Membership } from './membership.js'
 import { CallTimes } from './rpc/call-times.js'
 import { createRpcServer } from './rpc/rpc-server.js'
@@ -57,7 +56,6 @@ export class Broker implements Service {
         `the restore into ${config.dataDirectory} did not finish: run the same restore again`,
         { component: 'broker', outcome: 'no' },
       )
-    await checkPublicAccess(config, identity.current, logger)
     await checkOlderClusterIsStopped(config, identity.current, { logger, signal })
     const broker = new Broker()
     const abort = (): void => broker.#stopping.abort(signal.reason)

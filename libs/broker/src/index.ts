@@ -1,5 +1,5 @@
 import type { OpenStores } from '@sluice/persistence'
-import { openTracing, type Service, type ServiceContext } from '@sluice/service'
+import { checkSecretIsChosen, openTracing, type Service, type ServiceContext } from '@sluice/service'
 import { Broker } from './broker.js'
 import { readBrokerConfig } from './config.js'
 
@@ -24,6 +24,7 @@ export async function startService(
   { openStores }: Substitutes = {},
 ): Promise<Service & Pick<Broker, 'checkConsistency'>> {
   const config = readBrokerConfig(env)
+  checkSecretIsChosen(config.credentials)
   const tracing = await openTracing(env, { component: 'broker', logger })
   const onFatal = (err: Error): void => {
     logger.fatal({ err }, 'fatal error; the broker is exiting without acknowledging any more requests')

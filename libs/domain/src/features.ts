@@ -118,6 +118,8 @@ export const FEATURE_LEVELS = {
   sharedDelays: 12,
   /** The limits that a topic has copied from the cluster keep unfinished and failed jobs, and no dead-letter topic has any. */
   inheritedLimits: 12,
+  /** A manager's HTTP API requires the cluster secret, which older load balancers do not prove there. */
+  managerPasses: 12,
 }
 
 type Feature = keyof typeof FEATURE_LEVELS

@@ -35,7 +35,6 @@ export function openManagers(
     ranking.update(manager)
   }
   const open = (address: ManagerAddress, clusterId?: string): Manager => {
-    const effect = clusterId === undefined ? 'requests fall back to slower HTTP' : 'it receives no requests'
     const manager: Manager = new Manager(address, config.managers, onChange, {
       credentials: config.credentials,
       clusterId,
@@ -43,7 +42,7 @@ export function openManagers(
       onUntrusted: (err) =>
         logger.error(
           { manager: address.label, err },
-          `a manager and this load balancer do not trust each other, so ${effect}: check the cluster secret and certificates`,
+          'a manager and this load balancer do not trust each other: check the cluster secret and certificates',
         ),
       onReport: (time) => {
         ranking.update(manager)

@@ -142,9 +142,17 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
     onProcessReports: (reports) => processes.record(reports),
     clusterTime: () => (time.clusterClock.isAgreed ? clock.now() : undefined),
     attemptClock,
-    serve: ({ app, browsers }) => {
+    serve: ({ app, browsers, secret }) => {
       const commands = new StreamCommands({ offsets, settlement, logger })
-      const webSockets = new WebSocketStreams({ streams, commands, browsers, access, guarded, logger })
+      const webSockets = new WebSocketStreams({
+        streams,
+        commands,
+        browsers,
+        secret,
+        access,
+        guarded,
+        logger,
+      })
       webSockets.attach(app.server)
       closers.add('WebSocket streams', () => webSockets.close())
       closers.add('long polls', () => longPoll.stop())

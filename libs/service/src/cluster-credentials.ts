@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { decodeText } from '@sluice/foundation'
 import { ClusterSecrets, type RpcCredentials } from '@sluice/rpc'
 import { type Certificates, readCertificates } from './certificates.js'
-import type { EnvReader } from './env-reader.js'
+import { ConfigError, type EnvReader } from './env-reader.js'
 
 /**
  * The credentials with which the processes of a cluster authenticate each other. Clients see the same TLS certificate.
@@ -17,6 +17,18 @@ export function readCredentials(reader: EnvReader): Credentials {
   return { secrets: readSecrets(reader), tls: readCertificates(reader) }
 }
 
+/**
+ * A service never invents a secret, which would differ from that of its peers, and never assumes `none`.
+ * @throws ConfigError if the settings have neither a cluster secret nor `none`
+ */
+export function checkSecretIsChosen({ secrets }: Credentials): void {
+  if (secrets !== ClusterSecrets.NONE) return
+  throw new ConfigError([
+    `SLUICE_CLUSTER_SECRET is not set: give every process of the cluster the same secret, from "openssl rand -hex 32", there or in ${SECRET_FILE}. If the cluster is running without one, restart each process with "<secret>,none", and then with "<secret>". "none" alone gives full access to every program that can reach an internal port`,
+  ])
+}
+
+/** Returns `ClusterSecrets.NONE` itself only if neither setting is present. */
 function readSecrets(reader: EnvReader): ClusterSecrets {
   const file = secretFileOf(reader)
   const written = reader.parse(

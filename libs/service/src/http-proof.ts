@@ -10,16 +10,21 @@ const SCHEME = 'Sluice'
 /** The oldest unused nonce is evicted first, and its client has to request a new one. */
 const NONCES_MAX = 10_000
 
+interface ProofOptions {
+  /** Returns true for a request that is authorised by other means. */
+  readonly admits?: (request: FastifyRequest) => Promise<boolean>
+  /** Named in the challenge, so that a client without the secret can tell clusters apart. */
+  readonly clusterId?: () => string
+}
+
 /**
  * Makes a server require the cluster secret or a cluster certificate for everything except health checks. A client with
  * neither receives a single-use nonce, and retries with a proof of the secret for that nonce, method and path.
- *
- * @param admits returns true for a request that is authorised by other means
  */
 export function requireProof(
   app: FastifyInstance,
   credentials: RpcCredentials,
-  admits: (request: FastifyRequest) => Promise<boolean> = () => Promise.resolve(false),
+  { admits = () => Promise.resolve(false), clusterId = () => '' }: ProofOptions = {},
 ): void {
   if (!isProofRequired(credentials)) return
   const { secrets, tls } = credentials
@@ -43,9 +48,10 @@ export function requireProof(
         done()
         return
       }
-      void reply.header('www-authenticate', `${SCHEME} nonce="${newNonce(nonces)}"`)
+      const realm = encodeURIComponent(clusterId())
+      void reply.header('www-authenticate', `${SCHEME} nonce="${newNonce(nonces)}", realm="${realm}"`)
       const message =
-        'this request requires the cluster secret: send it with the sluice command, with SLUICE_CLUSTER_SECRET or SLUICE_CLUSTER_SECRET_FILE set'
+        'this request requires the cluster secret: send it with the sluice command, with the --data-dir of the cluster, or with SLUICE_CLUSTER_SECRET or SLUICE_CLUSTER_SECRET_FILE set'
       done(new BrokerError('CLUSTER_SECRET_REQUIRED', message, { outcome: 'no' }))
     }, done)
   })
@@ -83,6 +89,12 @@ export async function fetchWithProof(
   const proof = secrets.prove(requestStatement(nonce, init.method ?? 'GET', pathname + search))
   const authorization = `${SCHEME} nonce="${nonce}", proof="${proof}"`
   return fetchDirectly(url, { ...init, headers: { ...init.headers, authorization } }, context)
+}
+
+/** Returns the id of the cluster that demands its secret in a response. Brokers before 0.11.0 name none. */
+export function challengerOf(response: Response): string | undefined {
+  const { realm } = parametersOf(response.headers.get('www-authenticate') ?? undefined)
+  return realm === undefined ? undefined : decodeURIComponent(realm)
 }
 
 function requestStatement(nonce: string, method: string, url: string): string {

@@ -5,10 +5,16 @@ export { createHttpService, type HttpServiceOptions, LISTEN_BACKLOG } from './ht
 export { describeCertificates } from './certificate-expiry.js'
 export { ProcessReports, processAt } from './process-reports.js'
 export { type Certificates, CLIENT_CERTIFICATE, readCertificates } from './certificates.js'
-export { type Credentials, readCredentials, secretFileOf } from './cluster-credentials.js'
+export {
+  checkSecretIsChosen,
+  type Credentials,
+  readCredentials,
+  secretFileOf,
+} from './cluster-credentials.js'
 export { fetchDirectly, type HttpRequestInit, loadUndici } from './http-client.js'
-export { fetchWithProof, isProofRequired, requireProof } from './http-proof.js'
+export { challengerOf, fetchWithProof, isProofRequired, requireProof } from './http-proof.js'
 export { checkLogLevel, createLogger } from './logger.js'
+export { isManagerPass, managerPass } from './manager-pass.js'
 export { RequestCounts } from './metrics/request-counts.js'
 export { Histogram, LATENCY_BOUNDS } from './metrics/histogram.js'
 export { Metrics } from './metrics/metrics.js'
@@ -39,7 +45,6 @@ export {
   OPENNESS,
   isPublicHost,
   openAddressProblem,
-  PublicAccessError,
   readPublicAccess,
   reasonToEnd,
 } from './public-access.js'

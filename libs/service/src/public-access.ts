@@ -30,7 +30,7 @@ export const OPENNESS = ['guarded', 'older', 'open'] as const
 export type Openness = (typeof OPENNESS)[number]
 
 /** A process would listen on a public address without access control. */
-export class PublicAccessError extends Error {
+class PublicAccessError extends Error {
   override readonly name = 'PublicAccessError'
 }
 

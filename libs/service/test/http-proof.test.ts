@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { afterEach, describe, expect, test } from '@jest/globals'
 import { ClusterSecrets } from '@sluice/rpc'
 import {
+  challengerOf,
   createHttpService,
   createLogger,
   EnvReader,
@@ -33,7 +34,7 @@ async function serve(secrets = SECRET, intercept?: (request: IncomingMessage) =>
     bodyLimitBytes: 1000,
     ready: () => true,
   })
-  requireProof(app, { secrets: ClusterSecrets.parse(secrets) })
+  requireProof(app, { secrets: ClusterSecrets.parse(secrets) }, { clusterId: () => 'a "cluster"' })
   app.get('/status', (request) => ({ query: request.query }))
   app.post('/verify', (request) => ({ got: request.body }))
   app.get('/follower', (_request, reply) => reply.code(421).send({ code: 'NOT_LEADER' }))
@@ -68,6 +69,7 @@ describe('a server with a cluster secret', () => {
     for (const send of [fetch, knowing(OTHER), knowing('none')]) {
       const response = await send(url)
       expect(response.status).toBe(401)
+      expect(challengerOf(response)).toBe('a "cluster"')
       expect(await response.json()).toMatchObject({ code: 'CLUSTER_SECRET_REQUIRED', outcome: 'no' })
     }
   })

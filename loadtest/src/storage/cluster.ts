@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
+import { type BrokerAccess, brokerAccess } from '@sluice/e2e'
 import { messageOf } from '@sluice/foundation'
 
 export interface BrokerProcess {
@@ -13,6 +14,7 @@ export interface RunningCluster {
   readonly clusterId: string
   readonly postgresUrl: string
   readonly brokers: readonly BrokerProcess[]
+  readonly access: BrokerAccess
 }
 
 export interface Sample {
@@ -51,7 +53,12 @@ export function findCluster(dataDirectory: string): RunningCluster {
   )
   if (brokers.length === 0)
     throw new Error(`no broker is running in ${dataDirectory}: start a cluster there first`)
-  return { clusterId: file.clusterId, postgresUrl: file.postgresUrl, brokers }
+  return {
+    clusterId: file.clusterId,
+    postgresUrl: file.postgresUrl,
+    brokers,
+    access: brokerAccess(dataDirectory),
+  }
 }
 
 function readClusterFile(dataDirectory: string): string {
@@ -66,7 +73,7 @@ function readClusterFile(dataDirectory: string): string {
 }
 
 export async function sample(cluster: RunningCluster, topic: string): Promise<Sample> {
-  const statuses = await Promise.all(cluster.brokers.map(({ port }) => partitionsOf(port, topic)))
+  const statuses = await Promise.all(cluster.brokers.map(({ port }) => partitionsOf(cluster, port, topic)))
   const ends = new Map<string, number>()
   const materialised = new Map<string, number>()
   for (const status of statuses)
@@ -84,8 +91,12 @@ export async function sample(cluster: RunningCluster, topic: string): Promise<Sa
   }
 }
 
-export async function partitionsOf(port: number, topic: string): Promise<readonly PartitionStatus[]> {
-  const response = await fetch(`http://127.0.0.1:${port}/status`)
+export async function partitionsOf(
+  { access }: RunningCluster,
+  port: number,
+  topic: string,
+): Promise<readonly PartitionStatus[]> {
+  const response = await access.get(port, '/status')
   const { partitions } = (await response.json()) as { readonly partitions: readonly PartitionStatus[] }
   return partitions.filter(({ name }) => name.startsWith(`${topic}.`))
 }

@@ -21,6 +21,7 @@ export async function withTopic<T>(
   const client = new ClusterClient({
     clusterId: cluster.clusterId,
     nodeId: `write-manager-load-${process.pid}`,
+    credentials: cluster.access.credentials,
     seeds: cluster.brokers.map(({ port }) => ({ host: '127.0.0.1', port })),
     clock: systemClock,
     random: systemRandom(),

@@ -3,6 +3,7 @@ import type { Clock } from '@sluice/foundation'
 import { httpAddress } from '../supervisor/address.js'
 import { namesAdminKey, withAdminKey } from '../data-directory/admin-key.js'
 import { type ClusterState, type KafkaAddress, readClusterFile } from '../data-directory/cluster-file.js'
+import { withClusterSecret } from '../data-directory/cluster-secret.js'
 import { INTERNAL_HOST, planExtraBroker } from '../supervisor/cluster-plan.js'
 import { DataLock, LockHeldError } from '../data-directory/data-lock.js'
 import { dataPaths } from '../data-directory/data-paths.js'
@@ -73,7 +74,7 @@ export async function runExtraBroker(
         portProblem(rejection, INTERNAL_HOST, port, 'choose another one with --port'),
       )
     const databaseUrl = await ensureDatabase(serverUrl, `${parts.databasePrefix}${port}`)
-    const baseEnv = withAdminKey(parts.baseEnv, paths, false)
+    const baseEnv = withAdminKey(withClusterSecret(parts.baseEnv, paths), paths, false)
     const kafka = await chooseKafkaAddress({ ...parts, baseEnv }, cluster, before, claims)
     const plan = planExtraBroker(
       { clusterId: cluster.clusterId, dataDirectory, host: cluster.host },

@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs'
 import {
   EnvReader,
   fetchWithProof,
@@ -6,8 +5,9 @@ import {
   readCredentials,
   type Credentials,
 } from '@sluice/service'
+import { namesClusterSecret, withClusterSecret } from '../data-directory/cluster-secret.js'
 import { dataPaths } from '../data-directory/data-paths.js'
-import { isAnySet, readSettings, type SettingsFlags } from '../settings/settings.js'
+import { readSettings, type SettingsFlags } from '../settings/settings.js'
 
 /**
  * Sends an HTTP request directly to a broker, such as `127.0.0.1:7001`, authenticated with the cluster's credentials.
@@ -22,17 +22,15 @@ export type BrokerFetch = (address: string, path: string, request: HttpRequestIn
 export function brokerFetch(env: NodeJS.ProcessEnv, flags: () => SettingsFlags = () => ({})): BrokerFetch {
   let credentials: Credentials | undefined
   return async (address, path, request) => {
-    credentials ??= credentialsOf(withMachineSecret(env, flags()))
+    credentials ??= credentialsOf(withStoredSecret(env, flags()))
     return fetchWithProof(`http://${address}${path}`, request, credentials)
   }
 }
 
-function withMachineSecret(env: NodeJS.ProcessEnv, { dataDir }: SettingsFlags): NodeJS.ProcessEnv {
-  if (isAnySet(env, ['SLUICE_CLUSTER_SECRET', 'SLUICE_CLUSTER_SECRET_FILE'])) return env
-  const { clusterSecret } = dataPaths(
-    readSettings(env, dataDir === undefined ? {} : { dataDir }).dataDirectory,
-  )
-  return existsSync(clusterSecret) ? { ...env, SLUICE_CLUSTER_SECRET_FILE: clusterSecret } : env
+function withStoredSecret(env: NodeJS.ProcessEnv, { dataDir }: SettingsFlags): NodeJS.ProcessEnv {
+  if (namesClusterSecret(env)) return env
+  const { dataDirectory } = readSettings(env, dataDir === undefined ? {} : { dataDir })
+  return withClusterSecret(env, dataPaths(dataDirectory))
 }
 
 /** @throws ConfigError */

@@ -1,14 +1,10 @@
-import { randomBytes } from 'node:crypto'
-import { existsSync } from 'node:fs'
-import { dirname } from 'node:path'
 import { isatty } from 'node:tty'
-import { makeDirectoryDurably, writeDurably } from '@sluice/foundation'
-import { EnvReader, secretFileOf } from '@sluice/service'
 import type { Command } from 'commander'
 import { runExtraBroker } from './broker-command.js'
 import type { CommandContext } from './command-context.js'
 import { dataDirOption } from './data-dir-option.js'
 import { isMachineDirectory } from '../data-directory/cluster-file.js'
+import { createNamedSecretFile } from '../data-directory/cluster-secret.js'
 import { findRemoval } from '../machine/removal.js'
 import { type MachineFlags, readMachineRequest } from '../settings/machine-request.js'
 import { databaseOpener } from '../supervisor/database-opener.js'
@@ -79,7 +75,8 @@ export function addStartCommand(program: Command, context: CommandContext): void
         await guarded(async () => {
           const settings = readSettings(process.env, flags)
           const machine = readMachineRequest(process.env, flags)
-          const secretFile = machine.address === undefined ? await createSecretFile(process.env) : undefined
+          const secretFile =
+            machine.address === undefined ? await createNamedSecretFile(process.env) : undefined
           if (secretFile !== undefined) terminal.progress(`new cluster secret in ${secretFile}`)
           const stop = stopSignals(process, clock, terminal, hasTerminal())
           const parts = {
@@ -190,16 +187,4 @@ function childEnv(): Record<string, string> {
       value === undefined || name.startsWith('NODE_CHANNEL') ? [] : [[name, value] as const],
     ),
   )
-}
-
-/**
- * Generates a cluster secret if SLUICE_CLUSTER_SECRET_FILE names a file that does not exist.
- * @returns the path of the file, if it was created
- */
-async function createSecretFile(env: NodeJS.ProcessEnv): Promise<string | undefined> {
-  const file = secretFileOf(new EnvReader(env))
-  if (file === undefined || existsSync(file)) return undefined
-  await makeDirectoryDurably(dirname(file))
-  await writeDurably(file, `${randomBytes(32).toString('hex')}\n`, 0o600)
-  return file
 }

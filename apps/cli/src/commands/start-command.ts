@@ -2,9 +2,10 @@ import { existsSync } from 'node:fs'
 import { TOKEN_KEY_SETTINGS } from '@sluice/access'
 import type { Clock } from '@sluice/foundation'
 import { httpAddress, reachable } from '../supervisor/address.js'
-import { adminKeyOf, namesAdminKey, withAdminKey } from '../data-directory/admin-key.js'
+import { namesAdminKey, withAdminKey } from '../data-directory/admin-key.js'
+import { ensureClusterSecret } from '../data-directory/cluster-secret.js'
 import { chooseBrokers } from '../supervisor/broker-count.js'
-import { removedBrokers } from '../supervisor/cluster-requests.js'
+import { managerCredentials, removedBrokers } from '../supervisor/cluster-requests.js'
 import { Cluster, type ClusterParts } from '../supervisor/cluster.js'
 import {
   type ClusterState,
@@ -104,7 +105,11 @@ export async function runCluster(
     )
     const stateFile = new StateFile(paths.clusterFile, terminal)
     try {
-      const baseEnv = withAdminKey(parts.baseEnv, paths, needsAdminKey(parts))
+      const baseEnv = withAdminKey(
+        await ensureClusterSecret(parts.baseEnv, paths),
+        paths,
+        needsAdminKey(parts),
+      )
       // Credentials are read for each request, because certificates can be renewed while the machine runs.
       const fetchBroker: BrokerFetch = (...request) => brokerFetch(baseEnv)(...request)
       const removal = machine && new RemovalWatch({ directory: paths.directory, fetchBroker, terminal })
@@ -139,8 +144,7 @@ async function serve(
     terminal.showLogs()
     await aborted(signal)
     terminal.plain('stopping …')
-    if (shape.machine === undefined)
-      await recordRemoved(paths, shape.clusterId, { cluster, key: adminKeyOf(paths, baseEnv) })
+    if (shape.machine === undefined) await recordRemoved(paths, shape.clusterId, { cluster, baseEnv })
   } finally {
     await cluster.stop()
   }
@@ -195,10 +199,11 @@ function needsAdminKey({ baseEnv, accessControl = false }: StartParts): boolean 
 async function recordRemoved(
   paths: DataPaths,
   clusterId: string,
-  { cluster, key }: { readonly cluster: Cluster; readonly key: string | undefined },
+  { cluster, baseEnv }: { readonly cluster: Cluster; readonly baseEnv: NodeJS.ProcessEnv },
 ): Promise<void> {
   const writeManager = cluster.entries().find(({ kind }) => kind === 'write-manager')
-  const removed = await removedBrokers({ host: INTERNAL_HOST, port: writeManager?.port ?? 0, key })
+  const credentials = managerCredentials(paths, baseEnv)
+  const removed = await removedBrokers({ host: INTERNAL_HOST, port: writeManager?.port ?? 0, ...credentials })
   if (removed.length === 0) return
   try {
     noteGivenUp(paths.directory, clusterId, removed)

@@ -1,4 +1,5 @@
 import type { RecoveryView } from '@sluice/contracts'
+import { challengerOf } from '@sluice/service'
 import type { BrokerFetch } from '../commands/broker-fetch.js'
 
 const TIMEOUT_MS = 10_000
@@ -54,7 +55,7 @@ export class BrokerClient {
 
   /**
    * Whether the broker with this cluster id and broker id responds at the address. Also true for any broker that
-   * demands the cluster secret, because its ids cannot be checked.
+   * demands the cluster secret, unless it names another cluster, because its id cannot be checked.
    */
   async isResponding(
     address: string,
@@ -65,7 +66,8 @@ export class BrokerClient {
         signal: AbortSignal.timeout(PROBE_TIMEOUT_MS),
       })
       const { clusterId, brokerId, code } = (await response.json()) as Record<string, unknown>
-      if (code === 'CLUSTER_SECRET_REQUIRED') return true
+      if (code === 'CLUSTER_SECRET_REQUIRED')
+        return (challengerOf(response) ?? broker.clusterId) === broker.clusterId
       return clusterId === broker.clusterId && brokerId === broker.brokerId
     } catch {
       return false

@@ -1,5 +1,8 @@
+import { ManagerHeader } from '@sluice/contracts'
 import { delay, networkReason, systemClock } from '@sluice/foundation'
-import { fetchDirectly } from '@sluice/service'
+import { EnvReader, fetchDirectly, managerPass, readCredentials } from '@sluice/service'
+import { adminKeyOf } from '../data-directory/admin-key.js'
+import type { DataPaths } from '../data-directory/data-paths.js'
 import { httpAddress } from './address.js'
 
 const RETRY_MS = 250
@@ -12,6 +15,7 @@ export interface Manager {
   readonly host: string
   readonly port: number
   readonly key: string | undefined
+  readonly pass: string
 }
 
 interface AuditEvent {
@@ -25,6 +29,11 @@ interface Reply {
   readonly code?: unknown
   readonly message?: unknown
   readonly retriable?: unknown
+}
+
+/** @param env the settings of the cluster's processes */
+export function managerCredentials(paths: DataPaths, env: NodeJS.ProcessEnv): Pick<Manager, 'key' | 'pass'> {
+  return { key: adminKeyOf(paths, env), pass: managerPass(readCredentials(new EnvReader(env)).secrets) }
 }
 
 /**
@@ -101,6 +110,6 @@ async function newestEvents(manager: Manager, kind: string): Promise<readonly Au
   return events as AuditEvent[]
 }
 
-function authorization({ key }: Manager): Record<string, string> {
-  return key === undefined ? {} : { authorization: `Bearer ${key}` }
+function authorization({ key, pass }: Manager): Record<string, string> {
+  return { [ManagerHeader.PASS]: pass, ...(key !== undefined && { authorization: `Bearer ${key}` }) }
 }

@@ -1,9 +1,8 @@
 import { join } from 'node:path'
 import { type Clock, messageOf, toError } from '@sluice/foundation'
 import { machineBroker } from '../commands/known-brokers.js'
-import { adminKeyOf } from '../data-directory/admin-key.js'
 import type { ProcessEntry } from '../data-directory/cluster-file.js'
-import { addBroker } from './cluster-requests.js'
+import { addBroker, managerCredentials } from './cluster-requests.js'
 import {
   brokerName,
   brokerNumbers,
@@ -216,10 +215,10 @@ export class Cluster implements ProcessListener {
 
   #add(broker: ManagedProcess): Promise<number> {
     const { shape, times, baseEnv } = this.#parts
-    const key = adminKeyOf(dataPaths(shape.dataDirectory), baseEnv)
+    const credentials = managerCredentials(dataPaths(shape.dataDirectory), baseEnv)
     const { host, port } = this.#front.find(({ plan }) => plan.kind === 'write-manager')!.plan
     const limits = { timeoutMs: times.startTimeoutMs, signal: this.#end.signal }
-    return addBroker({ host, port, key }, broker.plan.port, limits)
+    return addBroker({ host, port, ...credentials }, broker.plan.port, limits)
   }
 
   /** Whether this is a member of a cluster with other machines, which may start much later. */

@@ -4,6 +4,7 @@ import { startService as startLoadBalancer } from '@sluice/load-balancer'
 import { startService as startReadManager } from '@sluice/read-manager'
 import { createLogger, type Service, type ServiceContext } from '@sluice/service'
 import { startService as startWriteManager } from '@sluice/write-manager'
+import { OPEN_INNER_PORTS } from '../../harness/open-inner-ports.js'
 import { poll } from '../chaos/poll.js'
 import { ClusterClients, SHARED_SETTINGS, WAIT_MS } from './cluster-clients.js'
 import type { BrokerStorage } from './storage.js'
@@ -14,6 +15,7 @@ const HOST = '127.0.0.1'
 const OFFSETS = { broker: 0, kafka: 3, writeManager: 6, readManager: 7, loadBalancer: 8 }
 const SETTINGS = {
   ...SHARED_SETTINGS,
+  ...OPEN_INNER_PORTS,
   SLUICE_CLUSTER_ID: 'da3a6e00000000000000000000000000',
   BROKER_DATABASE_MAY_BE_OFF: 'fsync,full_page_writes',
   BROKER_DATABASE_POOL_MAX: '3',

@@ -6,6 +6,7 @@ import type pg from 'pg'
 import { Api } from '../api.js'
 import { inDatabase } from '../in-database.js'
 import { freePort } from '../free-port.js'
+import { OPEN_INNER_PORTS } from '../open-inner-ports.js'
 import type { Build } from './build.js'
 import { MixedProcess } from './mixed-process.js'
 
@@ -40,7 +41,7 @@ export class MixedCluster {
     this.dataDirectory = dataDirectory
     this.#postgresUrl = postgresUrl
     this.#databases = BROKERS.map((id) => `mixed_${clusterId.slice(0, 8)}_${id}`)
-    const common = { SLUICE_CLUSTER_ID: clusterId }
+    const common = { ...OPEN_INNER_PORTS, SLUICE_CLUSTER_ID: clusterId }
     const seats = BROKERS.map((id) => ({ id, port: ports.shift()! }))
     const bootstrap = seats.map(({ id, port }) => `${id}=${HOST}:${port}`).join(',')
     this.brokers = seats.map(

@@ -32,6 +32,7 @@ import { ClusterClient } from '../cluster-client.js'
 import { noteClock } from '../note-clock.js'
 import type { ManagerConfig, ManagerKind } from './manager-config.js'
 import { reportProcess } from './report-process.js'
+import { SecretGuard } from './secret-guard.js'
 import { shareRates } from './share-rates.js'
 
 const NOTE_TIMEOUT_MS = 10_000
@@ -77,6 +78,7 @@ export interface ManagerRole {
 interface ManagerServer {
   readonly app: FastifyInstance
   readonly browsers: BrowserGuard
+  readonly secret: SecretGuard
 }
 
 export interface RunningManager {
@@ -207,6 +209,8 @@ async function createServer(
     isProtected: () => access.requiresKey,
   })
   browsers.attach(app)
+  const secret = new SecretGuard(config.credentials.secrets, cluster.metadata)
+  secret.attach(app)
   guardHttp(app, access)
   limitOperations(app, {
     admission: openAdmission(kind.component, ADMISSION_LIMITS.manager, metrics),
@@ -237,7 +241,7 @@ async function createServer(
   )
   relay.attach(app.server)
   closers.add('relayed requests', () => relay.close())
-  return { app, browsers }
+  return { app, browsers, secret }
 }
 
 function nameOf({ component }: ManagerKind): string {

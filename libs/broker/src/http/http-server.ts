@@ -49,17 +49,20 @@ export async function listen(needs: Needs): Promise<number> {
     metrics,
     ready: () => membership.ready,
   })
-  const browsers = await BrowserGuard.create({
-    settings: config.access.browsers,
-    hosts: [host, config.advertisedHost],
-    isProtected: () => isProofRequired(credentials),
-  })
-  browsers.attach(app)
   const metricsReaders = new MetricsReaders(config.keys, () => membership.member?.metadataSource, {
     clock: systemClock,
     mayBeOpen: config.access.isOpen || !(await isPublicHost(host)),
   })
-  requireProof(app, credentials, (request) => metricsReaders.admits(request))
+  const browsers = await BrowserGuard.create({
+    settings: config.access.browsers,
+    hosts: [host, config.advertisedHost],
+    isProtected: () => isProofRequired(credentials) && !metricsReaders.admitsEveryone,
+  })
+  browsers.attach(app)
+  requireProof(app, credentials, {
+    admits: (request) => metricsReaders.admits(request),
+    clusterId: () => membership.info.clusterId,
+  })
   countRequests(app, metrics)
   const budget = new VerifyBudget(config.databasePoolMax)
   app.get('/status', () => ({ ...statusOf(membership, storage), verify_concurrency: budget.concurrency }))

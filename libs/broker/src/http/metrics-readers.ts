@@ -41,6 +41,10 @@ export class MetricsReaders {
     this.#access = new AccessControl({ settings, metadata, clock })
   }
 
+  get admitsEveryone(): boolean {
+    return this.#mayBeOpen && this.#source() !== undefined && !this.#access.isOn
+  }
+
   async admits({ routeOptions, headers }: HttpRequest): Promise<boolean> {
     if (routeOptions.url !== '/metrics' || this.#source() === undefined) return false
     try {

@@ -6,6 +6,8 @@ import { isIP } from 'node:net'
  * client's header with one of these names.
  */
 export const ManagerHeader = {
+  /** Proves that the sender knows the cluster secret. */
+  PASS: 'x-sluice-pass',
   /** The load balancer's attempt number. A retry has a higher one. */
   TRY: 'x-sluice-try',
   /** `1` for a retry, which another manager may already have executed. */

@@ -12,7 +12,7 @@ import {
 } from '@sluice/foundation'
 import { type HttpMethod, ManagerHeader, type RelayedRequest, toBrokerError } from '@sluice/contracts'
 import { type ClusterView, type ManagerHealth, RelayLink, type RelayLinkOptions } from '@sluice/relay'
-import { OPENNESS, type Openness } from '@sluice/service'
+import { managerPass, OPENNESS, type Openness } from '@sluice/service'
 import type { ManagerAddress } from './address.js'
 import type { HttpAttempt } from './attempt.js'
 import { requestUpgrade, type UpgradeResponse } from './upgrade.js'
@@ -102,6 +102,8 @@ export class Manager {
   readonly #origin: string
   readonly #limits: ManagerLimits
   readonly #tls: ClusterTls
+  /** The header that proves the cluster secret, for every HTTP request. */
+  readonly #pass: Readonly<Record<string, string>>
   readonly #commonPool: Pool
   /** Separate, so that an ack never waits for a connection behind lists or long polls for jobs. */
   readonly #waitablePool: Pool
@@ -156,6 +158,7 @@ export class Manager {
     this.#bulk = connect()
     this.#single = connect({ attemptClock })
     this.#tls = trust.credentials?.tls
+    this.#pass = trust.credentials ? { [ManagerHeader.PASS]: managerPass(trust.credentials.secrets) } : {}
     const secure = secureConnector(this.#tls, limits.connectTimeoutMs + HANDSHAKE_MS)
     this.#origin = secure === undefined ? address.origin : address.origin.replace(/^http:/, 'https:')
     this.#ownRequests = new Pool(this.#origin, { ...secureConnector(this.#tls, limits.connectTimeoutMs) })
@@ -185,12 +188,13 @@ export class Manager {
     headers: Readonly<Record<string, string>>,
     signal: AbortSignal,
   ): Promise<UpgradeResponse> {
-    return requestUpgrade(new URL(path, this.address.origin), headers, signal, secureContextOf(this.#tls))
+    const url = new URL(path, this.address.origin)
+    return requestUpgrade(url, { ...headers, ...this.#pass }, signal, secureContextOf(this.#tls))
   }
 
   /** @throws Error if the manager does not respond */
   stream(path: string, headers: string[], signal: AbortSignal): Promise<StreamedResponse> {
-    return this.#streams.request({ method: 'GET', path, headers, signal })
+    return this.#streams.request({ method: 'GET', path, headers: this.#withPass(headers), signal })
   }
 
   get up(): boolean {
@@ -244,7 +248,7 @@ export class Manager {
     { isCommonPath }: { readonly isCommonPath: boolean },
   ): void {
     const pool = isCommonPath ? this.#commonPool : this.#waitablePool
-    pool.dispatch({ method, path, body, headers, reset: false }, attempt)
+    pool.dispatch({ method, path, body, headers: this.#withPass(headers), reset: false }, attempt)
   }
 
   /** Returns `undefined` if the link is not connected. */
@@ -279,7 +283,7 @@ export class Manager {
     try {
       const { statusCode, body } = await this.#ownRequests.request({
         ...READY,
-        headers: { [ManagerHeader.PUBLISH_CHECK]: '1' },
+        headers: { ...this.#pass, [ManagerHeader.PUBLISH_CHECK]: '1' },
         signal,
       })
       await body.dump({ limit: 65_536 })
@@ -302,7 +306,7 @@ export class Manager {
     const { statusCode, body } = await this.#ownRequests.request({
       method: 'GET',
       path,
-      headers: authorization === undefined ? {} : { authorization },
+      headers: authorization === undefined ? this.#pass : { ...this.#pass, authorization },
       signal,
     })
     const response = await body.json()
@@ -317,7 +321,12 @@ export class Manager {
    */
   async openness(): Promise<Openness> {
     const signal = systemClock.timeoutSignal(this.#limits.healthTimeoutMs)
-    const { statusCode, body } = await this.#ownRequests.request({ method: 'GET', path: '/access', signal })
+    const { statusCode, body } = await this.#ownRequests.request({
+      method: 'GET',
+      path: '/access',
+      headers: this.#pass,
+      signal,
+    })
     const { openness } = (await body.json()) as { readonly openness?: unknown }
     const known = OPENNESS.find((one) => one === openness)
     if (known === undefined) throw new Error(`HTTP error ${statusCode}`)
@@ -346,6 +355,10 @@ export class Manager {
       this.#waitablePool.destroy(),
       this.#streams.destroy(),
     ])
+  }
+
+  #withPass(headers: readonly string[]): string[] {
+    return headers.concat(...Object.entries(this.#pass))
   }
 
   #startCheck(): void {
@@ -430,6 +443,7 @@ export class Manager {
     try {
       const { statusCode, headers, body } = await this.#ownRequests.request({
         ...READY,
+        headers: this.#pass,
         signal: check.signal,
       })
       await body.dump({ limit: 65_536 })

@@ -1,4 +1,4 @@
-import type { IncomingMessage, Server } from 'node:http'
+import type { IncomingHttpHeaders, IncomingMessage, Server } from 'node:http'
 import { Socket } from 'node:net'
 import { parse as parseQuery } from 'node:querystring'
 import { type AccessControl, type GuardedStreams } from '@sluice/access'
@@ -16,6 +16,7 @@ interface WebSocketStreamsParts {
   readonly streams: MessageStreams
   readonly commands: StreamCommands
   readonly browsers: Pick<BrowserGuard, 'check'>
+  readonly secret: { check(headers: IncomingHttpHeaders): Promise<void> }
   readonly access: Pick<AccessControl, 'identify' | 'admit' | 'check'>
   readonly guarded: Pick<GuardedStreams, 'add'>
   readonly logger: Logger
@@ -83,7 +84,8 @@ export class WebSocketStreams {
       if (this.#isClosing)
         throw new BrokerError('SHUTTING_DOWN', 'this process is stopping', { outcome: 'no' })
       this.#parts.browsers.check(request, PATH)
-      const { access, guarded } = this.#parts
+      const { secret, access, guarded } = this.#parts
+      await secret.check(request.headers)
       const caller = await access.identify(authorizationOf(request.headers))
       const admission = caller === undefined ? undefined : access.admit(caller)
       if (admission !== undefined) this.#limitHeaders.set(request, admission.headers)

@@ -11,7 +11,9 @@ export async function startService(
   env: NodeJS.ProcessEnv,
 ): Promise<ChildProgram> {
   const script = fileURLToPath(new URL(`../../../../apps/${app}/dist/main.js`, import.meta.url))
-  const program = new ChildProgram(script, { env: { ...env, SLUICE_LOG_LEVEL: 'error' } })
+  const program = new ChildProgram(script, {
+    env: { ...env, SLUICE_CLUSTER_SECRET: 'none', SLUICE_LOG_LEVEL: 'error' },
+  })
   try {
     await until(
       async () => program.hasEnded || (await fetch(`http://127.0.0.1:${port}/health/ready?publish=false`)).ok,

@@ -64,7 +64,7 @@ export async function askBroker(
     const received = clock.now()
     const status = (await response.json()) as BrokerStatus & { readonly code?: unknown }
     if (status.code === 'CLUSTER_SECRET_REQUIRED')
-      return 'the broker requires the cluster secret: set SLUICE_CLUSTER_SECRET or SLUICE_CLUSTER_SECRET_FILE for this command'
+      return 'the broker requires the cluster secret: pass the --data-dir of its cluster, or set SLUICE_CLUSTER_SECRET or SLUICE_CLUSTER_SECRET_FILE for this command'
     if (!response.ok || typeof status.clusterId !== 'string')
       return 'the server at this address is not a Sluice broker'
     return { status, clock: offsetOf(response.headers.get('date'), { sent, received }) }

@@ -91,7 +91,7 @@ async function measure(run: {
   const before = await paceOf(feed, () => delay(MEASURED_MS, signal))
 
   const atKill = feed.acknowledged
-  const left = await partitionsOf(cluster, away.port, topic)
+  const left = await partitionsOf(away.port, topic)
   // Pause the supervisor, which would otherwise restart the broker immediately.
   process.kill(local.supervisorPid, 'SIGSTOP')
   try {
@@ -103,18 +103,18 @@ async function measure(run: {
     )
     if (options.by === 'snapshot')
       await reached('the logs to be truncated', signal, async () =>
-        isLogGone(left, await statuses(cluster, others, topic)),
+        isLogGone(left, await statuses(others, topic)),
       )
   } finally {
     process.kill(local.supervisorPid, 'SIGCONT')
   }
 
   const missed = feed.acknowledged - atKill
-  const during = await paceOf(feed, () => caughtUp(cluster, away, others, topic, signal))
+  const during = await paceOf(feed, () => caughtUp(away, others, topic, signal))
   feed.stop()
   await fed
   await reached('the broker to flush all messages', signal, async () => {
-    const own = await partitionsOf(cluster, away.port, topic)
+    const own = await partitionsOf(away.port, topic)
     const stored = own.reduce((sum, { materialised }) => sum + materialised, 0)
     return stored >= feed.acknowledged && own.every(({ materialised, end }) => materialised === end)
   })
@@ -144,7 +144,6 @@ async function paceOf(
 
 /** Resolves when the broker's database has reached the other brokers' recent end offset in every partition. */
 async function caughtUp(
-  cluster: RunningCluster,
   away: BrokerProcess,
   others: readonly BrokerProcess[],
   topic: string,
@@ -156,19 +155,16 @@ async function caughtUp(
     const due = seen.findLast(({ at }) => at < performance.now() - BEHIND_MS_MAX)
     if (due === undefined) return false
     seen = seen.filter(({ at }) => at >= due.at)
-    const own = new Map(
-      (await partitionsOf(cluster, away.port, topic)).map((one) => [one.name, one.materialised]),
-    )
+    const own = new Map((await partitionsOf(away.port, topic)).map((one) => [one.name, one.materialised]))
     return [...due.ends].every(([name, end]) => (own.get(name) ?? 0) >= end)
   })
 }
 
 async function statuses(
-  cluster: RunningCluster,
   brokers: readonly BrokerProcess[],
   topic: string,
 ): Promise<readonly PartitionStatus[]> {
-  return (await Promise.all(brokers.map(({ port }) => partitionsOf(cluster, port, topic)))).flat()
+  return (await Promise.all(brokers.map(({ port }) => partitionsOf(port, topic)))).flat()
 }
 
 function endsOf(all: readonly PartitionStatus[]): ReadonlyMap<string, number> {

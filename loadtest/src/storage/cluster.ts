@@ -73,7 +73,9 @@ function readClusterFile(dataDirectory: string): string {
 }
 
 export async function sample(cluster: RunningCluster, topic: string): Promise<Sample> {
-  const statuses = await Promise.all(cluster.brokers.map(({ port }) => partitionsOf(cluster, port, topic)))
+  const statuses = await Promise.all(
+    cluster.brokers.map(({ port }) => partitionsOf(port, topic, cluster.access)),
+  )
   const ends = new Map<string, number>()
   const materialised = new Map<string, number>()
   for (const status of statuses)
@@ -91,12 +93,13 @@ export async function sample(cluster: RunningCluster, topic: string): Promise<Sa
   }
 }
 
+/** @param access not needed for a `LocalCluster`, whose internal ports are open */
 export async function partitionsOf(
-  { access }: RunningCluster,
   port: number,
   topic: string,
+  access?: BrokerAccess,
 ): Promise<readonly PartitionStatus[]> {
-  const response = await access.get(port, '/status')
+  const response = await (access?.get(port, '/status') ?? fetch(`http://127.0.0.1:${port}/status`))
   const { partitions } = (await response.json()) as { readonly partitions: readonly PartitionStatus[] }
   return partitions.filter(({ name }) => name.startsWith(`${topic}.`))
 }

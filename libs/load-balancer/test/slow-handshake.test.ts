@@ -5,6 +5,7 @@ import { createSecureContext } from 'node:tls'
 import { afterEach, expect, test } from '@jest/globals'
 import { Closers } from '@sluice/foundation'
 import { generate } from 'selfsigned'
+import { readLoadBalancerConfig } from '../src/config.js'
 import { Manager } from '../src/managers/manager.js'
 
 /** The HTTP client's timers run up to a second late. */
@@ -30,7 +31,12 @@ test('a manager that is busy with other TLS handshakes is waited for beyond the 
     { origin: `http://127.0.0.1:${port}` } as Manager['address'],
     { connectionsMax: 1, connectTimeoutMs: 100, healthIntervalMs: 500, healthTimeoutMs: 1000 },
     () => undefined,
-    { credentials: { tls: { isMutual: true, context: createSecureContext({ ca: cert }) } } as never },
+    {
+      credentials: {
+        secrets: readLoadBalancerConfig({}).credentials.secrets,
+        tls: { isMutual: true, context: createSecureContext({ ca: cert }) },
+      } as never,
+    },
   )
   closers.add('manager', () => manager.close())
   const { body } = await manager.stream('/', [], new AbortController().signal)

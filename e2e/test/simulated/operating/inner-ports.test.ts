@@ -75,17 +75,21 @@ test('requests and streams pass through a load balancer, and not around it', asy
   await sluice.publish('orders', 'first')
   expect(JSON.stringify(await api.must('GET', '/topics/orders/messages'))).toContain('first')
   expect(JSON.stringify(await api.must('GET', '/metrics/targets'))).toContain(':7001')
-  const streamAt = async ({ port }: { readonly port: number }): Promise<string> =>
-    `127.0.0.1:${port}/consumer/stream?topic_name=orders&consumer_id=${await api.registerConsumer('orders')}`
+  const { consumer_id } = await api.must('POST', '/consumer/register', {
+    topic_name: 'orders',
+    ack: 'manual',
+  })
+  const streamAt = ({ port }: { readonly port: number }): string =>
+    `127.0.0.1:${port}/consumer/stream?topic_name=orders&consumer_id=${String(consumer_id)}`
 
-  const events = await EventStream.open(`http://${await streamAt(cluster)}`)
+  const events = await EventStream.open(`http://${streamAt(cluster)}`)
   onCleanup(() => events.close())
-  expect(await events.next()).toBeDefined()
-  const socket = new WebSocket(`ws://${await streamAt(cluster)}`)
+  expect(await events.messages(1)).toMatchObject([{ message: 'first' }])
+  const socket = new WebSocket(`ws://${streamAt(cluster)}`)
   onCleanup(() => socket.terminate())
   await once(socket, 'message')
 
-  const around = await streamAt(simulated.readManagers[0]!)
+  const around = streamAt(simulated.readManagers[0]!)
   expect((await fetch(`http://${around}`)).status).toBe(401)
   await expect(once(new WebSocket(`ws://${around}`), 'open')).rejects.toThrow('401')
 })

@@ -8,8 +8,8 @@ export interface DataPaths {
   readonly postgres: string
   /** The admin key file, which exists if `sluice start` has turned access control on. */
   readonly adminKey: string
-  /** Only a machine of a cluster has this file and `joinToken`. */
   readonly clusterSecret: string
+  /** Only a machine of a cluster has this file. */
   readonly joinToken: string
   /** The private key and the certificate of the cluster's CA. Only an encrypted machine has this file and the next two. */
   readonly caKey: string

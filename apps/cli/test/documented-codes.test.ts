@@ -29,7 +29,7 @@ function matchesIn(sources: readonly string[], pattern: RegExp): string[] {
 }
 
 test.each([
-  { folder: 'libs/client/src', examples: ['QUEUE_FULL', 'SLUICE_NO_BACKOFF'] },
+  { folder: 'libs/client/src', examples: ['QUEUE_FULL', 'SLUICE_OWN_RESULT'] },
   { folder: 'clients/python/src', examples: ['HANDLER_HUNG', 'START_FAILED'] },
 ])('the reference lists every error and warning code in $folder', ({ folder, examples }) => {
   const codes = matchesIn(sourcesIn(folder), /['"]([A-Z][A-Z_]{3,})['"]/g)

@@ -58,6 +58,17 @@ test('drained waits for the group to be created, for retries, and for what handl
   expect(handled).toHaveLength(30)
 })
 
+test('a job uses its ten attempts without a backoff, unless its group sets one', async () => {
+  let attempts = 0
+  void sluice.work('declined', { onError: () => undefined }, () => Promise.reject(new Error(`${++attempts}`)))
+  await sluice.publish('declined', 'payment')
+  await broker.drained('declined', 'workers')
+  expect(attempts).toBe(10)
+  await sluice.queue('patient').create({ retryBackoff: 'exponential' })
+  const { settings } = await sluice.request('GET', '/topics/patient/groups/workers')
+  expect(settings).toMatchObject({ retry_delay_ms: 1000 })
+})
+
 test('a misspelt group or topic is not drained', async () => {
   await sluice.publish('known', 'one')
   for await (const message of sluice.subscribe('known', { group: 'readers', follow: false }))

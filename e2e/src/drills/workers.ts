@@ -192,6 +192,7 @@ async function fillTopic(api: Api, name: string, keys: number, options: WorkersO
     ack: 'each',
     lease_ms: 5000,
     deliveries_max: DELIVERIES_MAX,
+    retry_delay_ms: 0,
     order: keys > 0 ? 'key' : 'any',
   })
   const texts = Array.from(

@@ -54,6 +54,14 @@ export abstract class Cluster {
 
   abstract destroy(): Promise<void>
 
+  /** Gives new groups five attempts without a backoff, for tests that fail jobs and are not about the default retries. */
+  async retryImmediately(adminKey?: string): Promise<void> {
+    const body = JSON.stringify({ default_retry: { max_deliveries: 5, retry_delay_ms: 0 } })
+    const headers = adminKey === undefined ? {} : { authorization: `Bearer ${adminKey}` }
+    const { status, body: response } = await this.api.raw('PATCH', '/settings', body, headers)
+    if (status !== 200) throw new Error(`Could not set the default retries: ${JSON.stringify(response)}`)
+  }
+
   process(kind: string, index = 0): ClusterProcess {
     const found = this.processes().filter((candidate) => candidate.kind === kind)[index]
     if (found === undefined) throw new Error(`no ${kind} ${index} in ${JSON.stringify(this.processes())}`)

@@ -39,6 +39,7 @@ let testCount = 0
 beforeAll(async () => {
   await installDrivers()
   cluster = await LocalCluster.start({ single: true, brokers: 1 })
+  await cluster.retryImmediately()
   await inDatabase(cluster.postgresUrl, async (client) => {
     await client.query("CREATE ROLE app LOGIN PASSWORD 'app'")
     await client.query('CREATE DATABASE app OWNER app')

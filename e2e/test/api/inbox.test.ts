@@ -33,6 +33,7 @@ beforeAll(async () => {
   server = await startPostgres({ dataDirectory: path.join(folder, 'data'), durable: false })
   sharedUrl = await server.createDatabase('shared')
   cluster = await LocalCluster.start({ single: true, brokers: 1 })
+  await cluster.retryImmediately()
   url = `http://127.0.0.1:${cluster.port}`
 }, 180_000)
 afterAll(async () => {

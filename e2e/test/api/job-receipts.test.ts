@@ -29,6 +29,7 @@ let topicCount = 0
 
 beforeAll(async () => {
   cluster = await LocalCluster.start({ single: true, brokers: 1 })
+  await cluster.retryImmediately()
   url = `http://127.0.0.1:${cluster.port}`
   await inDatabase(cluster.postgresUrl, (client) => client.query('CREATE DATABASE app'))
   pool = openPool(new URL('/app', cluster.postgresUrl).href)

@@ -25,6 +25,7 @@ const onError = (error: unknown) => void errors.push(error as SluiceError)
 
 beforeAll(async () => {
   cluster = await LocalCluster.start({ single: true, brokers: 1 })
+  await cluster.retryImmediately()
   url = `http://127.0.0.1:${cluster.port}`
   // The application's role owns its database, and is no superuser.
   await inDatabase(cluster.postgresUrl, async (client) => {

@@ -152,7 +152,7 @@ test('a view shows leaders and group lag, and a message shows why it was redeliv
   const producer = await api.registerProducer('orders')
   const place = { topic_name: 'orders', partition: 1 }
   await api.must('POST', '/producer/produce', { producer_id: producer, ...place, message: 'one' })
-  const group = { topic_name: 'orders', group: 'billing', ack: 'each', lease_ms: 1000 }
+  const group = { topic_name: 'orders', group: 'billing', ack: 'each', lease_ms: 1000, retry_delay_ms: 0 }
   const { consumer_id: consumer } = await api.must('POST', '/consumer/register', group)
   const reader = { consumer_id: consumer, topic_name: 'orders' }
   const first = await api.must('POST', '/consumer/consume', reader)

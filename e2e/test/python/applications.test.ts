@@ -11,6 +11,7 @@ afterAll(() => closers.closeAll())
 test('the tests with asyncio, FastAPI, Sentry, OpenTelemetry and the pytest fixtures pass', async () => {
   const cluster = await LocalCluster.start({ single: true, brokers: 1 })
   closers.add('the cluster', () => cluster.destroy())
+  await cluster.retryImmediately()
   const env = {
     SLUICE_URL: `http://127.0.0.1:${cluster.port}`,
     SLUICE_TEST_DATABASE_URL: await startShopDatabase(cluster, [undefined], closers),

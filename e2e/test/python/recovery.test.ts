@@ -16,6 +16,7 @@ let env: NodeJS.ProcessEnv
 beforeAll(async () => {
   const cluster = await LocalCluster.start({ single: true, brokers: 1 })
   closers.add('the cluster', () => cluster.destroy())
+  await cluster.retryImmediately()
   env = {
     SLUICE_URL: `http://127.0.0.1:${cluster.port}`,
     SLUICE_TEST_DATABASE_URL: await startShopDatabase(cluster, [], closers),

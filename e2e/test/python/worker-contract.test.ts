@@ -17,6 +17,7 @@ let cluster: LocalCluster
 
 beforeAll(async () => {
   cluster = await LocalCluster.start({ single: true, brokers: 1 })
+  await cluster.retryImmediately()
 })
 
 afterAll(() => cluster.destroy())

@@ -13,6 +13,8 @@ export let topic: string
 interface ClusterOptions extends SupervisedShape {
   /** The options of `sluice`. It uses `SLUICE_ADMIN_KEY` in `env` as its access key. */
   readonly client?: SluiceOptions
+  /** Keeps the built-in retries. Otherwise, new groups have five attempts without a backoff. */
+  readonly hasBuiltInRetries?: boolean
 }
 
 interface SharedClusterOptions extends ClusterOptions {
@@ -68,12 +70,13 @@ export function onCleanup(cleanup: Cleanup): void {
   cleanups.push(cleanup)
 }
 
-async function start({ client, ...shape }: ClusterOptions): Promise<void> {
+async function start({ client, hasBuiltInRetries = false, ...shape }: ClusterOptions): Promise<void> {
   const started = await SupervisedCluster.start(shape)
   onCleanup(() => started.destroy())
   cluster = started
   clientOptions = { key: shape.env?.['SLUICE_ADMIN_KEY'], ...client }
   sluice = connect()
+  if (!hasBuiltInRetries) await started.retryImmediately(shape.env?.['SLUICE_ADMIN_KEY'])
 }
 
 function cleanUpAfterEachTest(): void {

@@ -11,8 +11,7 @@ log = logging.getLogger(__name__)
 sluice = Sluice(settings.SLUICE_URL, startup_timeout=math.inf)
 
 
-# Without a backoff, a short outage of the database would use up all attempts.
-@sluice.handler("confirmations", backoff=1, max_deliveries=10)
+@sluice.handler("confirmations")
 def confirm(message):
     order_id = message.json()["order"]
     log.info("Confirming order %d, attempt %d", order_id, message.delivery_count)

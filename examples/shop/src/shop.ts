@@ -84,7 +84,7 @@ export class Shop {
   #bill(): Promise<void> {
     const { pool, remindAfterMs } = this.#options
     return this.#orders.work(
-      { group: 'billing', database: pool, concurrency: 4, backoffMs: 1000 },
+      { group: 'billing', database: pool, concurrency: 4 },
       async ({ value: order }, transaction) => {
         await transaction.query(
           'INSERT INTO accounts VALUES ($1, $2) ON CONFLICT (customer) DO UPDATE SET billed_cents = accounts.billed_cents + $2',
@@ -102,7 +102,7 @@ export class Shop {
   /** A second group reads the same topic, and the brokers send it only the large orders. */
   #thank(): Promise<void> {
     return this.#orders.work(
-      { group: 'thanks', filter: { headers: { size: 'large' } }, backoffMs: 1000 },
+      { group: 'thanks', filter: { headers: { size: 'large' } } },
       ({ value: order }) => this.#options.sendMail(order.customer, `Thank you for order ${order.id}.`),
     )
   }
@@ -110,28 +110,22 @@ export class Shop {
   /** A mail cannot be rolled back, so it is sent at least once. The rate limit protects the mail provider. */
   #remind(): Promise<void> {
     const { pool, sendMail } = this.#options
-    return this.#reminders.work(
-      { group: 'mail', rateLimit: 10, backoffMs: 1000 },
-      async ({ value: order }) => {
-        // A payment can come before the reminder is scheduled, or too late to cancel it.
-        const { rowCount } = await pool.query('SELECT FROM orders WHERE id = $1 AND NOT is_paid', [order.id])
-        if (rowCount === 1) await sendMail(order.customer, `Please pay for order ${order.id}.`)
-      },
-    )
+    return this.#reminders.work({ group: 'mail', rateLimit: 10 }, async ({ value: order }) => {
+      // A payment can come before the reminder is scheduled, or too late to cancel it.
+      const { rowCount } = await pool.query('SELECT FROM orders WHERE id = $1 AND NOT is_paid', [order.id])
+      if (rowCount === 1) await sendMail(order.customer, `Please pay for order ${order.id}.`)
+    })
   }
 
   /** Uses the planned time of the tick, so a report that runs late still covers the right period. */
   #report(): Promise<void> {
     const { sluice, pool } = this.#options
-    return sluice.work(
-      'shop.reports',
-      { group: 'reporting', database: pool, backoffMs: 1000 },
-      (message, transaction) =>
-        transaction.query(
-          `INSERT INTO reports SELECT $1, count(*), coalesce(sum(cents), 0) FROM orders
+    return sluice.work('shop.reports', { group: 'reporting', database: pool }, (message, transaction) =>
+      transaction.query(
+        `INSERT INTO reports SELECT $1, count(*), coalesce(sum(cents), 0) FROM orders
          WHERE created_at < $1 AND created_at >= $1::timestamptz - interval '24 hours'`,
-          [message.headers['scheduled-at']],
-        ),
+        [message.headers['scheduled-at']],
+      ),
     )
   }
 }

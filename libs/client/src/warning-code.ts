@@ -13,8 +13,6 @@ type LibraryWarningCode =
   | 'SLUICE_BULLMQ_NOT_SWITCHED'
   /** A worker with `from: { group }` is waiting for the running jobs of that group to end. */
   | 'SLUICE_GROUP_TAKEOVER'
-  /** A message used up its attempts without a pause, because its group has no retry delay. Set `backoffMs`, or `retryDelayMs: 0` to keep immediate retries. */
-  | 'SLUICE_NO_BACKOFF'
   /** The inbox's schema in the application's database is outdated. Run the SQL that `sluice outbox sql` prints. */
   | 'SLUICE_OLD_SCHEMA'
   /** A handler waits for the result of its own job, which cannot finish before the handler does. For another group's job, pass `{ group }` to `job()`. */

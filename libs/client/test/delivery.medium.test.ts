@@ -311,19 +311,6 @@ test('a handler that releases its message after the timeout of close uses no att
   expect([idsOf('ack'), idsOf('nack'), idsOf('release')]).toEqual([[], [], [0]])
 })
 
-test.each([
-  ['unset', {}, 1],
-  ['chosen', { retryDelayMs: 0 }, 0],
-])('immediate retries that are %s cause the right number of warnings', async (group, options, count) => {
-  const warn = jest.spyOn(process, 'emitWarning').mockReturnValue()
-  await start([[0, 1].map((offset) => leased(offset, { delivery_count: 5 }))], {
-    settings: { retry_delay_ms: 0 },
-  })
-  void sluice.work('t', { group, ...options, ...quiet }, () => Promise.reject(new Error('down')))
-  await until(() => idsOf('nack').length === 2)
-  expect(warn).toHaveBeenCalledTimes(count)
-})
-
 test('a job whose lease a forced cancellation has ended is cancelled, and not lost', async () => {
   const replies: Record<string, ReturnType<typeof failure>> = {
     '/consumer/register': {

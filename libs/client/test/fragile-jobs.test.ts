@@ -152,19 +152,6 @@ test('a topic that does not respond loses its reserved handlers', async () => {
   expect(started.map(({ topic }) => topic)).toEqual(['urgent', 'urgent'])
 })
 
-test.each([
-  ['delay', { has_own_delay: true, delivery_count: 5 }, 0],
-  ['limit', { max_deliveries: 2, delivery_count: 2 }, 1],
-])('the warning about immediate retries fits a job with its own %s', async (group, fields, count) => {
-  const warn = jest.spyOn(process, 'emitWarning').mockImplementation(() => undefined)
-  const client = await start((_, nth) => (nth === 1 ? { messages: [job(fields)] } : undefined), {
-    retry_delay_ms: 0,
-  })
-  void client.work('t', { group, onError: () => undefined }, () => Promise.reject(new Error('down')))
-  await eventually(() => expect(stub!.of('/consumer/nack')).toHaveLength(1), 30_000)
-  expect(warn.mock.calls.filter(([text]) => String(text).includes('no retry delay'))).toHaveLength(count)
-})
-
 test('a loop with a fixed prefetch never promises a start', async () => {
   for await (const message of (await start(fragile)).subscribe('t', { group: 'g', aheadMax: 5 }))
     if (started.push(message) === 3) break

@@ -284,7 +284,7 @@ describe('consumers', () => {
     const each = { topic: 'a', ack: 'each' }
     const termsOf = (body: object): object => {
       const { topic, settings } = parseRegisterConsumer(body)
-      return newLeaseTerms(topic, settings)
+      return newLeaseTerms(topic, settings, { featureLevel: 12 })
     }
     expect(termsOf({ ...each, order: 'time' })).toMatchObject({ windowMs: 1000 })
     expect(termsOf({ ...each, order: 'time', window_ms: 50 })).toMatchObject({ windowMs: 50 })

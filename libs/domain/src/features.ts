@@ -110,6 +110,8 @@ export const FEATURE_LEVELS = {
   discardCalls: 12,
   /** A unique job or a schedule is rejected if its group looks mistyped. */
   checkedDedupGroups: 12,
+  /** A group records which of its settings requests have passed, and its retries back off by default. */
+  givenGroupSettings: 12,
   /** An ambiguous cron expression or time zone is rejected. */
   unambiguousSchedules: 12,
   /** A tick that stands for missed ticks has their number in a header. */

@@ -7,7 +7,7 @@ const DAY_MS = 24 * HOUR_MS
 
 export const LEASE_DEFAULTS = {
   leaseMs: 30_000,
-  deliveriesMax: 5,
+  deliveriesMax: 10,
   firstBackoffMs: 1000,
   retryDelayMsMax: HOUR_MS,
   windowMs: 1000,
@@ -105,8 +105,7 @@ export const GROUP_SETTINGS = {
     level: FEATURE_LEVELS.leasedConsumers,
     retryKey: 'delayMs',
     field: 'retry_delay_ms',
-    request:
-      'With `ack: each`: the delay before a nacked message is redelivered, in milliseconds. The default is 0.',
+    request: `With \`ack: each\`: the delay before a nacked message is redelivered, in milliseconds. It is fixed, unless \`retry_backoff\` or \`retry_jitter\` has been set. The default is an exponential backoff from ${LEASE_DEFAULTS.firstBackoffMs} ms, with jitter.`,
     response: 'Delay before a nacked message is redelivered, in milliseconds.',
     flag: ['--retry-delay <time>', 'delay before a nacked message is redelivered, such as 5s'],
   },
@@ -115,7 +114,7 @@ export const GROUP_SETTINGS = {
     level: FEATURE_LEVELS.leasedConsumers,
     retryKey: 'growth',
     field: 'retry_backoff',
-    request: `With \`ack: each\`: \`exponential\` doubles the retry delay after each delivery. If neither the request nor the group has a delay, it sets one of ${LEASE_DEFAULTS.firstBackoffMs} ms. The default is \`fixed\`.`,
+    request: `With \`ack: each\`: \`exponential\` doubles the retry delay after each delivery. If neither the request nor the group has a delay, it sets one of ${LEASE_DEFAULTS.firstBackoffMs} ms. The default is \`exponential\`, or \`fixed\` if \`retry_delay_ms\` has been set.`,
     response: '`fixed` or `exponential`.',
     flag: ['--retry-backoff <growth>', 'whether the retry delay is fixed or doubles with each attempt'],
   },
@@ -134,7 +133,7 @@ export const GROUP_SETTINGS = {
     retryKey: 'jitter',
     field: 'retry_jitter',
     request:
-      'With `ack: each`: randomises each retry delay between 50% and 100% of its value. The default is `false`.',
+      'With `ack: each`: randomises each retry delay between 50% and 100% of its value. The default is `true`, or `false` if `retry_delay_ms` has been set.',
     response: 'Whether retry delays are randomised.',
     flag: ['--retry-jitter <state>', 'shorten each retry delay by a random amount of up to half'],
   },
@@ -258,6 +257,7 @@ type Values<Type> = Record<'ms' | 'count' | 'limit' | 'rate', number> &
   }
 type ValueOf<K extends Key> = Values<Table[K]['type']>[Table[K]['type']['kind']]
 
+export type GroupSettingKey = Key
 export type GroupSetting = Definition & { readonly key: Key }
 
 /** An absent setting keeps the group's value, or gets its default in a new group. */
@@ -287,6 +287,13 @@ export const LEASE_SETTINGS = groupSettings(['parksDead'], 'rateLimit').filter(
 
 /** The settings that only a new consumer can choose. */
 export const FIXED_SETTINGS = ['order', 'filter'] as const satisfies readonly Key[]
+
+/** Returns the sorted keys of the settings that a request passes and that can change later. */
+export function givenKeysOf(change: GroupSettingsChange): Key[] {
+  return (Object.keys(GROUP_SETTINGS) as Key[])
+    .filter((key) => change[key] !== undefined && !FIXED_SETTINGS.some((fixed) => fixed === key))
+    .sort()
+}
 
 /** Returns whether 0 or `false` removes the setting, instead of being stored. */
 export function isRemovable({ type: { kind } }: GroupSetting): boolean {

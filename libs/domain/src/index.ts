@@ -136,9 +136,11 @@ export { DURABILITIES, type Durability } from './durability.js'
 export { keyHashes } from './key-hashes.js'
 export {
   FIXED_SETTINGS,
+  givenKeysOf,
   GROUP_SETTINGS,
   type GroupSetting,
   type GroupSettingFields,
+  type GroupSettingKey,
   groupSettings,
   type GroupSettingsChange,
   isInEffect,
@@ -310,12 +312,13 @@ export {
   toSettingFields,
 } from './topic-settings.js'
 export {
+  builtInRetriesAt,
   RETRY_SETTINGS,
   type RetryDefaultFields,
   type RetryDefaults,
   type RetryDefaultsChange,
   toRetryFields,
   withFirstDelay,
-  withRetryDefaults,
+  withImpliedRetry,
 } from './retry-defaults.js'
 export { previewOf } from './value-preview.js'

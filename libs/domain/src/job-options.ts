@@ -4,7 +4,7 @@ import { ORIGIN_HEADER } from './dead-letter-origin.js'
 import { GROUP_SETTINGS, type GroupSetting } from './group-settings.js'
 import { type LeaseTerms, withLeaseChange } from './lease-terms.js'
 import type { RecordData, RecordHeader } from './record-batch.js'
-import { type RetryDefaults, withFirstDelay } from './retry-defaults.js'
+import { type RetryDefaults, withImpliedRetry } from './retry-defaults.js'
 
 /** Its value is a decimal string. A job with the priority 0 has no such header. */
 export const PRIORITY_HEADER = 'sluice.priority'
@@ -115,8 +115,14 @@ export function retryOptionsOf(record: Headed): RetryOptions | undefined {
 }
 
 /** Returns a group's settings as they apply to one job, whose options act like a change of those settings. */
-export function withRetryOptions(terms: LeaseTerms, options: RetryOptions | undefined): LeaseTerms {
-  return options === undefined ? terms : withLeaseChange(terms, withFirstDelay(options, terms.retry))
+export function withRetryOptions(
+  terms: LeaseTerms,
+  options: RetryOptions | undefined,
+  givenKeys: readonly string[] | undefined,
+): LeaseTerms {
+  return options === undefined
+    ? terms
+    : withLeaseChange(terms, withImpliedRetry(options, terms.retry, givenKeys))
 }
 
 function textOf({ headers }: Headed, name: string): string | undefined {

@@ -1,3 +1,4 @@
+import { hadFeature } from './features.js'
 import {
   type GroupSetting,
   type GroupSettingFields,
@@ -6,7 +7,7 @@ import {
   LEASE_SETTINGS,
   type GROUP_SETTINGS,
 } from './group-settings.js'
-import type { RetryTerms } from './lease-terms.js'
+import type { LeaseTerms, RetryTerms } from './lease-terms.js'
 
 const KEYS = ['deliveriesMax', 'retryDelayMs', 'retryBackoff', 'retryDelayMsMax', 'retryJitter'] as const
 type Key = (typeof KEYS)[number]
@@ -26,13 +27,35 @@ export function toRetryFields(defaults: RetryDefaults): RetryDefaultFields {
   return Object.fromEntries(fields.filter(([, value]) => value !== undefined))
 }
 
-/** Completes the settings of a new consumer. One that sets its own delay inherits no part of the cluster's backoff. */
-export function withRetryDefaults(
-  settings: GroupSettingsChange,
-  defaults: RetryDefaults,
+/** The retries of a new consumer that sets none, in a cluster without defaults of its own. */
+export function builtInRetriesAt(featureLevel: number): Pick<LeaseTerms, 'deliveriesMax' | 'retry'> {
+  const { deliveriesMax, firstBackoffMs: delayMs, retryDelayMsMax: delayMsMax } = LEASE_DEFAULTS
+  return hadFeature(featureLevel, 'givenGroupSettings')
+    ? { deliveriesMax, retry: { delayMs, delayMsMax, growth: 'exponential', jitter: true } }
+    : { deliveriesMax: 5, retry: { delayMs: 0, delayMsMax, growth: 'fixed', jitter: false } }
+}
+
+/**
+ * Completes a change, so that no default defeats it: a delay inherits no part of a default backoff, and a maximum also
+ * limits a default delay. Brokers replay stored commands with this function, so its results must not change.
+ * @param givenKeys the settings that earlier requests have passed; without a record, all count as passed
+ */
+export function withImpliedRetry(
+  change: GroupSettingsChange,
+  current: RetryTerms,
+  givenKeys: readonly string[] | undefined,
 ): GroupSettingsChange {
-  const inherited = settings.retryDelayMs === undefined ? KEYS : (['deliveriesMax'] as const)
-  return { ...settings, ...Object.fromEntries(inherited.map((key) => [key, settings[key] ?? defaults[key]])) }
+  const isUnset = (key: Key): boolean => change[key] === undefined && givenKeys?.includes(key) === false
+  if (change.retryDelayMs !== undefined)
+    return {
+      ...change,
+      ...(isUnset('retryBackoff') && { retryBackoff: 'fixed' }),
+      ...(isUnset('retryDelayMsMax') && { retryDelayMsMax: LEASE_DEFAULTS.retryDelayMsMax }),
+      ...(isUnset('retryJitter') && { retryJitter: false }),
+    }
+  if (isUnset('retryDelayMs') && (change.retryDelayMsMax ?? Infinity) < current.delayMs)
+    return { ...change, retryDelayMs: change.retryDelayMsMax }
+  return withFirstDelay(change, current)
 }
 
 /** Adds a first delay to a change that asks for exponential backoff, which would otherwise double a delay of 0. */

@@ -5,15 +5,16 @@ import {
   type MembersResponse,
   type RegisterConsumerRequest,
 } from '@sluice/contracts'
-import {
-  BrokerError,
-  type ConsumerId,
-  type GroupSettingsChange,
-  type TopicName,
-  withFirstDelay,
-} from '@sluice/domain'
+import { BrokerError, type ConsumerId, type GroupSettingsChange, type TopicName } from '@sluice/domain'
 import { type Clock, Task } from '@sluice/foundation'
-import { changedSettings, type ConsumerInfo, groupRetentionWarnings, isReplaced } from '@sluice/metadata'
+import {
+  changedSettings,
+  completedChange,
+  type ConsumerInfo,
+  groupRetentionWarnings,
+  isReplaced,
+  newKeysOf,
+} from '@sluice/metadata'
 import type { ConsumerOffsets, PartitionPosition, ResolvedStart } from './consumer-offsets.js'
 import { GroupNotFound } from './group-not-found.js'
 import { inheritedPauseWarnings } from './inherited-pause-warnings.js'
@@ -88,8 +89,8 @@ export class ConsumerGroups {
     const known = this.#metadata.state.consumerOfGroup(topic, groupName)
     const [consumer, startWarnings] = known === undefined ? await this.#start(registration) : [known, []]
     checkJoin(consumer, registration)
-    if (changedSettings(consumer, withDefaults(consumer, settings)).length > 0)
-      await this.#change(consumer, settings, by)
+    const isChange = changedSettings(consumer, completedChange(consumer, settings)).length > 0
+    if (isChange || newKeysOf(consumer, settings).length > 0) await this.#change(consumer, settings, by)
     await this.#noteHost(consumer, registration.host)
     this.#activity.seen('consumer', consumer.id)
     const { warnings: takeoverWarnings = [], ...report } =
@@ -256,7 +257,7 @@ export class ConsumerGroups {
 
   async #change(consumer: ConsumerInfo, settings: GroupSettingsChange, by: string): Promise<void> {
     const { id, topic } = consumer
-    const change = withDefaults(consumer, settings)
+    const change = completedChange(consumer, settings)
     await this.#metadata.propose(
       { kind: 'alter-consumer', at: this.#clock.now(), id, topic, change, by },
       { timeoutMs: this.#timeoutMs, retriable: true },
@@ -367,11 +368,6 @@ function checkChange(consumer: ConsumerInfo, settings: GroupSettingsChange): voi
       { field: 'filter', from: filter ?? 'none', to: settings.filter },
       fixedAdvice(consumer, 'filter'),
     )
-}
-
-/** Adds the first delay of a backoff. */
-function withDefaults({ leases }: ConsumerInfo, settings: GroupSettingsChange): GroupSettingsChange {
-  return leases === undefined ? settings : withFirstDelay(settings, leases.retry)
 }
 
 function partlyChanged(

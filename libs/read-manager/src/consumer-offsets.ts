@@ -31,6 +31,7 @@ import {
   type TopicInfo,
 } from '@sluice/metadata'
 import type { ConsumerDirectory, ConsumerIdentity } from './consumer-directory.js'
+import { givenKeysField } from './given-keys.js'
 
 /** How long a pause waits for the other read managers to stop delivering. It is usually enough, but no guarantee. */
 export const PAUSE_PROPAGATION_MS = 50
@@ -119,8 +120,8 @@ export class ConsumerOffsets {
     { kafkaTargets, predecessorId }: ResolvedStart = {},
   ): Promise<Registered> {
     const { topic, topicField, start = EARLIEST, ack, settings, isEphemeral } = registration
-    const { defaultRetry } = this.#metadata.state.settings
-    const leases = ack === 'each' ? newLeaseTerms(topic, settings, defaultRetry) : undefined
+    const cluster = this.#metadata.state.settings
+    const leases = ack === 'each' ? newLeaseTerms(topic, settings, cluster) : undefined
     if (this.#metadata.state.topic(topic) === undefined) {
       await this.#metadata.refresh()
       if (this.#metadata.state.topic(topic) === undefined) throw topicNotFound(topic, topicField)
@@ -132,7 +133,7 @@ export class ConsumerOffsets {
         topic,
         start: start.kind === 'time' ? { time: start.ms } : start.kind,
         ack,
-        ...(leases === undefined ? {} : { leases }),
+        ...(leases === undefined ? {} : { leases, ...givenKeysField(settings, cluster) }),
         autoOffsetReset: settings.autoOffsetReset ?? 'earliest',
         ...(host !== undefined && { host }),
         ...(isEphemeral && { isEphemeral }),

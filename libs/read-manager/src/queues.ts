@@ -1,6 +1,12 @@
 import { type ActivityReporter, type MetadataFollower, topicNotFound } from '@sluice/broker-client'
 import { type CreateQueueRequest, newLeaseTerms, type QueueRequest } from '@sluice/contracts'
-import { BrokerError, type ConsumerId, type TopicName } from '@sluice/domain'
+import {
+  BrokerError,
+  type ConsumerId,
+  givenKeysOf,
+  type GroupSettingsChange,
+  type TopicName,
+} from '@sluice/domain'
 import { type Clock, delay } from '@sluice/foundation'
 import { type ConsumerInfo, isReplaced, type MetadataCommand, replacedQueueText } from '@sluice/metadata'
 import {
@@ -10,12 +16,14 @@ import {
   type GroupRegistration,
 } from './consumer-groups.js'
 import { type ConsumerOffsets, PAUSE_PROPAGATION_MS } from './consumer-offsets.js'
+import { givenKeysField } from './given-keys.js'
 import { GroupNotFound } from './group-not-found.js'
 import type { GroupTakeovers } from './group-takeovers.js'
 import { inheritedPauseWarnings } from './inherited-pause-warnings.js'
 import type { KafkaNamesakes, Warnings } from './kafka-namesakes.js'
+import { selectUnsetSettings, type UnsetSettings, type UnsetSettingsParts } from './unset-settings.js'
 
-interface Parts {
+interface Parts extends UnsetSettingsParts {
   readonly metadata: Pick<MetadataFollower, 'state' | 'refresh' | 'propose'>
   readonly offsets: Pick<ConsumerOffsets, 'register' | 'deregister'>
   readonly groups: Pick<ConsumerGroups, 'takeoverReport' | 'retentionWarnings'>
@@ -23,7 +31,6 @@ interface Parts {
   readonly takeovers: GroupTakeovers
   readonly activity: Pick<ActivityReporter, 'seen'>
   readonly clock: Clock
-  readonly timeoutMs: number
 }
 
 interface Creation extends CreateQueueRequest {
@@ -38,6 +45,8 @@ interface Member {
   readonly lacks: 'topic' | 'group' | 'nothing'
   readonly predecessor?: ConsumerInfo
   preparedId?: ConsumerId
+  /** With `ifMissing`: what the existing group gets. */
+  unset?: UnsetSettings
 }
 
 /** An attempt is stale only if a topic or the group was created or deleted during it. */
@@ -52,22 +61,35 @@ export class Queues {
     this.#parts = parts
   }
 
-  /** @param authorize throws if the caller may not do this in a topic, given its current state */
+  /** @param authorize throws if the caller may not apply these settings in a topic, given its current state */
   async create(
     creation: Creation,
-    authorize: (topic: TopicName, current: { exists: boolean; group: ConsumerInfo | undefined }) => void,
+    authorize: (
+      topic: TopicName,
+      current: { exists: boolean; group: ConsumerInfo | undefined },
+      settings: GroupSettingsChange,
+    ) => void,
   ): Promise<{ readonly groups: readonly ConsumerInfo[]; readonly warnings: Warnings }> {
     const { metadata, activity } = this.#parts
-    const { topics, groupName, start, ifMissing } = creation
+    const { topics, groupName, start, settings, ifMissing } = creation
     for (let count = 0; count < ATTEMPTS_MAX; count++) {
       await metadata.refresh()
       const { state } = metadata
-      for (const topic of topics)
-        authorize(topic, {
-          exists: state.topic(topic) !== undefined,
-          group: state.consumerOfGroup(topic, groupName),
-        })
+      const currents = topics.map((topic) => ({
+        exists: state.topic(topic) !== undefined,
+        group: state.consumerOfGroup(topic, groupName),
+      }))
+      for (const [i, current] of currents.entries())
+        authorize(topics[i]!, current, ifMissing && current.group !== undefined ? {} : settings)
       const members = topics.map((topic) => this.#plan(creation, topic))
+      await Promise.all(
+        currents.map(async (current, i) => {
+          if (!ifMissing || current.group === undefined) return
+          const unset = await selectUnsetSettings(this.#parts, current.group, settings)
+          authorize(topics[i]!, current, unset.settings)
+          members[i]!.unset = unset
+        }),
+      )
       const warnings = await this.#share(creation, members)
       if (warnings === undefined) continue
       const groups = this.#groupsOf(creation)
@@ -79,10 +101,11 @@ export class Queues {
         groups,
         warnings: [
           ...warnings,
+          ...members.flatMap(({ unset }) => unset?.warnings ?? []),
           ...reports.flatMap((report) => report.warnings ?? []),
           ...inheritedPauseWarnings(metadata.state, groups),
           // With `ifMissing`, the caller has asked that longer periods stay.
-          ...(ifMissing ? [] : this.#parts.groups.retentionWarnings(groups, creation.settings)),
+          ...(ifMissing ? [] : this.#parts.groups.retentionWarnings(groups, settings)),
         ],
       }
     }
@@ -136,7 +159,7 @@ export class Queues {
       checkJoin(known, registration)
       return { registration, lacks: 'nothing' }
     }
-    newLeaseTerms(topic, settings)
+    newLeaseTerms(topic, settings, metadata.state.settings)
     if (start?.kind === 'group')
       return {
         registration,
@@ -217,12 +240,14 @@ export class Queues {
       at: clock.now(),
       by,
       groupName,
-      topics: members.map(({ registration: { topic }, lacks, preparedId }) => ({
+      topics: members.map(({ registration: { topic }, lacks, preparedId, unset }) => ({
         topic,
         ...(preparedId !== undefined && { preparedId }),
         ...(lacks === 'topic' && {
-          newTerms: newLeaseTerms(topic, settings, metadata.state.settings.defaultRetry),
+          newTerms: newLeaseTerms(topic, settings, metadata.state.settings),
+          ...givenKeysField(settings, metadata.state.settings),
         }),
+        ...(unset && Object.keys(unset.settings).length > 0 && { unsetKeys: givenKeysOf(unset.settings) }),
       })),
       start: start?.kind === 'time' ? { time: start.ms } : (start?.kind ?? 'earliest'),
       change,

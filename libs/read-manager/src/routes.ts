@@ -9,7 +9,7 @@ import {
 } from '@sluice/contracts'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { BrokerError, filterOf, type GroupSettingsChange } from '@sluice/domain'
-import { type ConsumerInfo, settingsOf } from '@sluice/metadata'
+import { type ConsumerInfo, settingsOf, unsetFieldsOf } from '@sluice/metadata'
 import { abandonmentOf, serve } from '@sluice/service'
 import type { TopicBrowser } from './browse/topic-browser.js'
 import { checkScope } from './check-scope.js'
@@ -215,11 +215,13 @@ function addQueueRoutes(app: FastifyInstance, { queues, groups }: RouteParts): v
   serve(app, API.createQueue, async (request, http) => {
     const caller = keyHolderOf(http)
     const creation = { ...request, host: clientHostOf(http.headers), by: askerOf(http) }
-    const { groups: created, warnings } = await queues.create(creation, (topic, { exists, group }) => {
-      const isUnchanged = request.ifMissing && group !== undefined
-      checkGroupChange(group ?? { topic }, isUnchanged ? {} : request.settings, caller)
-      if (!exists) checkScope('admin', topic, caller)
-    })
+    const { groups: created, warnings } = await queues.create(
+      creation,
+      (topic, { exists, group }, settings) => {
+        checkGroupChange(group ?? { topic }, settings, caller)
+        if (!exists) checkScope('admin', topic, caller)
+      },
+    )
     return {
       group: request.groupName,
       topics: created.map((consumer) => consumerView(consumer, groups)),
@@ -377,6 +379,7 @@ function consumerView(consumer: ConsumerInfo, groups: ConsumerGroups): ConsumerV
     ...(filter && { filter: filterOf(filter) }),
   }
   const successors = groups.replacedBy(consumer)
+  const unsetFields = unsetFieldsOf(consumer)
   return {
     topic,
     consumer_id: id,
@@ -384,6 +387,7 @@ function consumerView(consumer: ConsumerInfo, groups: ConsumerGroups): ConsumerV
     paused: isPaused,
     ...(successors && { replaced_by: successors }),
     settings,
+    ...(unsetFields && { unset_settings: unsetFields }),
   }
 }
 

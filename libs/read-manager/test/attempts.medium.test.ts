@@ -26,7 +26,7 @@ async function start(settings: object = {}): Promise<void> {
   running = await runReadManager({}, cluster)
   closers.add('manager', () => running.stop())
   await running.createTopic('A', 2)
-  consumer = await running.register('A', { ack: 'each', deliveries_max: 2, ...settings })
+  consumer = await running.register('A', { ack: 'each', retry_delay_ms: 0, deliveries_max: 2, ...settings })
 }
 
 async function take(count = 10, more: object = {}): Promise<readonly Delivered[]> {

@@ -300,7 +300,7 @@ describe('a consumer that is paused', () => {
         count: 0,
         messages: [],
         paused: true,
-        ...(ack === 'each' ? { lease_ms: 30_000, max_deliveries: 5 } : {}),
+        ...(ack === 'each' ? { lease_ms: 30_000, max_deliveries: 10 } : {}),
       })
       expect(await statusAfterWait(consumer)).toBe(404)
       const request = `consumer_id=${consumer}&topic=A`

@@ -19,7 +19,7 @@ let consumer: number
 beforeEach(async () => {
   running = await runReadManager()
   await running.createTopic('A', 2)
-  consumer = await running.register('A', { ack: 'each', deliveries_max: 2 })
+  consumer = await running.register('A', { ack: 'each', retry_delay_ms: 0, deliveries_max: 2 })
 })
 afterEach(() => running.stop())
 

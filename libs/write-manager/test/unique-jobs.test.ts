@@ -61,7 +61,7 @@ test('a sweep keeps a key whose job is reopened after the sweep has found it fre
     start: 'earliest',
     ack: 'each',
     autoOffsetReset: 'earliest',
-    leases: newLeaseTerms(topic, {}),
+    leases: newLeaseTerms(topic, {}, { featureLevel: 12 }),
   })
   metadata.propose({ kind: 'name-consumer', at: 0, topic, id: consumerId, groupName: 'workers' })
   await produce({ ...UNIQUE, dedup_group: 'workers' })

@@ -56,7 +56,8 @@ const DRAINED_TIMEOUT_MS_MAX = 2 ** 31 - 1
 
 /**
  * Starts a real, empty Sluice with its own PostgreSQL server in a temporary folder. It runs in a child process, so fake
- * timers and mocks do not affect it, and it cleans up however the calling process exits.
+ * timers and mocks do not affect it, and it cleans up however the calling process exits. A group that sets no
+ * retry delay retries immediately there.
  *
  * @throws TestBrokerError INVALID_ARGUMENT or START_FAILED; no process is left running
  */

@@ -1,6 +1,6 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { DATABASE_SCHEMA, Sluice } from '@sluice/client'
+import { DATABASE_SCHEMA, Sluice, SluiceError } from '@sluice/client'
 import { freePort, messageOf, systemClock, unreachable, nameMistake } from '@sluice/foundation'
 import { settingNames } from '@sluice/service'
 import { makeTemporaryFolder } from '@sluice/postgres'
@@ -150,7 +150,21 @@ function serve({ host, port, dataDirectory }: ClusterSettings): void {
     )
   })
   const addresses = { url, kafkaBrokers: kafkaBrokers(cluster?.entries() ?? []) }
-  void send({ kind: 'done', id: START_ID, result: addresses })
+  void disableBackoff(sluice).then(
+    () => send({ kind: 'done', id: START_ID, result: addresses }),
+    (error: unknown) =>
+      send({ kind: 'failed', id: START_ID, code: 'START_FAILED', message: messageOf(error) }),
+  )
+}
+
+/** With the default backoff, a test would wait for minutes until a job has failed. */
+async function disableBackoff(sluice: Sluice): Promise<void> {
+  try {
+    await sluice.request('PATCH', '/settings', { default_retry: { retry_delay_ms: 0 } })
+  } catch (error) {
+    // A broker that accepts only tokens has no admin key.
+    if (!(error instanceof SluiceError && error.code === 'UNAUTHENTICATED')) throw error
+  }
 }
 
 /**

@@ -22,7 +22,7 @@ const SETTINGS: readonly Setting<Defaults>[] = [
   {
     field: 'retry_backoff',
     label: 'Retry backoff',
-    read: (all) => all.retry_backoff ?? 'fixed',
+    read: (all) => all.retry_backoff ?? (all.retry_delay_ms === undefined ? 'exponential' : 'fixed'),
     choices: ['fixed', 'exponential'],
   },
   {
@@ -35,7 +35,7 @@ const SETTINGS: readonly Setting<Defaults>[] = [
   {
     field: 'retry_jitter',
     label: 'Retry jitter',
-    read: (all) => all.retry_jitter ?? false,
+    read: (all) => all.retry_jitter ?? all.retry_delay_ms === undefined,
     choices: ['false', 'true'],
   },
 ]

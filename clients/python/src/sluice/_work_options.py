@@ -53,7 +53,7 @@ class WorkOptions(TypedDict, total=False):
     window: Duration | None
     #: How long the messages of a crashed worker wait for their redelivery. Default 30 s.
     lease: Duration | None
-    #: The number of attempts before a message is dead-lettered. Default 5.
+    #: The number of attempts before a message is dead-lettered. Default 10.
     max_deliveries: int | None
     #: How often a job's lease may expire without using an attempt, 0 to 100. One more expiry fails the job.
     #: By default, every expired lease uses an attempt.
@@ -62,15 +62,16 @@ class WorkOptions(TypedDict, total=False):
     dead_letter_topic: str | None
     #: With `order="key"`: whether a dead letter blocks its key. Default `skip`.
     on_dead_letter: Literal["skip", "block"] | None
-    #: Shorthand for this `retry_delay` with exponential backoff and jitter.
+    #: Shorthand for this `retry_delay` with exponential backoff and jitter. Default 1 s.
     backoff: Duration | None
-    #: The delay before a failed attempt is retried. Default 0.
+    #: The delay before a failed attempt is retried. It replaces the default backoff with a fixed delay,
+    #: unless `retry_backoff` or `retry_jitter` has been set.
     retry_delay: Duration | None
-    #: `exponential` doubles the delay after each attempt. Default `fixed`.
+    #: `exponential` doubles the delay after each attempt, and is the default without `retry_delay`.
     retry_backoff: Literal["fixed", "exponential"] | None
     #: The maximum retry delay with exponential backoff. Default: one hour.
     retry_delay_max: Duration | None
-    #: Shortens each retry delay by a random amount of up to half. Default `False`.
+    #: Shortens each retry delay by a random amount of up to half. Default `True`, unless `retry_delay` is set.
     retry_jitter: bool | None
     #: Deliveries per second to all workers together. 0 removes the limit.
     rate_limit: float | None

@@ -36,6 +36,7 @@ async function serve(name: DriverName): Promise<void> {
     leaseMs: 2000,
     handlerTimeoutMs: 1500,
     maxDeliveries: 1000,
+    retryDelayMs: 0,
     onError,
   }
   const handle = handlerOf(name, driver)

@@ -363,6 +363,8 @@ export class Workload {
       key_concurrency: keyConcurrency,
       order,
       lease_ms: leaseMs,
+      max_deliveries: 5,
+      retry_delay_ms: 0,
       max_stalls: stallsMax,
       dead_letter_topic: deadLetterTopic,
     })

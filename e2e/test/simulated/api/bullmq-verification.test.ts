@@ -27,7 +27,11 @@ const LIMIT_WARNINGS: [number, unknown[]][] = [
   [12, []],
 ]
 
-const start = useClusterPerTest({ brokers: 1, env: { SLUICE_ADMIN_KEY: 'a'.repeat(40) } })
+const start = useClusterPerTest({
+  brokers: 1,
+  hasBuiltInRetries: true,
+  env: { SLUICE_ADMIN_KEY: 'a'.repeat(40) },
+})
 
 /** Opens BullMQ's objects as separate processes would, and records what they report. */
 function application(newClient: () => Sluice = connect) {
@@ -176,6 +180,23 @@ describe('with a key that lacks admin', () => {
     await application().queue().waitUntilReady()
     expect(await groupSettings()).toMatchObject({ deliveries_max: 1, retention_acked_ms: DAY })
     expect(await settings()).toEqual(COMPLETE)
+  })
+
+  test("in the backend's topic, a group that came first gets BullMQ's defaults", async () => {
+    await start()
+    recordWarnings()
+    await (await applicationWith('publish:mail*', 'consume:mail*')).queue().add('send', 'first')
+    await sluice.queue('mail').create({ leaseMs: 5000 })
+    await application().queue().waitUntilReady()
+    const asOnRedis = { deliveries_max: 1, retry_delay_ms: 0, retry_jitter: false }
+    expect(await groupSettings()).toMatchObject({ ...asOnRedis, lease_ms: 5000 })
+  })
+
+  test("in a native topic, the backend leaves the group's default retries", async () => {
+    await start()
+    await sluice.queue('mail').create()
+    await application().queue().waitUntilReady()
+    expect(await groupSettings()).toMatchObject({ deliveries_max: 10, retry_delay_ms: 1000 })
   })
 
   test.each([{}, { retention_ms: 60 * DAY }])(

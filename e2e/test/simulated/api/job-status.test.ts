@@ -501,33 +501,6 @@ test.each([true, false])(
   },
 )
 
-test('new groups inherit the default retry settings, and exponential backoff gets a first delay', async () => {
-  await sluice.createTopic('defaults')
-  const settingsOf = async (group: string, more = {}) =>
-    (await register('defaults', { group, ...more }))['settings']
-  const exponential = { retry_backoff: 'exponential' }
-  const growing = { ...exponential, retry_delay_ms: 1000 }
-  expect(await settingsOf('new', exponential)).toMatchObject(growing)
-  expect(await settingsOf('new', { retry_delay_ms: 0 })).toMatchObject({ retry_delay_ms: 0 })
-  expect(await settingsOf('new', exponential)).toMatchObject(growing)
-  await settingsOf('altered')
-  await sluice.request('PATCH', '/groups/altered', { ...exponential, retry_delay_max_ms: 300 })
-  expect(await settingsOf('altered')).toMatchObject({ retry_delay_ms: 300 })
-
-  await settingsOf('older')
-  const change = async (default_retry: object) =>
-    (await sluice.request('PATCH', '/settings', { default_retry }))['default_retry']
-  expect(await change({ ...exponential, max_deliveries: 8 })).toEqual({ ...exponential, deliveries_max: 8 })
-  expect(await settingsOf('older')).toMatchObject({ deliveries_max: 5, retry_delay_ms: 0 })
-  expect(await settingsOf('plain')).toMatchObject({ ...growing, deliveries_max: 8 })
-  expect(await settingsOf('own', { retry_delay_ms: 50 })).toMatchObject({
-    retry_backoff: 'fixed',
-    deliveries_max: 8,
-  })
-  await expect(change({ max_deliveries: 0 })).rejects.toMatchObject({ code: 'INVALID_REQUEST' })
-  expect(await change({ deliveries_max: null, retry_backoff: null })).toEqual({})
-})
-
 test('the jobs of all partitions are listed by publish time, with their times and the start of their messages', async () => {
   await sluice.createTopic('merged', { partitions: 3 })
   await register('merged')

@@ -321,7 +321,7 @@ test('removing a retention warns of a group whose period the topic has replaced'
   expect(takeWarnings()).toEqual([expect.stringMatching(/^SLUICE_RETENTION_MAY_RETURN: .* group billing/)])
 })
 
-test('ifMissing applies the settings only where the group is new, and shortens no retention', async () => {
+test('ifMissing keeps the settings that a group has, and shortens no retention', async () => {
   await start()
   await sluice.queue('known').create({ maxDeliveries: 7, retentionAckedMs: 2 * HOUR })
   await sluice.createTopic('bare', { retentionAckedMs: 3 * HOUR })
@@ -334,8 +334,7 @@ test('ifMissing applies the settings only where the group is new, and shortens n
   )
   expect(groups).toMatchObject([7, 2, 2].map((count) => ({ settings: { deliveries_max: count } })))
   expect(await Promise.all(topics.map(retentionsOf))).toEqual([2, 3, 1].map((n) => [undefined, n * HOUR]))
-  await expect(sluice.describeTopic('known.dead')).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' })
-  expect(await retentionsOf('new.dead')).toEqual([HOUR, undefined])
+  for (const name of ['known.dead', 'new.dead']) expect(await retentionsOf(name)).toEqual([HOUR, undefined])
 })
 
 test("concurrent calls with ifMissing on an existing topic leave the dead letters' retention visible", async () => {

@@ -121,7 +121,10 @@ describe('create()', () => {
     await consumer.queue(topics).create({ maxDeliveries: 2 })
     for (const options of [{ retentionAckedMs: 1 }, { deadLetterRetentionMs: 1 }])
       await expect(consumer.queue(topics).create(options)).rejects.toMatchObject(forbidden)
-    await consumer.queue(topics).create({ retentionAckedMs: 1, ifMissing: true })
+    const unset = { retentionAckedMs: 1, ifMissing: true }
+    await expect(consumer.queue(topics).create(unset)).rejects.toMatchObject(forbidden)
+    await sluice.queue(topics).create({ retentionAckedMs: 3_600_000 })
+    await consumer.queue(topics).create(unset)
     const newGroup = consumer.queue(topics, { group: 'new' }).create({ retentionAckedMs: 1, ifMissing: true })
     await expect(newGroup).rejects.toMatchObject(forbidden)
     const change = { topic: high, retention_acked_ms: 1 }

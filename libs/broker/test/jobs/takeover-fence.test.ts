@@ -12,7 +12,7 @@ const consumer = {
   topic,
   ack: 'each',
   autoOffsetReset: 'earliest',
-  leases: newLeaseTerms(topic, {}),
+  leases: newLeaseTerms(topic, {}, DEFAULT_SETTINGS),
 } as const
 const BEFORE = [
   {

@@ -18,7 +18,7 @@ test('tickets wait for the slowest group, and for the longest result retention, 
   const cluster = await TestCluster.start()
   const { metadata } = cluster
   metadata.propose({ kind: 'create-topic', at: 0, topic: 'A', partitions: 1 })
-  const leases = newLeaseTerms(toTopicName('A'), {})
+  const leases = newLeaseTerms(toTopicName('A'), {}, { featureLevel: 12 })
   for (const [groupName, resultRetentionMs] of [
     ['a', 1000],
     ['b', 2 * DAY_MS],

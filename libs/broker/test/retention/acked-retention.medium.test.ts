@@ -95,7 +95,7 @@ function open(lettersMax = 1000): AckedRetention {
 }
 
 function register(groupName?: string): number {
-  const leases = newLeaseTerms(topic, { deadLetterTopic: toTopicName('failed') })
+  const leases = newLeaseTerms(topic, { deadLetterTopic: toTopicName('failed') }, DEFAULT_SETTINGS)
   const id = Number(
     propose({ kind: 'register-consumer', at, topic, start: 'earliest', ack: 'each', leases })['consumerId'],
   )

@@ -72,7 +72,7 @@ beforeEach(async () => {
 afterEach(() => Promise.all([jobs.destroy(), dead.destroy()]))
 
 function register(groupName: string): number {
-  const leases = newLeaseTerms(topic, {})
+  const leases = newLeaseTerms(topic, {}, DEFAULT_SETTINGS)
   const { consumerId } = propose({
     kind: 'register-consumer',
     at,

@@ -11,6 +11,7 @@ export interface Group {
     readonly rate_limit?: number | null
     readonly retention_acked_ms?: number
   }
+  readonly unset_settings?: readonly string[]
 }
 
 type SideTopics = Readonly<Record<'notes' | 'events' | 'logs', ManagedTopic>>
@@ -18,7 +19,8 @@ type SideTopics = Readonly<Record<'notes' | 'events' | 'logs', ManagedTopic>>
 /** `jobs` stands for the main topic together with its group. */
 export type QueuePart = 'jobs' | keyof SideTopics
 
-const GROUP_DEFAULTS = { maxDeliveries: 1, maxStalls: 1 }
+/** As on Redis, a job has one attempt and no backoff unless it asks for more. */
+const GROUP_DEFAULTS = { maxDeliveries: 1, maxStalls: 1, retryDelayMs: 0 }
 /**
  * How long a rejected repair is not repeated, unless the queue changes. It is repeated after that, because the access
  * key may have gained a scope.
@@ -28,7 +30,7 @@ const REJECTED_MS = 60_000
 /**
  * Compares a queue's topics and group with what the backend needs, and creates what is missing. It changes an existing topic
  * only if the broker has recorded that the backend created it, and the broker then applies only the settings that were never
- * set. It never changes an existing group.
+ * set. The same holds for the group in such a topic.
  *
  * A key without `admin` creates the main topic only for a job, and the group only for a worker. Anything earlier would keep
  * a key with `admin` from creating them with their settings.
@@ -97,7 +99,8 @@ export class QueueSetup {
     const isFutile = rejected?.situation === this.#situation && performance.now() < rejected.at + REJECTED_MS
     const isFlawed = (topic: ManagedTopic): boolean =>
       this.#lacks(topic) || (topic.isRecorded && topic.isIncomplete)
-    const needsRepair = this.#lacksGroup || this.#main.acceptsPeriod || this.#topics.some(isFlawed)
+    const needsRepair =
+      this.#lacksGroup || this.#isGroupIncomplete || this.#main.acceptsPeriod || this.#topics.some(isFlawed)
     if (needsRepair && !isFutile) await this.#repair()
     if (this.#group !== 'missing') this.#openedLineage = this.#main.lineage
     this.#warn()
@@ -142,6 +145,16 @@ export class QueueSetup {
 
   get #lacksGroup(): boolean {
     return this.#group === 'missing' && !this.lacksTopic && (this.workers.size > 0 || this.#isOpening)
+  }
+
+  /** Whether a worker has created the group in the backend's topic, and no request has set its attempts. */
+  get #isGroupIncomplete(): boolean {
+    const group = this.#group
+    return (
+      this.#main.isRecorded &&
+      typeof group !== 'string' &&
+      group.unset_settings?.includes('deliveries_max') === true
+    )
   }
 
   /** A summary of the queue's state, which changes whenever a rejected repair could have another result. */
@@ -205,6 +218,7 @@ export class QueueSetup {
     const lacksLogs = this.#lacks(logs)
     await Promise.all([this.#main, notes, events].map(create))
     if (this.#lacksGroup) await this.#createGroup().catch(tolerate)
+    else if (this.#isGroupIncomplete) await this.#createGroupWith(GROUP_DEFAULTS).catch(tolerate)
     await this.#main.inspect()
     // If nothing has set how long the topic keeps acknowledged messages, that becomes one day. A worker without `admin`
     // cannot set it when it creates the group.
@@ -219,7 +233,7 @@ export class QueueSetup {
 
   /**
    * Creates the group with a retention period for completed jobs, which needs `admin`. Without that scope, a worker
-   * creates the group with the native defaults. If the group replaces a deleted one, the broker gives it the deleted
+   * creates the group without it, and with the native defaults unless the backend has created the topic. If the group replaces a deleted one, the broker gives it the deleted
    * group's period. It gets none if an operator has chosen a retention for a topic that still lacks its settings.
    */
   async #createGroup(): Promise<void> {
@@ -228,7 +242,7 @@ export class QueueSetup {
     const period = this.#isOpening && !isChosen && { retentionAckedMs: Math.max(periodMs, DAY_MS) }
     await this.#createGroupWith({ ...GROUP_DEFAULTS, ...period }).catch((error: unknown) => {
       if (codeOf(error) !== 'FORBIDDEN' || this.workers.size === 0) throw error
-      return this.#createGroupWith({})
+      return this.#createGroupWith(isRecorded ? GROUP_DEFAULTS : {})
     })
   }
 

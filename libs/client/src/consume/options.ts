@@ -25,7 +25,7 @@ export interface GroupOptions {
    * 30,000.
    */
   readonly leaseMs?: number | undefined
-  /** The number of delivery attempts before a message is moved to the dead-letter topic, 1 to 1000. Default 5. */
+  /** The number of delivery attempts before a message is moved to the dead-letter topic, 1 to 1000. Default 10. */
   readonly maxDeliveries?: number | undefined
   /**
    * How often a job's lease may expire without using an attempt, for example because its worker crashed, 0 to 100. One
@@ -40,17 +40,17 @@ export interface GroupOptions {
    */
   readonly onDeadLetter?: 'skip' | 'block' | undefined
   /**
-   * Enables exponential backoff with jitter, starting at this delay in milliseconds. Shorthand for `retryDelayMs`,
-   * `retryBackoff: 'exponential'` and `retryJitter: true`.
+   * The first delay of an exponential backoff with jitter, in milliseconds. Shorthand for `retryDelayMs`,
+   * `retryBackoff: 'exponential'` and `retryJitter: true`. Default 1000.
    */
   readonly backoffMs?: number | undefined
-  /** Delay before a failed message is redelivered, in milliseconds. Default 0. */
+  /** Delay before a failed message is redelivered, in milliseconds. It replaces the default backoff with a fixed delay, unless `retryBackoff` or `retryJitter` has been set. */
   readonly retryDelayMs?: number | undefined
-  /** `exponential` doubles the retry delay after each attempt. In a group without a delay, it starts at one second. Default `fixed`. */
+  /** `exponential` doubles the retry delay after each attempt. In a group without a delay, it starts at one second. Default `exponential`, or `fixed` with `retryDelayMs`. */
   readonly retryBackoff?: 'fixed' | 'exponential' | undefined
   /** The maximum retry delay with exponential backoff, in milliseconds. Default: one hour. */
   readonly retryDelayMaxMs?: number | undefined
-  /** Shortens each retry delay by a random amount of up to half. Default `false`. */
+  /** Shortens each retry delay by a random amount of up to half. Default `true`, or `false` with `retryDelayMs`. */
   readonly retryJitter?: boolean | undefined
   /**
    * The maximum number of deliveries per second from each topic to all members together, including retries. They are

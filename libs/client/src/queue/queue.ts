@@ -18,7 +18,7 @@ export interface QueueOptions extends GroupOptions, Pick<ConsumerOptions, 'from'
   readonly retentionAckedMs?: number | undefined
   /** Deletes a failed job and its dead letter this long after the failure, in milliseconds. It applies only to this group, even if others share its dead-letter topic. */
   readonly deadLetterRetentionMs?: number | undefined
-  /** Applies the settings only in the topics that lack the group. The new group shortens no period of its topic, and takes over one that a deleted group has left. An existing group's `order` and `filter` must still match. */
+  /** Applies only the settings that no worker, operator or earlier call has set for the group, and shortens no retention of an existing group's stored messages. A new group shortens no period of its topic, and takes over one that a deleted group has left. An existing group's `order` and `filter` must still match. */
   readonly ifMissing?: boolean | undefined
 }
 

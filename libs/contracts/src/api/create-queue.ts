@@ -37,7 +37,7 @@ export const createQueue = defineOperation({
         if_missing: withDefault(
           BOOLEAN,
           false,
-          "Applies the settings only in the topics that lack the group. The new group shortens no period of its topic, and takes over one that a deleted group has left. An existing group's `order` and `filter` must still match.",
+          "Applies only the settings that no request has passed for the group, and shortens no retention of an existing group's stored messages. A new group shortens no period of its topic, and takes over one that a deleted group has left. An existing group's `order` and `filter` must still match.",
         ),
         topic_purpose: TOPIC_PURPOSE,
       },

@@ -72,6 +72,8 @@ const host = optional(text)
 /** Recorded in a topic that the command creates. Every broker ignores it without the feature `topicPurpose`, so it needs no level. */
 const topicPurpose = optional(text)
 
+const settingKeys = optional(listOf(text))
+
 /** Brokers replay stored commands, so a schema must keep accepting all that it has accepted, with the same result. */
 export const COMMAND_SCHEMAS = {
   bootstrap: command(1, {
@@ -190,9 +192,12 @@ export const COMMAND_SCHEMAS = {
       isEphemeral: trueOrAbsent,
       /** With the start `group`. */
       predecessorId: optional(positive),
+      /** The settings in `leases` that the request has passed. */
+      givenKeys: settingKeys,
     },
-    ({ start, ack, leases, isEphemeral }) =>
+    ({ start, ack, leases, isEphemeral, givenKeys }) =>
       Math.max(
+        ifSet(givenKeys, LEVELS.givenGroupSettings),
         ack === 'each' ? LEVELS.leasedConsumers : 0,
         groupSettingsLevel(leases ?? {}),
         leases?.order === 'fair' ? LEVELS.fairOrder : 0,
@@ -227,6 +232,10 @@ export const COMMAND_SCHEMAS = {
           preparedId: optional(positive),
           /** The group's settings in a topic that the command may create. */
           newTerms: optional(leaseTerms),
+          /** The settings in `newTerms` that the request has passed. */
+          givenKeys: settingKeys,
+          /** With `ifMissing`: the settings of `change` that the existing group gets, if they are still unset. */
+          unsetKeys: settingKeys,
         }),
       ),
       start: consumerStart,
@@ -236,10 +245,17 @@ export const COMMAND_SCHEMAS = {
       filter: optional(filter),
       host,
       topicPurpose,
-      /** Applies `change` only to the groups that the command creates, and replaces no period of a topic. */
+      /** Applies `change` to the groups that the command creates, gives the others only their `unsetKeys`, and replaces no period of a topic. */
       ifMissing: trueOrAbsent,
     },
-    ({ ifMissing }) => (ifMissing === true ? LEVELS.ifMissing : 0),
+    ({ ifMissing, topics }) =>
+      Math.max(
+        ifSet(ifMissing, LEVELS.ifMissing),
+        ifSet(
+          topics.find(({ givenKeys, unsetKeys }) => (givenKeys ?? unsetKeys) !== undefined),
+          LEVELS.givenGroupSettings,
+        ),
+      ),
   ),
   /** Pauses or resumes a group in all of the topics, or in none. */
   'pause-queue': command(LEVELS.queueCommands, { groupName, topics: listOf(topic), isPaused: isTrue }),

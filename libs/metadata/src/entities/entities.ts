@@ -199,6 +199,8 @@ export interface ConsumerInfo {
   readonly leases?: LeaseTerms
   /** What happens when unread messages have been deleted: `earliest` skips them, and `none` returns an error. */
   readonly autoOffsetReset: AutoOffsetReset
+  /** The sorted keys of the settings that requests have passed. Without this record, every setting counts as set. */
+  readonly givenKeys?: readonly string[]
   /** Unique within the topic. */
   readonly groupName?: string
   /** Never set for a group. */

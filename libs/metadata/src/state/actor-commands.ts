@@ -1,13 +1,20 @@
 import { type ConsumerId, hadFeature, type LeaseTerms, type ProducerId, type TopicName } from '@sluice/domain'
 import type { CommandOf, MetadataCommand } from '../command/command.js'
 import type { AuditEvent } from '../entities/audit-trail.js'
-import { changedSettings, type ConsumerChange, withConsumerChange } from '../entities/consumer-settings.js'
+import {
+  CHANGEABLE_SETTINGS,
+  changedSettings,
+  type ConsumerChange,
+  newKeysOf,
+  withConsumerChange,
+} from '../entities/consumer-settings.js'
 import type { ConsumerInfo, HealthCheck, TopicInfo } from '../entities/entities.js'
 import { withoutDefaultRetention } from '../entities/own-retention.js'
 import { type InheritedPause, inheritedPauseOf } from './inherited-pauses.js'
 import { type Change, merged, type MetadataOutcome, rejected, topicNotFound } from './outcome.js'
 import type { ChangedConsumer } from './retention/retention-rules.js'
 import { retentionRulesOf } from './retention/rules-at-level.js'
+import { withDefaultRetries } from './stored/immediate-retries.js'
 import type { ClusterTables } from './tables.js'
 import {
   commitTakeover,
@@ -72,6 +79,7 @@ export function registerConsumer(
     ...(command.leases === undefined ? {} : { leases: withRetentionsOf(predecessor, command.leases) }),
     ...(predecessor && { predecessors: predecessorsAfter(predecessor, tables.settings.featureLevel) }),
     ...firstHost(tables, command.host),
+    ...(command.givenKeys && { givenKeys: withKeysOf(predecessor, command.givenKeys) }),
     createdAt: command.at,
   }
   tables.consumers.put(consumer)
@@ -94,6 +102,13 @@ function withRetentionsOf(predecessor: ConsumerInfo | undefined, terms: LeaseTer
     ...(retentionAckedMs !== undefined && { retentionAckedMs }),
     ...(deadLetterRetentionMs !== undefined && { deadLetterRetentionMs }),
   }
+}
+
+/** What has been set for a group also counts as set for its replacement. */
+function withKeysOf(predecessor: ConsumerInfo | undefined, givenKeys: readonly string[]): readonly string[] {
+  if (predecessor === undefined) return givenKeys
+  const inherited = predecessor.givenKeys ?? CHANGEABLE_SETTINGS.map(({ key }) => key)
+  return [...new Set([...inherited, ...givenKeys])].sort()
 }
 
 function firstHost(tables: ClusterTables, host: string | undefined): { readonly hosts?: readonly string[] } {
@@ -164,7 +179,13 @@ export function assignName(
     if (consumer?.topic !== topic) return notRegistered('consumer', command, consumer)
     if (consumer.start === 'group' && !mayTakeOver(tables, consumer)) return takeoverRejected(groupName)
     const replaced = consumer.start === 'group' ? commitTakeover(tables, consumer) : []
-    const named = { ...consumer, groupName, ...pause }
+    // Its registration can have been prepared before the raise.
+    const backsOff = hadFeature(tables.settings.featureLevel, 'givenGroupSettings')
+    const named = {
+      ...(backsOff ? withDefaultRetries(consumer, tables.settings) : consumer),
+      groupName,
+      ...pause,
+    }
     delete named.isEphemeral
     tables.consumers.put(named)
     const retained = replaced.map((predecessor) =>
@@ -201,9 +222,10 @@ export function changeConsumer(
   const settings = changedSettings(consumer, change).map(
     ({ field, from, to }) => `${field} from ${from} to ${to}`,
   )
-  if (settings.length === 0) return {}
+  if (settings.length === 0 && newKeysOf(consumer, change).length === 0) return {}
   const changed = withConsumerChange(consumer, change)
   tables.consumers.put(changed)
+  if (settings.length === 0) return { consumers: [changed] }
   const reason = `group ${consumer.groupName ?? id} of topic ${topic}: ${settings.join(', ')}`
   const event = tables.recordOfGroup(command, 'consumer-changed', id, reason)
   const topics = recordFormerDeadLetterTopic(tables, consumer, changed)

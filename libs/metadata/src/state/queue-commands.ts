@@ -1,8 +1,10 @@
-import { type TopicName, withFirstDelay } from '@sluice/domain'
+import type { TopicName } from '@sluice/domain'
 import type { CommandOf } from '../command/command.js'
+import { completedChange, type ConsumerChange } from '../entities/consumer-settings.js'
 import type { ConsumerInfo, GroupPeriods, TopicInfo } from '../entities/entities.js'
 import { neededMsIn } from '../entities/group-periods.js'
 import { ownPeriodMsOf } from '../entities/own-retention.js'
+import { unsetPartOfGroup } from '../entities/unset-group-settings.js'
 import {
   assignName,
   changeConsumer,
@@ -31,22 +33,39 @@ interface QueueLookups {
 const PARTITIONS_MAX = 64
 
 /** Returns the partition count of each topic that the command would create. */
-export function topicsToCreate(
-  state: QueueLookups,
-  { topics, groupName, change, ifMissing }: Creation,
-): ReadonlyMap<string, number> {
+export function topicsToCreate(state: QueueLookups, command: Creation): ReadonlyMap<string, number> {
+  const { topics, groupName } = command
   const counts = new Map<string, number>()
   for (const { topic } of topics) if (state.topic(topic) === undefined) counts.set(topic, 1)
-  if (change.deadLetterRetentionMs === undefined) return counts
-  for (const { topic } of topics) {
+  for (const member of topics) {
+    const { topic } = member
     const group = state.consumerOfGroup(topic, groupName)
-    if (ifMissing === true && group !== undefined) continue
+    const change = changeFor(state, command, member)
+    if (change.deadLetterRetentionMs === undefined) continue
     const name = change.deadLetterTopic ?? group?.leases?.deadLetterTopic ?? `${topic}.dead`
     if (counts.has(name) || state.topic(name) !== undefined) continue
     // The first failure would also give it as many partitions as its source has.
     counts.set(name, Math.min(state.topic(topic)?.partitions.length ?? 1, PARTITIONS_MAX))
   }
   return counts
+}
+
+/** Returns the settings that the command gives to the group in one topic. */
+function changeFor(
+  state: QueueLookups,
+  command: Creation,
+  { topic, unsetKeys = [] }: Member,
+): ConsumerChange {
+  const group = state.consumerOfGroup(topic, command.groupName)
+  if (command.ifMissing !== true || group === undefined) return command.change
+  return unsetPartOfGroup(state, group, command.change, unsetKeys)
+}
+
+function lookupsOf({ topics, consumers }: ClusterTables): QueueLookups {
+  return {
+    topic: (name) => topics.get(name),
+    consumerOfGroup: (topic, groupName) => consumers.ofGroup(topic, groupName),
+  }
 }
 
 /** Every check comes before the first change. With the result `isStale`, nothing has changed, and the proposer starts again. */
@@ -60,13 +79,8 @@ export function createQueue(tables: ClusterTables, command: Creation): MetadataO
     const prepared = consumers.get(preparedId)!
     if (prepared.start === 'group' && !mayTakeOver(tables, prepared)) return takeoverRejected(groupName)
   }
-  const missing = topicsToCreate(
-    {
-      topic: (name) => tables.topics.get(name),
-      consumerOfGroup: (topic) => consumers.ofGroup(topic, groupName),
-    },
-    command,
-  )
+  const lookups = lookupsOf(tables)
+  const missing = topicsToCreate(lookups, command)
   if (missing.size > 0 && tables.placeable().length === 0) return noBrokerTakesReplicas(tables)
 
   const names = topics.map(({ topic }) => topic)
@@ -74,14 +88,18 @@ export function createQueue(tables: ClusterTables, command: Creation): MetadataO
   const ifMissing = command.ifMissing === true
   const requested = names.filter((topic) => !ifMissing || consumers.ofGroup(topic, groupName) === undefined)
   const leftPeriodsMs = requested.map((topic) => (ifMissing ? leftPeriodMsOf(tables, topic) : 0))
+  const changes = topics.map((member) => changeFor(lookups, command, member))
   const steps = [
     ...Array.from(missing, ([name, partitionCount]) => addTopic(tables, command, name, partitionCount)),
-    ...topics.flatMap((member) => join(tables, command, member, pause)),
+    ...topics.flatMap((member, i) => join(tables, { ...command, change: changes[i]! }, member, pause)),
   ]
   const groups = requested.map((topic) => consumers.ofGroup(topic, groupName)!)
   const retain = (some: readonly ConsumerInfo[], periods: GroupPeriods): Change =>
     retentionRulesOf(tables).groupsRequested(tables, some, periods, { keepsOwn: ifMissing })
   const retained = [retain(groups, command.change)]
+  for (const [i, { topic }] of topics.entries())
+    if (!requested.includes(topic) && Object.keys(changes[i]!).length > 0)
+      retained.push(retain([consumers.ofGroup(topic, groupName)!], changes[i]!))
   // The prepared consumer of a request that has lost a race is removed, and may have lifted the dead letters' retention.
   const lost = topics.filter(
     ({ topic, preparedId }) => preparedId !== undefined && !requested.includes(topic),
@@ -103,16 +121,19 @@ function leftPeriodMsOf({ topics, consumers }: ClusterTables, name: string): num
 
 /** Returns false if the topic or its group has changed in a way that the proposer has not checked or prepared. */
 function isCurrent(
-  { topics, consumers }: ClusterTables,
-  { groupName, order, filter }: Creation,
+  tables: ClusterTables,
+  { groupName, order, filter, change, ifMissing }: Creation,
   { topic, preparedId, newTerms }: Member,
 ): boolean {
+  const { topics, consumers } = tables
   const known = consumers.ofGroup(topic, groupName)
   if (known === undefined)
     return topics.has(topic)
       ? preparedId !== undefined && consumers.get(preparedId)?.topic === topic
       : newTerms !== undefined
   if (known.leases === undefined) return false
+  const wasOvertaken = ifMissing === true && (preparedId ?? newTerms) !== undefined
+  if (wasOvertaken && Object.keys(unsetPartOfGroup(lookupsOf(tables), known, change)).length > 0) return false
   const { order: ownOrder = 'any', filter: ownFilter } = known.leases
   return (order ?? ownOrder) === ownOrder && (filter ?? ownFilter) === ownFilter
 }
@@ -136,13 +157,13 @@ function join(
   pause: InheritedPause,
 ): readonly Change[] {
   const { groupName, change, at, start, host } = command
-  const { topic, preparedId, newTerms } = member
+  const { topic, preparedId, newTerms, givenKeys } = member
   const known = tables.consumers.ofGroup(topic, groupName)
   const name = (id: number): Change => assignName(tables, { id, topic, groupName }, pause).changes
   const named = preparedId === undefined ? [] : [name(preparedId)]
-  if (known !== undefined && command.ifMissing === true) return named
+  if (known !== undefined && command.ifMissing === true && known.givenKeys === undefined) return named
   if (known !== undefined)
-    return [...named, changeConsumer(tables, command, known, withFirstDelay(change, known.leases!.retry))]
+    return [...named, changeConsumer(tables, command, known, completedChange(known, change))]
   if (preparedId !== undefined) return named
   const { changes } = registerConsumer(tables, {
     kind: 'register-consumer',
@@ -151,6 +172,7 @@ function join(
     start,
     ack: 'each',
     leases: newTerms!,
+    ...(givenKeys && { givenKeys }),
     autoOffsetReset: change.autoOffsetReset ?? 'earliest',
     ...(host !== undefined && { host }),
   })

@@ -1,6 +1,7 @@
 import { hadFeature } from '@sluice/domain'
 import { FIRST_FEATURES, supports } from '../entities/feature-level.js'
 import { withoutNulls } from '../entities/topic-settings.js'
+import { convertImmediateRetries } from './stored/immediate-retries.js'
 import { removeLetterDefaults } from './stored/letter-defaults.js'
 import { upgradeRetentions } from './stored/retention-upgrade.js'
 import { merged, type MetadataOutcome, rejected } from './outcome.js'
@@ -42,9 +43,12 @@ export function raiseLevel(
     hadFeature(command.level, 'longestRetention') && !hadFeature(featureLevel, 'longestRetention')
   const removesLetterDefaults =
     hadFeature(command.level, 'inheritedLimits') && !hadFeature(featureLevel, 'inheritedLimits')
+  const convertsRetries =
+    hadFeature(command.level, 'givenGroupSettings') && !hadFeature(featureLevel, 'givenGroupSettings')
   const changes = merged([
     { topics, auditEvents: [raised] },
     upgradesRetentions ? upgradeRetentions(tables) : {},
+    convertsRetries ? convertImmediateRetries(tables, command) : {},
     removesLetterDefaults ? removeLetterDefaults(tables) : {},
   ])
   return { result: { featureLevel: command.level }, changes }

@@ -1,6 +1,6 @@
 import type { LeaseClient, MetadataFollower, PartitionClient } from '@sluice/broker-client'
 import type { Settlement, SettleRequest } from '@sluice/contracts'
-import { BrokerError, GROUP_SETTINGS, type TopicName } from '@sluice/domain'
+import { BrokerError, type TopicName } from '@sluice/domain'
 import { type Clock, endedWithin, messageOf } from '@sluice/foundation'
 import type { ConsumerInfo, TopicInfo } from '@sluice/metadata'
 import type { Logger } from 'pino'
@@ -23,13 +23,10 @@ interface DeadLettersParts {
 const RETRY_MS = 5000
 /** How long a shutdown waits for the moves in flight. */
 const CLOSE_MS = 2000
-/** Attempts that follow each other sooner than the shortest lease were nacked without a delay. */
-const IMMEDIATE_MS = GROUP_SETTINGS.leaseMs.type.min
 /** For this long after the last attempt began, the idempotency key alone prevents a second dead letter. */
 const UNCONFIRMED_MS = 60_000
 const CONFIRMED_LEASE_MS = 10_000
 const BATCH_LETTERS_MAX = 100
-const WARNED_MAX = 10_000
 
 /**
  * Moves failed messages to their consumer's dead-letter topic. A message is stored there before it is marked as
@@ -39,8 +36,6 @@ const WARNED_MAX = 10_000
 export class DeadLetters {
   readonly #parts: DeadLettersParts
   readonly #moving = new Set<Promise<void>>()
-  /** The ids of the consumers whose missing backoff has been logged. */
-  readonly #warned = new Set<number>()
 
   constructor(parts: DeadLettersParts) {
     this.#parts = parts
@@ -53,7 +48,6 @@ export class DeadLetters {
    */
   async move(consumer: ConsumerInfo, requestId: string, letters: readonly LeasedMessage[]): Promise<void> {
     if (letters.length === 0) return
-    this.#warnOfNoBackoff(consumer, letters)
     const moving = this.#moveInOrder(consumer, requestId, letters).finally(() => this.#moving.delete(moving))
     this.#moving.add(moving)
     await moving
@@ -130,20 +124,6 @@ export class DeadLetters {
       await stored.catch(() => undefined)
     }
     await Promise.all(settling)
-  }
-
-  #warnOfNoBackoff({ id, topic, groupName, leases }: ConsumerInfo, letters: readonly LeasedMessage[]): void {
-    const { retry, deliveriesMax } = leases!
-    if (retry.delayMs > 0 || this.#warned.has(id) || this.#warned.size >= WARNED_MAX) return
-    const wasImmediate = ({ part: { death, deliveredAt } }: LeasedMessage): boolean =>
-      (death?.attempts ?? 0) >= deliveriesMax &&
-      deliveredAt.at(-1)! - deliveredAt[0]! < IMMEDIATE_MS * (deliveredAt.length - 1)
-    if (!letters.some(wasImmediate)) return
-    this.#warned.add(id)
-    this.#parts.logger.warn(
-      { consumerId: id, topic, group: groupName },
-      'a message used up all its attempts at once, because its group has no retry delay; set retry_backoff to exponential, or a short outage can dead-letter the backlog',
-    )
   }
 
   async #store(

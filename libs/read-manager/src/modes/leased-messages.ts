@@ -197,7 +197,8 @@ export class LeasedMessages {
 
   #drawDelay(deliveries: number, options?: RetryOptions): number {
     const { random } = this.#parts
-    const terms = withRetryOptions(this.#pass.request.consumer.leases!, options)
+    const { leases, givenKeys } = this.#pass.request.consumer
+    const terms = withRetryOptions(leases!, options, givenKeys)
     const jitter = isSequential(terms) ? { next: () => (this.#sharedDraw ??= random.next()) } : random
     return retryDelayMs(terms.retry, deliveries, jitter)
   }

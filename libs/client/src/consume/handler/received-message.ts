@@ -38,7 +38,6 @@ export interface MessageFields {
   readonly delivery_count?: number
   /** The job's own limit of attempts, if it has one. */
   readonly max_deliveries?: number
-  readonly has_own_delay?: boolean
   readonly priority?: number
   readonly job_options?: { readonly expires_at?: number }
   /**

@@ -57,8 +57,6 @@ export class Delivery implements MessageDelivery {
   readonly isIsolated: boolean
   /** The `maxDeliveries` that the job was published with, which overrides the group's. */
   readonly ownDeliveriesMax: number | undefined
-  /** Whether the job was published with a retry delay, which can be 0. */
-  readonly hasOwnDelay: boolean
   /** When the lease may expire, in monotonic milliseconds. */
   expiresAt = Number.POSITIVE_INFINITY
   /** The deadline for starting the job, in monotonic milliseconds. */
@@ -132,7 +130,6 @@ export class Delivery implements MessageDelivery {
     this.isIsolated = isIsolated
     this.#attempt = fields
     this.ownDeliveriesMax = fields.max_deliveries
-    this.hasOwnDelay = fields.has_own_delay === true
     const { expires_in_ms: leftMs, retry_delay_ms: delayMs } = fields
     this.#expiry =
       delayMs === undefined ? undefined : { deadline: performance.now() + leftMs!, retryDelayMs: delayMs }

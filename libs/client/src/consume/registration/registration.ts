@@ -20,8 +20,6 @@ interface LeaseSettings {
   readonly isFair?: boolean
   readonly isUnordered?: boolean
   readonly hasKeyLimits?: boolean
-  /** Whether the group retries without a delay, although the options did not ask for that. */
-  readonly lacksBackoff?: boolean
 }
 
 export interface Registration {
@@ -135,7 +133,7 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
     member: group !== undefined && isPartitionOrdered ? newMember() : undefined,
     isPartitionOrdered,
     isTimeOrdered: order === 'time',
-    leases: hasLeases ? leaseSettingsOf(settings!, options) : undefined,
+    leases: hasLeases ? leaseSettingsOf(settings!) : undefined,
   }
   if (isOffset(from))
     await startAtOffset(requests, identity, from.offset, requestOptions).then(
@@ -198,13 +196,12 @@ interface ReportedSettings {
   readonly deliveries_max: number
   readonly max_stalls?: number
   readonly order: string
-  readonly retry_delay_ms?: number
   readonly rate_limit?: number
   readonly key_concurrency?: number
   readonly key_rate_limit?: number
 }
 
-function leaseSettingsOf(reported: ReportedSettings, options: ConsumerOptions): LeaseSettings {
+function leaseSettingsOf(reported: ReportedSettings): LeaseSettings {
   return {
     leaseMs: reported.lease_ms,
     deliveriesMax: reported.deliveries_max,
@@ -213,7 +210,6 @@ function leaseSettingsOf(reported: ReportedSettings, options: ConsumerOptions): 
     isFair: reported.order === 'fair',
     isUnordered: reported.order === 'any',
     hasKeyLimits: (reported.key_concurrency ?? reported.key_rate_limit) !== undefined,
-    lacksBackoff: reported.retry_delay_ms === 0 && (options.retryDelayMs ?? undefined) === undefined,
   }
 }
 

@@ -7,7 +7,6 @@ import type { Lifecycle } from '../lifecycle.js'
 import type { NackOptions } from '../message.js'
 import type { JobReports } from './job-reports.js'
 import { PendingNacks } from './pending-nacks.js'
-import { warnOfNoBackoff } from './retry-warning.js'
 import { Settlements, type SettlementsParts } from './settlements.js'
 import { Surplus, type SurplusParts } from './surplus.js'
 
@@ -192,12 +191,7 @@ export class Settler implements DeliveryOwner {
   }
 
   #sendNack(delivery: Delivery, failure: Failure | undefined, delayMs: number | undefined): void {
-    const { cancellation, message } = delivery
     this.#settlements.nack(delivery, failure, delayMs)
-    const isExhausted = message.deliveryCount >= Math.max(delivery.deliveriesMax, 2)
-    const hasOwnDelay = delivery.hasOwnDelay || delayMs !== undefined
-    if (isExhausted && !hasOwnDelay && cancellation === undefined && failure?.isUnrecoverable !== true)
-      warnOfNoBackoff(this.#parts.registration, message)
     this.#holdBackPartition(delivery)
   }
 

@@ -1,4 +1,5 @@
 import {
+  builtInRetriesAt,
   GROUP_SETTINGS,
   type GroupSetting,
   type GroupSettingFields,
@@ -14,9 +15,8 @@ import {
   type RetryDefaultsChange,
   type TopicName,
   toTopicName,
-  withFirstDelay,
+  withImpliedRetry,
   withLeaseChange,
-  withRetryDefaults,
 } from '@sluice/domain'
 import Type from 'typebox'
 import { type Fields, optional, resettable, type ValuesOf } from '../../definition/fields.js'
@@ -124,19 +124,26 @@ export const EffectiveSettings = Strict(
 export function newLeaseTerms(
   topic: TopicName,
   settings: GroupSettingsChange,
-  retryDefaults: RetryDefaults = {},
+  {
+    featureLevel,
+    defaultRetry = {},
+  }: { readonly featureLevel: number; readonly defaultRetry?: RetryDefaults },
 ): LeaseTerms {
   const { order = 'any' } = settings
   checkSettings(settings, { topic, leases: { order } })
+  const { deliveriesMax, retry } = builtInRetriesAt(featureLevel)
   const defaults: LeaseTerms = {
     leaseMs: LEASE_DEFAULTS.leaseMs,
-    deliveriesMax: LEASE_DEFAULTS.deliveriesMax,
+    deliveriesMax,
     deadLetterTopic: settings.deadLetterTopic ?? toTopicName(`${topic}.dead`, 'dead_letter_topic'),
-    retry: { delayMs: 0, delayMsMax: LEASE_DEFAULTS.retryDelayMsMax, growth: 'fixed', jitter: false },
+    retry,
     order,
     ...(order === 'time' ? { windowMs: LEASE_DEFAULTS.windowMs } : {}),
   }
-  return withLeaseChange(defaults, withFirstDelay(withRetryDefaults(settings, retryDefaults), defaults.retry))
+  return [defaultRetry, settings].reduce<LeaseTerms>(
+    (terms, change) => withLeaseChange(terms, withImpliedRetry(change, terms.retry, [])),
+    defaults,
+  )
 }
 
 /** Checks that the settings are valid for the consumer's acknowledgement mode and order. @throws BrokerError INVALID_REQUEST */

@@ -6,4 +6,4 @@ export const Warnings = (codes: string, description: string) =>
   Type.Optional(List(Strict({ code: Text(codes), message: Text('The warning, for a log.') }), description))
 
 export const RETENTION_KEPT_LONGER =
-  '`RETENTION_KEPT_LONGER`: the period is stored, but a longer one of the topic or of a group applies.'
+  '`RETENTION_KEPT_LONGER`: a longer period of the topic or of a group applies.'

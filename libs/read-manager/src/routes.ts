@@ -304,9 +304,11 @@ function addGroupRoutes(app: FastifyInstance, { groups, kafkaGroups }: RoutePart
 
   serve(app, API.getTopicGroup, async ({ topic, groupName }) => {
     const consumer = await groups.inTopic(topic, groupName)
+    const unsetFields = unsetFieldsOf(consumer)
     return {
       group: groupName,
       ...consumerView(consumer, groups),
+      ...(unsetFields && { unset_settings: unsetFields }),
       dead_letter_topic_users: groups.countDeadLetterUsers(consumer),
     }
   })
@@ -379,7 +381,6 @@ function consumerView(consumer: ConsumerInfo, groups: ConsumerGroups): ConsumerV
     ...(filter && { filter: filterOf(filter) }),
   }
   const successors = groups.replacedBy(consumer)
-  const unsetFields = unsetFieldsOf(consumer)
   return {
     topic,
     consumer_id: id,
@@ -387,7 +388,6 @@ function consumerView(consumer: ConsumerInfo, groups: ConsumerGroups): ConsumerV
     paused: isPaused,
     ...(successors && { replaced_by: successors }),
     settings,
-    ...(unsetFields && { unset_settings: unsetFields }),
   }
 }
 

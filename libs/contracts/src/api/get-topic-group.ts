@@ -1,7 +1,8 @@
 import type { TopicName } from '@sluice/domain'
+import Type from 'typebox'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
-import { BareSuccess, Count } from '../definition/response.js'
+import { BareSuccess, Count, List } from '../definition/response.js'
 import { groupInTopic, GroupName, groupParams } from './shared/group.js'
 import { topicParams } from './shared/topic.js'
 
@@ -25,6 +26,12 @@ export const getTopicGroup = defineOperation({
   response: BareSuccess({
     group: GroupName,
     ...groupInTopic,
+    unset_settings: Type.Optional(
+      List(
+        Type.String(),
+        'The settings that no request has passed, which `if_missing` can change. Absent if the group has no such record.',
+      ),
+    ),
     dead_letter_topic_users: Count(
       "Number of consumers that have this group's dead-letter topic, including the group itself.",
     ),

@@ -35,12 +35,6 @@ export const groupInTopic = {
     List(GroupName, 'The groups that have replaced this one. Empty while the replacement is in progress.'),
   ),
   settings: EffectiveSettings,
-  unset_settings: Type.Optional(
-    List(
-      Type.String(),
-      'The settings that no request has passed, which `if_missing` can change. Absent if the group has no such record.',
-    ),
-  ),
 }
 
 const topicName = topicNameField()

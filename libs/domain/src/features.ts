@@ -110,6 +110,8 @@ export const FEATURE_LEVELS = {
   discardCalls: 12,
   /** A unique job or a schedule is rejected if its group looks mistyped. */
   checkedDedupGroups: 12,
+  /** A group records which of its settings requests have passed, and its retries back off by default. */
+  givenGroupSettings: 12,
   /** An ambiguous cron expression or time zone is rejected. */
   unambiguousSchedules: 12,
   /** A closed partition stays until retention has emptied it. */
@@ -118,7 +120,7 @@ export const FEATURE_LEVELS = {
   forcedKeyMoves: 12,
   /** A topic records whether it was given a partition count, and then grows only by a rule of its own. */
   topicLayout: 12,
-  /** A request to create an existing topic or queue applies the topic settings and periods that were never set. */
+  /** A request to create an existing topic applies the settings that were never set. */
   unsetTopicSettings: 12,
   /** A tick that stands for missed ticks has their number in a header. */
   missedTickCounts: 12,

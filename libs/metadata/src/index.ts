@@ -12,7 +12,6 @@ export type {
   BrokerState,
   ClusterSettings,
   ConsumerInfo,
-  GroupPeriods,
   HealthCheck,
   KafkaAddress,
   MetadataChanges,
@@ -70,7 +69,6 @@ export { type BalancePlan, isRunning, type PlannedMove } from './plan/plan.js'
 export type { TopicGrowth } from './entities/topic-growth.js'
 export { type Joiners, withdrawals } from './balance/joiners.js'
 export { growthOf } from './entities/topic-layout.js'
-export { periodShortens, unsetPeriodsOf } from './state/retention/unset-periods.js'
 export { isClosing, openPartitions } from './entities/topic-partitions.js'
 export {
   type FeatureRange,
@@ -85,7 +83,8 @@ export { firstVersionOf, versionSupports } from './entities/level-versions.js'
 export { changesBrokers, isLeaving } from './entities/entities.js'
 export { dependsOnMessages, isEmptyRequest, unsetKeysOf, unsetPartOf } from './entities/unset-settings.js'
 export { topicLineageOf } from './state/topic-lineage.js'
-export { changedSettings, settingsOf } from './entities/consumer-settings.js'
+export { changedSettings, completedChange, newKeysOf, settingsOf } from './entities/consumer-settings.js'
+export { shortenedPeriodsOf, unsetFieldsOf, unsetPartOfGroup } from './entities/unset-group-settings.js'
 export type { ErasedOffsets } from './entities/erased-offsets.js'
 export { ERASED_MESSAGES_MAX, ERASED_RUNS_MAX, erasedOf } from './state/erase-message.js'
 export { fromStoredTopic, type StoredPartition, type StoredTopic } from './stored/stored-topic.js'

@@ -1,6 +1,12 @@
 import { type ActivityReporter, type MetadataFollower, topicNotFound } from '@sluice/broker-client'
 import { type CreateQueueRequest, newLeaseTerms, type QueueRequest } from '@sluice/contracts'
-import { BrokerError, type ConsumerId, type TopicName } from '@sluice/domain'
+import {
+  BrokerError,
+  type ConsumerId,
+  givenKeysOf,
+  type GroupSettingsChange,
+  type TopicName,
+} from '@sluice/domain'
 import { type Clock, delay } from '@sluice/foundation'
 import { type ConsumerInfo, isReplaced, type MetadataCommand, replacedQueueText } from '@sluice/metadata'
 import {
@@ -10,13 +16,19 @@ import {
   type GroupRegistration,
 } from './consumer-groups.js'
 import { type ConsumerOffsets, PAUSE_PROPAGATION_MS } from './consumer-offsets.js'
+import { givenKeysField } from './given-keys.js'
 import { GroupNotFound } from './group-not-found.js'
 import type { GroupTakeovers } from './group-takeovers.js'
 import { inheritedPauseWarnings } from './inherited-pause-warnings.js'
 import type { KafkaNamesakes, Warnings } from './kafka-namesakes.js'
-import { type MayGivePeriods, type PeriodParts, type PeriodPlan, planPeriods } from './queue-periods.js'
+import {
+  selectForExistingGroup,
+  selectForNewGroup,
+  type UnsetSettings,
+  type UnsetSettingsParts,
+} from './unset-settings.js'
 
-interface Parts extends PeriodParts {
+interface Parts extends UnsetSettingsParts {
   readonly metadata: Pick<MetadataFollower, 'state' | 'refresh' | 'propose'>
   readonly offsets: Pick<ConsumerOffsets, 'register' | 'deregister'>
   readonly groups: Pick<ConsumerGroups, 'takeoverReport' | 'retentionWarnings'>
@@ -24,14 +36,12 @@ interface Parts extends PeriodParts {
   readonly takeovers: GroupTakeovers
   readonly activity: Pick<ActivityReporter, 'seen'>
   readonly clock: Clock
-  readonly timeoutMs: number
 }
 
 interface Creation extends CreateQueueRequest {
   readonly host: string | undefined
   /** The author, for the audit trail. */
   readonly by: string
-  readonly mayGivePeriods: MayGivePeriods
 }
 
 /** The plan for one of a queue's topics. */
@@ -39,8 +49,9 @@ interface Member {
   readonly registration: GroupRegistration
   readonly lacks: 'topic' | 'group' | 'nothing'
   readonly predecessor?: ConsumerInfo
-  readonly periodPlan?: PeriodPlan | undefined
   preparedId?: ConsumerId
+  /** With `ifMissing`: what the group gets. */
+  readonly unset?: UnsetSettings
 }
 
 /** An attempt is stale only if a topic or the group was created or deleted during it. */
@@ -55,24 +66,32 @@ export class Queues {
     this.#parts = parts
   }
 
-  /** @param authorize throws if the caller may not do this in a topic, given its current state */
+  /** @param authorize throws if the caller may not apply these settings in a topic, given its current state */
   async create(
     creation: Creation,
-    authorize: (topic: TopicName, current: { exists: boolean; group: ConsumerInfo | undefined }) => void,
+    authorize: (
+      topic: TopicName,
+      current: { exists: boolean; group: ConsumerInfo | undefined },
+      settings: GroupSettingsChange,
+    ) => void,
   ): Promise<{ readonly groups: readonly ConsumerInfo[]; readonly warnings: Warnings }> {
     const { metadata, activity } = this.#parts
-    const { topics, groupName, start, ifMissing } = creation
+    const { topics, groupName, start, settings, ifMissing } = creation
     for (let count = 0; count < ATTEMPTS_MAX; count++) {
       await metadata.refresh()
       const { state } = metadata
-      for (const topic of topics)
-        authorize(topic, {
-          exists: state.topic(topic) !== undefined,
-          group: state.consumerOfGroup(topic, groupName),
-        })
-      const members = await Promise.all(
-        topics.map(async (topic) => this.#withPeriods(creation, this.#plan(creation, topic))),
-      )
+      const currents = topics.map((topic) => ({
+        exists: state.topic(topic) !== undefined,
+        group: state.consumerOfGroup(topic, groupName),
+      }))
+      for (const [i, current] of currents.entries())
+        authorize(topics[i]!, current, ifMissing && current.group !== undefined ? {} : settings)
+      const planned = topics.map((topic) => this.#plan(creation, topic))
+      const members = ifMissing
+        ? await Promise.all(planned.map((member, i) => this.#withUnset(creation, member, currents[i]!.group)))
+        : planned
+      for (const [i, { unset }] of members.entries())
+        if (unset !== undefined) authorize(topics[i]!, currents[i]!, unset.settings)
       const warnings = await this.#share(creation, members)
       if (warnings === undefined) continue
       const groups = this.#groupsOf(creation)
@@ -84,11 +103,11 @@ export class Queues {
         groups,
         warnings: [
           ...warnings,
-          ...members.flatMap(({ periodPlan }) => periodPlan?.warnings ?? []),
+          ...members.flatMap(({ unset }) => unset?.warnings ?? []),
           ...reports.flatMap((report) => report.warnings ?? []),
           ...inheritedPauseWarnings(metadata.state, groups),
           // With `ifMissing`, the caller has asked that longer periods stay.
-          ...(ifMissing ? [] : this.#parts.groups.retentionWarnings(groups, creation.settings)),
+          ...(ifMissing ? [] : this.#parts.groups.retentionWarnings(groups, settings)),
         ],
       }
     }
@@ -142,7 +161,7 @@ export class Queues {
       checkJoin(known, registration)
       return { registration, lacks: 'nothing' }
     }
-    newLeaseTerms(topic, settings)
+    newLeaseTerms(topic, settings, metadata.state.settings)
     if (start?.kind === 'group')
       return {
         registration,
@@ -154,14 +173,14 @@ export class Queues {
     return { registration, lacks: 'topic' }
   }
 
-  /** A new group is prepared without the periods that it may not have. */
-  async #withPeriods(creation: Creation, member: Member): Promise<Member> {
-    const { registration } = member
-    const periodPlan = await planPeriods(this.#parts, creation, registration.topic, creation.mayGivePeriods)
-    if (periodPlan === undefined) return member
-    const { retentionAckedMs, ...settings } = registration.settings
-    const isWithheld = retentionAckedMs !== periodPlan.periods.retentionAckedMs && member.lacks === 'group'
-    return { ...member, periodPlan, ...(isWithheld && { registration: { ...registration, settings } }) }
+  /** A new group is prepared without the period that is withheld. */
+  async #withUnset(creation: Creation, member: Member, group: ConsumerInfo | undefined): Promise<Member> {
+    const { registration, lacks } = member
+    if (group !== undefined)
+      return { ...member, unset: await selectForExistingGroup(this.#parts, group, creation.settings) }
+    if (lacks === 'topic') return member
+    const unset = await selectForNewGroup(this.#parts, creation, registration.topic)
+    return { ...member, unset, registration: { ...registration, settings: unset.settings } }
   }
 
   /** Concurrent requests and retries share one takeover, whose copy can take longer than a request may. */
@@ -233,13 +252,14 @@ export class Queues {
       at: clock.now(),
       by,
       groupName,
-      topics: members.map(({ registration: { topic }, lacks, preparedId, periodPlan }) => ({
+      topics: members.map(({ registration: { topic }, lacks, preparedId, unset }) => ({
         topic,
-        ...(periodPlan && { periods: periodPlan.periods }),
         ...(preparedId !== undefined && { preparedId }),
         ...(lacks === 'topic' && {
-          newTerms: newLeaseTerms(topic, settings, metadata.state.settings.defaultRetry),
+          newTerms: newLeaseTerms(topic, settings, metadata.state.settings),
+          ...givenKeysField(settings, metadata.state.settings),
         }),
+        ...(unset && unsetFields(lacks, unset)),
       })),
       start: start?.kind === 'time' ? { time: start.ms } : (start?.kind ?? 'earliest'),
       change,
@@ -268,4 +288,12 @@ export class Queues {
   #propose(command: MetadataCommand): Promise<Record<string, unknown>> {
     return this.#parts.metadata.propose(command, { timeoutMs: this.#parts.timeoutMs, retriable: true })
   }
+}
+
+function unsetFields(
+  lacks: Member['lacks'],
+  { settings, warnings }: UnsetSettings,
+): { readonly unsetKeys?: readonly string[]; readonly keepsMessages?: true } {
+  if (lacks === 'group') return warnings.length > 0 ? { keepsMessages: true } : {}
+  return Object.keys(settings).length > 0 ? { unsetKeys: givenKeysOf(settings) } : {}
 }

@@ -9,7 +9,7 @@ import {
 } from '@sluice/contracts'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { BrokerError, filterOf, type GroupSettingsChange } from '@sluice/domain'
-import { type ConsumerInfo, settingsOf } from '@sluice/metadata'
+import { type ConsumerInfo, settingsOf, unsetFieldsOf } from '@sluice/metadata'
 import { abandonmentOf, serve } from '@sluice/service'
 import type { TopicBrowser } from './browse/topic-browser.js'
 import { checkScope } from './check-scope.js'
@@ -26,7 +26,6 @@ import type { KeyBacklogs } from './jobs/key-backlogs.js'
 import type { MemberPartitions } from './leases/member-partitions.js'
 import type { MessageSettlement } from './leases/message-settlement.js'
 import type { SharedPermits } from './jobs/shared-permits.js'
-import type { MayGivePeriods } from './queue-periods.js'
 import type { Queues } from './queues.js'
 import type { Redrive } from './redrive/redrive.js'
 import { callerOf, requestFactsOf, streamClientOf } from './http-request.js'
@@ -215,21 +214,14 @@ function checkGroupChange(
 function addQueueRoutes(app: FastifyInstance, { queues, groups }: RouteParts): void {
   serve(app, API.createQueue, async (request, http) => {
     const caller = keyHolderOf(http)
-    const mayGivePeriods: MayGivePeriods = (group, periods) => {
-      try {
-        checkGroupChange(group, periods, caller)
-        return true
-      } catch (error) {
-        if (error instanceof BrokerError && error.code === 'FORBIDDEN') return false
-        throw error
-      }
-    }
-    const creation = { ...request, host: clientHostOf(http.headers), by: askerOf(http), mayGivePeriods }
-    const { groups: created, warnings } = await queues.create(creation, (topic, { exists, group }) => {
-      const isUnchanged = request.ifMissing && group !== undefined
-      checkGroupChange(group ?? { topic }, isUnchanged ? {} : request.settings, caller)
-      if (!exists) checkScope('admin', topic, caller)
-    })
+    const creation = { ...request, host: clientHostOf(http.headers), by: askerOf(http) }
+    const { groups: created, warnings } = await queues.create(
+      creation,
+      (topic, { exists, group }, settings) => {
+        checkGroupChange(group ?? { topic }, settings, caller)
+        if (!exists) checkScope('admin', topic, caller)
+      },
+    )
     return {
       group: request.groupName,
       topics: created.map((consumer) => consumerView(consumer, groups)),
@@ -312,9 +304,11 @@ function addGroupRoutes(app: FastifyInstance, { groups, kafkaGroups }: RoutePart
 
   serve(app, API.getTopicGroup, async ({ topic, groupName }) => {
     const consumer = await groups.inTopic(topic, groupName)
+    const unsetFields = unsetFieldsOf(consumer)
     return {
       group: groupName,
       ...consumerView(consumer, groups),
+      ...(unsetFields && { unset_settings: unsetFields }),
       dead_letter_topic_users: groups.countDeadLetterUsers(consumer),
     }
   })

@@ -74,6 +74,8 @@ const topicPurpose = optional(text)
 /** Rejects a change that moves or revives keys. Every broker ignores it without the feature `forcedKeyMoves`, so it needs no level. */
 const keepsKeys = trueOrAbsent
 
+const settingKeys = optional(listOf(text))
+
 /** Brokers replay stored commands, so a schema must keep accepting all that it has accepted, with the same result. */
 export const COMMAND_SCHEMAS = {
   bootstrap: command(1, {
@@ -223,9 +225,12 @@ export const COMMAND_SCHEMAS = {
       isEphemeral: trueOrAbsent,
       /** With the start `group`. */
       predecessorId: optional(positive),
+      /** The settings in `leases` that the request has passed. */
+      givenKeys: settingKeys,
     },
-    ({ start, ack, leases, isEphemeral }) =>
+    ({ start, ack, leases, isEphemeral, givenKeys }) =>
       Math.max(
+        ifSet(givenKeys, LEVELS.givenGroupSettings),
         ack === 'each' ? LEVELS.leasedConsumers : 0,
         groupSettingsLevel(leases ?? {}),
         leases?.order === 'fair' ? LEVELS.fairOrder : 0,
@@ -260,10 +265,12 @@ export const COMMAND_SCHEMAS = {
           preparedId: optional(positive),
           /** The group's settings in a topic that the command may create. */
           newTerms: optional(leaseTerms),
-          /** With `ifMissing`, it replaces the periods of `change`, and an existing group gets those that were never set. */
-          periods: optional(
-            object({ retentionAckedMs: optional(positive), deadLetterRetentionMs: optional(positive) }),
-          ),
+          /** The settings in `newTerms` that the request has passed. */
+          givenKeys: settingKeys,
+          /** With `ifMissing`: the settings of `change` that the existing group gets, if they are still unset. */
+          unsetKeys: settingKeys,
+          /** With `ifMissing`: the new group does not get `retentionAckedMs`, which would delete stored messages. */
+          keepsMessages: trueOrAbsent,
         }),
       ),
       start: consumerStart,
@@ -273,13 +280,16 @@ export const COMMAND_SCHEMAS = {
       filter: optional(filter),
       host,
       topicPurpose,
-      /** Applies `change` only to the groups that the command creates, and replaces no period of a topic. */
+      /** Applies `change` to the groups that the command creates, gives the others only their `unsetKeys`, and replaces no period of a topic. */
       ifMissing: trueOrAbsent,
     },
     ({ ifMissing, topics }) =>
       Math.max(
         ifSet(ifMissing, LEVELS.ifMissing),
-        ...topics.map(({ periods }) => ifSet(periods, LEVELS.unsetTopicSettings)),
+        ifSet(
+          topics.find((one) => (one.givenKeys ?? one.unsetKeys ?? one.keepsMessages) !== undefined),
+          LEVELS.givenGroupSettings,
+        ),
       ),
   ),
   /** Pauses or resumes a group in all of the topics, or in none. */

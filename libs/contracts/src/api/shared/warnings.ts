@@ -9,4 +9,4 @@ export const SETTING_WITHHELD =
   '`SETTING_WITHHELD`: a setting that was never set is not applied, usually because of the stored messages.'
 
 export const RETENTION_KEPT_LONGER =
-  '`RETENTION_KEPT_LONGER`: the period is stored, but a longer one of the topic or of a group applies.'
+  '`RETENTION_KEPT_LONGER`: a longer period of the topic or of a group applies.'
